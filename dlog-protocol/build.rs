@@ -48,9 +48,16 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // `bytes(".")`: payloads stay shared buffers from the socket to the disk. `btree_map`: settings
     // in a stable order. `boxed`: nearly all messages come without a snapshot, and thousands a
     // second are moved about.
-    let config = tonic_prost_build::configure().bytes(".").btree_map(".").boxed(".dlog.v1.RaftMessage.snapshot");
-    let config =
-        EXTENSIBLE.iter().fold(config, |it, name| it.type_attribute(format!(".dlog.v1.{name}"), "#[non_exhaustive]"));
-    config.skip_debug([".dlog.v1.NewPassword"]).codec_path("crate::codec::Codec").compile_fds(descriptors)?;
+    let config = tonic_prost_build::configure()
+        .bytes(".")
+        .btree_map(".")
+        .boxed(".dlog.v1.RaftMessage.snapshot");
+    let config = EXTENSIBLE.iter().fold(config, |it, name| {
+        it.type_attribute(format!(".dlog.v1.{name}"), "#[non_exhaustive]")
+    });
+    config
+        .skip_debug([".dlog.v1.NewPassword"])
+        .codec_path("crate::codec::Codec")
+        .compile_fds(descriptors)?;
     Ok(())
 }

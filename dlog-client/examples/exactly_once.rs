@@ -4,7 +4,9 @@
 //! Create both topics, and run `cargo run --example exactly_once NAME` with another name for each
 //! instance. `DLOG_SERVER` selects another cluster than that of `dlog dev`.
 
-use dlog_client::{Client, ClientOptions, Error, ErrorCode, Event, SharedOptions, TransactionOptions};
+use dlog_client::{
+    Client, ClientOptions, Error, ErrorCode, Event, SharedOptions, TransactionOptions,
+};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -34,7 +36,9 @@ pub async fn copy(servers: &str, name: &str) -> Result<(), Error> {
         }
         match consumer.commit_in(transaction).await {
             // The consumer has gone back to the committed offsets.
-            Err(error) if error.is_retryable() || error.code() == ErrorCode::GroupInUse => eprintln!("{error}"),
+            Err(error) if error.is_retryable() || error.code() == ErrorCode::GroupInUse => {
+                eprintln!("{error}")
+            }
             committed => committed?,
         }
     }

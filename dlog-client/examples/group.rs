@@ -20,7 +20,8 @@ async fn main() -> Result<(), Error> {
 pub async fn process_new_orders(servers: &str) -> Result<usize, Error> {
     let client = Client::connect(ClientOptions::new(servers.split(','))).await?;
     // This read ends at the current end of the topic. A service would set `follow: true` instead.
-    let options = ConsumerOptions { read: ReadLevel::Linearizable, ..ConsumerOptions::new("orders") };
+    let options =
+        ConsumerOptions { read: ReadLevel::Linearizable, ..ConsumerOptions::new("orders") };
     // Without `by_hand`, offsets are committed in the background once a second.
     let mut consumer = client.group_consumer("billing", options).await?.by_hand();
 

@@ -2,7 +2,9 @@
 //!
 //! Start `dlog dev`, then run `cargo run --example produce`. `DLOG_SERVER` selects another cluster.
 
-use dlog_client::{Client, ClientOptions, Codec, Error, NewTopic, Outcome, ProducerOptions, Record, TimestampMs};
+use dlog_client::{
+    Client, ClientOptions, Codec, Error, NewTopic, Outcome, ProducerOptions, Record, TimestampMs,
+};
 
 const TOPIC: &str = "orders";
 
@@ -16,9 +18,15 @@ async fn main() -> Result<(), Error> {
 /// Returns the number of acknowledged records. `servers` is a comma-separated list of `host:port`.
 pub async fn produce(servers: &str) -> Result<usize, Error> {
     let client = Client::connect(ClientOptions::new(servers.split(','))).await?;
-    let topic = NewTopic { name: TOPIC.to_owned(), partitions: 3, if_not_exists: true, ..NewTopic::default() };
+    let topic = NewTopic {
+        name: TOPIC.to_owned(),
+        partitions: 3,
+        if_not_exists: true,
+        ..NewTopic::default()
+    };
     client.admin().create_topic(topic).await?;
-    let producer = client.producer(ProducerOptions { codec: Codec::Lz4, ..ProducerOptions::default() })?;
+    let producer =
+        client.producer(ProducerOptions { codec: Codec::Lz4, ..ProducerOptions::default() })?;
 
     // `send` only queues a record. Queueing all of them first lets the producer form batches.
     let mut deliveries = Vec::new();
@@ -35,7 +43,9 @@ pub async fn produce(servers: &str) -> Result<usize, Error> {
         match delivery.await {
             Ok(_) => acknowledged += 1,
             Err(error) => match error.outcome() {
-                Outcome::Rejected => eprintln!("order {number} was not written, and can be sent again: {error}"),
+                Outcome::Rejected => {
+                    eprintln!("order {number} was not written, and can be sent again: {error}")
+                }
                 Outcome::Unknown => eprintln!("order {number} may have been written: {error}"),
             },
         }

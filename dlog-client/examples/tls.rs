@@ -9,7 +9,9 @@
 //! cargo run --example tls -- shop.login
 //! ```
 
-use dlog_client::{Client, ClientOptions, Delivered, Error, Login, ProducerOptions, Record, TimestampMs};
+use dlog_client::{
+    Client, ClientOptions, Delivered, Error, Login, ProducerOptions, Record, TimestampMs,
+};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {

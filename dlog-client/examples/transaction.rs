@@ -4,7 +4,9 @@
 //! Run it with `cargo run --example transaction`. `DLOG_SERVER` selects another cluster than that
 //! of `dlog dev`.
 
-use dlog_client::{Client, ClientOptions, Error, NewTopic, Outcome, Record, TimestampMs, TransactionOptions};
+use dlog_client::{
+    Client, ClientOptions, Error, NewTopic, Outcome, Record, TimestampMs, TransactionOptions,
+};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Error> {
@@ -12,7 +14,9 @@ async fn main() -> Result<(), Error> {
     let result = sell(&servers, "apples").await;
     match result.as_ref().map_err(Error::outcome) {
         Ok(()) => println!("both records are committed"),
-        Err(Outcome::Rejected) => eprintln!("neither record is committed, so it is safe to try again"),
+        Err(Outcome::Rejected) => {
+            eprintln!("neither record is committed, so it is safe to try again")
+        }
         Err(Outcome::Unknown) => eprintln!("either both records are committed, or neither"),
     }
     result
@@ -26,11 +30,14 @@ pub async fn sell(servers: &str, item: &str) -> Result<(), Error> {
         client.admin().create_topic(topic).await?;
     }
     // If the previous run died in a transaction, taking over its id aborts that transaction.
-    let mut producer = client.transactional_producer("shop-1", TransactionOptions::default()).await?;
+    let mut producer =
+        client.transactional_producer("shop-1", TransactionOptions::default()).await?;
 
     // An early return drops the transaction, which aborts it.
     let mut transaction = producer.begin();
     transaction.send("sales", None, Record::new(TimestampMs::NONE, format!("sold {item}"))).await?;
-    transaction.send("invoices", None, Record::new(TimestampMs::NONE, format!("invoice for {item}"))).await?;
+    transaction
+        .send("invoices", None, Record::new(TimestampMs::NONE, format!("invoice for {item}")))
+        .await?;
     transaction.commit().await
 }

@@ -49,10 +49,17 @@ macro_rules! ask {
         let client = &$admin.client;
         let message = $message;
         client
-            .any_node(0, $what, client.deadline(), $retry, |connection: Connection, within: Duration| {
-                let request: ::tonic::Request<_> = client.timed_request(message.clone(), within);
-                async move { services::$service(connection.channel).$method(request).await }
-            })
+            .any_node(
+                0,
+                $what,
+                client.deadline(),
+                $retry,
+                |connection: Connection, within: Duration| {
+                    let request: ::tonic::Request<_> =
+                        client.timed_request(message.clone(), within);
+                    async move { services::$service(connection.channel).$method(request).await }
+                },
+            )
             .await
     }};
 }
@@ -124,9 +131,13 @@ impl Admin {
     ///
     /// # Errors
     /// `timeout`.
-    pub async fn page_of_topics(&self, mut request: v1::ListTopicsRequest) -> Result<v1::ListTopicsResponse, Error> {
+    pub async fn page_of_topics(
+        &self,
+        mut request: v1::ListTopicsRequest,
+    ) -> Result<v1::ListTopicsResponse, Error> {
         request.max_age_ms = request.max_age_ms.max(self.max_age_ms);
-        ask!(self, "listing the topics", Retry::Always, admin_client.list_topics(request)).map_err(Error::of_read)
+        ask!(self, "listing the topics", Retry::Always, admin_client.list_topics(request))
+            .map_err(Error::of_read)
     }
 
     /// One topic with the state of its partitions.
@@ -135,11 +146,18 @@ impl Admin {
     /// `unknown_topic`, `timeout`.
     pub async fn describe_topic(&self, name: &str) -> Result<v1::TopicDescription, Error> {
         let name = topic_name(name)?;
-        let request = v1::DescribeTopicRequest { topic: Some((&TopicRef::Name(name.clone())).into()) };
+        let request =
+            v1::DescribeTopicRequest { topic: Some((&TopicRef::Name(name.clone())).into()) };
         let read = || async {
-            ask!(self, "describing the topic", Retry::Always, admin_client.describe_topic(request.clone()))
+            ask!(
+                self,
+                "describing the topic",
+                Retry::Always,
+                admin_client.describe_topic(request.clone())
+            )
         };
-        let missing = || Error::rejected(ErrorCode::Internal, "the node answered without the topic");
+        let missing =
+            || Error::rejected(ErrorCode::Internal, "the node answered without the topic");
         self.read_topic(Some(&name), self.client.deadline(), read).await?.topic.ok_or_else(missing)
     }
 
@@ -153,7 +171,9 @@ impl Admin {
         let mut backoff = backoff(random_seed());
         loop {
             match (read().await, name) {
-                (Err(error), Some(name)) if error.code() == ErrorCode::UnknownTopic && !deadline.has_passed() => {
+                (Err(error), Some(name))
+                    if error.code() == ErrorCode::UnknownTopic && !deadline.has_passed() =>
+                {
                     // Only the metadata group can say for certain that there is no such topic.
                     self.client.refresh(name, false, Instant::now(), deadline).await?;
                     deadline.sleep(backoff.step()).await;
@@ -181,7 +201,8 @@ impl Admin {
     pub async fn refresh_topic(&self, name: &str, age: Duration) -> Result<u32, Error> {
         let client = &self.client;
         let name = topic_name(name)?;
-        let known = client.view().topics.get(&name).filter(|topic| topic.asked_at.elapsed() < age).cloned();
+        let known =
+            client.view().topics.get(&name).filter(|topic| topic.asked_at.elapsed() < age).cloned();
         let since = Instant::now().checked_sub(age).unwrap_or_else(Instant::now);
         let topic = match known {
             Some(topic) => topic,
@@ -213,7 +234,11 @@ impl Admin {
         if !partitions.is_empty() {
             let topic = client.topic(&name, false, deadline).await?;
             match client.leader_offsets(&topic, &partitions, query, deadline).await {
-                Err(error) if matches!(error.code(), ErrorCode::UnknownTopic | ErrorCode::UnknownPartition) => {}
+                Err(error)
+                    if matches!(
+                        error.code(),
+                        ErrorCode::UnknownTopic | ErrorCode::UnknownPartition
+                    ) => {}
                 found => return found,
             }
         }
@@ -232,14 +257,19 @@ impl Admin {
         self.allocate_within(count, self.client.deadline()).await
     }
 
-    pub(crate) async fn allocate_within(&self, count: u32, deadline: Deadline) -> Result<(ProducerId, u32), Error> {
+    pub(crate) async fn allocate_within(
+        &self,
+        count: u32,
+        deadline: Deadline,
+    ) -> Result<(ProducerId, u32), Error> {
         let request = v1::AllocateProducerIdRequest { count };
         let client = &self.client;
         let call = |connection: Connection, within: Duration| {
             let request = client.timed_request(request, within);
             async move { services::admin_client(connection.channel).allocate_producer_id(request).await }
         };
-        let answer = client.any_node(0, "taking a producer id", deadline, Retry::Always, call).await?;
+        let answer =
+            client.any_node(0, "taking a producer id", deadline, Retry::Always, call).await?;
         if answer.first_producer_id < 0 || answer.count == 0 {
             return Err(Error::rejected(ErrorCode::Internal, "the node gave no producer id"));
         }
@@ -251,7 +281,11 @@ impl Admin {
     ///
     /// # Errors
     /// `timeout`.
-    pub async fn metadata(&self, topics: &[&str], all_topics: bool) -> Result<v1::MetadataResponse, Error> {
+    pub async fn metadata(
+        &self,
+        topics: &[&str],
+        all_topics: bool,
+    ) -> Result<v1::MetadataResponse, Error> {
         let topics = topics.iter().map(|name| Ok((&TopicRef::Name(topic_name(name)?)).into()));
         let topics = topics.collect::<Result<_, Error>>()?;
         let request = v1::MetadataRequest { topics, all_topics, ..v1::MetadataRequest::default() };
@@ -274,7 +308,8 @@ impl Admin {
     /// `timeout` if no node answers.
     pub async fn status(&self) -> Result<v1::StatusResponse, Error> {
         let request = v1::StatusRequest { max_age_ms: self.max_age_ms };
-        let answer = ask!(self, "asking for the status", Retry::Always, cluster_client.status(request));
+        let answer =
+            ask!(self, "asking for the status", Retry::Always, cluster_client.status(request));
         answer.map_err(Error::of_read)
     }
 
@@ -284,7 +319,8 @@ impl Admin {
     /// `timeout` if no node answers.
     pub async fn nodes(&self) -> Result<Vec<v1::NodeStatus>, Error> {
         let request = v1::ListNodesRequest { max_age_ms: self.max_age_ms };
-        let answer = ask!(self, "listing the nodes", Retry::Always, cluster_client.list_nodes(request));
+        let answer =
+            ask!(self, "listing the nodes", Retry::Always, cluster_client.list_nodes(request));
         Ok(answer.map_err(Error::of_read)?.nodes)
     }
 
@@ -295,7 +331,12 @@ impl Admin {
     /// `unsafe_refused` while a node runs an older version or doesn't answer; `timeout`.
     pub async fn finish_upgrade(&self, dry_run: bool) -> Result<v1::FinishUpgradeResponse, Error> {
         let request = v1::FinishUpgradeRequest { dry_run };
-        let answer = ask!(self, "finishing the upgrade", Retry::Always, admin_client.finish_upgrade(request));
+        let answer = ask!(
+            self,
+            "finishing the upgrade",
+            Retry::Always,
+            admin_client.finish_upgrade(request)
+        );
         answer.map_err(|error| match error.code() {
             ErrorCode::Unsupported => {
                 let text =
@@ -347,5 +388,6 @@ impl Admin {
 
 /// Checks a topic's name before anything is sent.
 pub(crate) fn topic_name(name: &str) -> Result<TopicName, Error> {
-    TopicName::new(name).map_err(|error| Error::rejected(ErrorCode::InvalidTopicName, error.to_string()))
+    TopicName::new(name)
+        .map_err(|error| Error::rejected(ErrorCode::InvalidTopicName, error.to_string()))
 }

@@ -13,7 +13,9 @@ use crate::turns::Turns;
 use bytes::Bytes;
 use dlog_core::batch::{BatchLimits, validate};
 use dlog_core::recovery_gaps::{self, RecoveryGaps};
-use dlog_core::{BatchHeader, ErrorCode, ErrorDetail, NodeId, Offset, PartitionIndex, Stage, TopicId, TopicName};
+use dlog_core::{
+    BatchHeader, ErrorCode, ErrorDetail, NodeId, Offset, PartitionIndex, Stage, TopicId, TopicName,
+};
 use dlog_protocol::{TopicRef, services, status, v1};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -70,7 +72,13 @@ pub struct BatchStream {
 
 impl BatchStream {
     /// A stream with the client's isolation. It fails if it doesn't advance for `timeout`.
-    pub fn new(client: &Client, name: TopicName, id: TopicId, partition: u32, timeout: Duration) -> BatchStream {
+    pub fn new(
+        client: &Client,
+        name: TopicName,
+        id: TopicId,
+        partition: u32,
+        timeout: Duration,
+    ) -> BatchStream {
         let request = v1::ConsumeRequest {
             topic: Some((&TopicRef::Id(id)).into()),
             partition,
@@ -111,7 +119,12 @@ impl BatchStream {
     #[must_use]
     pub fn at_survivor(mut self, name: &str, address: &str) -> BatchStream {
         self.request.past_open_transactions = true;
-        self.node = Some(NodeInfo { id: NodeId(0), name: name.into(), address: address.into(), rack: String::new() });
+        self.node = Some(NodeInfo {
+            id: NodeId(0),
+            name: name.into(),
+            address: address.into(),
+            rack: String::new(),
+        });
         self
     }
 
@@ -174,18 +187,22 @@ impl BatchStream {
 
     /// Waits for one response of one replica. After an error, call [`BatchStream::recover`].
     pub(crate) async fn attempt(&mut self) -> Result<Option<CheckedBatches>, Error> {
-        self.deadline = self.deadline.later_by(self.idle_since.take().map_or(Duration::ZERO, |since| since.elapsed()));
+        self.deadline = self
+            .deadline
+            .later_by(self.idle_since.take().map_or(Duration::ZERO, |since| since.elapsed()));
         let Some(answer) = self.receive().await? else { return Ok(None) };
         let answer = self.check(answer)?;
         // Without `follow`, a response that only shows that the replica is alive gains no time.
         if self.request.follow || answer.marks.next_offset > self.request.from {
             let is_unbounded = self.request.follow || self.is_patient;
-            self.deadline = if is_unbounded { Deadline::never() } else { Deadline::after(self.timeout) };
+            self.deadline =
+                if is_unbounded { Deadline::never() } else { Deadline::after(self.timeout) };
             self.tries.reset();
             self.turns.succeeded();
             self.failing_since = None;
         }
-        (self.request.from, self.idle_since) = (self.request.from.max(answer.marks.next_offset), Some(Instant::now()));
+        (self.request.from, self.idle_since) =
+            (self.request.from.max(answer.marks.next_offset), Some(Instant::now()));
         Ok(Some(answer))
     }
 
@@ -204,7 +221,11 @@ impl BatchStream {
             _ if self.is_patient && self.deadline.has_passed() => return Err(error),
             // A node may not know an added partition yet.
             ErrorCode::UnknownPartition if self.is_patient => error,
-            _ => self.tries.judge(error).inspect_err(|error| _ = self.take_hint(error)).map_err(Error::of_read)?,
+            _ => self
+                .tries
+                .judge(error)
+                .inspect_err(|error| _ = self.take_hint(error))
+                .map_err(Error::of_read)?,
         };
         self.pause(error).await
     }
@@ -224,9 +245,14 @@ impl BatchStream {
         self.close();
         let failed_at = Instant::now();
         let hinted = self.take_hint(&error);
-        let what = format!("reading {}/{} from offset {}", self.name, self.request.partition, self.request.from);
+        let what = format!(
+            "reading {}/{} from offset {}",
+            self.name, self.request.partition, self.request.from
+        );
         let deadline = if self.is_patient { Deadline::never() } else { self.deadline };
-        if self.tries.pause(error, hinted, &what, deadline).await.map_err(Error::of_read)? == Next::Ask {
+        if self.tries.pause(error, hinted, &what, deadline).await.map_err(Error::of_read)?
+            == Next::Ask
+        {
             self.stale_since = Some(failed_at);
         }
         self.turns.failed();
@@ -258,12 +284,15 @@ impl BatchStream {
             }
             return Ok(node.clone());
         }
-        let leader = self.client.leader(name, self.id, partition, self.stale_since.take(), within).await;
+        let leader =
+            self.client.leader(name, self.id, partition, self.stale_since.take(), within).await;
         let choose = |replicas: &_, leader| self.turns.choose(self.clock.now(), replicas, leader);
         self.client.replica_in_turn((name, partition), leader, self.rack.as_deref(), choose)
     }
 
-    async fn call(&mut self) -> Result<(NodeInfo, Streaming<v1::ConsumeResponse>, StreamPermit), Error> {
+    async fn call(
+        &mut self,
+    ) -> Result<(NodeInfo, Streaming<v1::ConsumeResponse>, StreamPermit), Error> {
         let node = self.replica().await?;
         let connections = self.client.connections();
         let asked_at = Instant::now();
@@ -271,15 +300,18 @@ impl BatchStream {
         self.deadline = self.deadline.later_by(asked_at.elapsed());
         let request = self.client.request(self.request.clone());
         let within = self.within(OPENING);
-        let connection = connections.get_for(&node.address, &permit, Deadline::after(within)).await?;
+        let connection =
+            connections.get_for(&node.address, &permit, Deadline::after(within)).await?;
         let mut log = services::log_client(connection.channel.clone());
         let call = async move {
             let response = log.consume(request).await?;
-            let gaps = response.metadata().get(recovery_gaps::HEADER).and_then(|text| text.to_str().ok());
+            let gaps =
+                response.metadata().get(recovery_gaps::HEADER).and_then(|text| text.to_str().ok());
             let gaps = gaps.map(RecoveryGaps::parse).unwrap_or_default();
             Ok(response.map(|answers| (answers, permit, gaps)))
         };
-        let (answers, permit, gaps) = self.client.call_on(&connection, &node.address, within, call).await?;
+        let (answers, permit, gaps) =
+            self.client.call_on(&connection, &node.address, within, call).await?;
         self.gaps = gaps;
         Ok((node, answers, permit))
     }
@@ -295,7 +327,9 @@ impl BatchStream {
         let (code, text) = match tokio::time::timeout(within, answers.message()).await {
             Ok(Ok(None)) if !is_at_end => (ErrorCode::Unavailable, "ended the stream too early"),
             Ok(answer) => {
-                return answer.map_err(|failure| Error::new(self.client.of_open_stream(status::from_status(&failure))));
+                return answer.map_err(|failure| {
+                    Error::new(self.client.of_open_stream(status::from_status(&failure)))
+                });
             }
             Err(_) => {
                 self.client.connections().avoid(address);
@@ -320,7 +354,9 @@ impl BatchStream {
                 Err(text) if batches.is_empty() => {
                     let topic = &self.name;
                     let partition = self.request.partition;
-                    let text = format!("what was read of {topic}/{partition} at offset {next} is damaged: {text}");
+                    let text = format!(
+                        "what was read of {topic}/{partition} at offset {next} is damaged: {text}"
+                    );
                     return Err(Error::rejected(ErrorCode::CorruptData, text));
                 }
                 Err(_) => {
@@ -335,7 +371,12 @@ impl BatchStream {
 
 /// Checks a batch of a response that is read up to `next`, and ends at `end`. No CRC covers a batch's
 /// offset, and one that is too great would look like a gap.
-pub(crate) fn check_batch(batch: &Bytes, next: Offset, end: Offset, is_first: bool) -> Result<BatchHeader, String> {
+pub(crate) fn check_batch(
+    batch: &Bytes,
+    next: Offset,
+    end: Offset,
+    is_first: bool,
+) -> Result<BatchHeader, String> {
     let header = validate(batch, BatchLimits::HARD).map_err(|error| error.to_string())?;
     let first = header.base_offset;
     let after = header.next_offset();

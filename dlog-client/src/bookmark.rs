@@ -28,9 +28,16 @@ impl Bookmark {
         let (text, is_of_all) = text.strip_suffix(",*").map_or((text, false), |text| (text, true));
         let one = |part: &str| {
             let (partition, offset) = part.split_once(':')?;
-            Some((partition.parse().ok()?, offset.parse().ok().filter(|offset| *offset <= Offset::MAX.0)?))
+            Some((
+                partition.parse().ok()?,
+                offset.parse().ok().filter(|offset| *offset <= Offset::MAX.0)?,
+            ))
         };
-        Some(Bookmark { offsets: text.split(',').map(one).collect::<Option<_>>()?, is_of_all, topic })
+        Some(Bookmark {
+            offsets: text.split(',').map(one).collect::<Option<_>>()?,
+            is_of_all,
+            topic,
+        })
     }
 }
 
@@ -52,13 +59,28 @@ mod tests {
 
     #[test]
     fn every_form_is_read_as_it_was_written() {
-        let whole = Bookmark { offsets: [(0, 17), (3, 5)].into(), is_of_all: true, topic: Some(TopicId(7)) };
+        let whole = Bookmark {
+            offsets: [(0, 17), (3, 5)].into(),
+            is_of_all: true,
+            topic: Some(TopicId(7)),
+        };
         assert_eq!(Bookmark::parse("0:17,3:5,*@7"), Some(whole));
         for text in ["0:17,3:5,*@7", "0:17,3:5@7", "0:17,*", "0:17,3:5"] {
             assert_eq!(Bookmark::parse(text).expect(text).to_string(), text);
         }
-        for other in ["earliest", "-10", "17", "@2013-07-01T00:00:00Z", "@7", "0:x", "", "0:1,", "*@7", "0:1@", "0:1@x"]
-        {
+        for other in [
+            "earliest",
+            "-10",
+            "17",
+            "@2013-07-01T00:00:00Z",
+            "@7",
+            "0:x",
+            "",
+            "0:1,",
+            "*@7",
+            "0:1@",
+            "0:1@x",
+        ] {
             assert_eq!(Bookmark::parse(other), None, "{other}");
         }
     }

@@ -17,7 +17,9 @@ use crate::retry::{Tries, more_telling};
 use crate::security::Security;
 use crate::table::Sequences;
 use crate::tokens::{self, Tokens};
-use dlog_core::{ErrorCode, ErrorDetail, NodeId, Offset, Outcome, PartitionIndex, Stage, TopicId, TopicName};
+use dlog_core::{
+    ErrorCode, ErrorDetail, NodeId, Offset, Outcome, PartitionIndex, Stage, TopicId, TopicName,
+};
 use dlog_protocol::bearer::{Bearer, Password};
 use dlog_protocol::token::Token;
 use dlog_protocol::{ClusterId, Isolation, TopicRef, status, v1};
@@ -107,11 +109,18 @@ impl Client {
             options.servers.extend(login.iter().flat_map(Login::servers).cloned());
         }
         if options.servers.is_empty() {
-            return Err(Error::rejected(ErrorCode::InvalidArgument, "no server is given; give host:port of any node"));
+            return Err(Error::rejected(
+                ErrorCode::InvalidArgument,
+                "no server is given; give host:port of any node",
+            ));
         }
         let (tls, token) = login.map(|login| (login.tls, login.token)).unzip();
         let connections = Arc::new(Connections::new(&options, tls, router));
-        Ok(Client::over(connections, options, token.flatten().map(Bearer::Token).map(Tokens::fixed)))
+        Ok(Client::over(
+            connections,
+            options,
+            token.flatten().map(Bearer::Token).map(Tokens::fixed),
+        ))
     }
 
     /// A client for another user, for use in a gateway. It shares this client's connections, but no
@@ -143,13 +152,24 @@ impl Client {
 
     pub(crate) fn with_token(&self, token: Arc<Tokens>) -> Result<Client, Error> {
         if !self.connections().are_encrypted() {
-            return Err(Error::rejected(ErrorCode::InvalidArgument, "a token is never sent without TLS"));
+            return Err(Error::rejected(
+                ErrorCode::InvalidArgument,
+                "a token is never sent without TLS",
+            ));
         }
-        let client = Client::over(Arc::clone(&self.inner.connections), self.inner.options.clone(), Some(token));
+        let client = Client::over(
+            Arc::clone(&self.inner.connections),
+            self.inner.options.clone(),
+            Some(token),
+        );
         Ok(Client { isolation: self.isolation, selection: self.selection.clone(), ..client })
     }
 
-    fn over(connections: Arc<Connections>, options: ClientOptions, token: Option<Arc<Tokens>>) -> Client {
+    fn over(
+        connections: Arc<Connections>,
+        options: ClientOptions,
+        token: Option<Arc<Tokens>>,
+    ) -> Client {
         let inner = Inner {
             view: Mutex::new(View { cluster_id: options.cluster_id, ..View::default() }),
             connections,
@@ -160,7 +180,11 @@ impl Client {
             renewing: AtomicBool::new(false),
             sequences: Sequences::default(),
         };
-        Client { inner: Arc::new(inner), isolation: Isolation::Committed, selection: Arc::default() }
+        Client {
+            inner: Arc::new(inner),
+            isolation: Isolation::Committed,
+            selection: Arc::default(),
+        }
     }
 
     /// Returns the client once a node has answered it.
@@ -331,7 +355,8 @@ impl Client {
     ) -> Result<T, Error> {
         let (sender, answer) = oneshot::channel();
         spawn_boxed(Box::pin(async move { drop(sender.send(call.await)) }));
-        let answered = async { answer.await.unwrap_or_else(|_| Err(Status::cancelled("the runtime ends"))) };
+        let answered =
+            async { answer.await.unwrap_or_else(|_| Err(Status::cancelled("the runtime ends"))) };
         match tokio::time::timeout(within, answered).await {
             Ok(Ok(response)) => Ok(response.into_inner()),
             Ok(Err(status)) => {
@@ -345,7 +370,11 @@ impl Client {
             Err(_) => {
                 self.connections().avoid(address);
                 let message = format!("{address} gave no answer in time");
-                Err(Error::new(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Connection, message)))
+                Err(Error::new(ErrorDetail::unknown(
+                    ErrorCode::Timeout,
+                    Stage::Connection,
+                    message,
+                )))
             }
         }
     }
@@ -406,8 +435,10 @@ impl Client {
         let asked_at = Instant::now();
         let first = self.inner.turn.fetch_add(1, Ordering::Relaxed);
         let ask = |connection, within| self.ask_metadata(connection, &request, within);
-        let answer = self.any_node(first, "finding the cluster", deadline, Retry::Always, ask).await;
-        let answer = self.unless_cut_off(answer.map_err(Error::of_read)?, &request, deadline).await.metadata;
+        let answer =
+            self.any_node(first, "finding the cluster", deadline, Retry::Always, ask).await;
+        let answer =
+            self.unless_cut_off(answer.map_err(Error::of_read)?, &request, deadline).await.metadata;
         self.view().learn(&answer, asked_at)?;
         Ok(answer)
     }
@@ -416,7 +447,12 @@ impl Client {
     ///
     /// # Errors
     /// `unknown_topic` only if the metadata group says so; otherwise as [`Client::metadata`].
-    pub(crate) async fn topic(&self, name: &TopicName, create: bool, deadline: Deadline) -> Result<Arc<Topic>, Error> {
+    pub(crate) async fn topic(
+        &self,
+        name: &TopicName,
+        create: bool,
+        deadline: Deadline,
+    ) -> Result<Arc<Topic>, Error> {
         let known = self.view().topics.get(name).cloned();
         match known {
             Some(topic) => {
@@ -429,7 +465,8 @@ impl Client {
 
     /// Fetches a topic's metadata again if it is old. The caller uses the old metadata meanwhile.
     fn renew(&self, topic: &Topic) {
-        if topic.asked_at.elapsed() < TOPIC_AGE || self.inner.renewing.swap(true, Ordering::Relaxed) {
+        if topic.asked_at.elapsed() < TOPIC_AGE || self.inner.renewing.swap(true, Ordering::Relaxed)
+        {
             return;
         }
         let client = self.clone();
@@ -454,12 +491,17 @@ impl Client {
         let Some(_alone) = deadline.bound(self.inner.refreshing.lock()).await else {
             return Err(Error::timeout(Outcome::Rejected, "finding the topic", None));
         };
-        let known = |view: &View| view.topics.get(name).filter(|topic| topic.asked_at >= since).cloned();
+        let known =
+            |view: &View| view.topics.get(name).filter(|topic| topic.asked_at >= since).cloned();
         if let Some(topic) = known(&self.view()) {
             return Ok(topic);
         }
         let topics = vec![v1::TopicSelector::from(&TopicRef::Name(name.clone()))];
-        let request = v1::MetadataRequest { topics, create_missing: create, ..v1::MetadataRequest::default() };
+        let request = v1::MetadataRequest {
+            topics,
+            create_missing: create,
+            ..v1::MetadataRequest::default()
+        };
         let answer = self.metadata(request.clone(), deadline).await?;
         if answer.topics.is_empty() {
             // This node may not know a new topic yet, so ask for fresh metadata.
@@ -500,16 +542,27 @@ impl Client {
     }
 
     /// Updates the cache from a node's error. Returns `true` if the error named a known leader.
-    pub(crate) fn take_hint(&self, name: &TopicName, partition: PartitionIndex, error: &Error) -> bool {
+    pub(crate) fn take_hint(
+        &self,
+        name: &TopicName,
+        partition: PartitionIndex,
+        error: &Error,
+    ) -> bool {
         if error.code() == ErrorCode::UnknownTopic && error.stage() != Stage::Client {
             // The next request must find the topic that has the name now.
             self.view().forget_topic(name);
         }
         let Some(leader) = error.leader() else { return false };
         let mut view = self.view();
-        if let Some(address) = error.detail().leader_address.as_ref().filter(|address| !address.is_empty()) {
-            let unknown =
-                || NodeInfo { id: leader, name: format!("node {leader}"), address: String::new(), rack: String::new() };
+        if let Some(address) =
+            error.detail().leader_address.as_ref().filter(|address| !address.is_empty())
+        {
+            let unknown = || NodeInfo {
+                id: leader,
+                name: format!("node {leader}"),
+                address: String::new(),
+                rack: String::new(),
+            };
             // The leader may have moved, and the node that says this may be at its old address.
             view.nodes.entry(leader).or_insert_with(unknown).address.clone_from(address);
         }
@@ -537,7 +590,9 @@ impl Client {
         }
         self.metadata(v1::MetadataRequest::default(), deadline).await?;
         let node = self.view().node_by_name(name);
-        node.ok_or_else(|| Error::rejected(ErrorCode::UnknownNode, format!("there is no node {name:?}")))
+        node.ok_or_else(|| {
+            Error::rejected(ErrorCode::UnknownNode, format!("there is no node {name:?}"))
+        })
     }
 
     pub(crate) fn node_by_id(&self, id: NodeId) -> Option<NodeInfo> {
@@ -552,8 +607,15 @@ impl Client {
         let mut seen = BTreeSet::new();
         let mut addresses: Vec<String> = {
             let view = self.view();
-            let all = self.inner.options.servers.iter().chain(view.nodes.values().map(|node| &node.address));
-            all.filter(|address| !address.is_empty() && seen.insert((*address).clone())).cloned().collect()
+            let all = self
+                .inner
+                .options
+                .servers
+                .iter()
+                .chain(view.nodes.values().map(|node| &node.address));
+            all.filter(|address| !address.is_empty() && seen.insert((*address).clone()))
+                .cloned()
+                .collect()
         };
         let first = first % addresses.len().max(1);
         addresses.rotate_left(first);

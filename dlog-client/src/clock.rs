@@ -70,7 +70,8 @@ mod tests {
     #[test]
     fn a_pause_of_the_process_hardly_counts() {
         let mut last_read = LastRead::default();
-        let mut look = |seconds: f64| last_read.advance(Duration::from_secs_f64(seconds)).0 as f64 / 1e9;
+        let mut look =
+            |seconds: f64| last_read.advance(Duration::from_secs_f64(seconds)).0 as f64 / 1e9;
         assert_eq!([0.5, 1.0, 1.5].map(&mut look), [0.5, 1.0, 1.5]);
         // Stopped for an hour.
         assert_eq!([3601.5, 3602.0].map(look), [2.5, 3.0]);

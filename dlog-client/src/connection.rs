@@ -65,7 +65,11 @@ struct Slot {
 }
 
 impl Connections {
-    pub(crate) fn new(options: &ClientOptions, tls: Option<TlsClient>, router: Option<Router>) -> Connections {
+    pub(crate) fn new(
+        options: &ClientOptions,
+        tls: Option<TlsClient>,
+        router: Option<Router>,
+    ) -> Connections {
         Connections {
             tls,
             router,
@@ -107,17 +111,31 @@ impl Connections {
         permit: &StreamPermit,
         deadline: Deadline,
     ) -> Result<Connection, Error> {
-        self.on(Target { address: address.to_owned(), reading: Some(permit.connection()) }, deadline).await
+        self.on(
+            Target { address: address.to_owned(), reading: Some(permit.connection()) },
+            deadline,
+        )
+        .await
     }
 
     /// Opens a connection for streams of records that is neither shared nor kept.
-    pub(crate) async fn open_unshared(&self, address: &str, deadline: Deadline) -> Result<Channel, Error> {
+    pub(crate) async fn open_unshared(
+        &self,
+        address: &str,
+        deadline: Deadline,
+    ) -> Result<Channel, Error> {
         let target = Target { address: address.to_owned(), reading: Some(0) };
         self.open(&target, deadline.remaining(self.connect_timeout)).await
     }
 
     async fn on(&self, target: Target, deadline: Deadline) -> Result<Connection, Error> {
-        let slot = self.slots.lock().unwrap_or_else(PoisonError::into_inner).entry(target.clone()).or_default().clone();
+        let slot = self
+            .slots
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .entry(target.clone())
+            .or_default()
+            .clone();
         let mut slot = slot.lock().await;
         if let Some(open) = &slot.open {
             return Ok(open.clone());
@@ -146,7 +164,12 @@ impl Connections {
     /// Drops a connection that failed. The next caller gets a new one.
     pub(crate) async fn forget(&self, connection: &Connection) {
         self.avoid(&connection.target.address);
-        let slot = self.slots.lock().unwrap_or_else(PoisonError::into_inner).get(&connection.target).cloned();
+        let slot = self
+            .slots
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&connection.target)
+            .cloned();
         if let Some(slot) = slot {
             let mut slot = slot.lock().await;
             if slot.open.as_ref().is_some_and(|open| open.number == connection.number) {
@@ -157,7 +180,10 @@ impl Connections {
 
     /// Notes that this address failed, so that it is tried last for a while.
     pub(crate) fn avoid(&self, address: &str) {
-        self.avoided.lock().unwrap_or_else(PoisonError::into_inner).insert(address.to_owned(), Instant::now());
+        self.avoided
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(address.to_owned(), Instant::now());
     }
 
     /// Whether an address has failed since a connection to it was last opened.
@@ -181,12 +207,23 @@ impl Connections {
             // The caller made no mistake: the cluster metadata has no address yet for a node that
             // was admitted but hasn't registered.
             let message = "the node has not said yet where it is reached: it is just joining";
-            return Err(Error::new(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, message)));
+            return Err(Error::new(ErrorDetail::rejected(
+                ErrorCode::Unavailable,
+                Stage::Connection,
+                message,
+            )));
         }
         let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|_| {
-            Error::rejected(ErrorCode::InvalidArgument, format!("{address:?} is no address; give host:port"))
+            Error::rejected(
+                ErrorCode::InvalidArgument,
+                format!("{address:?} is no address; give host:port"),
+            )
         })?;
-        let window = if target.reading.is_some() { stream_permits::WINDOW_BYTES } else { GRPC_CONNECTION_WINDOW_BYTES };
+        let window = if target.reading.is_some() {
+            stream_permits::WINDOW_BYTES
+        } else {
+            GRPC_CONNECTION_WINDOW_BYTES
+        };
         let endpoint = endpoint
             .connect_timeout(self.connect_timeout)
             .tcp_nodelay(true)
@@ -200,13 +237,19 @@ impl Connections {
             let message = format!("no connection to {address}: {reason}");
             Error::new(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, message))
         };
-        match tokio::time::timeout(until.remaining(within), tls::connect(&endpoint, self.tls.as_ref())).await {
+        match tokio::time::timeout(
+            until.remaining(within),
+            tls::connect(&endpoint, self.tls.as_ref()),
+        )
+        .await
+        {
             Ok(Ok(channel)) => Ok(channel),
             Ok(Err(error)) => Err(failed(innermost(&error))),
             // A slow lookup goes on, so that a later attempt has its result.
-            Err(_) => {
-                Err(failed(names::trouble_of(&address).unwrap_or_else(|| format!("no answer within {within:?}"))))
-            }
+            Err(_) => Err(failed(
+                names::trouble_of(&address)
+                    .unwrap_or_else(|| format!("no answer within {within:?}")),
+            )),
         }
     }
 }

@@ -237,14 +237,24 @@ impl Consumer {
             None => None,
         };
         let mut warnings = Vec::new();
-        warnings.extend(options.prefer_rack.as_ref().and_then(|rack| empty_rack(&client, rack, &topic, &partitions)));
-        let wanted = range::Wanted { partitions: &partitions, starts, ends: None, options: &options };
-        let ranges = range::find(&client, &topic, wanted, node.as_ref(), deadline, &mut warnings).await?;
-        let ranges = BTreeMap::from_iter(partitions.iter().map(|partition| partition.0).zip(ranges));
-        let positions = ranges.iter().map(|(partition, range)| (*partition, range.position.next)).collect();
+        warnings.extend(
+            options
+                .prefer_rack
+                .as_ref()
+                .and_then(|rack| empty_rack(&client, rack, &topic, &partitions)),
+        );
+        let wanted =
+            range::Wanted { partitions: &partitions, starts, ends: None, options: &options };
+        let ranges =
+            range::find(&client, &topic, wanted, node.as_ref(), deadline, &mut warnings).await?;
+        let ranges =
+            BTreeMap::from_iter(partitions.iter().map(|partition| partition.0).zip(ranges));
+        let positions =
+            ranges.iter().map(|(partition, range)| (*partition, range.position.next)).collect();
         let is_selective = !client.selection().is_everything();
         let (paused, left_out) = Default::default();
-        let mut plan = Plan { client, topic, node, options: Arc::new(options), ranges, paused, left_out };
+        let mut plan =
+            Plan { client, topic, node, options: Arc::new(options), ranges, paused, left_out };
         let (chunks, readers) = plan.start();
         Ok(Consumer {
             plan,
@@ -281,7 +291,9 @@ impl Consumer {
     /// The next offset of each partition. [`Client::consumer_at`] continues from there.
     pub fn positions(&self) -> BTreeMap<u32, Offset> {
         let mut positions = self.positions.clone();
-        positions.extend(self.current.front().map(|next| (next.partition, next.offset)).or(self.chunk_end));
+        positions.extend(
+            self.current.front().map(|next| (next.partition, next.offset)).or(self.chunk_end),
+        );
         positions
     }
 
@@ -315,7 +327,8 @@ impl Stream for Consumer {
                 Some(Ok(chunk)) => {
                     self.warnings.extend(chunk.warning);
                     self.note_move(chunk.moved);
-                    let end = chunk.records.back().map(|last| (last.partition, last.offset.plus(1)));
+                    let end =
+                        chunk.records.back().map(|last| (last.partition, last.offset.plus(1)));
                     let end = end.or(chunk.passed);
                     self.passed.extend(chunk.passed);
                     if let Some((partition, next)) = std::mem::replace(&mut self.chunk_end, end) {
@@ -360,14 +373,23 @@ async fn chosen(
         let mut replicas = topic.route(*partition)?.replicas.clone();
         if !replicas.contains(&node.id) {
             // The replica may have moved to this node since the metadata was cached.
-            let newer = client.refresh(&topic.name, false, Instant::now(), deadline).await.map_err(Error::of_read)?;
+            let newer = client
+                .refresh(&topic.name, false, Instant::now(), deadline)
+                .await
+                .map_err(Error::of_read)?;
             replicas = newer.route(*partition)?.replicas.clone();
         }
         if !replicas.contains(&node.id) {
-            let names: Vec<String> =
-                replicas.iter().filter_map(|id| client.node_by_id(*id)).map(|node| node.name).collect();
+            let names: Vec<String> = replicas
+                .iter()
+                .filter_map(|id| client.node_by_id(*id))
+                .map(|node| node.name)
+                .collect();
             let permit = format!("{}/{partition}", topic.name);
-            let message = format!("node {name} has no replica of {permit}; there is one on {}", names.join(", "));
+            let message = format!(
+                "node {name} has no replica of {permit}; there is one on {}",
+                names.join(", ")
+            );
             return Err(Error::rejected(ErrorCode::InvalidArgument, message));
         }
     }
@@ -375,18 +397,26 @@ async fn chosen(
 }
 
 /// The warning if some partitions have no replica in the preferred rack.
-fn empty_rack(client: &Client, rack: &str, topic: &Topic, partitions: &[PartitionIndex]) -> Option<String> {
+fn empty_rack(
+    client: &Client,
+    rack: &str,
+    topic: &Topic,
+    partitions: &[PartitionIndex],
+) -> Option<String> {
     let stands_there = |id: &NodeId| client.node_by_id(*id).is_some_and(|node| node.rack == rack);
     let without = |partition: &&PartitionIndex| {
         topic.route(**partition).is_ok_and(|route| !route.replicas.iter().any(stands_there))
     };
-    let empty: Vec<String> = partitions.iter().filter(without).map(PartitionIndex::to_string).collect();
+    let empty: Vec<String> =
+        partitions.iter().filter(without).map(PartitionIndex::to_string).collect();
     if empty.is_empty() {
         return None;
     }
     let name = &topic.name;
     let which = empty.join(", ");
-    Some(format!("no replica of partition {which} of {name} stands in rack {rack}: other replicas are read"))
+    Some(format!(
+        "no replica of partition {which} of {name} stands in rack {rack}: other replicas are read"
+    ))
 }
 
 /// The warning for offsets that were skipped.
@@ -395,8 +425,15 @@ fn jumped(topic: &str, partition: PartitionIndex, from: Offset, to: Offset) -> S
 }
 
 /// The error for an offset that can't be read.
-fn out_of_range(topic: &str, partition: PartitionIndex, offset: Offset, log_start: Offset, end: Offset) -> Error {
-    let message =
-        format!("offset {offset} of {topic}/{partition} can't be read; there are {log_start} to {end}, exclusive");
+fn out_of_range(
+    topic: &str,
+    partition: PartitionIndex,
+    offset: Offset,
+    log_start: Offset,
+    end: Offset,
+) -> Error {
+    let message = format!(
+        "offset {offset} of {topic}/{partition} can't be read; there are {log_start} to {end}, exclusive"
+    );
     Error::rejected(ErrorCode::OffsetOutOfRange, message)
 }

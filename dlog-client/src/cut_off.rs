@@ -39,21 +39,33 @@ impl Client {
     }
 
     /// Replaces the answer of a node that is cut off with that of any node that isn't.
-    pub(crate) async fn unless_cut_off(&self, first: Answer, request: &v1::MetadataRequest, until: Deadline) -> Answer {
+    pub(crate) async fn unless_cut_off(
+        &self,
+        first: Answer,
+        request: &v1::MetadataRequest,
+        until: Deadline,
+    ) -> Answer {
         let is_alone = self.view().alone_at.is_some_and(|at| at.elapsed() < ALONE_FOR);
         if !first.is_cut_off || first.metadata.topics.is_empty() || is_alone {
             return first;
         }
         // Most of the time is left for working with the first answer.
         let within = until.remaining(4 * WAIT_MAX) / 4;
-        let others = first.metadata.nodes.iter().filter(|node| node.id != first.metadata.answered_by);
-        let addresses = BTreeSet::from_iter(others.map(|node| node.client_address.clone()).chain(self.addresses(0)));
+        let others =
+            first.metadata.nodes.iter().filter(|node| node.id != first.metadata.answered_by);
+        let addresses = BTreeSet::from_iter(
+            others.map(|node| node.client_address.clone()).chain(self.addresses(0)),
+        );
         let mut calls = JoinSet::new();
         for address in addresses {
             let client = self.clone();
             let request = request.clone();
             calls.spawn(async move {
-                client.call(&address, within, |connection| client.ask_metadata(connection, &request, within)).await
+                client
+                    .call(&address, within, |connection| {
+                        client.ask_metadata(connection, &request, within)
+                    })
+                    .await
             });
         }
         while let Some(ended) = calls.join_next().await {

@@ -39,7 +39,10 @@ impl Direct<'_> {
     ///
     /// # Errors
     /// `permission_denied`, `timeout`.
-    pub async fn metadata(self, request: v1::MetadataRequest) -> Result<v1::MetadataResponse, Error> {
+    pub async fn metadata(
+        self,
+        request: v1::MetadataRequest,
+    ) -> Result<v1::MetadataResponse, Error> {
         self.client.metadata(request, self.client.deadline()).await
     }
 }

@@ -64,7 +64,10 @@ fn invalid(message: impl Into<String>) -> Error {
 
 /// The library gives no details, so that they can't leak.
 fn library_failed<E>(_: E) -> Error {
-    Error::rejected(ErrorCode::Internal, "the cryptographic library failed; it may have no source of random numbers")
+    Error::rejected(
+        ErrorCode::Internal,
+        "the cryptographic library failed; it may have no source of random numbers",
+    )
 }
 
 /// SHA-256 of the joined parts.

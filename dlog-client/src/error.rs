@@ -50,7 +50,10 @@ impl Error {
         let stage = last.as_ref().map_or(Stage::Client, Error::stage);
         let mut detail = ErrorDetail::new(ErrorCode::Timeout, stage, outcome, message);
         detail.node = last.as_ref().and_then(|last| last.detail.node.clone());
-        Error { cause: last.map(|last| Arc::new(Error { is_cause: true, ..last })), ..Error::new(detail) }
+        Error {
+            cause: last.map(|last| Arc::new(Error { is_cause: true, ..last })),
+            ..Error::new(detail)
+        }
     }
 
     /// This timeout of `what`, given that an attempt before it may have been applied.
@@ -118,8 +121,12 @@ impl Error {
             ErrorCode::UnknownNode => "see `dlog node list`",
             ErrorCode::UnknownGroup => "see `dlog group list`",
             ErrorCode::GroupInUse => "see `dlog group describe --members`",
-            ErrorCode::NoLeader | ErrorCode::NotInSync | ErrorCode::DiskFull => "see `dlog cluster health`",
-            ErrorCode::Unavailable if self.stage() == Stage::Connection => "check --server, and that the node runs",
+            ErrorCode::NoLeader | ErrorCode::NotInSync | ErrorCode::DiskFull => {
+                "see `dlog cluster health`"
+            }
+            ErrorCode::Unavailable if self.stage() == Stage::Connection => {
+                "check --server, and that the node runs"
+            }
             ErrorCode::OffsetOutOfRange => "see `dlog offsets` for what can be read",
             ErrorCode::WrongCluster => "check --server: it names a node of another cluster",
             ErrorCode::Overloaded => "send more slowly, or raise the timeout",
@@ -152,7 +159,8 @@ impl Error {
 /// Whether another attempt may succeed. That depends on the code, and is also true for every error
 /// that a broken connection caused.
 pub(crate) fn is_retryable(detail: &ErrorDetail) -> bool {
-    let by_connection = matches!(detail.code, ErrorCode::Unavailable | ErrorCode::Timeout | ErrorCode::Overloaded);
+    let by_connection =
+        matches!(detail.code, ErrorCode::Unavailable | ErrorCode::Timeout | ErrorCode::Overloaded);
     detail.is_retryable() || (detail.stage == Stage::Connection && by_connection)
 }
 
@@ -164,8 +172,12 @@ impl From<ErrorDetail> for Error {
 
 impl From<Unverified> for Error {
     fn from(unverified: Unverified) -> Error {
-        let detail = ErrorDetail::rejected(ErrorCode::CorruptData, Stage::Client, unverified.to_string());
-        Error { unverified: Some(Arc::new(unverified)), ..Error::new(detail.with_reason(ErrorReason::Unverified)) }
+        let detail =
+            ErrorDetail::rejected(ErrorCode::CorruptData, Stage::Client, unverified.to_string());
+        Error {
+            unverified: Some(Arc::new(unverified)),
+            ..Error::new(detail.with_reason(ErrorReason::Unverified))
+        }
     }
 }
 
@@ -191,15 +203,21 @@ mod tests {
 
     #[test]
     fn a_timeout_keeps_what_it_met_last() {
-        let last =
-            Error::new(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Replication, "no leader").with_node("n2"));
+        let last = Error::new(
+            ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Replication, "no leader")
+                .with_node("n2"),
+        );
         let error = Error::timeout(Outcome::Unknown, "the append", Some(last));
         assert_eq!(
             (error.code(), error.outcome(), error.stage()),
             (ErrorCode::Timeout, Outcome::Unknown, Stage::Replication)
         );
         assert_eq!(error.node(), Some("n2"));
-        assert_eq!(error.source().expect("a cause").to_string(), "no leader (no_leader)", "one outcome is told");
+        assert_eq!(
+            error.source().expect("a cause").to_string(),
+            "no leader (no_leader)",
+            "one outcome is told"
+        );
         assert_eq!(error.hint(), Some("see `dlog cluster health`"));
         assert_eq!(error.of_read().outcome(), Outcome::Rejected);
     }

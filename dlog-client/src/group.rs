@@ -51,7 +51,11 @@ pub struct GroupConsumer {
 }
 
 impl GroupConsumer {
-    pub(crate) async fn open(client: Client, group: String, options: ConsumerOptions) -> Result<GroupConsumer, Error> {
+    pub(crate) async fn open(
+        client: Client,
+        group: String,
+        options: ConsumerOptions,
+    ) -> Result<GroupConsumer, Error> {
         // A missing topic must give its own error before the reader joins the group.
         let topic = Consumer::find_topic(&client, &options, client.deadline()).await?;
         let done = Arc::<Mutex<Offsets>>::default();
@@ -61,7 +65,8 @@ impl GroupConsumer {
         let from = options.from;
         let deadline = Deadline::after(options.timeout);
         let mut consumer =
-            Consumer::of_topic(client, Arc::clone(&topic), options, reader.committed(), deadline).await?;
+            Consumer::of_topic(client, Arc::clone(&topic), options, reader.committed(), deadline)
+                .await?;
         // A start such as "latest" moves. Unless it is committed, the next run would skip the
         // records that come meanwhile, and the earlier ones would count as lag.
         if from != Start::Earliest {
@@ -77,7 +82,16 @@ impl GroupConsumer {
         tokio::spawn(reader.run(received, lose));
         let read = BTreeMap::new();
         let last = None;
-        Ok(GroupConsumer { consumer, done, read, last, is_by_hand: false, commands, lost, is_lost: false })
+        Ok(GroupConsumer {
+            consumer,
+            done,
+            read,
+            last,
+            is_by_hand: false,
+            commands,
+            lost,
+            is_lost: false,
+        })
     }
 
     /// Switches to manual commits: records count as done only when [`GroupConsumer::mark_done`] or
@@ -157,7 +171,13 @@ impl GroupConsumer {
         while let Some((partition, next)) = self.consumer.passed.pop_first() {
             match self.read.get_mut(&partition) {
                 Some(unmarked) => *unmarked = next,
-                None => _ = self.done.lock().unwrap_or_else(PoisonError::into_inner).insert(partition, next),
+                None => {
+                    _ = self
+                        .done
+                        .lock()
+                        .unwrap_or_else(PoisonError::into_inner)
+                        .insert(partition, next)
+                }
             }
         }
     }

@@ -28,7 +28,8 @@ impl Client {
     /// `unauthenticated`, `timeout`, or the last node's error if all nodes refuse because of their
     /// version, their id or their clock.
     pub async fn next_ids(&self, count: u32) -> Result<Vec<i64>, Error> {
-        unique_id::check_count(count).map_err(|why| Error::rejected(ErrorCode::InvalidArgument, why))?;
+        unique_id::check_count(count)
+            .map_err(|why| Error::rejected(ErrorCode::InvalidArgument, why))?;
         let deadline = self.deadline();
         let mut tries = Tries::new(Retry::Always, random_seed());
         loop {
@@ -56,7 +57,9 @@ impl Client {
                 return Err(refusal.unwrap_or_else(none));
             };
             // The refusal of a node that runs says more than the silence of the others.
-            let explain = |late| refusal.map_or(late, |cause| Error::timeout(Outcome::Rejected, WHAT, Some(cause)));
+            let explain = |late| {
+                refusal.map_or(late, |cause| Error::timeout(Outcome::Rejected, WHAT, Some(cause)))
+            };
             tries.pause(failure, false, WHAT, deadline).await.map_err(explain)?;
         }
     }
@@ -67,7 +70,12 @@ impl Client {
         last.into_iter().chain(self.addresses(0))
     }
 
-    async fn ids_from(&self, address: &str, count: u32, deadline: Deadline) -> Result<Vec<i64>, Error> {
+    async fn ids_from(
+        &self,
+        address: &str,
+        count: u32,
+        deadline: Deadline,
+    ) -> Result<Vec<i64>, Error> {
         let is_familiar = {
             let view = self.view();
             view.id_source.as_deref() == Some(address) && !view.nodes.is_empty()
@@ -82,8 +90,12 @@ impl Client {
         });
         match answer.await {
             Ok(answer) => Ok(answer.ids),
-            Err(error) if error.code() == ErrorCode::Unsupported && error.stage() == Stage::Connection => {
-                let message = format!("the node at {address} is too old to give ids; upgrade it to 0.3 or later");
+            Err(error)
+                if error.code() == ErrorCode::Unsupported && error.stage() == Stage::Connection =>
+            {
+                let message = format!(
+                    "the node at {address} is too old to give ids; upgrade it to 0.3 or later"
+                );
                 Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, message).into())
             }
             Err(error) => Err(error),
@@ -102,7 +114,11 @@ impl Client {
         match answer.await {
             Ok(answer) => self.view().learn(&answer, asked_at),
             // A node that has started without a majority refuses tokens here, but gives ids.
-            Err(error) if error.code() == ErrorCode::Unavailable && error.stage() == Stage::Service => Ok(()),
+            Err(error)
+                if error.code() == ErrorCode::Unavailable && error.stage() == Stage::Service =>
+            {
+                Ok(())
+            }
             Err(error) => Err(error),
         }
     }

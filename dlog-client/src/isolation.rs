@@ -87,7 +87,9 @@ impl HeldBack {
             let query = OffsetsQuery::default();
             let deadline = client.deadline();
             let all = match replica {
-                Some((node, marks)) => client.replica_offsets(node, marks, topic, &partitions, query, deadline).await?,
+                Some((node, marks)) => {
+                    client.replica_offsets(node, marks, topic, &partitions, query, deadline).await?
+                }
                 None => client.leader_offsets(topic, &partitions, query, deadline).await?,
             };
             for marks in all {
@@ -102,11 +104,16 @@ impl HeldBack {
 
     /// The warning of a read that ends early.
     pub fn warning(&self, topic: &str) -> String {
-        let mut names = Vec::from_iter(self.ends.keys().take(NAMED_MAX).map(|number| format!("{topic}/{number}")));
+        let mut names = Vec::from_iter(
+            self.ends.keys().take(NAMED_MAX).map(|number| format!("{topic}/{number}")),
+        );
         if self.ends.len() > NAMED_MAX {
             names.push(format!("and {} more partitions", self.ends.len() - NAMED_MAX));
         }
-        format!("an open transaction holds back the last records of {}; see `dlog transaction list`", names.join(", "))
+        format!(
+            "an open transaction holds back the last records of {}; see `dlog transaction list`",
+            names.join(", ")
+        )
     }
 
     /// The error of a linearizable read that can't reach its end.

@@ -87,7 +87,8 @@ mod turns;
 pub mod machines {
     pub use crate::consumer::position::Position;
     pub use crate::producer::queue::{
-        Find, Found, NewId, Output, PartitionQueue, PartitionQueueOptions, Placed, QueuedRecord, Refused, Send,
+        Find, Found, NewId, Output, PartitionQueue, PartitionQueueOptions, Placed, QueuedRecord,
+        Refused, Send,
     };
     pub use crate::retry::{Next, Retry, Tries};
     pub use crate::shared::member::{Change, Member, Sent};
@@ -108,7 +109,9 @@ pub use client::Client;
 pub use consumer::{ConsumedRecord, Consumer, ConsumerOptions, End, OnGap, ReadLevel, Start};
 pub use dlog_core::filter::{Condition, Filter, FilterError, Selection, Test};
 pub use dlog_core::unique_id::IdParts;
-pub use dlog_core::{Codec, ErrorCode, ErrorReason, Header, Offset, Outcome, Record, Stage, TimestampMs, TopicId};
+pub use dlog_core::{
+    Codec, ErrorCode, ErrorReason, Header, Offset, Outcome, Record, Stage, TimestampMs, TopicId,
+};
 pub use dlog_protocol::token::{NotAToken, Token};
 pub use dlog_protocol::{Acks, ClusterId, Isolation, v1};
 pub use error::Error;

@@ -39,7 +39,15 @@ impl Login {
     /// `invalid_argument` if `ca` has no certificate.
     pub fn new(ca: &str, token: Option<Token>) -> Result<Login, Error> {
         let tls = TlsClient::new(ca.as_bytes(), None).map_err(no_login)?;
-        Ok(Login { servers: Vec::new(), ca: ca.to_owned(), root: None, user: None, certificate: None, token, tls })
+        Ok(Login {
+            servers: Vec::new(),
+            ca: ca.to_owned(),
+            root: None,
+            user: None,
+            certificate: None,
+            token,
+            tls,
+        })
     }
 
     /// Reads a login file, as `dlog user create` and `dlog cert new` write them.
@@ -48,8 +56,11 @@ impl Login {
     /// `invalid_argument` if the file can't be read or isn't a valid login.
     pub fn read(path: impl AsRef<Path>) -> Result<Login, Error> {
         let path = path.as_ref();
-        let wrong = |why: String| Error::rejected(ErrorCode::InvalidArgument, format!("{}: {why}", path.display()));
-        let text = std::fs::read_to_string(path).map_err(|error| wrong(format!("the login can't be read: {error}")))?;
+        let wrong = |why: String| {
+            Error::rejected(ErrorCode::InvalidArgument, format!("{}: {why}", path.display()))
+        };
+        let text = std::fs::read_to_string(path)
+            .map_err(|error| wrong(format!("the login can't be read: {error}")))?;
         Login::parse(&text).map_err(|error| wrong(error.detail().message.clone()))
     }
 
@@ -60,7 +71,8 @@ impl Login {
     /// # Errors
     /// `invalid_argument` if the text isn't a valid login.
     pub fn parse(text: &str) -> Result<Login, Error> {
-        let table: toml::Table = text.parse().map_err(|error: toml::de::Error| no_login(error.message()))?;
+        let table: toml::Table =
+            text.parse().map_err(|error: toml::de::Error| no_login(error.message()))?;
         let text = |key: &str| table.get(key).and_then(toml::Value::as_str);
         let servers = table.get("servers").and_then(toml::Value::as_array).into_iter().flatten();
         let ca = text("ca").ok_or_else(|| no_login("it has no `ca`"))?;
@@ -125,11 +137,15 @@ mod tests {
 
     #[test]
     fn what_is_no_login_is_refused_in_words() {
-        for (text, says) in [("=", "no login"), ("servers = ['a:1']", "no `ca`"), ("ca = 'x'", "no certificate")] {
+        for (text, says) in
+            [("=", "no login"), ("servers = ['a:1']", "no `ca`"), ("ca = 'x'", "no certificate")]
+        {
             let error = Login::parse(text).expect_err(text);
             assert_eq!(error.code(), ErrorCode::InvalidArgument);
             assert!(error.to_string().contains(says), "{error}");
         }
-        assert!(Login::read("/nowhere/a.login").expect_err("missing").to_string().contains("a.login"));
+        assert!(
+            Login::read("/nowhere/a.login").expect_err("missing").to_string().contains("a.login")
+        );
     }
 }

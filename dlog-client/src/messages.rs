@@ -32,7 +32,11 @@ pub(crate) struct Read {
 /// The consumer behind a stream of messages. Dropping it commits, and leaves the group.
 pub(crate) trait Source: Send {
     /// The next message. It reads only while the ledger has room.
-    fn poll_message(&mut self, ledger: &mut Ledger, context: &mut Context<'_>) -> Poll<Result<Option<Message>, Error>>;
+    fn poll_message(
+        &mut self,
+        ledger: &mut Ledger,
+        context: &mut Context<'_>,
+    ) -> Poll<Result<Option<Message>, Error>>;
     fn commit(&self) -> Pending;
     fn close(self: Box<Self>) -> Pending;
     fn take_warnings(&mut self) -> Vec<String>;
@@ -63,9 +67,14 @@ pub struct Messages {
 
 impl Messages {
     /// A stream that returns the error `refusal`, if there is one, and nothing else.
-    pub(crate) fn new(source: impl Source + 'static, ledger: Arc<Shared>, refusal: Option<&str>) -> Messages {
+    pub(crate) fn new(
+        source: impl Source + 'static,
+        ledger: Arc<Shared>,
+        refusal: Option<&str>,
+    ) -> Messages {
         let refusal = refusal.map(|why| Err(Error::rejected(ErrorCode::InvalidArgument, why)));
-        let stage = refusal.map_or(Stage::Reading, |error| Stage::Ending(Box::pin(std::future::ready(error))));
+        let stage = refusal
+            .map_or(Stage::Reading, |error| Stage::Ending(Box::pin(std::future::ready(error))));
         Messages { source: Some(Box::new(source)), ledger, stage }
     }
 
@@ -122,7 +131,9 @@ async fn leave(source: Box<dyn Source>, ledger: Arc<Shared>) -> Result<(), Error
 async fn commit_at_end(ledger: Arc<Shared>, commit: Pending) -> Result<(), Error> {
     loop {
         let before = ledger.lock().held();
-        if tokio::time::timeout(QUIET_AT_END, ledger.all_finished()).await.is_ok() || ledger.lock().held() == before {
+        if tokio::time::timeout(QUIET_AT_END, ledger.all_finished()).await.is_ok()
+            || ledger.lock().held() == before
+        {
             break;
         }
     }
@@ -167,7 +178,9 @@ impl Stream for Messages {
 
 impl Drop for Messages {
     fn drop(&mut self) {
-        if let (Some(source), Ok(runtime)) = (self.source.take(), tokio::runtime::Handle::try_current()) {
+        if let (Some(source), Ok(runtime)) =
+            (self.source.take(), tokio::runtime::Handle::try_current())
+        {
             runtime.spawn(leave(source, Arc::clone(&self.ledger)));
         }
     }
@@ -175,6 +188,8 @@ impl Drop for Messages {
 
 impl fmt::Debug for Messages {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Messages").field("unfinished", &self.ledger.lock().held()).finish_non_exhaustive()
+        f.debug_struct("Messages")
+            .field("unfinished", &self.ledger.lock().held())
+            .finish_non_exhaustive()
     }
 }

@@ -64,15 +64,22 @@ impl Topic {
         self.partitions.get(partition.0 as usize).ok_or_else(|| {
             let name = &self.name;
             let count = self.partitions.len();
-            Error::rejected(ErrorCode::UnknownPartition, format!("topic {name} has {count} partitions, no {partition}"))
+            Error::rejected(
+                ErrorCode::UnknownPartition,
+                format!("topic {name} has {count} partitions, no {partition}"),
+            )
         })
     }
 
     fn read(message: &v1::TopicMetadata, asked_at: Instant) -> Result<Topic, Error> {
         let invalid = |what: &str| {
-            Error::rejected(ErrorCode::Internal, format!("the metadata of topic {:?} is wrong: {what}", message.name))
+            Error::rejected(
+                ErrorCode::Internal,
+                format!("the metadata of topic {:?} is wrong: {what}", message.name),
+            )
         };
-        let gapless = message.partitions.iter().enumerate().all(|(at, entry)| entry.partition as usize == at);
+        let gapless =
+            message.partitions.iter().enumerate().all(|(at, entry)| entry.partition as usize == at);
         if !gapless || message.partitions.is_empty() {
             return Err(invalid("its partitions are not numbered from 0"));
         }
@@ -97,10 +104,15 @@ impl View {
     ///
     /// # Errors
     /// `wrong_cluster` if the answer comes from another cluster. The cache then stays as it was.
-    pub(crate) fn learn(&mut self, answer: &v1::MetadataResponse, asked_at: Instant) -> Result<(), Error> {
+    pub(crate) fn learn(
+        &mut self,
+        answer: &v1::MetadataResponse,
+        asked_at: Instant,
+    ) -> Result<(), Error> {
         let cluster_id = ClusterId::from_bytes(&answer.cluster_id)?;
         if let Some(known) = self.cluster_id.filter(|known| *known != cluster_id) {
-            let message = format!("a node answered for cluster {cluster_id}, this client works with {known}");
+            let message =
+                format!("a node answered for cluster {cluster_id}, this client works with {known}");
             return Err(Error::rejected(ErrorCode::WrongCluster, message));
         }
         (self.cluster_id, self.is_replaced) = (Some(cluster_id), false);
@@ -120,7 +132,9 @@ impl View {
             } else if let Some(known) = known.filter(|known| known.id == topic.id) {
                 // A node that lags may know fewer partitions. Their number never falls, so the
                 // cached ones stay.
-                topic.partitions.extend(known.partitions.iter().skip(topic.partitions.len()).cloned());
+                topic
+                    .partitions
+                    .extend(known.partitions.iter().skip(topic.partitions.len()).cloned());
                 for (new, old) in topic.partitions.iter_mut().zip(&known.partitions) {
                     if old.term > new.term || (new.leader.is_none() && old.term == new.term) {
                         (new.leader, new.term) = (old.leader, old.term);
@@ -198,8 +212,12 @@ mod tests {
     async fn another_cluster_is_refused() {
         let mut view = View::default();
         view.learn(&answer(Some(1), 5, 1), Instant::now()).expect("first");
-        let other = v1::MetadataResponse { cluster_id: vec![8; 16].into(), ..answer(Some(9), 9, 1) };
-        assert_eq!(view.learn(&other, Instant::now()).expect_err("refused").code(), ErrorCode::WrongCluster);
+        let other =
+            v1::MetadataResponse { cluster_id: vec![8; 16].into(), ..answer(Some(9), 9, 1) };
+        assert_eq!(
+            view.learn(&other, Instant::now()).expect_err("refused").code(),
+            ErrorCode::WrongCluster
+        );
         assert_eq!(leader(&view), Some(1));
     }
 

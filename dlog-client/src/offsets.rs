@@ -78,19 +78,21 @@ impl Client {
         let mut tries = Tries::new(Retry::Always, random_seed());
         let mut before = None;
         loop {
-            let (by_leader, mut last) = match self.by_leader(topic, &missing, stale_since, deadline).await {
-                Ok(found) => found,
-                // The time ran out during the search for the leader. The error that made the search
-                // necessary says more.
-                Err(error) if error.is_retryable() && before.is_some() => {
-                    return Err(Error::timeout(Outcome::Rejected, WHAT, before));
-                }
-                Err(error) => return Err(error),
-            };
+            let (by_leader, mut last) =
+                match self.by_leader(topic, &missing, stale_since, deadline).await {
+                    Ok(found) => found,
+                    // The time ran out during the search for the leader. The error that made the search
+                    // necessary says more.
+                    Err(error) if error.is_retryable() && before.is_some() => {
+                        return Err(Error::timeout(Outcome::Rejected, WHAT, before));
+                    }
+                    Err(error) => return Err(error),
+                };
             let mut asked = JoinSet::new();
             for (node, partitions) in by_leader {
                 let within = deadline.remaining(ATTEMPT);
-                let question = Question { topic: topic.id, partitions, marks: Marks::Leaders, query, within };
+                let question =
+                    Question { topic: topic.id, partitions, marks: Marks::Leaders, query, within };
                 asked.spawn(self.clone().asked(node, question));
             }
             let mut hinted = false;
@@ -169,7 +171,9 @@ impl Client {
         let mut no_leader = None;
         for &partition in partitions {
             match self.leader(&topic.name, topic.id, partition, stale_since, deadline).await {
-                Ok(node) => groups.entry(node.id).or_insert_with(|| (node, Vec::new())).1.push(partition),
+                Ok(node) => {
+                    groups.entry(node.id).or_insert_with(|| (node, Vec::new())).1.push(partition)
+                }
                 Err(error) if error.code() == ErrorCode::NoLeader => no_leader = Some(error),
                 Err(error) => return Err(error.of_read()),
             }
@@ -182,7 +186,11 @@ impl Client {
         (question.partitions, answers)
     }
 
-    async fn ask_offsets(&self, node: &NodeInfo, question: &Question) -> Result<Vec<v1::PartitionOffsets>, Error> {
+    async fn ask_offsets(
+        &self,
+        node: &NodeInfo,
+        question: &Question,
+    ) -> Result<Vec<v1::PartitionOffsets>, Error> {
         let Question { topic, partitions, marks, query, within } = question;
         let request = v1::ListOffsetsRequest {
             topic: Some((&TopicRef::Id(*topic)).into()),
@@ -202,8 +210,13 @@ impl Client {
         let complete = answers.len() == partitions.len()
             && answers.iter().all(|answer| partitions.contains(&PartitionIndex(answer.partition)));
         if !complete {
-            let message = format!("node {} answered for other partitions than were asked for", node.name);
-            return Err(Error::new(ErrorDetail::rejected(ErrorCode::Internal, Stage::Service, message)));
+            let message =
+                format!("node {} answered for other partitions than were asked for", node.name);
+            return Err(Error::new(ErrorDetail::rejected(
+                ErrorCode::Internal,
+                Stage::Service,
+                message,
+            )));
         }
         Ok(answers)
     }

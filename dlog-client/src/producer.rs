@@ -27,8 +27,8 @@ use crate::partitioner::Sticky;
 use dlog_core::TopicId;
 use dlog_core::limits::{BATCH_BYTES_MAX, BATCH_BYTES_MIN, KIB, MIB};
 use dlog_core::{
-    Codec, ErrorCode, ErrorDetail, MonotonicTime, Offset, Outcome, PartitionIndex, ProducerId, Record, Stage,
-    TimestampMs, TopicName,
+    Codec, ErrorCode, ErrorDetail, MonotonicTime, Offset, Outcome, PartitionIndex, ProducerId,
+    Record, Stage, TimestampMs, TopicName,
 };
 use dlog_protocol::Acks;
 use dlog_protocol::convert::PRODUCE_TIMEOUT_MS_MAX;
@@ -110,10 +110,16 @@ impl ProducerOptions {
         }
         let longest = Duration::from_millis(u64::from(PRODUCE_TIMEOUT_MS_MAX));
         if self.timeout.is_zero() || self.timeout > longest {
-            return refuse(format!("the timeout is {:?}, at most {longest:?} is allowed, and not 0", self.timeout));
+            return refuse(format!(
+                "the timeout is {:?}, at most {longest:?} is allowed, and not 0",
+                self.timeout
+            ));
         }
         if self.in_flight_bytes < self.batch_bytes || self.in_flight_bytes > u32::MAX as usize {
-            return refuse(format!("in-flight bytes are {}, one batch to 4 GiB are allowed", self.in_flight_bytes));
+            return refuse(format!(
+                "in-flight bytes are {}, one batch to 4 GiB are allowed",
+                self.in_flight_bytes
+            ));
         }
         Ok(())
     }
@@ -202,15 +208,23 @@ fn runtime_ended() -> Error {
 }
 
 impl Producer {
-    pub(crate) fn new(client: Client, options: ProducerOptions, stops: bool) -> Result<Producer, Error> {
+    pub(crate) fn new(
+        client: Client,
+        options: ProducerOptions,
+        stops: bool,
+    ) -> Result<Producer, Error> {
         Producer::with(client, options, stops, None)
     }
 
-    fn with(client: Client, options: ProducerOptions, stops: bool, keys: Option<Encryption>) -> Result<Self, Error> {
+    fn with(
+        client: Client,
+        options: ProducerOptions,
+        stops: bool,
+        keys: Option<Encryption>,
+    ) -> Result<Self, Error> {
         options.check()?;
         if stops && !options.idempotent {
-            let message =
-                "a producer that stops at a failure asks again what became of its records: it has to be idempotent";
+            let message = "a producer that stops at a failure asks again what became of its records: it has to be idempotent";
             return Err(Error::rejected(ErrorCode::InvalidArgument, message));
         }
         let shared = Shared {
@@ -246,7 +260,12 @@ impl Producer {
     /// Always with outcome rejected: `unknown_topic`, `unknown_partition`, `invalid_topic_name`,
     /// `batch_too_large`, `timeout` if there was no capacity or no metadata in time, or
     /// `shutting_down` after [`Producer::close`].
-    pub async fn send(&self, topic: &str, partition: Option<u32>, record: Record) -> Result<Delivery, Error> {
+    pub async fn send(
+        &self,
+        topic: &str,
+        partition: Option<u32>,
+        record: Record,
+    ) -> Result<Delivery, Error> {
         let (topic, partition, pending, delivery) = self.prepare(topic, partition, record).await?;
         // No code below awaits, so a cancelled call can't take capacity without queueing its
         // record.
@@ -255,7 +274,11 @@ impl Producer {
     }
 
     /// As [`Producer::send`], to this topic and no later one with its name.
-    pub(crate) async fn send_to(&self, topic: &Arc<Topic>, mut record: Record) -> Result<Delivery, Error> {
+    pub(crate) async fn send_to(
+        &self,
+        topic: &Arc<Topic>,
+        mut record: Record,
+    ) -> Result<Delivery, Error> {
         let shared = &self.inner.shared;
         let cost = shared.ready(&topic.name, &mut record)?;
         let deadline = shared.clock.now().plus(shared.options.timeout);
@@ -299,7 +322,11 @@ impl Producer {
     ///
     /// # Errors
     /// Those of [`Producer::send`]. If one record is refused, none is sent.
-    pub async fn send_all(&self, topic: &str, mut records: Vec<(Option<u32>, Record)>) -> Result<Deliveries, Error> {
+    pub async fn send_all(
+        &self,
+        topic: &str,
+        mut records: Vec<(Option<u32>, Record)>,
+    ) -> Result<Deliveries, Error> {
         let name = topic_name(topic)?;
         let costs = records.iter_mut().map(|(_, record)| self.inner.shared.ready(&name, record));
         let costs = costs.collect::<Result<Vec<usize>, Error>>()?;
@@ -365,18 +392,29 @@ impl Producer {
         let at = shared.clock.now().plus(shared.options.timeout);
         let deadline = Deadline::at(shared.clock.instant(at));
         let begun = tokio::time::Instant::now();
-        let mut topic =
-            shared.client.topic(name, shared.options.create_missing, deadline).await.map_err(Error::of_read)?;
+        let mut topic = shared
+            .client
+            .topic(name, shared.options.create_missing, deadline)
+            .await
+            .map_err(Error::of_read)?;
         if highest.is_some_and(|partition| partition as usize >= topic.partitions.len()) {
             // The partition may have been added since the metadata was fetched.
-            topic = shared.client.refresh(name, false, begun, deadline).await.map_err(Error::of_read)?;
+            topic = shared
+                .client
+                .refresh(name, false, begun, deadline)
+                .await
+                .map_err(Error::of_read)?;
         }
         let room = self.room(cost.min(shared.options.in_flight_bytes), at).await?;
         Ok((topic, room, at))
     }
 
     /// Waits for capacity among the bytes in flight.
-    async fn room(&self, bytes: usize, until: MonotonicTime) -> Result<OwnedSemaphorePermit, Error> {
+    async fn room(
+        &self,
+        bytes: usize,
+        until: MonotonicTime,
+    ) -> Result<OwnedSemaphorePermit, Error> {
         let shared = &self.inner.shared;
         let permits = u32::try_from(bytes).expect("checked with the options");
         let mut room = std::pin::pin!(shared.room.clone().acquire_many_owned(permits));
@@ -389,7 +427,11 @@ impl Producer {
                 None => {
                     let full = "earlier records are not acked yet, and their bytes fill the producer's bound";
                     let full = Error::rejected(ErrorCode::Overloaded, full);
-                    return Err(Error::timeout(Outcome::Rejected, "sending the record", Some(full)));
+                    return Err(Error::timeout(
+                        Outcome::Rejected,
+                        "sending the record",
+                        Some(full),
+                    ));
                 }
             }
         }
@@ -446,11 +488,17 @@ impl Producer {
 impl Shared {
     /// Checks a record, and gives it a time if it has none. Returns its cost as it will be sent.
     fn ready(&self, topic: &TopicName, record: &mut Record) -> Result<usize, Error> {
-        record.check().map_err(|error| Error::rejected(ErrorCode::BatchTooLarge, error.to_string()))?;
+        record
+            .check()
+            .map_err(|error| Error::rejected(ErrorCode::BatchTooLarge, error.to_string()))?;
         if record.timestamp == TimestampMs::NONE {
             record.timestamp = now();
         }
-        Ok(cost(record) + self.encryption.as_ref().map_or(Ok(0), |encryption| encryption.check(topic, record))?)
+        Ok(cost(record)
+            + self
+                .encryption
+                .as_ref()
+                .map_or(Ok(0), |encryption| encryption.check(topic, record))?)
     }
 
     /// The producer id that queues begin with, taken when the first batch needs it.
@@ -474,8 +522,9 @@ impl Shared {
     /// The error for a record that comes after the producer was closed or has stopped.
     fn closed(&self) -> Error {
         let stopped = self.stopped.borrow().clone();
-        stopped
-            .unwrap_or_else(|| Error::rejected(ErrorCode::ShuttingDown, "this producer was closed; make another one"))
+        stopped.unwrap_or_else(|| {
+            Error::rejected(ErrorCode::ShuttingDown, "this producer was closed; make another one")
+        })
     }
 
     fn selector(id: TopicId) -> dlog_protocol::v1::TopicSelector {
@@ -495,11 +544,14 @@ fn note_first(errors: &watch::Sender<Option<Error>>, error: &Error) -> bool {
 /// A record's share of the bytes in flight.
 fn cost(record: &Record) -> usize {
     let bytes = |field: &Option<bytes::Bytes>| field.as_ref().map_or(0, bytes::Bytes::len);
-    let headers: usize = record.headers.iter().map(|header| header.key.len() + bytes(&header.value) + 32).sum();
+    let headers: usize =
+        record.headers.iter().map(|header| header.key.len() + bytes(&header.value) + 32).sum();
     RECORD_COST_BYTES + bytes(&record.key) + bytes(&record.value) + headers
 }
 
 pub(crate) fn now() -> TimestampMs {
     // With a system clock before 1970, records get timestamp 0.
-    TimestampMs(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64))
+    TimestampMs(
+        SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64),
+    )
 }

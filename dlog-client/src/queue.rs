@@ -27,7 +27,9 @@ mod opening;
 mod taking;
 mod worker;
 
-pub use crate::admin::queue_description::{JobCounts, QueueDescription, QueuePartition, QueueSettings};
+pub use crate::admin::queue_description::{
+    JobCounts, QueueDescription, QueuePartition, QueueSettings,
+};
 pub use worker::{Job, Worker, WorkerOptions};
 
 use crate::admin::queues::of_old_node;
@@ -62,7 +64,9 @@ pub fn delayed(record: Record, delay: Duration) -> Record {
 /// For how much longer a record's header delays it, by this machine's clock. This is for dlog's own commands.
 #[doc(hidden)]
 pub fn delay_left(record: &Record) -> Duration {
-    let Some(Ok(time)) = dlog_core::queue::deliver_at(&record.headers) else { return Duration::ZERO };
+    let Some(Ok(time)) = dlog_core::queue::deliver_at(&record.headers) else {
+        return Duration::ZERO;
+    };
     Duration::from_millis(time.0.saturating_sub(crate::producer::now().0).try_into().unwrap_or(0))
 }
 
@@ -198,8 +202,9 @@ impl Queue {
         &self,
         verdicts: impl IntoIterator<Item = (impl Into<String>, Verdict)>,
     ) -> Result<Vec<Settled>, Error> {
-        let settlements =
-            verdicts.into_iter().map(|(receipt, verdict)| settlement(&self.name, receipt.into(), verdict));
+        let settlements = verdicts
+            .into_iter()
+            .map(|(receipt, verdict)| settlement(&self.name, receipt.into(), verdict));
         let answer = self.send(settlements.collect::<Result<_, _>>()?).await?;
         Ok(answer.lock_lost.into_iter().map(settled).collect())
     }
@@ -207,7 +212,8 @@ impl Queue {
     async fn send(&self, settlements: Vec<v1::Settlement>) -> Result<v1::SettleResponse, Error> {
         check_settling(settlements.len(), None, "").map_err(invalid)?;
         let request = v1::SettleRequest { queue: self.name.to_string(), settlements };
-        ask!(self, "settling the jobs", Retry::Always, queues_client.settle(request)).map_err(of_old_node)
+        ask!(self, "settling the jobs", Retry::Always, queues_client.settle(request))
+            .map_err(of_old_node)
     }
 }
 
@@ -222,7 +228,9 @@ fn settlement(queue: &str, receipt: String, verdict: Verdict) -> Result<v1::Sett
         Verdict::Renew => (v1::Verdict::Renew, None, String::new()),
         Verdict::GiveBack => (v1::Verdict::GiveBack, None, String::new()),
     };
-    Receipt::parse(&receipt, queue).and_then(|_| check_settling(1, delay, &reason)).map_err(invalid)?;
+    Receipt::parse(&receipt, queue)
+        .and_then(|_| check_settling(1, delay, &reason))
+        .map_err(invalid)?;
     Ok(v1::Settlement {
         receipt,
         verdict: verdict.into(),

@@ -142,7 +142,9 @@ impl Tries {
 /// last, and their silence must not hide why the others refuse.
 pub(crate) fn more_telling(earlier: Option<Error>, latest: Error) -> Error {
     let is_silence = |error: &Error| error.stage() == Stage::Connection;
-    earlier.filter(|earlier| is_silence(&latest) && !is_silence(earlier) && earlier.is_retryable()).unwrap_or(latest)
+    earlier
+        .filter(|earlier| is_silence(&latest) && !is_silence(earlier) && earlier.is_retryable())
+        .unwrap_or(latest)
 }
 
 #[cfg(test)]
@@ -166,7 +168,11 @@ mod tests {
             (Retry::IfRejected, rejected(ErrorCode::Unavailable), true),
             (Retry::Always, rejected(ErrorCode::UnknownTopic), false),
         ] {
-            assert_eq!(Tries::new(retry, 1).judge(error.clone()).is_ok(), again, "{retry:?} {error}");
+            assert_eq!(
+                Tries::new(retry, 1).judge(error.clone()).is_ok(),
+                again,
+                "{retry:?} {error}"
+            );
         }
     }
 
@@ -200,8 +206,10 @@ mod tests {
         assert_eq!(tries.next(&error, false).0, Next::Ask);
         assert_eq!(tries.next(&error, true), (Next::Hinted, Duration::ZERO));
         assert_eq!(tries.next(&rejected(ErrorCode::Overloaded), false).0, Next::Same);
-        let asked =
-            Error::new(ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, "full").with_retry_after_ms(900));
+        let asked = Error::new(
+            ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, "full")
+                .with_retry_after_ms(900),
+        );
         assert!(tries.next(&asked, false).1 >= Duration::from_millis(900));
     }
 }

@@ -21,8 +21,13 @@ impl Security {
     /// # Errors
     /// `unauthenticated`, `timeout`.
     pub async fn who_am_i(&self) -> Result<v1::WhoAmIResponse, Error> {
-        ask!(self, "checking the login", Retry::Always, security_client.who_am_i(v1::WhoAmIRequest {}))
-            .map_err(Error::of_read)
+        ask!(
+            self,
+            "checking the login",
+            Retry::Always,
+            security_client.who_am_i(v1::WhoAmIRequest {})
+        )
+        .map_err(Error::of_read)
     }
 
     /// The cluster's feature level, or `None` from a node before version 0.7. It needs no role. This
@@ -33,12 +38,16 @@ impl Security {
         let call = |connection: Connection, within: Duration| {
             let request = client.timed_request(v1::WhoAmIRequest {}, within);
             async move {
-                let answer = services::security_client(connection.channel).who_am_i(request).await?;
+                let answer =
+                    services::security_client(connection.channel).who_am_i(request).await?;
                 let header = answer.metadata().get(dlog_protocol::FEATURE_LEVEL_HEADER);
                 Ok(tonic::Response::new(header.and_then(|level| level.to_str().ok()?.parse().ok())))
             }
         };
-        client.any_node(0, "asking for the level", client.deadline(), Retry::Always, call).await.map_err(Error::of_read)
+        client
+            .any_node(0, "asking for the level", client.deadline(), Retry::Always, call)
+            .await
+            .map_err(Error::of_read)
     }
 
     /// All users, grants and tokens, and the requests that the nodes have refused.
@@ -47,7 +56,8 @@ impl Security {
     /// `permission_denied`, `timeout`.
     pub async fn describe(&self) -> Result<v1::DescribeAccessResponse, Error> {
         let request = v1::DescribeAccessRequest {};
-        ask!(self, "listing the users", Retry::Always, security_client.describe_access(request)).map_err(Error::of_read)
+        ask!(self, "listing the users", Retry::Always, security_client.describe_access(request))
+            .map_err(Error::of_read)
     }
 
     /// Applies all parts of a change, or none. If it revokes access, the call waits for every node,
@@ -58,12 +68,17 @@ impl Security {
     /// `invalid_argument`, `permission_denied`; `unsafe_refused` if authentication can't be
     /// switched on; `unsupported` until an upgrade is finished; `timeout`, whose outcome may be
     /// unknown.
-    pub async fn change(&self, mut change: v1::ChangeAccessRequest) -> Result<v1::ChangeAccessResponse, Error> {
+    pub async fn change(
+        &self,
+        mut change: v1::ChangeAccessRequest,
+    ) -> Result<v1::ChangeAccessResponse, Error> {
         change.request_id.get_or_insert_with(request_id);
         let call = |connection: Connection, within: Duration| {
             // The rest of the time is for the answer.
             let wait_ms = u32::try_from((within * 4 / 5).as_millis()).unwrap_or(u32::MAX);
-            let request = self.client.timed_request(v1::ChangeAccessRequest { wait_ms, ..change.clone() }, within);
+            let request = self
+                .client
+                .timed_request(v1::ChangeAccessRequest { wait_ms, ..change.clone() }, within);
             async move { services::security_client(connection.channel).change_access(request).await }
         };
         self.client.any_node(0, "the change", self.client.deadline(), Retry::IfRejected, call).await

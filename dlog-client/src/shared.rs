@@ -114,11 +114,16 @@ impl Client {
         let group = group.into();
         let mut existing = BTreeMap::new();
         for topic in &options.topics {
-            let topic = Consumer::find_topic(self, &options.of_topic(topic), self.deadline()).await?;
+            let topic =
+                Consumer::find_topic(self, &options.of_topic(topic), self.deadline()).await?;
             existing.insert(topic.id, topic.partitions.len() as u32);
         }
-        let Some(reading) = options.topics.first().map(|topic| Arc::new(options.of_topic(topic))) else {
-            return Err(Error::rejected(ErrorCode::InvalidArgument, "a shared consumer needs at least one topic"));
+        let Some(reading) = options.topics.first().map(|topic| Arc::new(options.of_topic(topic)))
+        else {
+            return Err(Error::rejected(
+                ErrorCode::InvalidArgument,
+                "a shared consumer needs at least one topic",
+            ));
         };
         let (wake, news) = mpsc::channel(1);
         let (open, closed) = oneshot::channel();
@@ -151,7 +156,10 @@ impl Client {
 }
 
 fn task_ended(error: JoinError) -> Error {
-    Error::rejected(ErrorCode::Internal, format!("a task of the shared consumer has ended: {error}"))
+    Error::rejected(
+        ErrorCode::Internal,
+        format!("a task of the shared consumer has ended: {error}"),
+    )
 }
 
 impl SharedConsumer {
@@ -170,9 +178,15 @@ impl SharedConsumer {
     /// # Errors
     /// As [`Consumer::decrypting`], and `invalid_argument` after the first event.
     pub fn decrypting(mut self, decryption: Decryption) -> Result<SharedConsumer, Error> {
-        check_decryption(self.readers.decryption.is_some(), !self.starts.client.selection().is_everything())?;
+        check_decryption(
+            self.readers.decryption.is_some(),
+            !self.starts.client.selection().is_everything(),
+        )?;
         if self.readers.has_started() {
-            return Err(Error::rejected(ErrorCode::InvalidArgument, "call `decrypting` before the first event"));
+            return Err(Error::rejected(
+                ErrorCode::InvalidArgument,
+                "call `decrypting` before the first event",
+            ));
         }
         self.readers.decryption = Some(decryption);
         Ok(self)
@@ -195,7 +209,10 @@ impl SharedConsumer {
     /// after either. A transactional consumer gets `invalid_argument`.
     pub async fn commit(&mut self) -> Result<(), Error> {
         if self.next_commit.is_some() {
-            return Err(Error::rejected(ErrorCode::InvalidArgument, "a transactional consumer needs `commit_in`"));
+            return Err(Error::rejected(
+                ErrorCode::InvalidArgument,
+                "a transactional consumer needs `commit_in`",
+            ));
         }
         self.mark_done();
         self.link.commit().await
@@ -239,7 +256,9 @@ impl SharedConsumer {
                 self.apply(change)
             } else if let Poll::Ready(Some(lookup)) = self.lookups.poll_join_next(context) {
                 self.start(lookup.map_err(task_ended)?)?
-            } else if let Some(Read { partition, next, record }) = ready!(self.readers.poll(context))? {
+            } else if let Some(Read { partition, next, record }) =
+                ready!(self.readers.poll(context))?
+            {
                 self.advance(partition, next, record)
             } else if self.is_at_end() {
                 return Poll::Ready(Ok(None));
@@ -260,7 +279,8 @@ impl SharedConsumer {
     fn apply(&mut self, change: Change) -> Option<Event> {
         match change {
             Change::Granted(grant, partitions) => {
-                by_topic(&partitions).for_each(|partitions| self.look_up(grant, partitions, Duration::ZERO));
+                by_topic(&partitions)
+                    .for_each(|partitions| self.look_up(grant, partitions, Duration::ZERO));
                 None
             }
             Change::Revoked(partitions) => {
@@ -291,7 +311,10 @@ impl SharedConsumer {
     }
 
     /// Starts the readers of the partitions that were found, and looks the others up again.
-    fn start(&mut self, Lookup { grant, mut partitions, found }: Lookup) -> Result<Option<Event>, Error> {
+    fn start(
+        &mut self,
+        Lookup { grant, mut partitions, found }: Lookup,
+    ) -> Result<Option<Event>, Error> {
         let mut assigned = Vec::new();
         let mut together = partitions.len();
         match found {
@@ -305,21 +328,33 @@ impl SharedConsumer {
                 }
             }
             // Either a node is behind, or the topic is gone and its partitions will be revoked.
-            Err(error) if matches!(error.code(), ErrorCode::UnknownTopic | ErrorCode::UnknownPartition) => {}
+            Err(error)
+                if matches!(
+                    error.code(),
+                    ErrorCode::UnknownTopic | ErrorCode::UnknownPartition
+                ) => {}
             // One partition without a leader must not hold up the others.
             Err(error) if error.is_retryable() && self.starts.options.follow => together = 1,
             Err(error) => return Err(error.of_read()),
         }
         partitions.retain(|partition| self.link.member().is_starting(grant, partition));
-        partitions.chunks(together).for_each(|partitions| self.look_up(grant, partitions, LOOK_AGAIN_AFTER));
+        partitions
+            .chunks(together)
+            .for_each(|partitions| self.look_up(grant, partitions, LOOK_AGAIN_AFTER));
         Ok((!assigned.is_empty()).then(|| {
             self.link.commit_now.notify_one();
             Event::Assigned(assigned)
         }))
     }
 
-    fn advance(&mut self, partition: TopicPartition, next: Offset, record: Option<ConsumedRecord>) -> Option<Event> {
-        let event = record.map(|record| Event::Record { topic: Arc::clone(&partition.topic), record });
+    fn advance(
+        &mut self,
+        partition: TopicPartition,
+        next: Offset,
+        record: Option<ConsumedRecord>,
+    ) -> Option<Event> {
+        let event =
+            record.map(|record| Event::Record { topic: Arc::clone(&partition.topic), record });
         // A gap is done as soon as the records before it are.
         if event.is_some() || self.read.contains_key(&partition) {
             self.read.insert(partition, next);
@@ -332,7 +367,8 @@ impl SharedConsumer {
     }
 
     fn release_revoked(&mut self) {
-        let awaits_commit = self.next_commit.is_some() && self.revoked.iter().any(|it| self.read.contains_key(it));
+        let awaits_commit =
+            self.next_commit.is_some() && self.revoked.iter().any(|it| self.read.contains_key(it));
         if self.revoked.is_empty() || awaits_commit {
             return;
         }

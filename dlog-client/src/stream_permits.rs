@@ -21,9 +21,15 @@ pub(crate) const WINDOW_BYTES: u32 = STREAMS as u32 * limits::GRPC_STREAM_WINDOW
 /// The shortest time for which a stream keeps its permit while other readers wait.
 const HELD: Duration = Duration::from_secs(1);
 
-const _: () = assert!(STREAMS as u64 * limits::GRPC_STREAM_WINDOW_BYTES as u64 <= i32::MAX as u64, "HTTP/2's bound");
+const _: () = assert!(
+    STREAMS as u64 * limits::GRPC_STREAM_WINDOW_BYTES as u64 <= i32::MAX as u64,
+    "HTTP/2's bound"
+);
 const _: () = assert!(STREAMS <= limits::STREAMS_PER_CONNECTION_MAX as usize);
-const _: () = assert!(2 * CONNECTIONS * STREAMS <= limits::CONSUME_STREAMS_MAX, "others read from that node, too");
+const _: () = assert!(
+    2 * CONNECTIONS * STREAMS <= limits::CONSUME_STREAMS_MAX,
+    "others read from that node, too"
+);
 
 /// The permits for the streams of one node.
 ///
@@ -63,9 +69,15 @@ impl StreamPermits {
             }
         };
         let mut taken = self.taken();
-        let connection = taken.iter().position(|streams| *streams < STREAMS).expect("a permit is a place");
+        let connection =
+            taken.iter().position(|streams| *streams < STREAMS).expect("a permit is a place");
         taken[connection] += 1;
-        StreamPermit { stream_permits: Arc::clone(self), connection, since: Instant::now(), _permit: permit }
+        StreamPermit {
+            stream_permits: Arc::clone(self),
+            connection,
+            since: Instant::now(),
+            _permit: permit,
+        }
     }
 
     fn taken(&self) -> MutexGuard<'_, [usize; CONNECTIONS]> {

@@ -91,7 +91,11 @@ impl Client {
     pub async fn table(&self, name: &str) -> Result<Table, Error> {
         self.refresh(&topic_name(name)?, false, Instant::now(), self.deadline()).await?;
         let timeout = self.timeout().min(Duration::from_millis(PRODUCE_TIMEOUT_MS_MAX.into()));
-        self.table_over(self.producer(ProducerOptions { timeout, ..ProducerOptions::default() })?, name).await
+        self.table_over(
+            self.producer(ProducerOptions { timeout, ..ProducerOptions::default() })?,
+            name,
+        )
+        .await
     }
 
     /// As [`Client::table`], by cached metadata. This is for dlog's own gateway.
@@ -102,7 +106,11 @@ impl Client {
         if self.topic(&name, false, deadline).await?.partitioner.is_none() {
             // The topic may have been converted a moment ago.
             let topics = vec![(&TopicRef::Name(name.clone())).into()];
-            self.metadata(v1::MetadataRequest { topics, fresh: true, ..Default::default() }, deadline).await?;
+            self.metadata(
+                v1::MetadataRequest { topics, fresh: true, ..Default::default() },
+                deadline,
+            )
+            .await?;
         }
         let topic = self.topic(&name, false, deadline).await?;
         topic.partitioner.ok_or_else(|| table::not_a_table(name.as_str(), Stage::Client))?;
@@ -148,11 +156,14 @@ impl Table {
             let topic = selector(&self.topic);
             let key = key.clone();
             let timeout_ms = wait_ms(within);
-            let request = client.timed_request(v1::GetKeyRequest { topic, key, committed, timeout_ms }, within);
+            let request = client
+                .timed_request(v1::GetKeyRequest { topic, key, committed, timeout_ms }, within);
             async move { services::kv_client(connection.channel).get(request).await }
         };
         let target = (PartitionIndex(partition), Target::Any);
-        let answer = client.ask_partition(&self.topic, target, "reading a key of", client.deadline(), call).await;
+        let answer = client
+            .ask_partition(&self.topic, target, "reading a key of", client.deadline(), call)
+            .await;
         Ok(answer.map_err(Error::of_read)?.entry.map(|entry| Entry::new(partition, entry)))
     }
 
@@ -161,7 +172,11 @@ impl Table {
     /// # Errors
     /// `invalid_argument` for the key, and those of a [`Delivery`](crate::Delivery). If the outcome is
     /// unknown, or the call is cancelled, the write is applied at most once, perhaps later.
-    pub async fn put(&self, key: impl Into<Bytes>, value: impl Into<Bytes>) -> Result<Offset, Error> {
+    pub async fn put(
+        &self,
+        key: impl Into<Bytes>,
+        value: impl Into<Bytes>,
+    ) -> Result<Offset, Error> {
         self.write(key.into(), Some(value.into())).await
     }
 
@@ -190,7 +205,11 @@ impl Table {
     ///
     /// # Errors
     /// As [`Table::put_if`].
-    pub async fn delete_if(&self, key: impl Into<Bytes>, condition: If) -> Result<Result<Offset, Conflict>, Error> {
+    pub async fn delete_if(
+        &self,
+        key: impl Into<Bytes>,
+        condition: If,
+    ) -> Result<Result<Offset, Conflict>, Error> {
         self.change(key.into(), None, Some(condition)).await
     }
 
@@ -220,9 +239,22 @@ impl Table {
 }
 
 impl Entry {
-    fn new(partition: u32, v1::KeyEntry { key, value, revision, timestamp_ms, headers }: v1::KeyEntry) -> Entry {
-        let headers = headers.into_iter().map(|header| Header { key: header.key, value: header.value }).collect();
-        Entry { key, value, partition, revision: Offset(revision), timestamp: TimestampMs(timestamp_ms), headers }
+    fn new(
+        partition: u32,
+        v1::KeyEntry { key, value, revision, timestamp_ms, headers }: v1::KeyEntry,
+    ) -> Entry {
+        let headers = headers
+            .into_iter()
+            .map(|header| Header { key: header.key, value: header.value })
+            .collect();
+        Entry {
+            key,
+            value,
+            partition,
+            revision: Offset(revision),
+            timestamp: TimestampMs(timestamp_ms),
+            headers,
+        }
     }
 }
 
@@ -235,7 +267,12 @@ fn checked(key: Bytes) -> Result<Bytes, Error> {
 }
 
 fn record(key: Bytes, value: Option<Bytes>) -> Result<Record, Error> {
-    Ok(Record { timestamp: TimestampMs::NONE, key: Some(checked(key)?), value, headers: Vec::new() })
+    Ok(Record {
+        timestamp: TimestampMs::NONE,
+        key: Some(checked(key)?),
+        value,
+        headers: Vec::new(),
+    })
 }
 
 fn selector(topic: &Topic) -> Option<v1::TopicSelector> {

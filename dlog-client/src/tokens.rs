@@ -32,9 +32,12 @@ impl Tokens {
     /// A node ends a stream when the token that opened it expires. A new stream has the newer token.
     pub(crate) fn of_open_stream(&self, error: ErrorDetail) -> ErrorDetail {
         match error.code {
-            ErrorCode::Unauthenticated if self.renews => {
-                ErrorDetail::new(ErrorCode::Unavailable, Stage::Service, error.outcome, error.message)
-            }
+            ErrorCode::Unauthenticated if self.renews => ErrorDetail::new(
+                ErrorCode::Unavailable,
+                Stage::Service,
+                error.outcome,
+                error.message,
+            ),
             _ => error,
         }
     }
@@ -51,21 +54,34 @@ impl Client {
     /// # Errors
     /// `unauthenticated` if the first call fails or outlasts the client's timeout; `invalid_argument` as
     /// for [`Client::as_bearer`].
-    pub async fn with_tokens<F, E>(&self, mut supply: impl FnMut() -> F + Send + 'static) -> Result<Client, Error>
+    pub async fn with_tokens<F, E>(
+        &self,
+        mut supply: impl FnMut() -> F + Send + 'static,
+    ) -> Result<Client, Error>
     where
         F: Future<Output = Result<String, E>> + Send + 'static,
         E: Display + 'static,
     {
         let timeout = self.timeout();
-        let tokens = Arc::new(Tokens { current: Mutex::new(supplied(supply(), timeout).await?), renews: true });
+        let tokens = Arc::new(Tokens {
+            current: Mutex::new(supplied(supply(), timeout).await?),
+            renews: true,
+        });
         let client = self.with_token(Arc::clone(&tokens))?;
-        tokio::spawn(renew(Arc::downgrade(&tokens), renew_after(&tokens.current()), supply, timeout));
+        tokio::spawn(renew(
+            Arc::downgrade(&tokens),
+            renew_after(&tokens.current()),
+            supply,
+            timeout,
+        ));
         Ok(client)
     }
 }
 
 pub(crate) fn parse(token: &str) -> Result<Bearer, Error> {
-    token.parse::<Bearer>().map_err(|why| Error::rejected(ErrorCode::InvalidArgument, why.to_string()))
+    token
+        .parse::<Bearer>()
+        .map_err(|why| Error::rejected(ErrorCode::InvalidArgument, why.to_string()))
 }
 
 async fn supplied<E: Display>(
@@ -77,12 +93,19 @@ async fn supplied<E: Display>(
         Ok(Err(error)) => error.to_string(),
         Err(_) => format!("no answer within {within:?}"),
     };
-    Err(Error::rejected(ErrorCode::Unauthenticated, format!("the supplier of tokens has failed: {why}")))
+    Err(Error::rejected(
+        ErrorCode::Unauthenticated,
+        format!("the supplier of tokens has failed: {why}"),
+    ))
 }
 
 /// Runs until the last client with these tokens is gone.
-async fn renew<F, E>(tokens: Weak<Tokens>, mut pause: Duration, mut supply: impl FnMut() -> F, within: Duration)
-where
+async fn renew<F, E>(
+    tokens: Weak<Tokens>,
+    mut pause: Duration,
+    mut supply: impl FnMut() -> F,
+    within: Duration,
+) where
     F: Future<Output = Result<String, E>>,
     E: Display,
 {

@@ -25,13 +25,19 @@ pub struct Choice {
 
 impl Turns {
     /// The replica to ask now; `None` if there is none.
-    pub fn choose(&mut self, now: MonotonicTime, replicas: &[Choice], leader: Option<NodeId>) -> Option<NodeId> {
+    pub fn choose(
+        &mut self,
+        now: MonotonicTime,
+        replicas: &[Choice],
+        leader: Option<NodeId>,
+    ) -> Option<NodeId> {
         let mut replicas = replicas.to_vec();
         // The leader first: it is never behind.
         replicas.sort_by_key(|one| leader != Some(one.node));
         let by_rack = replicas.iter().any(|one| one.in_rack);
-        let (preferred, others): (Vec<Choice>, Vec<Choice>) =
-            replicas.into_iter().partition(|one| if by_rack { one.in_rack } else { leader == Some(one.node) });
+        let (preferred, others): (Vec<Choice>, Vec<Choice>) = replicas
+            .into_iter()
+            .partition(|one| if by_rack { one.in_rack } else { leader == Some(one.node) });
         let round = self.turn / 2;
         let pick = |from: &[Choice]| from.get(round % from.len().max(1)).copied();
         let chosen = if self.turn.is_multiple_of(2) {
@@ -73,7 +79,9 @@ mod tests {
     const NOW: MonotonicTime = MonotonicTime(0);
 
     fn choices(in_rack: &[u32]) -> Vec<Choice> {
-        (1..=3).map(|node| Choice { node: NodeId(node), in_rack: in_rack.contains(&node) }).collect()
+        (1..=3)
+            .map(|node| Choice { node: NodeId(node), in_rack: in_rack.contains(&node) })
+            .collect()
     }
 
     fn order(replicas: &[Choice], leader: Option<NodeId>) -> Vec<u32> {
@@ -100,7 +108,10 @@ mod tests {
         let later = NOW.plus(Duration::from_secs(5));
         turns.failed();
         assert_eq!(turns.choose(NOW, &choices(&[3]), Some(NodeId(1))), Some(NodeId(1)));
-        assert!(!turns.goes_back(NOW, Duration::from_secs(5)) && turns.goes_back(later, Duration::from_secs(5)));
+        assert!(
+            !turns.goes_back(NOW, Duration::from_secs(5))
+                && turns.goes_back(later, Duration::from_secs(5))
+        );
         assert_eq!(turns.choose(later, &choices(&[3]), Some(NodeId(1))), Some(NodeId(3)));
     }
 }

@@ -43,10 +43,13 @@ impl SizeLimit {
 
     /// `None` for a log that never had a bound.
     pub(crate) fn to_proto(self) -> Option<SizeLimitProto> {
-        (self.as_of > LogIndex::ZERO).then_some(SizeLimitProto { as_of: self.as_of.0, bytes: self.bytes })
+        (self.as_of > LogIndex::ZERO)
+            .then_some(SizeLimitProto { as_of: self.as_of.0, bytes: self.bytes })
     }
 
-    pub(crate) fn from_proto(SizeLimitProto { as_of, bytes }: SizeLimitProto) -> Result<SizeLimit, EntryError> {
+    pub(crate) fn from_proto(
+        SizeLimitProto { as_of, bytes }: SizeLimitProto,
+    ) -> Result<SizeLimit, EntryError> {
         if as_of == 0 || bytes == Some(0) {
             return Err(EntryError::Invalid("a bound has no version, or no room"));
         }
@@ -59,7 +62,10 @@ impl SizeLimit {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<SizeLimit, EntryError> {
-        SizeLimit::from_proto(SizeLimitProto::decode(bytes).map_err(|error| EntryError::Encoding(error.to_string()))?)
+        SizeLimit::from_proto(
+            SizeLimitProto::decode(bytes)
+                .map_err(|error| EntryError::Encoding(error.to_string()))?,
+        )
     }
 }
 
@@ -105,7 +111,9 @@ impl Tally {
     /// The bytes, or an upper limit while storage is asked.
     pub(crate) fn bytes(&self) -> Option<u64> {
         match self.measured {
-            Measured::Exactly(bytes) | Measured::Asked { at_most: Some(bytes) } => Some(bytes + self.later),
+            Measured::Exactly(bytes) | Measured::Asked { at_most: Some(bytes) } => {
+                Some(bytes + self.later)
+            }
             Measured::Asked { at_most: None } | Measured::Failed { .. } => None,
         }
     }
@@ -117,7 +125,8 @@ mod tests {
 
     #[test]
     fn golden_bytes() {
-        for (bytes, encoded) in [(Some(1024), &[0x08, 7, 0x10, 0x80, 0x08][..]), (None, &[0x08, 7])] {
+        for (bytes, encoded) in [(Some(1024), &[0x08, 7, 0x10, 0x80, 0x08][..]), (None, &[0x08, 7])]
+        {
             let bound = SizeLimit { as_of: LogIndex(7), bytes };
             assert_eq!((&bound.encode()[..], SizeLimit::decode(encoded)), (encoded, Ok(bound)));
         }

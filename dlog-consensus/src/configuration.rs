@@ -167,9 +167,13 @@ impl Change {
             }
             _ if before.is_joint() => return Err("the joint state must be left first"),
             Change::Note => {}
-            Change::AddLearner(replica) if before.contains(*replica) => return Err("it is a member already"),
+            Change::AddLearner(replica) if before.contains(*replica) => {
+                return Err("it is a member already");
+            }
             Change::AddLearner(replica) => drop(after.learners.insert(*replica)),
-            Change::RemoveLearner(replica) if !after.learners.remove(replica) => return Err("it is no learner"),
+            Change::RemoveLearner(replica) if !after.learners.remove(replica) => {
+                return Err("it is no learner");
+            }
             Change::RemoveLearner(_) => {}
             Change::Enter(turns) => {
                 after.voters_outgoing.clone_from(&before.voters);
@@ -189,22 +193,30 @@ impl Change {
 impl ChangeEntry {
     /// Returns the entry's payload. It is empty for [`Change::Leave`] without an intent.
     pub(crate) fn encode(&self) -> Bytes {
-        let turn = |(replica, turn): (ReplicaId, Turn)| TurnProto { kind: turn as i32, replica: replica.0 };
+        let turn = |(replica, turn): (ReplicaId, Turn)| TurnProto {
+            kind: turn as i32,
+            replica: replica.0,
+        };
         let changes = self.change.turns().into_iter().map(turn).collect();
-        let proto = ChangeProto { transition: self.change.transition(), changes, intent: self.intent.0 };
+        let proto =
+            ChangeProto { transition: self.change.transition(), changes, intent: self.intent.0 };
         Bytes::from(proto.encode_to_vec())
     }
 
     /// Decodes the exact bytes that [`ChangeEntry::encode`] writes. Any other encoding of the same
     /// change is an error.
     pub(crate) fn decode(bytes: &[u8]) -> Result<ChangeEntry, ChangeError> {
-        let proto = ChangeProto::decode(bytes).map_err(|error| ChangeError::Encoding(error.to_string()))?;
+        let proto =
+            ChangeProto::decode(bytes).map_err(|error| ChangeError::Encoding(error.to_string()))?;
         if proto.changes.len() > TURNS_MAX || proto.intent > NUMBER_MAX {
-            return Err(ChangeError::Invalid("it names too many replicas, or an intent that can't be"));
+            return Err(ChangeError::Invalid(
+                "it names too many replicas, or an intent that can't be",
+            ));
         }
         let mut turns = Vec::with_capacity(proto.changes.len());
         for change in &proto.changes {
-            let turn = Turn::from_number(change.kind).ok_or(ChangeError::Invalid("a replica's turn is not known"))?;
+            let turn = Turn::from_number(change.kind)
+                .ok_or(ChangeError::Invalid("a replica's turn is not known"))?;
             turns.push((ReplicaId(change.replica), turn));
         }
         let change = match (proto.transition, &turns[..]) {
@@ -247,7 +259,11 @@ fn take_turn(after: &mut Membership, replica: ReplicaId, turn: Turn) -> Result<(
         Turn::Gone => after.voters.remove(&replica),
         Turn::Learner => after.voters.remove(&replica) && after.learners_next.insert(replica),
     };
-    if fits { Ok(()) } else { Err("only a learner can become a voter, and only a voter can leave the voters") }
+    if fits {
+        Ok(())
+    } else {
+        Err("only a learner can become a voter, and only a voter can leave the voters")
+    }
 }
 
 #[cfg(test)]

@@ -34,22 +34,40 @@ fn golden_bytes() {
     assert_eq!(entry(&Change::Leave, 300).encode()[..], [0x20, 0xac, 0x02]);
     assert_eq!(hex(&Change::AddLearner(replica(1))), "1208080210818080801 0".replace(' ', ""));
     assert_eq!(hex(&Change::RemoveLearner(replica(1))), "12080801108180808010");
-    let enter = Change::Enter(vec![(replica(1), Turn::Learner), (replica(2), Turn::Voter), (replica(3), Turn::Gone)]);
-    assert_eq!(hex(&enter), "0802120808021081808080101206108180808020120808011081808080 30".replace(' ', ""));
+    let enter = Change::Enter(vec![
+        (replica(1), Turn::Learner),
+        (replica(2), Turn::Voter),
+        (replica(3), Turn::Gone),
+    ]);
+    assert_eq!(
+        hex(&enter),
+        "0802120808021081808080101206108180808020120808011081808080 30".replace(' ', "")
+    );
 }
 
 #[test]
 fn the_crate_writes_the_same() {
-    let enter = Change::Enter(vec![(replica(1), Turn::Learner), (replica(2), Turn::Voter), (replica(3), Turn::Gone)]);
-    for change in [Change::AddLearner(replica(9)), Change::RemoveLearner(replica(9)), Change::Note, enter] {
+    let enter = Change::Enter(vec![
+        (replica(1), Turn::Learner),
+        (replica(2), Turn::Voter),
+        (replica(3), Turn::Gone),
+    ]);
+    for change in
+        [Change::AddLearner(replica(9)), Change::RemoveLearner(replica(9)), Change::Note, enter]
+    {
         let mut node = crate_of(&Membership::of_voters([replica(1)]));
         node.campaign().expect("a lone voter");
         node.propose_conf_change(Vec::new(), change.to_raft()).expect("it leads");
-        let entry = node.raft.raft_log.unstable_entries().last().expect("what was proposed").clone();
+        let entry =
+            node.raft.raft_log.unstable_entries().last().expect("what was proposed").clone();
         assert_eq!(entry.get_entry_type(), raft::prelude::EntryType::EntryConfChangeV2);
         assert_eq!(&entry.data[..], &self::entry(&change, 0).encode()[..], "{change:?}");
         let joint = matches!(change, Change::Enter(_)).then_some(false);
-        assert_eq!(change.to_raft().enter_joint(), joint, "a joint state is never left by the crate");
+        assert_eq!(
+            change.to_raft().enter_joint(),
+            joint,
+            "a joint state is never left by the crate"
+        );
     }
     assert!(Change::Leave.to_raft().leave_joint());
 }
@@ -57,7 +75,10 @@ fn the_crate_writes_the_same() {
 #[test]
 fn other_forms_are_refused() {
     let written = |transition, turns: &[(i32, u64)]| {
-        let changes = turns.iter().map(|(kind, replica)| TurnProto { kind: *kind, replica: *replica }).collect();
+        let changes = turns
+            .iter()
+            .map(|(kind, replica)| TurnProto { kind: *kind, replica: *replica })
+            .collect();
         ChangeProto { transition, changes, intent: 0 }.encode_to_vec()
     };
     let (one, two) = (replica(1).0, replica(2).0);
@@ -70,9 +91,13 @@ fn other_forms_are_refused() {
         written(JOINT, &[(0, one), (1, one)]),
         written(JOINT, &[(3, one)]),
         written(SIMPLE, &[(2, 5)]),
-        written(JOINT, &(0..=TURNS_MAX).map(|node| (0, replica(node as u32 + 1).0)).collect::<Vec<_>>()),
+        written(
+            JOINT,
+            &(0..=TURNS_MAX).map(|node| (0, replica(node as u32 + 1).0)).collect::<Vec<_>>(),
+        ),
         written(JOINT, &[(2, 0)]),
-        ChangeProto { transition: SIMPLE, changes: Vec::new(), intent: NUMBER_MAX + 1 }.encode_to_vec(),
+        ChangeProto { transition: SIMPLE, changes: Vec::new(), intent: NUMBER_MAX + 1 }
+            .encode_to_vec(),
         // The context of a `ConfChangeV2`.
         [&written(SIMPLE, &[(2, one)])[..], &[0x1a, 0x01, 0x78]].concat(),
         // The same in more bytes.
@@ -91,7 +116,9 @@ fn change(members: u32) -> impl Strategy<Value = Change> {
     prop_oneof![
         one.clone().prop_map(|node| Change::AddLearner(replica(node))),
         one.prop_map(|node| Change::RemoveLearner(replica(node))),
-        turns.prop_map(|turns| Change::Enter(turns.into_iter().map(|(node, turn)| (replica(node), turn)).collect())),
+        turns.prop_map(|turns| Change::Enter(
+            turns.into_iter().map(|(node, turn)| (replica(node), turn)).collect()
+        )),
         Just(Change::Leave),
         Just(Change::Leave),
         Just(Change::Note),

@@ -111,16 +111,20 @@ impl DamagedReplica {
             Input::Intend(intent) => self.intent = Some(intent),
             Input::LocalStart { start } => self.clip(start),
             other => {
-                let text =
-                    "this replica's log is damaged here and is being repaired; another replica serves the partition";
-                other.refuse(&ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Replication, text), out);
+                let text = "this replica's log is damaged here and is being repaired; another replica serves the partition";
+                other.refuse(
+                    &ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Replication, text),
+                    out,
+                );
             }
         }
         let members = self.members();
         match self.repair.next(self.restored.state.replica, || members) {
             Some(Next::Ask(question)) => {
                 let request = self.blank(MessageKind::RepairRequest, question.to, question.after);
-                out.push(Output::Send { message: PeerMessage { commit: question.through, ..request } });
+                out.push(Output::Send {
+                    message: PeerMessage { commit: question.through, ..request },
+                });
             }
             Some(Next::Write(part)) => out.push(part.into()),
             None => {}
@@ -130,7 +134,8 @@ impl DamagedReplica {
     /// The replicas to ask: the last members that storage knows, and those of the intent. All
     /// earlier members may have left the log while the node was down.
     fn members(&self) -> BTreeSet<ReplicaId> {
-        let wanted = self.intent.iter().flat_map(|intent| intent.voters.iter().chain(&intent.learners));
+        let wanted =
+            self.intent.iter().flat_map(|intent| intent.voters.iter().chain(&intent.learners));
         // A deleted replica never answers, and the repair would wait for it.
         let is_settled = self.intent.as_ref().is_some_and(|intent| intent.confirmed);
         let known = if is_settled { BTreeSet::new() } else { self.membership.members() };
@@ -147,7 +152,8 @@ impl DamagedReplica {
 
     fn on_peer(&mut self, message: PeerMessage, out: &mut Vec<Output>) {
         let from = message.from;
-        let ours = message.to == self.restored.state.replica && message.log == self.restored.state.log;
+        let ours =
+            message.to == self.restored.state.replica && message.log == self.restored.state.log;
         if !ours || message.validate().is_err() || !self.members().contains(&from) {
             out.push(Output::Refused { from, refusal: Refusal::NotAMember(from) });
             return;
@@ -156,11 +162,18 @@ impl DamagedReplica {
             MessageKind::RepairRequest => {
                 let answer = self.blank(MessageKind::RepairResponse, from, message.index);
                 let has = self.restored.local_start.index..=self.restored.last.index;
-                out.push(self.giving.begin(answer, message.commit, has, dlog_core::limits::APPEND_BYTES_MAX));
+                out.push(self.giving.begin(
+                    answer,
+                    message.commit,
+                    has,
+                    dlog_core::limits::APPEND_BYTES_MAX,
+                ));
             }
             MessageKind::RepairResponse => {
                 let RestoredReplica { term_starts, local_start, last, .. } = &self.restored;
-                let term = |index| (index <= last.index).then(|| term_at(term_starts, local_start.term, index));
+                let term = |index| {
+                    (index <= last.index).then(|| term_at(term_starts, local_start.term, index))
+                };
                 let entries = of_our_terms((!message.reject).then_some(message.entries), term);
                 match self.repair.answered(self.restored.state.log, from, message.index, entries) {
                     Ok(part) => out.extend(part.map(Output::from)),

@@ -36,10 +36,14 @@ pub enum LoadError {
         applied: LogIndex,
     },
     /// The term starts don't cover the log in order.
-    #[error("the term starts of replica {replica} don't match its log; run `dlog verify` on the data directory")]
+    #[error(
+        "the term starts of replica {replica} don't match its log; run `dlog verify` on the data directory"
+    )]
     TermStarts { replica: ReplicaId },
     /// A replayed frame isn't the next one.
-    #[error("replica {replica} was given frame {found} for replay where {expected} was expected: {reason}")]
+    #[error(
+        "replica {replica} was given frame {found} for replay where {expected} was expected: {reason}"
+    )]
     Frame {
         replica: ReplicaId,
         /// The expected index.
@@ -64,7 +68,9 @@ pub enum LoadError {
         reason: String,
     },
     /// The producer table can't be read.
-    #[error("the producer table of replica {replica} can't be read: {reason}; replay from an older one")]
+    #[error(
+        "the producer table of replica {replica} can't be read: {reason}; replay from an older one"
+    )]
     Producers {
         replica: ReplicaId,
         /// What is wrong.

@@ -13,8 +13,17 @@ use dlog_replication::Intent;
 
 /// The payloads of the configuration entries that make these replicas the only members, for this intent.
 /// Also returns the membership after them. There must be a replica, and all must have the same log.
-pub fn only_members(replicas: &[ReplicaId], mut membership: Membership, version: LogIndex) -> (Vec<Bytes>, Membership) {
-    let intent = Intent { version, voters: replicas.iter().copied().collect(), learners: [].into(), confirmed: false };
+pub fn only_members(
+    replicas: &[ReplicaId],
+    mut membership: Membership,
+    version: LogIndex,
+) -> (Vec<Bytes>, Membership) {
+    let intent = Intent {
+        version,
+        voters: replicas.iter().copied().collect(),
+        learners: [].into(),
+        confirmed: false,
+    };
     let mut payloads = Vec::new();
     loop {
         let change = match next_step(replicas[0], &membership, Some(&intent), |_| true) {
@@ -23,7 +32,9 @@ pub fn only_members(replicas: &[ReplicaId], mut membership: Membership, version:
             Step::Reached | Step::Rest | Step::Wait(_) => return (payloads, membership),
         };
         let entry = ChangeEntry { change, intent: version };
-        membership = entry.applied_to(&membership).expect("each step fits the membership that it is made for");
+        membership = entry
+            .applied_to(&membership)
+            .expect("each step fits the membership that it is made for");
         payloads.push(entry.encode());
     }
 }
@@ -31,6 +42,13 @@ pub fn only_members(replicas: &[ReplicaId], mut membership: Membership, version:
 /// The operations that restart a log with a state machine at a point, and the origin of its new state.
 pub fn restart(log: LogId, point: LogPoint, membership: Membership) -> (Vec<WriteOp>, Bytes) {
     let table = ProducerTable::new(1);
-    let snapshot = Snapshot { point, as_of: point.index, log_start: Offset::ZERO, membership, table, state: None };
+    let snapshot = Snapshot {
+        point,
+        as_of: point.index,
+        log_start: Offset::ZERO,
+        membership,
+        table,
+        state: None,
+    };
     (snapshot.ops(log), snapshot.to_origin())
 }

@@ -47,10 +47,19 @@ impl Giving {
         Output::ReadEntries { fetch, from, to, max_bytes: bytes_max as u64, peer }
     }
 
-    pub(crate) fn finish(&mut self, fetch: FetchId, result: Result<Vec<Frame>, FetchError>) -> Option<Output> {
+    pub(crate) fn finish(
+        &mut self,
+        fetch: FetchId,
+        result: Result<Vec<Frame>, FetchError>,
+    ) -> Option<Output> {
         let answer = self.reads.remove(&fetch)?;
-        let follows = |frames: &Vec<Frame>| frames.first().is_some_and(|frame| frame.index == answer.index.next());
-        let entries = Vec::from_iter(result.ok().filter(follows).iter().flatten().map(WireEntry::of_frame));
-        Some(Output::Send { message: PeerMessage { reject: entries.is_empty(), entries, ..answer } })
+        let follows = |frames: &Vec<Frame>| {
+            frames.first().is_some_and(|frame| frame.index == answer.index.next())
+        };
+        let entries =
+            Vec::from_iter(result.ok().filter(follows).iter().flatten().map(WireEntry::of_frame));
+        Some(Output::Send {
+            message: PeerMessage { reject: entries.is_empty(), entries, ..answer },
+        })
     }
 }

@@ -100,7 +100,14 @@ impl Slot {
     }
 
     /// Steps an input, after the `withheld` ticks that the replica hasn't got yet.
-    fn step(&mut self, now: MonotonicTime, withheld: u32, input: Input, timers: &mut Timers, out: &mut Vec<Output>) {
+    fn step(
+        &mut self,
+        now: MonotonicTime,
+        withheld: u32,
+        input: Input,
+        timers: &mut Timers,
+        out: &mut Vec<Output>,
+    ) {
         if std::mem::take(&mut self.heard) {
             self.replica.receive_heartbeat();
         }
@@ -206,7 +213,9 @@ impl Host {
         self.damaged.remove(&replica.id());
         replica.set_disk(self.disk);
         replica.set_topology(Arc::clone(&self.topology));
-        if let Some(mut before) = self.replicas.insert(replica.id(), Slot::new(replica, &mut self.timers)) {
+        if let Some(mut before) =
+            self.replicas.insert(replica.id(), Slot::new(replica, &mut self.timers))
+        {
             before.clear_commit_notice(&mut self.timers);
         }
     }
@@ -227,7 +236,9 @@ impl Host {
     /// if the replica isn't on this host.
     pub fn faults(&self, replica: ReplicaId) -> Vec<FaultStatus> {
         let running = self.get(replica).map(Replica::faults);
-        running.or_else(|| self.damaged.get(&replica).map(DamagedReplica::faults)).unwrap_or_default()
+        running
+            .or_else(|| self.damaged.get(&replica).map(DamagedReplica::faults))
+            .unwrap_or_default()
     }
 
     /// Starts a new replica. Its first output creates it in storage.
@@ -248,7 +259,8 @@ impl Host {
             return Err(LoadError::Exists { replica });
         }
         let seed = self.draw_seed();
-        let mut created = Replica::create(options, replica, log, create, seed, now, &mut self.scratch)?;
+        let mut created =
+            Replica::create(options, replica, log, create, seed, now, &mut self.scratch)?;
         created.set_disk(self.disk);
         created.set_topology(Arc::clone(&self.topology));
         self.replicas.insert(replica, Slot::new(created, &mut self.timers));
@@ -287,8 +299,16 @@ impl Host {
 
     /// Steps one replica. Returns `false` and drops the input if the replica isn't on this host.
     /// The caller must then answer a request itself.
-    pub fn step(&mut self, now: MonotonicTime, replica: ReplicaId, input: Input, out: &mut HostOutputs) -> bool {
-        let Some(target) = self.replicas.get_mut(&replica) else { return self.step_damaged(replica, input, out) };
+    pub fn step(
+        &mut self,
+        now: MonotonicTime,
+        replica: ReplicaId,
+        input: Input,
+        out: &mut HostOutputs,
+    ) -> bool {
+        let Some(target) = self.replicas.get_mut(&replica) else {
+            return self.step_damaged(replica, input, out);
+        };
         let withheld = target.withheld(self.timers.ticks);
         target.step(now, withheld, input, &mut self.timers, &mut self.scratch);
         pass_on(replica, &mut self.scratch, out);
@@ -308,7 +328,12 @@ impl Host {
 
     /// Routes a peer's message. The caller has checked that the sender belongs to the authenticated
     /// peer node. Returns `false` if the receiver isn't on this host.
-    pub fn receive(&mut self, now: MonotonicTime, message: PeerMessage, out: &mut HostOutputs) -> bool {
+    pub fn receive(
+        &mut self,
+        now: MonotonicTime,
+        message: PeerMessage,
+        out: &mut HostOutputs,
+    ) -> bool {
         let replica = message.to;
         let Some(target) = self.replicas.get_mut(&replica) else {
             return self.step_damaged(replica, Input::Peer(message), out);
@@ -344,7 +369,8 @@ impl Host {
         out: &mut HostOutputs,
     ) {
         let there = |replica: &Replica| {
-            let members = replica.membership().members().into_iter().filter(|member| member.node() == node);
+            let members =
+                replica.membership().members().into_iter().filter(|member| member.node() == node);
             members.map(|member| (replica.id(), member)).collect::<Vec<_>>()
         };
         let pairs: Vec<_> = self.replicas().flat_map(there).collect();
@@ -360,7 +386,12 @@ impl Host {
     }
 
     /// Sets the topology for every present and later replica.
-    pub fn set_topology(&mut self, now: MonotonicTime, topology: Arc<Topology>, out: &mut HostOutputs) {
+    pub fn set_topology(
+        &mut self,
+        now: MonotonicTime,
+        topology: Arc<Topology>,
+        out: &mut HostOutputs,
+    ) {
         self.topology = Arc::clone(&topology);
         self.step_all(now, &Input::Topology(topology), out);
     }
@@ -381,7 +412,10 @@ impl Host {
         let mut due = self.timers.deadlines.remove(&tick).unwrap_or_default();
         due.sort_unstable();
         for id in due {
-            let Some(place) = self.replicas.get_mut(&id).filter(|place| place.deadline == tick) else { continue };
+            let Some(place) = self.replicas.get_mut(&id).filter(|place| place.deadline == tick)
+            else {
+                continue;
+            };
             place.deadline = NEVER;
             if place.tick_quiescent(&mut self.timers, out) {
                 continue;
@@ -404,7 +438,9 @@ impl Host {
     /// Sends followers the commit indexes that no append has carried in time. Call it at
     /// [`Host::commit_notice_due`]; a delay of about one tick is harmless.
     pub fn send_commit_notices(&mut self, now: MonotonicTime, out: &mut HostOutputs) {
-        while let Some((at, replica)) = self.timers.commit_notices.first().copied().filter(|(at, _)| *at <= now) {
+        while let Some((at, replica)) =
+            self.timers.commit_notices.first().copied().filter(|(at, _)| *at <= now)
+        {
             self.timers.commit_notices.remove(&(at, replica));
             if let Some(place) = self.replicas.get_mut(&replica) {
                 place.commit_notice_at = None;
@@ -427,7 +463,10 @@ impl Host {
 
     /// Those of [`Host::producer_tables`] whose replicas have applied an entry since the last call.
     pub fn take_changed_tables(&mut self) -> Vec<(ReplicaId, LogIndex, Bytes)> {
-        let changed = self.replicas.values_mut().filter(|slot| slot.table_taken != Some(slot.replica.table_index()));
+        let changed = self
+            .replicas
+            .values_mut()
+            .filter(|slot| slot.table_taken != Some(slot.replica.table_index()));
         let table = |slot: &mut Slot| {
             let (index, bytes) = slot.replica.producer_table()?;
             slot.table_taken = Some(index);
@@ -438,7 +477,9 @@ impl Host {
 
     /// The leaders that can hand over leadership: their logs have another voter.
     pub fn led(&self) -> Vec<ReplicaId> {
-        let has_other = |replica: &&Replica| replica.membership().voters.iter().any(|voter| *voter != replica.id());
+        let has_other = |replica: &&Replica| {
+            replica.membership().voters.iter().any(|voter| *voter != replica.id())
+        };
         let led = self.replicas().filter(|replica| replica.is_leader()).filter(has_other);
         led.map(Replica::id).collect()
     }

@@ -1,10 +1,14 @@
 //! Three hosts with one replica each, where every write is durable and every message there at once.
 
 use crate::host::HostOutputs;
-use crate::{Acks, Host, Input, Membership, MessageKind, Output, PeerMessage, Proposal, ReplicaOptions};
+use crate::{
+    Acks, Host, Input, Membership, MessageKind, Output, PeerMessage, Proposal, ReplicaOptions,
+};
 use dlog_core::batch::BatchBuilder;
 use dlog_core::write::{Create, LogPoint};
-use dlog_core::{Codec, LogId, LogIndex, MonotonicTime, NodeId, Record, ReplicaId, RequestId, Term};
+use dlog_core::{
+    Codec, LogId, LogIndex, MonotonicTime, NodeId, Record, ReplicaId, RequestId, Term,
+};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -25,14 +29,24 @@ struct Hosts {
 impl Hosts {
     fn new(options: &ReplicaOptions) -> Hosts {
         let now = MonotonicTime(1);
-        let mut hosts =
-            Hosts { hosts: (0..3).map(Host::new).collect(), now, sent: Vec::new(), plain: false, cut: Vec::new() };
+        let mut hosts = Hosts {
+            hosts: (0..3).map(Host::new).collect(),
+            now,
+            sent: Vec::new(),
+            plain: false,
+            cut: Vec::new(),
+        };
         let membership = Membership::of_voters((0..3).map(replica_id)).encode();
         for number in 0..3 {
             let mut out = Vec::new();
-            let create = Create { intent: LogIndex(1), membership: membership.clone(), start: LogPoint::default() };
+            let create = Create {
+                intent: LogIndex(1),
+                membership: membership.clone(),
+                start: LogPoint::default(),
+            };
             let host = &mut hosts.hosts[number];
-            host.create(now, options.clone(), replica_id(number), LogId(9), create, &mut out).expect("valid");
+            host.create(now, options.clone(), replica_id(number), LogId(9), create, &mut out)
+                .expect("valid");
             hosts.carry_out(out);
         }
         hosts
@@ -75,7 +89,9 @@ impl Hosts {
         for number in 0..3 {
             let mut out = Vec::new();
             match self.plain {
-                true => _ = self.hosts[number].step(self.now, replica_id(number), Input::Tick, &mut out),
+                true => {
+                    _ = self.hosts[number].step(self.now, replica_id(number), Input::Tick, &mut out)
+                }
                 false => self.hosts[number].tick_all(self.now, &mut out),
             }
             self.carry_out(out);
@@ -83,7 +99,9 @@ impl Hosts {
     }
 
     fn commits(&self) -> Vec<LogIndex> {
-        let commit = |(number, host): (usize, &Host)| host.get(replica_id(number)).expect("here").progress().commit;
+        let commit = |(number, host): (usize, &Host)| {
+            host.get(replica_id(number)).expect("here").progress().commit
+        };
         self.hosts.iter().enumerate().map(commit).collect()
     }
 
@@ -116,7 +134,8 @@ fn proposal() -> Input {
 #[test]
 fn followers_learn_the_commit_with_the_next_append_or_a_notice() {
     let wait = Duration::from_millis(1);
-    let mut hosts = Hosts::new(&ReplicaOptions { commit_notice_after: wait, ..ReplicaOptions::default() });
+    let mut hosts =
+        Hosts::new(&ReplicaOptions { commit_notice_after: wait, ..ReplicaOptions::default() });
     hosts.step(0, Input::Campaign);
     hosts.append();
     hosts.sent.clear();
@@ -125,7 +144,11 @@ fn followers_learn_the_commit_with_the_next_append_or_a_notice() {
     let [leader, follower, _] = hosts.commits()[..] else { unreachable!("three hosts") };
     assert_eq!(leader, follower.next(), "they know of the one before");
     assert_eq!(hosts.sent.len(), 4, "{:?}", hosts.sent);
-    assert_eq!(hosts.hosts[0].commit_notice_due(), Some(hosts.now.plus(wait)), "counted from the newest");
+    assert_eq!(
+        hosts.hosts[0].commit_notice_due(),
+        Some(hosts.now.plus(wait)),
+        "counted from the newest"
+    );
     for (later, told) in [(wait / 2, false), (wait / 2, true)] {
         hosts.now = hosts.now.plus(later);
         let mut out = Vec::new();
@@ -141,18 +164,25 @@ fn followers_learn_the_commit_with_the_next_append_or_a_notice() {
 #[test]
 fn a_leader_learns_the_end_of_a_follower_whose_answer_was_lost_before_a_notice() {
     let wait = Duration::from_millis(1);
-    let mut hosts = Hosts::new(&ReplicaOptions { commit_notice_after: wait, ..ReplicaOptions::default() });
+    let mut hosts =
+        Hosts::new(&ReplicaOptions { commit_notice_after: wait, ..ReplicaOptions::default() });
     hosts.step(0, Input::Campaign);
     hosts.append();
     hosts.cut = vec![2];
     hosts.append();
-    let append = hosts.sent.iter().rfind(|message| message.to == replica_id(2)).expect("it was sent").clone();
+    let append = hosts
+        .sent
+        .iter()
+        .rfind(|message| message.to == replica_id(2))
+        .expect("it was sent")
+        .clone();
     hosts.step(2, Input::Peer(append));
     hosts.cut.clear();
     hosts.step(0, Input::SendCommitNotice);
     let commit = hosts.commits()[0];
     assert_eq!(hosts.commits(), [commit; 3]);
-    let matched = |hosts: &Hosts| hosts.hosts[0].get(replica_id(0)).expect("here").status().peers[2].matched;
+    let matched =
+        |hosts: &Hosts| hosts.hosts[0].get(replica_id(0)).expect("here").status().peers[2].matched;
     assert_eq!(matched(&hosts).next(), commit);
     (0..ReplicaOptions::default().heartbeat_ticks).for_each(|_| hosts.tick());
     assert_eq!(matched(&hosts), commit);
@@ -222,7 +252,12 @@ fn a_follower_at_rest_is_heard_without_a_step_after_a_broken_connection() {
         let replica = &mut hosts.hosts[0].replicas.get_mut(&to).expect("here").replica;
         let status = replica.status();
         let parties = (status.log, from, to);
-        let answer = PeerMessage::blank(MessageKind::HeartbeatResponse, parties, status.term, LogIndex::ZERO);
+        let answer = PeerMessage::blank(
+            MessageKind::HeartbeatResponse,
+            parties,
+            status.term,
+            LogIndex::ZERO,
+        );
         assert!(replica.receive_quiescent_answer(&answer, 0), "the connection broke: {is_broken}");
     }
 }
@@ -235,7 +270,9 @@ fn a_leader_sends_entries_before_its_own_sync_whatever_its_first_term() {
             (Hosts::new(&ReplicaOptions { first_term, ..ReplicaOptions::default() }), Vec::new());
         hosts.step(0, Input::Campaign);
         hosts.hosts[0].step(hosts.now, replica_id(0), proposal(), &mut out);
-        let sent = out.iter().filter(|(_, it)| matches!(it, Output::Send { message } if !message.entries.is_empty()));
+        let sent = out.iter().filter(
+            |(_, it)| matches!(it, Output::Send { message } if !message.entries.is_empty()),
+        );
         assert_eq!(sent.count(), 2, "first term {first_term}");
     }
 }

@@ -10,7 +10,10 @@ use bytes::Bytes;
 use dlog_core::error::ErrorDetail;
 use dlog_core::transaction::{CheckId, InTransaction, Marker};
 use dlog_core::write::LogPoint;
-use dlog_core::{Acks, DiskState, Fault, Frame, LogIndex, Offset, Repaired, ReplicaId, RequestId, Term, TimestampMs};
+use dlog_core::{
+    Acks, DiskState, Fault, Frame, LogIndex, Offset, Repaired, ReplicaId, RequestId, Term,
+    TimestampMs,
+};
 use dlog_replication::Intent;
 use std::sync::Arc;
 
@@ -197,7 +200,9 @@ impl Input {
     /// Answers every request in this input with `error`. For replicas that accept no requests.
     pub(crate) fn refuse(&self, error: &ErrorDetail, out: &mut Vec<Output>) {
         let requests = match self {
-            Input::ProposeAll(proposals) => proposals.iter().map(|proposal| proposal.request).collect(),
+            Input::ProposeAll(proposals) => {
+                proposals.iter().map(|proposal| proposal.request).collect()
+            }
             Input::ProposeCommand { request, .. }
             | Input::ProposeCompaction { request, .. }
             | Input::ProposeTier { request, .. }
@@ -206,7 +211,11 @@ impl Input {
             | Input::MoveLogStart { request, .. } => vec![*request],
             _ => Vec::new(),
         };
-        out.extend(requests.into_iter().map(|request| Output::Reply { request, result: Err(error.clone()) }));
+        out.extend(
+            requests
+                .into_iter()
+                .map(|request| Output::Reply { request, result: Err(error.clone()) }),
+        );
     }
 }
 

@@ -94,7 +94,12 @@ impl LogView {
     /// The bytes of the tally, and of the pinned frames that it will count.
     pub(crate) fn held_bytes(&self) -> Option<u64> {
         let tally = self.tally.as_ref()?;
-        let before: usize = self.pinned.iter().take_while(|frame| !tally.counts(frame)).map(Frame::encoded_bytes).sum();
+        let before: usize = self
+            .pinned
+            .iter()
+            .take_while(|frame| !tally.counts(frame))
+            .map(Frame::encoded_bytes)
+            .sum();
         Some(tally.bytes()? + (self.pinned_bytes - before) as u64)
     }
 
@@ -132,7 +137,8 @@ impl LogView {
 
     /// Pins a frame above the applied index. Frames must come in order.
     pub(crate) fn pin(&mut self, frame: Frame) {
-        self.largest_pinned = frame.payload.len().max(if self.pinned.is_empty() { 0 } else { self.largest_pinned });
+        self.largest_pinned =
+            frame.payload.len().max(if self.pinned.is_empty() { 0 } else { self.largest_pinned });
         self.boundaries.extend(Boundary::of(&frame));
         if frame.kind == FrameKind::Bound {
             self.bounds.extend(SizeLimit::decode(&frame.payload).map(|bound| (frame.index, bound)));
@@ -148,7 +154,11 @@ impl LogView {
         assert_eq!(frame.base_offset, self.last.next_offset, "offsets are gapless");
         assert_eq!(frame.previous_crc, self.last.crc, "frames are chained");
         if frame.term > self.last.term {
-            self.term_starts.push(TermStart { term: frame.term, index: frame.index, offset: frame.base_offset });
+            self.term_starts.push(TermStart {
+                term: frame.term,
+                index: frame.index,
+                offset: frame.base_offset,
+            });
         }
         assert!(frame.term >= self.last.term, "terms never go back within a log");
         self.last = frame.point();
@@ -197,17 +207,30 @@ impl LogView {
         if start.index <= self.local_start.index {
             return;
         }
-        assert!(start.index <= self.applied.min(self.written.index), "frames up to {} are still needed", start.index);
-        assert_eq!(self.term(start.index), Some(start.term), "the log begins at a place of its own");
+        assert!(
+            start.index <= self.applied.min(self.written.index),
+            "frames up to {} are still needed",
+            start.index
+        );
+        assert_eq!(
+            self.term(start.index),
+            Some(start.term),
+            "the log begins at a place of its own"
+        );
         self.local_start = start;
         self.term_starts.retain(|term| term.index > start.index);
     }
 
     /// Marks entries up to and including `index` as applied.
     pub(crate) fn set_applied(&mut self, index: LogIndex) {
-        assert!(index >= self.applied && index <= self.last.index, "applied {} then {index}", self.applied);
+        assert!(
+            index >= self.applied && index <= self.last.index,
+            "applied {} then {index}",
+            self.applied
+        );
         self.applied = index;
-        self.boundaries.drain(..self.boundaries.partition_point(|boundary| boundary.index <= index));
+        self.boundaries
+            .drain(..self.boundaries.partition_point(|boundary| boundary.index <= index));
         self.bounds.retain(|(at, _)| *at > index);
         self.unpin();
     }
@@ -220,7 +243,8 @@ impl LogView {
         if index <= self.written.index {
             return;
         }
-        let next_offset = self.offset_after(index).expect("frames above the written one are pinned");
+        let next_offset =
+            self.offset_after(index).expect("frames above the written one are pinned");
         self.written = LogPoint { index, next_offset, ..LogPoint::default() };
         self.unpin();
     }
@@ -240,7 +264,11 @@ impl LogView {
     /// Checks the invariants. Tests call it after every step, so it must be cheap.
     pub(crate) fn assert_invariants(&self) {
         let needed = self.applied.min(self.written.index);
-        assert!(self.pinned_start() <= needed.next(), "pinned from {}, needed above {needed}", self.pinned_start());
+        assert!(
+            self.pinned_start() <= needed.next(),
+            "pinned from {}, needed above {needed}",
+            self.pinned_start()
+        );
         let mut expected = self.pinned_start();
         for frame in &self.pinned {
             assert_eq!(frame.index, expected, "pinned frames are contiguous");
@@ -250,11 +278,18 @@ impl LogView {
         let bytes: usize = self.pinned.iter().map(Frame::encoded_bytes).sum();
         assert_eq!(bytes, self.pinned_bytes, "pinned bytes are counted");
         for pair in self.term_starts.windows(2) {
-            assert!(pair[0].term < pair[1].term && pair[0].index < pair[1].index, "term starts rise");
+            assert!(
+                pair[0].term < pair[1].term && pair[0].index < pair[1].index,
+                "term starts rise"
+            );
         }
         assert!(self.term_starts.iter().all(|start| start.index > self.local_start.index));
         assert!(self.term_starts.last().is_none_or(|start| start.index <= self.last.index));
-        assert_eq!(self.term(self.last.index), Some(self.last.term), "the last term start is the last frame's term");
+        assert_eq!(
+            self.term(self.last.index),
+            Some(self.last.term),
+            "the last term start is the last frame's term"
+        );
     }
 }
 
@@ -275,7 +310,8 @@ mod tests {
     use dlog_core::{LogId, NodeId, ReplicaId};
 
     fn empty() -> LogView {
-        let create = Create { intent: LogIndex(0), membership: Bytes::new(), start: LogPoint::default() };
+        let create =
+            Create { intent: LogIndex(0), membership: Bytes::new(), start: LogPoint::default() };
         let restored = RestoredReplica {
             state: ReplicaState::new(ReplicaId::new(NodeId(1), 1), LogId(3), &create),
             local_start: create.start,
@@ -311,7 +347,10 @@ mod tests {
             push(&mut view, term, 2);
         }
         let terms: Vec<Option<Term>> = (0..=6).map(|index| view.term(LogIndex(index))).collect();
-        assert_eq!(terms, [Some(0), Some(1), Some(1), Some(3), Some(3), Some(7), None].map(|t| t.map(Term)));
+        assert_eq!(
+            terms,
+            [Some(0), Some(1), Some(1), Some(3), Some(3), Some(7), None].map(|t| t.map(Term))
+        );
         assert_eq!(view.offset_after(LogIndex(0)), Some(Offset(0)));
         assert_eq!(view.offset_after(LogIndex(3)), Some(Offset(6)));
     }

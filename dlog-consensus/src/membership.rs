@@ -77,13 +77,19 @@ impl Membership {
     }
 
     /// The first membership of a new partition, which the given intent created.
-    pub fn of_creation(voters: impl IntoIterator<Item = ReplicaId>, intent: LogIndex) -> Membership {
+    pub fn of_creation(
+        voters: impl IntoIterator<Item = ReplicaId>,
+        intent: LogIndex,
+    ) -> Membership {
         Membership { intent, ..Membership::of_voters(voters) }
     }
 
     /// The first membership of group 0. It follows from the bootstrap set alone.
     pub fn of_group_zero(members: GroupZero) -> Membership {
-        Membership { learners: members.learners.into_iter().collect(), ..Membership::of_voters(members.voters) }
+        Membership {
+            learners: members.learners.into_iter().collect(),
+            ..Membership::of_voters(members.voters)
+        }
     }
 
     /// Checks the type's invariants.
@@ -95,10 +101,19 @@ impl Membership {
         let rules = [
             (!self.voters.is_empty(), "no voter"),
             (self.voters.is_disjoint(&self.learners), "a voter is a learner too"),
-            (self.voters_outgoing.is_disjoint(&self.learners), "an outgoing voter is a learner too"),
-            (self.learners_next.is_subset(&self.voters_outgoing), "a next learner is no outgoing voter"),
+            (
+                self.voters_outgoing.is_disjoint(&self.learners),
+                "an outgoing voter is a learner too",
+            ),
+            (
+                self.learners_next.is_subset(&self.voters_outgoing),
+                "a next learner is no outgoing voter",
+            ),
             (self.voters.is_disjoint(&self.learners_next), "a next learner stays a voter"),
-            (lists.iter().all(|list| list.iter().all(|id| id.node().0 != 0)), "a replica id without a node"),
+            (
+                lists.iter().all(|list| list.iter().all(|id| id.node().0 != 0)),
+                "a replica id without a node",
+            ),
             (lists.iter().all(|list| list.len() <= MEMBERS_MAX), "too many members"),
         ];
         match rules.into_iter().find(|(holds, _)| !holds) {
@@ -163,7 +178,8 @@ impl Membership {
     /// # Errors
     /// [`MembershipError`] if the bytes can't be decoded, or the membership breaks a rule.
     pub fn decode(bytes: &[u8]) -> Result<Membership, MembershipError> {
-        let proto = MembershipProto::decode(bytes).map_err(|error| MembershipError::Encoding(error.to_string()))?;
+        let proto = MembershipProto::decode(bytes)
+            .map_err(|error| MembershipError::Encoding(error.to_string()))?;
         let set = |list: Vec<u64>| list.into_iter().map(ReplicaId).collect();
         let membership = Membership {
             voters: set(proto.voters),
@@ -228,7 +244,10 @@ mod tests {
         both.learners.insert(replica(1));
         assert!(both.validate().is_err());
         assert!(Membership::decode(&both.encode()).is_err());
-        assert!(Membership::of_voters([ReplicaId(7)]).validate().is_err(), "no node in the upper half");
+        assert!(
+            Membership::of_voters([ReplicaId(7)]).validate().is_err(),
+            "no node in the upper half"
+        );
     }
 
     proptest! {

@@ -133,9 +133,9 @@ impl MessageKind {
             MessageKind::Snapshot => MessageType::MsgSnapshot,
             // The raft crate never gets these: `replica/state_sending.rs` and
             // `replica/repairing.rs` handle them.
-            MessageKind::SnapshotResponse | MessageKind::RepairRequest | MessageKind::RepairResponse => {
-                MessageType::MsgSnapStatus
-            }
+            MessageKind::SnapshotResponse
+            | MessageKind::RepairRequest
+            | MessageKind::RepairResponse => MessageType::MsgSnapStatus,
         }
     }
 }
@@ -328,12 +328,16 @@ impl PeerMessage {
         }
         let mut before = (self.index, self.log_term);
         for entry in &self.entries {
-            let fits = entry.index == before.0.next() && entry.term >= before.1 && entry.term <= self.term;
+            let fits =
+                entry.index == before.0.next() && entry.term >= before.1 && entry.term <= self.term;
             if !fits || entry.term.0 == 0 {
                 return Err(Refusal::Sequence(entry.index));
             }
             if entry.payload.len() > limits::FRAME_PAYLOAD_BYTES_MAX {
-                return Err(Refusal::Entry { index: entry.index, reason: "payload too large".to_owned() });
+                return Err(Refusal::Entry {
+                    index: entry.index,
+                    reason: "payload too large".to_owned(),
+                });
             }
             before = (entry.index, entry.term);
         }
@@ -408,7 +412,8 @@ impl PeerMessage {
         message.priority = self.priority.into();
         if matches!(self.kind, MessageKind::ReadIndex | MessageKind::ReadIndexResponse) {
             // The crate indexes entries[0] unchecked.
-            message.set_entries(vec![Entry { data: self.context.into(), ..Entry::default() }].into());
+            message
+                .set_entries(vec![Entry { data: self.context.into(), ..Entry::default() }].into());
         } else {
             message.context = self.context.into();
             let entries: Vec<Entry> = self.entries.into_iter().map(WireEntry::into_raft).collect();
@@ -432,7 +437,11 @@ impl PeerMessage {
         } else {
             std::mem::take(&mut message.context)
         };
-        let entries = if is_read { Vec::new() } else { raft_entries.into_iter().map(WireEntry::from_raft).collect() };
+        let entries = if is_read {
+            Vec::new()
+        } else {
+            raft_entries.into_iter().map(WireEntry::from_raft).collect()
+        };
         Some(PeerMessage {
             log,
             from: ReplicaId(message.from),
@@ -447,7 +456,8 @@ impl PeerMessage {
             reject: message.reject,
             reject_hint: LogIndex(message.reject_hint),
             context: context.into(),
-            priority: i32::try_from(message.priority).expect("no replica has a priority of its own"),
+            priority: i32::try_from(message.priority)
+                .expect("no replica has a priority of its own"),
             snapshot: None,
         })
     }
@@ -460,7 +470,12 @@ impl WireEntry {
 
     /// Converts a frame. The entry shares its payload.
     pub(crate) fn of_frame(frame: &Frame) -> WireEntry {
-        WireEntry { term: frame.term, index: frame.index, kind: frame.kind, payload: frame.payload.clone() }
+        WireEntry {
+            term: frame.term,
+            index: frame.index,
+            kind: frame.kind,
+            payload: frame.payload.clone(),
+        }
     }
 
     fn from_raft(entry: Entry) -> WireEntry {
@@ -490,7 +505,11 @@ pub(crate) fn kind_context(kind: FrameKind) -> Bytes {
 /// The kind of an entry that the raft crate holds. An entry without a context is a no-op, which the
 /// crate made itself.
 pub(crate) fn kind_of(entry: &Entry) -> FrameKind {
-    entry.context.first().and_then(|number| FrameKind::from_number(*number)).unwrap_or(FrameKind::NoOp)
+    entry
+        .context
+        .first()
+        .and_then(|number| FrameKind::from_number(*number))
+        .unwrap_or(FrameKind::NoOp)
 }
 
 /// Creates an entry for the raft crate.

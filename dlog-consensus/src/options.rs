@@ -77,7 +77,12 @@ impl ReplicaOptions {
     pub fn of_node() -> ReplicaOptions {
         let commit_notice_after = Duration::from_millis(1);
         let append_bytes_max = 256 * limits::KIB;
-        ReplicaOptions { heartbeat_ticks: 4, commit_notice_after, append_bytes_max, ..ReplicaOptions::default() }
+        ReplicaOptions {
+            heartbeat_ticks: 4,
+            commit_notice_after,
+            append_bytes_max,
+            ..ReplicaOptions::default()
+        }
     }
 
     /// Checks the settings, and that they don't contradict each other.
@@ -87,10 +92,19 @@ impl ReplicaOptions {
     pub fn validate(&self) -> Result<(), &'static str> {
         let rules = [
             (self.heartbeat_ticks >= 1, "heartbeat_ticks must be at least 1"),
-            (self.election_ticks > 2 * self.heartbeat_ticks, "election_ticks must be more than two heartbeats"),
-            ((1..=limits::APPEND_BYTES_MAX).contains(&self.append_bytes_max), "append_bytes_max is out of its range"),
+            (
+                self.election_ticks > 2 * self.heartbeat_ticks,
+                "election_ticks must be more than two heartbeats",
+            ),
+            (
+                (1..=limits::APPEND_BYTES_MAX).contains(&self.append_bytes_max),
+                "append_bytes_max is out of its range",
+            ),
             (self.in_flight_bytes_max >= 1, "in_flight_bytes_max must be at least 1"),
-            (self.uncommitted_bytes_max >= self.append_bytes_max, "uncommitted_bytes_max is less than one append"),
+            (
+                self.uncommitted_bytes_max >= self.append_bytes_max,
+                "uncommitted_bytes_max is less than one append",
+            ),
             (
                 self.pinned_bytes_max >= self.uncommitted_bytes_max,
                 "pinned_bytes_max is less than uncommitted_bytes_max",
@@ -107,7 +121,12 @@ impl ReplicaOptions {
         }
     }
 
-    pub(crate) fn raft_config(&self, log: LogId, replica: ReplicaId, applied: u64) -> Result<Config, LoadError> {
+    pub(crate) fn raft_config(
+        &self,
+        log: LogId,
+        replica: ReplicaId,
+        applied: u64,
+    ) -> Result<Config, LoadError> {
         let options = |reason: String| LoadError::Options { replica, reason };
         self.validate().map_err(|reason| options(reason.to_owned()))?;
         let config = Config {
@@ -149,7 +168,9 @@ mod tests {
         let options = ReplicaOptions::default();
         assert_eq!(options.validate(), Ok(()));
         assert_eq!(ReplicaOptions::of_node().validate(), Ok(()));
-        options.raft_config(LogId(1), ReplicaId::new(NodeId(1), 1), 0).expect("a valid configuration");
+        options
+            .raft_config(LogId(1), ReplicaId::new(NodeId(1), 1), 0)
+            .expect("a valid configuration");
     }
 
     #[test]

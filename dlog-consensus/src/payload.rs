@@ -69,7 +69,8 @@ impl LogStart {
 
 /// Decodes a log start entry.
 pub(crate) fn decode_log_start(bytes: &[u8]) -> Result<LogStart, EntryError> {
-    let proto = LogStartProto::decode(bytes).map_err(|error| EntryError::Encoding(error.to_string()))?;
+    let proto =
+        LogStartProto::decode(bytes).map_err(|error| EntryError::Encoding(error.to_string()))?;
     if proto.offset == 0 || proto.offset > Offset::MAX.0 || proto.hidden > proto.offset {
         return Err(EntryError::Invalid("the log start is out of range"));
     }
@@ -78,21 +79,26 @@ pub(crate) fn decode_log_start(bytes: &[u8]) -> Result<LogStart, EntryError> {
 
 /// Encodes an entry that forgets producers. They must be in rising order of their ids.
 pub(crate) fn encode_expiry(producers: &[Expired]) -> Bytes {
-    let expired = |producer: &Expired| ExpiredProto { id: producer.id.0, last_index: producer.last_index.0 };
+    let expired =
+        |producer: &Expired| ExpiredProto { id: producer.id.0, last_index: producer.last_index.0 };
     Bytes::from(ExpiryProto { producers: producers.iter().map(expired).collect() }.encode_to_vec())
 }
 
 /// Decodes the producers of an expiry entry.
 pub(crate) fn decode_expiry(bytes: &[u8]) -> Result<Vec<Expired>, EntryError> {
-    let proto = ExpiryProto::decode(bytes).map_err(|error| EntryError::Encoding(error.to_string()))?;
+    let proto =
+        ExpiryProto::decode(bytes).map_err(|error| EntryError::Encoding(error.to_string()))?;
     if proto.producers.is_empty() || proto.producers.len() > EXPIRED_PRODUCERS_MAX {
         return Err(EntryError::Invalid("an expiry names no producer, or too many"));
     }
-    if proto.producers.windows(2).any(|pair| pair[0].id >= pair[1].id) || proto.producers[0].id < 0 {
+    if proto.producers.windows(2).any(|pair| pair[0].id >= pair[1].id) || proto.producers[0].id < 0
+    {
         return Err(EntryError::Invalid("an expiry's producers are not in order"));
     }
-    let expired =
-        |producer: ExpiredProto| Expired { id: ProducerId(producer.id), last_index: LogIndex(producer.last_index) };
+    let expired = |producer: ExpiredProto| Expired {
+        id: ProducerId(producer.id),
+        last_index: LogIndex(producer.last_index),
+    };
     Ok(proto.producers.into_iter().map(expired).collect())
 }
 
@@ -108,23 +114,34 @@ mod tests {
     #[test]
     fn golden_bytes() {
         assert_eq!(hex(&encode_log_start(Offset(300).into())), "08ac02");
-        assert_eq!(hex(&encode_log_start(LogStart { offset: Offset(300), hidden: 1 })), "08ac021001");
-        let expired = |id, last_index| Expired { id: ProducerId(id), last_index: LogIndex(last_index) };
-        assert_eq!(hex(&encode_expiry(&[expired(0, 5), expired(7, 300)])), "0a0210050a05080710ac02");
+        assert_eq!(
+            hex(&encode_log_start(LogStart { offset: Offset(300), hidden: 1 })),
+            "08ac021001"
+        );
+        let expired =
+            |id, last_index| Expired { id: ProducerId(id), last_index: LogIndex(last_index) };
+        assert_eq!(
+            hex(&encode_expiry(&[expired(0, 5), expired(7, 300)])),
+            "0a0210050a05080710ac02"
+        );
     }
 
     #[test]
     fn what_no_leader_writes_is_refused() {
         assert!(decode_log_start(&[]).is_err(), "offset 0 is no move");
         assert!(decode_log_start(&encode_log_start(Offset(u64::MAX).into())).is_err());
-        assert!(decode_log_start(&encode_log_start(LogStart { offset: Offset(1), hidden: 2 })).is_err());
+        assert!(
+            decode_log_start(&encode_log_start(LogStart { offset: Offset(1), hidden: 2 })).is_err()
+        );
         assert!(decode_expiry(&[]).is_err());
         let same = Expired { id: ProducerId(1), last_index: LogIndex(1) };
         assert!(decode_expiry(&encode_expiry(&[same, same])).is_err());
         let negative = Expired { id: ProducerId(-1), last_index: LogIndex(1) };
         assert!(decode_expiry(&encode_expiry(&[negative])).is_err());
         let many = |count: usize| -> Vec<Expired> {
-            (0..count).map(|id| Expired { id: ProducerId(id as i64), last_index: LogIndex(1) }).collect()
+            (0..count)
+                .map(|id| Expired { id: ProducerId(id as i64), last_index: LogIndex(1) })
+                .collect()
         };
         assert!(decode_expiry(&encode_expiry(&many(EXPIRED_PRODUCERS_MAX))).is_ok());
         assert!(decode_expiry(&encode_expiry(&many(EXPIRED_PRODUCERS_MAX + 1))).is_err());

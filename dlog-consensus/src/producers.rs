@@ -112,8 +112,10 @@ impl ProducerTable {
 
     /// The producers whose last batch is at or below `through`, by id.
     pub(crate) fn silent(&self, through: LogIndex) -> Vec<Expired> {
-        let old =
-            self.producers.iter().filter(|producer| producer.last.index <= through && self.may_forget(producer.id));
+        let old = self
+            .producers
+            .iter()
+            .filter(|producer| producer.last.index <= through && self.may_forget(producer.id));
         old.map(|producer| Expired { id: producer.id, last_index: producer.last.index }).collect()
     }
 
@@ -137,7 +139,8 @@ impl ProducerTable {
 
     /// Applies a committed expiry. Producers that have appended another batch since stay.
     pub(crate) fn expire(&mut self, expired: &[Expired]) {
-        let expired = BTreeSet::from_iter(expired.iter().map(|producer| (producer.id, producer.last_index)));
+        let expired =
+            BTreeSet::from_iter(expired.iter().map(|producer| (producer.id, producer.last_index)));
         self.producers.retain(|producer| !expired.contains(&(producer.id, producer.last.index)));
         self.producers.shrink_to_fit();
     }
@@ -160,7 +163,8 @@ impl ProducerTable {
         match self.find(batch.id) {
             Ok(at) => self.producers[at].add(batch, header.record_count, header.base_offset, index),
             Err(at) => {
-                let new = Producer::with(None, batch, header.record_count, header.base_offset, index);
+                let new =
+                    Producer::with(None, batch, header.record_count, header.base_offset, index);
                 if self.producers.len() == self.producers.capacity() {
                     // Doubling would leave up to half of the memory unused.
                     self.producers.reserve_exact(self.producers.len() / 8 + 1);
@@ -173,8 +177,14 @@ impl ProducerTable {
 
     fn forget_oldest(&mut self) {
         while self.producers.len() > self.max {
-            let candidates = self.producers.iter().enumerate().filter(|(_, producer)| self.may_forget(producer.id));
-            let Some((last_index, at)) = candidates.map(|(at, producer)| (producer.last.index, at)).min() else {
+            let candidates = self
+                .producers
+                .iter()
+                .enumerate()
+                .filter(|(_, producer)| self.may_forget(producer.id));
+            let Some((last_index, at)) =
+                candidates.map(|(at, producer)| (producer.last.index, at)).min()
+            else {
                 break;
             };
             self.producers.remove(at);
@@ -250,16 +260,28 @@ impl Producers {
     }
 
     fn known(&self, id: ProducerId) -> Option<&Producer> {
-        self.overlay.get(&id).or_else(|| self.table.find(id).ok().map(|at| &self.table.producers[at]))
+        self.overlay
+            .get(&id)
+            .or_else(|| self.table.find(id).ok().map(|at| &self.table.producers[at]))
     }
 
     /// Decides whether a leader appends a batch of `count` records.
-    pub(crate) fn decide(&self, batch: ProducerSequence, count: u32) -> Result<Decision, SequenceError> {
+    pub(crate) fn decide(
+        &self,
+        batch: ProducerSequence,
+        count: u32,
+    ) -> Result<Decision, SequenceError> {
         decide(self.known(batch.id), batch, count)
     }
 
     /// Adds a batch that the leader is about to append as entry `index`.
-    pub(crate) fn note(&mut self, batch: ProducerSequence, count: u32, base_offset: Offset, index: LogIndex) {
+    pub(crate) fn note(
+        &mut self,
+        batch: ProducerSequence,
+        count: u32,
+        base_offset: Offset,
+        index: LogIndex,
+    ) {
         if !mutants::is(Mutant::NoOverlay) {
             let producer = Producer::with(self.known(batch.id), batch, count, base_offset, index);
             let before = self.overlay.insert(batch.id, producer);

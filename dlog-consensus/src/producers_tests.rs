@@ -26,7 +26,12 @@ fn header(batch: ProducerSequence, count: u32, base_offset: Offset) -> BatchHead
     }
 }
 
-fn admit(producers: &mut Producers, batch: ProducerSequence, count: u32, at: u64) -> Result<Decision, SequenceError> {
+fn admit(
+    producers: &mut Producers,
+    batch: ProducerSequence,
+    count: u32,
+    at: u64,
+) -> Result<Decision, SequenceError> {
     let decision = producers.decide(batch, count)?;
     if decision == Decision::Append {
         producers.note(batch, count, Offset(at * 10), LogIndex(at));
@@ -38,10 +43,17 @@ fn admit(producers: &mut Producers, batch: ProducerSequence, count: u32, at: u64
 fn the_window_answers_duplicates() {
     let mut producers = Producers::new(ProducerTable::new(10));
     for number in 0..7 {
-        assert_eq!(admit(&mut producers, sequence(1, 0, number), 1, number as u64 + 1), Ok(Decision::Append));
+        assert_eq!(
+            admit(&mut producers, sequence(1, 0, number), 1, number as u64 + 1),
+            Ok(Decision::Append)
+        );
     }
     for number in 2..7 {
-        let Ok(Decision::Duplicate(original)) = admit(&mut producers, sequence(1, 0, number), 1, 99) else { panic!() };
+        let Ok(Decision::Duplicate(original)) =
+            admit(&mut producers, sequence(1, 0, number), 1, 99)
+        else {
+            panic!()
+        };
         assert_eq!(original.index, LogIndex(number as u64 + 1));
     }
     let older = admit(&mut producers, sequence(1, 0, 1), 1, 99);
@@ -54,9 +66,17 @@ fn the_window_answers_duplicates() {
 fn sequences_wrap() {
     let mut producers = Producers::new(ProducerTable::new(10));
     producers.table.apply(&header(sequence(1, 0, i32::MAX - 1), 2, Offset(0)), &[], LogIndex(1));
-    assert_eq!(admit(&mut producers, sequence(1, 0, 0), 3, 2), Ok(Decision::Append), "0 follows i32::MAX");
+    assert_eq!(
+        admit(&mut producers, sequence(1, 0, 0), 3, 2),
+        Ok(Decision::Append),
+        "0 follows i32::MAX"
+    );
     producers.table.apply(&header(sequence(2, 0, i32::MAX - 1), 4, Offset(10)), &[], LogIndex(2));
-    assert_eq!(admit(&mut producers, sequence(2, 0, 2), 1, 3), Ok(Decision::Append), "a batch across the wrap");
+    assert_eq!(
+        admit(&mut producers, sequence(2, 0, 2), 1, 3),
+        Ok(Decision::Append),
+        "a batch across the wrap"
+    );
 }
 
 #[test]
@@ -71,7 +91,11 @@ fn the_overlay_ends_with_its_last_entry_or_with_leadership() {
     assert!(producers.overlay.is_empty());
     assert_eq!(admit(&mut producers, sequence(1, 0, 2), 1, 3), Ok(Decision::Append));
     producers.drop_overlay();
-    assert_eq!(admit(&mut producers, sequence(1, 0, 2), 1, 3), Ok(Decision::Append), "it never was");
+    assert_eq!(
+        admit(&mut producers, sequence(1, 0, 2), 1, 3),
+        Ok(Decision::Append),
+        "it never was"
+    );
 }
 
 #[test]

@@ -48,7 +48,10 @@ impl PendingQueue {
     }
 
     pub(crate) fn push(&mut self, pending: Pending) {
-        debug_assert!(self.queue.back().is_none_or(|last| last.term == pending.term), "one term at a time");
+        debug_assert!(
+            self.queue.back().is_none_or(|last| last.term == pending.term),
+            "one term at a time"
+        );
         self.queue.push_back(pending);
     }
 
@@ -90,7 +93,8 @@ mod tests {
     }
 
     fn released(queue: &mut PendingQueue, quorum: u64, leader: u64, all: u64) -> Vec<u64> {
-        let reached = Reached { quorum: LogIndex(quorum), leader: LogIndex(leader), all: LogIndex(all) };
+        let reached =
+            Reached { quorum: LogIndex(quorum), leader: LogIndex(leader), all: LogIndex(all) };
         let mut out = Vec::new();
         queue.release(Term(1), reached, &mut out);
         out.iter()
@@ -114,7 +118,9 @@ mod tests {
 
     #[test]
     fn each_ack_needs_its_own() {
-        for (acks, reached) in [(Acks::Quorum, (5, 0, 0)), (Acks::Leader, (0, 5, 0)), (Acks::All, (0, 0, 5))] {
+        for (acks, reached) in
+            [(Acks::Quorum, (5, 0, 0)), (Acks::Leader, (0, 5, 0)), (Acks::All, (0, 0, 5))]
+        {
             let mut queue = PendingQueue::default();
             queue.push(pending(1, acks, 5));
             assert_eq!(released(&mut queue, 4, 4, 4), []);
@@ -128,9 +134,11 @@ mod tests {
         queue.push(pending(1, Acks::Quorum, 1));
         queue.push(pending(2, Acks::Quorum, 2));
         let mut out = Vec::new();
-        queue.fail_all(&ErrorDetail::unknown(ErrorCode::NotLeader, Stage::Replication, "lost"), &mut out);
-        let unknown =
-            |output: &Output| matches!(output, Output::Reply { result: Err(e), .. } if e.outcome == Outcome::Unknown);
+        queue.fail_all(
+            &ErrorDetail::unknown(ErrorCode::NotLeader, Stage::Replication, "lost"),
+            &mut out,
+        );
+        let unknown = |output: &Output| matches!(output, Output::Reply { result: Err(e), .. } if e.outcome == Outcome::Unknown);
         assert!(out.len() == 2 && out.iter().all(unknown));
         assert_eq!(queue.len(), 0);
     }

@@ -85,7 +85,9 @@ impl RaftStorage {
     /// made now.
     fn snapshot_place(&self) -> Option<LogPoint> {
         let start = self.view.local_start();
-        let Some(state) = &self.state else { return (start.index > LogIndex::ZERO).then_some(start) };
+        let Some(state) = &self.state else {
+            return (start.index > LogIndex::ZERO).then_some(start);
+        };
         // The entries after the snapshot's point must still be in this log.
         let place = state.at_hand.filter(|place| place.index >= start.index);
         state.wanted.set(place.is_none());
@@ -99,7 +101,10 @@ impl RaftStorage {
 
     /// Returns the new fetches, each with an id. `waiting` names each peer with the index that it
     /// needs next. A fetch is dropped if its peer no longer waits, or waits for another index.
-    pub(crate) fn take_fetch_requests(&mut self, waiting: &[(ReplicaId, LogIndex)]) -> Vec<FetchRequest> {
+    pub(crate) fn take_fetch_requests(
+        &mut self,
+        waiting: &[(ReplicaId, LogIndex)],
+    ) -> Vec<FetchRequest> {
         let fetches = self.fetches.get_mut();
         if fetches.values().all(|fetch| fetch.id.is_some()) {
             return Vec::new();
@@ -122,7 +127,13 @@ impl RaftStorage {
             busy.extend(&peers);
             fetch.peers = peers;
             fetch.id = Some(id);
-            requests.push(FetchRequest { id, from: *from, to: fetch.to, max_bytes: fetch.max_bytes, peer });
+            requests.push(FetchRequest {
+                id,
+                from: *from,
+                to: fetch.to,
+                max_bytes: fetch.max_bytes,
+                peer,
+            });
             true
         });
         requests
@@ -131,7 +142,11 @@ impl RaftStorage {
     /// Returns the crate's contexts of an answered fetch, and serves `frames` until
     /// [`RaftStorage::end_fetched`]. `None` if no peer waits for the frames, or they don't match
     /// this log.
-    pub(crate) fn begin_fetched(&mut self, id: FetchId, frames: Vec<Frame>) -> Option<Vec<GetEntriesContext>> {
+    pub(crate) fn begin_fetched(
+        &mut self,
+        id: FetchId,
+        frames: Vec<Frame>,
+    ) -> Option<Vec<GetEntriesContext>> {
         let fetches = self.fetches.get_mut();
         let from = fetches.iter().find(|(_, fetch)| fetch.id == Some(id)).map(|(from, _)| *from)?;
         let fetch = fetches.remove(&from)?;
@@ -223,13 +238,17 @@ impl Storage for RaftStorage {
             return Ok(take_entries(frames, max_bytes));
         }
         if let Some(skip) = self.fetched.first().and_then(|first| low.checked_sub(first.index.0)) {
-            let frames = self.fetched.iter().skip(skip as usize).take_while(|frame| frame.index.0 < high);
+            let frames =
+                self.fetched.iter().skip(skip as usize).take_while(|frame| frame.index.0 < high);
             let entries = take_entries(frames, max_bytes);
             if !entries.is_empty() {
                 return Ok(entries);
             }
         }
-        assert!(context.can_async(), "entries {low}..{high} are needed at once, but pinned only from {pinned_start}");
+        assert!(
+            context.can_async(),
+            "entries {low}..{high} are needed at once, but pinned only from {pinned_start}"
+        );
         self.note_fetch(low, high, max_bytes, context);
         Err(Error::Store(StorageError::LogTemporarilyUnavailable))
     }
@@ -255,7 +274,8 @@ impl Storage for RaftStorage {
     /// Returns only index and term. `replica/snapshots.rs` adds the content when the message is
     /// sent.
     fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<Snapshot> {
-        let Some(place) = self.snapshot_place().filter(|place| place.index.0 >= request_index) else {
+        let Some(place) = self.snapshot_place().filter(|place| place.index.0 >= request_index)
+        else {
             return Err(Error::Store(StorageError::SnapshotTemporarilyUnavailable));
         };
         let mut snapshot = Snapshot::default();

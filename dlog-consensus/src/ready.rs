@@ -40,7 +40,10 @@ use bytes::Bytes;
 use dlog_core::batch::BatchHeader;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::{Create, LogPoint, ReplicaWrite, RestoredReplica, WriteOp};
-use dlog_core::{DiskState, Frame, FrameKind, LogId, LogIndex, MonotonicTime, Offset, ReplicaId, SpaceLevel, Term};
+use dlog_core::{
+    DiskState, Frame, FrameKind, LogId, LogIndex, MonotonicTime, Offset, ReplicaId, SpaceLevel,
+    Term,
+};
 use raft::{Raft, RawNode, Ready, SnapshotStatus, StateRole};
 use raft_proto::eraftpb::{Entry, HardState, Message};
 use std::collections::{BTreeMap, VecDeque};
@@ -130,7 +133,12 @@ impl Driver {
         let replica = restored.state.replica;
         let log = restored.state.log;
         let vote = restored.state.vote.map_or(0, |vote| vote.0);
-        let state = HardState { term: restored.state.term.0, vote, commit: commit.0, ..HardState::default() };
+        let state = HardState {
+            term: restored.state.term.0,
+            vote,
+            commit: commit.0,
+            ..HardState::default()
+        };
         let config = options.raft_config(log, replica, commit.0)?;
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let storage = RaftStorage::new(view, state, membership.clone());
@@ -246,7 +254,8 @@ impl Driver {
     /// for a proposal of any size, and the rest only after the peer's next answer.
     pub(crate) fn fill_windows(&mut self) {
         let last = self.raw.raft.raft_log.last_index();
-        let peers = self.raw.raft.prs().iter().map(|(id, _)| *id).filter(|peer| *peer != self.replica.0);
+        let peers =
+            self.raw.raft.prs().iter().map(|(id, _)| *id).filter(|peer| *peer != self.replica.0);
         // This is mostly empty, and then allocates nothing.
         let behind = Vec::from_iter(peers.filter(|peer| self.next_for(*peer, last).is_some()));
         for peer in behind {
@@ -299,22 +308,40 @@ impl Driver {
     }
 
     /// Writes the committed log start. Repeating it is harmless: the log start never decreases.
-    pub(crate) fn write_log_start(&mut self, now: MonotonicTime, offset: Offset, out: &mut Vec<Output>) {
+    pub(crate) fn write_log_start(
+        &mut self,
+        now: MonotonicTime,
+        offset: Offset,
+        out: &mut Vec<Output>,
+    ) {
         self.write(now, 0, vec![WriteOp::LogStart(offset)], None, out);
     }
 
     /// Resets the stored log to the snapshot whose state was found at the start. The term is at
     /// least that of the snapshot's point.
-    pub(crate) fn write_restart(&mut self, now: MonotonicTime, snapshot: &Snapshot, out: &mut Vec<Output>) {
+    pub(crate) fn write_restart(
+        &mut self,
+        now: MonotonicTime,
+        snapshot: &Snapshot,
+        out: &mut Vec<Output>,
+    ) {
         let (term, vote) = self.hard_state;
-        let mut ops = vec![WriteOp::HardState { term: Term(term), vote: (vote != 0).then_some(ReplicaId(vote)) }];
+        let mut ops = vec![WriteOp::HardState {
+            term: Term(term),
+            vote: (vote != 0).then_some(ReplicaId(vote)),
+        }];
         ops.extend(snapshot.ops(self.log));
         self.write(now, 0, ops, None, out);
     }
 
     /// Makes the first write of a new replica. All its messages wait until the write is durable.
     /// The write includes the first term, because the crate takes that for written.
-    pub(crate) fn write_create(&mut self, now: MonotonicTime, create: Create, out: &mut Vec<Output>) {
+    pub(crate) fn write_create(
+        &mut self,
+        now: MonotonicTime,
+        create: Create,
+        out: &mut Vec<Output>,
+    ) {
         let mut ops = vec![WriteOp::Create(create)];
         let term = Term(self.hard_state.0);
         if term > Term::ZERO {
@@ -383,7 +410,8 @@ impl Driver {
             _ => self.outstanding.iter().filter_map(|write| write.cut).min(),
         };
         let index = cut.map_or(index, |from| index.min(from.previous()));
-        let is_installing = cut.is_some() && self.outstanding.iter().any(|write| write.snapshot.is_some());
+        let is_installing =
+            cut.is_some() && self.outstanding.iter().any(|write| write.snapshot.is_some());
         let view = &mut self.storage_mut().view;
         view.awaits_reset &= is_installing;
         view.set_written(index);
@@ -391,7 +419,12 @@ impl Driver {
 
     /// Takes everything that the crate has ready and turns it into outputs. Most steps leave `drained` at
     /// `None`.
-    pub(crate) fn drain(&mut self, now: MonotonicTime, drained: &mut Option<Drained>, out: &mut Vec<Output>) {
+    pub(crate) fn drain(
+        &mut self,
+        now: MonotonicTime,
+        drained: &mut Option<Drained>,
+        out: &mut Vec<Output>,
+    ) {
         loop {
             while self.raw.has_ready() {
                 let messages = std::mem::take(&mut self.raw.raft.msgs);
@@ -432,11 +465,17 @@ impl Driver {
         if hard_state != self.hard_state {
             self.hard_state = hard_state;
             let (term, vote) = hard_state;
-            ops.push(WriteOp::HardState { term: Term(term), vote: (vote != 0).then_some(ReplicaId(vote)) });
+            ops.push(WriteOp::HardState {
+                term: Term(term),
+                vote: (vote != 0).then_some(ReplicaId(vote)),
+            });
         }
         let committed = ready.take_committed_entries();
         for read in ready.take_read_states() {
-            drained.get_or_insert_default().reads.push((Bytes::from(read.request_ctx), LogIndex(read.index)));
+            drained
+                .get_or_insert_default()
+                .reads
+                .push((Bytes::from(read.request_ctx), LogIndex(read.index)));
         }
         // After this call the crate reads the frames from the view, which has them already.
         self.raw.advance_append_async(ready);
@@ -454,7 +493,12 @@ impl Driver {
         self.apply(&committed, drained);
     }
 
-    fn send_drained(&mut self, messages: Vec<Message>, drained: &mut Option<Drained>, out: &mut Vec<Output>) {
+    fn send_drained(
+        &mut self,
+        messages: Vec<Message>,
+        drained: &mut Option<Drained>,
+        out: &mut Vec<Output>,
+    ) {
         for message in messages {
             let Some(message) = PeerMessage::from_raft(self.log, message) else { continue };
             self.windows.note_sent(&message);
@@ -470,8 +514,15 @@ impl Driver {
         if ready.snapshot().is_empty() {
             return None;
         }
-        let snapshot = self.offered.take().expect("the crate holds a snapshot only between its step and its drain");
-        assert_eq!(ready.snapshot().get_metadata().index, snapshot.point.index.0, "the snapshot that was stepped");
+        let snapshot = self
+            .offered
+            .take()
+            .expect("the crate holds a snapshot only between its step and its drain");
+        assert_eq!(
+            ready.snapshot().get_metadata().index,
+            snapshot.point.index.0,
+            "the snapshot that was stepped"
+        );
         let log = self.log;
         let storage = self.storage_mut();
         storage.view.reset(snapshot.point);
@@ -487,7 +538,9 @@ impl Driver {
         let drained = drained.get_or_insert_default();
         let view = &self.raw.store().view;
         let frames = committed.iter().map(|entry| view.frame(LogIndex(entry.index)));
-        drained.committed.extend(frames.map(|frame| frame.expect("unapplied frames are pinned").clone()));
+        drained
+            .committed
+            .extend(frames.map(|frame| frame.expect("unapplied frames are pinned").clone()));
         let last = last.index;
         if let Some(changed) = self.apply_changes(committed) {
             drained.membership = Some(changed);
@@ -521,8 +574,12 @@ impl Driver {
     fn next_write(&mut self, ops: Vec<WriteOp>) -> (WriteId, ReplicaWrite) {
         self.last_write += 1;
         self.noted_commit = self.raw.raft.raft_log.committed;
-        let commit = LogIndex(if mutants::is(Mutant::CommitNotCarried) { 0 } else { self.noted_commit });
-        (WriteId(self.last_write), ReplicaWrite { replica: self.replica, log: self.log, commit, ops })
+        let commit =
+            LogIndex(if mutants::is(Mutant::CommitNotCarried) { 0 } else { self.noted_commit });
+        (
+            WriteId(self.last_write),
+            ReplicaWrite { replica: self.replica, log: self.log, commit, ops },
+        )
     }
 
     fn write(
@@ -533,7 +590,8 @@ impl Driver {
         snapshot: Option<Box<Snapshot>>,
         out: &mut Vec<Output>,
     ) {
-        let hard_state = ops.iter().any(|op| matches!(op, WriteOp::HardState { .. } | WriteOp::Create(_)));
+        let hard_state =
+            ops.iter().any(|op| matches!(op, WriteOp::HardState { .. } | WriteOp::Create(_)));
         let cut = ops.iter().find_map(|op| match op {
             WriteOp::Truncate { from } => Some(*from),
             WriteOp::Reset(at) => Some(at.index.next()),
@@ -563,8 +621,10 @@ impl Driver {
         if !self.storage().has_new_fetches() {
             return;
         }
-        let progress = self.raw.raft.prs().iter().filter(|(id, _)| !self.is_exhausted(ReplicaId(**id)));
-        let mut waiting: Vec<_> = progress.map(|(id, peer)| (ReplicaId(*id), LogIndex(peer.next_idx))).collect();
+        let progress =
+            self.raw.raft.prs().iter().filter(|(id, _)| !self.is_exhausted(ReplicaId(**id)));
+        let mut waiting: Vec<_> =
+            progress.map(|(id, peer)| (ReplicaId(*id), LogIndex(peer.next_idx))).collect();
         waiting.sort_unstable();
         for fetch in self.storage_mut().take_fetch_requests(&waiting) {
             let from = fetch.from;
@@ -582,7 +642,8 @@ pub(crate) fn frame_after(log: LogId, last: LogPoint, entry: Entry) -> Frame {
     let kind = kind_of(&entry);
     let count = match kind {
         FrameKind::Records => {
-            let header = BatchHeader::decode(&entry.data).expect("batches are checked before they are stepped");
+            let header = BatchHeader::decode(&entry.data)
+                .expect("batches are checked before they are stepped");
             header.next_offset().since(last.next_offset) as u32
         }
         _ => 0,

@@ -103,7 +103,8 @@ impl Repair {
     pub(crate) fn add(&mut self, found: &[Fault]) {
         for fault in found {
             let overlaps = |known: &UnderWay| {
-                let same_file = (known.fault.segment, known.fault.generation) == (fault.segment, fault.generation);
+                let same_file = (known.fault.segment, known.fault.generation)
+                    == (fault.segment, fault.generation);
                 same_file && known.fault.position < fault.end && fault.position < known.fault.end
             };
             if !self.faults.values().any(overlaps) {
@@ -111,7 +112,10 @@ impl Repair {
                 let state = State::Waits(0);
                 let no = BTreeSet::new();
                 let turn = self.faults.len();
-                self.faults.insert(key, UnderWay { fault: *fault, place: fault.start(), state, no, lost: false, turn });
+                self.faults.insert(
+                    key,
+                    UnderWay { fault: *fault, place: fault.start(), state, no, lost: false, turn },
+                );
             }
         }
     }
@@ -120,7 +124,8 @@ impl Repair {
     /// those frames, and other replicas may have dropped them.
     pub(crate) fn forget_below(&mut self, log_start: Offset, floor: LogIndex) {
         let is_below = |fault: &Fault| {
-            (fault.before.next_offset < log_start && fault.next_offset <= log_start) || fault.last <= floor
+            (fault.before.next_offset < log_start && fault.next_offset <= log_start)
+                || fault.last <= floor
         };
         self.faults.retain(|_, one| !is_below(&one.fault) || matches!(one.state, State::Writes(_)));
     }
@@ -163,7 +168,11 @@ impl Repair {
     }
 
     /// Returns the next action. `members` are the log's replicas, with or without this one.
-    pub(crate) fn next(&mut self, own: ReplicaId, members: impl FnOnce() -> BTreeSet<ReplicaId>) -> Option<Next> {
+    pub(crate) fn next(
+        &mut self,
+        own: ReplicaId,
+        members: impl FnOnce() -> BTreeSet<ReplicaId>,
+    ) -> Option<Next> {
         let mut due = Vec::new();
         for (key, one) in &self.faults {
             // Only one fault is repaired at a time.
@@ -198,7 +207,11 @@ impl Repair {
             one.turn += 1;
             let peer = asked[one.turn % asked.len()];
             one.state = State::Asked { peer, until: self.ticks + ANSWER_TICKS };
-            return Some(Next::Ask(Question { to: peer, after: one.place.point.index, through: one.fault.last }));
+            return Some(Next::Ask(Question {
+                to: peer,
+                after: one.place.point.index,
+                through: one.fault.last,
+            }));
         }
         None
     }
@@ -216,7 +229,8 @@ impl Repair {
         entries: Option<Vec<WireEntry>>,
     ) -> Result<Option<Part>, Refusal> {
         let asked = |one: &&mut UnderWay| {
-            matches!(one.state, State::Asked { peer, .. } if peer == from) && one.place.point.index == after
+            matches!(one.state, State::Asked { peer, .. } if peer == from)
+                && one.place.point.index == after
         };
         let one = self.faults.values_mut().find(asked).ok_or(Refusal::Unasked)?;
         let Some(entries) = entries.filter(|entries| !entries.is_empty()) else {

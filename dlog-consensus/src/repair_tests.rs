@@ -19,7 +19,16 @@ fn log_of(count: u64, term: u64) -> Vec<Frame> {
     let mut at = LogPoint::default();
     let mut frames = Vec::new();
     for _ in 0..count {
-        let frame = Frame::new(LOG, FrameKind::NoOp, Term(term), at.index.next(), Offset(0), 0, at.crc, Bytes::new());
+        let frame = Frame::new(
+            LOG,
+            FrameKind::NoOp,
+            Term(term),
+            at.index.next(),
+            Offset(0),
+            0,
+            at.crc,
+            Bytes::new(),
+        );
         at = frame.point();
         frames.push(frame);
     }
@@ -52,8 +61,12 @@ fn write(frames: &[Frame], part: &Part) -> Repaired {
     }
     let position = part.place.position + 44 * part.frames.len() as u64;
     match at.index.cmp(&part.fault.last) {
-        std::cmp::Ordering::Less if !part.frames.is_empty() => Repaired::Part(RepairPlace { position, point: at }),
-        std::cmp::Ordering::Equal if at.crc == frames[at.index.0 as usize - 1].crc => Repaired::Intact,
+        std::cmp::Ordering::Less if !part.frames.is_empty() => {
+            Repaired::Part(RepairPlace { position, point: at })
+        }
+        std::cmp::Ordering::Equal if at.crc == frames[at.index.0 as usize - 1].crc => {
+            Repaired::Intact
+        }
         _ => Repaired::Other,
     }
 }
@@ -77,12 +90,19 @@ fn any_peer() -> impl Strategy<Value = Peer> {
     ]
 }
 
-fn answer(peer: &Peer, frames: &[Frame], other: &[Frame], question: Question) -> Option<Option<Vec<WireEntry>>> {
+fn answer(
+    peer: &Peer,
+    frames: &[Frame],
+    other: &[Frame],
+    question: Question,
+) -> Option<Option<Vec<WireEntry>>> {
     let after = question.after.0 as usize;
     match peer {
         Peer::Silent => None,
         Peer::Has(from, _) if question.after.0 < *from => Some(None),
-        Peer::Has(_, at_once) => Some(Some(frames[after..].iter().take(*at_once).map(WireEntry::of_frame).collect())),
+        Peer::Has(_, at_once) => {
+            Some(Some(frames[after..].iter().take(*at_once).map(WireEntry::of_frame).collect()))
+        }
         Peer::Other => Some(Some(other[after..].iter().take(3).map(WireEntry::of_frame).collect())),
     }
 }
@@ -139,8 +159,13 @@ fn nobody_asked_means_nothing_taken() {
     let mut repair = Repair::default();
     repair.add(&[fault(&frames, 2, 3)]);
     let entries = Some(vec![WireEntry::of_frame(&frames[1])]);
-    assert_eq!(repair.answered(LOG, member(2), LogIndex(1), entries.clone()), Err(Refusal::Unasked));
-    let Some(Next::Ask(question)) = repair.next(OWN, || BTreeSet::from([OWN, member(2), member(3)])) else {
+    assert_eq!(
+        repair.answered(LOG, member(2), LogIndex(1), entries.clone()),
+        Err(Refusal::Unasked)
+    );
+    let Some(Next::Ask(question)) =
+        repair.next(OWN, || BTreeSet::from([OWN, member(2), member(3)]))
+    else {
         panic!("it asks")
     };
     assert_eq!((question.after, question.through), (LogIndex(1), LogIndex(3)));
@@ -148,7 +173,10 @@ fn nobody_asked_means_nothing_taken() {
     assert_eq!(repair.answered(LOG, another, LogIndex(1), entries.clone()), Err(Refusal::Unasked));
     assert_eq!(repair.answered(LOG, question.to, LogIndex(2), entries), Err(Refusal::Unasked));
     let gap = Some(vec![WireEntry::of_frame(&frames[2])]);
-    assert_eq!(repair.answered(LOG, question.to, LogIndex(1), gap), Err(Refusal::Sequence(LogIndex(3))));
+    assert_eq!(
+        repair.answered(LOG, question.to, LogIndex(1), gap),
+        Err(Refusal::Sequence(LogIndex(3)))
+    );
 }
 
 #[test]
@@ -159,7 +187,8 @@ fn what_a_full_disk_refused_is_tried_again() {
     let members = BTreeSet::from([OWN, member(2)]);
     let Some(Next::Ask(question)) = repair.next(OWN, || members.clone()) else { panic!("it asks") };
     let entries = Some(vec![WireEntry::of_frame(&frames[1])]);
-    let part = repair.answered(LOG, question.to, LogIndex(1), entries).expect("asked").expect("frames");
+    let part =
+        repair.answered(LOG, question.to, LogIndex(1), entries).expect("asked").expect("frames");
     repair.wrote(&part.fault, Err("the disk is full".to_owned()));
     assert_eq!(repair.next(OWN, || members.clone()), None, "not at once");
     (0..AGAIN_TICKS).for_each(|_| repair.tick());
@@ -204,7 +233,11 @@ fn entries_of_another_term_are_another_history() {
         "it has more than we had"
     );
     assert_eq!(
-        of_our_terms(entries(), |index| Some(if index < LogIndex(4) { own } else { dlog_core::Term(own.0 + 1) })),
+        of_our_terms(entries(), |index| Some(if index < LogIndex(4) {
+            own
+        } else {
+            dlog_core::Term(own.0 + 1)
+        })),
         None
     );
     assert_eq!(of_our_terms(None, |_| Some(own)), None);

@@ -189,7 +189,10 @@ impl Replica {
             log_start: create.start.next_offset,
             last: create.start,
             term_starts: Vec::new(),
-            producers: Some((create.start.index, ProducerTable::new(options.producers_max).encode())),
+            producers: Some((
+                create.start.index,
+                ProducerTable::new(options.producers_max).encode(),
+            )),
         };
         let loader = ReplicaLoader::new(restored, LogIndex::ZERO, &options)?;
         let mut created = loader.finish(options, seed)?;
@@ -198,11 +201,17 @@ impl Replica {
     }
 
     /// Builds a replica from a loader's parts.
-    pub(crate) fn assemble(parts: Parts, options: ReplicaOptions, seed: u64) -> Result<Replica, LoadError> {
-        let Parts { restored, membership, membership_index, view, table, commit, as_of, .. } = parts;
+    pub(crate) fn assemble(
+        parts: Parts,
+        options: ReplicaOptions,
+        seed: u64,
+    ) -> Result<Replica, LoadError> {
+        let Parts { restored, membership, membership_index, view, table, commit, as_of, .. } =
+            parts;
         let Parts { state_applied, commands, state_place, restart, .. } = parts;
         let mut random = fastrand::Rng::with_seed(seed ^ restored.state.replica.0.rotate_left(17));
-        let driver = Driver::load(&restored, &membership, view, &options, (commit, as_of), random.u64(..))?;
+        let driver =
+            Driver::load(&restored, &membership, view, &options, (commit, as_of), random.u64(..))?;
         let mut replica = Replica {
             log: restored.state.log,
             replica: restored.state.replica,
@@ -221,7 +230,10 @@ impl Replica {
             compaction_unsaid: true,
             tier_unsaid: true,
             dropped: None,
-            progress: ReplicaProgress { term: Term(driver.raft().term), ..ReplicaProgress::default() },
+            progress: ReplicaProgress {
+                term: Term(driver.raft().term),
+                ..ReplicaProgress::default()
+            },
             driver,
             producers: Producers::new(table),
             sending: Sending::default(),
@@ -264,7 +276,13 @@ impl Replica {
 
     /// Handles one input, after the `ticks` that were withheld while the replica was idle
     /// (`replica/quiescence.rs`).
-    pub(crate) fn step_after(&mut self, now: MonotonicTime, ticks: u32, input: Input, out: &mut Vec<Output>) {
+    pub(crate) fn step_after(
+        &mut self,
+        now: MonotonicTime,
+        ticks: u32,
+        input: Input,
+        out: &mut Vec<Output>,
+    ) {
         if self.halted {
             refuse_halted(&input, out);
             return;
@@ -283,8 +301,12 @@ impl Replica {
                 self.propose_compaction(now, request, (entry, term), out)
             }
             Input::ProposeTier { request, entry } => self.propose_tier(now, request, &entry, out),
-            Input::ProposeMarker { request, marker, at } => self.propose_marker(now, request, (marker, at), out),
-            Input::TransactionChecked { check, result } => self.on_checked(now, (check, result), out),
+            Input::ProposeMarker { request, marker, at } => {
+                self.propose_marker(now, request, (marker, at), out)
+            }
+            Input::TransactionChecked { check, result } => {
+                self.on_checked(now, (check, result), out)
+            }
             Input::Peer(message) => self.on_peer(message, out),
             Input::Persisted { write } => {
                 if !self.driver.on_persisted(write, out) {
@@ -389,7 +411,10 @@ impl Replica {
         if self.driver.is_leader() || !rests {
             self.driver.call(|raw| raw.tick());
         }
-        let slow = self.driver.writing_since().is_some_and(|since| now.since(since) > self.options.stuck_disk);
+        let slow = self
+            .driver
+            .writing_since()
+            .is_some_and(|since| now.since(since) > self.options.stuck_disk);
         if (slow || self.driver.disk.stuck) && self.driver.is_leader() {
             self.begin_handover(None);
         } else if let Some(to) = self.roomier() {
@@ -421,7 +446,9 @@ impl Replica {
         self.note_space(&mut message);
         self.stream.hear(&mut message);
         match snapshot {
-            Some(snapshot) if self.needs_state(&snapshot) => self.take_state_part(message, *snapshot, out),
+            Some(snapshot) if self.needs_state(&snapshot) => {
+                self.take_state_part(message, *snapshot, out)
+            }
             snapshot => self.step_message(message, snapshot),
         }
     }
@@ -436,7 +463,10 @@ impl Replica {
         self.driver.fit_window_to(&message);
         let mut message = message.into_raft();
         if let Some(snapshot) = snapshot {
-            message.mut_snapshot().mut_metadata().set_conf_state(snapshot.membership.to_conf_state());
+            message
+                .mut_snapshot()
+                .mut_metadata()
+                .set_conf_state(snapshot.membership.to_conf_state());
             self.driver.offer(snapshot);
         }
         // An error only means that the crate ignored the message.
@@ -509,9 +539,14 @@ impl Replica {
     fn reached(&self) -> Reached {
         let (quorum, leader) = match (self.driver.commit(), self.driver.persisted()) {
             (_, leader) if mutants::is(Mutant::AckedOnLeader) => (leader, leader),
-            (commit, leader) if mutants::is(Mutant::LearnerCounted) => {
-                (self.membership.learners.iter().map(|id| self.matched(*id).min(leader)).fold(commit, Ord::max), leader)
-            }
+            (commit, leader) if mutants::is(Mutant::LearnerCounted) => (
+                self.membership
+                    .learners
+                    .iter()
+                    .map(|id| self.matched(*id).min(leader))
+                    .fold(commit, Ord::max),
+                leader,
+            ),
             reached => reached,
         };
         let mut all = quorum.min(leader);

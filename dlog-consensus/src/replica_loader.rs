@@ -78,7 +78,11 @@ impl ReplicaLoader {
         state_applied: LogIndex,
         options: &ReplicaOptions,
     ) -> Result<ReplicaLoader, LoadError> {
-        ReplicaLoader::with_state(restored, StateFound { applied: state_applied, origin: None }, options)
+        ReplicaLoader::with_state(
+            restored,
+            StateFound { applied: state_applied, origin: None },
+            options,
+        )
     }
 
     /// Creates a loader. `state` is the content of the log's state store, or the default if the log
@@ -94,7 +98,9 @@ impl ReplicaLoader {
         let replica = restored.state.replica;
         let state_applied = state.applied;
         let restart = match state.origin {
-            Some(origin) if restored.state.log.has_state() => restart(&mut restored, state_applied, &origin)?,
+            Some(origin) if restored.state.log.has_state() => {
+                restart(&mut restored, state_applied, &origin)?
+            }
             _ => None,
         };
         let membership = Membership::decode(&restored.state.membership)
@@ -126,8 +132,11 @@ impl ReplicaLoader {
         let membership_index = restored.state.membership_index;
         // The state store is never ahead of a membership change that isn't durable
         // (`Replica::apply_commands`). The loader relies on that only to pass damage.
-        let replayed =
-            if restored.state.log.has_state() { state_applied.min(membership_index.max(start)) } else { table_index };
+        let replayed = if restored.state.log.has_state() {
+            state_applied.min(membership_index.max(start))
+        } else {
+            table_index
+        };
         let first = replayed.min(commit).next();
         let as_of = if ahead { table_index } else { LogIndex::ZERO };
         let view = LogView::new(&restored, commit);
@@ -176,11 +185,15 @@ impl ReplicaLoader {
         let replica = self.restored.state.replica;
         let expected = self.next;
         let found = frame.index;
-        let wrong = |reason: &str| LoadError::Frame { replica, expected, found, reason: reason.to_owned() };
+        let wrong =
+            |reason: &str| LoadError::Frame { replica, expected, found, reason: reason.to_owned() };
         if found != expected || found > self.restored.last.index {
             return Err(wrong("it is another one"));
         }
-        if self.before.is_some_and(|at| at.crc != frame.previous_crc || at.next_offset != frame.base_offset) {
+        if self
+            .before
+            .is_some_and(|at| at.crc != frame.previous_crc || at.next_offset != frame.base_offset)
+        {
             return Err(wrong("it doesn't follow the frame before it"));
         }
         if self.view.term(found) != Some(frame.term) {
@@ -198,20 +211,29 @@ impl ReplicaLoader {
             let index = self.state_applied;
             let next_offset = frame.base_offset;
             let crc = frame.previous_crc;
-            self.state_place = LogPoint { index, term: self.view.term(index).unwrap_or_default(), next_offset, crc };
+            self.state_place = LogPoint {
+                index,
+                term: self.view.term(index).unwrap_or_default(),
+                next_offset,
+                crc,
+            };
         }
         if found > self.table_index && found <= self.commit {
             self.apply(&frame).map_err(|reason| wrong(&reason))?;
         }
         match frame.kind {
-            FrameKind::Records | FrameKind::NoOp | FrameKind::LogStart | FrameKind::ProducerExpiry => {}
-            FrameKind::Compaction | FrameKind::Tier | FrameKind::Transaction | FrameKind::Bound => {}
+            FrameKind::Records
+            | FrameKind::NoOp
+            | FrameKind::LogStart
+            | FrameKind::ProducerExpiry => {}
+            FrameKind::Compaction | FrameKind::Tier | FrameKind::Transaction | FrameKind::Bound => {
+            }
             FrameKind::Configuration if found > self.changed_up_to() && found <= self.commit => {
                 self.apply_change(&frame).map_err(|reason| wrong(&reason))?;
             }
-            FrameKind::Configuration => {
-                drop(ChangeEntry::decode(&frame.payload).map_err(|error| wrong(&error.to_string()))?)
-            }
+            FrameKind::Configuration => drop(
+                ChangeEntry::decode(&frame.payload).map_err(|error| wrong(&error.to_string()))?,
+            ),
             FrameKind::Command if found > self.state_applied && found <= self.commit => {
                 self.commands.push(frame.clone())
             }
@@ -277,21 +299,28 @@ impl ReplicaLoader {
         match frame.kind {
             FrameKind::Records if mutants::is(Mutant::ProducersNotRebuilt) => {}
             FrameKind::Records => {
-                let header = BatchHeader::decode(&frame.payload).map_err(|error| error.to_string())?;
+                let header =
+                    BatchHeader::decode(&frame.payload).map_err(|error| error.to_string())?;
                 self.table.apply(&header, &frame.payload, frame.index);
                 self.table.transactions.note_gap(frame);
             }
             FrameKind::LogStart => {
-                let to = payload::decode_log_start(&frame.payload).map_err(|error| error.to_string())?;
+                let to =
+                    payload::decode_log_start(&frame.payload).map_err(|error| error.to_string())?;
                 self.table.move_log_start(to);
             }
             FrameKind::ProducerExpiry => {
-                let expired = payload::decode_expiry(&frame.payload).map_err(|error| error.to_string())?;
+                let expired =
+                    payload::decode_expiry(&frame.payload).map_err(|error| error.to_string())?;
                 self.table.expire(&expired);
             }
-            FrameKind::Compaction => self.table.compact(frame).map_err(|error| error.to_string())?,
+            FrameKind::Compaction => {
+                self.table.compact(frame).map_err(|error| error.to_string())?
+            }
             FrameKind::Tier => self.table.move_tier(frame).map_err(|error| error.to_string())?,
-            FrameKind::Transaction => self.table.transactions.apply(frame).map_err(|error| error.to_string())?,
+            FrameKind::Transaction => {
+                self.table.transactions.apply(frame).map_err(|error| error.to_string())?
+            }
             FrameKind::Bound => self.table.move_bound(frame).map_err(|error| error.to_string())?,
             FrameKind::NoOp | FrameKind::Command | FrameKind::Configuration => {}
         }
@@ -316,7 +345,10 @@ impl ReplicaLoader {
     /// contradict each other.
     pub fn finish(mut self, options: ReplicaOptions, seed: u64) -> Result<Replica, LoadError> {
         if self.next <= self.restored.last.index {
-            return Err(LoadError::Incomplete { replica: self.restored.state.replica, missing: self.next });
+            return Err(LoadError::Incomplete {
+                replica: self.restored.state.replica,
+                missing: self.next,
+            });
         }
         self.table.set_max(options.producers_max);
         let parts = Parts {
@@ -338,13 +370,17 @@ impl ReplicaLoader {
 
 /// The producer table of a log and the last entry that it includes. The table of a log with a state
 /// machine is empty.
-fn producers(restored: &RestoredReplica, options: &ReplicaOptions) -> Result<(LogIndex, ProducerTable), LoadError> {
+fn producers(
+    restored: &RestoredReplica,
+    options: &ReplicaOptions,
+) -> Result<(LogIndex, ProducerTable), LoadError> {
     let replica = restored.state.replica;
     let start = restored.local_start.index;
     let none = ProducerTable::new(options.producers_max);
     if restored.state.log.has_state() {
         // The membership came with a snapshot, and is ahead of the log, as a producer table can be.
-        let ahead = Some(restored.state.membership_index).filter(|index| *index > restored.last.index);
+        let ahead =
+            Some(restored.state.membership_index).filter(|index| *index > restored.last.index);
         return Ok((ahead.unwrap_or(start), none));
     }
     match &restored.producers {
@@ -369,15 +405,17 @@ fn restart(
     origin: &Bytes,
 ) -> Result<Option<Box<Snapshot>>, LoadError> {
     let replica = restored.state.replica;
-    let mut origin =
-        Snapshot::from_origin(origin).map_err(|error| LoadError::Origin { replica, reason: error.to_string() })?;
+    let mut origin = Snapshot::from_origin(origin)
+        .map_err(|error| LoadError::Origin { replica, reason: error.to_string() })?;
     let point = origin.point;
     if state_applied < point.index {
         let reason = format!("it is as of {}, the state only as of {state_applied}", point.index);
         return Err(LoadError::Origin { replica, reason });
     }
     let is_behind = restored.local_start.index < point.index;
-    if !is_behind || LogView::new(restored, restored.local_start.index).term(point.index) == Some(point.term) {
+    if !is_behind
+        || LogView::new(restored, restored.local_start.index).term(point.index) == Some(point.term)
+    {
         return Ok(None);
     }
     if restored.state.membership_index > origin.as_of {
@@ -392,7 +430,8 @@ fn restart(
     (restored.local_start, restored.last, restored.state.commit) = (point, point, point.index);
     restored.term_starts = Vec::new();
     restored.log_start = restored.log_start.max(origin.log_start);
-    (restored.state.membership_index, restored.state.membership) = (origin.as_of, origin.membership.encode());
+    (restored.state.membership_index, restored.state.membership) =
+        (origin.as_of, origin.membership.encode());
     tracing::info!(
         replica = replica.0,
         index = point.index.0,

@@ -25,8 +25,10 @@ use prost::Message as _;
 /// half of it.
 pub const SNAPSHOT_BYTES_MAX: usize = 4 * limits::MIB;
 
-const _: () =
-    assert!(SNAPSHOT_BYTES_MAX <= limits::FRAME_PAYLOAD_BYTES_MAX, "what has room for a batch has room for it");
+const _: () = assert!(
+    SNAPSHOT_BYTES_MAX <= limits::FRAME_PAYLOAD_BYTES_MAX,
+    "what has room for a batch has room for it"
+);
 
 /// The version of the data's encoding.
 const DATA_VERSION: u32 = 1;
@@ -114,26 +116,36 @@ impl Snapshot {
 
     /// Decodes the output of [`Snapshot::encode`] and checks the invariants. `producers_max` is the
     /// receiver's bound.
-    pub(crate) fn decode(wire: &WireSnapshot, producers_max: usize) -> Result<Snapshot, SnapshotError> {
+    pub(crate) fn decode(
+        wire: &WireSnapshot,
+        producers_max: usize,
+    ) -> Result<Snapshot, SnapshotError> {
         let bytes = wire.bytes();
         if bytes > SNAPSHOT_BYTES_MAX {
             return Err(SnapshotError::Size(bytes));
         }
-        let data = DataProto::decode(wire.data.clone()).map_err(|error| SnapshotError::Encoding(error.to_string()))?;
+        let data = DataProto::decode(wire.data.clone())
+            .map_err(|error| SnapshotError::Encoding(error.to_string()))?;
         if data.version != DATA_VERSION {
             return Err(SnapshotError::Version(data.version));
         }
         let rules = [
             ((1..=NUMBER_MAX).contains(&wire.index.0), "the index is out of range"),
             ((1..=NUMBER_MAX).contains(&wire.term.0), "the term is out of range"),
-            ((wire.index.0..=NUMBER_MAX).contains(&data.as_of), "the state is older than the place"),
-            (data.log_start.max(data.next_offset) <= Offset::MAX.0, "the log start is out of range"),
+            (
+                (wire.index.0..=NUMBER_MAX).contains(&data.as_of),
+                "the state is older than the place",
+            ),
+            (
+                data.log_start.max(data.next_offset) <= Offset::MAX.0,
+                "the log start is out of range",
+            ),
         ];
         if let Some((_, broken)) = rules.into_iter().find(|(holds, _)| !holds) {
             return Err(SnapshotError::Invalid(broken));
         }
-        let membership =
-            Membership::decode(&wire.membership).map_err(|error| SnapshotError::Encoding(error.to_string()))?;
+        let membership = Membership::decode(&wire.membership)
+            .map_err(|error| SnapshotError::Encoding(error.to_string()))?;
         let table = ProducerTable::decode(&data.producers, producers_max)
             .map_err(|error| SnapshotError::Encoding(error.to_string()))?;
         let index = wire.index;
@@ -144,19 +156,22 @@ impl Snapshot {
         if log_start < point.next_offset && !table.replaces(point) {
             return Err(SnapshotError::Invalid("the log start lies below the place"));
         }
-        let state = data.state.map(StatePart::from_proto).transpose().map_err(SnapshotError::Invalid)?;
+        let state =
+            data.state.map(StatePart::from_proto).transpose().map_err(SnapshotError::Invalid)?;
         Ok(Snapshot { point, as_of, log_start, membership, table, state })
     }
 
     /// The origin for the state store: this snapshot without its state.
     pub(crate) fn to_origin(&self) -> Bytes {
-        let WireSnapshot { index, term, membership, data } = Snapshot { state: None, ..self.clone() }.encode();
+        let WireSnapshot { index, term, membership, data } =
+            Snapshot { state: None, ..self.clone() }.encode();
         Bytes::from(OriginProto { index: index.0, term: term.0, membership, data }.encode_to_vec())
     }
 
     /// Decodes the output of [`Snapshot::to_origin`].
     pub(crate) fn from_origin(bytes: &Bytes) -> Result<Snapshot, SnapshotError> {
-        let origin = OriginProto::decode(bytes.clone()).map_err(|error| SnapshotError::Encoding(error.to_string()))?;
+        let origin = OriginProto::decode(bytes.clone())
+            .map_err(|error| SnapshotError::Encoding(error.to_string()))?;
         let index = LogIndex(origin.index);
         let term = Term(origin.term);
         let wire = WireSnapshot { index, term, membership: origin.membership, data: origin.data };

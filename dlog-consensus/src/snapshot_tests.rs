@@ -30,7 +30,12 @@ fn snapshot(index: u64, as_of: u64, producers: &[i64]) -> Snapshot {
         table.apply(&header(*id, at as u64), &[], LogIndex(at as u64 + 1));
     }
     Snapshot {
-        point: LogPoint { index: LogIndex(index), term: Term(3), next_offset: Offset(20), crc: 0xdead_beef },
+        point: LogPoint {
+            index: LogIndex(index),
+            term: Term(3),
+            next_offset: Offset(20),
+            crc: 0xdead_beef,
+        },
         as_of: LogIndex(as_of),
         log_start: Offset(25),
         membership: Membership::of_voters([ReplicaId::new(NodeId(1), 1)]),

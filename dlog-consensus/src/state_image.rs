@@ -64,7 +64,9 @@ impl StateImage {
     /// thread.
     pub fn of_entries(entries: impl IntoIterator<Item = (Bytes, Bytes)>) -> StateImage {
         let entries = entries.into_iter().map(|(key, value)| EntryProto { key, value }).collect();
-        StateImage::of_bytes(Bytes::from(ImageProto { version: IMAGE_VERSION, entries }.encode_to_vec()))
+        StateImage::of_bytes(Bytes::from(
+            ImageProto { version: IMAGE_VERSION, entries }.encode_to_vec(),
+        ))
     }
 
     fn of_bytes(bytes: Bytes) -> StateImage {
@@ -94,7 +96,10 @@ impl StateImage {
         let entries = self.entries().map_err(|error| error.to_string())?;
         let catalogue = Catalogue::load(index, entries.iter().map(|(key, value)| (key, value)));
         let catalogue = catalogue.map_err(|error| error.to_string())?;
-        Ok((catalogue, entries.into_iter().map(|(key, value)| (key.into(), value.into())).collect()))
+        Ok((
+            catalogue,
+            entries.into_iter().map(|(key, value)| (key.into(), value.into())).collect(),
+        ))
     }
 
     /// The size of the encoded state in bytes.
@@ -112,7 +117,12 @@ impl StateImage {
     pub(crate) fn part(&self, offset: usize) -> StatePart {
         let from = offset.min(self.bytes.len());
         let to = self.bytes.len().min(from + STATE_PART_BYTES);
-        StatePart { total: self.bytes.len(), crc: self.crc, offset: from, bytes: self.bytes.slice(from..to) }
+        StatePart {
+            total: self.bytes.len(),
+            crc: self.crc,
+            offset: from,
+            bytes: self.bytes.slice(from..to),
+        }
     }
 }
 
@@ -149,7 +159,8 @@ impl StatePart {
     }
 
     pub(crate) fn from_proto(proto: StatePartProto) -> Result<StatePart, &'static str> {
-        let known = usize::try_from(proto.total).ok().filter(|total| (1..=STATE_BYTES_MAX).contains(total));
+        let known =
+            usize::try_from(proto.total).ok().filter(|total| (1..=STATE_BYTES_MAX).contains(total));
         let total = known.ok_or("the state is too large")?;
         let offset = usize::try_from(proto.offset).ok().filter(|offset| *offset <= total);
         let offset = offset.ok_or("a part of the state lies beyond its end")?;

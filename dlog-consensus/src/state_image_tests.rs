@@ -4,7 +4,9 @@ use super::*;
 use proptest::prelude::*;
 
 fn image(entries: &[(&[u8], &[u8])]) -> StateImage {
-    StateImage::of_entries(entries.iter().map(|(k, v)| (Bytes::copy_from_slice(k), Bytes::copy_from_slice(v))))
+    StateImage::of_entries(
+        entries.iter().map(|(k, v)| (Bytes::copy_from_slice(k), Bytes::copy_from_slice(v))),
+    )
 }
 
 fn assemble(image: &StateImage) -> Option<StateImage> {
@@ -12,7 +14,8 @@ fn assemble(image: &StateImage) -> Option<StateImage> {
     while !assembly.is_whole() {
         let part = image.part(assembly.have());
         assert!(assembly.is_of(&part));
-        let wire = StatePartProto::decode(part.to_proto().encode_to_vec().as_slice()).expect("own bytes");
+        let wire =
+            StatePartProto::decode(part.to_proto().encode_to_vec().as_slice()).expect("own bytes");
         assembly.take(&StatePart::from_proto(wire).expect("a valid part"));
     }
     assembly.finish()
@@ -23,7 +26,10 @@ fn golden_bytes() {
     let image = image(&[(b"a", b"1"), (b"b", b"")]);
     assert_eq!(&image.bytes[..], b"\x08\x01\x12\x06\x0a\x01a\x12\x011\x12\x03\x0a\x01b");
     let part = image.part(12).to_proto().encode_to_vec();
-    assert_eq!(part, [&[8, 15, 21][..], &image.crc.to_le_bytes(), &[24, 12, 34, 3, 10, 1, 98]].concat());
+    assert_eq!(
+        part,
+        [&[8, 15, 21][..], &image.crc.to_le_bytes(), &[24, 12, 34, 3, 10, 1, 98]].concat()
+    );
 }
 
 #[test]
@@ -40,11 +46,19 @@ fn what_breaks_a_rule_is_refused() {
     assert!(broken(|part| part.total = u64::MAX).is_err());
     assert!(broken(|part| part.offset = part.total + 1).is_err());
     assert!(broken(|part| part.offset = 1).is_err());
-    let long = StatePartProto { total: 1 << 21, crc: 0, offset: 0, bytes: vec![0; STATE_PART_BYTES + 1].into() };
+    let long = StatePartProto {
+        total: 1 << 21,
+        crc: 0,
+        offset: 0,
+        bytes: vec![0; STATE_PART_BYTES + 1].into(),
+    };
     assert!(StatePart::from_proto(long).is_err());
     let newer = StateImage::of_bytes(Bytes::from_static(&[8, 2]));
     assert_eq!(newer.entries(), Err(StateImageError::Version(2)));
-    assert!(matches!(StateImage::of_bytes(Bytes::from_static(&[255])).entries(), Err(StateImageError::Encoding(_))));
+    assert!(matches!(
+        StateImage::of_bytes(Bytes::from_static(&[255])).entries(),
+        Err(StateImageError::Encoding(_))
+    ));
 }
 
 #[test]
@@ -64,7 +78,8 @@ fn bytes_that_changed_on_the_way_are_no_image() {
 #[test]
 fn a_large_state_goes_in_parts() {
     let key = |n: u32| Bytes::from(format!("partition/{n:012}"));
-    let entries: Vec<(Bytes, Bytes)> = (0..200_000).map(|n| (key(n), Bytes::from(vec![7; 100]))).collect();
+    let entries: Vec<(Bytes, Bytes)> =
+        (0..200_000).map(|n| (key(n), Bytes::from(vec![7; 100]))).collect();
     let image = StateImage::of_entries(entries.clone());
     assert!(image.len() > 24 << 20, "{}", image.len());
     let again = assemble(&image).expect("the same bytes");

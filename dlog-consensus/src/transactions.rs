@@ -35,7 +35,9 @@ impl Boundary {
                 (BatchHeader::decode(&frame.payload).ok()?.producer()?.id, None)
             }
             FrameKind::Transaction if Entry::is_begin(&frame.payload) => {
-                let Ok(Entry::Begin { producer, number }) = Entry::decode(&frame.payload) else { return None };
+                let Ok(Entry::Begin { producer, number }) = Entry::decode(&frame.payload) else {
+                    return None;
+                };
                 (producer.id, Some(OpenTransaction { producer, number, first: frame.base_offset }))
             }
             _ if copy::has_gap(frame) => (copy::CLOSER, None),
@@ -78,7 +80,9 @@ impl Transactions {
             Entry::Begin { producer, number } => {
                 self.begin(OpenTransaction { producer, number, first: frame.base_offset });
             }
-            Entry::Aborts(aborts) => Arc::make_mut(&mut self.aborts).note_list(frame.index, &aborts),
+            Entry::Aborts(aborts) => {
+                Arc::make_mut(&mut self.aborts).note_list(frame.index, &aborts)
+            }
         }
         Ok(())
     }
@@ -101,7 +105,11 @@ impl Transactions {
         let Some(OpenTransaction { first, .. }) = self.open.remove(&producer) else { return };
         self.firsts.remove(&(first, producer));
         if !Marker::batch_commits(batch) {
-            Arc::make_mut(&mut self.aborts).push(Abort { producer, first, marker: header.base_offset });
+            Arc::make_mut(&mut self.aborts).push(Abort {
+                producer,
+                first,
+                marker: header.base_offset,
+            });
         }
     }
 
@@ -128,7 +136,10 @@ impl Transactions {
             number: open.number,
             first: open.first.0,
         });
-        self.had_any.then(|| TransactionsProto { open: open.collect(), aborts: Some(self.aborts.to_proto()) })
+        self.had_any.then(|| TransactionsProto {
+            open: open.collect(),
+            aborts: Some(self.aborts.to_proto()),
+        })
     }
 
     pub(crate) fn from_proto(proto: Option<TransactionsProto>) -> Result<Transactions, EntryError> {
@@ -136,8 +147,10 @@ impl Transactions {
         let aborts = Arc::new(AbortIndex::from_proto(&proto.aborts.unwrap_or_default())?);
         let mut transactions = Transactions { had_any: true, aborts, ..Transactions::default() };
         for OpenProto { producer, epoch, number, first } in proto.open {
-            let producer = if first <= Offset::MAX.0 { ProducerEpoch::checked(producer, epoch) } else { None };
-            let producer = producer.ok_or(EntryError::Invalid("an open transaction is out of range"))?;
+            let producer =
+                if first <= Offset::MAX.0 { ProducerEpoch::checked(producer, epoch) } else { None };
+            let producer =
+                producer.ok_or(EntryError::Invalid("an open transaction is out of range"))?;
             transactions.begin(OpenTransaction { producer, number, first: Offset(first) });
         }
         Ok(transactions)

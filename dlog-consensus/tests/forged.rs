@@ -3,12 +3,14 @@
 
 use bytes::Bytes;
 use dlog_consensus::{
-    Acks, Input, Membership, MessageKind, Output, PeerMessage, Proposal, Replica, ReplicaOptions, WireEntry,
+    Acks, Input, Membership, MessageKind, Output, PeerMessage, Proposal, Replica, ReplicaOptions,
+    WireEntry,
 };
 use dlog_core::batch::stamp;
 use dlog_core::write::{Create, LogPoint};
 use dlog_core::{
-    BatchBuilder, Codec, FrameKind, LogId, LogIndex, MonotonicTime, NodeId, Record, ReplicaId, RequestId, Term,
+    BatchBuilder, Codec, FrameKind, LogId, LogIndex, MonotonicTime, NodeId, Record, ReplicaId,
+    RequestId, Term,
 };
 use fastrand::Rng;
 
@@ -55,7 +57,8 @@ fn forged(random: &mut Rng, machine: &Replica) -> PeerMessage {
     let index = near(random, status.last.0);
     let log_term = near(random, status.term.0).min(term);
     let count = if kind == MessageKind::Append { random.u64(0..4) } else { 0 };
-    let entries = (1..=count).map(|at| entry(random, machine, index.saturating_add(at), term)).collect();
+    let entries =
+        (1..=count).map(|at| entry(random, machine, index.saturating_add(at), term)).collect();
     let context = [Bytes::new(), Bytes::from_static(b"CampaignTransfer"), Bytes::from(vec![7; 24])];
     PeerMessage {
         log: if random.u32(0..20) == 0 { LogId(6) } else { LOG },
@@ -114,7 +117,8 @@ impl Target {
         match random.u32(0..4) {
             0 => drop(self.step(Input::Persisted { write: self.last_write })),
             1 => {
-                let (index, next_offset) = (self.machine.status().persisted, self.machine.progress().log_end);
+                let (index, next_offset) =
+                    (self.machine.status().persisted, self.machine.progress().log_end);
                 self.step(Input::WrittenOut { index, next_offset });
             }
             2 => {
@@ -146,7 +150,9 @@ fn run(seed: u64, voters: u32) -> (u32, u32) {
     let create = Create { intent: LogIndex(1), membership, start: LogPoint::default() };
     let mut out = Vec::new();
     let now = MonotonicTime(0);
-    let machine = Replica::create(ReplicaOptions::default(), id(1), LOG, create, seed, now, &mut out).expect("valid");
+    let machine =
+        Replica::create(ReplicaOptions::default(), id(1), LOG, create, seed, now, &mut out)
+            .expect("valid");
     let mut target = Target { machine, now, last_write: dlog_consensus::WriteId(1), requests: 0 };
     let (mut taken, mut refused) = (0, 0);
     for _ in 0..400 {
@@ -164,7 +170,8 @@ fn no_message_panics_and_a_refused_one_changes_nothing() {
     let (mut taken, mut refused) = (0, 0);
     for seed in 0..400 {
         println!("seed {seed}");
-        let (more_taken, more_refused) = run(seed, [1, 3, 5][usize::try_from(seed % 3).expect("small")]);
+        let (more_taken, more_refused) =
+            run(seed, [1, 3, 5][usize::try_from(seed % 3).expect("small")]);
         taken += more_taken;
         refused += more_refused;
     }

@@ -40,7 +40,10 @@ mod tests {
         let [mut backoff, mut other] = [1, 2].map(|seed| Backoff::new(ms(10)..=ms(50), seed));
         for step in [10, 20, 40, 50, 50] {
             let pause = backoff.step();
-            assert!((ms(step / 2)..=ms(step)).contains(&pause) && pause != other.step(), "{pause:?}");
+            assert!(
+                (ms(step / 2)..=ms(step)).contains(&pause) && pause != other.step(),
+                "{pause:?}"
+            );
         }
         backoff.reset();
         assert!(backoff.step() <= ms(10));

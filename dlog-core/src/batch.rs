@@ -23,7 +23,9 @@
 //! The CRC doesn't cover base offset and epoch, so the leader can write them without computing it
 //! again.
 
-use crate::limits::{BATCH_BYTES_MAX, RECORD_BYTES_MIN, RECORDS_PER_BATCH_MAX, decompressed_bytes_max};
+use crate::limits::{
+    BATCH_BYTES_MAX, RECORD_BYTES_MIN, RECORDS_PER_BATCH_MAX, decompressed_bytes_max,
+};
 use crate::{Codec, Offset, ProducerId, Term, TimestampMs};
 use bytes::Bytes;
 
@@ -187,11 +189,13 @@ pub struct BatchLimits {
 
 impl BatchLimits {
     /// The bounds that apply to all topics, whatever their settings.
-    pub const HARD: BatchLimits = BatchLimits { bytes: BATCH_BYTES_MAX, records: RECORDS_PER_BATCH_MAX };
+    pub const HARD: BatchLimits =
+        BatchLimits { bytes: BATCH_BYTES_MAX, records: RECORDS_PER_BATCH_MAX };
 
     /// The bounds of a topic with this `max.batch.bytes`.
     pub const fn of_topic(max_batch_bytes: usize) -> BatchLimits {
-        let bytes = if max_batch_bytes < BATCH_BYTES_MAX { max_batch_bytes } else { BATCH_BYTES_MAX };
+        let bytes =
+            if max_batch_bytes < BATCH_BYTES_MAX { max_batch_bytes } else { BATCH_BYTES_MAX };
         BatchLimits { bytes, records: RECORDS_PER_BATCH_MAX }
     }
 }
@@ -213,9 +217,12 @@ impl BatchHeader {
         let Some(fixed) = bytes.first_chunk::<BATCH_HEADER_BYTES>() else {
             return Err(BatchError::Short { needed: BATCH_HEADER_BYTES, have: bytes.len() });
         };
-        let i16_at = |at: usize| i16::from_be_bytes(fixed[at..at + 2].try_into().expect("two bytes"));
-        let i32_at = |at: usize| i32::from_be_bytes(fixed[at..at + 4].try_into().expect("four bytes"));
-        let i64_at = |at: usize| i64::from_be_bytes(fixed[at..at + 8].try_into().expect("eight bytes"));
+        let i16_at =
+            |at: usize| i16::from_be_bytes(fixed[at..at + 2].try_into().expect("two bytes"));
+        let i32_at =
+            |at: usize| i32::from_be_bytes(fixed[at..at + 4].try_into().expect("four bytes"));
+        let i64_at =
+            |at: usize| i64::from_be_bytes(fixed[at..at + 8].try_into().expect("eight bytes"));
         let count_at = |at: usize, field: &'static str| {
             let value = i32_at(at);
             u32::try_from(value).map_err(|_| BatchError::Field { field, value: i64::from(value) })
@@ -224,7 +231,8 @@ impl BatchHeader {
         if fixed[16] as i8 != BATCH_MAGIC {
             return Err(BatchError::Magic(fixed[16] as i8));
         }
-        let attributes = Attributes::from_bits(i16_at(21)).ok_or(BatchError::Attributes(i16_at(21)))?;
+        let attributes =
+            Attributes::from_bits(i16_at(21)).ok_or(BatchError::Attributes(i16_at(21)))?;
         let base_offset = i64_at(0);
         let base_offset = u64::try_from(base_offset)
             .map_err(|_| BatchError::Field { field: "base offset", value: base_offset })
@@ -316,8 +324,10 @@ impl BatchHeader {
     /// The greatest time stamp, unless the producer left it out: then the field is -1, or below the
     /// first time stamp. Admission repairs that, but earlier versions stored such batches.
     pub fn greatest_timestamp(&self) -> Option<TimestampMs> {
-        let is_plausible = self.max_timestamp != TimestampMs::NONE && self.max_timestamp >= self.base_timestamp;
-        (is_plausible || self.timestamp_type() == TimestampType::Append).then_some(self.max_timestamp)
+        let is_plausible =
+            self.max_timestamp != TimestampMs::NONE && self.max_timestamp >= self.base_timestamp;
+        (is_plausible || self.timestamp_type() == TimestampType::Append)
+            .then_some(self.max_timestamp)
     }
 
     /// Whether the batch is part of a transaction.
@@ -362,7 +372,9 @@ impl BatchHeader {
             return Err(BatchError::NotProducible("marked by compaction"));
         }
         if self.timestamp_type() == TimestampType::Append {
-            return Err(BatchError::NotProducible("marked with an append time, which only the leader gives,"));
+            return Err(BatchError::NotProducible(
+                "marked with an append time, which only the leader gives,",
+            ));
         }
         Ok(())
     }
@@ -428,7 +440,12 @@ pub fn is_intact(bytes: &[u8], frame_base: Offset, offsets: u32) -> bool {
 ///
 /// # Panics
 /// If `bytes` is shorter than a batch's header, or `base_offset` is greater than [`Offset::MAX`].
-pub fn stamp(bytes: &[u8], base_offset: Offset, term: Term, append_time: Option<TimestampMs>) -> Bytes {
+pub fn stamp(
+    bytes: &[u8],
+    base_offset: Offset,
+    term: Term,
+    append_time: Option<TimestampMs>,
+) -> Bytes {
     let mut copy = bytes.to_vec();
     stamp_in_place(&mut copy, base_offset, term, append_time);
     Bytes::from(copy)
@@ -438,7 +455,12 @@ pub fn stamp(bytes: &[u8], base_offset: Offset, term: Term, append_time: Option<
 ///
 /// # Panics
 /// As [`stamp`].
-pub fn stamp_in_place(bytes: &mut [u8], base_offset: Offset, term: Term, append_time: Option<TimestampMs>) {
+pub fn stamp_in_place(
+    bytes: &mut [u8],
+    base_offset: Offset,
+    term: Term,
+    append_time: Option<TimestampMs>,
+) {
     assert!(bytes.len() >= BATCH_HEADER_BYTES, "only whole batches are stamped");
     assert!(base_offset <= Offset::MAX, "an offset fits into an i64");
     let epoch = i32::try_from(term.0).unwrap_or(i32::MAX);

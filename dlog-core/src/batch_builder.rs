@@ -76,10 +76,14 @@ impl BatchBuilder {
             record.check().map_err(|error| BatchError::Record { number, error })?;
         }
         if number >= RECORDS_PER_BATCH_MAX {
-            return Err(BatchError::TooManyRecords { records: number + 1, max: RECORDS_PER_BATCH_MAX });
+            return Err(BatchError::TooManyRecords {
+                records: number + 1,
+                max: RECORDS_PER_BATCH_MAX,
+            });
         }
-        let delta =
-            self.timestamp_delta(record).ok_or(BatchError::Record { number, error: crate::RecordError::Timestamp })?;
+        let delta = self
+            .timestamp_delta(record)
+            .ok_or(BatchError::Record { number, error: crate::RecordError::Timestamp })?;
         let body_bytes = record.body_bytes(delta, i64::from(number));
         let bytes = self.bytes.len() + varint::encoded_bytes(body_bytes as i64) + body_bytes;
         if bytes > BATCH_BYTES_MAX && self.rules != Rules::Stored {
@@ -99,7 +103,8 @@ impl BatchBuilder {
     /// The greatest size in bytes that the batch would have with `record` added. Without
     /// compression it is the exact size. Reads only the lengths of the record's parts.
     pub fn estimated_bytes_with(&self, record: &Record) -> usize {
-        let body_bytes = record.body_bytes(self.timestamp_delta(record).unwrap_or(i64::MAX), i64::from(self.records));
+        let body_bytes = record
+            .body_bytes(self.timestamp_delta(record).unwrap_or(i64::MAX), i64::from(self.records));
         self.bytes.len() + varint::encoded_bytes(body_bytes as i64) + body_bytes
     }
 
@@ -151,7 +156,11 @@ impl BatchBuilder {
     }
 
     fn timestamp_delta(&self, record: &Record) -> Option<i64> {
-        if self.records == 0 { Some(0) } else { record.timestamp.0.checked_sub(self.base_timestamp.0) }
+        if self.records == 0 {
+            Some(0)
+        } else {
+            record.timestamp.0.checked_sub(self.base_timestamp.0)
+        }
     }
 }
 
@@ -162,7 +171,9 @@ pub fn compress(header: &BatchHeader, batch: &[u8], codec: Codec) -> Option<Byte
     let records = &batch[BATCH_HEADER_BYTES..];
     let mut bytes = vec![0; BATCH_HEADER_BYTES];
     codec.compress(records, &mut bytes).ok()?;
-    if bytes.len() >= batch.len() || records.len() > decompressed_bytes_max(bytes.len() - BATCH_HEADER_BYTES) {
+    if bytes.len() >= batch.len()
+        || records.len() > decompressed_bytes_max(bytes.len() - BATCH_HEADER_BYTES)
+    {
         return None;
     }
     Some(with_body(header, codec, bytes))

@@ -16,11 +16,14 @@ pub fn from_offset(batch: &Bytes, from: Offset) -> Result<Vec<(BatchHeader, Byte
     let mut records = decode_records(batch)?;
     let header = *records.header();
     records.skip_to(from)?;
-    let append_time = (header.timestamp_type() == TimestampType::Append).then_some(header.max_timestamp);
-    let finish = |builder: BatchBuilder, base: Offset| -> Result<(BatchHeader, Bytes), BatchError> {
-        let bytes = stamp(&builder.build()?, base, header.term().unwrap_or(Term::ZERO), append_time);
-        Ok((BatchHeader::decode(&bytes)?, bytes))
-    };
+    let append_time =
+        (header.timestamp_type() == TimestampType::Append).then_some(header.max_timestamp);
+    let finish =
+        |builder: BatchBuilder, base: Offset| -> Result<(BatchHeader, Bytes), BatchError> {
+            let bytes =
+                stamp(&builder.build()?, base, header.term().unwrap_or(Term::ZERO), append_time);
+            Ok((BatchHeader::decode(&bytes)?, bytes))
+        };
     let mut batches = Vec::new();
     let mut builder = BatchBuilder::new(header.codec());
     let mut base = from;
@@ -65,7 +68,8 @@ mod tests {
         let whole = builder.build().expect("small when compressed");
         for from in [1, 2] {
             let cut = from_offset(&whole, Offset(from)).expect("cut");
-            let rest: Vec<OffsetRecord> = cut.iter().flat_map(|(_, batch)| records(batch)).collect();
+            let rest: Vec<OffsetRecord> =
+                cut.iter().flat_map(|(_, batch)| records(batch)).collect();
             assert!(rest == records(&whole)[from as usize..]);
         }
     }
@@ -76,11 +80,15 @@ mod tests {
             for append_time in [None, Some(TimestampMs(99))] {
                 let mut builder = BatchBuilder::new(codec);
                 for number in 0..5 {
-                    let record = Record::new(TimestampMs(50 - number), format!("value {number}").repeat(50));
+                    let record =
+                        Record::new(TimestampMs(50 - number), format!("value {number}").repeat(50));
                     builder.push(&record.with_key("k").with_header("h", None)).expect("fits");
                 }
-                let whole = stamp(&builder.build().expect("a batch"), Offset(10), Term(3), append_time);
-                let [(header, rest)] = &from_offset(&whole, Offset(12)).expect("cut")[..] else { panic!("one batch") };
+                let whole =
+                    stamp(&builder.build().expect("a batch"), Offset(10), Term(3), append_time);
+                let [(header, rest)] = &from_offset(&whole, Offset(12)).expect("cut")[..] else {
+                    panic!("one batch")
+                };
                 assert_eq!(records(rest), records(&whole)[2..]);
                 assert_eq!((header.codec(), header.term()), (codec, Some(Term(3))));
                 assert_eq!(header.timestamp_type() == TimestampType::Append, append_time.is_some());

@@ -25,7 +25,9 @@ pub enum BatchError {
     #[error("the batch has magic {0}, but only 2 is supported (Kafka 0.11 and later write it)")]
     Magic(i8),
     /// The bytes don't match their checksum.
-    #[error("batch checksum is {found:#010x}, the header says {stored:#010x}; the batch is damaged")]
+    #[error(
+        "batch checksum is {found:#010x}, the header says {stored:#010x}; the batch is damaged"
+    )]
     Checksum {
         /// Computed from the bytes.
         found: u32,
@@ -54,7 +56,9 @@ pub enum BatchError {
         last_offset_delta: u32,
     },
     /// The batch has more bytes than allowed.
-    #[error("the batch has {bytes} bytes, at most {max} are allowed; send smaller batches or raise max.batch.bytes")]
+    #[error(
+        "the batch has {bytes} bytes, at most {max} are allowed; send smaller batches or raise max.batch.bytes"
+    )]
     TooLarge {
         /// What it has.
         bytes: usize,
@@ -130,7 +134,9 @@ impl BatchError {
             BatchError::TooLarge { .. }
             | BatchError::TooManyRecords { .. }
             | BatchError::Codec(CodecError::TooLarge { .. })
-            | BatchError::Record { error: RecordError::TooLarge { .. }, .. } => ErrorCode::BatchTooLarge,
+            | BatchError::Record { error: RecordError::TooLarge { .. }, .. } => {
+                ErrorCode::BatchTooLarge
+            }
             BatchError::NotProducible(_) => ErrorCode::Unsupported,
             _ => ErrorCode::InvalidBatch,
         }

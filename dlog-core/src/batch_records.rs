@@ -1,6 +1,8 @@
 //! Decodes and checks the records of a batch.
 
-use crate::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchLimits, TimestampType, validate};
+use crate::batch::{
+    BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchLimits, TimestampType, validate,
+};
 use crate::limits::STORED_DECOMPRESSED_BYTES_MAX;
 use crate::record::{RecordSpan, Rules};
 use crate::{Codec, Offset, Record, SizeClass, TimestampMs};
@@ -64,7 +66,9 @@ pub(crate) fn decode_records_within(bytes: &Bytes, max: usize) -> Result<Records
 pub fn validate_records(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     let header = validate(bytes, BatchLimits::HARD)?;
     match check_records(&header, bytes, SizeClass::Large, usize::MAX)? {
-        found if found != header.max_timestamp => Err(BatchError::MaxTimestamp { stored: header.max_timestamp, found }),
+        found if found != header.max_timestamp => {
+            Err(BatchError::MaxTimestamp { stored: header.max_timestamp, found })
+        }
         _ => Ok(header),
     }
 }
@@ -98,14 +102,16 @@ pub(crate) fn check_each(
     let records = match header.codec() {
         Codec::None => body,
         codec => {
-            decompressed = codec.decompress(body, class.decompressed_bytes_max(body.len()).min(memory_max))?;
+            decompressed =
+                codec.decompress(body, class.decompressed_bytes_max(body.len()).min(memory_max))?;
             &decompressed[..]
         }
     };
     let mut at = 0;
     let mut greatest = TimestampMs(i64::MIN);
     for number in 0..header.record_count {
-        let (span, timestamp) = next_span(header, records, &mut at, number, Rules::Admission(class))?;
+        let (span, timestamp) =
+            next_span(header, records, &mut at, number, Rules::Admission(class))?;
         on_key(span.key().and_then(|key| records.get(key)));
         greatest = greatest.max(timestamp);
     }
@@ -118,7 +124,11 @@ pub(crate) fn check_each(
 ///
 /// # Errors
 /// [`BatchError::Codec`].
-pub fn check_compressed(header: &BatchHeader, batch: &[u8], class: SizeClass) -> Result<usize, BatchError> {
+pub fn check_compressed(
+    header: &BatchHeader,
+    batch: &[u8],
+    class: SizeClass,
+) -> Result<usize, BatchError> {
     let compressed = &batch[BATCH_HEADER_BYTES..];
     Ok(header.codec().declared_bytes(compressed, class.decompressed_bytes_max(compressed.len()))?)
 }
@@ -131,7 +141,8 @@ fn next_span(
     number: u32,
     rules: Rules,
 ) -> Result<(RecordSpan, TimestampMs), BatchError> {
-    let span = RecordSpan::parse(records, at, rules).map_err(|error| BatchError::Record { number, error })?;
+    let span = RecordSpan::parse(records, at, rules)
+        .map_err(|error| BatchError::Record { number, error })?;
     if u32::try_from(span.offset_delta) != Ok(number) {
         return Err(BatchError::OffsetDelta { number, found: span.offset_delta });
     }
@@ -163,7 +174,9 @@ impl Records {
     /// Those of the iterator, which has then ended.
     pub fn skip_to(&mut self, offset: Offset) -> Result<(), BatchError> {
         while !self.failed && self.number < self.header.record_count && self.offset() < offset {
-            if let Err(error) = next_span(&self.header, &self.bytes, &mut self.at, self.number, Rules::Stored) {
+            if let Err(error) =
+                next_span(&self.header, &self.bytes, &mut self.at, self.number, Rules::Stored)
+            {
                 self.failed = true;
                 return Err(error);
             }
@@ -173,10 +186,13 @@ impl Records {
     }
 
     /// The header, the decompressed records, and the position of each of them.
-    pub(crate) fn into_spans(mut self) -> Result<(BatchHeader, Bytes, Vec<RecordSpan>), BatchError> {
+    pub(crate) fn into_spans(
+        mut self,
+    ) -> Result<(BatchHeader, Bytes, Vec<RecordSpan>), BatchError> {
         let mut spans = Vec::new();
         for number in 0..self.header.record_count {
-            spans.push(next_span(&self.header, &self.bytes, &mut self.at, number, Rules::Stored)?.0);
+            spans
+                .push(next_span(&self.header, &self.bytes, &mut self.at, number, Rules::Stored)?.0);
         }
         expect_end(&self.bytes, self.at)?;
         Ok((self.header, self.bytes, spans))
@@ -205,7 +221,8 @@ impl Records {
 
     #[inline]
     fn read(&mut self) -> Result<(RecordSpan, TimestampMs), BatchError> {
-        let located = next_span(&self.header, &self.bytes, &mut self.at, self.number, Rules::Stored)?;
+        let located =
+            next_span(&self.header, &self.bytes, &mut self.at, self.number, Rules::Stored)?;
         // Check this with the last record and not after it, so that no error follows a complete
         // batch.
         if self.number + 1 == self.header.record_count {
@@ -221,7 +238,10 @@ impl Iterator for Records {
     fn next(&mut self) -> Option<Result<OffsetRecord, BatchError>> {
         let offset = self.offset();
         let located = self.next_span()?;
-        Some(located.map(|(span, timestamp)| OffsetRecord { offset, record: span.record(&self.bytes, timestamp) }))
+        Some(located.map(|(span, timestamp)| OffsetRecord {
+            offset,
+            record: span.record(&self.bytes, timestamp),
+        }))
     }
 
     /// The lower bound is 0, because collections allocate memory by it and the header's count may

@@ -1,12 +1,16 @@
 //! Splits a stored batch into *runs*: one batch for each sequence of records that stay. So batches
 //! never have gaps, and the records keep their bytes, offsets and timestamps.
 
-use crate::batch::{self, Attributes, BATCH_HEADER_BYTES, BATCH_LENGTH_END, BatchHeader, BatchLimits, TimestampType};
+use crate::batch::{
+    self, Attributes, BATCH_HEADER_BYTES, BATCH_LENGTH_END, BatchHeader, BatchLimits, TimestampType,
+};
 use crate::batch_builder::compressed;
 use crate::batch_records::{Records, decode_records, decode_records_within, expect_end};
 use crate::limits::{BATCH_BYTES_MAX, KIB, MIB};
 use crate::record::{RecordSpan, Rules};
-use crate::{BatchError, Codec, Offset, ProducerSequence, RecordError, SizeClass, TimestampMs, varint};
+use crate::{
+    BatchError, Codec, Offset, ProducerSequence, RecordError, SizeClass, TimestampMs, varint,
+};
 use bytes::Bytes;
 use std::ops::Range;
 
@@ -38,7 +42,8 @@ impl SplitBatch {
     pub fn parse(batch: &Bytes) -> Option<SplitBatch> {
         let (header, bytes, spans) = decode_records(batch).and_then(Records::into_spans).ok()?;
         let split = SplitBatch { header, bytes, spans };
-        (split.spans.len() == 1 || split.spans.iter().all(|span| split.source().fits_alone(span))).then_some(split)
+        (split.spans.len() == 1 || split.spans.iter().all(|span| split.source().fits_alone(span)))
+            .then_some(split)
     }
 
     /// Locates the records of any batch that can be decoded, for [`SplitBatch::plain_run`].
@@ -46,7 +51,8 @@ impl SplitBatch {
     /// # Errors
     /// If they can't be decoded, or decompress to more than `decompressed_max` bytes.
     pub fn parse_within(batch: &Bytes, decompressed_max: usize) -> Result<SplitBatch, BatchError> {
-        let (header, bytes, spans) = decode_records_within(batch, decompressed_max).and_then(Records::into_spans)?;
+        let (header, bytes, spans) =
+            decode_records_within(batch, decompressed_max).and_then(Records::into_spans)?;
         Ok(SplitBatch { header, bytes, spans })
     }
 
@@ -57,12 +63,22 @@ impl SplitBatch {
 
     /// The first records of a range as one uncompressed batch: as many as fit into `bytes_max`, but
     /// at least one. `None` if the range doesn't begin in this batch.
-    pub fn plain_run(&self, offsets: Range<Offset>, bytes_max: usize) -> Option<(BatchHeader, Bytes)> {
-        let first = self.spans.binary_search_by_key(&offsets.start, |span| self.offset_of(span)).ok()?;
+    pub fn plain_run(
+        &self,
+        offsets: Range<Offset>,
+        bytes_max: usize,
+    ) -> Option<(BatchHeader, Bytes)> {
+        let first =
+            self.spans.binary_search_by_key(&offsets.start, |span| self.offset_of(span)).ok()?;
         let rest = &self.spans[first..];
-        let length = run_length(rest, bytes_max.min(RUN_BYTES_MAX), |span| self.offset_of(span) < offsets.end);
+        let length = run_length(rest, bytes_max.min(RUN_BYTES_MAX), |span| {
+            self.offset_of(span) < offsets.end
+        });
         let attributes = Attributes { codec: Codec::None, ..self.header.attributes };
-        Some(Source { header: BatchHeader { attributes, ..self.header }, ..self.source() }.assemble(&rest[..length]))
+        Some(
+            Source { header: BatchHeader { attributes, ..self.header }, ..self.source() }
+                .assemble(&rest[..length]),
+        )
     }
 
     /// Locates the records of a batch from which Kafka's compaction may have removed some. A record that
@@ -84,9 +100,14 @@ impl SplitBatch {
             if span.offset_delta <= before || span.offset_delta as u32 > header.last_offset_delta {
                 return Err(BatchError::OffsetDelta { number, found: span.offset_delta });
             }
-            header.base_timestamp.0.checked_add(span.timestamp_delta).ok_or(wrong(RecordError::Timestamp))?;
+            header
+                .base_timestamp
+                .0
+                .checked_add(span.timestamp_delta)
+                .ok_or(wrong(RecordError::Timestamp))?;
             before = span.offset_delta;
-            match crate::record::within("content", span.content().len(), class.content_bytes_max()) {
+            match crate::record::within("content", span.content().len(), class.content_bytes_max())
+            {
                 Ok(()) => spans.push(span),
                 Err(_) if leaves_out_large => {}
                 Err(error) => return Err(wrong(error)),
@@ -111,7 +132,8 @@ impl SplitBatch {
         let mut rest = &self.spans[..];
         while let Some(first) = rest.iter().position(|span| stays(self.offset_of(span))) {
             rest = &rest[first..];
-            let (run, after) = rest.split_at(run_length(rest, RUN_BYTES_MAX, |span| stays(self.offset_of(span))));
+            let (run, after) =
+                rest.split_at(run_length(rest, RUN_BYTES_MAX, |span| stays(self.offset_of(span))));
             runs.push(self.source().build(run));
             rest = after;
         }
@@ -128,7 +150,11 @@ impl SplitBatch {
 }
 
 /// How many of the first records form a run; at least one.
-fn run_length(spans: &[RecordSpan], bytes_max: usize, stays: impl Fn(&RecordSpan) -> bool) -> usize {
+fn run_length(
+    spans: &[RecordSpan],
+    bytes_max: usize,
+    stays: impl Fn(&RecordSpan) -> bool,
+) -> usize {
     let mut bytes = BATCH_HEADER_BYTES;
     let continues = |(number, span): &(i32, &RecordSpan)| {
         bytes += span.content().len() + 2 * varint::VARLONG_BYTES_MAX;
@@ -165,8 +191,10 @@ impl Source<'_> {
     pub(crate) fn fits_alone(&self, span: &RecordSpan) -> bool {
         let class = SizeClass::of(self.header.total_bytes());
         let bytes = self.content_bytes(span);
-        let fits_compressed = || self.assemble(std::slice::from_ref(span)).1.len() <= class.batch_bytes_max();
-        bytes <= class.content_bytes_max() || (bytes <= SizeClass::Large.content_bytes_max() && fits_compressed())
+        let fits_compressed =
+            || self.assemble(std::slice::from_ref(span)).1.len() <= class.batch_bytes_max();
+        bytes <= class.content_bytes_max()
+            || (bytes <= SizeClass::Large.content_bytes_max() && fits_compressed())
     }
 
     /// The batch of these consecutive records.
@@ -181,9 +209,12 @@ impl Source<'_> {
         let old = self.header;
         let first = &run[0];
         let (codec, mut bytes) = self.encode(run);
-        let time = |span: &RecordSpan| TimestampMs(old.base_timestamp.0.wrapping_add(span.timestamp_delta));
-        let advance =
-            |producer: ProducerSequence| ProducerSequence::advance(producer.base_sequence, first.offset_delta as u32);
+        let time = |span: &RecordSpan| {
+            TimestampMs(old.base_timestamp.0.wrapping_add(span.timestamp_delta))
+        };
+        let advance = |producer: ProducerSequence| {
+            ProducerSequence::advance(producer.base_sequence, first.offset_delta as u32)
+        };
         let header = BatchHeader {
             base_offset: self.offset_of(first),
             batch_length: (bytes.len() - BATCH_LENGTH_END) as u32,
@@ -214,10 +245,15 @@ impl Source<'_> {
                 && self.omits_values
             {
                 replaced.clear();
-                span.write_with_value(self.bytes, value.len().to_string().as_bytes(), &mut replaced);
+                span.write_with_value(
+                    self.bytes,
+                    value.len().to_string().as_bytes(),
+                    &mut replaced,
+                );
                 content = &replaced;
             }
-            let length = 1 + varint::encoded_bytes(delta) + varint::encoded_bytes(number) + content.len();
+            let length =
+                1 + varint::encoded_bytes(delta) + varint::encoded_bytes(number) + content.len();
             varint::write(&mut plain, length as i64);
             plain.push(0);
             varint::write(&mut plain, delta);
@@ -226,7 +262,8 @@ impl Source<'_> {
         }
         let is_plain = self.header.codec() == Codec::None;
         debug_assert!(is_plain || plain.len() <= BATCH_BYTES_MAX, "every reader may decompress it");
-        let codec = if plain.len() < COMPRESSED_FROM_BYTES { Codec::None } else { self.header.codec() };
+        let codec =
+            if plain.len() < COMPRESSED_FROM_BYTES { Codec::None } else { self.header.codec() };
         match codec {
             Codec::None => (codec, plain),
             _ => compressed(codec, plain.clone()).unwrap_or((Codec::None, plain)),

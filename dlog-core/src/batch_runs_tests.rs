@@ -16,9 +16,11 @@ fn records_of(batch: &Bytes) -> Vec<OffsetRecord> {
 }
 
 fn record() -> impl Strategy<Value = Record> {
-    let field = || proptest::option::of(proptest::collection::vec(0u8..3, 0..300).prop_map(Bytes::from));
+    let field =
+        || proptest::option::of(proptest::collection::vec(0u8..3, 0..300).prop_map(Bytes::from));
     (0i64..1 << 42, field(), field(), field()).prop_map(|(time, key, value, header)| {
-        Record { timestamp: TimestampMs(time), key, value, headers: Vec::new() }.with_header("h", header)
+        Record { timestamp: TimestampMs(time), key, value, headers: Vec::new() }
+            .with_header("h", header)
     })
 }
 
@@ -51,8 +53,11 @@ proptest! {
 #[test]
 fn a_long_run_is_split_and_keeps_its_codec() {
     let records = vec![Record::new(TimestampMs(1), vec![7; 400 * KIB]); 6];
-    let runs = SplitBatch::parse(&stored(Codec::Lz4, &records, None)).expect("readable").runs(|at| at > Offset(100));
-    let shapes: Vec<_> = runs.iter().map(|(header, _)| (header.record_count, header.codec())).collect();
+    let runs = SplitBatch::parse(&stored(Codec::Lz4, &records, None))
+        .expect("readable")
+        .runs(|at| at > Offset(100));
+    let shapes: Vec<_> =
+        runs.iter().map(|(header, _)| (header.record_count, header.codec())).collect();
     assert_eq!(shapes, [(2, Codec::Lz4), (2, Codec::Lz4), (1, Codec::Lz4)]);
 }
 
@@ -61,7 +66,10 @@ fn timestamps_that_are_too_far_apart_end_a_run() {
     let records = [0, i64::MIN + 1, i64::MAX].map(|time| Record::new(TimestampMs(time), "v"));
     let batch = stored(Codec::None, &records, None);
     let runs = SplitBatch::parse(&batch).expect("readable").runs(|at| at > Offset(100));
-    assert_eq!(runs.iter().flat_map(|(_, run)| records_of(run)).collect::<Vec<_>>(), records_of(&batch)[1..]);
+    assert_eq!(
+        runs.iter().flat_map(|(_, run)| records_of(run)).collect::<Vec<_>>(),
+        records_of(&batch)[1..]
+    );
 }
 
 #[test]

@@ -37,7 +37,10 @@ fn readers_decode_what_is_above_the_limits_of_admission() {
     ] {
         let records = [at(5), record, at(6)];
         let batch = stored(Codec::Zstd, &records);
-        assert_eq!(validate_records(&batch).expect_err("above a limit").code(), ErrorCode::BatchTooLarge);
+        assert_eq!(
+            validate_records(&batch).expect_err("above a limit").code(),
+            ErrorCode::BatchTooLarge
+        );
         assert!(read(&batch).expect("readable") == records);
         assert_eq!(times(&batch), [5, 7, 6]);
     }
@@ -57,12 +60,16 @@ fn readers_have_a_limit_too() {
 
 #[test]
 fn readers_take_attributes_and_header_names_as_kafkas_clients_do() {
-    let mut batch = stored(Codec::None, &[Record::new(TimestampMs(1), "v").with_header("h", None)]).to_vec();
+    let mut batch =
+        stored(Codec::None, &[Record::new(TimestampMs(1), "v").with_header("h", None)]).to_vec();
     let name = batch.len() - 2;
     (batch[BATCH_HEADER_BYTES + 1], batch[name]) = (1, 0xe4);
     write_crc(&mut batch);
     assert_eq!(validate_records(&batch).expect_err("not admitted").code(), ErrorCode::InvalidBatch);
-    assert_eq!(read(&batch.into()), Ok(vec![Record::new(TimestampMs(1), "v").with_header("\u{fffd}", None)]));
+    assert_eq!(
+        read(&batch.into()),
+        Ok(vec![Record::new(TimestampMs(1), "v").with_header("\u{fffd}", None)])
+    );
 }
 
 #[test]
@@ -71,13 +78,22 @@ fn a_missing_greatest_timestamp_is_found_in_the_records() {
         let right = stored(codec, &[at(50), at(70), at(60)]);
         for missing in [-1, 0, 49] {
             let batch = stamp_max_timestamp(&right, TimestampMs(missing));
-            assert_eq!((header(&batch).codec(), header(&batch).greatest_timestamp()), (codec, None));
+            assert_eq!(
+                (header(&batch).codec(), header(&batch).greatest_timestamp()),
+                (codec, None)
+            );
             assert_eq!(greatest_timestamp(&header(&batch), &batch), TimestampMs(70));
-            assert_eq!(check_records(&header(&batch), &batch, crate::SizeClass::Standard, MIB), Ok(TimestampMs(70)));
+            assert_eq!(
+                check_records(&header(&batch), &batch, crate::SizeClass::Standard, MIB),
+                Ok(TimestampMs(70))
+            );
             assert_eq!(stamp_max_timestamp(&batch, TimestampMs(70)), right);
         }
         let appended = stamp(&right, Offset(0), Term(1), Some(TimestampMs(9)));
-        assert_eq!((header(&appended).greatest_timestamp(), times(&appended)), (Some(TimestampMs(9)), vec![9; 3]));
+        assert_eq!(
+            (header(&appended).greatest_timestamp(), times(&appended)),
+            (Some(TimestampMs(9)), vec![9; 3])
+        );
     }
 }
 
@@ -87,5 +103,8 @@ fn timestamps_end_at_a_malformed_record() {
     let second = stored(Codec::None, &[at(50)]).len();
     batch[second] = 1;
     let batch = stamp_max_timestamp(&batch, TimestampMs::NONE);
-    assert_eq!((times(&batch), greatest_timestamp(&header(&batch), &batch)), (vec![50], TimestampMs(50)));
+    assert_eq!(
+        (times(&batch), greatest_timestamp(&header(&batch), &batch)),
+        (vec![50], TimestampMs(50))
+    );
 }

@@ -49,7 +49,8 @@ mod golden {
 const BASE_TIME: TimestampMs = TimestampMs(1_700_000_000_000);
 
 fn unhex(hex: &str) -> Bytes {
-    let digits: Vec<u8> = hex.chars().map(|c| c.to_digit(16).expect("a hexadecimal digit") as u8).collect();
+    let digits: Vec<u8> =
+        hex.chars().map(|c| c.to_digit(16).expect("a hexadecimal digit") as u8).collect();
     digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect()
 }
 
@@ -90,25 +91,41 @@ fn plain_records() -> Vec<Record> {
             headers: vec![header("h", bytes(b"v")), header("n", None)],
         },
         Record { timestamp: TimestampMs(BASE_TIME.0 + 5), key: None, value: None, headers: vec![] },
-        Record { timestamp: TimestampMs(BASE_TIME.0 - 1), key: bytes(b""), value: bytes(b""), headers: vec![] },
+        Record {
+            timestamp: TimestampMs(BASE_TIME.0 - 1),
+            key: bytes(b""),
+            value: bytes(b""),
+            headers: vec![],
+        },
     ]
 }
 
 fn like_records() -> Vec<Record> {
-    let like =
-        |i| Record::new(TimestampMs(BASE_TIME.0 + i), &b"the same value again and again"[..]).with_key(&b"key"[..]);
+    let like = |i| {
+        Record::new(TimestampMs(BASE_TIME.0 + i), &b"the same value again and again"[..])
+            .with_key(&b"key"[..])
+    };
     (0..20).map(like).collect()
 }
 
 #[test]
 fn golden_plain() {
     let golden = unhex(golden::PLAIN);
-    assert_eq!(hex(&stamp(&built(Codec::None, &plain_records()), Offset(0), Term(0), None)), golden::PLAIN);
+    assert_eq!(
+        hex(&stamp(&built(Codec::None, &plain_records()), Offset(0), Term(0), None)),
+        golden::PLAIN
+    );
     let header = validate_records(&golden).expect("a valid batch");
     assert_eq!(header.total_bytes(), golden.len());
     assert_eq!((header.record_count, header.last_offset_delta), (3, 2));
-    assert_eq!((header.base_timestamp, header.max_timestamp), (BASE_TIME, TimestampMs(BASE_TIME.0 + 5)));
-    assert_eq!((header.producer(), header.term(), header.codec()), (None, Some(Term(0)), Codec::None));
+    assert_eq!(
+        (header.base_timestamp, header.max_timestamp),
+        (BASE_TIME, TimestampMs(BASE_TIME.0 + 5))
+    );
+    assert_eq!(
+        (header.producer(), header.term(), header.codec()),
+        (None, Some(Term(0)), Codec::None)
+    );
     assert_eq!(header.encode()[..], golden[..BATCH_HEADER_BYTES]);
     assert_eq!(records_of(&golden), plain_records());
 }
@@ -131,7 +148,9 @@ fn golden_idempotent() {
 
 #[test]
 fn golden_compressed() {
-    for (golden, codec) in [(golden::GZIP, Codec::Gzip), (golden::LZ4, Codec::Lz4), (golden::ZSTD, Codec::Zstd)] {
+    for (golden, codec) in
+        [(golden::GZIP, Codec::Gzip), (golden::LZ4, Codec::Lz4), (golden::ZSTD, Codec::Zstd)]
+    {
         let golden = unhex(golden);
         let header = validate_records(&golden).expect("a valid batch");
         assert_eq!((header.codec(), header.record_count), (codec, 20));
@@ -148,10 +167,16 @@ fn stamping_an_append_time() {
     let time = TimestampMs(5);
     let stamped = stamp(&batch, Offset(100), Term(7), Some(time));
     let header = validate_records(&stamped).expect("the CRC is written anew");
-    assert_eq!((header.base_offset, header.next_offset(), header.term()), (Offset(100), Offset(103), Some(Term(7))));
+    assert_eq!(
+        (header.base_offset, header.next_offset(), header.term()),
+        (Offset(100), Offset(103), Some(Term(7)))
+    );
     assert_eq!((header.timestamp_type(), header.max_timestamp), (TimestampType::Append, time));
     let read = read(&stamped).expect("a valid batch");
-    assert_eq!(read.iter().map(|r| r.offset).collect::<Vec<_>>(), [Offset(100), Offset(101), Offset(102)]);
+    assert_eq!(
+        read.iter().map(|r| r.offset).collect::<Vec<_>>(),
+        [Offset(100), Offset(101), Offset(102)]
+    );
     assert!(read.iter().all(|r| r.record.timestamp == time));
 }
 
@@ -246,7 +271,10 @@ fn what_clients_may_not_write() {
     };
     assert_eq!(with_bits(0), Ok(()));
     let append_time = with_bits(0x08).expect_err("the leader's to say");
-    assert!(append_time.to_string().contains("append time, which only the leader gives"), "{append_time}");
+    assert!(
+        append_time.to_string().contains("append time, which only the leader gives"),
+        "{append_time}"
+    );
     assert_eq!(with_bits(0x10), Ok(()), "a node checks that with the request's transactional id");
     assert_eq!(with_bits(0x20), Err(BatchError::NotProducible("control markers")));
     assert_eq!(with_bits(0x40), Err(BatchError::NotProducible("marked by compaction")));
@@ -266,7 +294,10 @@ fn records_are_checked_one_by_one() {
         resealed(copy)
     };
     let wrong_delta = changed(second + 3, 0x04);
-    assert_eq!(validate_records(&wrong_delta), Err(BatchError::OffsetDelta { number: 1, found: 2 }));
+    assert_eq!(
+        validate_records(&wrong_delta),
+        Err(BatchError::OffsetDelta { number: 1, found: 2 })
+    );
     let items: Vec<_> = decode_records(&wrong_delta).expect("a valid header").collect();
     assert_eq!(items.len(), 2, "ends with the error");
     assert!(items[0].is_ok() && items[1].is_err());
@@ -274,7 +305,10 @@ fn records_are_checked_one_by_one() {
     assert_eq!(validate_records(&changed(second + 1, 1)), Err(attributes));
     let newest = TimestampMs(BASE_TIME.0 + 5);
     let found = TimestampMs(BASE_TIME.0 + 6);
-    assert_eq!(validate_records(&changed(second + 2, 0x0c)), Err(BatchError::MaxTimestamp { stored: newest, found }));
+    assert_eq!(
+        validate_records(&changed(second + 2, 0x0c)),
+        Err(BatchError::MaxTimestamp { stored: newest, found })
+    );
     let overflow = BatchError::Record { number: 1, error: RecordError::Timestamp };
     let mut late = batch.to_vec();
     late[27..35].copy_from_slice(&i64::MAX.to_be_bytes());
@@ -296,7 +330,8 @@ fn bombs_in_batches_are_refused() {
         let length = (compressed.len() - BATCH_LENGTH_END) as u32;
         compressed[8..12].copy_from_slice(&length.to_be_bytes());
         let bomb = resealed(compressed);
-        let header = validate(&bomb, BatchLimits::HARD).expect("small, and nothing is decompressed");
+        let header =
+            validate(&bomb, BatchLimits::HARD).expect("small, and nothing is decompressed");
         assert_eq!(header.codec(), codec);
         let error = validate_records(&bomb).expect_err("a bomb");
         let max = crate::SizeClass::Large.decompressed_bytes_max(bomb.len() - BATCH_HEADER_BYTES);
@@ -316,7 +351,9 @@ fn uncompressed_records_share_the_batch() {
 #[test]
 fn skipping_goes_to_the_offset() {
     let batch = stamp(&built(Codec::Zstd, &like_records()), Offset(1000), Term(1), None);
-    for (to, first) in [(0, Some(1000)), (1000, Some(1000)), (1013, Some(1013)), (1020, None), (u64::MAX, None)] {
+    for (to, first) in
+        [(0, Some(1000)), (1000, Some(1000)), (1013, Some(1013)), (1020, None), (u64::MAX, None)]
+    {
         let mut records = decode_records(&batch).expect("a valid batch");
         records.skip_to(Offset(to)).expect("valid records");
         assert_eq!(records.next().map(|r| r.expect("a valid record").offset.0), first, "to {to}");
@@ -360,7 +397,10 @@ fn so_many_records_and_no_more() {
         builder.push(&record).expect("within the bound");
     }
     let records = RECORDS_PER_BATCH_MAX + 1;
-    assert_eq!(builder.push(&record), Err(BatchError::TooManyRecords { records, max: RECORDS_PER_BATCH_MAX }));
+    assert_eq!(
+        builder.push(&record),
+        Err(BatchError::TooManyRecords { records, max: RECORDS_PER_BATCH_MAX })
+    );
     let batch = builder.build().expect("a working codec");
     assert_eq!(validate_records(&batch).expect("own bytes").record_count, RECORDS_PER_BATCH_MAX);
 }

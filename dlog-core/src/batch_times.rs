@@ -8,11 +8,15 @@ use std::io::{self, Read};
 
 /// The offset and time stamp of each record of `batch`, whose header is `header`. Ends early at a
 /// record whose time stamp can't be read.
-pub fn timestamps<'a>(header: &BatchHeader, batch: &'a [u8]) -> impl Iterator<Item = (Offset, TimestampMs)> + use<'a> {
+pub fn timestamps<'a>(
+    header: &BatchHeader,
+    batch: &'a [u8],
+) -> impl Iterator<Item = (Offset, TimestampMs)> + use<'a> {
     let header = *header;
     let is_append_time = header.timestamp_type() == TimestampType::Append;
     let body = if is_append_time { None } else { batch.get(BATCH_HEADER_BYTES..) };
-    let mut records = body.and_then(|body| header.codec().reader(body, STORED_DECOMPRESSED_BYTES_MAX).ok());
+    let mut records =
+        body.and_then(|body| header.codec().reader(body, STORED_DECOMPRESSED_BYTES_MAX).ok());
     let times = (0..header.record_count).map_while(move |number| {
         let time = if is_append_time {
             header.max_timestamp

@@ -21,7 +21,8 @@ impl<T: Copy + Ord + Add<Duration, Output = T>> ByteRate<T> {
     /// `earliest` isn't saved up.
     pub fn reserve(&mut self, earliest: T, bytes: u64) -> Range<T> {
         let begins = self.busy_until.max(earliest);
-        self.busy_until = begins + Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64);
+        self.busy_until =
+            begins + Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64);
         begins..self.busy_until
     }
 }
@@ -34,7 +35,13 @@ mod tests {
     fn a_transfer_waits_for_those_before_it_and_idle_time_allows_no_burst() {
         let at = Duration::from_secs;
         let mut rate = ByteRate::new(100, at(0));
-        assert_eq!([200, 100, 100].map(|bytes| rate.reserve(at(0), bytes).start), [0, 2, 3].map(at));
-        assert_eq!([100, 100].map(|bytes| rate.reserve(at(60), bytes)), [at(60)..at(61), at(61)..at(62)]);
+        assert_eq!(
+            [200, 100, 100].map(|bytes| rate.reserve(at(0), bytes).start),
+            [0, 2, 3].map(at)
+        );
+        assert_eq!(
+            [100, 100].map(|bytes| rate.reserve(at(60), bytes)),
+            [at(60)..at(61), at(61)..at(62)]
+        );
     }
 }

@@ -157,9 +157,9 @@ impl Codec {
             Codec::Gzip => Box::new(BufReader::new(flate2::bufread::MultiGzDecoder::new(input))),
             Codec::Snappy => Box::new(io::Cursor::new(snappy::decompress(input, max)?)),
             Codec::Lz4 => Box::new(lz4_flex::frame::FrameDecoder::new(input)),
-            Codec::Zstd => {
-                Box::new(BufReader::new(zstd::Decoder::with_buffer(input).map_err(|error| self.damaged(&error))?))
-            }
+            Codec::Zstd => Box::new(BufReader::new(
+                zstd::Decoder::with_buffer(input).map_err(|error| self.damaged(&error))?,
+            )),
         })
     }
 
@@ -168,7 +168,8 @@ impl Codec {
         if input.is_empty() {
             return Err(self.damaged(&"it is empty"));
         }
-        let expected = (gzip_last_member_bytes(input) as usize).min(input.len().saturating_mul(DECLARED_RATIO_MAX));
+        let expected = (gzip_last_member_bytes(input) as usize)
+            .min(input.len().saturating_mul(DECLARED_RATIO_MAX));
         self.read_bounded(&mut flate2::bufread::MultiGzDecoder::new(input), expected, max)
     }
 
@@ -180,11 +181,15 @@ impl Codec {
         let room_max = declared.map_or(max, |declared| declared.min(max));
         let ratio = if declared.is_some() { DECLARED_RATIO_MAX } else { ZSTD_FIRST_RATIO };
         let mut room = room_max.min(input.len().saturating_mul(ratio));
-        let is_full = |code: usize| code.wrapping_neg() == ZSTD_ErrorCode::ZSTD_error_dstSize_tooSmall as usize;
+        let is_full = |code: usize| {
+            code.wrapping_neg() == ZSTD_ErrorCode::ZSTD_error_dstSize_tooSmall as usize
+        };
         loop {
             let mut output = Vec::with_capacity(room);
             match ZSTD_DECODER.with_borrow_mut(|decoder| decoder.decompress(&mut output, input)) {
-                Err(code) if is_full(code) && room < room_max => room = room_max.min(room.saturating_mul(ZSTD_GROWTH)),
+                Err(code) if is_full(code) && room < room_max => {
+                    room = room_max.min(room.saturating_mul(ZSTD_GROWTH))
+                }
                 Err(code) if is_full(code) && declared.is_none_or(|declared| declared > max) => {
                     return Err(CodecError::TooLarge { codec: self, max });
                 }
@@ -199,13 +204,21 @@ impl Codec {
     }
 
     /// Reads to the end, or until the output exceeds `max` bytes.
-    fn read_bounded(self, decoder: &mut impl Read, expected: usize, max: usize) -> Result<Vec<u8>, CodecError> {
+    fn read_bounded(
+        self,
+        decoder: &mut impl Read,
+        expected: usize,
+        max: usize,
+    ) -> Result<Vec<u8>, CodecError> {
         // One byte more shows whether the output ends there.
         let mut output = Vec::new();
         let mut room = expected.min(max) + 1;
         loop {
             output.reserve_exact(room);
-            let read = decoder.take(room as u64).read_to_end(&mut output).map_err(|error| self.damaged(&error))?;
+            let read = decoder
+                .take(room as u64)
+                .read_to_end(&mut output)
+                .map_err(|error| self.damaged(&error))?;
             if read < room {
                 return Ok(output);
             }
@@ -275,7 +288,10 @@ impl FromStr for Codec {
     type Err = UnknownCodec;
 
     fn from_str(name: &str) -> Result<Codec, UnknownCodec> {
-        Codec::ALL.into_iter().find(|codec| codec.name() == name).ok_or_else(|| UnknownCodec(name.to_owned()))
+        Codec::ALL
+            .into_iter()
+            .find(|codec| codec.name() == name)
+            .ok_or_else(|| UnknownCodec(name.to_owned()))
     }
 }
 

@@ -34,7 +34,11 @@ impl Codec {
             Codec::Lz4 => lz4::declared_bytes(input)?,
             Codec::Zstd => zstd_bytes(input)?,
         };
-        if says > max as u64 { Err(CodecError::TooLarge { codec: self, max }) } else { Ok(says as usize) }
+        if says > max as u64 {
+            Err(CodecError::TooLarge { codec: self, max })
+        } else {
+            Ok(says as usize)
+        }
     }
 }
 
@@ -55,7 +59,8 @@ fn zstd_bytes(mut input: &[u8]) -> Result<u64, CodecError> {
         if zstd_safe::get_dict_id_from_frame(input).is_some() {
             return Err(Codec::Zstd.damaged(&"it needs a dictionary"));
         }
-        says = says.saturating_add(zstd_safe::get_frame_content_size(input).ok().flatten().unwrap_or(0));
+        says = says
+            .saturating_add(zstd_safe::get_frame_content_size(input).ok().flatten().unwrap_or(0));
         input = &input[bytes..];
     }
     Ok(says)

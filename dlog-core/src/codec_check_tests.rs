@@ -43,7 +43,10 @@ fn more_than_a_reader_takes_is_refused() {
     std::io::Write::write_all(&mut encoder, &[7; 500]).expect("into memory");
     let whole = encoder.finish().expect("into memory");
     assert_eq!(Codec::Lz4.check(&whole, 500), Ok(()));
-    assert_eq!(Codec::Lz4.check(&whole, 499), Err(CodecError::TooLarge { codec: Codec::Lz4, max: 499 }));
+    assert_eq!(
+        Codec::Lz4.check(&whole, 499),
+        Err(CodecError::TooLarge { codec: Codec::Lz4, max: 499 })
+    );
 }
 
 #[test]

@@ -1,7 +1,9 @@
 //! Tests of `codec.rs`.
 
 use super::*;
-use crate::limits::{DECOMPRESSED_BYTES_MAX, DECOMPRESSION_FREE_BYTES, MIB, decompressed_bytes_max};
+use crate::limits::{
+    DECOMPRESSED_BYTES_MAX, DECOMPRESSION_FREE_BYTES, MIB, decompressed_bytes_max,
+};
 use proptest::prelude::*;
 
 /// All that compress.
@@ -22,7 +24,9 @@ fn numbers_and_names_are_kafkas() {
         assert_eq!(codec.name().parse(), Ok(codec));
     }
     assert_eq!(Codec::from_number(5), None);
-    assert!("LZ4".parse::<Codec>().expect_err("names are small").to_string().contains("use none, gzip"));
+    assert!(
+        "LZ4".parse::<Codec>().expect_err("names are small").to_string().contains("use none, gzip")
+    );
 }
 
 #[test]
@@ -47,7 +51,8 @@ fn the_lz4_frame_is_as_kafka_writes_it() {
 #[test]
 fn an_lz4_frame_needs_its_magic_and_its_end() {
     let frame = compress(Codec::Lz4, b"some records");
-    let damaged = |bytes: &[u8]| matches!(Codec::Lz4.decompress(bytes, 100), Err(CodecError::Damaged { .. }));
+    let damaged =
+        |bytes: &[u8]| matches!(Codec::Lz4.decompress(bytes, 100), Err(CodecError::Damaged { .. }));
     for end in 0..frame.len() {
         assert!(damaged(&frame[..end]), "cut at {end}");
     }
@@ -63,14 +68,19 @@ fn an_lz4_frame_needs_its_magic_and_its_end() {
 fn a_gzip_member_needs_its_checksum_and_its_end() {
     let member = compress(Codec::Gzip, b"some records");
     assert_eq!(member[..8], [0x1f, 0x8b, 8, 0, 0, 0, 0, 0]);
-    let damaged = |bytes: &[u8]| matches!(Codec::Gzip.decompress(bytes, 100), Err(CodecError::Damaged { .. }));
+    let damaged = |bytes: &[u8]| {
+        matches!(Codec::Gzip.decompress(bytes, 100), Err(CodecError::Damaged { .. }))
+    };
     for end in 0..member.len() {
         assert!(damaged(&member[..end]), "cut at {end}");
     }
     assert!(damaged(&[&member[..], &[0]].concat()), "one byte more");
     let two = [&member[..], &compress(Codec::Gzip, b" and more")].concat();
     assert_eq!(Codec::Gzip.decompress(&two, 100), Ok(b"some records and more".to_vec()));
-    assert_eq!(Codec::Gzip.decompress(&two, 20), Err(CodecError::TooLarge { codec: Codec::Gzip, max: 20 }));
+    assert_eq!(
+        Codec::Gzip.decompress(&two, 20),
+        Err(CodecError::TooLarge { codec: Codec::Gzip, max: 20 })
+    );
     for checked in member.len() - 8..member.len() {
         let mut changed = member.clone();
         changed[checked] ^= 1;
@@ -96,7 +106,9 @@ fn a_gzip_header_with_everything_is_read() {
 #[test]
 fn a_zstd_frame_ends_where_the_input_ends_or_another_begins() {
     let frame = compress(Codec::Zstd, b"some records");
-    let damaged = |bytes: &[u8]| matches!(Codec::Zstd.decompress(bytes, 100), Err(CodecError::Damaged { .. }));
+    let damaged = |bytes: &[u8]| {
+        matches!(Codec::Zstd.decompress(bytes, 100), Err(CodecError::Damaged { .. }))
+    };
     for end in 1..frame.len() {
         assert!(damaged(&frame[..end]), "cut at {end}");
     }
@@ -104,7 +116,10 @@ fn a_zstd_frame_ends_where_the_input_ends_or_another_begins() {
     let skipped = [0x50, 0x2a, 0x4d, 0x18, 2, 0, 0, 0, 7, 7];
     let all = [&skipped[..], &frame, &compress(Codec::Zstd, b" and more"), &skipped].concat();
     assert_eq!(Codec::Zstd.decompress(&all, 100), Ok(b"some records and more".to_vec()));
-    assert_eq!(Codec::Zstd.decompress(&all, 20), Err(CodecError::TooLarge { codec: Codec::Zstd, max: 20 }));
+    assert_eq!(
+        Codec::Zstd.decompress(&all, 20),
+        Err(CodecError::TooLarge { codec: Codec::Zstd, max: 20 })
+    );
 }
 
 /// An encoder that isn't told the size asks for a window that follows from its level: 8 MiB at 19,
@@ -117,9 +132,16 @@ fn a_zstd_stream_of_any_level_is_read() {
         input.chunks(1000).for_each(|piece| encoder.write_all(piece).expect("into memory"));
         let stream = encoder.finish().expect("into memory");
         assert_eq!(Codec::Zstd.check(&stream, input.len()), Ok(()), "level {level}");
-        assert_eq!(Codec::Zstd.decompress(&stream, input.len()).as_ref(), Ok(&input), "level {level}");
+        assert_eq!(
+            Codec::Zstd.decompress(&stream, input.len()).as_ref(),
+            Ok(&input),
+            "level {level}"
+        );
         let max = input.len() - 1;
-        assert_eq!(Codec::Zstd.decompress(&stream, max), Err(CodecError::TooLarge { codec: Codec::Zstd, max }));
+        assert_eq!(
+            Codec::Zstd.decompress(&stream, max),
+            Err(CodecError::TooLarge { codec: Codec::Zstd, max })
+        );
     }
 }
 
@@ -130,7 +152,10 @@ fn bombs_stop_at_the_bound() {
         let bomb = compress(codec, &zeros);
         let max = 3 * MIB;
         assert_eq!(codec.decompress(&bomb, max), Err(CodecError::TooLarge { codec, max }));
-        assert_eq!(codec.decompress(&bomb, zeros.len()).expect("within the bound").len(), zeros.len());
+        assert_eq!(
+            codec.decompress(&bomb, zeros.len()).expect("within the bound").len(),
+            zeros.len()
+        );
     }
     let bomb = compress(Codec::Zstd, &zeros);
     assert_eq!(decompressed_bytes_max(bomb.len()), DECOMPRESSION_FREE_BYTES);
@@ -172,8 +197,9 @@ fn memory_follows_the_output() {
 
 /// Bytes with some repetition, as records have.
 fn payload() -> impl Strategy<Value = Vec<u8>> {
-    (proptest::collection::vec(any::<u8>(), 0..300), 0usize..2000)
-        .prop_map(|(piece, times)| piece.iter().copied().cycle().take(piece.len().min(1) * times * 50).collect())
+    (proptest::collection::vec(any::<u8>(), 0..300), 0usize..2000).prop_map(|(piece, times)| {
+        piece.iter().copied().cycle().take(piece.len().min(1) * times * 50).collect()
+    })
 }
 
 proptest! {

@@ -98,7 +98,8 @@ impl CompactionState {
     /// Whether a pass may follow. It must replace all frames of the last one, so that a log holds
     /// at most two copies of a record.
     pub fn accepts(&self, pass: &Pass) -> bool {
-        self.finished.is_none_or(|finished| pass.keep_from > finished.index() && pass.to >= finished.to())
+        self.finished
+            .is_none_or(|finished| pass.keep_from > finished.index() && pass.to >= finished.to())
     }
 
     /// Applies a committed frame of compaction. One of a pass that isn't accepted has no effect.
@@ -117,8 +118,12 @@ impl CompactionState {
         };
         match entry {
             Entry::Finish(finish) => {
-                let tombstones_below = finish.outcome.tombstones_below.max(self.outcome().tombstones_below);
-                self.finished = Some(Finished { copies, outcome: Outcome { tombstones_below, ..finish.outcome } });
+                let tombstones_below =
+                    finish.outcome.tombstones_below.max(self.outcome().tombstones_below);
+                self.finished = Some(Finished {
+                    copies,
+                    outcome: Outcome { tombstones_below, ..finish.outcome },
+                });
             }
             _ => self.open = Some(copies),
         }
@@ -142,20 +147,28 @@ impl CompactionState {
     ///
     /// # Errors
     /// If a value is missing or out of range.
-    pub fn from_protos(finished: Option<CopiesProto>, open: Option<CopiesProto>) -> Result<Self, EntryError> {
+    pub fn from_protos(
+        finished: Option<CopiesProto>,
+        open: Option<CopiesProto>,
+    ) -> Result<Self, EntryError> {
         let copies = |proto: &CopiesProto| {
             let pass = PassProto::checked(proto.pass)?;
             let first = LogIndex(proto.first);
             let last = LogIndex(proto.last);
             let is_in_order = pass.keep_from <= first && first <= last && last < LogIndex::MAX;
             let copies = Copies { pass, first, last, bytes: proto.bytes };
-            is_in_order.then_some(copies).ok_or(EntryError::Invalid("the entries of a pass are not in order"))
+            is_in_order
+                .then_some(copies)
+                .ok_or(EntryError::Invalid("the entries of a pass are not in order"))
         };
         let finished = finished.map(|proto| {
             let copies = copies(&proto)?;
             Ok(Finished { copies, outcome: OutcomeProto::checked(proto.outcome, &copies.pass)? })
         });
-        Ok(CompactionState { finished: finished.transpose()?, open: open.as_ref().map(copies).transpose()? })
+        Ok(CompactionState {
+            finished: finished.transpose()?,
+            open: open.as_ref().map(copies).transpose()?,
+        })
     }
 }
 

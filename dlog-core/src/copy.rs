@@ -51,7 +51,11 @@ pub fn source(settings: &BTreeMap<String, String>) -> Option<&str> {
 
 /// The source of a mirror that isn't promoted.
 pub fn active_source(settings: &BTreeMap<String, String>) -> Option<&str> {
-    if settings.get(PROMOTED).is_none_or(|promoted| promoted != "true") { source(settings) } else { None }
+    if settings.get(PROMOTED).is_none_or(|promoted| promoted != "true") {
+        source(settings)
+    } else {
+        None
+    }
 }
 
 /// The names in a value of [`OWN`].
@@ -62,14 +66,16 @@ pub fn own_names(value: &str) -> BTreeSet<&str> {
 /// The marker that makes a log end at `end`, which is above 0. Its time stamp is the earliest, so
 /// that it doesn't hide the age of the copied records.
 pub fn closing_marker(end: Offset) -> Bytes {
-    let marker = Marker { producer: ProducerEpoch { id: CLOSER, epoch: 0 }, number: 0, commits: true };
+    let marker =
+        Marker { producer: ProducerEpoch { id: CLOSER, epoch: 0 }, number: 0, commits: true };
     batch::stamp(&marker.batch(TimestampMs(0)), Offset(end.0 - 1), Term::ZERO, None)
 }
 
 /// Whether a frame's batch leaves a gap before it, or closes one.
 pub fn has_gap(frame: &Frame) -> bool {
     let has_gap = |header: BatchHeader| {
-        header.base_offset != frame.base_offset || (header.is_control() && header.producer_id == CLOSER.0)
+        header.base_offset != frame.base_offset
+            || (header.is_control() && header.producer_id == CLOSER.0)
     };
     frame.kind == FrameKind::Records && BatchHeader::decode(&frame.payload).is_ok_and(has_gap)
 }
@@ -103,10 +109,14 @@ impl Backlog {
         let mut end = self.end;
         for (header, batch) in &self.batches {
             bytes += batch.len();
-            if batches.len() == BATCHES_MAX || (bytes > STANDARD_BATCH_BYTES_MAX && !batches.is_empty()) {
+            if batches.len() == BATCHES_MAX
+                || (bytes > STANDARD_BATCH_BYTES_MAX && !batches.is_empty())
+            {
                 return Some((batches, end));
             }
-            let Some(next) = end_after(end, header) else { return Some((batches, end.plus(GAP_MAX))) };
+            let Some(next) = end_after(end, header) else {
+                return Some((batches, end.plus(GAP_MAX)));
+            };
             batches.push(batch.clone());
             end = next;
         }

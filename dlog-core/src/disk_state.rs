@@ -70,7 +70,10 @@ impl Space {
 impl fmt::Display for Space {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(Inodes { free, reserve }) = self.inodes {
-            write!(f, "only {free} inodes are free (see `df -i`), {reserve} are kept in reserve; of its bytes, ")?;
+            write!(
+                f,
+                "only {free} inodes are free (see `df -i`), {reserve} are kept in reserve; of its bytes, "
+            )?;
         }
         let [free, reserve] = units::show_bytes_distinct([self.free_bytes, self.reserve_bytes]);
         write!(f, "{free} are free, {reserve} are kept in reserve")
@@ -83,11 +86,17 @@ mod tests {
 
     #[test]
     fn figures_are_for_people() {
-        let space = Space { level: SpaceLevel::Full, free_bytes: 96 << 20, reserve_bytes: 1 << 30, inodes: None };
+        let space = Space {
+            level: SpaceLevel::Full,
+            free_bytes: 96 << 20,
+            reserve_bytes: 1 << 30,
+            inodes: None,
+        };
         assert_eq!(space.to_string(), "96 MiB are free, 1024 MiB are kept in reserve");
         let space = Space { free_bytes: 0, reserve_bytes: 12 << 30, ..space };
         assert_eq!(space.to_string(), "0 bytes are free, 12 GiB are kept in reserve");
-        let space = Space { free_bytes: (12 << 30) + 1, reserve_bytes: (12 << 30) + (5 << 20), ..space };
+        let space =
+            Space { free_bytes: (12 << 30) + 1, reserve_bytes: (12 << 30) + (5 << 20), ..space };
         assert_eq!(space.to_string(), "12288 MiB are free, 12293 MiB are kept in reserve");
         assert!(space.is_full() && !Space::default().is_full());
     }

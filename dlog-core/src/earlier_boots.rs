@@ -37,7 +37,9 @@ impl EarlierBoots {
     pub fn follows(&self, boot: Boot, other: Boot) -> Option<bool> {
         match boot.number.checked_sub(other.number)? {
             0 => Some(boot.random == other.random),
-            back => self.0.get(usize::try_from(back - 1).ok()?).map(|random| *random == other.random),
+            back => {
+                self.0.get(usize::try_from(back - 1).ok()?).map(|random| *random == other.random)
+            }
         }
     }
 }
@@ -59,7 +61,11 @@ mod tests {
         assert_eq!(earlier.follows(now, boot(3, 30)), Some(true));
         assert_eq!(earlier.follows(now, boot(3, 31)), Some(false));
         assert_eq!(earlier.follows(now, boot(6, 60)), None, "a later one");
-        assert_eq!(EarlierBoots::default().follows(now, boot(3, 30)), None, "an older version says nothing");
+        assert_eq!(
+            EarlierBoots::default().follows(now, boot(3, 30)),
+            None,
+            "an older version says nothing"
+        );
     }
 
     #[test]
@@ -67,7 +73,13 @@ mod tests {
         let mut earlier = EarlierBoots::default();
         (0..100).for_each(|random| earlier.push(random));
         assert_eq!(earlier.values().len(), EARLIER_BOOTS_MAX);
-        assert_eq!(earlier.follows(Boot { number: 100, random: 100 }, Boot { number: 36, random: 36 }), Some(true));
-        assert_eq!(earlier.follows(Boot { number: 100, random: 100 }, Boot { number: 35, random: 35 }), None);
+        assert_eq!(
+            earlier.follows(Boot { number: 100, random: 100 }, Boot { number: 36, random: 36 }),
+            Some(true)
+        );
+        assert_eq!(
+            earlier.follows(Boot { number: 100, random: 100 }, Boot { number: 35, random: 35 }),
+            None
+        );
     }
 }

@@ -258,7 +258,12 @@ pub struct ErrorDetail {
 
 impl ErrorDetail {
     /// An error without hints; a message that is too long is shortened.
-    pub fn new(code: ErrorCode, stage: Stage, outcome: Outcome, message: impl Into<String>) -> ErrorDetail {
+    pub fn new(
+        code: ErrorCode,
+        stage: Stage,
+        outcome: Outcome,
+        message: impl Into<String>,
+    ) -> ErrorDetail {
         let mut message = message.into();
         message.truncate(message.floor_char_boundary(ERROR_MESSAGE_BYTES_MAX));
         ErrorDetail {
@@ -294,7 +299,9 @@ impl ErrorDetail {
     /// The reason, if users see it in place of the code. An error that a release has reported by its
     /// code keeps that name and its exit code, since scripts depend on both.
     pub fn shown_reason(&self) -> Option<ErrorReason> {
-        self.reason.filter(|reason| !matches!(reason, ErrorReason::TieredStorage | ErrorReason::InvalidSetting))
+        self.reason.filter(|reason| {
+            !matches!(reason, ErrorReason::TieredStorage | ErrorReason::InvalidSetting)
+        })
     }
 
     /// The name that users see: that of [`ErrorDetail::shown_reason`], or else the code's.
@@ -341,7 +348,9 @@ impl fmt::Display for ErrorDetail {
             Outcome::Unknown => f.write_str(", may have been applied")?,
         }
         match (&self.leader, &self.leader_address) {
-            (Some(leader), Some(address)) => write!(f, "; the leader is node {leader} at {address}")?,
+            (Some(leader), Some(address)) => {
+                write!(f, "; the leader is node {leader} at {address}")?
+            }
             (Some(leader), None) => write!(f, "; the leader is node {leader}")?,
             (None, Some(address)) => write!(f, "; the leader is at {address}")?,
             (None, None) => {}
@@ -360,7 +369,8 @@ mod tests {
     /// Version 1's numbers and names: clients of every version must read them.
     #[test]
     fn golden_numbers() {
-        let listed: Vec<String> = ErrorCode::ALL.iter().map(|c| format!("{}={}", c.number(), c.name())).collect();
+        let listed: Vec<String> =
+            ErrorCode::ALL.iter().map(|c| format!("{}={}", c.number(), c.name())).collect();
         assert_eq!(
             listed.join(" "),
             "1=internal 2=not_leader 3=no_leader 4=unknown_topic 5=unknown_partition 6=topic_exists 7=invalid_topic_name \
@@ -370,12 +380,14 @@ mod tests {
              26=single_not_allowed 27=unknown_node 28=unknown_group 29=group_in_use 30=unauthenticated \
              31=permission_denied"
         );
-        let stages: Vec<String> = Stage::ALL.iter().map(|s| format!("{}={}", s.number(), s.name())).collect();
+        let stages: Vec<String> =
+            Stage::ALL.iter().map(|s| format!("{}={}", s.number(), s.name())).collect();
         assert_eq!(
             stages.join(" "),
             "1=client 2=connection 3=service 4=admission 5=replication 6=storage 7=apply 8=bootstrap"
         );
-        let outcomes: Vec<String> = Outcome::ALL.iter().map(|o| format!("{}={}", o.number(), o.name())).collect();
+        let outcomes: Vec<String> =
+            Outcome::ALL.iter().map(|o| format!("{}={}", o.number(), o.name())).collect();
         assert_eq!(outcomes.join(" "), "1=rejected 2=unknown");
     }
 
@@ -397,24 +409,39 @@ mod tests {
 
     #[test]
     fn display_says_what_where_and_whether() {
-        let error = ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, "no quorum answered")
-            .with_leader(Some(NodeId(2)), Some("b:9".into()))
-            .with_node("a");
+        let error =
+            ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, "no quorum answered")
+                .with_leader(Some(NodeId(2)), Some("b:9".into()))
+                .with_node("a");
         assert_eq!(
             error.to_string(),
             "no quorum answered (timeout at replication of node a, may have been applied; the leader is node 2 at b:9)"
         );
-        let error =
-            ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, "topic x is unknown; create it first");
-        assert_eq!(error.to_string(), "topic x is unknown; create it first (unknown_topic at service, not applied)");
+        let error = ErrorDetail::rejected(
+            ErrorCode::UnknownTopic,
+            Stage::Service,
+            "topic x is unknown; create it first",
+        );
+        assert_eq!(
+            error.to_string(),
+            "topic x is unknown; create it first (unknown_topic at service, not applied)"
+        );
         assert!(!error.is_retryable());
     }
 
     #[test]
     fn a_long_message_is_cut_between_characters() {
-        let error = ErrorDetail::rejected(ErrorCode::Internal, Stage::Client, "ä".repeat(ERROR_MESSAGE_BYTES_MAX));
+        let error = ErrorDetail::rejected(
+            ErrorCode::Internal,
+            Stage::Client,
+            "ä".repeat(ERROR_MESSAGE_BYTES_MAX),
+        );
         assert_eq!(error.message.len(), ERROR_MESSAGE_BYTES_MAX);
-        let error = ErrorDetail::rejected(ErrorCode::Internal, Stage::Client, format!("x{}", "ä".repeat(2000)));
+        let error = ErrorDetail::rejected(
+            ErrorCode::Internal,
+            Stage::Client,
+            format!("x{}", "ä".repeat(2000)),
+        );
         assert_eq!(error.message.len(), ERROR_MESSAGE_BYTES_MAX - 1);
     }
 }

@@ -80,8 +80,10 @@ impl Filter {
         if conditions.len() > FILTER_CONDITIONS_MAX {
             return Err(FilterError::TooMany);
         }
-        let contained = conditions.iter().filter(|condition| condition.test() == Test::ValueContains);
-        let finders = contained.map(|condition| Finder::new(condition.operand()).into_owned()).collect();
+        let contained =
+            conditions.iter().filter(|condition| condition.test() == Test::ValueContains);
+        let finders =
+            contained.map(|condition| Finder::new(condition.operand()).into_owned()).collect();
         let mut fields = Vec::from_iter(conditions.iter().filter_map(Condition::field).cloned());
         fields.sort_by(|a, b| a.path().cmp(b.path()));
         Ok(Filter { conditions, finders, fields, ignores_framed: false })
@@ -91,8 +93,15 @@ impl Filter {
     ///
     /// # Errors
     /// If a condition is invalid or above 1 KiB, or if there are more than 16.
-    pub fn parse(conditions: impl IntoIterator<Item = impl AsRef<str>>) -> Result<Filter, FilterError> {
-        Filter::new(conditions.into_iter().map(|text| text.as_ref().parse()).collect::<Result<Vec<_>, _>>()?)
+    pub fn parse(
+        conditions: impl IntoIterator<Item = impl AsRef<str>>,
+    ) -> Result<Filter, FilterError> {
+        Filter::new(
+            conditions
+                .into_iter()
+                .map(|text| text.as_ref().parse())
+                .collect::<Result<Vec<_>, _>>()?,
+        )
     }
 
     /// The filter as version 0.4 applies it, for a node whose peers may still run that.
@@ -114,7 +123,8 @@ impl Filter {
 
     /// Whether the record meets all conditions.
     pub fn matches(&self, record: &Record) -> bool {
-        let headers = record.headers.iter().map(|header| (header.key.as_bytes(), header.value.as_deref()));
+        let headers =
+            record.headers.iter().map(|header| (header.key.as_bytes(), header.value.as_deref()));
         self.matches_parts(record.key.as_deref(), record.value.as_deref(), headers)
     }
 

@@ -191,7 +191,8 @@ impl Frame {
         previous_crc: u32,
         payload: Bytes,
     ) -> Frame {
-        let mut frame = Frame { kind, term, index, base_offset, record_count, previous_crc, crc: 0, payload };
+        let mut frame =
+            Frame { kind, term, index, base_offset, record_count, previous_crc, crc: 0, payload };
         frame.crc = frame.compute_crc(log);
         frame
     }
@@ -284,7 +285,12 @@ impl FrameHeader {
 
     /// The log position after this frame.
     pub fn point(&self) -> LogPoint {
-        LogPoint { index: self.index, term: self.term, next_offset: self.next_offset(), crc: self.crc }
+        LogPoint {
+            index: self.index,
+            term: self.term,
+            next_offset: self.next_offset(),
+            crc: self.crc,
+        }
     }
 
     /// Bytes that the frame takes in a file.
@@ -316,8 +322,10 @@ impl FrameHeader {
         let Some(fixed) = bytes.first_chunk::<FRAME_HEADER_BYTES>() else {
             return Err(FrameError::Short { needed: FRAME_HEADER_BYTES, have: bytes.len() });
         };
-        let u32_at = |at: usize| u32::from_le_bytes(fixed[at..at + 4].try_into().expect("four bytes"));
-        let u64_at = |at: usize| u64::from_le_bytes(fixed[at..at + 8].try_into().expect("eight bytes"));
+        let u32_at =
+            |at: usize| u32::from_le_bytes(fixed[at..at + 4].try_into().expect("four bytes"));
+        let u64_at =
+            |at: usize| u64::from_le_bytes(fixed[at..at + 8].try_into().expect("eight bytes"));
         let kind = FrameKind::from_number(fixed[4]).ok_or(FrameError::Kind(fixed[4]))?;
         if fixed[5..8] != [0, 0, 0] {
             return Err(FrameError::Reserved);
@@ -354,7 +362,8 @@ impl FrameHeader {
         if needed != have {
             return Err(FrameError::Short { needed, have });
         }
-        let (header, payload) = frame.split_first_chunk().ok_or(FrameError::Short { needed, have })?;
+        let (header, payload) =
+            frame.split_first_chunk().ok_or(FrameError::Short { needed, have })?;
         let found = crc_of(log, self.kind, header, payload);
         if found != self.crc {
             return Err(FrameError::Checksum { found, stored: self.crc });
@@ -383,12 +392,21 @@ mod tests {
     use proptest::prelude::*;
 
     fn any_frame() -> impl Strategy<Value = (LogId, Frame)> {
-        (any::<u64>(), 1u8..=7, any::<[u64; 3]>(), any::<[u32; 2]>(), proptest::collection::vec(any::<u8>(), 0..200))
+        (
+            any::<u64>(),
+            1u8..=7,
+            any::<[u64; 3]>(),
+            any::<[u32; 2]>(),
+            proptest::collection::vec(any::<u8>(), 0..200),
+        )
             .prop_map(|(log, kind, [term, index, offset], [count, previous], payload)| {
                 let kind = FrameKind::from_number(kind).expect("1 to 7 are kinds");
                 let payload = Bytes::from(payload);
                 let (term, index, offset) = (Term(term), LogIndex(index >> 2), Offset(offset >> 2));
-                (LogId(log), Frame::new(LogId(log), kind, term, index, offset, count, previous, payload))
+                (
+                    LogId(log),
+                    Frame::new(LogId(log), kind, term, index, offset, count, previous, payload),
+                )
             })
     }
 
@@ -403,7 +421,16 @@ mod tests {
     #[test]
     fn golden_bytes() {
         let payload = Bytes::from_static(b"abc");
-        let frame = Frame::new(LogId(5), FrameKind::Command, Term(2), LogIndex(3), Offset(4), 0, 0x0102_0304, payload);
+        let frame = Frame::new(
+            LogId(5),
+            FrameKind::Command,
+            Term(2),
+            LogIndex(3),
+            Offset(4),
+            0,
+            0x0102_0304,
+            payload,
+        );
         let golden = concat!(
             "03000000",         // payload length
             "04000000",         // kind, flags, reserved
@@ -423,7 +450,16 @@ mod tests {
     fn golden_bytes_of_records() {
         let payload: Vec<u8> = (0..30).collect();
         let make = |payload: Vec<u8>| {
-            Frame::new(LogId(5), FrameKind::Records, Term(7), LogIndex(9), Offset(11), 2, 0, Bytes::from(payload))
+            Frame::new(
+                LogId(5),
+                FrameKind::Records,
+                Term(7),
+                LogIndex(9),
+                Offset(11),
+                2,
+                0,
+                Bytes::from(payload),
+            )
         };
         let golden = concat!(
             "1e000000010000000700000000000000",
@@ -446,14 +482,26 @@ mod tests {
     fn numbers_that_nothing_can_follow_are_refused() {
         let decoded = |index, offset, count| {
             let (index, offset) = (LogIndex(index), Offset(offset));
-            let frame = Frame::new(LogId(5), FrameKind::Records, Term(1), index, offset, count, 0, Bytes::new());
+            let frame = Frame::new(
+                LogId(5),
+                FrameKind::Records,
+                Term(1),
+                index,
+                offset,
+                count,
+                0,
+                Bytes::new(),
+            );
             let mut bytes = Vec::new();
             frame.encode_into(&mut bytes);
-            Frame::decode(LogId(5), &Bytes::from(bytes)).map(|frame| (frame.index.next(), frame.next_offset()))
+            Frame::decode(LogId(5), &Bytes::from(bytes))
+                .map(|frame| (frame.index.next(), frame.next_offset()))
         };
         let (index, offset) = (LogIndex::MAX.0 - 1, Offset::MAX.0);
         assert_eq!(decoded(index, offset - 3, 3), Ok((LogIndex(index + 1), Offset::MAX)));
-        for (index, offset, count) in [(index, offset, 1), (index + 1, 0, 1), (u64::MAX, 0, 1), (1, u64::MAX, 1)] {
+        for (index, offset, count) in
+            [(index, offset, 1), (index + 1, 0, 1), (u64::MAX, 0, 1), (1, u64::MAX, 1)]
+        {
             let refused = FrameError::Range { index: LogIndex(index), base_offset: Offset(offset) };
             assert_eq!(decoded(index, offset, count), Err(refused));
         }

@@ -75,13 +75,15 @@ impl Operation {
 
     /// All operations that a grant can have.
     pub fn all() -> impl Iterator<Item = Operation> {
-        (Operation::All as i32..=Operation::IdempotentWrite as i32).filter_map(|number| number.try_into().ok())
+        (Operation::All as i32..=Operation::IdempotentWrite as i32)
+            .filter_map(|number| number.try_into().ok())
     }
 }
 
 impl Resource {
     /// All resources that a grant can have.
-    pub const ALL: [Resource; 4] = [Resource::Topic, Resource::Group, Resource::Cluster, Resource::TransactionalId];
+    pub const ALL: [Resource; 4] =
+        [Resource::Topic, Resource::Group, Resource::Cluster, Resource::TransactionalId];
 
     /// The name in snake_case.
     pub const fn name(self) -> &'static str {
@@ -130,15 +132,23 @@ impl Grant {
     pub fn check(&self) -> Result<(), String> {
         let is_of_topics = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
         let wrong = match self.resource() {
-            _ if self.operation() == Operation::Unspecified => "a grant has an operation that dlog doesn't know",
+            _ if self.operation() == Operation::Unspecified => {
+                "a grant has an operation that dlog doesn't know"
+            }
             Resource::Unspecified => "a grant has a kind of resource that dlog doesn't know",
             Resource::Cluster if self.name.is_empty() && !self.is_prefix => return Ok(()),
             Resource::Cluster => "a grant on the cluster has no name",
             _ if self.name.is_empty() && !self.is_prefix => "a grant needs a name; * means all",
-            _ if self.name.len() > GRANT_NAME_BYTES_MAX => "the name in a grant is longer than any name can be",
+            _ if self.name.len() > GRANT_NAME_BYTES_MAX => {
+                "the name in a grant is longer than any name can be"
+            }
             _ if self.name.contains('*') => "a * may stand only at the end of a pattern",
-            _ if self.name.contains(char::is_control) => "the name in a grant has a control character",
-            Resource::Topic if !self.name.chars().all(is_of_topics) => "names of topics have only A-Z a-z 0-9 . _ -",
+            _ if self.name.contains(char::is_control) => {
+                "the name in a grant has a control character"
+            }
+            Resource::Topic if !self.name.chars().all(is_of_topics) => {
+                "names of topics have only A-Z a-z 0-9 . _ -"
+            }
             _ => return Ok(()),
         };
         Err(wrong.to_owned())
@@ -151,8 +161,12 @@ impl fmt::Display for Grant {
         match (self.role(), self.resource(), self.operation()) {
             (Some(role), ..) => write!(f, "role {role}"),
             (_, Resource::Cluster, operation) => write!(f, "{} cluster", operation.name()),
-            (_, resource, Operation::All) => write!(f, "admin {} {}", resource.name(), self.pattern()),
-            (_, resource, operation) => write!(f, "{} {} {}", operation.name(), resource.name(), self.pattern()),
+            (_, resource, Operation::All) => {
+                write!(f, "admin {} {}", resource.name(), self.pattern())
+            }
+            (_, resource, operation) => {
+                write!(f, "{} {} {}", operation.name(), resource.name(), self.pattern())
+            }
         }
     }
 }

@@ -187,9 +187,13 @@ mod tests {
 
     #[test]
     fn a_log_id_decides_the_kind() {
-        let kinds = [0, 1, (1 << 48) - 1, 1 << 48].map(|id| (LogId(id).kind(), LogId(id).has_state()));
+        let kinds =
+            [0, 1, (1 << 48) - 1, 1 << 48].map(|id| (LogId(id).kind(), LogId(id).has_state()));
         let records = (LogKind::Records, false);
-        assert_eq!(kinds, [(LogKind::Metadata, true), records, records, (LogKind::Coordinator, true)]);
+        assert_eq!(
+            kinds,
+            [(LogKind::Metadata, true), records, records, (LogKind::Coordinator, true)]
+        );
     }
 
     #[test]

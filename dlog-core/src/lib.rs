@@ -68,8 +68,8 @@ pub use fault::{Fault, RepairPlace, Repaired};
 pub use frame::{Frame, FrameKind};
 pub use identity::{Boot, BootstrapMember, ClusterId, DirectoryId, Identity, PeerStarts};
 pub use ids::{
-    GroupNumber, LogId, LogIndex, LogKind, NodeId, PartitionIndex, ProducerId, ReplicaId, RequestId, ShardId, Term,
-    TopicId,
+    GroupNumber, LogId, LogIndex, LogKind, NodeId, PartitionIndex, ProducerId, ReplicaId,
+    RequestId, ShardId, Term, TopicId,
 };
 pub use offset::Offset;
 pub use record::{Header, Record, RecordError};

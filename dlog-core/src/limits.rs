@@ -69,19 +69,26 @@ pub const STORED_RECORD_HEADERS_MAX: usize = 1 << 20;
 /// The most bytes to which `compressed` bytes of a producer's records may decompress.
 pub const fn decompressed_bytes_max(compressed: usize) -> usize {
     let by_ratio = compressed.saturating_mul(DECOMPRESSION_RATIO_MAX);
-    let allowed = if by_ratio > DECOMPRESSION_FREE_BYTES { by_ratio } else { DECOMPRESSION_FREE_BYTES };
+    let allowed =
+        if by_ratio > DECOMPRESSION_FREE_BYTES { by_ratio } else { DECOMPRESSION_FREE_BYTES };
     if allowed > DECOMPRESSED_BYTES_MAX { DECOMPRESSED_BYTES_MAX } else { allowed }
 }
 
-const _: () = assert!(BATCH_BYTES_MIN < BATCH_BYTES_DEFAULT && BATCH_BYTES_DEFAULT <= BATCH_BYTES_MAX);
+const _: () =
+    assert!(BATCH_BYTES_MIN < BATCH_BYTES_DEFAULT && BATCH_BYTES_DEFAULT <= BATCH_BYTES_MAX);
 const _: () = assert!(RECORDS_PER_BATCH_MAX as usize * RECORD_BYTES_MIN >= BATCH_BYTES_DEFAULT);
 const _: () = assert!(RECORDS_PER_BATCH_MAX <= i32::MAX as u32, "Kafka counts records in an i32");
 const _: () = assert!(RECORD_KEY_BYTES_MAX <= RECORD_VALUE_BYTES_MAX);
 const _: () = assert!(RECORD_HEADER_KEY_BYTES_MAX <= RECORD_KEY_BYTES_MAX);
-const _: () = assert!(DECOMPRESSED_BYTES_MAX >= BATCH_BYTES_MAX, "what a builder may build must be readable");
+const _: () =
+    assert!(DECOMPRESSED_BYTES_MAX >= BATCH_BYTES_MAX, "what a builder may build must be readable");
 const _: () = assert!(DECOMPRESSED_BYTES_MAX >= DECOMPRESSION_FREE_BYTES);
-const _: () = assert!(STORED_DECOMPRESSED_BYTES_MAX >= DECOMPRESSED_BYTES_MAX, "what is admitted must be readable");
-const _: () = assert!(STORED_RECORD_HEADERS_MAX >= RECORD_HEADERS_MAX, "what is admitted must be readable");
+const _: () = assert!(
+    STORED_DECOMPRESSED_BYTES_MAX >= DECOMPRESSED_BYTES_MAX,
+    "what is admitted must be readable"
+);
+const _: () =
+    assert!(STORED_RECORD_HEADERS_MAX >= RECORD_HEADERS_MAX, "what is admitted must be readable");
 
 // ---- Names and counts
 // -------------------------------------------------------------------------------------------------
@@ -117,8 +124,10 @@ pub const COMMAND_BYTES_MAX: usize = 2 * MIB;
 
 const _: () = assert!(INITIAL_CLUSTER_NODES_MAX <= NODES_MAX);
 const _: () = assert!(PARTITIONS_PER_TOPIC_MAX <= PARTITIONS_MAX);
-const _: () =
-    assert!(PARTITIONS_PER_TOPIC_MAX as usize * (REPLICAS_PER_PARTITION_MAX as usize * 12 + 16) <= COMMAND_BYTES_MAX);
+const _: () = assert!(
+    PARTITIONS_PER_TOPIC_MAX as usize * (REPLICAS_PER_PARTITION_MAX as usize * 12 + 16)
+        <= COMMAND_BYTES_MAX
+);
 const _: () = assert!(COMMAND_BYTES_MAX <= FRAME_PAYLOAD_BYTES_MAX);
 
 /// Users of a cluster. With their tokens and grants they add some 6 MB to the catalogue.
@@ -191,10 +200,16 @@ pub const STATE_PART_BYTES: usize = MIB;
 
 const _: () = assert!(STATE_PART_BYTES <= PEER_BUNDLE_BYTES_MAX);
 const _: () = assert!(FRAME_PAYLOAD_BYTES_MAX >= BATCH_BYTES_MAX);
-const _: () = assert!(FRAME_PAYLOAD_BYTES_MAX <= u32::MAX as usize, "a frame's header holds the length in a u32");
+const _: () = assert!(
+    FRAME_PAYLOAD_BYTES_MAX <= u32::MAX as usize,
+    "a frame's header holds the length in a u32"
+);
 const _: () = assert!(IN_FLIGHT_BYTES_MAX >= STANDARD_BATCH_BYTES_MAX + APPEND_BYTES_MAX);
 const _: () = assert!(IN_FLIGHT_BYTES_MAX >= APPEND_BYTES_MAX);
-const _: () = assert!(UNCOMMITTED_BYTES_MAX >= IN_FLIGHT_BYTES_MAX, "else a leader could not keep a follower busy");
+const _: () = assert!(
+    UNCOMMITTED_BYTES_MAX >= IN_FLIGHT_BYTES_MAX,
+    "else a leader could not keep a follower busy"
+);
 const _: () = assert!(PEER_QUEUE_BYTES_MAX >= PEER_BUNDLE_BYTES_MAX + FRAME_PAYLOAD_BYTES_MAX);
 
 // ---- The wire
@@ -252,18 +267,29 @@ pub const KAFKA_ANSWER_BYTES_MAX: usize = 16 * MIB;
 pub const KAFKA_ANSWERS_BYTES_MAX: usize = 256 * MIB;
 
 const _: () = assert!(GRPC_MESSAGE_BYTES_MAX >= BATCH_BYTES_MAX + GRPC_OVERHEAD_BYTES);
-const _: () = assert!(KAFKA_REQUEST_BYTES_MAX <= NODE_IN_FLIGHT_BYTES_MAX, "room for one is there at some time");
+const _: () = assert!(
+    KAFKA_REQUEST_BYTES_MAX <= NODE_IN_FLIGHT_BYTES_MAX,
+    "room for one is there at some time"
+);
 const _: () = assert!(KAFKA_ANSWER_BYTES_MAX + BATCH_BYTES_MAX <= KAFKA_ANSWERS_BYTES_MAX);
-const _: () = assert!(GRPC_MESSAGE_BYTES_MAX >= PEER_BUNDLE_BYTES_MAX + FRAME_PAYLOAD_BYTES_MAX + GRPC_OVERHEAD_BYTES);
-const _: () = assert!(GRPC_MESSAGE_BYTES_MAX >= APPEND_BYTES_MAX + FRAME_PAYLOAD_BYTES_MAX + GRPC_OVERHEAD_BYTES);
-const _: () = assert!(GRPC_MESSAGE_BYTES_MAX >= CONSUME_ANSWER_BYTES_MAX + BATCH_BYTES_MAX + GRPC_OVERHEAD_BYTES);
+const _: () = assert!(
+    GRPC_MESSAGE_BYTES_MAX >= PEER_BUNDLE_BYTES_MAX + FRAME_PAYLOAD_BYTES_MAX + GRPC_OVERHEAD_BYTES
+);
+const _: () = assert!(
+    GRPC_MESSAGE_BYTES_MAX >= APPEND_BYTES_MAX + FRAME_PAYLOAD_BYTES_MAX + GRPC_OVERHEAD_BYTES
+);
+const _: () = assert!(
+    GRPC_MESSAGE_BYTES_MAX >= CONSUME_ANSWER_BYTES_MAX + BATCH_BYTES_MAX + GRPC_OVERHEAD_BYTES
+);
 const _: () = assert!(GRPC_MESSAGE_BYTES_MAX >= COMMAND_BYTES_MAX + GRPC_OVERHEAD_BYTES);
 const _: () = assert!(GRPC_FRAME_BYTES < 1 << 24, "HTTP/2 lengths have 24 bits");
 const _: () = assert!(GRPC_FRAME_BYTES <= GRPC_STREAM_WINDOW_BYTES);
 const _: () = assert!(GRPC_STREAM_WINDOW_BYTES <= GRPC_CONNECTION_WINDOW_BYTES);
 const _: () = assert!(CONNECTION_IN_FLIGHT_BYTES_MAX >= GRPC_MESSAGE_BYTES_MAX);
 const _: () = assert!(NODE_IN_FLIGHT_BYTES_MAX >= CONNECTION_IN_FLIGHT_BYTES_MAX);
-const _: () = assert!(HANDSHAKES_MAX <= CONNECTIONS_PER_ADDRESS_MAX && CONNECTIONS_PER_ADDRESS_MAX <= CONNECTIONS_MAX);
+const _: () = assert!(
+    HANDSHAKES_MAX <= CONNECTIONS_PER_ADDRESS_MAX && CONNECTIONS_PER_ADDRESS_MAX <= CONNECTIONS_MAX
+);
 
 // ---- The shard and its files
 // ------------------------------------------------------------------------------------------
@@ -399,23 +425,35 @@ const _: () = assert!(
     JOURNAL_GROUP_BYTES_MAX >= (FRAME_PAYLOAD_BYTES_MAX + APPEND_BYTES_MAX + MIB) as u64,
     "any frame fits with its descriptions"
 );
+const _: () = assert!(
+    JOURNAL_FIRST_FILE_BYTES
+        >= JOURNAL_GROUP_BYTES_MAX + JOURNAL_RESERVE_BYTES + 2 * JOURNAL_GROUP_ALIGN
+);
 const _: () =
-    assert!(JOURNAL_FIRST_FILE_BYTES >= JOURNAL_GROUP_BYTES_MAX + JOURNAL_RESERVE_BYTES + 2 * JOURNAL_GROUP_ALIGN);
-const _: () = assert!(DIRECT_FIRST_BYTES >= 2 * DIRECT_WRITE_BYTES as u64, "one large write is no stream");
+    assert!(DIRECT_FIRST_BYTES >= 2 * DIRECT_WRITE_BYTES as u64, "one large write is no stream");
 const _: () = assert!(JOURNAL_FILE_BYTES >= JOURNAL_FIRST_FILE_BYTES);
 const _: () = assert!(JOURNAL_FILE_BYTES.is_multiple_of(JOURNAL_GROUP_ALIGN));
 const _: () = assert!(SEGMENT_UNSYNCED_BYTES_MAX < SHARD_UNSYNCED_BYTES_MAX);
-const _: () = assert!(SHARD_UNSYNCED_BYTES_MAX < SHARD_UNSYNCED_BYTES_STOP, "who waits must be woken by a sync");
+const _: () = assert!(
+    SHARD_UNSYNCED_BYTES_MAX < SHARD_UNSYNCED_BYTES_STOP,
+    "who waits must be woken by a sync"
+);
 const _: () = assert!(
     SHARD_UNSYNCED_BYTES_STOP < CHECKPOINT_SPARE_FILES as u64 * JOURNAL_FILE_BYTES,
     "a checkpoint is made before the journal is full"
 );
 const _: () = assert!(JOURNAL_FILES_MAX >= 3, "one in use, two kept by the two checkpoints");
-const _: () = assert!(SEGMENT_BYTES_MIN <= SEGMENT_BYTES_DEFAULT && SEGMENT_BYTES_DEFAULT <= SEGMENT_BYTES_MAX);
-const _: () = assert!(SEGMENT_BYTES_MAX + FRAME_PAYLOAD_BYTES_MAX as u64 + 64 * KIB as u64 <= u32::MAX as u64);
+const _: () = assert!(
+    SEGMENT_BYTES_MIN <= SEGMENT_BYTES_DEFAULT && SEGMENT_BYTES_DEFAULT <= SEGMENT_BYTES_MAX
+);
+const _: () = assert!(
+    SEGMENT_BYTES_MAX + FRAME_PAYLOAD_BYTES_MAX as u64 + 64 * KIB as u64 <= u32::MAX as u64
+);
 const _: () = assert!(INDEX_INTERVAL_BYTES <= SEGMENT_BYTES_MIN);
-const _: () =
-    assert!(GROUP_ZERO_SEGMENT_BYTES >= SEGMENT_BYTES_MIN && GROUP_ZERO_SEGMENT_BYTES <= GROUP_ZERO_KEPT_BYTES);
+const _: () = assert!(
+    GROUP_ZERO_SEGMENT_BYTES >= SEGMENT_BYTES_MIN
+        && GROUP_ZERO_SEGMENT_BYTES <= GROUP_ZERO_KEPT_BYTES
+);
 const _: () = assert!(TAIL_CACHE_BYTES >= 2 * FRAME_PAYLOAD_BYTES_MAX);
 
 // ---- Producers
@@ -431,7 +469,9 @@ pub const PRODUCERS_PER_PARTITION_MAX: usize = 10_000;
 /// producers.
 pub const PRODUCER_ID_BLOCK: u32 = 1000;
 
-const _: () = assert!(PRODUCERS_PER_PARTITION_MAX * (32 + PRODUCER_WINDOW_BATCHES * 32) <= GRPC_MESSAGE_BYTES_MAX / 4);
+const _: () = assert!(
+    PRODUCERS_PER_PARTITION_MAX * (32 + PRODUCER_WINDOW_BATCHES * 32) <= GRPC_MESSAGE_BYTES_MAX / 4
+);
 
 /// The pause before a refused login is answered, so that clients that try for ever cost little.
 pub const LOGIN_REFUSAL_DELAY: std::time::Duration = std::time::Duration::from_millis(100);

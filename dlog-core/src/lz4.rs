@@ -75,17 +75,24 @@ pub(crate) fn decompress(input: &[u8], max: usize) -> Result<Vec<u8>, CodecError
 
 impl<'a> Frame<'a> {
     fn open(input: &'a [u8]) -> Result<Frame<'a>, CodecError> {
-        let header = input.strip_prefix(&MAGIC).ok_or_else(|| damaged("it doesn't begin with an lz4 frame"))?;
+        let header = input
+            .strip_prefix(&MAGIC)
+            .ok_or_else(|| damaged("it doesn't begin with an lz4 frame"))?;
         let mut rest = header;
         let [flags, block_size] = take(&mut rest)?;
         if flags & HAS_DICTIONARY != 0 {
             return Err(damaged("it needs a dictionary"));
         }
-        let content_size =
-            if flags & HAS_CONTENT_SIZE != 0 { Some(u64::from_le_bytes(take(&mut rest)?)) } else { None };
+        let content_size = if flags & HAS_CONTENT_SIZE != 0 {
+            Some(u64::from_le_bytes(take(&mut rest)?))
+        } else {
+            None
+        };
         let checksum = XxHash32::oneshot(0, &header[..header.len() - rest.len()]) >> 8;
         if take(&mut rest)? != [checksum as u8] {
-            return Err(damaged("the checksum of the frame's header is wrong, as old Kafka clients write it"));
+            return Err(damaged(
+                "the checksum of the frame's header is wrong, as old Kafka clients write it",
+            ));
         }
         let block_bytes_max = match (flags & VERSION_AND_RESERVED, block_size) {
             (VERSION_1, 0x40) => 64 << 10,
@@ -110,20 +117,33 @@ impl<'a> Frame<'a> {
         if bytes.len() > self.block_bytes_max {
             return Err(oversized_block());
         }
-        Ok(Some(Block { bytes, is_stored: length & STORED != 0, checksum: self.checksum(HAS_BLOCK_CHECKSUMS)? }))
+        Ok(Some(Block {
+            bytes,
+            is_stored: length & STORED != 0,
+            checksum: self.checksum(HAS_BLOCK_CHECKSUMS)?,
+        }))
     }
 
     /// Reads what follows the end mark, and returns the content's checksum.
     fn end(&mut self) -> Result<Option<u32>, CodecError> {
         let checksum = self.checksum(HAS_CONTENT_CHECKSUM)?;
-        if self.rest.is_empty() { Ok(checksum) } else { Err(damaged("bytes follow the end of the frame")) }
+        if self.rest.is_empty() {
+            Ok(checksum)
+        } else {
+            Err(damaged("bytes follow the end of the frame"))
+        }
     }
 
     fn checksum(&mut self, flag: u8) -> Result<Option<u32>, CodecError> {
         (self.flags & flag != 0).then(|| take(&mut self.rest).map(u32::from_le_bytes)).transpose()
     }
 
-    fn decompress_block(&self, block: &[u8], output: &mut Vec<u8>, max: usize) -> Result<(), CodecError> {
+    fn decompress_block(
+        &self,
+        block: &[u8],
+        output: &mut Vec<u8>,
+        max: usize,
+    ) -> Result<(), CodecError> {
         let start = output.len();
         let room_max = self.block_bytes_max.min(max - start);
         let mut room = room_max.min(block.len() * FIRST_RATIO);
@@ -163,7 +183,9 @@ fn take<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], CodecError> {
 
 fn verify(bytes: &[u8], checksum: Option<u32>) -> Result<(), CodecError> {
     match checksum {
-        Some(checksum) if checksum != XxHash32::oneshot(0, bytes) => Err(damaged("a checksum is wrong")),
+        Some(checksum) if checksum != XxHash32::oneshot(0, bytes) => {
+            Err(damaged("a checksum is wrong"))
+        }
         _ => Ok(()),
     }
 }

@@ -8,7 +8,8 @@ use std::io::{Read, Write};
 
 /// A frame with any kind of header, and its content. It has up to three flushes.
 fn frames(piece_bytes_max: usize) -> impl Strategy<Value = (Vec<u8>, Vec<u8>)> {
-    let sizes = select(vec![BlockSize::Max64KB, BlockSize::Max256KB, BlockSize::Max1MB, BlockSize::Max4MB]);
+    let sizes =
+        select(vec![BlockSize::Max64KB, BlockSize::Max256KB, BlockSize::Max1MB, BlockSize::Max4MB]);
     let copies = prop::collection::vec(prop_oneof![0usize..20, 200usize..600], 0..4);
     let piece = prop::collection::vec(any::<u8>(), 0..piece_bytes_max);
     (sizes, any::<[bool; 4]>(), piece, copies).prop_map(|(size, flags, piece, copies)| {
@@ -22,7 +23,10 @@ fn frames(piece_bytes_max: usize) -> impl Strategy<Value = (Vec<u8>, Vec<u8>)> {
             .content_size(has_size.then_some(content.len() as u64));
         let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
         for copies in copies {
-            encoder.write_all(&piece.repeat(copies)).and_then(|()| encoder.flush()).expect("into memory");
+            encoder
+                .write_all(&piece.repeat(copies))
+                .and_then(|()| encoder.flush())
+                .expect("into memory");
         }
         (encoder.finish().expect("into memory"), content)
     })
@@ -42,7 +46,9 @@ fn by_library(frame: &[u8]) -> Option<Vec<u8>> {
 fn both_decoders_accept_the_same_headers() {
     for descriptor in (0..=u16::MAX).map(u16::to_le_bytes) {
         let checksum = (XxHash32::oneshot(0, &descriptor) >> 8) as u8;
-        let frame = [&MAGIC[..], &descriptor, &[checksum], &(STORED | 1).to_le_bytes(), b"x", &[0; 4]].concat();
+        let frame =
+            [&MAGIC[..], &descriptor, &[checksum], &(STORED | 1).to_le_bytes(), b"x", &[0; 4]]
+                .concat();
         assert_eq!(decompress(&frame, 1).ok(), by_library(&frame), "{descriptor:02x?}");
     }
 }

@@ -17,16 +17,21 @@ fn of_machine(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
 pub fn of_cgroup(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     let groups = read(Path::new("/proc/self/cgroup"))?;
     let mut limits = Vec::new();
-    for (controllers, group) in groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(":/")) {
+    for (controllers, group) in
+        groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(":/"))
+    {
         // A container may see its own group as the root.
-        for dir in Path::new(group).ancestors().map(|group| Path::new(CGROUPS).join(controllers).join(group)) {
+        for dir in Path::new(group)
+            .ancestors()
+            .map(|group| Path::new(CGROUPS).join(controllers).join(group))
+        {
             let number = |name: &str| read(&dir.join(name))?.trim().parse::<u64>().ok();
             if controllers.is_empty() {
                 limits.extend([number("memory.max"), number("memory.high")]);
             } else {
                 // Only this line has the limit of a parent that the container can't see, such as an ECS task.
-                let of_parents =
-                    read(&dir.join("memory.stat")).and_then(|it| value_of("hierarchical_memory_limit", &it));
+                let of_parents = read(&dir.join("memory.stat"))
+                    .and_then(|it| value_of("hierarchical_memory_limit", &it));
                 limits.extend([number("memory.limit_in_bytes"), of_parents]);
             }
         }
@@ -44,9 +49,11 @@ mod tests {
     use super::*;
 
     fn limit(groups: &str, files: &[(&str, &str)]) -> Option<u64> {
-        let of_proc = [("/proc/self/cgroup", groups), ("/proc/meminfo", "MemTotal:   8 kB\nMemFree: 1 kB\n")];
+        let of_proc =
+            [("/proc/self/cgroup", groups), ("/proc/meminfo", "MemTotal:   8 kB\nMemFree: 1 kB\n")];
         of_process(|path| {
-            let found = of_proc.iter().chain(files).find(|(name, _)| Path::new(CGROUPS).join(name) == path);
+            let found =
+                of_proc.iter().chain(files).find(|(name, _)| Path::new(CGROUPS).join(name) == path);
             found.map(|(_, text)| (*text).to_owned())
         })
     }
@@ -59,9 +66,12 @@ mod tests {
             ("unit/memory.high", "800\n"),
             ("memory/memory.limit_in_bytes", "700\n"),
         ];
-        for (groups, expected) in
-            [("0::/pod/node", 900), ("0::/unit", 800), ("0::/", 8_192), ("5:cpu:/pod\n4:memory:/docker/1\n0::/", 700)]
-        {
+        for (groups, expected) in [
+            ("0::/pod/node", 900),
+            ("0::/unit", 800),
+            ("0::/", 8_192),
+            ("5:cpu:/pod\n4:memory:/docker/1\n0::/", 700),
+        ] {
             assert_eq!(limit(groups, &files), Some(expected), "{groups}");
         }
     }
@@ -70,7 +80,10 @@ mod tests {
     fn a_container_has_the_limit_of_its_task() {
         let files = [
             ("memory/memory.limit_in_bytes", "9223372036854771712\n"),
-            ("memory/memory.stat", "cache 1\nhierarchical_memory_limit 600\nhierarchical_memsw_limit 5\n"),
+            (
+                "memory/memory.stat",
+                "cache 1\nhierarchical_memory_limit 600\nhierarchical_memsw_limit 5\n",
+            ),
         ];
         assert_eq!(limit("4:memory:/ecs/task/container", &files), Some(600));
     }

@@ -178,7 +178,8 @@ pub const fn is(_: Mutant) -> bool {
 }
 
 #[cfg(not(feature = "mutants"))]
-const _: () = assert!(!is(Mutant::AnswerBeforeSync), "a build for use is right at compile time already");
+const _: () =
+    assert!(!is(Mutant::AnswerBeforeSync), "a build for use is right at compile time already");
 
 #[cfg(feature = "mutants")]
 mod chosen {

@@ -60,7 +60,9 @@ pub enum Partitioner {
 
 impl Partitioner {
     pub fn named(name: &str) -> Option<Partitioner> {
-        [Partitioner::Murmur2, Partitioner::Crc32, Partitioner::Fnv1a].into_iter().find(|known| known.name() == name)
+        [Partitioner::Murmur2, Partitioner::Crc32, Partitioner::Fnv1a]
+            .into_iter()
+            .find(|known| known.name() == name)
     }
 
     pub fn name(self) -> &'static str {
@@ -88,6 +90,9 @@ mod tests {
     #[test]
     fn fnv1a_gives_the_partitions_that_sarama_gave() {
         let keys: [&[u8]; 5] = [b"a", b"key", b"order-17", b"\xff\x00", b"foobar"];
-        assert_eq!(keys.map(|key| Partitioner::Fnv1a.partition(key, 1_000)), [76, 28, 194, 234, 576]);
+        assert_eq!(
+            keys.map(|key| Partitioner::Fnv1a.partition(key, 1_000)),
+            [76, 28, 194, 234, 576]
+        );
     }
 }

@@ -36,7 +36,9 @@ pub fn may_be_unportable(header: &BatchHeader, batch: &[u8]) -> bool {
         Codec::None => false,
         Codec::Snappy => snappy::has_other_versions(body),
         // The same three bytes can also occur inside a member.
-        Codec::Gzip => body[3] & GZIP_HAS_TEXTS != 0 || memchr::memmem::find(&body[1..], &GZIP_START).is_some(),
+        Codec::Gzip => {
+            body[3] & GZIP_HAS_TEXTS != 0 || memchr::memmem::find(&body[1..], &GZIP_START).is_some()
+        }
         Codec::Lz4 => lz4::has_linked_blocks(body),
         Codec::Zstd => has_large_window(body),
     }
@@ -58,7 +60,8 @@ pub fn made_portable(
     if !may_be_unportable(header, batch) {
         return Ok(None);
     }
-    let records = codec.decompress(body, class.decompressed_bytes_max(body.len()).min(memory_max))?;
+    let records =
+        codec.decompress(body, class.decompressed_bytes_max(body.len()).min(memory_max))?;
     if codec == Codec::Gzip && is_one_plain_member(body) {
         return Ok(None);
     }
@@ -73,7 +76,8 @@ pub fn made_portable(
 fn is_one_plain_member(body: &[u8]) -> bool {
     let mut decoder = flate2::bufread::GzDecoder::new(body);
     let is_read = io::copy(&mut decoder, &mut io::sink()).is_ok();
-    let texts = decoder.header().map(|header| [header.filename(), header.comment()]).unwrap_or_default();
+    let texts =
+        decoder.header().map(|header| [header.filename(), header.comment()]).unwrap_or_default();
     let has_long_text = texts.into_iter().flatten().any(|text| text.len() > GZIP_TEXT_BYTES_MAX);
     is_read && !has_long_text && decoder.get_ref().is_empty()
 }
@@ -119,7 +123,8 @@ mod tests {
     }
 
     fn lz4(records: &[u8], mode: BlockMode) -> Vec<u8> {
-        let mut encoder = FrameEncoder::with_frame_info(FrameInfo::new().block_mode(mode), Vec::new());
+        let mut encoder =
+            FrameEncoder::with_frame_info(FrameInfo::new().block_mode(mode), Vec::new());
         encoder.write_all(records).expect("in memory");
         encoder.finish().expect("in memory")
     }
@@ -133,7 +138,8 @@ mod tests {
     #[test]
     fn only_what_a_client_cannot_read_is_compressed_anew() {
         let plain = built(Codec::None);
-        let (header, records) = (BatchHeader::decode(&plain).expect("a batch"), &plain[BATCH_HEADER_BYTES..]);
+        let (header, records) =
+            (BatchHeader::decode(&plain).expect("a batch"), &plain[BATCH_HEADER_BYTES..]);
         let ((first, second), window_of_128_mib) = (records.split_at(100), 17 << 3);
         for (case, codec, body, is_changed) in [
             ("one member", Codec::Gzip, gzip(records, 511), false),
@@ -144,11 +150,17 @@ mod tests {
             ("linked blocks", Codec::Lz4, lz4(records, BlockMode::Linked), true),
             ("the largest window", Codec::Zstd, zstd(records, window_of_128_mib), false),
             ("a larger one", Codec::Zstd, zstd(records, window_of_128_mib + 1), true),
-            ("in a later frame", Codec::Zstd, [zstd(first, 0), zstd(second, window_of_128_mib + 8)].concat(), true),
+            (
+                "in a later frame",
+                Codec::Zstd,
+                [zstd(first, 0), zstd(second, window_of_128_mib + 8)].concat(),
+                true,
+            ),
         ] {
             let sent = with_body(&header, codec, [&[0; BATCH_HEADER_BYTES][..], &body].concat());
             let header = validate_records(&sent).expect(case);
-            let stored = made_portable(&header, &sent, SizeClass::Standard, usize::MAX).expect(case);
+            let stored =
+                made_portable(&header, &sent, SizeClass::Standard, usize::MAX).expect(case);
             assert!(stored == is_changed.then(|| built(codec)), "{case}");
         }
     }

@@ -49,15 +49,24 @@ pub fn reads_letters(topics: &[String], letter_topics: &[String]) -> bool {
 ///
 /// # Errors
 /// Says which limit is exceeded.
-pub fn check_settling(receipts: usize, delay: Option<Duration>, reason: &str) -> Result<(), String> {
+pub fn check_settling(
+    receipts: usize,
+    delay: Option<Duration>,
+    reason: &str,
+) -> Result<(), String> {
     if receipts > JOBS_MAX as usize {
-        return Err(format!("there are {receipts} receipts, and one call takes {JOBS_MAX} at most"));
+        return Err(format!(
+            "there are {receipts} receipts, and one call takes {JOBS_MAX} at most"
+        ));
     }
     if delay.is_some_and(|delay| delay > DELAY_MAX) {
         return Err("a job can be delayed by 7d at most".to_owned());
     }
     if reason.len() > REASON_BYTES_MAX {
-        return Err(format!("the reason has {} bytes, and {REASON_BYTES_MAX} are allowed", reason.len()));
+        return Err(format!(
+            "the reason has {} bytes, and {REASON_BYTES_MAX} are allowed",
+            reason.len()
+        ));
     }
     Ok(())
 }
@@ -84,5 +93,9 @@ pub fn outlasts_retention(delay_max: Duration, retention: Duration) -> bool {
 /// # Errors
 /// If there are too many.
 pub fn check_topics(count: usize) -> Result<(), String> {
-    if count > TOPICS_MAX { Err(format!("a queue has {TOPICS_MAX} topics at most, not {count}")) } else { Ok(()) }
+    if count > TOPICS_MAX {
+        Err(format!("a queue has {TOPICS_MAX} topics at most, not {count}"))
+    } else {
+        Ok(())
+    }
 }

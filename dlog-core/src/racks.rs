@@ -53,7 +53,11 @@ impl Racks {
 
     /// The same cluster once a node is gone.
     pub fn without(&self, gone: NodeId) -> Racks {
-        self.0.iter().filter(|(node, _)| **node != gone).map(|(node, info)| (*node, info.clone())).collect()
+        self.0
+            .iter()
+            .filter(|(node, _)| **node != gone)
+            .map(|(node, info)| (*node, info.clone()))
+            .collect()
     }
 
     /// How many other nodes of `set` are in the rack of `node`.
@@ -76,7 +80,10 @@ impl Racks {
     pub fn best_set(&self, count: usize) -> Vec<NodeId> {
         let mut set = Vec::new();
         for _ in 0..count {
-            let best = self.takers().filter(|node| !set.contains(node)).min_by_key(|node| self.beside(*node, &set));
+            let best = self
+                .takers()
+                .filter(|node| !set.contains(node))
+                .min_by_key(|node| self.beside(*node, &set));
             set.extend(best);
         }
         set
@@ -85,7 +92,8 @@ impl Racks {
     /// Whether a log with these replicas has no majority without a rack. Those on nodes that are
     /// no longer in the cluster are lost already.
     pub fn stops_without(&self, rack: &str, set: &[NodeId]) -> bool {
-        let is_left = |node: &&NodeId| self.0.contains_key(node) && self.rack_of(**node) != Some(rack);
+        let is_left =
+            |node: &&NodeId| self.0.contains_key(node) && self.rack_of(**node) != Some(rack);
         set.iter().filter(is_left).count() * 2 <= set.len()
     }
 
@@ -114,9 +122,16 @@ impl Racks {
             let sizes = Vec::from_iter(sizes.chain(std::iter::repeat_n(1, without_rack)));
             // Added nodes can raise the number of voters, and then more of them are needed.
             let voters = voter_count(sizes.iter().sum()).max(RACKS_MIN);
-            let mut wanted = replicas.iter().copied().filter(|count| fits_three_racks(*count)).chain([voters]);
-            if wanted.all(|count| sizes.iter().map(|size| losable(count).min(*size)).sum::<usize>() >= count) {
-                return racks.into_iter().map(|(_, added)| added).filter(|added| added.nodes > 0).collect();
+            let mut wanted =
+                replicas.iter().copied().filter(|count| fits_three_racks(*count)).chain([voters]);
+            if wanted.all(|count| {
+                sizes.iter().map(|size| losable(count).min(*size)).sum::<usize>() >= count
+            }) {
+                return racks
+                    .into_iter()
+                    .map(|(_, added)| added)
+                    .filter(|added| added.nodes > 0)
+                    .collect();
             }
             let smallest = racks.iter_mut().min_by_key(|(takers, added)| takers + added.nodes);
             smallest.expect("there are three racks").1.nodes += 1;
@@ -140,7 +155,10 @@ mod tests {
 
     /// Each letter is a node's rack, and a dash is a node without one.
     fn racks(letters: &str) -> Racks {
-        let node = |letter: char| RackNode { rack: (letter != '-').then(|| letter.to_string()), takes_replicas: true };
+        let node = |letter: char| RackNode {
+            rack: (letter != '-').then(|| letter.to_string()),
+            takes_replicas: true,
+        };
         (1..).map(NodeId).zip(letters.chars().map(node)).collect()
     }
 
@@ -153,14 +171,24 @@ mod tests {
         let racks = racks("aabbc-");
         assert_eq!(racks.stopping(&set(&[1, 2, 3])), ["a"]);
         assert_eq!(racks.stopping(&set(&[1, 2, 3, 4])), ["a", "b"]);
-        assert!(racks.stopping(&set(&[1, 3, 6])).is_empty() && racks.stopping(&set(&[1, 2, 3, 4, 5])).is_empty());
-        assert_eq!(racks.without(NodeId(5)).stopping(&set(&[1, 3, 5])), ["a", "b"], "one is lost already");
+        assert!(
+            racks.stopping(&set(&[1, 3, 6])).is_empty()
+                && racks.stopping(&set(&[1, 2, 3, 4, 5])).is_empty()
+        );
+        assert_eq!(
+            racks.without(NodeId(5)).stopping(&set(&[1, 3, 5])),
+            ["a", "b"],
+            "one is lost already"
+        );
     }
 
     #[test]
     fn the_best_set_is_as_even_as_the_nodes_allow() {
         let least = |letters, count| racks(letters).shared(&racks(letters).best_set(count));
-        assert_eq!([least("aaabbbccc", 3), least("aaabbbccc", 5), least("aaaab", 5), least("aa--", 3)], [0, 2, 6, 0]);
+        assert_eq!(
+            [least("aaabbbccc", 3), least("aaabbbccc", 5), least("aaaab", 5), least("aa--", 3)],
+            [0, 2, 6, 0]
+        );
         assert_eq!(racks("ab").best_set(3).len(), 2);
     }
 
@@ -170,8 +198,15 @@ mod tests {
             let name = |one: Addition| one.rack.unwrap_or_else(|| "?".to_owned()).repeat(one.nodes);
             String::from_iter(racks(letters).additions(replicas).into_iter().map(name))
         };
-        assert_eq!([added("abc", &[1, 2, 3, 4]), added("aabbc", &[5]), added("a--", &[3])], ["", "", ""]);
+        assert_eq!(
+            [added("abc", &[1, 2, 3, 4]), added("aabbc", &[5]), added("a--", &[3])],
+            ["", "", ""]
+        );
         assert_eq!([added("aab", &[3]), added("abc", &[5])], ["?", "ab"]);
-        assert_eq!([added("aaabc", &[3]), added("aaa", &[3])], ["b", "???"], "five nodes have five voters");
+        assert_eq!(
+            [added("aaabc", &[3]), added("aaa", &[3])],
+            ["b", "???"],
+            "five nodes have five voters"
+        );
     }
 }

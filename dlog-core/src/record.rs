@@ -148,8 +148,11 @@ impl Record {
 
     /// Bytes of the encoded record without its length field.
     pub(crate) fn body_bytes(&self, timestamp_delta: i64, offset_delta: i64) -> usize {
-        let headers: usize =
-            self.headers.iter().map(|h| field_bytes(Some(h.key.len())) + optional_bytes(&h.value)).sum();
+        let headers: usize = self
+            .headers
+            .iter()
+            .map(|h| field_bytes(Some(h.key.len())) + optional_bytes(&h.value))
+            .sum();
         1 + varint::encoded_bytes(timestamp_delta)
             + varint::encoded_bytes(offset_delta)
             + optional_bytes(&self.key)
@@ -159,7 +162,13 @@ impl Record {
     }
 
     /// Appends the encoded record, whose [`Record::body_bytes`] are `body_bytes`.
-    pub(crate) fn encode(&self, out: &mut Vec<u8>, body_bytes: usize, timestamp_delta: i64, offset_delta: i64) {
+    pub(crate) fn encode(
+        &self,
+        out: &mut Vec<u8>,
+        body_bytes: usize,
+        timestamp_delta: i64,
+        offset_delta: i64,
+    ) {
         varint::write(out, body_bytes as i64);
         let start = out.len();
         out.push(0);
@@ -246,7 +255,11 @@ pub(crate) struct RecordSpan {
 
 impl RecordSpan {
     /// Reads the record at byte `at` of `bytes`, and moves `at` behind it.
-    pub(crate) fn parse(bytes: &[u8], at: &mut usize, rules: Rules) -> Result<RecordSpan, RecordError> {
+    pub(crate) fn parse(
+        bytes: &[u8],
+        at: &mut usize,
+        rules: Rules,
+    ) -> Result<RecordSpan, RecordError> {
         let length = varint::read_i32(bytes, at)?;
         let length = usize::try_from(length).map_err(|_| RecordError::Length("body", length))?;
         if length > bytes.len() - *at {
@@ -255,7 +268,9 @@ impl RecordSpan {
         let body = &bytes[..*at + length];
         match body.get(*at) {
             None => return Err(RecordError::Short("attributes")),
-            Some(&bits) if bits != 0 && rules != Rules::Stored => return Err(RecordError::Attributes(bits)),
+            Some(&bits) if bits != 0 && rules != Rules::Stored => {
+                return Err(RecordError::Attributes(bits));
+            }
             Some(_) => *at += 1,
         }
         let timestamp_delta = varint::read_i64(body, at)?;
@@ -264,8 +279,8 @@ impl RecordSpan {
         let key = read_field(body, at, "key", rules.bytes_max(RECORD_KEY_BYTES_MAX))?;
         let value = read_field(body, at, "value", rules.value_bytes_max())?;
         let header_count = varint::read_i32(body, at)?;
-        let header_count =
-            usize::try_from(header_count).map_err(|_| RecordError::Length("list of headers", header_count))?;
+        let header_count = usize::try_from(header_count)
+            .map_err(|_| RecordError::Length("list of headers", header_count))?;
         within("list of headers", header_count, rules.headers_max())?;
         let start = *at;
         for _ in 0..header_count {
@@ -275,7 +290,15 @@ impl RecordSpan {
         if left > 0 {
             return Err(RecordError::Trailing(left));
         }
-        Ok(RecordSpan { timestamp_delta, offset_delta, content_start, key, value, header_count, headers: start..*at })
+        Ok(RecordSpan {
+            timestamp_delta,
+            offset_delta,
+            content_start,
+            key,
+            value,
+            header_count,
+            headers: start..*at,
+        })
     }
 
     /// The encoded key, value and headers. They don't depend on the record's place in its batch.
@@ -292,11 +315,15 @@ impl RecordSpan {
     }
 
     /// The name and the value of each header. `bytes` must be the bytes that were parsed.
-    pub(crate) fn headers<'a>(&self, bytes: &'a [u8]) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + Clone {
+    pub(crate) fn headers<'a>(
+        &self,
+        bytes: &'a [u8],
+    ) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + Clone {
         let body = &bytes[..self.headers.end];
         let mut at = self.headers.start;
         (0..self.header_count).map(move |_| {
-            let (key, value) = read_header(body, &mut at, Rules::Stored).expect("parse has read the same bytes");
+            let (key, value) =
+                read_header(body, &mut at, Rules::Stored).expect("parse has read the same bytes");
             (key, value.map(|value| &body[value]))
         })
     }
@@ -321,10 +348,19 @@ impl RecordSpan {
         let body = &bytes[..self.headers.end];
         let mut at = self.headers.start;
         for _ in 0..self.header_count {
-            let (key, value) = read_header(body, &mut at, Rules::Stored).expect("parse has read the same bytes");
-            headers.push(Header { key: String::from_utf8_lossy(key).into_owned(), value: value.as_ref().map(share) });
+            let (key, value) =
+                read_header(body, &mut at, Rules::Stored).expect("parse has read the same bytes");
+            headers.push(Header {
+                key: String::from_utf8_lossy(key).into_owned(),
+                value: value.as_ref().map(share),
+            });
         }
-        Record { timestamp, key: self.key.as_ref().map(share), value: self.value.as_ref().map(share), headers }
+        Record {
+            timestamp,
+            key: self.key.as_ref().map(share),
+            value: self.value.as_ref().map(share),
+            headers,
+        }
     }
 }
 

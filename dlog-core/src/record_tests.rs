@@ -58,7 +58,10 @@ fn each_kind_of_damage_has_its_error() {
     assert_eq!(parse(&[0x0c, 1, 0, 0, 1, 1, 0]).unwrap_err(), RecordError::Attributes(1));
     assert_eq!(parse(&[0x0c, 0, 0, 0, 3, 1, 0]).unwrap_err(), RecordError::Length("key", -2));
     assert_eq!(parse(&[0x0c, 0, 0, 0, 1, 8, 0]).unwrap_err(), RecordError::Short("value"));
-    assert_eq!(parse(&[0x0c, 0, 0, 0, 1, 1, 1]).unwrap_err(), RecordError::Length("list of headers", -1));
+    assert_eq!(
+        parse(&[0x0c, 0, 0, 0, 1, 1, 1]).unwrap_err(),
+        RecordError::Length("list of headers", -1)
+    );
     assert_eq!(parse(&[0x0e, 0, 0, 0, 1, 1, 0, 9]).unwrap_err(), RecordError::Trailing(1));
     assert_eq!(parse(&[0x10, 0, 0, 0, 1, 1, 2, 1, 1]).unwrap_err(), RecordError::HeaderKey);
     assert_eq!(parse(&[0x12, 0, 0, 0, 1, 1, 2, 2, 0xff, 1]).unwrap_err(), RecordError::HeaderKey);
@@ -66,7 +69,10 @@ fn each_kind_of_damage_has_its_error() {
     let large_key = [0x14, 0, 0, 0, 0x80, 0x80, 0x80, 0x80, 0x08, 1, 0];
     assert!(matches!(parse(&large_key), Err(RecordError::TooLarge { what: "key", .. })));
     let many_headers = [0x14, 0, 0, 0, 1, 1, 0x80, 0x80, 0x80, 0x80, 0x01];
-    assert!(matches!(parse(&many_headers), Err(RecordError::TooLarge { what: "list of headers", .. })));
+    assert!(matches!(
+        parse(&many_headers),
+        Err(RecordError::TooLarge { what: "list of headers", .. })
+    ));
 }
 
 #[test]
@@ -84,10 +90,13 @@ fn bounds_hold_before_anything_is_written() {
 
 /// Any record within the bounds, small.
 pub(crate) fn any_record() -> impl Strategy<Value = Record> {
-    let bytes = |max: usize| proptest::option::of(proptest::collection::vec(any::<u8>(), 0..max).prop_map(Bytes::from));
+    let bytes = |max: usize| {
+        proptest::option::of(proptest::collection::vec(any::<u8>(), 0..max).prop_map(Bytes::from))
+    };
     let header = (".{0,8}", bytes(20)).prop_map(|(key, value)| Header { key, value });
-    (-1i64..1 << 50, bytes(40), bytes(200), proptest::collection::vec(header, 0..4))
-        .prop_map(|(time, key, value, headers)| Record { timestamp: TimestampMs(time), key, value, headers })
+    (-1i64..1 << 50, bytes(40), bytes(200), proptest::collection::vec(header, 0..4)).prop_map(
+        |(time, key, value, headers)| Record { timestamp: TimestampMs(time), key, value, headers },
+    )
 }
 
 proptest! {

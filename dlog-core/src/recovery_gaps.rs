@@ -23,7 +23,13 @@ pub struct RecoveryGaps(Vec<Range<u64>>);
 impl RecoveryGaps {
     /// From the first offset and the end of each.
     pub fn of_bounds(bounds: &[u64]) -> RecoveryGaps {
-        RecoveryGaps(bounds.chunks_exact(2).map(|pair| pair[0]..pair[1]).filter(|gap| !gap.is_empty()).collect())
+        RecoveryGaps(
+            bounds
+                .chunks_exact(2)
+                .map(|pair| pair[0]..pair[1])
+                .filter(|gap| !gap.is_empty())
+                .collect(),
+        )
     }
 
     pub fn bounds(&self) -> Vec<u64> {
@@ -66,19 +72,29 @@ impl RecoveryGaps {
 
     /// How many of these offsets are skipped.
     pub fn count_in(&self, offsets: Range<u64>) -> u64 {
-        self.0.iter().map(|gap| gap.end.min(offsets.end).saturating_sub(gap.start.max(offsets.start))).sum()
+        self.0
+            .iter()
+            .map(|gap| gap.end.min(offsets.end).saturating_sub(gap.start.max(offsets.start)))
+            .sum()
     }
 }
 
 impl fmt::Display for RecoveryGaps {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&Vec::from_iter(self.0.iter().map(|gap| format!("{}-{}", gap.start, gap.end))).join(","))
+        f.write_str(
+            &Vec::from_iter(self.0.iter().map(|gap| format!("{}-{}", gap.start, gap.end)))
+                .join(","),
+        )
     }
 }
 
 /// Says that records are lost, for a reader that has passed them.
 pub fn lost_text(topic: &str, partition: u32, lost: &Range<u64>) -> String {
-    format!("{topic}/{partition} has lost offsets {} to {} in a forced recovery", lost.start, lost.end - 1)
+    format!(
+        "{topic}/{partition} has lost offsets {} to {} in a forced recovery",
+        lost.start,
+        lost.end - 1
+    )
 }
 
 #[cfg(test)]
@@ -92,7 +108,10 @@ mod tests {
             assert_eq!(gaps.lost_before(next), None, "{next}");
         }
         assert_eq!(gaps.lost_before(101), Some(100..101));
-        assert_eq!([0..100, 90..110, 0..u64::MAX].map(|it| gaps.count_in(it)), [0, 10, 5 * GAP_MIN - 100]);
+        assert_eq!(
+            [0..100, 90..110, 0..u64::MAX].map(|it| gaps.count_in(it)),
+            [0, 10, 5 * GAP_MIN - 100]
+        );
     }
 
     #[test]

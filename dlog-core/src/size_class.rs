@@ -1,6 +1,8 @@
 //! [`SizeClass`]: whether a topic takes batches and records above 8 MiB.
 
-use crate::limits::{BATCH_BYTES_MAX, RECORD_OVERHEAD_BYTES_MAX, STANDARD_BATCH_BYTES_MAX, decompressed_bytes_max};
+use crate::limits::{
+    BATCH_BYTES_MAX, RECORD_OVERHEAD_BYTES_MAX, STANDARD_BATCH_BYTES_MAX, decompressed_bytes_max,
+};
 
 /// The limits on what is written. Readers always take the larger class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -59,18 +59,27 @@ pub(crate) fn says_bytes(input: &[u8], max: usize) -> Result<u64, CodecError> {
     Ok(says as u64)
 }
 
-fn each_block(input: &[u8], mut take: impl FnMut(&[u8]) -> Result<(), CodecError>) -> Result<(), CodecError> {
+fn each_block(
+    input: &[u8],
+    mut take: impl FnMut(&[u8]) -> Result<(), CodecError>,
+) -> Result<(), CodecError> {
     if !input.starts_with(&MARK) {
         return take(input);
     }
     // The versions are ignored, as other decoders do: some encoders write them in the other byte
     // order.
-    let mut rest = input.get(HEADER.len()..).ok_or_else(|| damaged(&"it ends inside the header of its framing"))?;
+    let mut rest = input
+        .get(HEADER.len()..)
+        .ok_or_else(|| damaged(&"it ends inside the header of its framing"))?;
     while !rest.is_empty() {
-        let (length, behind) = rest.split_first_chunk().ok_or_else(|| damaged(&"it ends inside a block's length"))?;
+        let (length, behind) =
+            rest.split_first_chunk().ok_or_else(|| damaged(&"it ends inside a block's length"))?;
         let length = u32::from_be_bytes(*length) as usize;
         let Some((block, behind)) = behind.split_at_checked(length) else {
-            return Err(damaged(&format_args!("a block declares {length} bytes, but {} are present", behind.len())));
+            return Err(damaged(&format_args!(
+                "a block declares {length} bytes, but {} are present",
+                behind.len()
+            )));
         };
         take(block)?;
         rest = behind;
@@ -83,7 +92,10 @@ fn each_block(input: &[u8], mut take: impl FnMut(&[u8]) -> Result<(), CodecError
 fn says_in_block(block: &[u8], start: usize, max: usize) -> Result<usize, CodecError> {
     let says = snap::raw::decompress_len(block).map_err(|error| damaged(&error))?;
     if says > block_bytes_max(block.len()) {
-        return Err(damaged(&format_args!("a block of {} bytes says it holds {says}, more than it can", block.len())));
+        return Err(damaged(&format_args!(
+            "a block of {} bytes says it holds {says}, more than it can",
+            block.len()
+        )));
     }
     if says > max - start {
         return Err(CodecError::TooLarge { codec: crate::Codec::Snappy, max });
@@ -97,7 +109,9 @@ fn append_block(block: &[u8], output: &mut Vec<u8>, max: usize) -> Result<(), Co
     let says = says_in_block(block, start, max)?;
     reserve(output, says, max);
     output.resize(start + says, 0);
-    let bytes = snap::raw::Decoder::new().decompress(block, &mut output[start..]).map_err(|error| damaged(&error))?;
+    let bytes = snap::raw::Decoder::new()
+        .decompress(block, &mut output[start..])
+        .map_err(|error| damaged(&error))?;
     debug_assert_eq!(bytes, says, "a decoder that succeeds has filled what the block says");
     Ok(())
 }

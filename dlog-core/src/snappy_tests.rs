@@ -61,10 +61,16 @@ fn blocks_of_any_size_are_read() {
 
 #[test]
 fn what_is_cut_is_damaged() {
-    for whole in [bare(b"some records, some records, some records"), framed(b"some records, some records")] {
+    for whole in
+        [bare(b"some records, some records, some records"), framed(b"some records, some records")]
+    {
         for end in 0..whole.len() {
             // The framing has no end mark: cut behind its header it is whole, without a block.
-            assert!(is_damaged(&whole[..end]) || whole[..end] == HEADER, "cut at {end} of {}", whole.len());
+            assert!(
+                is_damaged(&whole[..end]) || whole[..end] == HEADER,
+                "cut at {end} of {}",
+                whole.len()
+            );
         }
         assert!(is_damaged(&[&whole[..], &[0]].concat()), "one byte more");
     }
@@ -90,7 +96,13 @@ fn a_claim_beyond_what_a_block_can_hold_is_refused() {
 fn the_densest_block_is_read_to_its_bound() {
     let copies = 3000;
     let holds = 1 + 64 * copies;
-    let mut block = vec![(holds & 0x7f) as u8 | 0x80, (holds >> 7 & 0x7f) as u8 | 0x80, (holds >> 14) as u8, 0, b'x'];
+    let mut block = vec![
+        (holds & 0x7f) as u8 | 0x80,
+        (holds >> 7 & 0x7f) as u8 | 0x80,
+        (holds >> 14) as u8,
+        0,
+        b'x',
+    ];
     for _ in 0..copies {
         block.extend_from_slice(&[63 << 2 | 2, 1, 0]);
     }

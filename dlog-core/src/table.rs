@@ -13,7 +13,9 @@ pub use coverage::{Coverage, LogMarks};
 use crate::batch::{OffsetRecord, decode_records};
 use crate::batch_records::check_each;
 use crate::partitioner::Partitioner;
-use crate::{BatchError, BatchHeader, ErrorCode, ErrorDetail, ErrorReason, Offset, Stage, TimestampMs, text};
+use crate::{
+    BatchError, BatchHeader, ErrorCode, ErrorDetail, ErrorReason, Offset, Stage, TimestampMs, text,
+};
 use bytes::Bytes;
 
 /// The setting that makes a topic a table.
@@ -47,21 +49,23 @@ pub fn key_hash(key: &[u8]) -> u32 {
 }
 
 pub fn not_a_table(topic: &str, stage: Stage) -> ErrorDetail {
-    let alter = text::command("dlog topic alter", &[topic], "--config kv.partitioner=murmur2 --dry-run");
+    let alter =
+        text::command("dlog topic alter", &[topic], "--config kv.partitioner=murmur2 --dry-run");
     let text = format!(
         "topic {topic} is not a table; `dlog kv create` makes one. `{alter}` shows what converting a compacted topic \
          would hide; take crc32 if librdkafka has written it"
     );
-    ErrorDetail::rejected(ErrorCode::InvalidArgument, stage, text).with_reason(ErrorReason::NotATable)
+    ErrorDetail::rejected(ErrorCode::InvalidArgument, stage, text)
+        .with_reason(ErrorReason::NotATable)
 }
 
 /// The puts and deletes of a batch from an offset on, each with its key. A converted topic may have
 /// records without a valid key, and a restored one records that can't be decoded. Those are left out.
 pub fn changes(batch: &Bytes, from: Offset) -> impl Iterator<Item = (Bytes, OffsetRecord)> + use<> {
     let records = decode_records(batch).into_iter().flatten().map_while(Result::ok);
-    records
-        .filter(move |found| found.offset >= from)
-        .filter_map(|mut found| Some((found.record.key.take().filter(|key| check_key(key).is_ok())?, found)))
+    records.filter(move |found| found.offset >= from).filter_map(|mut found| {
+        Some((found.record.key.take().filter(|key| check_key(key).is_ok())?, found))
+    })
 }
 
 /// Which keys one partition of a table takes.
@@ -93,7 +97,9 @@ impl KeyRule {
         let name = self.partitioner.name();
         let right = self.partitioner.partition(key, self.partitions);
         let wrong = self.partition;
-        Err(format!("the key belongs to partition {right}, not {wrong}: the table's partitioner is {name} ({advice})"))
+        Err(format!(
+            "the key belongs to partition {right}, not {wrong}: the table's partitioner is {name} ({advice})"
+        ))
     }
 
     /// As [`check_records`](crate::batch::check_records), and checks the keys in the same pass.
@@ -151,9 +157,12 @@ mod tests {
         };
         assert_eq!(checked(&[Some("a"), Some("b")]), Ok(vec![key_hash(b"a"), key_hash(b"b")]));
         let long = "k".repeat(KEY_BYTES_MAX + 1);
-        for (key, why) in
-            [(None, "needs a key"), (Some(""), "not 0"), (Some(&*long), "not 4097"), (Some("d"), "0, not 1")]
-        {
+        for (key, why) in [
+            (None, "needs a key"),
+            (Some(""), "not 0"),
+            (Some(&*long), "not 4097"),
+            (Some("d"), "0, not 1"),
+        ] {
             let refusal = checked(&[Some("a"), key, None]).expect_err(why);
             assert!(refusal.starts_with("record 1 ") && refusal.contains(why), "{refusal}");
         }
@@ -162,7 +171,8 @@ mod tests {
     #[test]
     fn changes_begin_inside_a_batch_and_have_valid_keys() {
         let batch = batch_of(&[Some("a"), Some("b"), None, Some(""), Some("c")]);
-        let found = Vec::from_iter(changes(&batch, Offset(1)).map(|(key, found)| (key, found.offset.0)));
+        let found =
+            Vec::from_iter(changes(&batch, Offset(1)).map(|(key, found)| (key, found.offset.0)));
         assert_eq!(found, [("b".into(), 1), ("c".into(), 4)]);
     }
 }

@@ -5,7 +5,10 @@ use std::borrow::Cow;
 
 /// The first bytes of a value. Text is cut between two characters, so that it stays text.
 pub fn cut(value: &bytes::Bytes, most: usize) -> bytes::Bytes {
-    value.slice(..str::from_utf8(value).map_or(most.min(value.len()), |text| text.floor_char_boundary(most)))
+    value.slice(
+        ..str::from_utf8(value)
+            .map_or(most.min(value.len()), |text| text.floor_char_boundary(most)),
+    )
 }
 
 /// Whether a character can move the cursor, break a line, reorder text or hide in it. The two
@@ -97,7 +100,9 @@ pub fn check_name(setting: &str, name: &str) -> Result<(), String> {
     if !name.is_empty() && name.len() <= BYTES_MAX && name.chars().all(is_allowed) {
         return Ok(());
     }
-    Err(format!("{setting} is {name:?}; allowed are 1 to {BYTES_MAX} of the characters A-Z a-z 0-9 . _ -"))
+    Err(format!(
+        "{setting} is {name:?}; allowed are 1 to {BYTES_MAX} of the characters A-Z a-z 0-9 . _ -"
+    ))
 }
 
 #[cfg(test)]
@@ -115,7 +120,10 @@ mod tests {
     /// The tests of the command line give such words to a real shell.
     #[test]
     fn words_are_quoted_only_where_needed() {
-        assert_eq!([quote("shop.eu-1"), quote(""), quote("it's $x")], ["shop.eu-1", "''", r"'it'\''s $x'"]);
+        assert_eq!(
+            [quote("shop.eu-1"), quote(""), quote("it's $x")],
+            ["shop.eu-1", "''", r"'it'\''s $x'"]
+        );
         assert_eq!(quote("a\x1b%"), r#""$(printf 'a\033\045')""#);
         assert_eq!(quote("a\0"), quote(r"a\u{0}"), "it must not become the name `a`");
     }
@@ -123,8 +131,14 @@ mod tests {
     #[test]
     fn a_name_never_becomes_a_flag() {
         assert_eq!([flag("--topic", "t"), flag("--topic", "-t")], ["--topic t", "--topic=-t"]);
-        assert_eq!(command("dlog group delete", &["a b", "c"], "--yes"), "dlog group delete 'a b' c --yes");
-        assert_eq!(command("dlog group delete", &["a", "-h"], "--yes"), "dlog group delete --yes -- a -h");
+        assert_eq!(
+            command("dlog group delete", &["a b", "c"], "--yes"),
+            "dlog group delete 'a b' c --yes"
+        );
+        assert_eq!(
+            command("dlog group delete", &["a", "-h"], "--yes"),
+            "dlog group delete --yes -- a -h"
+        );
         assert_eq!(command("dlog offsets", &["t"], ""), "dlog offsets t");
     }
 }

@@ -21,7 +21,11 @@ pub struct Point {
 
 impl Point {
     pub fn before(frame: &Frame) -> Point {
-        Point { index: frame.index.previous(), next_offset: frame.base_offset, crc: frame.previous_crc }
+        Point {
+            index: frame.index.previous(),
+            next_offset: frame.base_offset,
+            crc: frame.previous_crc,
+        }
     }
 
     pub fn after(frame: &Frame) -> Point {
@@ -37,7 +41,11 @@ impl Point {
     pub fn checked(index: u64, next_offset: u64, crc: u32) -> Option<Point> {
         let index = LogIndex(index);
         let next_offset = Offset(next_offset);
-        (index < LogIndex::MAX && next_offset <= Offset::MAX).then_some(Point { index, next_offset, crc })
+        (index < LogIndex::MAX && next_offset <= Offset::MAX).then_some(Point {
+            index,
+            next_offset,
+            crc,
+        })
     }
 }
 
@@ -75,7 +83,8 @@ impl Entry {
     /// # Errors
     /// If no leader writes these bytes.
     pub fn decode(bytes: &[u8]) -> Result<Entry, EntryError> {
-        let proto = EntryProto::decode(bytes).map_err(|error| EntryError::Encoding(error.to_string()))?;
+        let proto =
+            EntryProto::decode(bytes).map_err(|error| EntryError::Encoding(error.to_string()))?;
         let from = PointProto::checked(proto.from)?;
         let to = PointProto::checked(proto.to)?;
         if !from.leads_to(to) {
@@ -95,7 +104,10 @@ impl Entry {
     /// # Errors
     /// If it speaks of frames that aren't before it.
     pub fn check_place(&self, index: LogIndex, next_offset: Offset) -> Result<(), EntryError> {
-        if [self.to, self.floor].iter().all(|point| point.index < index && point.next_offset <= next_offset) {
+        if [self.to, self.floor]
+            .iter()
+            .all(|point| point.index < index && point.next_offset <= next_offset)
+        {
             Ok(())
         } else {
             Err(EntryError::Invalid("the tiered frames are not before their entry"))
@@ -131,9 +143,14 @@ impl TierState {
         // Otherwise its leader didn't know the tiered end, and the chain of objects could break.
         let continues = entry.from == self.end || entry.from.next_offset <= log_start;
         if continues && entry.to > self.end {
-            (self.end, self.greatest_time) = (entry.to, self.greatest_time.max(entry.greatest_time));
+            (self.end, self.greatest_time) =
+                (entry.to, self.greatest_time.max(entry.greatest_time));
         }
-        let floor = if mutants::is(Mutant::FloorAboveTieredEnd) { entry.floor } else { entry.floor.min(self.end) };
+        let floor = if mutants::is(Mutant::FloorAboveTieredEnd) {
+            entry.floor
+        } else {
+            entry.floor.min(self.end)
+        };
         if floor > self.floor {
             (self.floor, self.floor_time) = (floor, entry.floor_time);
         }
@@ -169,7 +186,9 @@ impl TierState {
         let floor = PointProto::checked(proto.floor)?;
         let as_of = LogIndex(proto.as_of);
         if !floor.leads_to(end) || end.index >= as_of {
-            return Err(EntryError::Invalid("the floor, the tiered end and their entry are not in order"));
+            return Err(EntryError::Invalid(
+                "the floor, the tiered end and their entry are not in order",
+            ));
         }
         Ok(TierState {
             end,
@@ -259,26 +278,44 @@ mod tests {
     }
 
     fn apply(state: &mut TierState, entry: Entry, log_start: u64) -> (u64, u64) {
-        let frame = Frame::new(LogId(3), FrameKind::Tier, Term(1), LogIndex(99), Offset(990), 0, 0, entry.encode());
+        let frame = Frame::new(
+            LogId(3),
+            FrameKind::Tier,
+            Term(1),
+            LogIndex(99),
+            Offset(990),
+            0,
+            0,
+            entry.encode(),
+        );
         state.apply(&frame, Offset(log_start)).expect("an entry");
         (state.end.index.0, state.floor.index.0)
     }
 
     #[test]
     fn golden_bytes() {
-        let hex: String = entry(1, 2, 0).encode().iter().map(|byte| format!("{byte:02x}")).collect();
+        let hex: String =
+            entry(1, 2, 0).encode().iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hex, "0a090801100a1d010000001209080210141d020000001a002002");
     }
 
     #[test]
     fn the_end_moves_only_along_a_chain_and_the_floor_stays_below_it() {
         let mut state = TierState::default();
-        assert_eq!(apply(&mut state, entry(2, 5, 0), 0), (0, 0), "records 0 to 20 would be missing");
+        assert_eq!(
+            apply(&mut state, entry(2, 5, 0), 0),
+            (0, 0),
+            "records 0 to 20 would be missing"
+        );
         assert_eq!(apply(&mut state, entry(2, 5, 0), 25), (5, 0));
         assert_eq!(apply(&mut state, entry(5, 8, 5), 25), (8, 5));
         assert_eq!(apply(&mut state, entry(5, 9, 9), 25), (8, 8), "the end is no longer 5");
         assert_eq!(apply(&mut state, entry(2, 4, 3), 25), (8, 8), "nothing goes back");
-        assert_eq!(apply(&mut state, entry(20, 30, 0), 200), (30, 8), "retention has overtaken the uploads");
+        assert_eq!(
+            apply(&mut state, entry(20, 30, 0), 200),
+            (30, 8),
+            "retention has overtaken the uploads"
+        );
         assert_eq!(state.greatest_time, TimestampMs(30));
         assert_eq!(TierState::from_proto(state.to_proto()), Ok(state));
     }
@@ -299,7 +336,12 @@ mod tests {
         assert!(entry(1, 2, 0).check_place(LogIndex(3), Offset(20)).is_ok());
         assert!(entry(1, 2, 0).check_place(LogIndex(2), Offset(20)).is_err());
         assert!(entry(1, 2, 3).check_place(LogIndex(9), Offset(20)).is_err());
-        let floor_ahead = TierState { end: point(1), floor: point(2), as_of: LogIndex(9), ..TierState::default() };
+        let floor_ahead = TierState {
+            end: point(1),
+            floor: point(2),
+            as_of: LogIndex(9),
+            ..TierState::default()
+        };
         assert!(TierState::from_proto(floor_ahead.to_proto()).is_err());
     }
 

@@ -11,8 +11,14 @@ pub const RESERVED_PREFIX: &str = "__";
 
 /// The names that are reserved for internal topics, whether these topics exist or not. Clients
 /// can't create or delete topics with these names.
-pub const RESERVED_NAMES: [&str; 6] =
-    ["__dlog", "__audit", "__catalogue", "__coordinator", "__consumer_offsets", "__transaction_state"];
+pub const RESERVED_NAMES: [&str; 6] = [
+    "__dlog",
+    "__audit",
+    "__catalogue",
+    "__coordinator",
+    "__consumer_offsets",
+    "__transaction_state",
+];
 
 /// A valid topic name: 1 to [`TOPIC_NAME_BYTES_MAX`] characters of `[A-Za-z0-9._-]`, but not `.` or
 /// `..`. Clones share the text.
@@ -128,7 +134,11 @@ mod tests {
     #[test]
     fn reserved_names_are_known() {
         let is_reserved = |name| TopicName::new(name).expect("valid").is_reserved();
-        assert!(RESERVED_NAMES.iter().all(|name| name.starts_with(RESERVED_PREFIX) && is_reserved(name)));
+        assert!(
+            RESERVED_NAMES
+                .iter()
+                .all(|name| name.starts_with(RESERVED_PREFIX) && is_reserved(name))
+        );
         assert!(!is_reserved("__debezium-heartbeat.orders") && !is_reserved("__dlog2"));
     }
 

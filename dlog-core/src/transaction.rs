@@ -93,9 +93,16 @@ impl Marker {
         // The key is a version and the type; the value a version and a coordinator's epoch.
         let key = Bytes::from(vec![0, 0, 0, u8::from(self.commits)]);
         let value = Bytes::from_static(&[0; 6]);
-        let record = Record { timestamp: at.max(TimestampMs(0)), key: Some(key), value: Some(value), headers: vec![] };
-        let mut builder = BatchBuilder::new(Codec::None).producer(self.producer.id, self.producer.epoch, -1);
-        builder.attributes = Attributes { transactional: true, control: true, ..Attributes::default() };
+        let record = Record {
+            timestamp: at.max(TimestampMs(0)),
+            key: Some(key),
+            value: Some(value),
+            headers: vec![],
+        };
+        let mut builder =
+            BatchBuilder::new(Codec::None).producer(self.producer.id, self.producer.epoch, -1);
+        builder.attributes =
+            Attributes { transactional: true, control: true, ..Attributes::default() };
         builder.push(&record).and_then(|()| builder.build()).expect("a marker is within all limits")
     }
 

@@ -24,7 +24,8 @@ pub fn at_position(node: NodeId, position: u64) -> i64 {
     debug_assert!(node <= NODE_MAX && position < PER_NODE);
     let milliseconds = position / PER_MILLISECOND;
     let sequence = position % PER_MILLISECOND;
-    (milliseconds << (NODE_BITS + SEQUENCE_BITS) | u64::from(node.0) << SEQUENCE_BITS | sequence) as i64
+    (milliseconds << (NODE_BITS + SEQUENCE_BITS) | u64::from(node.0) << SEQUENCE_BITS | sequence)
+        as i64
 }
 
 /// Checks the number of ids in a call.
@@ -70,7 +71,10 @@ mod tests {
     fn golden_ids() {
         let id = at_position(NodeId(3), 1_000 * PER_MILLISECOND + 7);
         assert_eq!(id, 4_194_316_295);
-        assert_eq!(IdParts::of(id), Some(IdParts { time: TimestampMs(1_767_225_601_000), node: 3, sequence: 7 }));
+        assert_eq!(
+            IdParts::of(id),
+            Some(IdParts { time: TimestampMs(1_767_225_601_000), node: 3, sequence: 7 })
+        );
         assert_eq!(at_position(NODE_MAX, PER_NODE - 1), i64::MAX);
         let last = IdParts { time: TimestampMs(3_966_248_855_551), node: 1023, sequence: 4095 };
         assert_eq!(IdParts::of(i64::MAX), Some(last));

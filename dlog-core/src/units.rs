@@ -18,8 +18,11 @@ fn split(text: &str) -> (&str, &str) {
 /// # Errors
 /// A message that says what is allowed.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    let allowed =
-        || format!("{text:?} is not a duration: write a number and us, ms, s, m, h, d or w, like 250ms or 1m30s");
+    let allowed = || {
+        format!(
+            "{text:?} is not a duration: write a number and us, ms, s, m, h, d or w, like 250ms or 1m30s"
+        )
+    };
     if let Ok(seconds) = text.parse::<f64>() {
         return Duration::try_from_secs_f64(seconds).map_err(|_| allowed());
     }
@@ -28,7 +31,8 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     let mut larger = f64::INFINITY;
     while !rest.is_empty() {
         let (number, tail) = split(rest);
-        let (unit, next) = tail.split_at(tail.find(|c: char| !c.is_alphabetic()).unwrap_or(tail.len()));
+        let (unit, next) =
+            tail.split_at(tail.find(|c: char| !c.is_alphabetic()).unwrap_or(tail.len()));
         let seconds = match unit {
             "us" | "µs" => 1e-6,
             "ms" => 1e-3,
@@ -39,7 +43,10 @@ pub fn duration(text: &str) -> Result<Duration, String> {
             "w" => 604_800.0,
             _ => return Err(allowed()),
         };
-        let part = number.parse::<f64>().ok().and_then(|count| Duration::try_from_secs_f64(count * seconds).ok());
+        let part = number
+            .parse::<f64>()
+            .ok()
+            .and_then(|count| Duration::try_from_secs_f64(count * seconds).ok());
         // Each unit must be smaller than the one before: 30s1m is a typo.
         if seconds >= larger {
             return Err(allowed());
@@ -55,7 +62,11 @@ pub fn duration(text: &str) -> Result<Duration, String> {
 /// # Errors
 /// A message that says what is allowed.
 pub fn size(text: &str) -> Result<u64, String> {
-    let allowed = || format!("{text:?} is not a size: write a number and B, KiB, MiB, GiB (or kB, MB, GB), like 64MiB");
+    let allowed = || {
+        format!(
+            "{text:?} is not a size: write a number and B, KiB, MiB, GiB (or kB, MB, GB), like 64MiB"
+        )
+    };
     let (number, unit) = split(text);
     let factor: f64 = match unit.trim_end().to_ascii_lowercase().as_str() {
         "" | "b" => 1.0,
@@ -70,7 +81,11 @@ pub fn size(text: &str) -> Result<u64, String> {
         _ => return Err(allowed()),
     };
     let bytes = number.parse::<f64>().map_err(|_| allowed())? * factor;
-    if bytes.is_finite() && (0.0..=9e18).contains(&bytes) { Ok(bytes.round() as u64) } else { Err(allowed()) }
+    if bytes.is_finite() && (0.0..=9e18).contains(&bytes) {
+        Ok(bytes.round() as u64)
+    } else {
+        Err(allowed())
+    }
 }
 
 /// Splits a text into an integer and its unit.
@@ -130,9 +145,15 @@ pub fn show_bytes(bytes: u64) -> String {
 /// Formats a duration with its two largest units, like `3d 4h` or `5m 2s`.
 pub fn show_duration(duration: Duration) -> String {
     let seconds = duration.as_secs();
-    let parts = [(seconds / 86400, "d"), (seconds / 3600 % 24, "h"), (seconds / 60 % 60, "m"), (seconds % 60, "s")];
+    let parts = [
+        (seconds / 86400, "d"),
+        (seconds / 3600 % 24, "h"),
+        (seconds / 60 % 60, "m"),
+        (seconds % 60, "s"),
+    ];
     let first = parts.iter().position(|(count, _)| *count > 0).unwrap_or(parts.len() - 1);
-    let shown: Vec<String> = parts[first..].iter().take(2).map(|(count, unit)| format!("{count}{unit}")).collect();
+    let shown: Vec<String> =
+        parts[first..].iter().take(2).map(|(count, unit)| format!("{count}{unit}")).collect();
     shown.join(" ")
 }
 
@@ -140,11 +161,14 @@ pub fn show_duration(duration: Duration) -> String {
 pub fn show_bytes_distinct(sizes: [u64; 2]) -> [String; 2] {
     const UNITS: [(&str, u32); 3] = [("GiB", 30), ("MiB", 20), ("KiB", 10)];
     // The largest unit that leaves at least two digits, without the `skipped` largest units.
-    let show =
-        |bytes: u64, skipped: usize| match UNITS.into_iter().skip(skipped).find(|(_, shift)| bytes >= 10 << shift) {
-            Some((unit, shift)) => format!("{} {unit}", bytes >> shift),
-            None => format!("{bytes} bytes"),
-        };
+    let show = |bytes: u64, skipped: usize| match UNITS
+        .into_iter()
+        .skip(skipped)
+        .find(|(_, shift)| bytes >= 10 << shift)
+    {
+        Some((unit, shift)) => format!("{} {unit}", bytes >> shift),
+        None => format!("{bytes} bytes"),
+    };
     let both = |skipped| sizes.map(|bytes| show(bytes, skipped));
     (0..=UNITS.len()).map(both).find(|[a, b]| a != b).unwrap_or_else(|| both(0))
 }
@@ -170,9 +194,10 @@ mod tests {
         ] {
             assert_eq!(duration(text), Ok(Duration::from_millis(ms)), "{text}");
         }
-        for bad in
-            ["", " ", "ms", "-1s", "-1", "1y", "1M", "1e400s", "nans", "nan", "inf", "1m30", "30s1m", "1s1s", "1h-5m"]
-        {
+        for bad in [
+            "", " ", "ms", "-1s", "-1", "1y", "1M", "1e400s", "nans", "nan", "inf", "1m30",
+            "30s1m", "1s1s", "1h-5m",
+        ] {
             assert!(duration(bad).is_err(), "{bad}");
         }
     }
@@ -203,13 +228,17 @@ mod tests {
     #[test]
     fn formatting() {
         assert_eq!(show_bytes(1536), "1.5 KiB");
-        let shown = [0, 59, 62, 3600, 100_000].map(|seconds| show_duration(Duration::from_secs(seconds)));
+        let shown =
+            [0, 59, 62, 3600, 100_000].map(|seconds| show_duration(Duration::from_secs(seconds)));
         assert_eq!(shown, ["0s", "59s", "1m 2s", "1h 0m", "1d 3h"]);
     }
 
     #[test]
     fn topic_settings_accept_only_an_integer_and_one_unit() {
-        assert_eq!(["7", "1 MiB", "1PiB", "1KB"].map(setting_bytes), [7, 1 << 20, 1 << 50, 1000].map(Some));
+        assert_eq!(
+            ["7", "1 MiB", "1PiB", "1KB"].map(setting_bytes),
+            [7, 1 << 20, 1 << 50, 1000].map(Some)
+        );
         assert_eq!(["7", "90s", "7d"].map(setting_ms), [7, 90_000, 604_800_000].map(Some));
         for text in ["", "1.5GiB", "1mib", "1k", "1MiB ", "99999PiB"] {
             assert_eq!(setting_bytes(text), None, "{text}");

@@ -32,7 +32,9 @@ impl Password {
     /// The user and the password. `None` if either is no text.
     pub fn reveal(&self) -> Option<(String, String)> {
         let text = |hex: &str| {
-            let bytes = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok());
+            let bytes = (0..hex.len())
+                .step_by(2)
+                .map(|at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok());
             String::from_utf8(bytes.collect::<Option<_>>()?).ok()
         };
         let (user, password) = self.0.strip_prefix(PASSWORD_PREFIX)?.split_once(':')?;
@@ -77,7 +79,9 @@ impl Bearer {
     /// If it is none of the three.
     pub fn from_call(value: &[u8]) -> Result<Bearer, NotAToken> {
         match after_scheme(value)? {
-            text if text.starts_with(PASSWORD_PREFIX) => Ok(Bearer::Password(Password(text.into()))),
+            text if text.starts_with(PASSWORD_PREFIX) => {
+                Ok(Bearer::Password(Password(text.into())))
+            }
             text => text.parse(),
         }
     }
@@ -97,7 +101,8 @@ impl Bearer {
 
     /// Adds it to a call's headers.
     pub fn attach(&self, headers: &mut MetadataMap) {
-        let mut value = MetadataValue::try_from(format!("Bearer {}", self.reveal())).expect("printable ASCII");
+        let mut value =
+            MetadataValue::try_from(format!("Bearer {}", self.reveal())).expect("printable ASCII");
         value.set_sensitive(true);
         headers.insert("authorization", value);
     }
@@ -117,7 +122,9 @@ impl FromStr for Bearer {
         let text = text.trim();
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         match text.parse() {
-            Err(NotAToken::Other) if text.split('.').count() == 3 && text.bytes().all(is_allowed) => {
+            Err(NotAToken::Other)
+                if text.split('.').count() == 3 && text.bytes().all(is_allowed) =>
+            {
                 Ok(Bearer::Jwt(Jwt(text.into())))
             }
             token => token.map(Bearer::Token),

@@ -26,7 +26,8 @@ impl ClusterId {
     /// `invalid_argument` if it doesn't have 16 bytes.
     pub fn from_bytes(bytes: &[u8]) -> Result<ClusterId, ErrorDetail> {
         bytes.try_into().map(ClusterId).map_err(|_| {
-            let message = format!("a cluster id has {CLUSTER_ID_BYTES} bytes, this one has {}", bytes.len());
+            let message =
+                format!("a cluster id has {CLUSTER_ID_BYTES} bytes, this one has {}", bytes.len());
             ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Service, message)
         })
     }
@@ -38,7 +39,8 @@ impl ClusterId {
 
     /// Adds the id to a call's headers.
     pub fn attach(self, headers: &mut MetadataMap) {
-        let value = MetadataValue::try_from(self.to_string()).expect("hex digits are valid in a header");
+        let value =
+            MetadataValue::try_from(self.to_string()).expect("hex digits are valid in a header");
         headers.insert(CLUSTER_ID_HEADER, value);
     }
 
@@ -51,8 +53,9 @@ impl ClusterId {
         if value.to_str().ok().and_then(|text| text.parse().ok()) == Some(self) {
             return Ok(());
         }
-        let message =
-            format!("this node belongs to cluster {self}, the call means another; check the server addresses");
+        let message = format!(
+            "this node belongs to cluster {self}, the call means another; check the server addresses"
+        );
         Err(ErrorDetail::rejected(ErrorCode::WrongCluster, Stage::Service, message))
     }
 }
@@ -78,7 +81,8 @@ impl FromStr for ClusterId {
     type Err = NotAClusterId;
 
     fn from_str(text: &str) -> Result<ClusterId, NotAClusterId> {
-        if text.len() != 2 * CLUSTER_ID_BYTES || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        if text.len() != 2 * CLUSTER_ID_BYTES || !text.bytes().all(|byte| byte.is_ascii_hexdigit())
+        {
             return Err(NotAClusterId);
         }
         let mut id = [0; CLUSTER_ID_BYTES];
@@ -122,7 +126,10 @@ mod tests {
     fn a_header_that_is_no_id_is_refused() {
         let mut headers = MetadataMap::new();
         headers.insert(CLUSTER_ID_HEADER, MetadataValue::from_static("zz"));
-        assert_eq!(ClusterId([0; 16]).check(&headers).expect_err("no id").code, ErrorCode::WrongCluster);
+        assert_eq!(
+            ClusterId([0; 16]).check(&headers).expect_err("no id").code,
+            ErrorCode::WrongCluster
+        );
         assert!(ClusterId::from_bytes(&[0; 15]).is_err());
     }
 }

@@ -4,9 +4,12 @@
 use crate::v1;
 use bytes::Bytes;
 use dlog_core::filter::Selection;
-use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, PARTITIONS_PER_TOPIC_MAX, RECORDS_PER_BATCH_MAX};
+use dlog_core::limits::{
+    CONSUME_ANSWER_BYTES_MAX, PARTITIONS_PER_TOPIC_MAX, RECORDS_PER_BATCH_MAX,
+};
 use dlog_core::{
-    Acks, Codec, ErrorCode, ErrorDetail, Header, Offset, PartitionIndex, Record, Stage, TimestampMs, TopicId,
+    Acks, Codec, ErrorCode, ErrorDetail, Header, Offset, PartitionIndex, Record, Stage,
+    TimestampMs, TopicId,
 };
 use dlog_core::{TopicName, TopicNameError};
 use std::fmt;
@@ -90,7 +93,9 @@ impl Isolation {
         match v1::Isolation::try_from(number) {
             Ok(v1::Isolation::Unspecified | v1::Isolation::Committed) => Ok(Isolation::Committed),
             Ok(v1::Isolation::Uncommitted) => Ok(Isolation::Uncommitted),
-            Err(_) => Err(refused(format!("isolation {number} is unknown; use committed or uncommitted"))),
+            Err(_) => {
+                Err(refused(format!("isolation {number} is unknown; use committed or uncommitted")))
+            }
         }
     }
 }
@@ -175,7 +180,9 @@ impl TryFrom<Option<v1::TopicSelector>> for TopicRef {
     fn try_from(selector: Option<v1::TopicSelector>) -> Result<TopicRef, ErrorDetail> {
         use v1::topic_selector::By;
         match selector.and_then(|selector| selector.by) {
-            Some(By::Name(name)) => TopicName::new(&name).map(TopicRef::Name).map_err(|e| topic_name_error(&e)),
+            Some(By::Name(name)) => {
+                TopicName::new(&name).map(TopicRef::Name).map_err(|e| topic_name_error(&e))
+            }
             Some(By::Id(0)) | None => Err(refused("no topic is named; give its name or its id")),
             Some(By::Id(id)) => Ok(TopicRef::Id(TopicId(id))),
         }
@@ -211,7 +218,9 @@ impl TryFrom<v1::ProduceRequest> for ProduceInput {
         }
         if request.timeout_ms == 0 || request.timeout_ms > PRODUCE_TIMEOUT_MS_MAX {
             let given = request.timeout_ms;
-            return Err(refused(format!("timeout_ms is {given}, 1 to {PRODUCE_TIMEOUT_MS_MAX} are allowed")));
+            return Err(refused(format!(
+                "timeout_ms is {given}, 1 to {PRODUCE_TIMEOUT_MS_MAX} are allowed"
+            )));
         }
         Ok(ProduceInput {
             request_id: request.request_id,
@@ -229,16 +238,28 @@ impl ProduceOnceInput {
     ///
     /// # Errors
     /// `invalid_argument` or `invalid_topic_name`. The outcome is rejected.
-    pub fn from_request(request: v1::ProduceOnceRequest, now: TimestampMs) -> Result<ProduceOnceInput, ErrorDetail> {
+    pub fn from_request(
+        request: v1::ProduceOnceRequest,
+        now: TimestampMs,
+    ) -> Result<ProduceOnceInput, ErrorDetail> {
         let partition = request.partition.map(partition).transpose()?;
         let body = match (request.batch, request.records) {
-            (Some(_), records) if !records.is_empty() => return Err(refused("give a batch or records, not both")),
+            (Some(_), records) if !records.is_empty() => {
+                return Err(refused("give a batch or records, not both"));
+            }
             (Some(batch), _) if batch.is_empty() => return Err(refused("the batch is empty")),
-            (Some(_), _) if partition.is_none() => return Err(refused("a batch needs its partition given")),
+            (Some(_), _) if partition.is_none() => {
+                return Err(refused("a batch needs its partition given"));
+            }
             (Some(batch), _) => OnceBody::Batch(batch),
-            (None, records) if records.is_empty() => return Err(refused("the request has neither batch nor records")),
+            (None, records) if records.is_empty() => {
+                return Err(refused("the request has neither batch nor records"));
+            }
             (None, records) if records.len() > RECORDS_PER_BATCH_MAX as usize => {
-                return Err(refused(format!("{} records, at most {RECORDS_PER_BATCH_MAX} fit a batch", records.len())));
+                return Err(refused(format!(
+                    "{} records, at most {RECORDS_PER_BATCH_MAX} fit a batch",
+                    records.len()
+                )));
             }
             (None, records) => OnceBody::Records(
                 records.into_iter().map(|record| record_from_message(record, now)).collect(),
@@ -269,7 +290,8 @@ impl TryFrom<v1::ConsumeRequest> for ConsumeInput {
                 request.max_wait_ms
             )));
         }
-        let wait_ms = if request.max_wait_ms == 0 { CONSUME_WAIT_MS_DEFAULT } else { request.max_wait_ms };
+        let wait_ms =
+            if request.max_wait_ms == 0 { CONSUME_WAIT_MS_DEFAULT } else { request.max_wait_ms };
         let max_bytes = match request.max_bytes as usize {
             0 => CONSUME_ANSWER_BYTES_MAX,
             bytes => bytes.min(CONSUME_ANSWER_BYTES_MAX),
@@ -297,7 +319,8 @@ impl TryFrom<v1::ListOffsetsRequest> for ListOffsetsInput {
     type Error = ErrorDetail;
 
     fn try_from(request: v1::ListOffsetsRequest) -> Result<ListOffsetsInput, ErrorDetail> {
-        let mut partitions = request.partitions.into_iter().map(partition).collect::<Result<Vec<_>, _>>()?;
+        let mut partitions =
+            request.partitions.into_iter().map(partition).collect::<Result<Vec<_>, _>>()?;
         partitions.sort_unstable();
         partitions.dedup();
         Ok(ListOffsetsInput {
@@ -306,7 +329,10 @@ impl TryFrom<v1::ListOffsetsRequest> for ListOffsetsInput {
             local: request.local,
             at: request.at_timestamp_ms.map(TimestampMs),
             last_records: request.last_records,
-            count_below: request.count_below.map(|below| offset("count_below", below)).transpose()?,
+            count_below: request
+                .count_below
+                .map(|below| offset("count_below", below))
+                .transpose()?,
             linearizable: request.linearizable,
             isolation: Isolation::from_message(request.isolation)?,
         })
@@ -316,7 +342,11 @@ impl TryFrom<v1::ListOffsetsRequest> for ListOffsetsInput {
 /// Converts a message to a record. A record without a time stamp gets `now`. Sizes are checked when
 /// the record is encoded.
 pub fn record_from_message(record: v1::Record, now: TimestampMs) -> Record {
-    let headers = record.headers.into_iter().map(|header| Header { key: header.key, value: header.value }).collect();
+    let headers = record
+        .headers
+        .into_iter()
+        .map(|header| Header { key: header.key, value: header.value })
+        .collect();
     let timestamp = record.timestamp_ms.map_or(now, TimestampMs);
     Record { timestamp, key: record.key, value: record.value, headers }
 }
@@ -327,7 +357,9 @@ pub fn record_from_message(record: v1::Record, now: TimestampMs) -> Record {
 /// `invalid_argument` for a number that this version doesn't know.
 pub fn codec_from_message(number: i32) -> Result<Codec, ErrorDetail> {
     let known = u8::try_from(number).ok().and_then(Codec::from_number);
-    known.ok_or_else(|| refused(format!("codec {number} is unknown; use none, gzip, snappy, lz4 or zstd")))
+    known.ok_or_else(|| {
+        refused(format!("codec {number} is unknown; use none, gzip, snappy, lz4 or zstd"))
+    })
 }
 
 #[cfg(test)]

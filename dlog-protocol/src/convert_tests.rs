@@ -77,7 +77,12 @@ fn produce_once_takes_a_batch_or_records() {
         base(),
         v1::ProduceOnceRequest { batch: batch.clone(), ..base() },
         v1::ProduceOnceRequest { batch: Some(Bytes::new()), partition: Some(0), ..base() },
-        v1::ProduceOnceRequest { batch, partition: Some(0), records: vec![record.clone()], ..base() },
+        v1::ProduceOnceRequest {
+            batch,
+            partition: Some(0),
+            records: vec![record.clone()],
+            ..base()
+        },
         v1::ProduceOnceRequest { records: vec![record], codec: 5, ..base() },
     ];
     for request in wrong {
@@ -87,7 +92,8 @@ fn produce_once_takes_a_batch_or_records() {
 
 #[test]
 fn a_consume_request_is_checked_and_bounded() {
-    let base = || v1::ConsumeRequest { topic: topic("t"), from: 5, ..v1::ConsumeRequest::default() };
+    let base =
+        || v1::ConsumeRequest { topic: topic("t"), from: 5, ..v1::ConsumeRequest::default() };
     let input = ConsumeInput::try_from(base()).expect("valid");
     assert_eq!((input.from, input.until, input.follow), (Offset(5), None, false));
     assert_eq!(input.max_bytes, CONSUME_ANSWER_BYTES_MAX);
@@ -108,7 +114,11 @@ fn a_consume_request_is_checked_and_bounded() {
 
 #[test]
 fn list_offsets_sorts_its_partitions() {
-    let request = v1::ListOffsetsRequest { topic: topic("t"), partitions: vec![3, 1, 3], ..Default::default() };
+    let request = v1::ListOffsetsRequest {
+        topic: topic("t"),
+        partitions: vec![3, 1, 3],
+        ..Default::default()
+    };
     let input = ListOffsetsInput::try_from(request).expect("valid");
     assert_eq!(input.partitions, [PartitionIndex(1), PartitionIndex(3)]);
 }
@@ -126,8 +136,10 @@ fn acks_have_names_and_numbers() {
 /// Every service and message is in the descriptor that reflection shows.
 #[test]
 fn the_descriptor_has_every_service() {
-    let set = prost_types::FileDescriptorSet::decode(crate::FILE_DESCRIPTOR_SET).expect("own bytes");
-    let mut names: Vec<&str> = set.file.iter().flat_map(|file| &file.service).map(|service| service.name()).collect();
+    let set =
+        prost_types::FileDescriptorSet::decode(crate::FILE_DESCRIPTOR_SET).expect("own bytes");
+    let mut names: Vec<&str> =
+        set.file.iter().flat_map(|file| &file.service).map(|service| service.name()).collect();
     names.sort_unstable();
     let all = "Admin Cluster Copies DeadJobs Defaults DelayedJobs Groups Ids Jobs Kv LetterPeer Log Members Peer \
                QueuePeer Queues RecoveryPeer RelayPeer Replicas Security Transactions";
@@ -135,16 +147,27 @@ fn the_descriptor_has_every_service() {
 }
 
 fn any_record() -> impl Strategy<Value = Record> {
-    let field = || proptest::option::of(proptest::collection::vec(any::<u8>(), 0..20).prop_map(Bytes::from));
+    let field = || {
+        proptest::option::of(proptest::collection::vec(any::<u8>(), 0..20).prop_map(Bytes::from))
+    };
     let header = (".{0,9}", field()).prop_map(|(key, value)| Header { key, value });
-    (any::<i64>(), field(), field(), proptest::collection::vec(header, 0..4))
-        .prop_map(|(timestamp, key, value, headers)| Record { timestamp: TimestampMs(timestamp), key, value, headers })
+    (any::<i64>(), field(), field(), proptest::collection::vec(header, 0..4)).prop_map(
+        |(timestamp, key, value, headers)| Record {
+            timestamp: TimestampMs(timestamp),
+            key,
+            value,
+            headers,
+        },
+    )
 }
 
 #[test]
 fn acks_have_the_numbers_of_the_proto_file() {
-    for (acks, wire) in [(Acks::Quorum, v1::Acks::Quorum), (Acks::Leader, v1::Acks::Leader), (Acks::All, v1::Acks::All)]
-    {
+    for (acks, wire) in [
+        (Acks::Quorum, v1::Acks::Quorum),
+        (Acks::Leader, v1::Acks::Leader),
+        (Acks::All, v1::Acks::All),
+    ] {
         assert_eq!((acks.to_message(), Acks::from_message(wire.into())), (wire.into(), Ok(acks)));
     }
     assert_eq!(Acks::from_message(v1::Acks::Unspecified.into()), Ok(Acks::Quorum));

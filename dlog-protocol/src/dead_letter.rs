@@ -35,12 +35,17 @@ impl Origin {
     /// `None` if the record is no dead letter.
     pub fn of(record: &Record) -> Option<Origin> {
         let [topic, partition, offset, queue, deliveries, message] = NAMES.map(|name| {
-            let header = record.headers.iter().rfind(|header| header.key.strip_prefix(PREFIX) == Some(name))?;
+            let header = record
+                .headers
+                .iter()
+                .rfind(|header| header.key.strip_prefix(PREFIX) == Some(name))?;
             str::from_utf8(header.value.as_deref()?).ok()
         });
         let message = message?;
-        let is_marked = record.headers.iter().any(|header| header.key.strip_prefix(PREFIX) == Some(MISSING));
-        let is_empty = record.key.is_none() && record.value.is_none() && record.headers.len() == NAMES.len();
+        let is_marked =
+            record.headers.iter().any(|header| header.key.strip_prefix(PREFIX) == Some(MISSING));
+        let is_empty =
+            record.key.is_none() && record.value.is_none() && record.headers.len() == NAMES.len();
         let is_marked_by_text = is_empty && message.ends_with(NOT_COPIED);
         Some(Origin {
             topic: topic?.to_owned(),
@@ -56,9 +61,18 @@ impl Origin {
     /// Makes a record this job's dead letter. One that was sent back may have the headers of its last death.
     pub fn add_to(self, record: &mut Record) {
         let Origin { topic, partition, offset, queue, deliveries, message, has_record } = self;
-        let values = [topic, partition.to_string(), offset.to_string(), queue, deliveries.to_string(), message];
-        let header =
-            |(name, value): (&str, String)| Header { key: format!("{PREFIX}{name}"), value: Some(value.into()) };
+        let values = [
+            topic,
+            partition.to_string(),
+            offset.to_string(),
+            queue,
+            deliveries.to_string(),
+            message,
+        ];
+        let header = |(name, value): (&str, String)| Header {
+            key: format!("{PREFIX}{name}"),
+            value: Some(value.into()),
+        };
         strip(record);
         record.headers.extend(NAMES.into_iter().zip(values).map(header));
         if !has_record {
@@ -81,7 +95,8 @@ mod tests {
         let (topic, queue, message) = ("t".to_owned(), "q".to_owned(), message.to_owned());
         let job = Record { value: value.map(Into::into), ..Record::default() };
         let mut letter = job.clone();
-        Origin { topic, partition: 0, offset: 1, queue, deliveries: 2, message, has_record }.add_to(&mut letter);
+        Origin { topic, partition: 0, offset: 1, queue, deliveries: 2, message, has_record }
+            .add_to(&mut letter);
         let origin = Origin::of(&letter).expect("it is a letter");
         strip(&mut letter);
         assert_eq!(letter, job);

@@ -41,7 +41,8 @@ fn to_message(condition: &Condition) -> Option<v1::Condition> {
 
 fn from_message(message: &v1::Condition) -> Result<Condition, String> {
     let known = TESTS.into_iter().find(|(_, test)| i32::from(*test) == message.test);
-    let (test, _) = known.ok_or_else(|| format!("the test {} of a condition is unknown", message.test))?;
+    let (test, _) =
+        known.ok_or_else(|| format!("the test {} of a condition is unknown", message.test))?;
     Condition::new(test, &message.name, &message.operand[..]).map_err(|error| error.to_string())
 }
 
@@ -51,7 +52,8 @@ pub(crate) fn selection(request: &v1::ConsumeRequest) -> Result<Selection, Strin
     let conditions = request.conditions.iter().take(FILTER_CONDITIONS_MAX + 1);
     let conditions = conditions.map(from_message).collect::<Result<Vec<_>, _>>()?;
     let mut selection = Selection::new(Filter::new(conditions).map_err(|error| error.to_string())?);
-    (selection.omits_values, selection.is_offsets_only) = (request.omit_values, request.offsets_only);
+    (selection.omits_values, selection.is_offsets_only) =
+        (request.omit_values, request.offsets_only);
     Ok(selection)
 }
 
@@ -77,13 +79,20 @@ mod tests {
     #[test]
     fn a_selection_that_a_node_would_refuse_is_not_sent() {
         assert!(!received(vec![Condition::key_equals([7; 1024])]).is_everything());
-        assert!(received(vec![Condition::key_prefix("a"), Condition::key_equals([7; 1025])]).is_everything());
+        assert!(
+            received(vec![Condition::key_prefix("a"), Condition::key_equals([7; 1025])])
+                .is_everything()
+        );
     }
 
     #[test]
     fn invalid_conditions_are_refused() {
         let one = |test, name: &str, operand: &[u8]| {
-            vec![v1::Condition { test, name: name.to_owned(), operand: Bytes::copy_from_slice(operand) }]
+            vec![v1::Condition {
+                test,
+                name: name.to_owned(),
+                operand: Bytes::copy_from_slice(operand),
+            }]
         };
         for (conditions, reason) in [
             (one(0, "", b"a"), "unknown"),
@@ -95,7 +104,8 @@ mod tests {
             (one(1, "", &[7; 1025]), "1025 bytes"),
             (vec![one(1, "", b"a").remove(0); 17], "at most 16"),
         ] {
-            let error = selection(&v1::ConsumeRequest { conditions, ..Default::default() }).expect_err(reason);
+            let error = selection(&v1::ConsumeRequest { conditions, ..Default::default() })
+                .expect_err(reason);
             assert!(error.contains(reason), "{error}");
         }
     }

@@ -50,7 +50,8 @@ pub fn is_filler(header: &BatchHeader) -> bool {
 /// The number of records that these batches have at `from` or later.
 pub fn records_from(batches: &[Bytes], from: Offset) -> u64 {
     let headers = batches.iter().filter_map(|batch| BatchHeader::decode(batch).ok());
-    let records = |header: BatchHeader| header.next_offset().0.saturating_sub(header.base_offset.max(from).0);
+    let records =
+        |header: BatchHeader| header.next_offset().0.saturating_sub(header.base_offset.max(from).0);
     headers.filter(|header| !is_filler(header)).map(records).sum()
 }
 
@@ -84,6 +85,9 @@ mod tests {
         };
         let (filler, _) = fillers(Offset(3)..Offset(10)).next().expect("one");
         let batches = [three_at(0), filler, three_at(10), three_at(50)];
-        assert_eq!([0, 2, 5, 11, 53].map(|from| records_from(&batches, Offset(from))), [9, 7, 6, 5, 0]);
+        assert_eq!(
+            [0, 2, 5, 11, 53].map(|from| records_from(&batches, Offset(from))),
+            [9, 7, 6, 5, 0]
+        );
     }
 }

@@ -33,12 +33,15 @@ pub mod wire;
 mod released_tests;
 
 pub use cluster_id::ClusterId;
-pub use convert::{ConsumeInput, Isolation, ListOffsetsInput, OnceBody, ProduceInput, ProduceOnceInput, TopicRef};
+pub use convert::{
+    ConsumeInput, Isolation, ListOffsetsInput, OnceBody, ProduceInput, ProduceOnceInput, TopicRef,
+};
 pub use dlog_core::Acks;
 
 /// The compiled .proto files, for gRPC reflection and for programs that read the protocol at run
 /// time.
-pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/dlog_descriptor.bin"));
+pub const FILE_DESCRIPTOR_SET: &[u8] =
+    include_bytes!(concat!(env!("OUT_DIR"), "/dlog_descriptor.bin"));
 
 /// Makes a message that is `non_exhaustive`. Other fields have their defaults.
 #[macro_export]

@@ -26,7 +26,8 @@ const NAMES_MAX: usize = 1024;
 /// How long a connection to one of a host's addresses may take before the next is tried beside it.
 const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
-static NAMES: LazyLock<Names> = LazyLock::new(|| Names::new(|host| Ok((host, 0).to_socket_addrs()?.collect())));
+static NAMES: LazyLock<Names> =
+    LazyLock::new(|| Names::new(|host| Ok((host, 0).to_socket_addrs()?.collect())));
 
 /// Connects to `HOST:PORT`, without Nagle's delay.
 ///
@@ -50,8 +51,9 @@ pub async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
         return Ok(vec![literal]);
     }
     let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
-    let (host, port) =
-        parts.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "the address is no HOST:PORT"))?;
+    let (host, port) = parts.ok_or_else(|| {
+        io::Error::new(io::ErrorKind::InvalidInput, "the address is no HOST:PORT")
+    })?;
     let mut addresses = NAMES.look_up(host).await?;
     addresses.iter_mut().for_each(|address| address.set_port(port));
     Ok(addresses)
@@ -118,13 +120,16 @@ struct State {
 impl State {
     fn trouble(&self) -> Option<String> {
         let took = self.running_since.map_or(self.took, |since| since.elapsed().max(self.took));
-        let slow = (took >= SLOW).then(|| format!("its lookup takes {:.1} s or more", took.as_secs_f64()));
+        let slow =
+            (took >= SLOW).then(|| format!("its lookup takes {:.1} s or more", took.as_secs_f64()));
         self.error.as_ref().map(|error| format!("its lookup fails: {error}")).or(slow)
     }
 }
 
 impl Names {
-    fn new(resolver: impl Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync + 'static) -> Names {
+    fn new(
+        resolver: impl Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync + 'static,
+    ) -> Names {
         Names { resolver: Arc::new(resolver), all: Mutex::default() }
     }
 
@@ -147,7 +152,8 @@ impl Names {
     fn want(&self, host: &str) -> watch::Receiver<State> {
         let mut all = self.all();
         if all.len() >= NAMES_MAX && !all.contains_key(host) {
-            let oldest = all.iter().min_by_key(|(_, name)| name.wanted).map(|(host, _)| host.clone());
+            let oldest =
+                all.iter().min_by_key(|(_, name)| name.wanted).map(|(host, _)| host.clone());
             all.remove(&oldest.unwrap_or_default());
         }
         let new = || Name { wanted: Instant::now(), state: watch::Sender::default() };
@@ -166,7 +172,10 @@ impl Names {
         state.send_modify(|state| state.running_since = Some(began));
         let end = move |state: &mut State, found: io::Result<Vec<SocketAddr>>| {
             (state.running_since, state.took) = (None, began.elapsed());
-            state.error = found.map(|addresses| state.addresses = addresses).err().map(|error| error.to_string());
+            state.error = found
+                .map(|addresses| state.addresses = addresses)
+                .err()
+                .map(|error| error.to_string());
         };
         let resolver = Arc::clone(&self.resolver);
         let host = host.to_owned();
@@ -175,7 +184,9 @@ impl Names {
             let found = resolver(&host);
             shared.send_modify(|state| end(state, found));
         };
-        if let Err(error) = std::thread::Builder::new().name("dlog-lookup".to_owned()).spawn(look_up) {
+        if let Err(error) =
+            std::thread::Builder::new().name("dlog-lookup".to_owned()).spawn(look_up)
+        {
             state.send_modify(|state| end(state, Err(error)));
         }
     }
@@ -186,7 +197,11 @@ impl Names {
             self.begin(host, &name.state);
             Some((host.clone(), trouble))
         };
-        self.all().iter().filter(|(_, name)| name.wanted.elapsed() < WANTED_FOR).filter_map(trouble).collect()
+        self.all()
+            .iter()
+            .filter(|(_, name)| name.wanted.elapsed() < WANTED_FOR)
+            .filter_map(trouble)
+            .collect()
     }
 
     fn all(&self) -> MutexGuard<'_, BTreeMap<String, Name>> {
@@ -209,7 +224,9 @@ mod tests {
     fn names() -> (Names, mpsc::Sender<Answer>) {
         let (answer, answers) = mpsc::channel();
         let answers = Mutex::new(answers);
-        let resolver = move |_: &str| answers.try_lock().expect("one at a time").recv().map_err(io::Error::other)?;
+        let resolver = move |_: &str| {
+            answers.try_lock().expect("one at a time").recv().map_err(io::Error::other)?
+        };
         (Names::new(resolver), answer)
     }
 
@@ -235,7 +252,10 @@ mod tests {
     async fn a_failure_is_reported_and_keeps_the_last_address() {
         let (names, answers) = names();
         answers.send(Err(io::Error::other("no such name"))).expect("the resolver exists");
-        assert_eq!(names.look_up("n2").await.expect_err("nothing is known").to_string(), "no such name");
+        assert_eq!(
+            names.look_up("n2").await.expect_err("nothing is known").to_string(),
+            "no such name"
+        );
         finish(&names, &answers, Ok(at(1))).await;
         finish(&names, &answers, Err(io::Error::other("no server"))).await;
         assert_eq!(names.troubles(), [("n2".to_owned(), "its lookup fails: no server".to_owned())]);
@@ -247,7 +267,10 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let open = listener.local_addr().expect("bound");
         let closed = SocketAddr::from(([127, 0, 0, 2], open.port()));
-        assert_eq!(connect_to_any(&[closed, open]).await.and_then(|stream| stream.peer_addr()).ok(), Some(open));
+        assert_eq!(
+            connect_to_any(&[closed, open]).await.and_then(|stream| stream.peer_addr()).ok(),
+            Some(open)
+        );
         let refused = connect_to_any(&[closed, closed]).await.expect_err("nobody listens");
         assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
     }

@@ -29,7 +29,10 @@ pub const BEAT_INTERVAL: Duration = Duration::from_millis(500);
 /// A connection on which nothing arrives for this time counts as broken. Opening a new one is
 /// faster than waiting until TCP recovers.
 pub const SILENCE_MAX: Duration = Duration::from_secs(3);
-const _: () = assert!(SILENCE_MAX.as_millis() >= 4 * BEAT_INTERVAL.as_millis(), "one late beat is no silence");
+const _: () = assert!(
+    SILENCE_MAX.as_millis() >= 4 * BEAT_INTERVAL.as_millis(),
+    "one late beat is no silence"
+);
 
 /// How long the closing side waits for the other side to notice.
 const LINGER: Duration = Duration::from_millis(500);
@@ -136,7 +139,10 @@ impl<W: AsyncWrite + Unpin> MessageWriter<W> {
     }
 }
 
-async fn write_all(stream: &mut (impl AsyncWrite + Unpin), mut slices: &mut [IoSlice<'_>]) -> io::Result<()> {
+async fn write_all(
+    stream: &mut (impl AsyncWrite + Unpin),
+    mut slices: &mut [IoSlice<'_>],
+) -> io::Result<()> {
     while !slices.is_empty() {
         match stream.write_vectored(slices).await? {
             0 => return Err(io::ErrorKind::WriteZero.into()),
@@ -169,7 +175,14 @@ impl<R: AsyncRead + Unpin> MessageReader<R> {
     pub fn new(stream: R) -> MessageReader<R> {
         let silence_max = SILENCE_MAX;
         let silence = Box::pin(sleep(SILENCE_MAX));
-        MessageReader { stream, buffer: BytesMut::new(), is_for_one: false, silence_max, silence, count: 0 }
+        MessageReader {
+            stream,
+            buffer: BytesMut::new(),
+            is_for_one: false,
+            silence_max,
+            silence,
+            count: 0,
+        }
     }
 
     /// The bytes that have arrived since the last call.
@@ -196,7 +209,11 @@ impl<R: AsyncRead + Unpin> MessageReader<R> {
             if let Some(length) = self.buffer.first_chunk() {
                 let bytes = u32::from_be_bytes(*length) as usize;
                 let fits = bytes <= GRPC_MESSAGE_BYTES_MAX;
-                return if fits { Ok(Some(bytes)) } else { Err(too_large(io::ErrorKind::InvalidData, bytes)) };
+                return if fits {
+                    Ok(Some(bytes))
+                } else {
+                    Err(too_large(io::ErrorKind::InvalidData, bytes))
+                };
             }
             self.make_room(READ_AHEAD_BYTES);
             if !self.read().await? {

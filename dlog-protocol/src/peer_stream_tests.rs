@@ -11,8 +11,13 @@ fn runtime() -> Runtime {
 }
 
 fn bundle(payload: &[u8]) -> PeerBundle {
-    let entries =
-        vec![RaftEntry { term: 1, index: 2, kind: 1, payload: Bytes::copy_from_slice(payload), base_offset: None }];
+    let entries = vec![RaftEntry {
+        term: 1,
+        index: 2,
+        kind: 1,
+        payload: Bytes::copy_from_slice(payload),
+        base_offset: None,
+    }];
     let message = RaftMessage { log: 7, entries, ..RaftMessage::default() };
     PeerBundle { messages: vec![message], ..PeerBundle::default() }
 }
@@ -72,10 +77,12 @@ fn an_empty_message_is_one() {
 fn too_much_is_neither_sent_nor_read() {
     runtime().block_on(async {
         let (mut writer, _reader) = pair(64);
-        let error = writer.send(&bundle(&vec![0; GRPC_MESSAGE_BYTES_MAX])).await.expect_err("too large");
+        let error =
+            writer.send(&bundle(&vec![0; GRPC_MESSAGE_BYTES_MAX])).await.expect_err("too large");
         assert_eq!(error.kind(), io::ErrorKind::InvalidInput);
         let length = (GRPC_MESSAGE_BYTES_MAX as u32 + 1).to_be_bytes();
-        let error = MessageReader::new(&length[..]).next::<PeerBundle>().await.expect_err("too large");
+        let error =
+            MessageReader::new(&length[..]).next::<PeerBundle>().await.expect_err("too large");
         assert_eq!(error.kind(), io::ErrorKind::InvalidData);
     });
 }
@@ -84,7 +91,8 @@ fn too_much_is_neither_sent_nor_read() {
 fn silence_ends_a_connection() {
     runtime().block_on(async {
         let (near, far) = tokio::io::duplex(1024);
-        let mut reader = MessageReader { silence_max: Duration::from_millis(5), ..MessageReader::new(far) };
+        let mut reader =
+            MessageReader { silence_max: Duration::from_millis(5), ..MessageReader::new(far) };
         let error = reader.next::<PeerBundle>().await.expect_err("nothing comes");
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
         drop(near);
@@ -94,7 +102,10 @@ fn silence_ends_a_connection() {
 #[test]
 fn a_message_that_breaks_off_is_no_end() {
     runtime().block_on(async {
-        let error = MessageReader::new(&[0, 0, 0, 9, 1][..]).next::<PeerBundle>().await.expect_err("cut off");
+        let error = MessageReader::new(&[0, 0, 0, 9, 1][..])
+            .next::<PeerBundle>()
+            .await
+            .expect_err("cut off");
         assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
     });
 }
@@ -103,7 +114,8 @@ fn a_message_that_breaks_off_is_no_end() {
 fn a_long_message_has_its_buffer_to_itself() {
     runtime().block_on(async {
         let (mut writer, mut reader) = pair(1 << 20);
-        let sent = [10, 100_000, 10, 50_000, READ_AHEAD_BYTES, 10].map(|bytes| bundle(&vec![7; bytes]));
+        let sent =
+            [10, 100_000, 10, 50_000, READ_AHEAD_BYTES, 10].map(|bytes| bundle(&vec![7; bytes]));
         for bundle in &sent {
             writer.send(bundle).await.expect("room");
         }

@@ -3,7 +3,9 @@
 
 use prost::Message;
 use prost_types::field_descriptor_proto::{Label, Type};
-use prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorSet, ServiceDescriptorProto};
+use prost_types::{
+    DescriptorProto, EnumDescriptorProto, FileDescriptorSet, ServiceDescriptorProto,
+};
 use std::collections::BTreeSet;
 
 /// A line for each field, value and method, as [`listing`] writes them.
@@ -40,7 +42,10 @@ fn fields(scope: &str, message: &DescriptorProto, lines: &mut BTreeSet<String>) 
 
 fn values(scope: &str, found: &EnumDescriptorProto, lines: &mut BTreeSet<String>) {
     lines.extend(
-        found.value.iter().map(|value| format!("{scope}.{}.{} = {}", found.name(), value.name(), value.number())),
+        found
+            .value
+            .iter()
+            .map(|value| format!("{scope}.{}.{} = {}", found.name(), value.name(), value.number())),
     );
 }
 

@@ -75,7 +75,13 @@ impl Mechanism {
     pub fn salted(self, password: &[u8], salt: &[u8], iterations: u32) -> Vec<u8> {
         let mut salted = vec![0; self.hash_bytes()];
         let iterations = NonZeroU32::new(iterations);
-        pbkdf2::derive(self.algorithms().1, iterations.unwrap_or(NonZeroU32::MIN), salt, password, &mut salted);
+        pbkdf2::derive(
+            self.algorithms().1,
+            iterations.unwrap_or(NonZeroU32::MIN),
+            salt,
+            password,
+            &mut salted,
+        );
         salted
     }
 

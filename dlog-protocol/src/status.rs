@@ -17,9 +17,10 @@ const NO_RPC_STATUS: [u8; 3] = [0x1a, 1, 7];
 pub const fn grpc_code(code: ErrorCode) -> Code {
     match code {
         ErrorCode::Internal => Code::Internal,
-        ErrorCode::UnknownTopic | ErrorCode::UnknownPartition | ErrorCode::UnknownNode | ErrorCode::UnknownGroup => {
-            Code::NotFound
-        }
+        ErrorCode::UnknownTopic
+        | ErrorCode::UnknownPartition
+        | ErrorCode::UnknownNode
+        | ErrorCode::UnknownGroup => Code::NotFound,
         ErrorCode::TopicExists => Code::AlreadyExists,
         ErrorCode::InvalidTopicName
         | ErrorCode::InvalidArgument
@@ -51,13 +52,17 @@ pub const fn grpc_code(code: ErrorCode) -> Code {
 /// The error for a bare gRPC code, which comes from the transport, a proxy or a newer version.
 const fn error_code(code: Code) -> ErrorCode {
     match code {
-        Code::NotFound | Code::InvalidArgument | Code::AlreadyExists | Code::FailedPrecondition | Code::OutOfRange => {
-            ErrorCode::InvalidArgument
-        }
+        Code::NotFound
+        | Code::InvalidArgument
+        | Code::AlreadyExists
+        | Code::FailedPrecondition
+        | Code::OutOfRange => ErrorCode::InvalidArgument,
         Code::ResourceExhausted => ErrorCode::Overloaded,
         Code::DeadlineExceeded => ErrorCode::Timeout,
         // A broken connection can cause any of these codes.
-        Code::Unavailable | Code::Aborted | Code::Cancelled | Code::Unknown | Code::Internal => ErrorCode::Unavailable,
+        Code::Unavailable | Code::Aborted | Code::Cancelled | Code::Unknown | Code::Internal => {
+            ErrorCode::Unavailable
+        }
         Code::DataLoss => ErrorCode::CorruptData,
         Code::Unimplemented => ErrorCode::Unsupported,
         Code::PermissionDenied => ErrorCode::PermissionDenied,
@@ -186,7 +191,13 @@ mod tests {
             proptest::option::of(proptest::sample::select(ErrorReason::ALL)),
         );
         (codes, stages, outcomes, ".{0,200}", hints).prop_map(
-            |(code, stage, outcome, message, (leader, leader_address, retry_after_ms, node, reason))| ErrorDetail {
+            |(
+                code,
+                stage,
+                outcome,
+                message,
+                (leader, leader_address, retry_after_ms, node, reason),
+            )| ErrorDetail {
                 reason,
                 leader: leader.map(NodeId),
                 leader_address,
@@ -213,9 +224,14 @@ mod tests {
         for &code in ErrorCode::ALL {
             for &stage in Stage::ALL {
                 let status = to_status(&ErrorDetail::rejected(code, stage, "text"));
-                RpcStatus::decode(status.details()).expect_err("a grpc-go client would go by its code");
-                let detail = v1::ErrorDetail::decode(status.details()).expect("dlog's own readers take it");
-                assert_eq!((detail.code, detail.stage.as_str()), (u32::from(code.number()), stage.name()));
+                RpcStatus::decode(status.details())
+                    .expect_err("a grpc-go client would go by its code");
+                let detail =
+                    v1::ErrorDetail::decode(status.details()).expect("dlog's own readers take it");
+                assert_eq!(
+                    (detail.code, detail.stage.as_str()),
+                    (u32::from(code.number()), stage.name())
+                );
             }
         }
     }
@@ -284,14 +300,18 @@ mod tests {
     /// Peers take 8 KiB of trailers in all by default.
     #[test]
     fn the_longest_error_fits_into_trailers() {
-        let mut error =
-            ErrorDetail::rejected(ErrorCode::Internal, Stage::Service, "\n".repeat(ERROR_MESSAGE_BYTES_MAX));
+        let mut error = ErrorDetail::rejected(
+            ErrorCode::Internal,
+            Stage::Service,
+            "\n".repeat(ERROR_MESSAGE_BYTES_MAX),
+        );
         error.leader = Some(NodeId(u32::MAX));
         error.leader_address = Some("a".repeat(ADDRESS_BYTES_MAX));
         error.node = Some("n".repeat(NODE_NAME_BYTES_MAX));
         let mut headers = tonic::codegen::http::HeaderMap::new();
         to_status(&error).add_header(&mut headers).expect("a valid header");
-        let bytes: usize = headers.iter().map(|(name, value)| name.as_str().len() + value.len() + 32).sum();
+        let bytes: usize =
+            headers.iter().map(|(name, value)| name.as_str().len() + value.len() + 32).sum();
         assert!(bytes < 8 * 1024, "{bytes}");
     }
 }

@@ -10,8 +10,11 @@ use dlog_core::table::Condition;
 impl KeyEntry {
     /// The entry that a record puts. That of a tombstone has an empty value.
     pub fn of_record(key: Bytes, OffsetRecord { offset, record }: OffsetRecord) -> KeyEntry {
-        let headers =
-            record.headers.into_iter().map(|header| Header { key: header.key, value: header.value }).collect();
+        let headers = record
+            .headers
+            .into_iter()
+            .map(|header| Header { key: header.key, value: header.value })
+            .collect();
         KeyEntry {
             key,
             value: record.value.unwrap_or_default(),

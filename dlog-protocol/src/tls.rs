@@ -82,7 +82,8 @@ fn with_own(
     own: Option<(&[u8], &[u8])>,
 ) -> Result<ClientConfig, TlsError> {
     let Some((certificate, key)) = own else { return Ok(config.with_no_client_auth()) };
-    let config = config.with_client_auth_cert(certificates("the certificate", certificate)?, private_key(key)?);
+    let config = config
+        .with_client_auth_cert(certificates("the certificate", certificate)?, private_key(key)?);
     config.map_err(|error| refused("the certificate and its key", &error))
 }
 
@@ -99,7 +100,9 @@ pub struct TlsClient {
 /// Equal clients make the same connections.
 impl PartialEq for TlsClient {
     fn eq(&self, other: &TlsClient) -> bool {
-        Arc::ptr_eq(&self.config, &other.config) && self.falls_back == other.falls_back && self.revoked == other.revoked
+        Arc::ptr_eq(&self.config, &other.config)
+            && self.falls_back == other.falls_back
+            && self.revoked == other.revoked
     }
 }
 
@@ -156,7 +159,10 @@ impl TlsClient {
             Ok(stream) => {
                 let wire = Wire::Tls(Box::new(stream.into()));
                 if wire.chain().is_some_and(|chain| chain.is_among(&self.revoked)) {
-                    Err(io::Error::new(io::ErrorKind::InvalidData, format!("the certificate of {address} is revoked")))
+                    Err(io::Error::new(
+                        io::ErrorKind::InvalidData,
+                        format!("the certificate of {address} is revoked"),
+                    ))
                 } else {
                     Ok(wire)
                 }
@@ -179,13 +185,19 @@ fn explained(address: &str, error: &io::Error) -> io::Error {
             )
         }
         Some(rustls::Error::InvalidCertificate(
-            dates @ (CertificateError::ExpiredContext { .. } | CertificateError::NotValidYetContext { .. }),
+            dates @ (CertificateError::ExpiredContext { .. }
+            | CertificateError::NotValidYetContext { .. }),
         )) => format!("{address}: {dates}; compare `date -u` with `dlog cert show {address}`"),
         Some(refusal @ rustls::Error::InvalidCertificate(_)) => {
-            format!("the certificate of {address} isn't valid for a dlog node: {}", in_words(refusal))
+            format!(
+                "the certificate of {address} isn't valid for a dlog node: {}",
+                in_words(refusal)
+            )
         }
         _ if knows_no_tls(error) => {
-            format!("{address} answers without TLS or hangs up: it runs without --certs, or too many connect at once")
+            format!(
+                "{address} answers without TLS or hangs up: it runs without --certs, or too many connect at once"
+            )
         }
         _ => format!("{address}: {error}"),
     };
@@ -224,7 +236,11 @@ async fn accepted(address: &str, timeout: Duration) -> io::Result<tokio::net::Tc
 ///
 /// # Errors
 /// As [`TlsClient::connect`].
-pub async fn open(address: &str, tls: Option<&TlsClient>, accept_timeout: Duration) -> io::Result<Wire> {
+pub async fn open(
+    address: &str,
+    tls: Option<&TlsClient>,
+    accept_timeout: Duration,
+) -> io::Result<Wire> {
     match tls {
         Some(tls) => tls.connect_within(address, accept_timeout).await,
         None => accepted(address, accept_timeout).await.map(Wire::Plain),
@@ -257,7 +273,8 @@ impl Service<Uri> for Connector {
         let tls = self.tls.clone();
         let accept_timeout = self.accept_timeout;
         Box::pin(async move {
-            let address = format!("{}:{}", uri.host().unwrap_or_default(), uri.port_u16().unwrap_or(80));
+            let address =
+                format!("{}:{}", uri.host().unwrap_or_default(), uri.port_u16().unwrap_or(80));
             open(&address, tls.as_ref(), accept_timeout).await.map(TokioIo::new)
         })
     }
@@ -272,7 +289,10 @@ pub fn connect_lazy(endpoint: &Endpoint, tls: Option<&TlsClient>) -> Channel {
 ///
 /// # Errors
 /// Those of the connection.
-pub async fn connect(endpoint: &Endpoint, tls: Option<&TlsClient>) -> Result<Channel, tonic::transport::Error> {
+pub async fn connect(
+    endpoint: &Endpoint,
+    tls: Option<&TlsClient>,
+) -> Result<Channel, tonic::transport::Error> {
     endpoint.connect_with_connector(Connector::new(tls, Duration::MAX)).await
 }
 
@@ -305,10 +325,17 @@ impl TlsServer {
     ///
     /// # Errors
     /// If the certificate or the key can't be read, or they don't belong together.
-    pub fn new(ca: &[u8], certificate: &[u8], key: &[u8], callers: Callers) -> Result<TlsServer, TlsError> {
+    pub fn new(
+        ca: &[u8],
+        certificate: &[u8],
+        key: &[u8],
+        callers: Callers,
+    ) -> Result<TlsServer, TlsError> {
         let chain = certificates("the certificate", certificate)?;
-        let verifier = WebPkiClientVerifier::builder_with_provider(roots(ca)?, provider()).allow_unauthenticated();
-        let verifier = verifier.build().map_err(|error| TlsError::new("the CA's certificate", error))?;
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots(ca)?, provider())
+            .allow_unauthenticated();
+        let verifier =
+            verifier.build().map_err(|error| TlsError::new("the CA's certificate", error))?;
         let (versions, protocols): (&[_], &[&[u8]]) = match callers {
             Callers::Clients => (&[&TLS13, &TLS12], &[b"h2", b"http/1.1"]),
             Callers::Nodes => (&[&TLS13], &[b"h2"]),
@@ -316,7 +343,9 @@ impl TlsServer {
         let config = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(versions)
             .map_err(|error| TlsError::new("TLS", error))?;
-        let config = config.with_client_cert_verifier(Arc::clone(&verifier)).with_single_cert(chain, private_key(key)?);
+        let config = config
+            .with_client_cert_verifier(Arc::clone(&verifier))
+            .with_single_cert(chain, private_key(key)?);
         let mut config = config.map_err(|error| refused("the certificate and its key", &error))?;
         config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
         config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -329,10 +358,17 @@ impl TlsServer {
     ///
     /// # Errors
     /// As [`TlsServer::new`].
-    pub fn with_web(self, own: Chain, certificate: &[u8], key: &[u8]) -> Result<TlsServer, TlsError> {
-        let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13, &TLS12]);
+    pub fn with_web(
+        self,
+        own: Chain,
+        certificate: &[u8],
+        key: &[u8],
+    ) -> Result<TlsServer, TlsError> {
+        let config = ServerConfig::builder_with_provider(provider())
+            .with_protocol_versions(&[&TLS13, &TLS12]);
         let config = config.map_err(|error| TlsError::new("TLS", error))?.with_no_client_auth();
-        let config = config.with_single_cert(certificates("the certificate", certificate)?, private_key(key)?);
+        let config = config
+            .with_single_cert(certificates("the certificate", certificate)?, private_key(key)?);
         let mut config = config.map_err(|error| refused("the certificate and its key", &error))?;
         config.alpn_protocols.clone_from(&self.config.alpn_protocols);
         config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -371,7 +407,9 @@ impl TlsServer {
 pub async fn shown_by(address: &str) -> io::Result<Chain> {
     let config = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]);
     let config = config.map_err(io::Error::other)?.dangerous();
-    let config = config.with_custom_certificate_verifier(Arc::new(foreign::AnyName(None))).with_no_client_auth();
+    let config = config
+        .with_custom_certificate_verifier(Arc::new(foreign::AnyName(None)))
+        .with_no_client_auth();
     let name = ServerName::try_from(NODE_NAME).expect("a valid name");
     let stream = names::connect(address).await?;
     let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;

@@ -100,8 +100,9 @@ pub(crate) fn random_text(length: usize) -> String {
 }
 
 fn checksum(text: &str) -> String {
-    let rests =
-        std::iter::successors(Some(crc32c::crc32c(text.as_bytes()) as usize), |rest| Some(rest / ALPHABET.len()));
+    let rests = std::iter::successors(Some(crc32c::crc32c(text.as_bytes()) as usize), |rest| {
+        Some(rest / ALPHABET.len())
+    });
     rests.take(CHECKSUM_BYTES).map(|rest| char::from(ALPHABET[rest % ALPHABET.len()])).collect()
 }
 
@@ -139,15 +140,21 @@ mod tests {
     fn a_token_survives_its_header_and_is_never_printed() {
         let (token, mut headers) = (Token::draw(), MetadataMap::new());
         token.attach(&mut headers);
-        let back = Token::from_header(headers.get("authorization").expect("set").as_bytes()).expect("a token");
-        assert!(back.has_hash(&token.hash()) && !back.has_hash(&Token::draw().hash()) && !back.has_hash(&[]));
+        let back = Token::from_header(headers.get("authorization").expect("set").as_bytes())
+            .expect("a token");
+        assert!(
+            back.has_hash(&token.hash())
+                && !back.has_hash(&Token::draw().hash())
+                && !back.has_hash(&[])
+        );
         assert!(!format!("{token:?} {headers:?}").contains(&token.reveal()[16..30]));
     }
 
     #[test]
     fn a_bad_copy_is_told_as_one() {
         let token = Token::draw();
-        let (text, why) = (token.reveal(), |text: &str| text.parse::<Token>().expect_err("no token"));
+        let (text, why) =
+            (token.reveal(), |text: &str| text.parse::<Token>().expect_err("no token"));
         assert_eq!(why(&text[..43]).to_string(), "this is not a whole token (43 of 65 characters)");
         assert_eq!(why("password"), NotAToken::Other);
         assert_eq!(why(&format!("{}_{}", &text[..30], &text[31..])), NotAToken::Checksum);

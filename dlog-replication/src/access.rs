@@ -104,7 +104,10 @@ impl Access {
     pub fn quota(&self, user: &str) -> Quota {
         let own = self.users.get(user).copied().unwrap_or_default();
         let or = |own, default| if own > 0 { own } else { default };
-        Quota { produce: or(own.produce, self.head.quota.produce), consume: or(own.consume, self.head.quota.consume) }
+        Quota {
+            produce: or(own.produce, self.head.quota.produce),
+            consume: or(own.consume, self.head.quota.consume),
+        }
     }
 
     /// The token with this id, even if it has expired.
@@ -156,14 +159,18 @@ impl Access {
         let owns = matches!(resource, Resource::Group | Resource::TransactionalId)
             && Access::owns_names(user)
             && name.strip_prefix(user).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
-        let granted = |user| self.rights.get(user).is_some_and(|rights| rights.allows(operation, resource, name));
+        let granted = |user| {
+            self.rights.get(user).is_some_and(|rights| rights.allows(operation, resource, name))
+        };
         owns || granted(user) || granted(EVERY_USER)
     }
 
     /// Whether a client without a login may do this, as [`ANONYMOUS`]. What was meant for users with a
     /// login doesn't count: the grants of [`EVERY_USER`], the names that a user owns, and any role.
     pub fn allows_anonymous(&self, operation: Operation, resource: Resource, name: &str) -> bool {
-        self.rights.get(ANONYMOUS).is_some_and(|rights| rights.allows_without_role(operation, resource, name))
+        self.rights
+            .get(ANONYMOUS)
+            .is_some_and(|rights| rights.allows_without_role(operation, resource, name))
     }
 
     /// Whether a user is a viewer, an operator or an admin.
@@ -192,21 +199,32 @@ impl Access {
         if self.head != Head::default() {
             changes.put(AccessKey::Head, &self.head);
         }
-        self.users.iter().for_each(|(name, quota)| changes.put(AccessKey::User(name.clone()), quota));
+        self.users
+            .iter()
+            .for_each(|(name, quota)| changes.put(AccessKey::User(name.clone()), quota));
         self.tokens.iter().for_each(|(id, token)| changes.put(AccessKey::Token(id.clone()), token));
-        self.passwords.iter().for_each(|(name, password)| changes.put(AccessKey::Password(name.clone()), password));
+        self.passwords
+            .iter()
+            .for_each(|(name, password)| changes.put(AccessKey::Password(name.clone()), password));
         if !self.decoy_key.0.is_empty() {
             changes.put(AccessKey::DecoyKey, &self.decoy_key);
         }
         self.grants().for_each(|grant| changes.put(AccessKey::Grant(grant), &()));
-        self.revoked.iter().for_each(|fingerprint| changes.put(AccessKey::Revoked(*fingerprint), &()));
+        self.revoked
+            .iter()
+            .for_each(|fingerprint| changes.put(AccessKey::Revoked(*fingerprint), &()));
     }
 
     pub(crate) fn check(&self) -> Result<(), String> {
         let granted = self.rights.keys().filter(|user| *user != EVERY_USER);
-        let with_login = self.tokens().map(|token| &token.user).chain(self.passwords.keys().map(|name| &name.user));
+        let with_login = self
+            .tokens()
+            .map(|token| &token.user)
+            .chain(self.passwords.keys().map(|name| &name.user));
         match with_login.chain(granted).find(|user| !self.has_user(user)) {
-            Some(user) => Err(format!("a token, a password or a grant belongs to the unknown user {user:?}")),
+            Some(user) => {
+                Err(format!("a token, a password or a grant belongs to the unknown user {user:?}"))
+            }
             None => Ok(()),
         }
     }
@@ -234,7 +252,8 @@ impl StateKey for AccessKey {
             AccessKey::Token(id) => [b"token/", id.as_bytes()].concat(),
             AccessKey::Grant(grant) => {
                 let numbers = [grant.resource as u8, grant.operation as u8, grant.is_prefix.into()];
-                [b"grant/", escaped(&grant.user).as_bytes(), b"/", &numbers, grant.name.as_bytes()].concat()
+                [b"grant/", escaped(&grant.user).as_bytes(), b"/", &numbers, grant.name.as_bytes()]
+                    .concat()
             }
             AccessKey::Password(PasswordName { user, mechanism }) => {
                 format!("password/{}/{mechanism}", escaped(user)).into()
@@ -262,11 +281,17 @@ impl AccessKey {
             (b"access", b"decoy") => AccessKey::DecoyKey,
             (b"password", rest) => {
                 let (user, mechanism) = split(rest)?;
-                AccessKey::Password(PasswordName { user: name_of(user)?, mechanism: text(mechanism)? })
+                AccessKey::Password(PasswordName {
+                    user: name_of(user)?,
+                    mechanism: text(mechanism)?,
+                })
             }
             (b"revoked", fingerprint) => AccessKey::Revoked(fingerprint.try_into().ok()?),
             (b"grant", rest) => {
-                let (user, [resource, operation, is_prefix @ (0 | 1), name @ ..]) = split(rest)? else { return None };
+                let (user, [resource, operation, is_prefix @ (0 | 1), name @ ..]) = split(rest)?
+                else {
+                    return None;
+                };
                 let resource = i32::from(*resource);
                 let operation = i32::from(*operation);
                 AccessKey::Grant(Grant {

@@ -16,7 +16,10 @@ impl BestSpread {
         let racks = catalogue.racks();
         // The beginning of a best set is a best set too.
         let best = racks.best_set(REPLICAS_PER_PARTITION_MAX as usize);
-        BestSpread { least_shared: (0..=best.len()).map(|count| racks.shared(&best[..count])).collect(), racks }
+        BestSpread {
+            least_shared: (0..=best.len()).map(|count| racks.shared(&best[..count])).collect(),
+            racks,
+        }
     }
 
     /// Whether as many other nodes would share fewer racks.

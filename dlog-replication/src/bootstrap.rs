@@ -21,7 +21,9 @@ const GROUP_ZERO_NUMBER: u32 = 1;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BootstrapError {
     /// The set is empty.
-    #[error("the initial cluster names no node; write --initial-cluster n1=HOST:PORT,n2=HOST:PORT,…")]
+    #[error(
+        "the initial cluster names no node; write --initial-cluster n1=HOST:PORT,n2=HOST:PORT,…"
+    )]
     Empty,
     /// The set has too many nodes.
     #[error("the initial cluster names {0} nodes; allowed are 1 to {NODES_MAX}")]
@@ -33,13 +35,17 @@ pub enum BootstrapError {
     #[error("the initial cluster names {0:?} twice; give every node a name of its own")]
     NameTwice(String),
     /// Two nodes have one data directory.
-    #[error("the nodes {0:?} and {1:?} have one directory id: one directory is a copy of the other; empty one of them")]
+    #[error(
+        "the nodes {0:?} and {1:?} have one directory id: one directory is a copy of the other; empty one of them"
+    )]
     DirectoryTwice(String, String),
 }
 
 /// The error for a string that is not a valid name for a node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{name:?} can't name a node: write 1 to {NODE_NAME_BYTES_MAX} of A-Z a-z 0-9 . _ -, not . or ..")]
+#[error(
+    "{name:?} can't name a node: write 1 to {NODE_NAME_BYTES_MAX} of A-Z a-z 0-9 . _ -, not . or .."
+)]
 pub struct NodeNameError {
     /// The string, truncated.
     pub name: String,
@@ -92,7 +98,9 @@ impl BootstrapSet {
     ///
     /// # Errors
     /// [`BootstrapError`] says why these can't form a cluster.
-    pub fn new(members: impl IntoIterator<Item = (String, [u8; 16])>) -> Result<BootstrapSet, BootstrapError> {
+    pub fn new(
+        members: impl IntoIterator<Item = (String, [u8; 16])>,
+    ) -> Result<BootstrapSet, BootstrapError> {
         let mut directories = BTreeMap::new();
         let mut names: BTreeMap<[u8; 16], String> = BTreeMap::new();
         for (name, directory) in members {
@@ -158,7 +166,8 @@ impl BootstrapSet {
     /// nodes there are three, and with more nodes there are five. The number is odd because one
     /// more voter would tolerate no more failures.
     pub fn group_zero(&self) -> GroupZero {
-        let mut replicas: Vec<ReplicaId> = self.members().map(|member| group_zero_replica(member.node)).collect();
+        let mut replicas: Vec<ReplicaId> =
+            self.members().map(|member| group_zero_replica(member.node)).collect();
         let learners = replicas.split_off(voter_count(replicas.len()));
         GroupZero { voters: replicas, learners }
     }
@@ -194,7 +203,8 @@ mod tests {
     #[test]
     fn ids_follow_the_names() {
         let set = set(&["n2", "n10", "n1"]);
-        let members: Vec<(u32, String)> = set.members().map(|member| (member.node.0, member.name)).collect();
+        let members: Vec<(u32, String)> =
+            set.members().map(|member| (member.node.0, member.name)).collect();
         assert_eq!(members, [(1, "n1".to_owned()), (2, "n10".to_owned()), (3, "n2".to_owned())]);
         assert_eq!(set.node_of("n2"), Some(NodeId(3)));
         assert_eq!(set.node_of("n3"), None);

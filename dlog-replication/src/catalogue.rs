@@ -44,7 +44,9 @@ pub use voters::MetadataVoters;
 
 use crate::access::{Access, ChangeAccess};
 use crate::changes::Changes;
-use crate::command::{AdmitNode, AlterTopic, Command, CommandBody, CommandId, DeleteTopic, FoundCluster, SetReplicas};
+use crate::command::{
+    AdmitNode, AlterTopic, Command, CommandBody, CommandId, DeleteTopic, FoundCluster, SetReplicas,
+};
 use crate::level::{LEVEL_OF_DELETED_TOPICS, LEVEL_OF_RANDOM_PRODUCERS};
 use crate::node_state::NodeState;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
@@ -55,7 +57,9 @@ use deleted::DeletedLogs;
 use deleted_tiered::DeletedTiered;
 use dlog_core::limits::voter_count;
 use dlog_core::racks::{RackNode, Racks};
-use dlog_core::{Frame, FrameKind, LogId, LogIndex, NodeId, PartitionIndex, ReplicaId, Term, TopicId};
+use dlog_core::{
+    Frame, FrameKind, LogId, LogIndex, NodeId, PartitionIndex, ReplicaId, Term, TopicId,
+};
 use ids::Ids;
 use nodes::Nodes;
 use nodes::admission::Admission;
@@ -116,10 +120,16 @@ impl Catalogue {
     /// Applies the commands in committed frames of group 0 whose index is above `before`. Returns
     /// the changes for the state store and the index of the last frame; `None` if all frames were
     /// applied before.
-    pub fn apply_frames(&mut self, before: LogIndex, frames: &[Frame]) -> Option<(LogIndex, Vec<KeyChange>)> {
+    pub fn apply_frames(
+        &mut self,
+        before: LogIndex,
+        frames: &[Frame],
+    ) -> Option<(LogIndex, Vec<KeyChange>)> {
         let last = frames.last().map(|frame| frame.index).filter(|last| *last > before)?;
         let mut changes = Vec::new();
-        for frame in frames.iter().filter(|frame| frame.index > before && frame.kind == FrameKind::Command) {
+        for frame in
+            frames.iter().filter(|frame| frame.index > before && frame.kind == FrameKind::Command)
+        {
             let applied = self.apply(frame.index, &frame.payload);
             changes.extend(applied.changes.into_iter().map(|change| (change.key, change.value)));
         }
@@ -132,7 +142,8 @@ impl Catalogue {
     /// [`RejectionCode::AlreadyApplied`] and changes nothing.
     pub fn apply(&mut self, index: LogIndex, command: &[u8]) -> Applied {
         if index <= self.applied {
-            let message = format!("index {index} was applied before: the catalogue is at {}", self.applied);
+            let message =
+                format!("index {index} was applied before: the catalogue is at {}", self.applied);
             return rejected(Rejection::new(RejectionCode::AlreadyApplied, message));
         }
         self.applied = index;
@@ -179,27 +190,47 @@ impl Catalogue {
     ) -> Result<CommandOutcome, Rejection> {
         match body {
             CommandBody::FoundCluster(found) => self.found(index, found, changes),
-            CommandBody::RegisterNode(register) => self.nodes.register(register, self.cluster.is_some(), changes),
+            CommandBody::RegisterNode(register) => {
+                self.nodes.register(register, self.cluster.is_some(), changes)
+            }
             CommandBody::CreateTopic(create) => {
                 let create = &self.with_defaults(create);
-                let Some(plan) = topics::check_create(create, self.level, &self.topics, &self.nodes)? else {
+                let Some(plan) =
+                    topics::check_create(create, self.level, &self.topics, &self.nodes)?
+                else {
                     return Ok(self.topics.existing(create));
                 };
                 self.ids.check_topic(plan.partitions)?;
-                let sets = self.nodes_of_new((plan.partitions, plan.replicas), &create.assignment, &create.avoid)?;
+                let sets = self.nodes_of_new(
+                    (plan.partitions, plan.replicas),
+                    &create.assignment,
+                    &create.avoid,
+                )?;
                 self.check_store(&plan.settings)?;
                 self.ids.scatter_topics(create.id_seed);
                 let (topic, first_log) = self.ids.take_topic(plan.partitions, changes);
                 let replicas = self.nodes.take_replicas(&sets, changes);
-                self.topics.create(index, topic, (first_log, self.ids.first_term()), plan, replicas, changes);
+                self.topics.create(
+                    index,
+                    topic,
+                    (first_log, self.ids.first_term()),
+                    plan,
+                    replicas,
+                    changes,
+                );
                 self.note_creation(topic, changes);
-                Ok(CommandOutcome::TopicCreated { topic, partitions: sets.len() as u32, created: true })
+                Ok(CommandOutcome::TopicCreated {
+                    topic,
+                    partitions: sets.len() as u32,
+                    created: true,
+                })
             }
             CommandBody::DeleteTopic(delete) => self.delete_topic(index, delete, changes),
             CommandBody::AddPartitions(add) => self.add_partitions(index, add, changes),
             CommandBody::AlterTopic(alter) => self.alter_topic(alter, changes),
             CommandBody::AllocateProducerIds(allocate) => {
-                let seed = if self.level >= LEVEL_OF_RANDOM_PRODUCERS { self.cluster } else { None };
+                let seed =
+                    if self.level >= LEVEL_OF_RANDOM_PRODUCERS { self.cluster } else { None };
                 self.ids.allocate_producers(allocate, seed, changes)
             }
             CommandBody::PreferLeader(prefer) => self.topics.prefer(prefer, changes),
@@ -216,7 +247,9 @@ impl Catalogue {
                 self.metadata.confirm(confirm, changes)
             }
             CommandBody::ConfirmReplicas(confirm) => self.topics.confirm_replicas(confirm, changes),
-            CommandBody::SetMetadataVoters(set) => self.metadata.set(index, set, &self.nodes, changes),
+            CommandBody::SetMetadataVoters(set) => {
+                self.metadata.set(index, set, &self.nodes, changes)
+            }
             CommandBody::AdmitNode(admit) => self.admit(index, admit, changes),
             CommandBody::CreateCoordinators(_) => self.create_coordinators(index, changes),
             CommandBody::ChangeAccess(change) => self.change_access(change, changes),
@@ -232,7 +265,11 @@ impl Catalogue {
         }
     }
 
-    fn change_access(&mut self, change: &ChangeAccess, changes: &mut Changes) -> Result<CommandOutcome, Rejection> {
+    fn change_access(
+        &mut self,
+        change: &ChangeAccess,
+        changes: &mut Changes,
+    ) -> Result<CommandOutcome, Rejection> {
         self.access = Arc::new(self.access.changed(change, self.level, changes)?);
         Ok(CommandOutcome::AccessChanged { version: self.access.version() })
     }
@@ -258,7 +295,11 @@ impl Catalogue {
         Ok(CommandOutcome::TopicDeleted { topic })
     }
 
-    fn alter_topic(&mut self, alter: &AlterTopic, changes: &mut Changes) -> Result<CommandOutcome, Rejection> {
+    fn alter_topic(
+        &mut self,
+        alter: &AlterTopic,
+        changes: &mut Changes,
+    ) -> Result<CommandOutcome, Rejection> {
         let (info, settings) = self.topics.check_alter(alter, self.level)?;
         info.check_keeps_records(&settings)?;
         let mut altered = info.with_settings(settings, self.level)?;
@@ -275,11 +316,16 @@ impl Catalogue {
 
     fn raise_level(&mut self, level: u32, changes: &mut Changes) {
         if level > self.level {
-            if (self.level + 1..=level).contains(&LEVEL_OF_DELETED_TOPICS) && self.ids.next_log() > LogId(1) {
+            if (self.level + 1..=level).contains(&LEVEL_OF_DELETED_TOPICS)
+                && self.ids.next_log() > LogId(1)
+            {
                 self.deleted_tiered.first_log = self.ids.next_log();
             }
             self.level = level;
-            changes.put(Key::Level, &LevelValue { level, first_recorded_log: self.deleted_tiered.first_log.0 });
+            changes.put(
+                Key::Level,
+                &LevelValue { level, first_recorded_log: self.deleted_tiered.first_log.0 },
+            );
         }
     }
 
@@ -333,8 +379,7 @@ impl Catalogue {
         match self.cluster {
             Some(known) if known == cluster => return Ok(CommandOutcome::ClusterFounded),
             Some(_) => {
-                let message =
-                    "the cluster was founded with another bootstrap set; this node belongs to another cluster";
+                let message = "the cluster was founded with another bootstrap set; this node belongs to another cluster";
                 return Err(Rejection::new(RejectionCode::ClusterConflict, message));
             }
             None => {}
@@ -345,7 +390,10 @@ impl Catalogue {
         self.metadata.found(index, voters, changes);
         self.raise_level(found.level, changes);
         if found.closed {
-            self.change_access(&ChangeAccess { closed: Some(true), ..ChangeAccess::default() }, changes)?;
+            self.change_access(
+                &ChangeAccess { closed: Some(true), ..ChangeAccess::default() },
+                changes,
+            )?;
         }
         self.cluster = Some(cluster);
         changes.put(Key::Cluster, &ClusterValue { cluster: cluster.to_vec() });
@@ -419,7 +467,10 @@ impl Catalogue {
 
     /// The nodes with their racks.
     pub fn racks(&self) -> Racks {
-        let node = |info: &NodeInfo| RackNode { rack: info.rack.clone(), takes_replicas: info.takes_replicas() };
+        let node = |info: &NodeInfo| RackNode {
+            rack: info.rack.clone(),
+            takes_replicas: info.takes_replicas(),
+        };
         self.nodes().map(|info| (info.node, node(info))).collect()
     }
 

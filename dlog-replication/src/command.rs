@@ -477,7 +477,8 @@ impl Command {
         let id_high = (self.id.0 >> 64) as u64;
         let id_low = self.id.0 as u64;
         Bytes::from(
-            Envelope { id_high, id_low, audit: self.audit.clone(), body: Some(self.body.clone()) }.encode_to_vec(),
+            Envelope { id_high, id_low, audit: self.audit.clone(), body: Some(self.body.clone()) }
+                .encode_to_vec(),
         )
     }
 
@@ -490,14 +491,21 @@ impl Command {
     /// kind of command.
     pub fn decode(bytes: &[u8]) -> Result<Command, Rejection> {
         if bytes.len() > COMMAND_BYTES_MAX {
-            let message = format!("a command of {} bytes exceeds the limit of {COMMAND_BYTES_MAX} bytes", bytes.len());
+            let message = format!(
+                "a command of {} bytes exceeds the limit of {COMMAND_BYTES_MAX} bytes",
+                bytes.len()
+            );
             return Err(Rejection::new(RejectionCode::Malformed, message));
         }
-        let envelope = Envelope::decode(bytes)
-            .map_err(|error| Rejection::new(RejectionCode::Malformed, format!("the command can't be read: {error}")))?;
+        let envelope = Envelope::decode(bytes).map_err(|error| {
+            Rejection::new(RejectionCode::Malformed, format!("the command can't be read: {error}"))
+        })?;
         let id = CommandId((u128::from(envelope.id_high) << 64) | u128::from(envelope.id_low));
         if id.0 == 0 {
-            return Err(Rejection::new(RejectionCode::Malformed, "the command carries no id; draw one at random"));
+            return Err(Rejection::new(
+                RejectionCode::Malformed,
+                "the command carries no id; draw one at random",
+            ));
         }
         let Some(body) = envelope.body else {
             let message = "the command is of a kind that this version doesn't know; run the same version on every node";

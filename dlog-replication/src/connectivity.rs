@@ -53,7 +53,10 @@ impl Connectivity {
     /// `None` if the node hasn't told its state.
     pub fn rank_of(&self, node: NodeId) -> Option<Rank> {
         let state = self.state_of(node)?;
-        Some(Rank { is_current: !state.is_behind, reaches: state.reaches.intersection(&self.nodes).count() })
+        Some(Rank {
+            is_current: !state.is_behind,
+            reaches: state.reaches.intersection(&self.nodes).count(),
+        })
     }
 
     /// The nodes that a peer reaches, and this node doesn't.
@@ -71,7 +74,8 @@ impl Connectivity {
 
     /// Whether a node says that it is behind. One that says nothing is, if group 0's leader misses it.
     pub fn is_behind(&self, node: NodeId) -> bool {
-        let misses_leader = self.own.metadata_leader.is_some_and(|leader| self.is_cut(leader, node));
+        let misses_leader =
+            self.own.metadata_leader.is_some_and(|leader| self.is_cut(leader, node));
         self.state_of(node).map_or(misses_leader, |state| state.is_behind)
     }
 
@@ -81,7 +85,8 @@ impl Connectivity {
     }
 
     fn is_cut(&self, one: NodeId, other: NodeId) -> bool {
-        let misses = |from, to| self.state_of(from).is_some_and(|state| !state.reaches.contains(&to));
+        let misses =
+            |from, to| self.state_of(from).is_some_and(|state| !state.reaches.contains(&to));
         misses(one, other) || misses(other, one)
     }
 
@@ -92,18 +97,24 @@ impl Connectivity {
 
     /// The peer that should answer the clients of a node that is behind.
     pub fn best_peer(&self) -> Option<NodeId> {
-        self.peers.iter().max_by_key(|(_, state)| (!state.is_behind, state.catalogue)).map(|(peer, _)| *peer)
+        self.peers
+            .iter()
+            .max_by_key(|(_, state)| (!state.is_behind, state.catalogue))
+            .map(|(peer, _)| *peer)
     }
 
     /// Whether this node reaches neither most nodes nor a leader of group 0.
     pub fn is_in_minority(&self) -> bool {
         let reached = self.own.reaches.intersection(&self.nodes).count();
-        !self.nodes.is_empty() && reached <= self.nodes.len() / 2 && self.own.metadata_leader.is_none()
+        !self.nodes.is_empty()
+            && reached <= self.nodes.len() / 2
+            && self.own.metadata_leader.is_none()
     }
 
     fn misses_metadata_leader(&self) -> bool {
         let mut leaders = self.peers.values().filter_map(|state| state.metadata_leader);
-        self.own.metadata_leader.is_none() && leaders.any(|leader| !self.own.reaches.contains(&leader))
+        self.own.metadata_leader.is_none()
+            && leaders.any(|leader| !self.own.reaches.contains(&leader))
     }
 }
 
@@ -161,7 +172,10 @@ mod tests {
         for (end, other) in [(1, 3), (3, 1)] {
             let seen = seen_by(end, 3, &[(1, 3)]);
             assert!(seen.rank_of(NodeId(2)) > seen.rank_of(NodeId(end)));
-            assert_eq!((seen.missed(), seen.relay_to(NodeId(other))), ([NodeId(other)].into(), Some(NodeId(2))));
+            assert_eq!(
+                (seen.missed(), seen.relay_to(NodeId(other))),
+                ([NodeId(other)].into(), Some(NodeId(2)))
+            );
             assert!(!seen.is_in_minority());
         }
         let between = seen_by(2, 3, &[(1, 3)]);

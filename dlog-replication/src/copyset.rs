@@ -47,13 +47,24 @@ impl Copysets {
 
     /// The sets below level 9, which must stay exactly those of version 0.7. They only keep the most
     /// nodes of one rack low, so five replicas may leave one of four racks unused.
-    pub fn generate_capped(candidates: &[Candidate], replicas: usize, scatter_width: usize) -> Copysets {
+    pub fn generate_capped(
+        candidates: &[Candidate],
+        replicas: usize,
+        scatter_width: usize,
+    ) -> Copysets {
         Copysets::draw(candidates, replicas, scatter_width, Filling::UpToCap)
     }
 
-    fn draw(candidates: &[Candidate], replicas: usize, scatter_width: usize, filling: Filling) -> Copysets {
-        let candidates: BTreeMap<NodeId, Option<&str>> =
-            candidates.iter().map(|candidate| (candidate.node, candidate.rack.as_deref())).collect();
+    fn draw(
+        candidates: &[Candidate],
+        replicas: usize,
+        scatter_width: usize,
+        filling: Filling,
+    ) -> Copysets {
+        let candidates: BTreeMap<NodeId, Option<&str>> = candidates
+            .iter()
+            .map(|candidate| (candidate.node, candidate.rack.as_deref()))
+            .collect();
         let nodes = candidates.len();
         if replicas == 0 || nodes < replicas {
             return Copysets { sets: Vec::new() };
@@ -164,7 +175,10 @@ impl Generator {
         };
         for cap in first_cap..=self.rack_cap {
             for &at in &order {
-                if set.len() < self.replicas && in_rack[self.racks[at]] < cap && !set.contains(&self.nodes[at]) {
+                if set.len() < self.replicas
+                    && in_rack[self.racks[at]] < cap
+                    && !set.contains(&self.nodes[at])
+                {
                     in_rack[self.racks[at]] += 1;
                     self.uses[at] += 1;
                     set.push(self.nodes[at]);

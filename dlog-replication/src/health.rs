@@ -83,7 +83,12 @@ impl Reason {
         detail: impl Into<String>,
         next: impl Into<String>,
     ) -> Reason {
-        Reason { code: code.into(), subject: subject.into(), detail: detail.into(), next: next.into() }
+        Reason {
+            code: code.into(),
+            subject: subject.into(),
+            detail: detail.into(),
+            next: next.into(),
+        }
     }
 }
 
@@ -176,7 +181,10 @@ pub struct Leadership<'a> {
 pub fn leaders<'a>(reports: &'a BTreeMap<NodeId, NodeReport>) -> BTreeMap<LogId, Leadership<'a>> {
     let mut by_log: BTreeMap<LogId, Vec<&ReplicaReport>> = BTreeMap::new();
     for report in reports.values().filter(|report| report.alive) {
-        report.replicas.iter().for_each(|replica| by_log.entry(replica.log).or_default().push(replica));
+        report
+            .replicas
+            .iter()
+            .for_each(|replica| by_log.entry(replica.log).or_default().push(replica));
     }
     by_log.into_iter().filter_map(|(log, replicas)| Some((log, leader_of(&replicas)?))).collect()
 }
@@ -184,7 +192,9 @@ pub fn leaders<'a>(reports: &'a BTreeMap<NodeId, NodeReport>) -> BTreeMap<LogId,
 fn leader_of<'a>(replicas: &[&'a ReplicaReport]) -> Option<Leadership<'a>> {
     let claims = replicas.iter().filter(|report| report.leader == Some(report.replica));
     let report = *claims.max_by_key(|report| report.term)?;
-    let beyond = |voter: &&ReplicaId| replicas.iter().any(|other| other.replica == **voter && other.term > report.term);
+    let beyond = |voter: &&ReplicaId| {
+        replicas.iter().any(|other| other.replica == **voter && other.term > report.term)
+    };
     let contradicted = report.voters.iter().filter(beyond).count();
     let is_past = contradicted >= majority(report.voters.len());
     (!is_past).then_some(Leadership { leader: report.replica, report })
@@ -266,7 +276,12 @@ fn check_node(info: &NodeInfo, report: Option<&NodeReport>, reasons: &mut Reason
     };
     if !info.is_registered() {
         let next = "wait a moment; if it persists, check the node's log";
-        reasons.add(Reason::new("node_not_registered", name, "the node answers but has not registered yet", next));
+        reasons.add(Reason::new(
+            "node_not_registered",
+            name,
+            "the node answers but has not registered yet",
+            next,
+        ));
     }
     for problem in &report.problems {
         // Both ends of a link report it.
@@ -290,7 +305,12 @@ fn check_group_zero(
     };
     if catalogue.nodes().next().is_none() {
         let detail = "the node that answers doesn't know the cluster's nodes yet";
-        reasons.add(Reason::new("metadata_not_loaded", SUBJECT, detail, "wait a moment: dlog cluster health --wait"));
+        reasons.add(Reason::new(
+            "metadata_not_loaded",
+            SUBJECT,
+            detail,
+            "wait a moment: dlog cluster health --wait",
+        ));
         return;
     }
     let voters: BTreeSet<ReplicaId> = report.voters.iter().copied().collect();
@@ -309,12 +329,18 @@ fn check_group_zero(
 
 /// The reason if the metadata group has no leader: its missing voters, as far as this node's
 /// catalogue knows them.
-fn without_quorum(catalogue: &Catalogue, reports: &BTreeMap<NodeId, NodeReport>, subject: &str) -> Reason {
+fn without_quorum(
+    catalogue: &Catalogue,
+    reports: &BTreeMap<NodeId, NodeReport>,
+    subject: &str,
+) -> Reason {
     let voters = &catalogue.metadata_voters().intended;
     let is_down = |node: &&NodeId| !reports.get(node).is_some_and(|report| report.alive);
-    let down: Vec<String> = voters.iter().filter(is_down).map(|node| catalogue.node_name(*node)).collect();
+    let down: Vec<String> =
+        voters.iter().filter(is_down).map(|node| catalogue.node_name(*node)).collect();
     let up = voters.len() - down.len();
-    let mut detail = "the metadata group has no leader: topics can't be created or changed".to_owned();
+    let mut detail =
+        "the metadata group has no leader: topics can't be created or changed".to_owned();
     // A node that never had the catalogue doesn't know the voters.
     if !voters.is_empty() {
         detail += &format!("; {up} of its {} voters answer", voters.len());
@@ -322,17 +348,28 @@ fn without_quorum(catalogue: &Catalogue, reports: &BTreeMap<NodeId, NodeReport>,
     let next = if down.is_empty() || up >= majority(voters.len()) {
         "wait for an election (dlog cluster health --wait); if it persists, check the logs of its nodes".to_owned()
     } else {
-        format!("start {} again, or repair the network: a majority of the voters must be up", down.join(", "))
+        format!(
+            "start {} again, or repair the network: a majority of the voters must be up",
+            down.join(", ")
+        )
     };
     Reason::new("metadata_without_leader", subject, detail, next)
 }
 
-fn warnings(catalogue: &Catalogue, nodes: &[NodeHealth], reports: &BTreeMap<NodeId, NodeReport>) -> Vec<Reason> {
+fn warnings(
+    catalogue: &Catalogue,
+    nodes: &[NodeHealth],
+    reports: &BTreeMap<NodeId, NodeReport>,
+) -> Vec<Reason> {
     let mut warnings = Vec::new();
     let alive = || nodes.iter().filter(|node| node.alive);
     let versions: BTreeSet<&str> = alive().map(|node| node.version.as_str()).collect();
     if versions.len() > 1 {
-        let detail = format!("the nodes run {} versions: {}", versions.len(), Vec::from_iter(versions).join(", "));
+        let detail = format!(
+            "the nodes run {} versions: {}",
+            versions.len(),
+            Vec::from_iter(versions).join(", ")
+        );
         warnings.push(Reason::new(
             "versions_differ",
             "cluster",
@@ -342,12 +379,15 @@ fn warnings(catalogue: &Catalogue, nodes: &[NodeHealth], reports: &BTreeMap<Node
     }
     let newest = reports.values().map(|report| report.level).max().unwrap_or_default();
     if !nodes.is_empty() && newest > catalogue.level() {
-        let detail =
-            "a rollback to the previous version is still possible, and features that need new formats are refused";
+        let detail = "a rollback to the previous version is still possible, and features that need new formats are refused";
         let next = "once every node runs the new version and you don't plan to roll back: dlog cluster finish-upgrade";
         warnings.push(Reason::new("upgrade_unfinished", "cluster", detail, next));
     }
-    warnings.extend(alive().filter_map(|node| reports.get(&node.node)).flat_map(|report| report.warnings.clone()));
+    warnings.extend(
+        alive()
+            .filter_map(|node| reports.get(&node.node))
+            .flat_map(|report| report.warnings.clone()),
+    );
     warnings
 }
 

@@ -38,7 +38,10 @@ impl Intent {
                 self.voters.len() <= limits::REPLICAS_PER_PARTITION_MAX as usize,
                 "it names more voters than a log may have",
             ),
-            (self.learners.len() <= limits::NODES_MAX, "it names more learners than a log may have"),
+            (
+                self.learners.len() <= limits::NODES_MAX,
+                "it names more learners than a log may have",
+            ),
             (self.voters.is_disjoint(&self.learners), "it names a voter as a learner too"),
             (all.all(|replica| replica.node().0 != 0), "it names a replica id without a node"),
         ];
@@ -53,12 +56,14 @@ impl Intent {
     pub fn of(catalogue: &Catalogue, log: LogId) -> Option<Intent> {
         match log.kind() {
             LogKind::Metadata => Intent::of_group_zero(catalogue),
-            LogKind::Coordinator | LogKind::Records => catalogue.partition_of_log(log).map(|partition| Intent {
-                version: partition.intent,
-                voters: partition.intended.iter().copied().collect(),
-                learners: BTreeSet::new(),
-                confirmed: partition.is_confirmed(),
-            }),
+            LogKind::Coordinator | LogKind::Records => {
+                catalogue.partition_of_log(log).map(|partition| Intent {
+                    version: partition.intent,
+                    voters: partition.intended.iter().copied().collect(),
+                    learners: BTreeSet::new(),
+                    confirmed: partition.is_confirmed(),
+                })
+            }
         }
     }
 
@@ -68,7 +73,12 @@ impl Intent {
         let all = catalogue.nodes().map(|info| crate::bootstrap::group_zero_replica(info.node));
         let learners = all.filter(|replica| !voters.contains(replica)).collect();
         let confirmed = metadata.is_confirmed();
-        (!voters.is_empty()).then_some(Intent { version: metadata.intent, voters, learners, confirmed })
+        (!voters.is_empty()).then_some(Intent {
+            version: metadata.intent,
+            voters,
+            learners,
+            confirmed,
+        })
     }
 }
 
@@ -82,11 +92,14 @@ mod tests {
         let ids = |nodes: std::ops::Range<u32>| -> BTreeSet<ReplicaId> {
             nodes.map(|node| ReplicaId::new(NodeId(node), 1)).collect()
         };
-        let intent = |voters, learners| Intent { version: LogIndex(1), voters, learners, confirmed: false };
+        let intent =
+            |voters, learners| Intent { version: LogIndex(1), voters, learners, confirmed: false };
         assert_eq!(intent(ids(1..4), ids(4..6)).validate(), Ok(()));
         assert!(intent(ids(1..1), ids(4..6)).validate().is_err());
         assert!(intent(ids(1..4), ids(3..6)).validate().is_err());
-        assert!(intent(ids(1..2 + limits::REPLICAS_PER_PARTITION_MAX), ids(0..0)).validate().is_err());
+        assert!(
+            intent(ids(1..2 + limits::REPLICAS_PER_PARTITION_MAX), ids(0..0)).validate().is_err()
+        );
         assert!(intent([ReplicaId(7)].into(), ids(0..0)).validate().is_err());
     }
 }

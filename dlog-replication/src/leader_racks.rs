@@ -20,7 +20,10 @@ impl<'a> LeaderRacks<'a> {
 
     /// Those of the metadata group, of the coordinators, and of topics that have none of their own.
     pub fn of_cluster(catalogue: &'a Catalogue) -> LeaderRacks<'a> {
-        LeaderRacks::new(catalogue, catalogue.replication_settings().and_then(|it| it.leader_racks.as_deref()))
+        LeaderRacks::new(
+            catalogue,
+            catalogue.replication_settings().and_then(|it| it.leader_racks.as_deref()),
+        )
     }
 
     /// Those of a partition's topic, if it has the setting.
@@ -52,7 +55,8 @@ impl<'a> LeaderRacks<'a> {
 
     /// Names the racks that have no node. They are allowed, since a zone may join later.
     pub fn note(&self) -> Option<String> {
-        let has_node = |name: &&str| self.catalogue.nodes().any(|info| info.rack.as_deref() == Some(name));
+        let has_node =
+            |name: &&str| self.catalogue.nodes().any(|info| info.rack.as_deref() == Some(name));
         let empty = Vec::from_iter(self.names().filter(|name| !has_node(name)));
         (!empty.is_empty()).then(|| format!("no node is in rack {}", empty.join(" or ")))
     }

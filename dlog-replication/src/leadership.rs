@@ -41,7 +41,11 @@ fn may_lead(catalogue: &Catalogue, replica: ReplicaId) -> bool {
 }
 
 /// The substitutes for the preferred replica, with the best first.
-fn stand_ins(catalogue: &Catalogue, partition: &PartitionInfo, preferred: ReplicaId) -> Vec<ReplicaId> {
+fn stand_ins(
+    catalogue: &Catalogue,
+    partition: &PartitionInfo,
+    preferred: ReplicaId,
+) -> Vec<ReplicaId> {
     let others = partition.intended.iter().copied().filter(|replica| *replica != preferred);
     let others = others.filter(|replica| may_lead(catalogue, *replica)).collect();
     in_order(LeaderRacks::of(catalogue, partition), partition.log, others)
@@ -63,7 +67,8 @@ fn metadata_successor(
 ) -> Option<ReplicaId> {
     let racks = LeaderRacks::of_cluster(catalogue);
     let voters = in_order(racks, LogId::GROUP_ZERO, catalogue.metadata_voters().replicas());
-    let mut better = voters.into_iter().filter(|voter| racks.place(voter.node()) < racks.place(leader.node()));
+    let mut better =
+        voters.into_iter().filter(|voter| racks.place(voter.node()) < racks.place(leader.node()));
     better.find(|voter| may_lead(catalogue, *voter) && in_sync(*voter))
 }
 
@@ -95,8 +100,9 @@ impl WantedTransfer {
             return if preferred == replica { None } else { wanted_transfer(preferred) };
         }
         let racks = LeaderRacks::of(catalogue, partition);
-        let is_better =
-            |other: ReplicaId| !may_lead(catalogue, replica) || racks.place(other.node()) < racks.place(replica.node());
+        let is_better = |other: ReplicaId| {
+            !may_lead(catalogue, replica) || racks.place(other.node()) < racks.place(replica.node())
+        };
         let mut others = stand_ins(catalogue, partition, preferred).into_iter();
         others.find(|other| is_better(*other) && in_sync(*other)).and_then(wanted_transfer)
     }
@@ -118,8 +124,9 @@ impl Balancer {
         chosen: &BTreeSet<LogId>,
         counts: u32,
     ) -> Vec<WantedTransfer> {
-        self.steady
-            .retain(|replica, _| wanted_transfers.iter().any(|wanted_transfer| wanted_transfer.replica == *replica));
+        self.steady.retain(|replica, _| {
+            wanted_transfers.iter().any(|wanted_transfer| wanted_transfer.replica == *replica)
+        });
         let mut due = Vec::new();
         for wanted_transfer in wanted_transfers {
             let looks = self.steady.entry(wanted_transfer.replica).or_default();
@@ -155,11 +162,17 @@ mod tests {
         create_topic(&mut catalogue, "a", 24, 3);
         let before = catalogue.clone();
         let leaders = |catalogue: &Catalogue, node: u32| {
-            catalogue.partitions().filter(|partition| wanted(catalogue, partition).node() == NodeId(node)).count()
+            catalogue
+                .partitions()
+                .filter(|partition| wanted(catalogue, partition).node() == NodeId(node))
+                .count()
         };
         set(&mut catalogue, NodeId(1), NodeState::Draining);
         let counts: Vec<usize> = (1..=4).map(|node| leaders(&catalogue, node)).collect();
-        assert!(counts[0] == 0 && counts[1..].iter().all(|count| *count > 6), "all others take some: {counts:?}");
+        assert!(
+            counts[0] == 0 && counts[1..].iter().all(|count| *count > 6),
+            "all others take some: {counts:?}"
+        );
         for partition in catalogue.partitions() {
             let (log, preferred) = (partition.log, partition.preferred);
             let wanted_transfer = |replica: ReplicaId, fit: &[ReplicaId]| {
@@ -170,11 +183,23 @@ mod tests {
                 assert_eq!(wanted_transfer(preferred, &partition.intended), None);
                 continue;
             }
-            let others: Vec<ReplicaId> = partition.intended.iter().copied().filter(|r| *r != preferred).collect();
-            assert_eq!(wanted_transfer(preferred, &partition.intended), Some(wanted(&catalogue, partition)));
-            assert_eq!(wanted_transfer(preferred, &others[..1]), Some(others[0]), "whoever is in sync");
+            let others: Vec<ReplicaId> =
+                partition.intended.iter().copied().filter(|r| *r != preferred).collect();
+            assert_eq!(
+                wanted_transfer(preferred, &partition.intended),
+                Some(wanted(&catalogue, partition))
+            );
+            assert_eq!(
+                wanted_transfer(preferred, &others[..1]),
+                Some(others[0]),
+                "whoever is in sync"
+            );
             assert_eq!(wanted_transfer(preferred, &[]), None, "nobody is");
-            assert_eq!(wanted_transfer(others[0], &partition.intended), None, "it may stay where it went");
+            assert_eq!(
+                wanted_transfer(others[0], &partition.intended),
+                None,
+                "it may stay where it went"
+            );
         }
         set(&mut catalogue, NodeId(1), NodeState::Active);
         assert!(catalogue.partitions().eq(before.partitions()) && leaders(&catalogue, 1) == 6);
@@ -184,26 +209,41 @@ mod tests {
     fn with_leader_racks(of_cluster: &str) -> Catalogue {
         let mut catalogue = cluster(&["a", "a", "b", "c"]);
         create_topic(&mut catalogue, "a", 48, 4);
-        let set = SetTopicDefaults::requested(&[(LEADER_RACKS.into(), of_cluster.into())].into()).expect("valid");
+        let set = SetTopicDefaults::requested(&[(LEADER_RACKS.into(), of_cluster.into())].into())
+            .expect("valid");
         apply(&mut catalogue, CommandBody::SetTopicDefaults(set));
         catalogue
     }
 
     /// How many partitions each node should lead.
     fn leaders(catalogue: &Catalogue) -> [usize; 4] {
-        let of = |node| catalogue.partitions().filter(|it| wanted(catalogue, it).node() == NodeId(node)).count();
+        let of = |node| {
+            catalogue.partitions().filter(|it| wanted(catalogue, it).node() == NodeId(node)).count()
+        };
         [1, 2, 3, 4].map(of)
     }
 
     #[test]
     fn leaders_share_the_first_rack_that_can_lead_and_a_topics_own_racks_win() {
         let mut catalogue = with_leader_racks("x,a,c");
-        assert!(matches!(leaders(&catalogue), [18..=30, 18..=30, 0, 0]), "{:?}", leaders(&catalogue));
-        assert_eq!(LeaderRacks::of_cluster(&catalogue).note().as_deref(), Some("no node is in rack x"));
+        assert!(
+            matches!(leaders(&catalogue), [18..=30, 18..=30, 0, 0]),
+            "{:?}",
+            leaders(&catalogue)
+        );
+        assert_eq!(
+            LeaderRacks::of_cluster(&catalogue).note().as_deref(),
+            Some("no node is in rack x")
+        );
         for (own, counts) in [("b", [0, 0, 48, 0]), ("none", [12; 4])] {
             let mut catalogue = catalogue.clone();
-            let settings = Some(TopicSettings::parse([format!("{LEADER_RACKS}={own}")]).expect("valid"));
-            let alter = CommandBody::AlterTopic(AlterTopic { name: "a".into(), settings, ..AlterTopic::default() });
+            let settings =
+                Some(TopicSettings::parse([format!("{LEADER_RACKS}={own}")]).expect("valid"));
+            let alter = CommandBody::AlterTopic(AlterTopic {
+                name: "a".into(),
+                settings,
+                ..AlterTopic::default()
+            });
             assert_eq!(alter.level(), 9);
             apply(&mut catalogue, alter);
             assert_eq!(leaders(&catalogue), counts);
@@ -218,13 +258,20 @@ mod tests {
     fn one_transfer_reaches_the_best_rack_that_is_in_sync_and_none_follows() {
         let catalogue = with_leader_racks("a,c");
         let racks = LeaderRacks::of_cluster(&catalogue);
-        for (partition, in_sync) in catalogue.partitions().flat_map(|it| (1..16).map(move |nodes: u32| (it, nodes))) {
+        for (partition, in_sync) in
+            catalogue.partitions().flat_map(|it| (1..16).map(move |nodes: u32| (it, nodes)))
+        {
             let is_fit = |replica: ReplicaId| in_sync >> (replica.node().0 - 1) & 1 == 1;
             let fit = || partition.intended.iter().copied().filter(|replica| is_fit(*replica));
-            let next = |leader| WantedTransfer::of(&catalogue, partition.log, leader, is_fit).map(|it| it.preferred);
+            let next = |leader| {
+                WantedTransfer::of(&catalogue, partition.log, leader, is_fit).map(|it| it.preferred)
+            };
             for leader in fit() {
                 let last = next(leader).unwrap_or(leader);
-                assert_eq!(Some(racks.place(last.node())), fit().map(|it| racks.place(it.node())).min());
+                assert_eq!(
+                    Some(racks.place(last.node())),
+                    fit().map(|it| racks.place(it.node())).min()
+                );
                 assert!(is_fit(last) && next(last).is_none());
             }
         }
@@ -254,7 +301,11 @@ mod tests {
     fn what_an_operator_chose_goes_at_once_and_a_look_begins_few() {
         let mut balancer = Balancer::default();
         assert_eq!(
-            balancer.look(&[wanted_transfer(1), wanted_transfer(2)], &BTreeSet::from([LogId(2)]), 0),
+            balancer.look(
+                &[wanted_transfer(1), wanted_transfer(2)],
+                &BTreeSet::from([LogId(2)]),
+                0
+            ),
             [wanted_transfer(2)]
         );
         let many: Vec<WantedTransfer> = (0..20).map(wanted_transfer).collect();

@@ -172,27 +172,42 @@ impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.
     pub fn level(&self) -> u32 {
         match self {
-            CommandBody::AdmitNode(_) | CommandBody::SetNodeState(_) | CommandBody::Rearrange(_) => 1,
+            CommandBody::AdmitNode(_)
+            | CommandBody::SetNodeState(_)
+            | CommandBody::Rearrange(_) => 1,
             CommandBody::CreateTopic(create) if create.id_seed != 0 => LEVEL_OF_RANDOM_TOPICS,
             CommandBody::CreateTopic(create) if !create.assignment.is_empty() => 4,
             CommandBody::AddPartitions(add) if !add.assignment.is_empty() => 4,
             CommandBody::AlterTopic(alter) if !alter.inherited.is_empty() => LEVEL_OF_INHERITANCE,
             CommandBody::AlterTopic(alter) if alter.replicas != 0 => LEVEL_OF_RESIZING,
-            CommandBody::CreateTopic(create) => {
-                level_of(create.settings.as_ref(), &[]).max(if create.avoid.is_empty() { 0 } else { 2 })
-            }
+            CommandBody::CreateTopic(create) => level_of(create.settings.as_ref(), &[])
+                .max(if create.avoid.is_empty() { 0 } else { 2 }),
             CommandBody::AlterTopic(alter) => level_of(alter.settings.as_ref(), &alter.defaults),
-            CommandBody::RegisterNode(register) if !register.further_client_addresses.is_empty() => 3,
-            CommandBody::ChangeAccess(change) if change.needs_level_of_free_names() => LEVEL_OF_FREE_NAMES,
-            CommandBody::ChangeAccess(change) if change.needs_level_of_passwords() => LEVEL_OF_PASSWORDS,
-            CommandBody::CreateCoordinators(_) | CommandBody::AddPartitions(_) | CommandBody::ChangeAccess(_) => 3,
+            CommandBody::RegisterNode(register)
+                if !register.further_client_addresses.is_empty() =>
+            {
+                3
+            }
+            CommandBody::ChangeAccess(change) if change.needs_level_of_free_names() => {
+                LEVEL_OF_FREE_NAMES
+            }
+            CommandBody::ChangeAccess(change) if change.needs_level_of_passwords() => {
+                LEVEL_OF_PASSWORDS
+            }
+            CommandBody::CreateCoordinators(_)
+            | CommandBody::AddPartitions(_)
+            | CommandBody::ChangeAccess(_) => 3,
             CommandBody::DeleteTopic(delete) if delete.greatest_term != 0 => 3,
             CommandBody::SetTierStore(_) => LEVEL_OF_TIERING,
             CommandBody::NoteCopies(_) => LEVEL_OF_COPY_NOTES,
             CommandBody::SetGroupSession(_) => LEVEL_OF_GROUP_SESSIONS,
             CommandBody::SetTopicDefaults(set) if set.replication.is_some() => LEVEL_OF_RACKS,
             CommandBody::SetTopicDefaults(set) => {
-                let least = if set.expirations.is_some() { LEVEL_OF_EXPIRATIONS } else { LEVEL_OF_TOPIC_DEFAULTS };
+                let least = if set.expirations.is_some() {
+                    LEVEL_OF_EXPIRATIONS
+                } else {
+                    LEVEL_OF_TOPIC_DEFAULTS
+                };
                 least.max(level_of(Some(&set.settings), &set.removed))
             }
             CommandBody::NoteChange(_) => LEVEL_OF_NOTED_CHANGES,

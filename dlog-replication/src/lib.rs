@@ -41,9 +41,9 @@ mod support_tests;
 
 pub use catalogue::{Applied, Catalogue, StateChange};
 pub use command::{
-    AdmitNode, AllocateProducerIds, AlterTopic, Command, CommandBody, CommandId, ConfirmReplicas, CreateTopic,
-    DeleteTopic, FoundCluster, FoundingMember, PreferLeader, RaiseLevel, Rearrange, RegisterNode, SetMetadataVoters,
-    SetNodeState, SetReplicas,
+    AdmitNode, AllocateProducerIds, AlterTopic, Command, CommandBody, CommandId, ConfirmReplicas,
+    CreateTopic, DeleteTopic, FoundCluster, FoundingMember, PreferLeader, RaiseLevel, Rearrange,
+    RegisterNode, SetMetadataVoters, SetNodeState, SetReplicas,
 };
 pub use intent::Intent;
 pub use level::{LEVEL, LEVEL_BEFORE};

@@ -40,7 +40,9 @@ impl Links {
         if is_within(link.failed.replace(now), FAILURES_WITHIN, now) {
             link.doublings = match link.blocked.replace(now) {
                 before if is_within(before, FAILURES_WITHIN, now) => link.doublings,
-                before if is_within(before, FORGOTTEN_AFTER, now) => (link.doublings + 1).min(DOUBLINGS_MAX),
+                before if is_within(before, FORGOTTEN_AFTER, now) => {
+                    (link.doublings + 1).min(DOUBLINGS_MAX)
+                }
                 _ => 0,
             };
         }
@@ -53,14 +55,16 @@ impl Links {
 
     /// The peers whose links are blocked.
     pub fn blocked(&self, now: MonotonicTime) -> Vec<NodeId> {
-        let blocked = self.0.iter().filter(|(_, link)| is_within(link.blocked, FAILURES_WITHIN, now));
+        let blocked =
+            self.0.iter().filter(|(_, link)| is_within(link.blocked, FAILURES_WITHIN, now));
         blocked.map(|(peer, _)| *peer).collect()
     }
 
     /// The peers whose links are blocked, or were a short while ago.
     pub fn suspect(&self, now: MonotonicTime) -> Vec<NodeId> {
-        let is_suspect =
-            |link: &Link| is_within(link.blocked, FAILURES_WITHIN + PAUSE_FIRST * (1 << link.doublings), now);
+        let is_suspect = |link: &Link| {
+            is_within(link.blocked, FAILURES_WITHIN + PAUSE_FIRST * (1 << link.doublings), now)
+        };
         self.0.iter().filter(|(_, link)| is_suspect(link)).map(|(peer, _)| *peer).collect()
     }
 }
@@ -99,7 +103,8 @@ mod tests {
             (from..=from + 100).step_by(4).for_each(|second| links.note_failure(PEER, at(second)));
             (0..).find(|pause| links.suspect(at(from + 108 + pause)).is_empty())
         };
-        let pauses = [0, 1, 2, 3, 4, 5, 6, 7, 20].map(|time| pause_after(time * 1000).expect("it ends"));
+        let pauses =
+            [0, 1, 2, 3, 4, 5, 6, 7, 20].map(|time| pause_after(time * 1000).expect("it ends"));
         assert_eq!(pauses, [5, 10, 20, 40, 80, 160, 320, 320, 5]);
     }
 }

@@ -85,12 +85,18 @@ mod tests {
         create_topic(&mut catalogue, "t", 2, 3);
         let mut local = LocalReplicas::new(NodeId(1), [], []);
         let first = local.follow(&catalogue);
-        let starts = |actions: &[LocalAction]| actions.iter().filter(|a| matches!(a, LocalAction::Start(_))).count();
+        let starts = |actions: &[LocalAction]| {
+            actions.iter().filter(|a| matches!(a, LocalAction::Start(_))).count()
+        };
         assert_eq!(starts(&first), 2);
         assert_eq!(local.follow(&catalogue), []);
         apply(&mut catalogue, CommandBody::DeleteTopic(delete("t")));
         let gone = local.follow(&catalogue);
-        assert!(gone.len() == 2 && gone.iter().all(|action| matches!(action, LocalAction::Delete { .. })), "{gone:?}");
+        assert!(
+            gone.len() == 2
+                && gone.iter().all(|action| matches!(action, LocalAction::Delete { .. })),
+            "{gone:?}"
+        );
         assert_eq!(local.follow(&catalogue), []);
     }
 }

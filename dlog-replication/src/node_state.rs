@@ -91,7 +91,8 @@ mod tests {
     #[test]
     fn numbers_lead_back_and_never_change() {
         let states: Vec<NodeState> = (0..10).filter_map(NodeState::from_number).collect();
-        let told: Vec<String> = states.iter().map(|state| format!("{}={state}", state.number())).collect();
+        let told: Vec<String> =
+            states.iter().map(|state| format!("{}={state}", state.number())).collect();
         assert_eq!(told.join(" "), "0=active 1=draining 2=decommissioning 3=removed");
         assert!(states.iter().all(|state| state.takes_replicas() || !state.may_lead()));
     }

@@ -188,7 +188,9 @@ impl RejectionCode {
             | RejectionCode::LimitReached => ErrorCode::InvalidArgument,
             RejectionCode::UnknownCommand => ErrorCode::Unsupported,
             RejectionCode::AlreadyApplied => ErrorCode::Internal,
-            RejectionCode::NodeConflict | RejectionCode::StaleBoot | RejectionCode::Unsafe => ErrorCode::UnsafeRefused,
+            RejectionCode::NodeConflict | RejectionCode::StaleBoot | RejectionCode::Unsafe => {
+                ErrorCode::UnsafeRefused
+            }
             RejectionCode::ClusterConflict => ErrorCode::WrongCluster,
             RejectionCode::InvalidTopicName => ErrorCode::InvalidTopicName,
             RejectionCode::TopicExists => ErrorCode::TopicExists,
@@ -257,7 +259,10 @@ impl CommandOutcome {
             (self, body),
             (CommandOutcome::Rejected(_), _)
                 | (CommandOutcome::ClusterFounded, CommandBody::FoundCluster(_))
-                | (CommandOutcome::NodeRegistered { .. }, CommandBody::RegisterNode(_) | CommandBody::AdmitNode(_))
+                | (
+                    CommandOutcome::NodeRegistered { .. },
+                    CommandBody::RegisterNode(_) | CommandBody::AdmitNode(_)
+                )
                 | (
                     CommandOutcome::TopicCreated { .. },
                     CommandBody::CreateTopic(_) | CommandBody::CreateCoordinators(_)
@@ -288,34 +293,57 @@ impl From<&CommandOutcome> for OutcomeValue {
         let empty = OutcomeValue::default();
         match outcome {
             CommandOutcome::ClusterFounded => OutcomeValue { kind: 1, ..empty },
-            CommandOutcome::NodeRegistered { node } => OutcomeValue { kind: 2, id: u64::from(node.0), ..empty },
-            CommandOutcome::TopicCreated { topic, partitions, created } => {
-                OutcomeValue { kind: 3, id: topic.0, count: *partitions, created: *created, ..empty }
+            CommandOutcome::NodeRegistered { node } => {
+                OutcomeValue { kind: 2, id: u64::from(node.0), ..empty }
             }
-            CommandOutcome::TopicDeleted { topic } => OutcomeValue { kind: 4, id: topic.0, ..empty },
-            CommandOutcome::TopicAltered { topic } => OutcomeValue { kind: 5, id: topic.0, ..empty },
+            CommandOutcome::TopicCreated { topic, partitions, created } => OutcomeValue {
+                kind: 3,
+                id: topic.0,
+                count: *partitions,
+                created: *created,
+                ..empty
+            },
+            CommandOutcome::TopicDeleted { topic } => {
+                OutcomeValue { kind: 4, id: topic.0, ..empty }
+            }
+            CommandOutcome::TopicAltered { topic } => {
+                OutcomeValue { kind: 5, id: topic.0, ..empty }
+            }
             CommandOutcome::PartitionsAdded { topic, before } => {
                 OutcomeValue { kind: 23, id: topic.0, count: *before, ..empty }
             }
             CommandOutcome::ProducerIds { first, count } => {
                 OutcomeValue { kind: 6, id: first.0 as u64, count: *count, ..empty }
             }
-            CommandOutcome::LeaderPreferred { replica } => OutcomeValue { kind: 8, id: replica.0, ..empty },
-            CommandOutcome::ReplicasIntended { intent } => OutcomeValue { kind: 9, id: intent.0, ..empty },
-            CommandOutcome::ReplicasConfirmed { intent } => OutcomeValue { kind: 10, id: intent.0, ..empty },
+            CommandOutcome::LeaderPreferred { replica } => {
+                OutcomeValue { kind: 8, id: replica.0, ..empty }
+            }
+            CommandOutcome::ReplicasIntended { intent } => {
+                OutcomeValue { kind: 9, id: intent.0, ..empty }
+            }
+            CommandOutcome::ReplicasConfirmed { intent } => {
+                OutcomeValue { kind: 10, id: intent.0, ..empty }
+            }
             CommandOutcome::NodeStateSet { node, state } => {
                 OutcomeValue { kind: 21, id: u64::from(node.0), count: state.number(), ..empty }
             }
-            CommandOutcome::LevelRaised { level } => OutcomeValue { kind: 22, id: u64::from(*level), ..empty },
-            CommandOutcome::AccessChanged { version } => OutcomeValue { kind: 24, id: *version, ..empty },
+            CommandOutcome::LevelRaised { level } => {
+                OutcomeValue { kind: 22, id: u64::from(*level), ..empty }
+            }
+            CommandOutcome::AccessChanged { version } => {
+                OutcomeValue { kind: 24, id: *version, ..empty }
+            }
             CommandOutcome::TierStoreSet => OutcomeValue { kind: 25, ..empty },
             CommandOutcome::CopiesNoted => OutcomeValue { kind: 26, ..empty },
             CommandOutcome::GroupSessionSet => OutcomeValue { kind: 27, ..empty },
             CommandOutcome::TopicDefaultsSet => OutcomeValue { kind: 28, ..empty },
             CommandOutcome::ChangeNoted => OutcomeValue { kind: 29, ..empty },
-            CommandOutcome::Rejected(rejection) => {
-                OutcomeValue { kind: 7, code: rejection.code as u32, message: rejection.message.clone(), ..empty }
-            }
+            CommandOutcome::Rejected(rejection) => OutcomeValue {
+                kind: 7,
+                code: rejection.code as u32,
+                message: rejection.message.clone(),
+                ..empty
+            },
         }
     }
 }
@@ -325,13 +353,21 @@ impl OutcomeValue {
         Some(match self.kind {
             1 => CommandOutcome::ClusterFounded,
             2 => CommandOutcome::NodeRegistered { node: NodeId(u32::try_from(self.id).ok()?) },
-            3 => {
-                CommandOutcome::TopicCreated { topic: TopicId(self.id), partitions: self.count, created: self.created }
-            }
+            3 => CommandOutcome::TopicCreated {
+                topic: TopicId(self.id),
+                partitions: self.count,
+                created: self.created,
+            },
             4 => CommandOutcome::TopicDeleted { topic: TopicId(self.id) },
             5 => CommandOutcome::TopicAltered { topic: TopicId(self.id) },
-            6 => CommandOutcome::ProducerIds { first: ProducerId(i64::try_from(self.id).ok()?), count: self.count },
-            7 => CommandOutcome::Rejected(Rejection::new(RejectionCode::from_number(self.code)?, self.message)),
+            6 => CommandOutcome::ProducerIds {
+                first: ProducerId(i64::try_from(self.id).ok()?),
+                count: self.count,
+            },
+            7 => CommandOutcome::Rejected(Rejection::new(
+                RejectionCode::from_number(self.code)?,
+                self.message,
+            )),
             8 => CommandOutcome::LeaderPreferred { replica: ReplicaId(self.id) },
             9 => CommandOutcome::ReplicasIntended { intent: LogIndex(self.id) },
             10 => CommandOutcome::ReplicasConfirmed { intent: LogIndex(self.id) },
@@ -373,7 +409,10 @@ mod tests {
             CommandOutcome::PartitionsAdded { topic: TopicId(9), before: 4 },
             CommandOutcome::TierStoreSet,
             CommandOutcome::ChangeNoted,
-            CommandOutcome::Rejected(Rejection::new(RejectionCode::TopicExists, "topic \"a\" exists")),
+            CommandOutcome::Rejected(Rejection::new(
+                RejectionCode::TopicExists,
+                "topic \"a\" exists",
+            )),
         ];
         for outcome in outcomes {
             assert_eq!(CommandOutcome::decode(&outcome.encode()), Some(outcome));
@@ -388,13 +427,17 @@ mod tests {
         let made = CommandOutcome::TopicCreated { topic: TopicId(9), partitions: 4, created: true };
         assert!(made.answers(&create));
         assert!(!CommandOutcome::TopicDeleted { topic: TopicId(9) }.answers(&create));
-        assert!(CommandOutcome::Rejected(Rejection::new(RejectionCode::TopicExists, "")).answers(&create));
+        assert!(
+            CommandOutcome::Rejected(Rejection::new(RejectionCode::TopicExists, ""))
+                .answers(&create)
+        );
     }
 
     #[test]
     fn every_code_has_its_number() {
         let known = (0..100).filter_map(|n| RejectionCode::from_number(n).map(|code| (n, code)));
-        let numbers: Vec<u32> = known.inspect(|(n, code)| assert_eq!(*n, *code as u32)).map(|(n, _)| n).collect();
+        let numbers: Vec<u32> =
+            known.inspect(|(n, code)| assert_eq!(*n, *code as u32)).map(|(n, _)| n).collect();
         assert_eq!(numbers, [1, 2, 3, 10, 11, 12, 13, 20, 21, 22, 23, 24, 25, 26, 30, 40]);
     }
 

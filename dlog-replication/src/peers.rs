@@ -7,7 +7,9 @@
 //! accepted, so that no restart forgets it.
 
 use dlog_core::mutants::{self, Mutant};
-use dlog_core::{Boot, ClusterId, DirectoryId, EarlierBoots, GroupNumber, Identity, NodeId, PeerStarts, ShardId};
+use dlog_core::{
+    Boot, ClusterId, DirectoryId, EarlierBoots, GroupNumber, Identity, NodeId, PeerStarts, ShardId,
+};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
@@ -49,7 +51,9 @@ impl PeerIdentity {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PeerRefused {
     /// The node belongs to another cluster.
-    #[error("node {0} belongs to another cluster; start it with a --data-dir and peers of its own cluster")]
+    #[error(
+        "node {0} belongs to another cluster; start it with a --data-dir and peers of its own cluster"
+    )]
     Cluster(String),
     /// The node has the same identity as this node.
     #[error(
@@ -129,7 +133,12 @@ impl PeerRefused {
     /// that follows from it is accepted either. This isn't certain for a start that is earlier than
     /// the known one, since its hello may only be late.
     fn bars(&self) -> bool {
-        matches!(self, PeerRefused::Twin(_) | PeerRefused::OtherLine { .. } | PeerRefused::RecoveredLess { .. })
+        matches!(
+            self,
+            PeerRefused::Twin(_)
+                | PeerRefused::OtherLine { .. }
+                | PeerRefused::RecoveredLess { .. }
+        )
     }
 }
 

@@ -14,7 +14,10 @@ fn directory(number: u8) -> DirectoryId {
 fn own() -> Identity {
     let mut own = Identity::new("a", 1, directory(1));
     (own.cluster, own.node) = (CLUSTER, NodeId(1));
-    let member = |name: &str, number| BootstrapMember { name: name.to_string(), directory: directory(number) };
+    let member = |name: &str, number| BootstrapMember {
+        name: name.to_string(),
+        directory: directory(number),
+    };
     own.bootstrap = vec![member("a", 1), member("b", 2)];
     own
 }
@@ -57,7 +60,10 @@ fn a_new_boot_is_saved_before_it_is_admitted() {
 fn a_boot_that_could_not_be_saved_is_not_admitted_the_next_time_either() {
     let mut table = PeerTable::default();
     for _ in 0..2 {
-        assert_eq!(table.admit(&own(), &peer(3, 9), |_| Err("the disk is full")), Err("the disk is full"));
+        assert_eq!(
+            table.admit(&own(), &peer(3, 9), |_| Err("the disk is full")),
+            Err("the disk is full")
+        );
         assert_eq!(table, PeerTable::default());
     }
     admit(&mut table, &peer(3, 9)).expect("there is room again");
@@ -77,27 +83,42 @@ fn what_is_known_is_not_overruled() {
     assert!(matches!(refused(&|peer| peer.directory = directory(3)), PeerRefused::Directory(_)));
     assert!(matches!(refused(&|peer| peer.name = "c".to_string()), PeerRefused::Directory(_)));
     // One that joined later stands in no bootstrap set.
-    let joined = PeerIdentity { node: NodeId(9), name: "j".to_string(), directory: directory(9), ..peer(1, 1) };
+    let joined = PeerIdentity {
+        node: NodeId(9),
+        name: "j".to_string(),
+        directory: directory(9),
+        ..peer(1, 1)
+    };
     admit(&mut table, &joined).expect("it joined later");
 }
 
 /// What a start recovered of its shards.
 fn recovered(groups: &[u64]) -> BTreeMap<ShardId, GroupNumber> {
-    groups.iter().enumerate().map(|(shard, group)| (ShardId(shard as u16), GroupNumber(*group))).collect()
+    groups
+        .iter()
+        .enumerate()
+        .map(|(shard, group)| (ShardId(shard as u16), GroupNumber(*group)))
+        .collect()
 }
 
 #[test]
 fn a_start_with_less_than_was_told_is_refused() {
     let (node, shard) = (NodeId(2), ShardId(1));
     let mut table = PeerTable::default();
-    let with = |number, groups: &[u64]| PeerIdentity { recovered: recovered(groups), ..peer(number, number) };
+    let with = |number, groups: &[u64]| PeerIdentity {
+        recovered: recovered(groups),
+        ..peer(number, number)
+    };
     admit(&mut table, &with(5, &[10, 20])).expect("a first boot");
     assert!(table.synced(node, Boot { number: 5, random: 5 }, shard, GroupNumber(23)));
     // Its own hello of the same boot, for another stream, says what was recovered.
     admit(&mut table, &with(5, &[10, 20])).expect("the same boot");
     for (number, groups) in [(6, [10, 22]), (7, [11, 20]), (8, [99, 0])] {
         let refused = admit(&mut table, &with(number, &groups)).expect_err("it has less");
-        let PeerRefused::RecoveredLess { shard: ShardId(1), recovered, told: GroupNumber(23), .. } = refused else {
+        let PeerRefused::RecoveredLess {
+            shard: ShardId(1), recovered, told: GroupNumber(23), ..
+        } = refused
+        else {
             panic!("{refused}");
         };
         assert_eq!(recovered.0, groups[1]);
@@ -108,7 +129,10 @@ fn a_start_with_less_than_was_told_is_refused() {
     let refused = admit(&mut table, &with(9, &[9, 23])).expect_err("it has less of the other");
     assert!(matches!(refused, PeerRefused::RecoveredLess { shard: ShardId(0), .. }), "{refused}");
     let refused = admit(&mut table, &with(10, &[10])).expect_err("it lacks one");
-    assert!(matches!(refused, PeerRefused::RecoveredLess { recovered: GroupNumber(0), .. }), "{refused}");
+    assert!(
+        matches!(refused, PeerRefused::RecoveredLess { recovered: GroupNumber(0), .. }),
+        "{refused}"
+    );
     assert_eq!(table.peers()[&node].boot.number, 5, "no refused boot is noted");
     // The directory itself may have written more than it told.
     let whole = PeerIdentity { recovered: recovered(&[10, 24]), ..peer(6, 66) };
@@ -135,7 +159,10 @@ fn a_refused_copy_is_refused_however_often_it_is_started() {
         let peer = start(&mut copy, random, 1000);
         assert_eq!(peer.boot.number, number);
         let refused = ask(&peer).expect_err("a copy");
-        assert!(matches!(refused, PeerRefused::Twin(_) | PeerRefused::OtherLine { .. }), "{refused}");
+        assert!(
+            matches!(refused, PeerRefused::Twin(_) | PeerRefused::OtherLine { .. }),
+            "{refused}"
+        );
     }
     ask(&start(&mut went_on, 3, 10)).expect("the directory that went on");
     // One that was taken within a boot lost what was told, and writes more of its own then.
@@ -152,7 +179,8 @@ fn a_refused_copy_is_refused_however_often_it_is_started() {
 #[test]
 fn a_version_that_does_not_say_what_it_recovered_is_not_checked() {
     let mut table = PeerTable::default();
-    admit(&mut table, &PeerIdentity { recovered: recovered(&[7]), ..peer(1, 1) }).expect("a first boot");
+    admit(&mut table, &PeerIdentity { recovered: recovered(&[7]), ..peer(1, 1) })
+        .expect("a first boot");
     admit(&mut table, &peer(2, 2)).expect("it says nothing");
     let less = PeerIdentity { recovered: recovered(&[6]), ..peer(3, 3) };
     admit(&mut table, &less).expect_err("what was told before is not forgotten");
@@ -164,7 +192,11 @@ fn what_another_boot_says_is_nothing() {
     let (node, boot, shard) = (NodeId(2), Boot { number: 2, random: 7 }, ShardId(0));
     assert!(!table.synced(node, boot, shard, GroupNumber(1)), "never seen");
     admit(&mut table, &peer(2, 7)).expect("a first boot");
-    for other in [Boot { number: 1, random: 7 }, Boot { number: 2, random: 8 }, Boot { number: 3, random: 7 }] {
+    for other in [
+        Boot { number: 1, random: 7 },
+        Boot { number: 2, random: 8 },
+        Boot { number: 3, random: 7 },
+    ] {
         assert!(!table.synced(node, other, shard, GroupNumber(1)));
     }
     assert!(table.synced(node, boot, shard, GroupNumber(1)));
@@ -189,7 +221,10 @@ fn what_follows_from_a_barred_start_is_another_line() {
     let copy = PeerIdentity { recovered: recovered(&[8]), ..with(4, 41, &[30]) };
     for hello in 1..=2 {
         let refused = admit(&mut table, &copy);
-        assert!(matches!(refused, Err(PeerRefused::RecoveredLess { .. })), "hello {hello}: {refused:?}");
+        assert!(
+            matches!(refused, Err(PeerRefused::RecoveredLess { .. })),
+            "hello {hello}: {refused:?}"
+        );
     }
     assert_eq!(check(&table, &with(4, 41, &[30])), other_line(4));
     assert_eq!(check(&table, &with(5, 51, &[41, 30])), other_line(5));
@@ -206,7 +241,11 @@ enum Step {
 fn any_step() -> impl Strategy<Value = Step> {
     let boot = || (0u64..5, 0u64..2).prop_map(|(number, random)| Boot { number, random });
     prop_oneof![
-        (boot(), 0u16..3, 0u64..9).prop_map(|(boot, shard, group)| Step::Synced { boot, shard, group }),
+        (boot(), 0u16..3, 0u64..9).prop_map(|(boot, shard, group)| Step::Synced {
+            boot,
+            shard,
+            group
+        }),
         (boot(), proptest::collection::vec(0u64..9, 0..4))
             .prop_map(|(boot, recovered)| Step::Start { boot, recovered }),
     ]

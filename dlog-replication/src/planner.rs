@@ -53,7 +53,10 @@ impl Seen {
     /// replicas in sync.
     pub fn well(catalogue: &Catalogue) -> Seen {
         let led = |partition: &PartitionInfo| {
-            (partition.log, Led { in_sync: partition.confirmed.iter().copied().collect(), bytes: 0 })
+            (
+                partition.log,
+                Led { in_sync: partition.confirmed.iter().copied().collect(), bytes: 0 },
+            )
         };
         Seen {
             alive: catalogue.nodes().map(|info| info.node).collect(),
@@ -140,11 +143,16 @@ impl<'a> Planner<'a> {
         for state in [NodeState::Removed, NodeState::Decommissioning] {
             for partition in self.catalogue.partitions() {
                 let waits = self.must_wait(partition);
-                if waits || self.touched.contains(&partition.log) || !self.seen.led.contains_key(&partition.log) {
+                if waits
+                    || self.touched.contains(&partition.log)
+                    || !self.seen.led.contains_key(&partition.log)
+                {
                     continue;
                 }
                 let Some(leaver) = self.leaver(partition, state) else { continue };
-                if let Some(destination) = self.destinations.best(partition, Some(leaver), &self.load) {
+                if let Some(destination) =
+                    self.destinations.best(partition, Some(leaver), &self.load)
+                {
                     self.exchange(partition, leaver, destination);
                 }
             }
@@ -158,20 +166,34 @@ impl<'a> Planner<'a> {
         if partition.is_confirmed() {
             return partition.intended.iter().copied().find(node_is);
         }
-        let lost = |replica: &ReplicaId| state == NodeState::Removed && self.seen.away.contains(&replica.node());
-        let mut newcomers = partition.intended.iter().copied().filter(|replica| !partition.confirmed.contains(replica));
+        let lost = |replica: &ReplicaId| {
+            state == NodeState::Removed && self.seen.away.contains(&replica.node())
+        };
+        let mut newcomers = partition
+            .intended
+            .iter()
+            .copied()
+            .filter(|replica| !partition.confirmed.contains(replica));
         newcomers.find(|replica| node_is(replica) || lost(replica))
     }
 
     /// Replaces a replica of a partition with one on another node.
     fn exchange(&mut self, partition: &PartitionInfo, leaver: ReplicaId, destination: NodeId) {
-        let stay = partition.intended.iter().filter(|replica| **replica != leaver).map(|replica| replica.node());
+        let stay = partition
+            .intended
+            .iter()
+            .filter(|replica| **replica != leaver)
+            .map(|replica| replica.node());
         let nodes: Vec<NodeId> = stay.chain([destination]).collect();
         let led = partition.preferred.node();
         let leader = if partition.preferred == leaver {
             let may_lead = |node: &&NodeId| self.catalogue.may_lead(**node);
             // Among nodes with equally few leaderships, choose the new one.
-            let least = nodes.iter().rev().filter(may_lead).min_by_key(|node| self.load.leaderships(**node));
+            let least = nodes
+                .iter()
+                .rev()
+                .filter(may_lead)
+                .min_by_key(|node| self.load.leaderships(**node));
             least.copied().unwrap_or(nodes[0])
         } else {
             led

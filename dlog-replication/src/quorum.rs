@@ -37,8 +37,9 @@ impl Quorum {
     /// Whether the replicas for which `agrees` returns `true` are a quorum. Always `false` without
     /// voters.
     pub fn is_met(&self, agrees: impl Fn(ReplicaId) -> bool) -> bool {
-        let enough =
-            |set: &BTreeSet<ReplicaId>| set.iter().filter(|&&replica| agrees(replica)).count() >= majority(set.len());
+        let enough = |set: &BTreeSet<ReplicaId>| {
+            set.iter().filter(|&&replica| agrees(replica)).count() >= majority(set.len())
+        };
         enough(&self.voters) && (self.outgoing.is_empty() || enough(&self.outgoing))
     }
 
@@ -99,10 +100,17 @@ pub fn may_lose(nodes: &[NodeId], subjects: &[Subject]) -> Vec<LossAnswer> {
 fn answer(node: NodeId, subjects: &[Subject]) -> LossAnswer {
     let mut answer = LossAnswer { node, stopped: Vec::new(), on_the_edge: 0 };
     for subject in subjects {
-        if !subject.quorum.members().any(|replica| replica.node() == node && subject.in_sync.contains(&replica)) {
+        if !subject
+            .quorum
+            .members()
+            .any(|replica| replica.node() == node && subject.in_sync.contains(&replica))
+        {
             continue;
         }
-        match subject.quorum.spare(|replica| replica.node() != node && subject.in_sync.contains(&replica)) {
+        match subject
+            .quorum
+            .spare(|replica| replica.node() != node && subject.in_sync.contains(&replica))
+        {
             None => answer.stopped.push(subject.name.clone()),
             Some(0) => answer.on_the_edge += 1,
             Some(_) => {}
@@ -150,8 +158,11 @@ mod tests {
             quorum: Quorum::of(replicas(voters)),
             in_sync: replicas(in_sync),
         };
-        let subjects =
-            [subject("a/0", &[1, 2, 3], &[1, 2, 3]), subject("a/1", &[2, 3, 4], &[2, 3]), subject("a/2", &[4], &[])];
+        let subjects = [
+            subject("a/0", &[1, 2, 3], &[1, 2, 3]),
+            subject("a/1", &[2, 3, 4], &[2, 3]),
+            subject("a/2", &[4], &[]),
+        ];
         let answers = may_lose(&[NodeId(1), NodeId(2), NodeId(4), NodeId(9)], &subjects);
         assert!(answers[0].is_safe());
         assert_eq!(answers[0].on_the_edge, 1);

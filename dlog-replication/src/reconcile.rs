@@ -110,16 +110,20 @@ pub fn plan(
     local: &[LocalReplica],
     tombstones: &BTreeSet<ReplicaId>,
 ) -> Vec<LocalAction> {
-    let standing: BTreeMap<ReplicaId, &LocalReplica> = local.iter().map(|local| (local.replica, local)).collect();
+    let standing: BTreeMap<ReplicaId, &LocalReplica> =
+        local.iter().map(|local| (local.replica, local)).collect();
     let ended = catalogue.applied();
     let gone = local.iter().filter(|local| is_out_of_use(catalogue, local));
-    let mut actions: Vec<LocalAction> =
-        gone.map(|local| LocalAction::Delete { replica: local.replica, log: local.log, ended }).collect();
+    let mut actions: Vec<LocalAction> = gone
+        .map(|local| LocalAction::Delete { replica: local.replica, log: local.log, ended })
+        .collect();
     for (replica, partition) in catalogue.replicas_on(node) {
         let Some(topic) = catalogue.topic(partition.topic) else { continue };
         match standing.get(&replica) {
             Some(local) if local.settings.as_ref() == Some(&topic.settings) => {}
-            Some(_) => actions.push(LocalAction::Configure { replica, settings: topic.settings.clone() }),
+            Some(_) => {
+                actions.push(LocalAction::Configure { replica, settings: topic.settings.clone() })
+            }
             None if tombstones.contains(&replica) => {}
             None => {
                 actions.push(LocalAction::Start(start(catalogue, replica, partition, topic)));
@@ -140,8 +144,9 @@ fn tell(catalogue: &Catalogue, local: &LocalReplica) -> Option<LocalAction> {
             (metadata.intent, metadata.is_confirmed())
         }
         LogKind::Coordinator | LogKind::Records => {
-            let partition =
-                catalogue.partition_of_log(local.log).filter(|known| known.holders.contains(&local.replica))?;
+            let partition = catalogue
+                .partition_of_log(local.log)
+                .filter(|known| known.holders.contains(&local.replica))?;
             (partition.intent, partition.is_confirmed())
         }
     };
@@ -152,14 +157,23 @@ fn tell(catalogue: &Catalogue, local: &LocalReplica) -> Option<LocalAction> {
     Some(LocalAction::Intend { replica: local.replica, intent })
 }
 
-fn start(catalogue: &Catalogue, replica: ReplicaId, partition: &PartitionInfo, topic: &TopicInfo) -> StartReplica {
+fn start(
+    catalogue: &Catalogue,
+    replica: ReplicaId,
+    partition: &PartitionInfo,
+    topic: &TopicInfo,
+) -> StartReplica {
     StartReplica {
         replica,
         log: partition.log,
         topic: partition.topic,
         partition: partition.index,
         voters: partition.creation.clone(),
-        created: if partition.added_at > LogIndex::ZERO { partition.added_at } else { topic.created_at },
+        created: if partition.added_at > LogIndex::ZERO {
+            partition.added_at
+        } else {
+            topic.created_at
+        },
         intent: partition.intent,
         first_term: partition.first_term,
         preferred: leadership::preferred(catalogue, partition) == replica,
@@ -174,7 +188,11 @@ fn is_out_of_use(catalogue: &Catalogue, local: &LocalReplica) -> bool {
     let deleted = catalogue.deleted_at(local.log).is_some_and(|at| at > local.intent);
     // Only the confirmation of the newest intent removes a holder, and replica ids are never
     // reused.
-    let partition = if catalogue.applied() > local.intent { catalogue.partition_of_log(local.log) } else { None };
+    let partition = if catalogue.applied() > local.intent {
+        catalogue.partition_of_log(local.log)
+    } else {
+        None
+    };
     if mutants::is(Mutant::DeletedOnIntent) {
         return deleted || partition.is_some_and(|known| !known.intended.contains(&local.replica));
     }

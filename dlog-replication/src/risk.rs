@@ -38,7 +38,8 @@ pub fn risk(catalogue: &Catalogue) -> Risk {
         sets.insert(set.filter(|node| catalogue.node(*node).is_some()).collect());
     }
     let width = |node: &NodeId| {
-        let together = sets.iter().filter(|set| set.contains(node)).flatten().filter(|other| *other != node);
+        let together =
+            sets.iter().filter(|set| set.contains(node)).flatten().filter(|other| *other != node);
         (*node, together.collect::<BTreeSet<_>>().len())
     };
     let replicas = sets.iter().map(BTreeSet::len).max().unwrap_or_default();
@@ -67,7 +68,9 @@ fn loss(nodes: &[NodeId], sets: &BTreeSet<BTreeSet<NodeId>>, failed: usize) -> f
         hit += u32::from(small().any(|set| set.iter().all(gone)));
         // Go to the next combination: advance the last position that can advance, and put the
         // positions after it directly behind it.
-        let Some(at) = (0..failed).rev().find(|at| picked[*at] < nodes.len() - failed + at) else { break };
+        let Some(at) = (0..failed).rev().find(|at| picked[*at] < nodes.len() - failed + at) else {
+            break;
+        };
         picked[at] += 1;
         (at + 1..failed).for_each(|behind| picked[behind] = picked[behind - 1] + 1);
     }
@@ -112,7 +115,9 @@ mod tests {
     #[test]
     fn many_nodes_have_a_bound() {
         let nodes: Vec<NodeId> = (1..=200).map(NodeId).collect();
-        let sets = (0..100u32).map(|at| (1..=3).map(|node| NodeId(2 * at.min(98) + node)).collect()).collect();
+        let sets = (0..100u32)
+            .map(|at| (1..=3).map(|node| NodeId(2 * at.min(98) + node)).collect())
+            .collect();
         let chance = loss(&nodes, &sets, 3);
         assert!((chance - 99.0 / choose(200, 3)).abs() < 1e-12, "{chance}");
     }

@@ -90,7 +90,8 @@ impl TopicSettings {
         let mut settings = TopicSettings::default();
         for pair in pairs {
             let text = pair.as_ref();
-            let (key, value) = text.split_once('=').ok_or_else(|| SettingError::Form { text: text.to_owned() })?;
+            let (key, value) =
+                text.split_once('=').ok_or_else(|| SettingError::Form { text: text.to_owned() })?;
             settings.set(key.trim(), value.trim())?;
         }
         Ok(settings)
@@ -102,8 +103,11 @@ impl TopicSettings {
     /// [`SettingError`] if the key isn't known or is set, or the value isn't in its range.
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), SettingError> {
         let setting = Setting::named(key)?;
-        let refused =
-            || SettingError::Value { key: key.to_owned(), value: value.to_owned(), allowed: setting.values.allowed() };
+        let refused = || SettingError::Value {
+            key: key.to_owned(),
+            value: value.to_owned(),
+            allowed: setting.values.allowed(),
+        };
         let value = setting.values.parse(value).ok_or_else(refused)?;
         if self.own(setting).is_some() {
             return Err(SettingError::Twice { key: key.to_owned() });
@@ -186,9 +190,14 @@ impl TopicSettings {
             let has_default = setting.ignored.is_none() && !setting.marks_kind() && !is_named;
             // By this one a mirror knows that the cluster takes it, and what a topic has inherited.
             let is_offered = setting.name == dlog_core::copy::PROTECTED && self.mirrors().is_some();
-            self.own(setting).is_some() || ((has_default || is_offered) && setting.level() <= level.max(3))
+            self.own(setting).is_some()
+                || ((has_default || is_offered) && setting.level() <= level.max(3))
         };
-        SETTINGS.iter().filter(is_listed).map(|setting| (setting.name.to_owned(), self.value(setting))).collect()
+        SETTINGS
+            .iter()
+            .filter(is_listed)
+            .map(|setting| (setting.name.to_owned(), self.value(setting)))
+            .collect()
     }
 
     /// For each setting that is set and doesn't act as its value says: what happens instead.
@@ -196,10 +205,12 @@ impl TopicSettings {
         let note = |(setting, value): (&Setting, String)| {
             let note = match setting.ignored {
                 Some(why) => format!("no effect: {why}"),
-                None if self.is_retention_of_table(setting.name, &value) => "no effect: keys never expire".to_owned(),
-                None => self
-                    .batch_note(setting, &value)
-                    .or_else(|| Some(format!("acts as {}", setting.values.beyond_limit(&value)?)))?,
+                None if self.is_retention_of_table(setting.name, &value) => {
+                    "no effect: keys never expire".to_owned()
+                }
+                None => self.batch_note(setting, &value).or_else(|| {
+                    Some(format!("acts as {}", setting.values.beyond_limit(&value)?))
+                })?,
             };
             Some((setting.name.to_owned(), note))
         };
@@ -207,7 +218,9 @@ impl TopicSettings {
     }
 
     fn is_retention_of_table(&self, name: &str, value: &str) -> bool {
-        self.partitioner().is_some() && ["retention.ms", "retention.bytes"].contains(&name) && value != UNLIMITED
+        self.partitioner().is_some()
+            && ["retention.ms", "retention.bytes"].contains(&name)
+            && value != UNLIMITED
     }
 
     /// The value of a setting of the table.
@@ -241,13 +254,19 @@ impl TopicSettings {
     /// Bytes of segments that are kept for each partition; the oldest are deleted first. `None`:
     /// all are kept. It has no effect if the policy doesn't delete, or if new records are discarded.
     pub fn retention_bytes(&self) -> Option<u64> {
-        if !self.discards_new() && !self.is_suspended("retention.bytes") { self.size_limit() } else { None }
+        if !self.discards_new() && !self.is_suspended("retention.bytes") {
+            self.size_limit()
+        } else {
+            None
+        }
     }
 
     /// A partition that holds this many bytes refuses records; `None`: it never does.
     pub fn bound_bytes(&self) -> Option<u64> {
         // Every batch asks, and few topics have a bound, so the limit is parsed last.
-        if !self.discards_new() || (self.is_suspended(DISCARD) && self.is_suspended("retention.bytes")) {
+        if !self.discards_new()
+            || (self.is_suspended(DISCARD) && self.is_suspended("retention.bytes"))
+        {
             return None;
         }
         self.size_limit()
@@ -302,7 +321,9 @@ impl TopicSettings {
     /// Whether retention may delete records that it kept with the settings `before`. A promotion alone
     /// doesn't count, since the copy has followed its source's retention.
     pub fn expires_more_than(&self, before: &TopicSettings) -> bool {
-        let is_lower = |now: Option<u64>, then: Option<u64>| now.is_some_and(|now| then.is_none_or(|then| now < then));
+        let is_lower = |now: Option<u64>, then: Option<u64>| {
+            now.is_some_and(|now| then.is_none_or(|then| now < then))
+        };
         let (ms, bytes) = if self.mirrors().is_some() {
             (before.retention_ms(), before.retention_bytes())
         } else {
@@ -338,7 +359,11 @@ impl TopicSettings {
 
 /// Refuses a value that asks for a guarantee that dlog doesn't give. Only requests are checked, not
 /// stored settings, so a later version may give more.
-fn check_guarantee(setting: &'static Setting, value: &str, replicas: u32) -> Result<(), SettingError> {
+fn check_guarantee(
+    setting: &'static Setting,
+    value: &str,
+    replicas: u32,
+) -> Result<(), SettingError> {
     let majority = replicas / 2 + 1;
     let why = match (setting.name, value) {
         (MIN_IN_SYNC, "1") if replicas == 2 => "with 2 replicas, a partition stops when one of its nodes does, since \
@@ -364,8 +389,10 @@ impl SettingChanges {
         replicas: u32,
         level: u32,
     ) -> Result<SettingChanges, SettingError> {
-        let (resets, values): (BTreeMap<_, _>, _) =
-            config.clone().into_iter().partition(|(_, value)| matches!(value.as_str(), "" | "default"));
+        let (resets, values): (BTreeMap<_, _>, _) = config
+            .clone()
+            .into_iter()
+            .partition(|(_, value)| matches!(value.as_str(), "" | "default"));
         let settings = TopicSettings::requested(&values, replicas, level)?;
         let mut defaults = Vec::new();
         for key in resets.into_keys() {

@@ -1,7 +1,9 @@
 //! What the tests of this crate share: clusters that are quick to make.
 
 use crate::catalogue::Catalogue;
-use crate::command::{AdmitNode, AlterTopic, Command, CommandBody, CommandId, CreateTopic, DeleteTopic, RegisterNode};
+use crate::command::{
+    AdmitNode, AlterTopic, Command, CommandBody, CommandId, CreateTopic, DeleteTopic, RegisterNode,
+};
 use crate::outcome::CommandOutcome;
 use dlog_core::LogIndex;
 
@@ -58,7 +60,12 @@ pub(crate) fn cluster(racks: &[&str]) -> Catalogue {
 }
 
 /// Makes a topic, which must work.
-pub(crate) fn create_topic(catalogue: &mut Catalogue, name: &str, partitions: u32, replicas: u32) -> LogIndex {
+pub(crate) fn create_topic(
+    catalogue: &mut Catalogue,
+    name: &str,
+    partitions: u32,
+    replicas: u32,
+) -> LogIndex {
     let outcome = apply(catalogue, CommandBody::CreateTopic(create(name, partitions, replicas)));
     assert!(matches!(outcome, CommandOutcome::TopicCreated { created: true, .. }), "{outcome:?}");
     catalogue.applied()

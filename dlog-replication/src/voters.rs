@@ -38,25 +38,43 @@ pub fn improve(catalogue: &Catalogue, observed: &Observed) -> Option<SetMetadata
     // A node that has to leave counts as lost already, though it still works.
     let observed = Observed {
         fit: observed.fit.iter().copied().filter(stays).collect(),
-        lost: observed.lost.iter().copied().chain(now.iter().copied().filter(|node| !stays(node))).collect(),
+        lost: observed
+            .lost
+            .iter()
+            .copied()
+            .chain(now.iter().copied().filter(|node| !stays(node)))
+            .collect(),
     };
     let next = step(&now, voter_count(count), &observed, catalogue)?;
-    Some(SetMetadataVoters { nodes: next.iter().map(|node| node.0).collect(), intent: metadata.intent.0 })
+    Some(SetMetadataVoters {
+        nodes: next.iter().map(|node| node.0).collect(),
+        intent: metadata.intent.0,
+    })
 }
 
 /// The voters after one step; `None` if no step is needed or possible.
-fn step(now: &BTreeSet<NodeId>, count: usize, observed: &Observed, catalogue: &Catalogue) -> Option<BTreeSet<NodeId>> {
+fn step(
+    now: &BTreeSet<NodeId>,
+    count: usize,
+    observed: &Observed,
+    catalogue: &Catalogue,
+) -> Option<BTreeSet<NodeId>> {
     let racks = catalogue.racks();
     let with = |add: NodeId| now.iter().copied().chain([add]).collect::<BTreeSet<NodeId>>();
-    let without = |set: &BTreeSet<NodeId>, gone: NodeId| set.iter().copied().filter(|node| *node != gone).collect();
+    let without = |set: &BTreeSet<NodeId>, gone: NodeId| {
+        set.iter().copied().filter(|node| *node != gone).collect()
+    };
     if now.len() > count {
-        let goes =
-            now.iter().copied().max_by_key(|node| (observed.lost.contains(node), beside(&racks, *node, now), *node))?;
+        let goes = now
+            .iter()
+            .copied()
+            .max_by_key(|node| (observed.lost.contains(node), beside(&racks, *node, now), *node))?;
         return Some(without(now, goes));
     }
     // The best node to add to this set.
     let best_beside = |set: &BTreeSet<NodeId>| {
-        let candidates = observed.fit.iter().copied().filter(|node| !now.contains(node) && !set.contains(node));
+        let candidates =
+            observed.fit.iter().copied().filter(|node| !now.contains(node) && !set.contains(node));
         candidates.min_by_key(|node| (beside(&racks, *node, set), *node))
     };
     let best = best_beside(now);
@@ -159,10 +177,20 @@ mod tests {
         apply(&mut catalogue, CommandBody::AdmitNode(admit(4)));
         apply(&mut catalogue, CommandBody::AdmitNode(admit(5)));
         confirm(&mut catalogue);
-        assert_eq!(improved(&catalogue, &[1, 2, 3, 4, 5], &[]), None, "who hasn't come doesn't count");
-        (4..6).for_each(|node| drop(apply(&mut catalogue, CommandBody::RegisterNode(register(node, "")))));
+        assert_eq!(
+            improved(&catalogue, &[1, 2, 3, 4, 5], &[]),
+            None,
+            "who hasn't come doesn't count"
+        );
+        (4..6).for_each(|node| {
+            drop(apply(&mut catalogue, CommandBody::RegisterNode(register(node, ""))))
+        });
         assert_eq!(improved(&catalogue, &[1, 2, 3, 4], &[]), None, "nor does who isn't in sync");
-        assert_eq!(improved(&catalogue, &[1, 2, 4], &[3]), Some(vec![1, 2, 4]), "a lost one is replaced all the same");
+        assert_eq!(
+            improved(&catalogue, &[1, 2, 4], &[3]),
+            Some(vec![1, 2, 4]),
+            "a lost one is replaced all the same"
+        );
     }
 
     #[test]
@@ -187,7 +215,11 @@ mod tests {
         let set = improve(&catalogue, &observed(&[1, 2, 4], &[3])).expect("one is lost");
         apply(&mut catalogue, CommandBody::SetMetadataVoters(set));
         assert_eq!(improved(&catalogue, &[1, 2, 3, 4], &[]), None);
-        assert_eq!(improved(&catalogue, &[1, 2, 3], &[4]), Some(vec![1, 2, 3]), "who was chosen is lost in turn");
+        assert_eq!(
+            improved(&catalogue, &[1, 2, 3], &[4]),
+            Some(vec![1, 2, 3]),
+            "who was chosen is lost in turn"
+        );
         confirm(&mut catalogue);
         assert_eq!(improved(&catalogue, &[1, 2, 3, 4], &[]), None);
     }
@@ -196,7 +228,11 @@ mod tests {
     fn a_voter_that_is_decommissioned_gives_its_place_away() {
         let mut catalogue = founded(&["", "", "", ""]);
         let set = |node: u32, state: NodeState| {
-            CommandBody::SetNodeState(SetNodeState { node, state: state.number(), ..SetNodeState::default() })
+            CommandBody::SetNodeState(SetNodeState {
+                node,
+                state: state.number(),
+                ..SetNodeState::default()
+            })
         };
         apply(&mut catalogue, set(1, NodeState::Draining));
         assert_eq!(improved(&catalogue, &[1, 2, 3, 4], &[]), None, "it will be back");
@@ -204,7 +240,11 @@ mod tests {
         assert_eq!(improved(&catalogue, &[1, 2, 3, 4], &[]), Some(vec![2, 3, 4]));
         assert_eq!(improved(&catalogue, &[1, 2, 3], &[]), None, "nobody is there to take it");
         apply(&mut catalogue, set(2, NodeState::Decommissioning));
-        assert_eq!(improved(&catalogue, &[1, 2, 3, 4], &[]), Some(vec![1, 3]), "two nodes stay: one is to vote");
+        assert_eq!(
+            improved(&catalogue, &[1, 2, 3, 4], &[]),
+            Some(vec![1, 3]),
+            "two nodes stay: one is to vote"
+        );
     }
 
     proptest! {

@@ -5,6 +5,8 @@ use clap::CommandFactory;
 use dlog_server::cli::Cli;
 
 fn main() -> std::io::Result<()> {
-    let folder = std::env::args_os().nth(1).ok_or_else(|| std::io::Error::other("name the folder to write into"))?;
+    let folder = std::env::args_os()
+        .nth(1)
+        .ok_or_else(|| std::io::Error::other("name the folder to write into"))?;
     clap_mangen::generate_to(Cli::command(), folder)
 }

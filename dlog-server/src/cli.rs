@@ -25,8 +25,8 @@ use dlog_format::cli::{args, sql};
 use dlog_format::show::problem;
 use dlog_format::{exit, out};
 use dlog_tools::{
-    apply, audit, bench, cert, cluster, console, consume, group, id, key, kv, login, mirror, node, offsets, partition,
-    placement, produce, queue, schema, token, topic, transaction, user,
+    apply, audit, bench, cert, cluster, console, consume, group, id, key, kv, login, mirror, node,
+    offsets, partition, placement, produce, queue, schema, token, topic, transaction, user,
 };
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -35,7 +35,9 @@ use std::process::ExitCode;
 /// of the replicas has synced it to disk.
 #[derive(Parser, Debug)]
 #[command(name = "dlog", version, propagate_version = true, max_term_width = 100)]
-#[command(after_help = "The options -s, --server, --login and --timeout can also be given before the command.")]
+#[command(
+    after_help = "The options -s, --server, --login and --timeout can also be given before the command."
+)]
 pub struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -139,8 +141,11 @@ impl Cli {
         let tree = Cli::command();
         let args = leading_flags::reorder(&tree, args);
         let matches = variables::parse(tree, &args).or_else(|_| parse_for_display(&args))?;
-        let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut Cli::command()))?;
-        if let (Command::Serve(serve), Some((_, matches))) = (&mut cli.command, matches.subcommand()) {
+        let mut cli =
+            Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut Cli::command()))?;
+        if let (Command::Serve(serve), Some((_, matches))) =
+            (&mut cli.command, matches.subcommand())
+        {
             serve.places = Sources(variables::places(matches));
         }
         if let Command::Sql(sql) = &mut cli.command {
@@ -183,7 +188,9 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Login(command) => login::run(command),
         Command::Key(command) => key::run(command),
         Command::Audit(args) => audit::run(args),
-        Command::Cluster(cluster::ClusterCommand::Backup(args)) if !args.data_dir.is_empty() => salvage::run(args),
+        Command::Cluster(cluster::ClusterCommand::Backup(args)) if !args.data_dir.is_empty() => {
+            salvage::run(args)
+        }
         Command::Cluster(command) => cluster::run(command),
         Command::Node(command) => node::run(command),
         Command::Partition(command) => partition::run(command),

@@ -18,16 +18,20 @@ use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicR
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
+use kafka_protocol::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    AlterConfigsRequest, AlterConfigsResponse, ApiKey, ApiVersionsRequest, ApiVersionsResponse, CreateTopicsRequest,
-    DeleteTopicsRequest, DescribeClusterRequest, DescribeClusterResponse, DescribeConfigsRequest,
-    DescribeConfigsResponse, DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeTopicPartitionsRequest,
-    DescribeTopicPartitionsResponse, FetchRequest, FetchResponse, IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsResponse, InitProducerIdRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest,
-    MetadataResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, ProduceRequest, ProduceResponse,
-    RequestHeader, ResponseHeader, TopicName, incremental_alter_configs_request as incremental,
+    AlterConfigsRequest, AlterConfigsResponse, ApiKey, ApiVersionsRequest, ApiVersionsResponse,
+    CreateTopicsRequest, DeleteTopicsRequest, DescribeClusterRequest, DescribeClusterResponse,
+    DescribeConfigsRequest, DescribeConfigsResponse, DescribeLogDirsRequest,
+    DescribeLogDirsResponse, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
+    FetchRequest, FetchResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
+    InitProducerIdRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest,
+    MetadataResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, ProduceRequest,
+    ProduceResponse, RequestHeader, ResponseHeader, TopicName,
+    incremental_alter_configs_request as incremental,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use std::ops::RangeInclusive;
@@ -61,15 +65,24 @@ fn named(version: i16, ids_since: i16) -> (TopicName, Uuid) {
 fn produce(version: i16, batch: Bytes) -> ProduceRequest {
     let (name, id) = named(version, 13);
     let partition = PartitionProduceData::default().with_records(Some(batch));
-    let topic = TopicProduceData::default().with_name(name).with_topic_id(id).with_partition_data(vec![partition]);
+    let topic = TopicProduceData::default()
+        .with_name(name)
+        .with_topic_id(id)
+        .with_partition_data(vec![partition]);
     ProduceRequest::default().with_acks(-1).with_timeout_ms(30_000).with_topic_data(vec![topic])
 }
 
 fn fetch(version: i16, from: i64) -> FetchRequest {
     let (name, id) = named(version, 13);
-    let partition = FetchPartition::default().with_fetch_offset(from).with_partition_max_bytes(1 << 20);
-    let topic = FetchTopic::default().with_topic(name).with_topic_id(id).with_partitions(vec![partition]);
-    FetchRequest::default().with_max_bytes(50 << 20).with_min_bytes(1).with_max_wait_ms(20_000).with_topics(vec![topic])
+    let partition =
+        FetchPartition::default().with_fetch_offset(from).with_partition_max_bytes(1 << 20);
+    let topic =
+        FetchTopic::default().with_topic(name).with_topic_id(id).with_partitions(vec![partition]);
+    FetchRequest::default()
+        .with_max_bytes(50 << 20)
+        .with_min_bytes(1)
+        .with_max_wait_ms(20_000)
+        .with_topics(vec![topic])
 }
 
 fn list_offsets(time: i64) -> ListOffsetsRequest {
@@ -79,21 +92,26 @@ fn list_offsets(time: i64) -> ListOffsetsRequest {
 }
 
 fn epochs(epoch: i32) -> OffsetForLeaderEpochRequest {
-    let partition = OffsetForLeaderPartition::default().with_current_leader_epoch(-1).with_leader_epoch(epoch);
-    let topic = OffsetForLeaderTopic::default().with_topic(topic_a()).with_partitions(vec![partition]);
+    let partition =
+        OffsetForLeaderPartition::default().with_current_leader_epoch(-1).with_leader_epoch(epoch);
+    let topic =
+        OffsetForLeaderTopic::default().with_topic(topic_a()).with_partitions(vec![partition]);
     OffsetForLeaderEpochRequest::default().with_replica_id((-1).into()).with_topics(vec![topic])
 }
 
 fn delete_a(version: i16) -> DeleteTopicsRequest {
     match version {
-        6.. => DeleteTopicsRequest::default().with_topics(vec![DeleteTopicState::default().with_name(Some(topic_a()))]),
+        6.. => DeleteTopicsRequest::default()
+            .with_topics(vec![DeleteTopicState::default().with_name(Some(topic_a()))]),
         _ => DeleteTopicsRequest::default().with_topic_names(vec![topic_a()]),
     }
 }
 
 fn configs_of_a() -> DescribeConfigsRequest {
-    let resource = DescribeConfigsResource::default().with_resource_type(2).with_resource_name(text("a"));
-    let resource = resource.with_configuration_keys(Some(vec![text("retention.ms"), text("cleanup.policy")]));
+    let resource =
+        DescribeConfigsResource::default().with_resource_type(2).with_resource_name(text("a"));
+    let resource =
+        resource.with_configuration_keys(Some(vec![text("retention.ms"), text("cleanup.policy")]));
     DescribeConfigsRequest::default().with_resources(vec![resource])
 }
 
@@ -113,15 +131,22 @@ mod transactions;
 
 fn alter_a(name: &str, value: Option<&str>) -> AlterConfigsRequest {
     let config = AlterableConfig::default().with_name(text(name)).with_value(value.map(text));
-    let resource = AlterConfigsResource::default().with_resource_type(2).with_resource_name(text("a"));
+    let resource =
+        AlterConfigsResource::default().with_resource_type(2).with_resource_name(text("a"));
     AlterConfigsRequest::default().with_resources(vec![resource.with_configs(vec![config])])
 }
 
 fn change_a(name: &str, operation: i8, value: Option<&str>) -> IncrementalAlterConfigsRequest {
-    let config = incremental::AlterableConfig::default().with_name(text(name)).with_config_operation(operation);
-    let resource = incremental::AlterConfigsResource::default().with_resource_type(2).with_resource_name(text("a"));
+    let config = incremental::AlterableConfig::default()
+        .with_name(text(name))
+        .with_config_operation(operation);
+    let resource = incremental::AlterConfigsResource::default()
+        .with_resource_type(2)
+        .with_resource_name(text("a"));
     let resource = resource.with_configs(vec![config.with_value(value.map(text))]);
-    IncrementalAlterConfigsRequest::default().with_resources(vec![resource]).with_validate_only(true)
+    IncrementalAlterConfigsRequest::default()
+        .with_resources(vec![resource])
+        .with_validate_only(true)
 }
 
 fn partitions_of_a(from: i32) -> DescribeTopicPartitionsRequest {
@@ -144,8 +169,10 @@ fn sample(key: ApiKey, version: i16) -> Bytes {
             let (name, id) = named(version, 13);
             let mut request = fetch(version, 7);
             if version >= 7 {
-                let forgotten =
-                    ForgottenTopic::default().with_topic(name).with_topic_id(id).with_partitions(vec![1, 2]);
+                let forgotten = ForgottenTopic::default()
+                    .with_topic(name)
+                    .with_topic_id(id)
+                    .with_partitions(vec![1, 2]);
                 request = request.with_forgotten_topics_data(vec![forgotten]);
             }
             request.encode(&mut bytes, version)
@@ -153,19 +180,25 @@ fn sample(key: ApiKey, version: i16) -> Bytes {
         ApiKey::ListOffsets => list_offsets(5).encode(&mut bytes, version),
         ApiKey::Metadata => {
             let topic = MetadataRequestTopic::default().with_name(Some(topic_a()));
-            MetadataRequest::default().with_topics(Some(vec![topic.clone(), topic])).encode(&mut bytes, version)
+            MetadataRequest::default()
+                .with_topics(Some(vec![topic.clone(), topic]))
+                .encode(&mut bytes, version)
         }
         ApiKey::ApiVersions => {
             let request = ApiVersionsRequest::default();
-            let named = request.with_client_software_name(text("test")).with_client_software_version(text("1.2"));
+            let named = request
+                .with_client_software_name(text("test"))
+                .with_client_software_version(text("1.2"));
             named.encode(&mut bytes, version)
         }
-        ApiKey::InitProducerId => {
-            InitProducerIdRequest::default().with_transactional_id(Some(text("t").into())).encode(&mut bytes, version)
-        }
+        ApiKey::InitProducerId => InitProducerIdRequest::default()
+            .with_transactional_id(Some(text("t").into()))
+            .encode(&mut bytes, version),
         ApiKey::OffsetForLeaderEpoch => epochs(3).encode(&mut bytes, version),
         ApiKey::CreateTopics => {
-            let config = CreatableTopicConfig::default().with_name(text("retention.ms")).with_value(Some(text("9")));
+            let config = CreatableTopicConfig::default()
+                .with_name(text("retention.ms"))
+                .with_value(Some(text("9")));
             let topic = CreatableTopic::default().with_name(topic_a()).with_configs(vec![config]);
             let assignment = CreatableReplicaAssignment::default().with_broker_ids(vec![1.into()]);
             let topic = topic.with_assignments(vec![assignment]);
@@ -174,13 +207,18 @@ fn sample(key: ApiKey, version: i16) -> Bytes {
         ApiKey::DeleteTopics => delete_a(version).encode(&mut bytes, version),
         ApiKey::DescribeConfigs => configs_of_a().encode(&mut bytes, version),
         ApiKey::AlterConfigs => alter_a("retention.ms", Some("9")).encode(&mut bytes, version),
-        ApiKey::IncrementalAlterConfigs => change_a("retention.ms", 0, Some("9")).encode(&mut bytes, version),
+        ApiKey::IncrementalAlterConfigs => {
+            change_a("retention.ms", 0, Some("9")).encode(&mut bytes, version)
+        }
         ApiKey::DescribeLogDirs => stored_of_a(vec![0, 1]).encode(&mut bytes, version),
         ApiKey::DescribeCluster => DescribeClusterRequest::default().encode(&mut bytes, version),
         ApiKey::DescribeTopicPartitions => partitions_of_a(1).encode(&mut bytes, version),
         ApiKey::CreatePartitions => topics::partitions_for_a(3).encode(&mut bytes, version),
         ApiKey::DeleteRecords => topics::records_of_a(1).encode(&mut bytes, version),
-        other => return permissions::sample(other, version).unwrap_or_else(|| groups::sample(other, version)),
+        other => {
+            return permissions::sample(other, version)
+                .unwrap_or_else(|| groups::sample(other, version));
+        }
     };
     encoded.unwrap_or_else(|error| panic!("{key:?} {version}: {error}"));
     bytes.freeze()
@@ -192,11 +230,16 @@ fn the_guard_knows_every_request_to_its_last_byte() {
         for version in api.versions.clone() {
             let body = sample(api.key, version);
             let flexible = api.key.request_header_version(version) >= 2;
-            let check =
-                |bytes: &[u8]| shape::check(api.fields, version, flexible, api.brokers_tags, ELEMENTS_MAX, bytes);
+            let check = |bytes: &[u8]| {
+                shape::check(api.fields, version, flexible, api.brokers_tags, ELEMENTS_MAX, bytes)
+            };
             assert_eq!(check(&body).err(), None, "{:?} {version}", api.key);
             for length in 0..body.len() {
-                assert!(check(&body[..length]).is_err(), "{:?} {version} of {length} bytes", api.key);
+                assert!(
+                    check(&body[..length]).is_err(),
+                    "{:?} {version} of {length} bytes",
+                    api.key
+                );
             }
         }
     }
@@ -215,7 +258,10 @@ fn no_list_is_longer_than_its_bytes() {
     // Decoding a request of 4 MiB with as many empty topics as possible would take a hundred times
     // as much memory.
     let many = [&[0xff, 0xff, 0x7f][..], &vec![1; 4 << 20]].concat();
-    assert_eq!(shape::check(api.fields, 9, true, 0, ELEMENTS_MAX, &many), Err(shape::Malformed::Elements));
+    assert_eq!(
+        shape::check(api.fields, 9, true, 0, ELEMENTS_MAX, &many),
+        Err(shape::Malformed::Elements)
+    );
 }
 
 /// Versions that clients test for. Never remove one of them.
@@ -262,7 +308,8 @@ impl Client {
             .with_request_api_version(version)
             .with_correlation_id(77)
             .with_client_id(Some(text("tests")));
-        let header_version = ApiKey::try_from(key).map_or(1, |key| key.request_header_version(version));
+        let header_version =
+            ApiKey::try_from(key).map_or(1, |key| key.request_header_version(version));
         let mut bytes = BytesMut::new();
         header.encode(&mut bytes, header_version).expect("a header");
         bytes.put_slice(body);
@@ -297,8 +344,13 @@ async fn every_version_writes_and_reads_the_same_bytes() {
     let mut client = Client::of(&node).await;
     let mut written = 0;
     for version in versions(ApiKey::Produce) {
-        let answer: ProduceResponse =
-            client.ask(ApiKey::Produce, version, &produce(version, batch_of(3, 1000 + i64::from(version)))).await;
+        let answer: ProduceResponse = client
+            .ask(
+                ApiKey::Produce,
+                version,
+                &produce(version, batch_of(3, 1000 + i64::from(version))),
+            )
+            .await;
         let partition = &answer.responses[0].partition_responses[0];
         assert_eq!((partition.error_code, partition.base_offset), (0, written), "{version}");
         written += 3;
@@ -360,34 +412,53 @@ async fn errors_have_kafkas_numbers() {
         assert_eq!(answer.responses[0].partition_responses[0].error_code, error.code());
     }
     let answer: FetchResponse = client.ask(ApiKey::Fetch, 12, &fetch(12, 5)).await;
-    assert_eq!(answer.responses[0].partitions[0].error_code, ResponseError::OffsetOutOfRange.code());
+    assert_eq!(
+        answer.responses[0].partitions[0].error_code,
+        ResponseError::OffsetOutOfRange.code()
+    );
     let old = |epoch| {
         let mut request = fetch(12, 0).with_max_wait_ms(0);
         request.topics[0].partitions[0].current_leader_epoch = epoch;
         request
     };
-    for (epoch, error) in
-        [(2, ResponseError::FencedLeaderEpoch.code()), (3, 0), (4, ResponseError::UnknownLeaderEpoch.code())]
-    {
+    for (epoch, error) in [
+        (2, ResponseError::FencedLeaderEpoch.code()),
+        (3, 0),
+        (4, ResponseError::UnknownLeaderEpoch.code()),
+    ] {
         let answer: FetchResponse = client.ask(ApiKey::Fetch, 12, &old(epoch)).await;
         assert_eq!(answer.responses[0].partitions[0].error_code, error, "epoch {epoch}");
     }
     node.follow();
     for version in versions(ApiKey::Produce) {
-        let answer: ProduceResponse = client.ask(ApiKey::Produce, version, &produce(version, batch_of(1, 1))).await;
+        let answer: ProduceResponse =
+            client.ask(ApiKey::Produce, version, &produce(version, batch_of(1, 1))).await;
         let partition = &answer.responses[0].partition_responses[0];
         assert_eq!(partition.error_code, ResponseError::NotLeaderOrFollower.code(), "{version}");
     }
-    let answer: ProduceResponse = client.ask(ApiKey::Produce, 10, &produce(10, batch_of(1, 1))).await;
+    let answer: ProduceResponse =
+        client.ask(ApiKey::Produce, 10, &produce(10, batch_of(1, 1))).await;
     let partition = &answer.responses[0].partition_responses[0];
     assert_eq!(partition.error_code, ResponseError::NotLeaderOrFollower.code());
-    assert_eq!((partition.current_leader.leader_id.0, partition.current_leader.leader_epoch), (2, 3));
-    assert_eq!((answer.node_endpoints[0].host.as_str(), answer.node_endpoints[0].port), ("127.0.0.1", 7002));
+    assert_eq!(
+        (partition.current_leader.leader_id.0, partition.current_leader.leader_epoch),
+        (2, 3)
+    );
+    assert_eq!(
+        (answer.node_endpoints[0].host.as_str(), answer.node_endpoints[0].port),
+        ("127.0.0.1", 7002)
+    );
     let answer: FetchResponse = client.ask(ApiKey::Fetch, 16, &fetch(16, 0)).await;
     let partition = &answer.responses[0].partitions[0];
     assert_eq!(partition.error_code, ResponseError::NotLeaderOrFollower.code());
-    assert_eq!((answer.node_endpoints[0].host.as_str(), answer.node_endpoints[0].port), ("127.0.0.1", 7002));
-    assert_eq!((partition.current_leader.leader_id.0, partition.current_leader.leader_epoch), (2, 3));
+    assert_eq!(
+        (answer.node_endpoints[0].host.as_str(), answer.node_endpoints[0].port),
+        ("127.0.0.1", 7002)
+    );
+    assert_eq!(
+        (partition.current_leader.leader_id.0, partition.current_leader.leader_epoch),
+        (2, 3)
+    );
 }
 
 #[tokio::test]
@@ -411,17 +482,29 @@ async fn times_and_terms_are_found() {
     let node = TestNode::start().await;
     let mut client = Client::of(&node).await;
     for time in [1000, 3000, 2000] {
-        let _: ProduceResponse = client.ask(ApiKey::Produce, 9, &produce(9, batch_of(2, time))).await;
+        let _: ProduceResponse =
+            client.ask(ApiKey::Produce, 9, &produce(9, batch_of(2, time))).await;
     }
     for version in versions(ApiKey::ListOffsets) {
-        for (asked, offset, time) in
-            [(-1, 6, -1), (-2, 0, -1), (-3, 2, 3000), (-5, -1, -1), (0, 0, 1000), (1001, 2, 3000), (3001, -1, -1)]
-        {
-            let answer: ListOffsetsResponse = client.ask(ApiKey::ListOffsets, version, &list_offsets(asked)).await;
+        for (asked, offset, time) in [
+            (-1, 6, -1),
+            (-2, 0, -1),
+            (-3, 2, 3000),
+            (-5, -1, -1),
+            (0, 0, 1000),
+            (1001, 2, 3000),
+            (3001, -1, -1),
+        ] {
+            let answer: ListOffsetsResponse =
+                client.ask(ApiKey::ListOffsets, version, &list_offsets(asked)).await;
             let found = &answer.topics[0].partitions[0];
             let is_too_new = matches!((asked, version), (-3, ..7) | (-5, ..9));
             let expected = if is_too_new { (35, -1, -1) } else { (0, offset, time) };
-            assert_eq!((found.error_code, found.offset, found.timestamp), expected, "{asked} in {version}");
+            assert_eq!(
+                (found.error_code, found.offset, found.timestamp),
+                expected,
+                "{asked} in {version}"
+            );
         }
     }
     for version in versions(ApiKey::OffsetForLeaderEpoch) {
@@ -440,17 +523,23 @@ async fn metadata_says_where_everything_is() {
     let mut client = Client::of(&node).await;
     for version in versions(ApiKey::Metadata) {
         let names: &[&str] = if version == 12 { &["a", "gone"] } else { &["a"] };
-        let topics = names.iter().map(|name| MetadataRequestTopic::default().with_name(Some(text(name).into())));
+        let topics = names
+            .iter()
+            .map(|name| MetadataRequestTopic::default().with_name(Some(text(name).into())));
         let request = MetadataRequest::default().with_topics(Some(topics.collect()));
         let answer: MetadataResponse = client.ask(ApiKey::Metadata, version, &request).await;
-        let brokers: Vec<(i32, i32)> = answer.brokers.iter().map(|broker| (broker.node_id.0, broker.port)).collect();
+        let brokers: Vec<(i32, i32)> =
+            answer.brokers.iter().map(|broker| (broker.node_id.0, broker.port)).collect();
         assert_eq!(brokers, [(1, 7001), (2, 7002), (3, 7003)]);
         let errors: Vec<i16> = answer.topics.iter().map(|topic| topic.error_code).collect();
         assert_eq!(errors, [0, ResponseError::UnknownTopicOrPartition.code()][..names.len()]);
         let partition = &answer.topics[0].partitions[0];
         assert_eq!((partition.leader_id.0, partition.replica_nodes.len()), (1, 3));
         // The leader of the other partition isn't known.
-        assert_eq!(answer.topics[0].partitions[1].error_code, ResponseError::LeaderNotAvailable.code());
+        assert_eq!(
+            answer.topics[0].partitions[1].error_code,
+            ResponseError::LeaderNotAvailable.code()
+        );
     }
 }
 
@@ -459,9 +548,16 @@ async fn settings_are_told_by_kafkas_names() {
     let node = TestNode::start().await;
     let mut client = Client::of(&node).await;
     for version in versions(ApiKey::DescribeConfigs) {
-        let answer: DescribeConfigsResponse = client.ask(ApiKey::DescribeConfigs, version, &configs_of_a()).await;
-        let told = answer.results[0].configs.iter().map(|config| (config.name.as_str(), config.value.as_deref()));
-        assert_eq!(told.collect::<Vec<_>>(), [("cleanup.policy", Some("delete")), ("retention.ms", Some("-1"))]);
+        let answer: DescribeConfigsResponse =
+            client.ask(ApiKey::DescribeConfigs, version, &configs_of_a()).await;
+        let told = answer.results[0]
+            .configs
+            .iter()
+            .map(|config| (config.name.as_str(), config.value.as_deref()));
+        assert_eq!(
+            told.collect::<Vec<_>>(),
+            [("cleanup.policy", Some("delete")), ("retention.ms", Some("-1"))]
+        );
     }
 }
 
@@ -469,7 +565,8 @@ async fn settings_are_told_by_kafkas_names() {
 async fn settings_that_can_not_be_are_refused_before_group_0_is_asked() {
     let node = TestNode::start().await;
     let mut client = Client::of(&node).await;
-    let (config, request) = (ResponseError::InvalidConfig.code(), ResponseError::InvalidRequest.code());
+    let (config, request) =
+        (ResponseError::InvalidConfig.code(), ResponseError::InvalidRequest.code());
     for version in versions(ApiKey::IncrementalAlterConfigs) {
         for (name, operation, value, error) in [
             ("retention.ms", 0, Some("60000"), 0),
@@ -490,14 +587,19 @@ async fn settings_that_can_not_be_are_refused_before_group_0_is_asked() {
             let answer: IncrementalAlterConfigsResponse =
                 client.ask(ApiKey::IncrementalAlterConfigs, version, &asked).await;
             let told = &answer.responses[0];
-            assert_eq!(told.error_code, error, "{name} {operation} {value:?}: {:?}", told.error_message);
+            assert_eq!(
+                told.error_code, error,
+                "{name} {operation} {value:?}: {:?}",
+                told.error_message
+            );
             assert_eq!(told.error_message.is_some(), error != 0);
         }
     }
     for version in versions(ApiKey::AlterConfigs) {
         for (name, error) in [("preallocate", 0), ("segment.bytes", config)] {
             let asked = alter_a(name, Some("false")).with_validate_only(true);
-            let answer: AlterConfigsResponse = client.ask(ApiKey::AlterConfigs, version, &asked).await;
+            let answer: AlterConfigsResponse =
+                client.ask(ApiKey::AlterConfigs, version, &asked).await;
             assert_eq!(answer.responses[0].error_code, error, "{name}");
         }
     }
@@ -511,12 +613,14 @@ async fn tools_see_nodes_partitions_and_sizes() {
     for version in versions(ApiKey::DescribeCluster) {
         let answer: DescribeClusterResponse =
             client.ask(ApiKey::DescribeCluster, version, &DescribeClusterRequest::default()).await;
-        let brokers: Vec<(i32, i32)> = answer.brokers.iter().map(|broker| (broker.broker_id.0, broker.port)).collect();
+        let brokers: Vec<(i32, i32)> =
+            answer.brokers.iter().map(|broker| (broker.broker_id.0, broker.port)).collect();
         assert_eq!((answer.error_code, brokers), (0, vec![(1, 7001), (2, 7002), (3, 7003)]));
         assert_eq!((answer.cluster_id.len(), answer.controller_id.0), (22, 1));
     }
     let controllers = DescribeClusterRequest::default().with_endpoint_type(2);
-    let answer: DescribeClusterResponse = client.ask(ApiKey::DescribeCluster, 1, &controllers).await;
+    let answer: DescribeClusterResponse =
+        client.ask(ApiKey::DescribeCluster, 1, &controllers).await;
     assert_eq!(answer.error_code, ResponseError::MismatchedEndpointType.code());
     for version in versions(ApiKey::DescribeLogDirs) {
         for (asked, found) in [
@@ -524,16 +628,26 @@ async fn tools_see_nodes_partitions_and_sizes() {
             (stored_of_a(vec![0]), 1),
             (stored_of_a(vec![7]), 0),
         ] {
-            let answer: DescribeLogDirsResponse = client.ask(ApiKey::DescribeLogDirs, version, &asked).await;
+            let answer: DescribeLogDirsResponse =
+                client.ask(ApiKey::DescribeLogDirs, version, &asked).await;
             let dir = &answer.results[0];
             assert_eq!((answer.results.len(), dir.error_code, dir.topics.len()), (1, 0, found));
-            let sizes = dir.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.partition_size);
+            let sizes = dir
+                .topics
+                .iter()
+                .flat_map(|topic| &topic.partitions)
+                .map(|partition| partition.partition_size);
             assert!(sizes.sum::<i64>() > 0 || found == 0);
             assert!(version < 4 || dir.total_bytes > dir.usable_bytes);
         }
     }
-    let answer: DescribeTopicPartitionsResponse =
-        client.ask(ApiKey::DescribeTopicPartitions, 0, &partitions_of_a(0).with_response_partition_limit(1)).await;
+    let answer: DescribeTopicPartitionsResponse = client
+        .ask(
+            ApiKey::DescribeTopicPartitions,
+            0,
+            &partitions_of_a(0).with_response_partition_limit(1),
+        )
+        .await;
     let topic = &answer.topics[0];
     assert_eq!((topic.error_code, topic.topic_id, topic.partitions.len()), (0, id_of_a(), 1));
     assert_eq!((topic.partitions[0].leader_id.0, topic.partitions[0].replica_nodes.len()), (1, 3));
@@ -557,6 +671,9 @@ async fn versions_are_negotiated() {
     for (key, version) in [(ApiKey::Fetch as i16, 99), (ApiKey::AddRaftVoter as i16, 0), (999, 0)] {
         let mut client = Client::of(&node).await;
         client.send(key, version, &[0; 8]).await;
-        assert!(client.answer::<ApiVersionsResponse>(0, 0).await.is_none(), "{key} in {version} ends the connection");
+        assert!(
+            client.answer::<ApiVersionsResponse>(0, 0).await.is_none(),
+            "{key} in {version} ends the connection"
+        );
     }
 }

@@ -3,15 +3,20 @@
 use dlog_server::cli::Cli;
 use std::process::ExitCode;
 
-const _: () =
-    assert!(!dlog_core::mutants::ARE_HERE, "a node is never built with code that does things wrong on purpose");
+const _: () = assert!(
+    !dlog_core::mutants::ARE_HERE,
+    "a node is never built with code that does things wrong on purpose"
+);
 
 fn main() -> ExitCode {
     let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
         // A broken invariant: whatever this process believes now must not be acked or sent.
         default_hook(info);
-        if info.payload_as_str().is_some_and(|text| text.contains("spawn") && text.contains("thread")) {
+        if info
+            .payload_as_str()
+            .is_some_and(|text| text.contains("spawn") && text.contains("thread"))
+        {
             dlog_node::base::fatal::note(dlog_node::base::limits::MORE_THREADS);
         }
         std::process::abort();

@@ -40,16 +40,25 @@ impl TestNode {
         let dir = tempfile::tempdir().expect("a folder");
         let played = PlayedNode::start(dir.path());
         let listeners = [listen().await, listen().await];
-        let addresses = listeners.each_ref().map(|socket| socket.local_addr().expect("bound").to_string());
+        let addresses =
+            listeners.each_ref().map(|socket| socket.local_addr().expect("bound").to_string());
         let listeners = listeners.map(|socket| vec![socket]).into();
         let context = &played.context;
         let (shutdown, down) = oneshot::channel();
         let stats = Arc::clone(&context.metrics().connections.client);
-        let limiter = listeners::limiter_for_clients(context.config(), stats).expect("enough handles");
+        let limiter =
+            listeners::limiter_for_clients(context.config(), stats).expect("enough handles");
         let readiness = Arc::clone(&played.readiness);
         let auth = Arc::clone(context.auth());
         let down = async { drop(down.await) };
-        let server = tokio::spawn(listeners::serve(listeners, readiness, HttpConfig::default(), limiter, auth, down));
+        let server = tokio::spawn(listeners::serve(
+            listeners,
+            readiness,
+            HttpConfig::default(),
+            limiter,
+            auth,
+            down,
+        ));
         TestNode { played, addresses, shutdown: Some(shutdown), server, _dir: dir }
     }
 

@@ -180,7 +180,11 @@ impl Checkpoint {
     /// # Errors
     /// [`NoCheckpoint`] if the bytes are not a checkpoint of this shard, or this version of dlog
     /// can't read them.
-    pub fn decode(bytes: &[u8], cluster: ClusterId, shard: ShardId) -> Result<Checkpoint, NoCheckpoint> {
+    pub fn decode(
+        bytes: &[u8],
+        cluster: ClusterId,
+        shard: ShardId,
+    ) -> Result<Checkpoint, NoCheckpoint> {
         let bad = |why: &str| Err(NoCheckpoint::Bad(why.to_string()));
         let Some((header, body)) = bytes.split_at_checked(HEADER_BYTES) else {
             return bad("the file is shorter than a header");
@@ -201,12 +205,14 @@ impl Checkpoint {
             return bad("it belongs to another cluster or shard");
         }
         let sequence = u64::from_le_bytes(header[32..40].try_into().expect("eight bytes"));
-        if u64::from_le_bytes(header[40..48].try_into().expect("eight bytes")) != body.len() as u64 {
+        if u64::from_le_bytes(header[40..48].try_into().expect("eight bytes")) != body.len() as u64
+        {
             return bad("its length is not what the header says");
         }
         let mut body = body;
         // The checksum is good, so a body that can't be read comes from a newer or faulty writer.
-        let checkpoint = Checkpoint::decode_body(sequence, &mut body).map_err(NoCheckpoint::Unknown)?;
+        let checkpoint =
+            Checkpoint::decode_body(sequence, &mut body).map_err(NoCheckpoint::Unknown)?;
         if body.is_empty() {
             Ok(checkpoint)
         } else {
@@ -224,10 +230,14 @@ impl Checkpoint {
         // These numbers are increased later, so they must be below the bound.
         let numbers = [sequence, position.generation, position.position, position.number];
         if numbers.iter().any(|number| *number > NUMBER_MAX) {
-            return Err(format!("checkpoint {sequence} at {position:?} has a number greater than any"));
+            return Err(format!(
+                "checkpoint {sequence} at {position:?} has a number greater than any"
+            ));
         }
         let count = take_u32(body)?;
-        let replicas = (0..count).map(|_| ReplicaCheckpoint::decode(body)).collect::<Result<Vec<_>, String>>()?;
+        let replicas = (0..count)
+            .map(|_| ReplicaCheckpoint::decode(body))
+            .collect::<Result<Vec<_>, String>>()?;
         if !replicas.is_sorted_by(|one, two| one.state.replica < two.state.replica) {
             return Err("the replicas are not in order".to_string());
         }
@@ -241,7 +251,8 @@ impl Checkpoint {
                 [other] => return Err(format!("mark {other} is unknown")),
             };
             let again = tombstones.insert(replica, Tombstone { until, kind }).is_some();
-            if again || replicas.binary_search_by_key(&replica, |known| known.state.replica).is_ok() {
+            if again || replicas.binary_search_by_key(&replica, |known| known.state.replica).is_ok()
+            {
                 return Err(format!("replica {replica} is marked, and stands there once more"));
             }
         }
@@ -283,7 +294,8 @@ impl ReplicaCheckpoint {
         let commit = LogIndex(take_u64(from)?);
         let membership_index = LogIndex(take_u64(from)?);
         let membership = take_bytes(from)?;
-        let state = ReplicaState { replica, log, intent, term, vote, commit, membership_index, membership };
+        let state =
+            ReplicaState { replica, log, intent, term, vote, commit, membership_index, membership };
         let [place] = take::<1>(from)?;
         let label = LogIndex(take_u64(from)?);
         let (producers, table) = match place {
@@ -325,7 +337,12 @@ pub fn read_slot<D: Disk>(
 ///
 /// # Errors
 /// The disk's errors; the slot is then unchanged. [`StorageError::SyncFailed`].
-pub fn write_slot<D: Disk>(disk: &D, dir: &str, slot: Slot, bytes: &[u8]) -> Result<(), StorageError> {
+pub fn write_slot<D: Disk>(
+    disk: &D,
+    dir: &str,
+    slot: Slot,
+    bytes: &[u8],
+) -> Result<(), StorageError> {
     replace_file(disk, dir, slot.name(), &[bytes])
 }
 
@@ -333,7 +350,12 @@ pub fn write_slot<D: Disk>(disk: &D, dir: &str, slot: Slot, bytes: &[u8]) -> Res
 ///
 /// # Errors
 /// The disk's errors. The old file is then unchanged.
-pub fn replace_file<D: Disk>(disk: &D, dir: &str, name: &str, parts: &[&[u8]]) -> Result<(), StorageError> {
+pub fn replace_file<D: Disk>(
+    disk: &D,
+    dir: &str,
+    name: &str,
+    parts: &[&[u8]],
+) -> Result<(), StorageError> {
     replace_file_by(disk, dir, (name, &format!("{name}.tmp")), parts)
 }
 
@@ -351,10 +373,12 @@ pub(crate) fn replace_file_by<D: Disk>(
         Err(error) if error.kind() == ErrorKind::NotFound => {}
         Err(error) => return Err(StorageError::io("remove", &temporary, error)),
     }
-    let file = disk.create(&temporary).map_err(|error| StorageError::io("create", &temporary, error))?;
+    let file =
+        disk.create(&temporary).map_err(|error| StorageError::io("create", &temporary, error))?;
     file.write_at(parts, 0).map_err(|error| StorageError::io("write", &temporary, error))?;
     file.sync_data().map_err(|error| StorageError::sync(&temporary, error))?;
-    disk.rename(&temporary, &path).map_err(|error| StorageError::io("rename", &temporary, error))?;
+    disk.rename(&temporary, &path)
+        .map_err(|error| StorageError::io("rename", &temporary, error))?;
     disk.sync_dir(dir).map_err(|error| StorageError::sync(dir, error))
 }
 
@@ -389,7 +413,8 @@ fn take_u32(from: &mut &[u8]) -> Result<u32, String> {
 /// Decodes a length and that many bytes.
 fn take_bytes(from: &mut &[u8]) -> Result<Bytes, String> {
     let length = take_u32(from)? as usize;
-    let (bytes, rest) = from.split_at_checked(length).ok_or("the body ends in a membership or a table")?;
+    let (bytes, rest) =
+        from.split_at_checked(length).ok_or("the body ends in a membership or a table")?;
     *from = rest;
     Ok(Bytes::copy_from_slice(bytes))
 }

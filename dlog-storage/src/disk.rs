@@ -54,7 +54,11 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn sync_dir(&self, path: &str) -> io::Result<()>;
     /// Runs `sync` for each item, if possible at the same time, so that the file system commits them
     /// together. After an error, any of them may have run.
-    fn sync_each<T: Sync, E: Send>(&self, items: &[T], sync: impl Fn(&T) -> Result<(), E> + Sync) -> Result<(), E> {
+    fn sync_each<T: Sync, E: Send>(
+        &self,
+        items: &[T],
+        sync: impl Fn(&T) -> Result<(), E> + Sync,
+    ) -> Result<(), E> {
         items.iter().try_for_each(sync)
     }
     /// The free bytes, as far as the disk knows.

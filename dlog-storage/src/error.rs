@@ -68,10 +68,14 @@ pub enum StorageError {
     },
     /// The offset is before the segments' own records: it is tiered, or in a compacted part that
     /// this replica is still copying.
-    #[error("this replica doesn't have the partition's older records yet; try again, or ask the partition's leader")]
+    #[error(
+        "this replica doesn't have the partition's older records yet; try again, or ask the partition's leader"
+    )]
     Incomplete,
     /// The Raft index isn't in this replica's log.
-    #[error("the index is out of range: the log has {first} to {last}; older entries come from a snapshot")]
+    #[error(
+        "the index is out of range: the log has {first} to {last}; older entries come from a snapshot"
+    )]
     IndexOutOfRange {
         /// The first index of this log.
         first: LogIndex,
@@ -86,16 +90,22 @@ pub enum StorageError {
         detail: String,
     },
     /// The journal has no room for a group until a checkpoint frees a file. Nothing was written.
-    #[error("the journal has no room for {needed} bytes until a checkpoint is made; try again after it")]
+    #[error(
+        "the journal has no room for {needed} bytes until a checkpoint is made; try again after it"
+    )]
     JournalFull {
         /// Bytes of the group.
         needed: u64,
     },
     /// A replica with this id exists, or was deleted or retired. Ids are never reused.
-    #[error("replica {replica} was started on this node before; a replica id is never used twice, place a new replica")]
+    #[error(
+        "replica {replica} was started on this node before; a replica id is never used twice, place a new replica"
+    )]
     ReplicaExists { replica: ReplicaId },
     /// An earlier failure made this store unusable.
-    #[error("the store is unusable since an earlier failure ({reason}); end the process and start the node again")]
+    #[error(
+        "the store is unusable since an earlier failure ({reason}); end the process and start the node again"
+    )]
     Poisoned {
         /// The earlier failure.
         reason: String,
@@ -158,10 +168,15 @@ impl StorageError {
     /// The error of an operation `op` on `path`; a full disk or an exhausted quota becomes
     /// [`StorageError::Full`].
     pub fn io(op: &'static str, path: &str, source: io::Error) -> StorageError {
-        let full = matches!(source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
+        let full =
+            matches!(source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
         let path = path.to_string();
         let source = Arc::new(source);
-        if full { StorageError::Full { op, path, source } } else { StorageError::Io { op, path, source } }
+        if full {
+            StorageError::Full { op, path, source }
+        } else {
+            StorageError::Io { op, path, source }
+        }
     }
 
     /// The error of a failed sync of `path`. If the process had no free file handle, the sync never
@@ -191,7 +206,13 @@ impl StorageError {
 
     /// Creates an error for damage whose index and offset are unknown.
     pub fn corrupt(path: &str, position: u64, detail: impl Into<String>) -> StorageError {
-        StorageError::Corrupt { path: path.to_string(), position, index: None, offset: None, detail: detail.into() }
+        StorageError::Corrupt {
+            path: path.to_string(),
+            position,
+            index: None,
+            offset: None,
+            detail: detail.into(),
+        }
     }
 
     /// The damaged, missing or unreadable segment, if the error is about one.
@@ -199,7 +220,9 @@ impl StorageError {
         match self {
             StorageError::Corrupt { path, .. }
             | StorageError::Io { op: "read", path, .. }
-            | StorageError::Io { op: "open", path, .. } => SegmentName::parse(path.rsplit('/').next()?),
+            | StorageError::Io { op: "open", path, .. } => {
+                SegmentName::parse(path.rsplit('/').next()?)
+            }
             _ => None,
         }
     }
@@ -225,14 +248,24 @@ mod tests {
     #[test]
     fn too_few_file_handles_are_no_failing_disk() {
         let error = StorageError::sync("shard-0/journal", Errno::MFILE.into()).to_string();
-        assert!(error.contains("raise the hard limit of file handles") && !error.contains("disk"), "{error}");
+        assert!(
+            error.contains("raise the hard limit of file handles") && !error.contains("disk"),
+            "{error}"
+        );
     }
 
     #[test]
     fn a_file_system_that_cannot_sync_promises_no_recovery() {
         let error = StorageError::sync("", Errno::INVAL.into()).to_string();
-        assert!(error.starts_with("sync of the data directory failed") && error.contains("unsuitable"), "{error}");
-        assert!(StorageError::sync("shard-0", Errno::IO.into()).to_string().contains("will be recovered"));
+        assert!(
+            error.starts_with("sync of the data directory failed") && error.contains("unsuitable"),
+            "{error}"
+        );
+        assert!(
+            StorageError::sync("shard-0", Errno::IO.into())
+                .to_string()
+                .contains("will be recovered")
+        );
     }
 
     #[test]
@@ -245,6 +278,9 @@ mod tests {
             detail: "bad checksum".into(),
         };
         let text = error.to_string();
-        assert!(text.starts_with("x.segment is damaged at byte 128 (index 3, offset 7): bad checksum"), "{text}");
+        assert!(
+            text.starts_with("x.segment is damaged at byte 128 (index 3, offset 7): bad checksum"),
+            "{text}"
+        );
     }
 }

@@ -109,7 +109,8 @@ pub fn segment<D: Disk>(
             let start = header.start;
             (report.last_index, report.next_offset) = (start.index, start.next_offset);
             let mut damage = Vec::new();
-            let span = Span { log: header.identity.log, start, end: bytes, last: LogIndex(u64::MAX) };
+            let span =
+                Span { log: header.identity.log, start, end: bytes, last: LogIndex(u64::MAX) };
             span.scan(&file, path, &mut damage, &mut |at| {
                 report.frames += 1;
                 (report.last_index, report.next_offset) = (at.frame.index, at.frame.next_offset());
@@ -122,7 +123,10 @@ pub fn segment<D: Disk>(
 }
 
 /// Reads a segment's header. The inner error is its damage.
-pub(crate) fn read_header<F: DiskFile>(file: &F, path: &str) -> Result<Result<SegmentHeader, Damage>, StorageError> {
+pub(crate) fn read_header<F: DiskFile>(
+    file: &F,
+    path: &str,
+) -> Result<Result<SegmentHeader, Damage>, StorageError> {
     let mut bytes = [0u8; SEGMENT_HEADER_BYTES];
     let have = file.read_at(&mut bytes, 0).map_err(|e| StorageError::io("read", path, e))?;
     Ok(SegmentHeader::decode(&bytes[..have]).map_err(|detail| Damage {
@@ -172,11 +176,15 @@ impl Span {
                 },
                 Err(error) => {
                     let mut found = Damage::from_error(error)?;
-                    let next = self.next_whole(file, path, found.position, (walk.index(), walk.offset()))?;
-                    found.bytes = next.map_or(self.end, |entry| u64::from(entry.position)) - found.position;
+                    let next =
+                        self.next_whole(file, path, found.position, (walk.index(), walk.offset()))?;
+                    found.bytes =
+                        next.map_or(self.end, |entry| u64::from(entry.position)) - found.position;
                     damage.push(found);
                     let Some(entry) = next else { break };
-                    walk = Walk::from_entry(file, path, self.log, &entry, self.start, self.end, SCAN_BYTES);
+                    walk = Walk::from_entry(
+                        file, path, self.log, &entry, self.start, self.end, SCAN_BYTES,
+                    );
                 }
             }
         }
@@ -193,7 +201,9 @@ impl Span {
         (index, offset): (LogIndex, Offset),
     ) -> Result<Option<IndexEntry>, StorageError> {
         let length = usize::try_from(self.end.saturating_sub(from)).unwrap_or(0);
-        let bytes = Bytes::from(file.read_vec(length, from).map_err(|e| StorageError::io("read", path, e))?);
+        let bytes = Bytes::from(
+            file.read_vec(length, from).map_err(|e| StorageError::io("read", path, e))?,
+        );
         for at in 0..bytes.len().saturating_sub(FRAME_HEADER_BYTES - 1) {
             let Ok(header) = FrameHeader::decode(&bytes[at..]) else { continue };
             // Cheap tests come first, because every position after the damage is tried.

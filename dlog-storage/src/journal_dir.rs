@@ -43,7 +43,10 @@ impl<D: Disk> JournalDirs<'_, D> {
     /// [`StorageError::NeedsOperator`] if they are missing, another node's, or of another boot.
     pub fn find(&self, wanted: &Place) -> Result<Place, StorageError> {
         let mut own = self.own_stamp()?;
-        if own.other != Place::DataDir && *wanted != Place::DataDir && self.check(wanted, &own).is_ok() {
+        if own.other != Place::DataDir
+            && *wanted != Place::DataDir
+            && self.check(wanted, &own).is_ok()
+        {
             own.other = wanted.clone();
         }
         self.check(&own.other, &own)?;
@@ -81,7 +84,10 @@ impl<D: Disk> JournalDirs<'_, D> {
         let data = self.disk(&Place::DataDir);
         let boot = self.identity.boot;
         let mut own = Stamp { other: self.find(wanted)?, ..self.own_stamp()? };
-        if own.other == Place::DataDir && *wanted == Place::DataDir && !Stamp::exists(&data, IN_DATA) {
+        if own.other == Place::DataDir
+            && *wanted == Place::DataDir
+            && !Stamp::exists(&data, IN_DATA)
+        {
             return Ok(());
         }
         // What was read may be only in the page cache, and the next steps depend on it.
@@ -118,7 +124,8 @@ impl<D: Disk> JournalDirs<'_, D> {
             && disks.iter().all(|(disk, _)| disk.list("shard-0").is_ok());
         if is_due {
             let Identity { directory, boot, .. } = *self.identity;
-            Stamp { directory, boots: [boot; 2], other: place.clone(), leftover: None }.save(&disks[0].0, IN_DATA)?;
+            Stamp { directory, boots: [boot; 2], other: place.clone(), leftover: None }
+                .save(&disks[0].0, IN_DATA)?;
             self.claim(place)?;
         }
         Ok(is_due)
@@ -136,7 +143,10 @@ impl<D: Disk> JournalDirs<'_, D> {
     }
 
     fn refuse<T>(&self, place: &Place, detail: impl Into<String>) -> Result<T, StorageError> {
-        Err(StorageError::NeedsOperator { path: self.path(place).to_owned(), detail: detail.into() })
+        Err(StorageError::NeedsOperator {
+            path: self.path(place).to_owned(),
+            detail: detail.into(),
+        })
     }
 
     fn shards(&self) -> impl Iterator<Item = ShardPaths> {
@@ -156,7 +166,9 @@ impl<D: Disk> JournalDirs<'_, D> {
         let what = match self.stamp_at(place)? {
             _ if *place == Place::DataDir => return Ok(()),
             None => "the node's journal is missing".to_owned(),
-            Some(found) if found.directory != own.directory => "this is the journal of another node".to_owned(),
+            Some(found) if found.directory != own.directory => {
+                "this is the journal of another node".to_owned()
+            }
             Some(found) if own.boots.contains(&found.boots[0]) => return Ok(()),
             Some(found) => format!(
                 "this journal (start {}) and the data directory (start {}) are not from the same start, so one of \
@@ -164,14 +176,21 @@ impl<D: Disk> JournalDirs<'_, D> {
                 found.boots[0].number, own.boots[1].number
             ),
         };
-        self.refuse(place, format!("{what}; mount the right volume, or name its folder with --journal-dir"))
+        self.refuse(
+            place,
+            format!("{what}; mount the right volume, or name its folder with --journal-dir"),
+        )
     }
 
     /// A copy of a data directory must not take the journals from its original.
     fn refuse_copy(&self, own: &Stamp) -> Result<(), StorageError> {
-        let owner = self.stamp_at(&own.other)?.map(|it| it.other).filter(|it| self.path(it) != self.data_dir);
-        let is_waiting =
-            |owner: &Place| Stamp::load(&self.disk(owner), IN_DATA).is_ok_and(|it| it.as_ref() == Some(own));
+        let owner = self
+            .stamp_at(&own.other)?
+            .map(|it| it.other)
+            .filter(|it| self.path(it) != self.data_dir);
+        let is_waiting = |owner: &Place| {
+            Stamp::load(&self.disk(owner), IN_DATA).is_ok_and(|it| it.as_ref() == Some(own))
+        };
         let Some(owner) = owner.filter(is_waiting) else { return Ok(()) };
         let detail = format!(
             "{} uses this journal too; rename that directory, or give --journal-dir a copy of the journal's folder",
@@ -184,13 +203,18 @@ impl<D: Disk> JournalDirs<'_, D> {
         let disk = self.disk(place);
         let mut is_used = self.stamp_at(place)?.is_some();
         for shard in self.shards() {
-            is_used |= list(&disk, &shard.journal)?.iter().any(|name| generation_of(name).is_some());
+            is_used |=
+                list(&disk, &shard.journal)?.iter().any(|name| generation_of(name).is_some());
         }
         let advice = match place {
             Place::DataDir => "start with the same --journal-dir as before",
-            Place::Folder(_) => "give --journal-dir an empty folder, or empty this one if that node is gone for good",
+            Place::Folder(_) => {
+                "give --journal-dir an empty folder, or empty this one if that node is gone for good"
+            }
         };
-        let detail = format!("it has the journal of another node, or of another state of this one; {advice}");
+        let detail = format!(
+            "it has the journal of another node, or of another state of this one; {advice}"
+        );
         if is_used { self.refuse(place, detail) } else { Ok(()) }
     }
 
@@ -200,10 +224,12 @@ impl<D: Disk> JournalDirs<'_, D> {
         let other = Place::Folder(self.data_dir.to_owned());
         if *place != Place::DataDir {
             let Identity { directory, boot, .. } = *self.identity;
-            Stamp { directory, boots: [boot; 2], other, leftover: None }.save(&disk, IN_JOURNALS)?;
+            Stamp { directory, boots: [boot; 2], other, leftover: None }
+                .save(&disk, IN_JOURNALS)?;
         }
         self.shards().try_for_each(|ShardPaths { journal, .. }| {
-            disk.create_dir(&journal).map_err(|error| StorageError::io("create", &journal, error))?;
+            disk.create_dir(&journal)
+                .map_err(|error| StorageError::io("create", &journal, error))?;
             sync_up(&disk, &journal)
         })
     }
@@ -212,7 +238,8 @@ impl<D: Disk> JournalDirs<'_, D> {
         let source = self.disk(from);
         let target = self.disk(to);
         for ShardPaths { journal, .. } in self.shards() {
-            for name in list(&source, &journal)?.iter().filter(|name| generation_of(name).is_some()) {
+            for name in list(&source, &journal)?.iter().filter(|name| generation_of(name).is_some())
+            {
                 let path = format!("{journal}/{name}");
                 tracing::info!(path, to = self.path(to), "moving a journal file");
                 let bytes = read_whole(&source, &path)?;
@@ -228,7 +255,9 @@ impl<D: Disk> JournalDirs<'_, D> {
                     target.set_modified(&path, source.modified(&path)?)?;
                     file.sync_data()
                 };
-                write().map_err(|error| StorageError::io("write", &format!("{}/{path}", self.path(to)), error))?;
+                write().map_err(|error| {
+                    StorageError::io("write", &format!("{}/{path}", self.path(to)), error)
+                })?;
             }
             sync_up(&target, &journal)?;
         }
@@ -239,11 +268,16 @@ impl<D: Disk> JournalDirs<'_, D> {
         let Some(place) = own.leftover.take() else { return Ok(()) };
         let disk = self.disk(&place);
         // Another volume may be mounted there by now.
-        let is_stale = |found: Stamp| found.directory == own.directory && !own.boots.contains(&found.boots[0]);
+        let is_stale =
+            |found: Stamp| found.directory == own.directory && !own.boots.contains(&found.boots[0]);
         if place == Place::DataDir || self.stamp_at(&place)?.is_some_and(is_stale) {
-            for ShardPaths { dir, journal, .. } in self.shards().filter(|it| disk.list(&it.journal).is_ok()) {
+            for ShardPaths { dir, journal, .. } in
+                self.shards().filter(|it| disk.list(&it.journal).is_ok())
+            {
                 let names = list(&disk, &journal)?;
-                let mut files = names.iter().filter(|name| generation_of(name.trim_end_matches(".tmp")).is_some());
+                let mut files = names
+                    .iter()
+                    .filter(|name| generation_of(name.trim_end_matches(".tmp")).is_some());
                 files.try_for_each(|name| remove_if_there(&disk, &format!("{journal}/{name}")))?;
                 sync_up(&disk, &journal)?;
                 // A folder with anything else in it stays.

@@ -43,8 +43,8 @@ pub use log::writer::Log;
 pub use log::writer::times::Arrival;
 pub use recovery::{ShardPicture, inspect_shard, rescue_shard};
 pub use shard_store::{
-    CheckpointStart, ClosedSegments, DirectWriteOptions, DurableGroup, JournalNeed, JournalSide, SegmentSide,
-    SegmentStats, ShardIdentity, ShardStore, StoreOptions, StoreStats, WrittenOut,
+    CheckpointStart, ClosedSegments, DirectWriteOptions, DurableGroup, JournalNeed, JournalSide,
+    SegmentSide, SegmentStats, ShardIdentity, ShardStore, StoreOptions, StoreStats, WrittenOut,
 };
 pub use space::ballast::Ballast;
 pub use space::space_keeper::SpaceKeeper;

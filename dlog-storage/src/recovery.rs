@@ -60,7 +60,9 @@ use crate::checkpoint::{Checkpoint, ReplicaCheckpoint, Slot, SlotState, read_slo
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
 use crate::journal::file::{FIRST_GROUP_AT, file_name, generation_of, read_whole};
-use crate::journal::{GroupAt, Journal, JournalOptions, JournalPosition, JournalScan, JournalStart, scan_journal};
+use crate::journal::{
+    GroupAt, Journal, JournalOptions, JournalPosition, JournalScan, JournalStart, scan_journal,
+};
 use crate::log::quarantine;
 use bytes::Bytes;
 use dlog_core::mutants::{self, Mutant};
@@ -103,19 +105,28 @@ pub fn is_shard_empty<D: Disk>(disk: &D, shard: ShardId) -> Result<bool, Storage
 
 impl ShardPaths {
     pub fn rescue<D: Disk>(&self, disk: &D) -> Result<(), StorageError> {
-        let rescue =
-            |dir: &String| disk.rescue_removed(dir).map_err(|e| StorageError::io("save a removed file in", dir, e));
+        let rescue = |dir: &String| {
+            disk.rescue_removed(dir).map_err(|e| StorageError::io("save a removed file in", dir, e))
+        };
         [&self.journal, &self.logs].into_iter().try_for_each(rescue)
     }
 
     /// The folder `shard-<n>` below `root` (empty: the disk's own root).
     pub fn new(root: &str, shard: ShardId) -> ShardPaths {
-        let dir = if root.is_empty() { format!("shard-{shard}") } else { format!("{root}/shard-{shard}") };
+        let dir = if root.is_empty() {
+            format!("shard-{shard}")
+        } else {
+            format!("{root}/shard-{shard}")
+        };
         ShardPaths::of_dir(&dir)
     }
 
     fn of_dir(dir: &str) -> ShardPaths {
-        ShardPaths { dir: dir.to_string(), journal: format!("{dir}/journal"), logs: format!("{dir}/logs") }
+        ShardPaths {
+            dir: dir.to_string(),
+            journal: format!("{dir}/journal"),
+            logs: format!("{dir}/logs"),
+        }
     }
 
     /// The folder of one log.
@@ -157,7 +168,11 @@ impl Slots {
 
     /// The slot with the newest good checkpoint.
     pub fn newest(&self) -> Slot {
-        if self.a.map(|(sequence, _)| sequence) >= self.b.map(|(sequence, _)| sequence) { Slot::A } else { Slot::B }
+        if self.a.map(|(sequence, _)| sequence) >= self.b.map(|(sequence, _)| sequence) {
+            Slot::A
+        } else {
+            Slot::B
+        }
     }
 
     /// The slot for the next checkpoint. A bad or missing checkpoint is replaced first, otherwise
@@ -175,7 +190,11 @@ impl Slots {
     /// The first journal generation that a checkpoint still needs.
     pub fn needed_from(&self) -> u64 {
         let generations = [self.a, self.b].into_iter().flatten().map(|(_, generation)| generation);
-        let needed = if mutants::is(Mutant::RecycledTooSoon) { generations.max() } else { generations.min() };
+        let needed = if mutants::is(Mutant::RecycledTooSoon) {
+            generations.max()
+        } else {
+            generations.min()
+        };
         needed.unwrap_or(0)
     }
 }
@@ -188,7 +207,9 @@ pub(crate) type NamedTables = BTreeMap<ReplicaId, NamedTable>;
 
 /// The tables of one checkpoint.
 pub(crate) fn named_tables(checkpoint: &Checkpoint) -> NamedTables {
-    let named = |known: &ReplicaCheckpoint| Some((known.state.replica, (known.producers?, known.table.clone())));
+    let named = |known: &ReplicaCheckpoint| {
+        Some((known.state.replica, (known.producers?, known.table.clone())))
+    };
     checkpoint.replicas.iter().filter_map(named).collect()
 }
 
@@ -252,11 +273,14 @@ pub fn inspect_shard<D: Disk>(
         }
     }
     let found = match look(disk, &paths, identity)? {
-        Look::Fresh { .. } => return Ok(ShardPicture { checkpoint: None, writes: Vec::new(), torn: false, damage }),
+        Look::Fresh { .. } => {
+            return Ok(ShardPicture { checkpoint: None, writes: Vec::new(), torn: false, damage });
+        }
         Look::Used(found) => *found,
     };
     let mut writes = Vec::new();
-    let scan = scan(disk, &paths, identity, &found, &mut |_, group| writes.extend_from_slice(group));
+    let scan =
+        scan(disk, &paths, identity, &found, &mut |_, group| writes.extend_from_slice(group));
     let torn = match scan {
         Ok(scan) => scan.torn,
         Err(error @ StorageError::Corrupt { .. }) => {
@@ -269,18 +293,27 @@ pub fn inspect_shard<D: Disk>(
 }
 
 /// Rows 1 to 5 and 24.
-fn look<D: Disk>(disk: &D, paths: &ShardPaths, identity: (ClusterId, ShardId)) -> Result<Look, StorageError> {
+fn look<D: Disk>(
+    disk: &D,
+    paths: &ShardPaths,
+    identity: (ClusterId, ShardId),
+) -> Result<Look, StorageError> {
     let a = read_slot(disk, &paths.dir, Slot::A, identity)?;
     let b = read_slot(disk, &paths.dir, Slot::B, identity)?;
-    let files: Vec<u64> = list(disk, &paths.journal)?.iter().filter_map(|name| generation_of(name)).collect();
+    let files: Vec<u64> =
+        list(disk, &paths.journal)?.iter().filter_map(|name| generation_of(name)).collect();
     let known = |state: &SlotState| match state {
         SlotState::Good(checkpoint) => Some((checkpoint.sequence, checkpoint.position.generation)),
         _ => None,
     };
     for (slot, state) in [(Slot::A, &a), (Slot::B, &b)] {
         if let SlotState::Unknown(why) = state {
-            let detail = format!("{why} to this dlog; nothing was changed: use the dlog that wrote it");
-            return Err(StorageError::NeedsOperator { path: format!("{}/{}", paths.dir, slot.name()), detail });
+            let detail =
+                format!("{why} to this dlog; nothing was changed: use the dlog that wrote it");
+            return Err(StorageError::NeedsOperator {
+                path: format!("{}/{}", paths.dir, slot.name()),
+                detail,
+            });
         }
     }
     let slots = Slots { a: known(&a), b: known(&b) };
@@ -329,7 +362,10 @@ fn refuse_used<D: Disk>(disk: &D, paths: &ShardPaths, files: &[u64]) -> Result<(
     if used {
         let detail = "there is data but no checkpoint: the node won't start as if the directory were empty; restore \
             the files checkpoint-a and checkpoint-b, or replace this node by a new one";
-        return Err(StorageError::NeedsOperator { path: paths.dir.clone(), detail: detail.to_string() });
+        return Err(StorageError::NeedsOperator {
+            path: paths.dir.clone(),
+            detail: detail.to_string(),
+        });
     }
     Ok(())
 }
@@ -344,9 +380,14 @@ fn scan<D: Disk>(
 ) -> Result<JournalScan, StorageError> {
     files::refuse_foreign(disk, paths, identity, &found.files)?;
     let start = found.checkpoint.position;
-    let files: Vec<u64> = found.files.iter().copied().filter(|file| *file >= start.generation).collect();
-    let commits: BTreeMap<ReplicaId, LogIndex> =
-        found.checkpoint.replicas.iter().map(|replica| (replica.state.replica, replica.state.commit)).collect();
+    let files: Vec<u64> =
+        found.files.iter().copied().filter(|file| *file >= start.generation).collect();
+    let commits: BTreeMap<ReplicaId, LogIndex> = found
+        .checkpoint
+        .replicas
+        .iter()
+        .map(|replica| (replica.state.replica, replica.state.commit))
+        .collect();
     scan_journal(disk, &paths.journal, identity, start, &files, commits, visit)
 }
 
@@ -393,9 +434,18 @@ pub(crate) fn recover<D: Disk>(
     let last_number = scan.end.number;
     let last_crc = scan.end.crc;
     let start = JournalStart { old, spare, generation, last_number, last_crc, first: false };
-    let journal = Journal::start(disk.clone(), &paths.journal, identity.0, identity.1, options, start)?;
+    let journal =
+        Journal::start(disk.clone(), &paths.journal, identity.0, identity.1, options, start)?;
     let Found { checkpoint, other_producers, slots, .. } = found;
-    Ok(Recovered { journal, slots, checkpoint, other_producers, replayed, fresh: false, torn: scan.torn })
+    Ok(Recovered {
+        journal,
+        slots,
+        checkpoint,
+        other_producers,
+        replayed,
+        fresh: false,
+        torn: scan.torn,
+    })
 }
 
 fn create<D: Disk>(
@@ -408,15 +458,30 @@ fn create<D: Disk>(
     for file in leftovers {
         quarantine::remove_if_there(disk, &format!("{}/{}", paths.journal, file_name(*file)))?;
     }
-    let start =
-        JournalStart { old: Vec::new(), spare: Vec::new(), generation: 1, last_number: 0, last_crc: 0, first: true };
+    let start = JournalStart {
+        old: Vec::new(),
+        spare: Vec::new(),
+        generation: 1,
+        last_number: 0,
+        last_crc: 0,
+        first: true,
+    };
     let journal = Journal::start(disk.clone(), &paths.journal, cluster, shard, options, start)?;
     let position = JournalPosition { generation: 1, position: FIRST_GROUP_AT, number: 0, crc: 0 };
-    let checkpoint = Checkpoint { sequence: 0, position, replicas: Vec::new(), tombstones: BTreeMap::new() };
+    let checkpoint =
+        Checkpoint { sequence: 0, position, replicas: Vec::new(), tombstones: BTreeMap::new() };
     let slots = Slots { a: None, b: None };
     let other_producers = BTreeMap::new();
     let replayed = Replayed::default();
-    Ok(Recovered { journal, slots, checkpoint, other_producers, replayed, fresh: true, torn: false })
+    Ok(Recovered {
+        journal,
+        slots,
+        checkpoint,
+        other_producers,
+        replayed,
+        fresh: true,
+        torn: false,
+    })
 }
 
 /// Writes a group again. Only the last group can have had a failed sync, since the process ends
@@ -425,12 +490,19 @@ fn write_again<D: Disk>(disk: &D, paths: &ShardPaths, group: &GroupAt) -> Result
     let path = format!("{}/{}", paths.journal, file_name(group.generation));
     let file = disk.open(&path).map_err(|error| StorageError::io("open", &path, error))?;
     let mut bytes = vec![0; group.bytes as usize];
-    let read = file.read_at(&mut bytes, group.position).map_err(|error| StorageError::io("read", &path, error))?;
+    let read = file
+        .read_at(&mut bytes, group.position)
+        .map_err(|error| StorageError::io("read", &path, error))?;
     if read < bytes.len() {
-        return Err(StorageError::corrupt(&path, group.position, "a group changed while it was read"));
+        return Err(StorageError::corrupt(
+            &path,
+            group.position,
+            "a group changed while it was read",
+        ));
     }
     let written = disk.modified(&path);
-    file.write_at(&[&bytes], group.position).map_err(|error| StorageError::io("write", &path, error))?;
+    file.write_at(&[&bytes], group.position)
+        .map_err(|error| StorageError::io("write", &path, error))?;
     // The records arrived at the file's old time, so it is restored. If this fails, they count as
     // new.
     let _ = written.and_then(|at| disk.set_modified(&path, at));

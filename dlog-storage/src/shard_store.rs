@@ -36,7 +36,8 @@ use crate::state_store::state_logs::StateLogs;
 pub use checkpointing::{CheckpointStart, ClosedSegments, ProducerTable};
 pub use direct_write::DirectWriteOptions;
 use dlog_core::limits::{
-    CHECKPOINT_TABLE_BYTES_MAX, SEGMENT_UNSYNCED_BYTES_MAX, SHARD_UNSYNCED_BYTES_MAX, TAIL_CACHE_BYTES,
+    CHECKPOINT_TABLE_BYTES_MAX, SEGMENT_UNSYNCED_BYTES_MAX, SHARD_UNSYNCED_BYTES_MAX,
+    TAIL_CACHE_BYTES,
 };
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::{LogPoint, ReplicaWrite};
@@ -151,7 +152,10 @@ impl<D: Disk> ShardStore<D> {
     ///
     /// # Errors
     /// The same as for [`JournalSide::commit_from`].
-    pub fn commit_from(&mut self, writes: &mut Vec<ReplicaWrite>) -> Result<GroupNumber, StorageError> {
+    pub fn commit_from(
+        &mut self,
+        writes: &mut Vec<ReplicaWrite>,
+    ) -> Result<GroupNumber, StorageError> {
         self.usable()?;
         if mutants::is(Mutant::TruncateBeforeGroup) {
             self.catch_up();
@@ -166,7 +170,11 @@ impl<D: Disk> ShardStore<D> {
     ///
     /// # Errors
     /// [`StorageError::Invalid`] if the replica isn't here.
-    pub fn note_commit(&mut self, replica: ReplicaId, commit: LogIndex) -> Result<(), StorageError> {
+    pub fn note_commit(
+        &mut self,
+        replica: ReplicaId,
+        commit: LogIndex,
+    ) -> Result<(), StorageError> {
         let log = self.journal.log_of(replica).ok_or_else(|| unknown(replica))?;
         self.commit(vec![ReplicaWrite { replica, log, commit, ops: Vec::new() }]).map(drop)
     }
@@ -220,7 +228,11 @@ impl<D: Disk> ShardStore<D> {
     }
 
     /// The same as for [`JournalSide::next_group`].
-    pub fn next_group(&self, queued: impl Iterator<Item = GroupWeight>, target: usize) -> (usize, GroupWeight) {
+    pub fn next_group(
+        &self,
+        queued: impl Iterator<Item = GroupWeight>,
+        target: usize,
+    ) -> (usize, GroupWeight) {
         self.journal.next_group(queued, target)
     }
 

@@ -64,7 +64,9 @@ impl SpaceOptions {
 
     /// The default reserve of a disk of this size.
     pub fn default_reserve(disk_bytes: u64) -> u64 {
-        (disk_bytes / RESERVE_PART).clamp(RESERVE_BYTES_MIN, RESERVE_BYTES_MAX).min(disk_bytes / RESERVE_PART_MAX)
+        (disk_bytes / RESERVE_PART)
+            .clamp(RESERVE_BYTES_MIN, RESERVE_BYTES_MAX)
+            .min(disk_bytes / RESERVE_PART_MAX)
     }
 
     fn band(&self) -> u64 {
@@ -103,7 +105,8 @@ impl DiskSpace {
         let full = self.options.reserve_bytes;
         let exhausted = self.options.exhausted_below();
         let at_least = level(left, full, exhausted);
-        let at_most = level(left, self.options.ample_from(), exhausted.saturating_add(self.options.band()));
+        let at_most =
+            level(left, self.options.ample_from(), exhausted.saturating_add(self.options.band()));
         self.level = self.level.min(at_most).max(at_least);
         Space { level: self.level, free_bytes: left, reserve_bytes: full, inodes: None }
     }

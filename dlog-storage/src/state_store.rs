@@ -61,7 +61,12 @@ pub trait StateStore: Send + Sync + 'static {
     /// # Errors
     /// [`StorageError::Invalid`] if `applied` isn't above the current index; otherwise the same as
     /// for [`StateStore::write`].
-    fn replace(&self, entries: Vec<(Vec<u8>, Vec<u8>)>, applied: LogIndex, origin: Bytes) -> Result<(), StorageError>;
+    fn replace(
+        &self,
+        entries: Vec<(Vec<u8>, Vec<u8>)>,
+        applied: LogIndex,
+        origin: Bytes,
+    ) -> Result<(), StorageError>;
 
     /// The origin that came with the last [`StateStore::replace`]; `None` if there was none.
     ///
@@ -81,5 +86,7 @@ fn check_rises(now: LogIndex, to: LogIndex) -> Result<(), StorageError> {
     if to > now {
         return Ok(());
     }
-    Err(StorageError::Invalid { detail: format!("the state is applied up to {now}, a change comes with {to}") })
+    Err(StorageError::Invalid {
+        detail: format!("the state is applied up to {now}, a change comes with {to}"),
+    })
 }

@@ -4,8 +4,8 @@ use crate::log::log_state::{LogIdentity, LogOptions};
 use bytes::Bytes;
 use dlog_core::write::LogPoint;
 use dlog_core::{
-    BatchBuilder, ClusterId, Codec, Frame, FrameKind, LogId, LogIndex, Offset, Record, ReplicaId, Term, TimestampMs,
-    batch,
+    BatchBuilder, ClusterId, Codec, Frame, FrameKind, LogId, LogIndex, Offset, Record, ReplicaId,
+    Term, TimestampMs, batch,
 };
 
 /// Whose log the tests write.
@@ -13,7 +13,8 @@ pub(crate) const IDENTITY: LogIdentity =
     LogIdentity { cluster: ClusterId([9; 16]), log: LogId(5), replica: ReplicaId(0x1_0000_0002) };
 
 /// Small segments and a dense index, so that few frames meet every case.
-pub(crate) const OPTIONS: LogOptions = LogOptions { segment_bytes: 1024, index_interval_bytes: 200 };
+pub(crate) const OPTIONS: LogOptions =
+    LogOptions { segment_bytes: 1024, index_interval_bytes: 200 };
 
 /// Makes frames that follow `at`.
 #[derive(Clone, Debug)]
@@ -38,7 +39,12 @@ impl FrameMaker {
         let mut builder = BatchBuilder::new(Codec::None);
         for (number, time) in times.iter().enumerate() {
             let value = Bytes::from(vec![number as u8; value_bytes]);
-            let record = Record { timestamp: TimestampMs(*time), key: None, value: Some(value), headers: Vec::new() };
+            let record = Record {
+                timestamp: TimestampMs(*time),
+                key: None,
+                value: Some(value),
+                headers: Vec::new(),
+            };
             builder.push(&record).expect("a small record");
         }
         let bytes = builder.build().expect("a small batch");
@@ -57,10 +63,16 @@ impl FrameMaker {
     pub(crate) fn filled(&mut self, value_bytes: usize) -> Frame {
         let index = self.at.index.next().0;
         let term = self.term.0;
-        let value = Bytes::from_iter((0..value_bytes).map(|at| (at as u64 / 7 + 31 * index + 97 * term + 1) as u8));
+        let value = Bytes::from_iter(
+            (0..value_bytes).map(|at| (at as u64 / 7 + 31 * index + 97 * term + 1) as u8),
+        );
         let mut builder = BatchBuilder::new(Codec::None);
-        let record =
-            Record { timestamp: TimestampMs(index as i64), key: None, value: Some(value), headers: Vec::new() };
+        let record = Record {
+            timestamp: TimestampMs(index as i64),
+            key: None,
+            value: Some(value),
+            headers: Vec::new(),
+        };
         builder.push(&record).expect("a small record");
         let bytes = builder.build().expect("a small batch");
         let payload = batch::stamp(&bytes, self.at.next_offset, self.term, None);
@@ -79,7 +91,8 @@ impl FrameMaker {
 
     pub(crate) fn frame(&mut self, kind: FrameKind, count: u32, payload: Bytes) -> Frame {
         let LogPoint { index, next_offset, crc, .. } = self.at;
-        let frame = Frame::new(self.log, kind, self.term, index.next(), next_offset, count, crc, payload);
+        let frame =
+            Frame::new(self.log, kind, self.term, index.next(), next_offset, count, crc, payload);
         self.at = frame.point();
         frame
     }

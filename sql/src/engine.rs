@@ -99,7 +99,11 @@ impl Query {
 }
 
 impl Engine {
-    pub fn new(memory: &MemoryArgs, queries: u32, timeout: Duration) -> anyhow::Result<Arc<Engine>> {
+    pub fn new(
+        memory: &MemoryArgs,
+        queries: u32,
+        timeout: Duration,
+    ) -> anyhow::Result<Arc<Engine>> {
         let slots = Arc::new(Semaphore::new(queries as usize));
         let open_max = queries * OPEN_FOR_EACH;
         let open = Arc::new(Semaphore::new(open_max as usize));
@@ -132,25 +136,41 @@ impl Engine {
                     .with_advice("close cursors, or raise --queries")
             })?;
             let (done, result) = oneshot::channel();
-            std::thread::Builder::new().name("statement".into()).stack_size(STACK_BYTES).spawn(move || {
-                run_on_new_threads(threads, work, done);
-                drop((slot, open));
-            })?;
-            result.await.map_err(|_| Kind::Internal.error("the statement has panicked; this is a bug"))?
+            std::thread::Builder::new().name("statement".into()).stack_size(STACK_BYTES).spawn(
+                move || {
+                    run_on_new_threads(threads, work, done);
+                    drop((slot, open));
+                },
+            )?;
+            result
+                .await
+                .map_err(|_| Kind::Internal.error("the statement has panicked; this is a bug"))?
         };
         // As a task, it times out even while its client takes no rows.
-        let task = datafusion::common::runtime::SpawnedTask::spawn(tokio::time::timeout(timeout, run));
+        let task =
+            datafusion::common::runtime::SpawnedTask::spawn(tokio::time::timeout(timeout, run));
         let late = move |_| {
-            Kind::Timeout.error(format!("the statement has reached its timeout of {}", show_duration(timeout)))
+            Kind::Timeout.error(format!(
+                "the statement has reached its timeout of {}",
+                show_duration(timeout)
+            ))
         };
         async move { task.await?.map_err(late)? }.boxed()
     }
 }
 
 /// Returns when all threads have ended.
-fn run_on_new_threads<T>(threads: usize, work: BoxFuture<'_, Result<T>>, mut done: oneshot::Sender<Result<T>>) {
+fn run_on_new_threads<T>(
+    threads: usize,
+    work: BoxFuture<'_, Result<T>>,
+    mut done: oneshot::Sender<Result<T>>,
+) {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
-    builder.worker_threads(threads).thread_name("statement").thread_stack_size(STACK_BYTES).enable_time();
+    builder
+        .worker_threads(threads)
+        .thread_name("statement")
+        .thread_stack_size(STACK_BYTES)
+        .enable_time();
     match builder.build() {
         Err(error) => drop(done.send(Err(error.into()))),
         Ok(runtime) => runtime.block_on(async {
@@ -172,22 +192,36 @@ impl Session {
     pub async fn prepare(&self, query: Query, warnings: &Warnings) -> Result<Prepared> {
         let session = self.clone();
         let warnings = warnings.clone();
-        self.engine.start(|_| async move { Planner::new(session, query, warnings)?.prepare().await }.boxed()).await
+        self.engine
+            .start(|_| {
+                async move { Planner::new(session, query, warnings)?.prepare().await }.boxed()
+            })
+            .await
     }
 
     /// Starts a statement. Dropping the rows cancels it.
-    pub async fn run(&self, query: Query, parameters: Vec<ScalarValue>, warnings: &Warnings) -> Result<Rows> {
+    pub async fn run(
+        &self,
+        query: Query,
+        parameters: Vec<ScalarValue>,
+        warnings: &Warnings,
+    ) -> Result<Rows> {
         let session = self.clone();
         let warnings = warnings.clone();
         let (sender, batches) = mpsc::channel(1);
         let work = |slot: Arc<Slot>| async move {
-            let (schema, mut stream) =
-                Planner::new(session, query, warnings)?.execute(parameters, slot.wanted.clone()).await?;
+            let (schema, mut stream) = Planner::new(session, query, warnings)?
+                .execute(parameters, slot.wanted.clone())
+                .await?;
             let mut next = Some(rows::header(&schema));
             while let Some(batch) = next
                 && slot.send(&sender, batch).await
             {
-                next = stream.try_next().await?.map(|batch| rows::conform(&batch, &schema)).transpose()?;
+                next = stream
+                    .try_next()
+                    .await?
+                    .map(|batch| rows::conform(&batch, &schema))
+                    .transpose()?;
             }
             Ok::<(), Error>(())
         };

@@ -88,10 +88,15 @@ impl From<DataFusionError> for Error {
             }
             DataFusionError::SQL(cause, _) => return (**cause).clone().into(),
             DataFusionError::ResourcesExhausted(detail) => {
-                let error = Kind::Memory.error(format!("the statement needs too much memory: {detail}"));
-                return error.with_advice("raise --memory, read fewer rows, or name a join's smaller table first");
+                let error =
+                    Kind::Memory.error(format!("the statement needs too much memory: {detail}"));
+                return error.with_advice(
+                    "raise --memory, read fewer rows, or name a join's smaller table first",
+                );
             }
-            DataFusionError::SchemaError(cause, _) if matches!(**cause, SchemaError::FieldNotFound { .. }) => {
+            DataFusionError::SchemaError(cause, _)
+                if matches!(**cause, SchemaError::FieldNotFound { .. }) =>
+            {
                 Kind::UnknownColumn
             }
             DataFusionError::ArrowError(cause, _) => kind_of(cause),
@@ -109,7 +114,11 @@ impl From<DataFusionError> for Error {
 }
 
 fn kind_of(error: &ArrowError) -> Kind {
-    if matches!(error, ArrowError::CastError(_) | ArrowError::ParseError(_)) { Kind::Misfit } else { Kind::Data }
+    if matches!(error, ArrowError::CastError(_) | ArrowError::ParseError(_)) {
+        Kind::Misfit
+    } else {
+        Kind::Data
+    }
 }
 
 impl From<ArrowError> for Error {

@@ -64,7 +64,8 @@ pub async fn run(args: ExportArgs) -> anyhow::Result<Exit> {
     let args = Arc::new(args);
     let mut signals = StopSignals::listen()?;
     let declared = args.columns.as_deref().map(columns::parse).transpose();
-    let declared = declared.map_err(|error| ExitError::usage(format!("--columns is invalid: {error}")))?;
+    let declared =
+        declared.map_err(|error| ExitError::usage(format!("--columns is invalid: {error}")))?;
     let destination = Destination::new(&args)?;
     // Exit code 0 says that a single run is complete.
     let stopped = |exit| if args.follow { exit } else { Exit::Interrupted };
@@ -92,26 +93,46 @@ impl Export {
         let cluster = client.cluster_id().map(|id| id.to_string()).unwrap_or_default();
         let warnings = Warnings::default();
         if args.decode.decode_key {
-            warnings.add("--decode-key doesn't change an export, whose _key has the stored bytes".into());
+            warnings.add(
+                "--decode-key doesn't change an export, whose _key has the stored bytes".into(),
+            );
         }
         let source = Source::new(client, None, decoding, args.client.timeout()).begin(&warnings);
         let topic = source.topic(args.topic.as_str(), &warnings).await?;
         destination.create_folder()?;
         let last_files = destination.last_files("").await?;
-        let doubts = Doubts { of_numbers: declared.is_none(), of_others: declared.is_none(), ..Doubts::default() };
-        let manifest = manifest::settle(&destination, !last_files.is_empty(), cluster, &topic, declared).await?;
+        let doubts = Doubts {
+            of_numbers: declared.is_none(),
+            of_others: declared.is_none(),
+            ..Doubts::default()
+        };
+        let manifest =
+            manifest::settle(&destination, !last_files.is_empty(), cluster, &topic, declared)
+                .await?;
         let columns = columns::of(&manifest.columns, &columns::RAW);
-        let converter = Converter::new(&topic.name, columns, Purpose::Export, &topic.warnings).with_doubts(doubts);
+        let converter = Converter::new(&topic.name, columns, Purpose::Export, &topic.warnings)
+            .with_doubts(doubts);
         let args = Arc::clone(args);
         let files = Semaphore::new(FILES_AT_ONCE);
-        Ok(Export { args, topic, destination, manifest, converter, last_files, files, report: Mutex::default() })
+        Ok(Export {
+            args,
+            topic,
+            destination,
+            manifest,
+            converter,
+            last_files,
+            files,
+            report: Mutex::default(),
+        })
     }
 
     /// Each partition has its own task, so one that fails stops no other. They share `files`.
     async fn run(self: Arc<Self>) -> anyhow::Result<Exit> {
         let exporter = |partition| Exporter::new(Arc::clone(&self), partition);
         if !self.args.follow {
-            let tasks = JoinSet::from_iter((0..self.topic.partitions).map(|partition| exporter(partition).once()));
+            let tasks = JoinSet::from_iter(
+                (0..self.topic.partitions).map(|partition| exporter(partition).once()),
+            );
             let failures = tasks.join_all().await.into_iter().filter_map(Result::err);
             return Ok(failures.fold(Exit::Done, |_, error| problem::tell(&error)));
         }
@@ -123,7 +144,8 @@ impl Export {
                 tasks.spawn(exporter(partition).follow());
             }
             self.topic.warnings.print();
-            if let Ok(Some(ended)) = tokio::time::timeout(PARTITIONS_EVERY, tasks.join_next()).await {
+            if let Ok(Some(ended)) = tokio::time::timeout(PARTITIONS_EVERY, tasks.join_next()).await
+            {
                 match ended?? {}
             }
         }
@@ -136,14 +158,16 @@ impl Export {
     fn print_report(&self) -> anyhow::Result<()> {
         let Report { files, records, bytes, next_offsets } = &*self.report();
         if !self.args.output.is_json() {
-            let [records, files] = [(records, "record"), (files, "file")]
-                .map(|(count, noun)| format!("{count} {noun}{}", if *count == 1 { "" } else { "s" }));
+            let [records, files] = [(records, "record"), (files, "file")].map(|(count, noun)| {
+                format!("{count} {noun}{}", if *count == 1 { "" } else { "s" })
+            });
             let size = units::show_bytes(*bytes);
             let dest = &self.args.dest;
             return out::line(&format!("exported {records} in {files} ({size}) to {dest}"));
         }
-        let partitions =
-            next_offsets.iter().map(|(partition, next)| json!({"partition": partition, "next_offset": next}));
+        let partitions = next_offsets
+            .iter()
+            .map(|(partition, next)| json!({"partition": partition, "next_offset": next}));
         out::json(
             &json!({"files": files, "records": records, "bytes": bytes, "partitions": Vec::from_iter(partitions)}),
         )
@@ -161,12 +185,16 @@ impl Retry {
     /// Passes on a success, or an error that no retry cures. Otherwise pauses, and returns `None`.
     async fn after<T>(&mut self, result: anyhow::Result<T>) -> anyhow::Result<Option<T>> {
         let is_final = |error: &anyhow::Error| {
-            error.is::<ExitError>() || error.downcast_ref().is_some_and(|error: &Error| error.kind != Kind::Cluster)
+            error.is::<ExitError>()
+                || error.downcast_ref().is_some_and(|error: &Error| error.kind != Kind::Cluster)
         };
         match result {
             Err(error) if !is_final(&error) => {
                 let pause = self.0.next_pause();
-                out::note(format!("warning: trying again in {:.1}s: {error:#}", pause.as_secs_f64()));
+                out::note(format!(
+                    "warning: trying again in {:.1}s: {error:#}",
+                    pause.as_secs_f64()
+                ));
                 tokio::time::sleep(pause).await;
                 Ok(None)
             }

@@ -27,10 +27,13 @@ const STATEMENTS_AT_ONCE: u32 = 4;
 pub async fn run(args: QueryArgs) -> anyhow::Result<Exit> {
     let text = match &args.query {
         None if io::stdin().is_terminal() => None,
-        None => Some(io::read_to_string(io::stdin()).context("can't read statements from standard input")?),
+        None => Some(
+            io::read_to_string(io::stdin()).context("can't read statements from standard input")?,
+        ),
         query => query.clone(),
     };
-    let statements = text.as_deref().map(|text| script::split(text.trim_start_matches('\u{feff}')).statements);
+    let statements =
+        text.as_deref().map(|text| script::split(text.trim_start_matches('\u{feff}')).statements);
     check_usage(&args, statements.as_deref())?;
     let decryption = args.decrypt.read()?;
     let decoding = Decoding::of(&args.decode, args.client.timeout())?;
@@ -39,7 +42,8 @@ pub async fn run(args: QueryArgs) -> anyhow::Result<Exit> {
         () = interrupted() => return Ok(Exit::Interrupted),
     };
     let source = Source::new(client, decryption, decoding, args.client.timeout());
-    let mut session = Session::new(Engine::new(&args.memory, STATEMENTS_AT_ONCE, Duration::MAX)?, source);
+    let mut session =
+        Session::new(Engine::new(&args.memory, STATEMENTS_AT_ONCE, Duration::MAX)?, source);
     let result = match statements {
         Some(statements) => run_all(&mut session, &args, &statements).await,
         None => converse(&mut session, &args).await,
@@ -52,7 +56,9 @@ fn check_usage(args: &QueryArgs, statements: Option<&[&str]>) -> anyhow::Result<
     let is_parquet = args.output == Format::Parquet;
     let count = statements.map(<[_]>::len);
     Err(ExitError::usage(match () {
-        () if is_parquet && io::stdout().is_terminal() => "-o parquet writes a binary file: redirect it with > FILE",
+        () if is_parquet && io::stdout().is_terminal() => {
+            "-o parquet writes a binary file: redirect it with > FILE"
+        }
         () if is_parquet && count != Some(1) => "-o parquet takes exactly one statement",
         () if args.query.is_some() && count == Some(0) => "the query is empty",
         () => return Ok(()),
@@ -73,7 +79,11 @@ async fn converse(session: &mut Session, args: &QueryArgs) -> anyhow::Result<Exi
 }
 
 /// Runs statements until one fails.
-async fn run_all(session: &mut Session, args: &QueryArgs, statements: &[&str]) -> anyhow::Result<Exit> {
+async fn run_all(
+    session: &mut Session,
+    args: &QueryArgs,
+    statements: &[&str],
+) -> anyhow::Result<Exit> {
     let warnings = Warnings::default();
     let mut interrupted = std::pin::pin!(interrupted());
     for statement in statements {
@@ -93,7 +103,12 @@ async fn run_all(session: &mut Session, args: &QueryArgs, statements: &[&str]) -
     Ok(Exit::Done)
 }
 
-async fn print(session: &Session, args: &QueryArgs, statement: &str, warnings: &Warnings) -> anyhow::Result<()> {
+async fn print(
+    session: &Session,
+    args: &QueryArgs,
+    statement: &str,
+    warnings: &Warnings,
+) -> anyhow::Result<()> {
     let deadline = session.settings.deadline();
     let mut rows = deadline.limit(session.run(Query::new(statement), Vec::new(), warnings)).await?;
     let mut output = Output::new(&rows.schema, args)?;

@@ -43,7 +43,11 @@ pub async fn run(args: ServeArgs) -> anyhow::Result<Exit> {
     Ok(exit)
 }
 
-async fn listen(flag: &str, address: &str, may_be_public: bool) -> anyhow::Result<Option<TcpListener>> {
+async fn listen(
+    flag: &str,
+    address: &str,
+    may_be_public: bool,
+) -> anyhow::Result<Option<TcpListener>> {
     if address == "off" {
         return Ok(None);
     }
@@ -51,11 +55,14 @@ async fn listen(flag: &str, address: &str, may_be_public: bool) -> anyhow::Resul
     let found = match address.parse() {
         Ok(address) => vec![address],
         Err(_) => {
-            addresses::check_host_port(flag, address).map_err(|error| ExitError::usage(error.to_string()))?;
+            addresses::check_host_port(flag, address)
+                .map_err(|error| ExitError::usage(error.to_string()))?;
             tokio::net::lookup_host(address).await.with_context(failure)?.collect()
         }
     };
-    if !may_be_public && found.iter().any(|address: &std::net::SocketAddr| !address.ip().is_loopback()) {
+    if !may_be_public
+        && found.iter().any(|address: &std::net::SocketAddr| !address.ip().is_loopback())
+    {
         return Err(ExitError::usage(format!(
             "{flag} {address} is beyond loopback: give --certs DIR, or --insecure to let anyone there read all topics"
         )));
@@ -73,7 +80,10 @@ where
     let mut connections = JoinSet::new();
     let mut was_full = false;
     loop {
-        let accepted = listener.accept().await.inspect_err(|error| tracing::warn!(%error, "can't accept a connection"));
+        let accepted = listener
+            .accept()
+            .await
+            .inspect_err(|error| tracing::warn!(%error, "can't accept a connection"));
         let Ok((stream, peer)) = accepted else {
             tokio::time::sleep(ACCEPT_PAUSE).await;
             continue;
@@ -84,7 +94,9 @@ where
             // Without probes, a client that has vanished would keep its place for ever.
             drop((stream.set_nodelay(true), socket2::SockRef::from(&stream).set_keepalive(true)));
             let served = serve(stream);
-            connections.spawn(async move { served.await.map_err(|error| tracing::debug!(%peer, %error, "closed")) });
+            connections.spawn(async move {
+                served.await.map_err(|error| tracing::debug!(%peer, %error, "closed"))
+            });
         } else if !was_full {
             tracing::warn!(%peer, "a port has {CONNECTIONS_MAX} connections, and refuses further ones");
         }

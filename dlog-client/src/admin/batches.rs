@@ -36,14 +36,19 @@ impl StoredBatches {
         self.batches.iter().map(|(batch, _)| batch.len()).sum()
     }
 
-    async fn read(mut stream: BatchStream, enough_bytes: usize, selection: &Selection) -> Result<StoredBatches, Error> {
+    async fn read(
+        mut stream: BatchStream,
+        enough_bytes: usize,
+        selection: &Selection,
+    ) -> Result<StoredBatches, Error> {
         stream.request.select(selection);
         let mut read = StoredBatches::default();
         let from = stream.request.from;
         let begun = Instant::now();
         while let Some(answer) = stream.ask().await? {
             read.add(answer);
-            let is_late = !selection.filter.is_empty() && begun.elapsed() >= StoredBatches::SCAN_TIME;
+            let is_late =
+                !selection.filter.is_empty() && begun.elapsed() >= StoredBatches::SCAN_TIME;
             if read.next.0 > from && (is_late || read.bytes() >= enough_bytes) {
                 break;
             }
@@ -73,7 +78,10 @@ impl Admin {
         batch: Bytes,
     ) -> Result<v1::ProduceOnceResponse, Error> {
         if !BatchHeader::decode(&batch).is_ok_and(|header| header.producer().is_some()) {
-            return Err(Error::rejected(ErrorCode::InvalidBatch, "this is no batch with a producer id"));
+            return Err(Error::rejected(
+                ErrorCode::InvalidBatch,
+                "this is no batch with a producer id",
+            ));
         }
         let client = &self.client;
         let deadline = self.client.deadline();
@@ -118,7 +126,9 @@ impl Admin {
             && BatchHeader::decode(first).is_ok_and(|header| header.base_offset < start)
         {
             let cut = batch_cut::from_offset(first, start).map_err(|error| {
-                let message = format!("the batch at offset {start} of {name}/{partition} can't be read: {error}");
+                let message = format!(
+                    "the batch at offset {start} of {name}/{partition} can't be read: {error}"
+                );
                 Error::rejected(ErrorCode::CorruptData, message)
             })?;
             batches.splice(..1, cut.into_iter().map(|(_, batch)| batch));
@@ -128,14 +138,25 @@ impl Admin {
 
     /// The gaps of forced recoveries, if one can end in this range. This is for dlog's own gateway.
     #[doc(hidden)]
-    pub async fn recovery_gaps(&self, name: &str, partition: u32, offsets: Range<u64>) -> Result<RecoveryGaps, Error> {
+    pub async fn recovery_gaps(
+        &self,
+        name: &str,
+        partition: u32,
+        offsets: Range<u64>,
+    ) -> Result<RecoveryGaps, Error> {
         self.stream_of(name, partition, offsets).await?.find_gaps().await
     }
 
-    async fn stream_of(&self, name: &str, partition: u32, offsets: Range<u64>) -> Result<BatchStream, Error> {
+    async fn stream_of(
+        &self,
+        name: &str,
+        partition: u32,
+        offsets: Range<u64>,
+    ) -> Result<BatchStream, Error> {
         let client = &self.client;
         let topic = client.topic(&topic_name(name)?, false, client.deadline()).await?;
-        let mut stream = BatchStream::new(client, topic.name.clone(), topic.id, partition, client.timeout());
+        let mut stream =
+            BatchStream::new(client, topic.name.clone(), topic.id, partition, client.timeout());
         stream.seek(offsets.start, Some(offsets.end));
         Ok(stream)
     }
@@ -152,6 +173,11 @@ impl Admin {
         enough_bytes: usize,
         selection: &Selection,
     ) -> Result<StoredBatches, Error> {
-        StoredBatches::read(self.stream_of(name, partition, offsets).await?, enough_bytes, selection).await
+        StoredBatches::read(
+            self.stream_of(name, partition, offsets).await?,
+            enough_bytes,
+            selection,
+        )
+        .await
     }
 }

@@ -21,10 +21,15 @@ impl Admin {
     ///
     /// # Errors
     /// `unknown_topic`, `timeout`.
-    pub async fn delete_topic(&self, name: &str, dry_run: bool) -> Result<v1::DeleteTopicResponse, Error> {
+    pub async fn delete_topic(
+        &self,
+        name: &str,
+        dry_run: bool,
+    ) -> Result<v1::DeleteTopicResponse, Error> {
         let topic = Some(selector(self.topic_now(name).await?));
         let request = v1::DeleteTopicRequest { topic, dry_run, request_id: Some(request_id()) };
-        let answer = ask!(self, "deleting the topic", Retry::Always, admin_client.delete_topic(request));
+        let answer =
+            ask!(self, "deleting the topic", Retry::Always, admin_client.delete_topic(request));
         self.client.view().forget_topic(&topic_name(name)?);
         answer
     }
@@ -65,8 +70,10 @@ impl Admin {
         dry_run: bool,
     ) -> Result<v1::AddPartitionsResponse, Error> {
         let topic = Some(selector(self.topic_now(name).await?));
-        let request = v1::AddPartitionsRequest { topic, partitions, dry_run, request_id: Some(request_id()) };
-        let answer = ask!(self, "adding partitions", Retry::Always, admin_client.add_partitions(request));
+        let request =
+            v1::AddPartitionsRequest { topic, partitions, dry_run, request_id: Some(request_id()) };
+        let answer =
+            ask!(self, "adding partitions", Retry::Always, admin_client.add_partitions(request));
         self.client.view().forget_topic(&topic_name(name)?);
         answer
     }
@@ -91,8 +98,19 @@ impl Admin {
     ) -> Result<v1::ChangeReplicasResponse, Error> {
         let topic = Some(selector(self.topic_now(name).await?));
         let retry = tiering::retry_for(&config);
-        let request = v1::ChangeReplicasRequest { topic, replicas, config, dry_run, request_id: Some(request_id()) };
-        let answer = ask!(self, "changing the number of replicas", retry, admin_client.change_replicas(request));
+        let request = v1::ChangeReplicasRequest {
+            topic,
+            replicas,
+            config,
+            dry_run,
+            request_id: Some(request_id()),
+        };
+        let answer = ask!(
+            self,
+            "changing the number of replicas",
+            retry,
+            admin_client.change_replicas(request)
+        );
         answer.map_err(|error| error.of_version("that can't change the number of replicas"))
     }
 
@@ -113,21 +131,38 @@ impl Admin {
     ) -> Result<v1::TransferLeadershipResponse, Error> {
         let topic = Some(selector(self.topic_now(topic).await?));
         let request_id = Some(request_id());
-        let request = v1::TransferLeadershipRequest { topic, partition, to: to.to_owned(), dry_run, request_id };
-        ask!(self, "handing leadership over", Retry::Always, admin_client.transfer_leadership(request))
+        let request = v1::TransferLeadershipRequest {
+            topic,
+            partition,
+            to: to.to_owned(),
+            dry_run,
+            request_id,
+        };
+        ask!(
+            self,
+            "handing leadership over",
+            Retry::Always,
+            admin_client.transfer_leadership(request)
+        )
     }
 
     /// The id of the topic that has this name now, from the cluster and not from the client's
     /// cache.
     pub(super) async fn topic_now(&self, name: &str) -> Result<TopicId, Error> {
-        let id = self.client.refresh(&topic_name(name)?, false, Instant::now(), self.client.deadline()).await?.id;
+        let id = self
+            .client
+            .refresh(&topic_name(name)?, false, Instant::now(), self.client.deadline())
+            .await?
+            .id;
         self.check_topic_id(name, id)?;
         Ok(id)
     }
 
     pub(super) fn check_topic_id(&self, name: &str, id: TopicId) -> Result<(), Error> {
         let Some(meant) = self.only_topic.filter(|meant| *meant != id) else { return Ok(()) };
-        let text = format!("topic {name} with id {meant} was deleted, and the new topic of that name was not changed");
+        let text = format!(
+            "topic {name} with id {meant} was deleted, and the new topic of that name was not changed"
+        );
         Err(ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Client, text).into())
     }
 }

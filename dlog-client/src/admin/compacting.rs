@@ -31,7 +31,8 @@ impl Admin {
         dry_run: bool,
     ) -> Result<BTreeMap<u32, v1::CompactPartitionResponse>, Error> {
         let deadline = self.client.deadline();
-        let topic = self.client.refresh(&topic_name(name)?, false, Instant::now(), deadline).await?;
+        let topic =
+            self.client.refresh(&topic_name(name)?, false, Instant::now(), deadline).await?;
         let mut partitions = partitions.to_vec();
         if partitions.is_empty() {
             partitions.extend(0..topic.partitions.len() as u32);
@@ -54,7 +55,8 @@ impl Client {
         deadline: Deadline,
     ) -> Result<v1::CompactPartitionResponse, Error> {
         let selector = Some((&TopicRef::Id(topic.id)).into());
-        let request = v1::CompactPartitionRequest { topic: selector, partition: partition.0, dry_run };
+        let request =
+            v1::CompactPartitionRequest { topic: selector, partition: partition.0, dry_run };
         let call = |connection: Connection, within: Duration| {
             let request = self.timed_request(request.clone(), within);
             async move { services::admin_client(connection.channel).compact_partition(request).await }

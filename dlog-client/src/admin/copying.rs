@@ -32,7 +32,8 @@ impl Admin {
     #[doc(hidden)]
     pub async fn copy(&self, target: &CopyTarget, backlog: &mut Backlog) -> Result<(), Error> {
         while let Some((batches, end)) = backlog.next_call() {
-            let request = v1::CopyRequest { after: backlog.end.0, batches, end: end.0, ..Default::default() };
+            let request =
+                v1::CopyRequest { after: backlog.end.0, batches, end: end.0, ..Default::default() };
             backlog.appended(self.call_copy(target, request).await?);
         }
         Ok(())
@@ -53,8 +54,13 @@ impl Admin {
     /// `unsupported` until the upgrade to version 0.5 is finished.
     #[doc(hidden)]
     pub async fn note_copies(&self, notes: Vec<v1::CopyNote>) -> Result<(), Error> {
-        ask!(self, "noting the copies", Retry::Always, copies_client.note_copies(v1::NoteCopiesRequest { notes }))
-            .map(drop)
+        ask!(
+            self,
+            "noting the copies",
+            Retry::Always,
+            copies_client.note_copies(v1::NoteCopiesRequest { notes })
+        )
+        .map(drop)
     }
 
     /// The cluster's notes on copies.
@@ -74,7 +80,8 @@ impl Admin {
     /// As [`Admin::note_copies`] and [`Admin::set_positions`].
     #[doc(hidden)]
     pub async fn commit_copied(&self, request: v1::CommitPositionsRequest) -> Result<(), Error> {
-        ask!(self, "committing positions", Retry::Always, groups_client.commit_copied(request)).map(drop)
+        ask!(self, "committing positions", Retry::Always, groups_client.commit_copied(request))
+            .map(drop)
     }
 
     /// A group's offsets, each with the one that a mirror has committed last.
@@ -88,7 +95,11 @@ impl Admin {
             .map_err(Error::of_read)
     }
 
-    async fn call_copy(&self, target: &CopyTarget, request: v1::CopyRequest) -> Result<Offset, Error> {
+    async fn call_copy(
+        &self,
+        target: &CopyTarget,
+        request: v1::CopyRequest,
+    ) -> Result<Offset, Error> {
         let client = &self.client;
         let deadline = self.client.deadline();
         let name = topic_name(&target.topic)?;
@@ -99,11 +110,17 @@ impl Admin {
         }
         let selector = Some((&TopicRef::Id(target.topic_id)).into());
         let source = target.source.clone();
-        let request = v1::CopyRequest { topic: selector, partition: partition.0, source, ..request };
+        let request =
+            v1::CopyRequest { topic: selector, partition: partition.0, source, ..request };
         let call = |connection: Connection, within, _| {
             let request = client.timed_request(request.clone(), within);
             async move { services::copies_client(connection.channel).copy(request).await }
         };
-        Ok(Offset(client.ask_partition(&topic, (partition, Target::Bulk), "copying to", deadline, call).await?.end))
+        Ok(Offset(
+            client
+                .ask_partition(&topic, (partition, Target::Bulk), "copying to", deadline, call)
+                .await?
+                .end,
+        ))
     }
 }

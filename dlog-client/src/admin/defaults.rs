@@ -15,8 +15,13 @@ impl Admin {
     /// `permission_denied` without a role; `unsupported` from a node before version 0.6.
     pub async fn topic_defaults(&self) -> Result<v1::TopicDefaults, Error> {
         let request = v1::DescribeDefaultsRequest::default();
-        ask!(self, "reading the defaults", Retry::Always, defaults_client.describe_defaults(request))
-            .map_err(|error| of_old_node(error.of_read()))
+        ask!(
+            self,
+            "reading the defaults",
+            Retry::Always,
+            defaults_client.describe_defaults(request)
+        )
+        .map_err(|error| of_old_node(error.of_read()))
     }
 
     /// Changes the defaults of `partitions`, `replicas` or topic settings, and returns all of them. An
@@ -30,8 +35,10 @@ impl Admin {
         config: BTreeMap<String, String>,
         dry_run: bool,
     ) -> Result<v1::TopicDefaults, Error> {
-        let request = v1::AlterDefaultsRequest { config, dry_run, request_id: Some(changes::request_id()) };
-        ask!(self, "changing the defaults", Retry::Always, defaults_client.alter_defaults(request)).map_err(of_old_node)
+        let request =
+            v1::AlterDefaultsRequest { config, dry_run, request_id: Some(changes::request_id()) };
+        ask!(self, "changing the defaults", Retry::Always, defaults_client.alter_defaults(request))
+            .map_err(of_old_node)
     }
 }
 

@@ -40,8 +40,12 @@ impl Admin {
         Ok(groups)
     }
 
-    async fn ask_for_groups(&self, request: v1::ListGroupsRequest) -> Result<Vec<v1::GroupSummary>, Error> {
-        let answer = ask!(self, "listing the groups", Retry::Always, groups_client.list_groups(request));
+    async fn ask_for_groups(
+        &self,
+        request: v1::ListGroupsRequest,
+    ) -> Result<Vec<v1::GroupSummary>, Error> {
+        let answer =
+            ask!(self, "listing the groups", Retry::Always, groups_client.list_groups(request));
         Ok(answer.map_err(Error::of_read)?.groups)
     }
 
@@ -51,7 +55,12 @@ impl Admin {
     /// `unknown_group`, `timeout`.
     pub async fn describe_group(&self, group: &str) -> Result<v1::DescribeGroupResponse, Error> {
         let request = v1::DescribeGroupRequest { group: group.to_owned() };
-        let answer = ask!(self, "describing the group", Retry::Always, groups_client.describe_group(request.clone()));
+        let answer = ask!(
+            self,
+            "describing the group",
+            Retry::Always,
+            groups_client.describe_group(request.clone())
+        );
         answer.map_err(Error::of_read)
     }
 
@@ -60,8 +69,13 @@ impl Admin {
     ///
     /// # Errors
     /// `group_in_use`, `unknown_topic`, `unknown_partition`, `timeout`.
-    pub async fn set_positions(&self, group: &str, positions: Vec<v1::GroupPosition>) -> Result<(), Error> {
-        let request = v1::CommitPositionsRequest { group: group.to_owned(), positions, ..Default::default() };
+    pub async fn set_positions(
+        &self,
+        group: &str,
+        positions: Vec<v1::GroupPosition>,
+    ) -> Result<(), Error> {
+        let request =
+            v1::CommitPositionsRequest { group: group.to_owned(), positions, ..Default::default() };
         self.client.commit_positions(request, self.client.deadline()).await
     }
 
@@ -73,7 +87,12 @@ impl Admin {
     /// member reads one of them; `timeout`.
     pub async fn delete_group(&self, group: &str, topics: Vec<String>) -> Result<u32, Error> {
         let request = v1::DeleteGroupRequest { group: group.to_owned(), topics };
-        let answer = ask!(self, "deleting the group", Retry::Always, groups_client.delete_group(request.clone()));
+        let answer = ask!(
+            self,
+            "deleting the group",
+            Retry::Always,
+            groups_client.delete_group(request.clone())
+        );
         Ok(answer?.positions)
     }
 }
@@ -86,7 +105,8 @@ fn in_topic(group: v1::DescribeGroupResponse, topic: &str) -> Option<v1::GroupSu
         Some(lag.high_watermark?.saturating_sub(next).saturating_sub(lag.removed))
     };
     group.positions.iter().find(is_there)?;
-    let lag_records = group.positions.iter().chain(&group.unstarted).filter(is_there).map(unread).sum();
+    let lag_records =
+        group.positions.iter().chain(&group.unstarted).filter(is_there).map(unread).sum();
     Some(v1::GroupSummary { lag_records, topic: topic.to_owned(), ..group.summary? })
 }
 

@@ -103,9 +103,12 @@ impl Client {
         let what = format!("{doing} {}/{partition}", topic.name);
         loop {
             let tried = async {
-                let mut node = self.leader(&topic.name, topic.id, partition, stale_since, deadline).await;
+                let mut node =
+                    self.leader(&topic.name, topic.id, partition, stale_since, deadline).await;
                 if target == Target::Any {
-                    let choose = |replicas: &_, leader| turns.choose(MonotonicTime::default(), replicas, leader);
+                    let choose = |replicas: &_, leader| {
+                        turns.choose(MonotonicTime::default(), replicas, leader)
+                    };
                     node = self.replica_in_turn((&topic.name, partition), node, None, choose);
                 }
                 let within = match target {
@@ -114,7 +117,10 @@ impl Client {
                     Target::Bulk => deadline.remaining(10 * ATTEMPT),
                     Target::Any => deadline.remaining(ATTEMPT / 2),
                 };
-                self.call(&node?.address, within, |connection| call(connection, within, tries.outcome())).await
+                self.call(&node?.address, within, |connection| {
+                    call(connection, within, tries.outcome())
+                })
+                .await
             };
             let error = match tried.await {
                 Ok(answer) => return Ok(answer),
@@ -145,7 +151,9 @@ impl Client {
             return leader;
         }
         let replicas = topic.route(partition)?.replicas.iter().filter_map(|id| view.nodes.get(id));
-        let choices = Vec::from_iter(replicas.map(|node| Choice { node: node.id, in_rack: rack == Some(&node.rack) }));
+        let choices = Vec::from_iter(
+            replicas.map(|node| Choice { node: node.id, in_rack: rack == Some(&node.rack) }),
+        );
         let chosen = choose(&choices, leader.as_ref().ok().map(|leader| leader.id));
         chosen.and_then(|id| view.nodes.get(&id).cloned()).map_or(leader, Ok)
     }

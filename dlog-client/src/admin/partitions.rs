@@ -13,7 +13,10 @@ impl Admin {
     ///
     /// # Errors
     /// `unknown_topic`, `timeout`.
-    pub async fn list_partitions(&self, topic: Option<&str>) -> Result<Vec<v1::TopicDescription>, Error> {
+    pub async fn list_partitions(
+        &self,
+        topic: Option<&str>,
+    ) -> Result<Vec<v1::TopicDescription>, Error> {
         Ok(self.page_of_partitions(topic, v1::ListPartitionsRequest::default()).await?.topics)
     }
 

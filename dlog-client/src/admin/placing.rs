@@ -24,7 +24,12 @@ impl Admin {
         dry_run: bool,
     ) -> Result<v1::ChangeNodeResponse, Error> {
         let request_id = Some(request_id());
-        let request = v1::ChangeNodeRequest { node: node.to_owned(), change: change.into(), dry_run, request_id };
+        let request = v1::ChangeNodeRequest {
+            node: node.to_owned(),
+            change: change.into(),
+            dry_run,
+            request_id,
+        };
         ask!(self, "changing the node", Retry::Always, admin_client.change_node(request))
     }
 
@@ -56,7 +61,12 @@ impl Admin {
     /// `timeout` if no node answers.
     pub async fn placement(&self) -> Result<v1::PlacementResponse, Error> {
         let request = v1::PlacementRequest {};
-        let answer = ask!(self, "asking for the placement", Retry::Always, cluster_client.placement(request));
+        let answer = ask!(
+            self,
+            "asking for the placement",
+            Retry::Always,
+            cluster_client.placement(request)
+        );
         answer.map_err(Error::of_read)
     }
 }

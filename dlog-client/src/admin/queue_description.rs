@@ -54,10 +54,14 @@ impl QueueSettings {
             Start::Earliest => Ok("earliest".to_owned()),
             Start::Latest => Ok("latest".to_owned()),
             Start::Time(time) => Ok(format!("@{}", time.0)),
-            _ => Err(invalid("a queue begins at earliest, at latest, or at a time; a seek moves it elsewhere")),
+            _ => Err(invalid(
+                "a queue begins at earliest, at latest, or at a time; a seek moves it elsewhere",
+            )),
         };
         let millis = |duration: Duration| duration.as_millis().to_string();
-        let isolation = |isolation| if isolation == Isolation::Committed { COMMITTED } else { UNCOMMITTED }.to_owned();
+        let isolation = |isolation| {
+            if isolation == Isolation::Committed { COMMITTED } else { UNCOMMITTED }.to_owned()
+        };
         let all = [
             (settings::LOCK, self.lock.map(millis)),
             (settings::DELIVERIES, self.deliveries.map(|count| count.to_string())),
@@ -70,7 +74,8 @@ impl QueueSettings {
             (settings::ISOLATION, self.isolation.map(isolation)),
             (settings::FROM, self.from.map(from).transpose()?),
         ];
-        let texts = all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect();
+        let texts =
+            all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect();
         Settings::parse(&texts).map(|_| texts).map_err(invalid)
     }
 }
@@ -161,7 +166,8 @@ pub struct JobCounts {
 
 impl JobCounts {
     fn new(counts: Option<v1::JobCounts>) -> JobCounts {
-        let v1::JobCounts { ready, locked, delayed, dying, dead, lost } = counts.unwrap_or_default();
+        let v1::JobCounts { ready, locked, delayed, dying, dead, lost } =
+            counts.unwrap_or_default();
         JobCounts { ready, locked, delayed, dying, dead, lost }
     }
 }
@@ -179,7 +185,8 @@ impl QueueDescription {
     }
 
     pub(crate) fn new(described: v1::DescribeQueueResponse) -> Result<QueueDescription, Error> {
-        let v1::QueueDefinition { queue, topics, settings: mut own } = described.definition.unwrap_or_default();
+        let v1::QueueDefinition { queue, topics, settings: mut own } =
+            described.definition.unwrap_or_default();
         // A later version may have more settings.
         own.retain(|name, _| settings::is_known(name));
         let settings = Settings::parse(&own).map_err(invalid)?;
@@ -203,7 +210,11 @@ impl QueueDescription {
             delay_max: settings.delay_max,
             letter_topics: settings.dead_letter.iter().map(ToString::to_string).collect(),
             dead_letter: settings.dead_letter.map(|topic| topic.to_string()),
-            isolation: if settings.is_committed { Isolation::Committed } else { Isolation::Uncommitted },
+            isolation: if settings.is_committed {
+                Isolation::Committed
+            } else {
+                Isolation::Uncommitted
+            },
             remembers_dead: settings.remembers,
             dead_waiting: None,
             is_dead_incomplete: false,

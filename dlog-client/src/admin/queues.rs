@@ -19,7 +19,12 @@ impl Admin {
     /// # Errors
     /// `invalid_argument`, `unknown_topic`; `group_in_use` if the queue exists, or a group with
     /// members does; `unsupported` until the upgrade to version 0.5 is finished.
-    pub async fn create_queue(&self, queue: &str, topics: &[&str], settings: &QueueSettings) -> Result<(), Error> {
+    pub async fn create_queue(
+        &self,
+        queue: &str,
+        topics: &[&str],
+        settings: &QueueSettings,
+    ) -> Result<(), Error> {
         self.change_queue(v1::QueueMode::Create, queue, topics, settings).await
     }
 
@@ -27,7 +32,12 @@ impl Admin {
     ///
     /// # Errors
     /// `invalid_argument`, `unknown_topic`, `unknown_group`, or the reason `not_a_queue`.
-    pub async fn alter_queue(&self, queue: &str, topics: &[&str], settings: &QueueSettings) -> Result<(), Error> {
+    pub async fn alter_queue(
+        &self,
+        queue: &str,
+        topics: &[&str],
+        settings: &QueueSettings,
+    ) -> Result<(), Error> {
         self.change_queue(v1::QueueMode::Alter, queue, topics, settings).await
     }
 
@@ -35,7 +45,12 @@ impl Admin {
     ///
     /// # Errors
     /// As [`Admin::create_queue`].
-    pub async fn ensure_queue(&self, queue: &str, topics: &[&str], settings: &QueueSettings) -> Result<(), Error> {
+    pub async fn ensure_queue(
+        &self,
+        queue: &str,
+        topics: &[&str],
+        settings: &QueueSettings,
+    ) -> Result<(), Error> {
         self.change_queue(v1::QueueMode::Unspecified, queue, topics, settings).await
     }
 
@@ -61,10 +76,18 @@ impl Admin {
 
     /// Any change of a queue. This is for dlog's own commands.
     #[doc(hidden)]
-    pub async fn configure_queue(&self, request: v1::ConfigureQueueRequest) -> Result<v1::QueueDefinition, Error> {
+    pub async fn configure_queue(
+        &self,
+        request: v1::ConfigureQueueRequest,
+    ) -> Result<v1::QueueDefinition, Error> {
         // A second attempt to create it would find it there.
-        let retry = if request.mode() == v1::QueueMode::Create { Retry::IfRejected } else { Retry::Patiently };
-        ask!(self, "changing the queue", retry, queues_client.configure(request)).map_err(of_old_node)
+        let retry = if request.mode() == v1::QueueMode::Create {
+            Retry::IfRejected
+        } else {
+            Retry::Patiently
+        };
+        ask!(self, "changing the queue", retry, queues_client.configure(request))
+            .map_err(of_old_node)
     }
 
     /// A queue's topics, settings and numbers of jobs.
@@ -73,7 +96,8 @@ impl Admin {
     /// `unknown_group`, the reason `not_a_queue`, `timeout`.
     pub async fn describe_queue(&self, queue: &str) -> Result<QueueDescription, Error> {
         let request = v1::DescribeQueueRequest { queue: queue.to_owned(), definition_only: false };
-        match ask!(self, "describing the queue", Retry::Always, dead_jobs_client.describe(request)) {
+        match ask!(self, "describing the queue", Retry::Always, dead_jobs_client.describe(request))
+        {
             Ok(details) => QueueDescription::with_details(details),
             Err(error) if error.code() == ErrorCode::Unsupported => {
                 QueueDescription::new(self.ask_for_queue(queue, false).await?)
@@ -90,7 +114,8 @@ impl Admin {
         from: Option<v1::JobRange>,
     ) -> Result<v1::ListLettersResponse, Error> {
         let request = message!(ListLettersRequest { queue: queue.to_owned(), from: from });
-        ask!(self, "listing the letters", Retry::Always, dead_jobs_client.list_letters(request)).map_err(Error::of_read)
+        ask!(self, "listing the letters", Retry::Always, dead_jobs_client.list_letters(request))
+            .map_err(Error::of_read)
     }
 
     /// Changes letters and their jobs. This is for dlog's own commands.
@@ -108,7 +133,12 @@ impl Admin {
                 change: change.into(),
                 ranges: some.to_vec()
             });
-            let answer = ask!(self, "changing the letters", Retry::Always, dead_jobs_client.change_letters(request))?;
+            let answer = ask!(
+                self,
+                "changing the letters",
+                Retry::Always,
+                dead_jobs_client.change_letters(request)
+            )?;
             all.changed += answer.changed;
             all.claimed.extend(answer.claimed);
         }
@@ -138,7 +168,11 @@ impl Admin {
     ///
     /// # Errors
     /// As [`Admin::describe_queue`]; `unsupported` until the upgrade to version 0.6 is finished.
-    pub async fn list_jobs(&self, queue: &str, state: v1::JobState) -> Result<v1::ListJobsResponse, Error> {
+    pub async fn list_jobs(
+        &self,
+        queue: &str,
+        state: v1::JobState,
+    ) -> Result<v1::ListJobsResponse, Error> {
         let mut all = v1::ListJobsResponse::default();
         loop {
             let mut page = self.page_of_jobs(queue, state, all.next.take()).await?;
@@ -163,9 +197,18 @@ impl Admin {
     ) -> Result<u64, Error> {
         let mut changed = 0;
         for some in jobs.chunks(RANGES_AT_ONCE) {
-            let jobs = some.iter().map(|jobs| v1::JobRange { topic: String::new(), ..jobs.clone() }).collect();
-            let request = v1::ChangeDeadJobsRequest { queue: queue.to_owned(), change: change.into(), jobs };
-            let answer = ask!(self, "changing the dead jobs", Retry::Always, jobs_client.change_dead_jobs(request));
+            let jobs = some
+                .iter()
+                .map(|jobs| v1::JobRange { topic: String::new(), ..jobs.clone() })
+                .collect();
+            let request =
+                v1::ChangeDeadJobsRequest { queue: queue.to_owned(), change: change.into(), jobs };
+            let answer = ask!(
+                self,
+                "changing the dead jobs",
+                Retry::Always,
+                jobs_client.change_dead_jobs(request)
+            );
             changed += answer.map_err(|error| error.of_version("without lists of jobs"))?.changed;
         }
         Ok(changed)
@@ -177,20 +220,42 @@ impl Admin {
     ///
     /// # Errors
     /// As [`Admin::describe_queue`]; `unsupported` until the upgrade to version 0.8 is finished.
-    pub async fn discard_delayed_jobs(&self, queue: &str, jobs: &[v1::JobRange]) -> Result<u64, Error> {
+    pub async fn discard_delayed_jobs(
+        &self,
+        queue: &str,
+        jobs: &[v1::JobRange],
+    ) -> Result<u64, Error> {
         self.discard_jobs(queue, jobs, false).await
     }
 
     /// The same, perhaps also for jobs that were never handed out. This is for dlog's own commands.
     #[doc(hidden)]
-    pub async fn discard_jobs(&self, queue: &str, jobs: &[v1::JobRange], includes_new: bool) -> Result<u64, Error> {
+    pub async fn discard_jobs(
+        &self,
+        queue: &str,
+        jobs: &[v1::JobRange],
+        includes_new: bool,
+    ) -> Result<u64, Error> {
         let mut discarded = 0;
         for some in jobs.chunks(RANGES_AT_ONCE) {
-            let jobs = some.iter().map(|jobs| v1::JobRange { topic: String::new(), ..jobs.clone() }).collect();
-            let request =
-                message!(DiscardDelayedRequest { queue: queue.to_owned(), jobs: jobs, includes_new: includes_new });
-            let answer = ask!(self, "discarding the jobs", Retry::Always, delayed_jobs_client.discard(request));
-            discarded += answer.map_err(|error| error.of_version("that can't discard delayed jobs"))?.discarded;
+            let jobs = some
+                .iter()
+                .map(|jobs| v1::JobRange { topic: String::new(), ..jobs.clone() })
+                .collect();
+            let request = message!(DiscardDelayedRequest {
+                queue: queue.to_owned(),
+                jobs: jobs,
+                includes_new: includes_new
+            });
+            let answer = ask!(
+                self,
+                "discarding the jobs",
+                Retry::Always,
+                delayed_jobs_client.discard(request)
+            );
+            discarded += answer
+                .map_err(|error| error.of_version("that can't discard delayed jobs"))?
+                .discarded;
         }
         Ok(discarded)
     }
@@ -201,8 +266,14 @@ impl Admin {
         let mut all = Vec::new();
         let mut from = None;
         loop {
-            let request = v1::ListJobsRequest { queue: queue.to_owned(), from, ..Default::default() };
-            let page = ask!(self, "listing the jobs", Retry::Always, delayed_jobs_client.list_ready(request));
+            let request =
+                v1::ListJobsRequest { queue: queue.to_owned(), from, ..Default::default() };
+            let page = ask!(
+                self,
+                "listing the jobs",
+                Retry::Always,
+                delayed_jobs_client.list_ready(request)
+            );
             let page = page.map_err(Error::of_read)?;
             all.extend(page.jobs);
             from = page.next;
@@ -212,9 +283,14 @@ impl Admin {
         }
     }
 
-    async fn ask_for_queue(&self, queue: &str, definition_only: bool) -> Result<v1::DescribeQueueResponse, Error> {
+    async fn ask_for_queue(
+        &self,
+        queue: &str,
+        definition_only: bool,
+    ) -> Result<v1::DescribeQueueResponse, Error> {
         let request = v1::DescribeQueueRequest { queue: queue.to_owned(), definition_only };
-        let answer = ask!(self, "describing the queue", Retry::Always, queues_client.describe(request));
+        let answer =
+            ask!(self, "describing the queue", Retry::Always, queues_client.describe(request));
         answer.map_err(|error| of_old_node(error).of_read())
     }
 }

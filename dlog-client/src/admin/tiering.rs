@@ -29,8 +29,12 @@ impl Admin {
         self.ask_check(v1::CheckTierRequest { reset: true, dry_run }).await
     }
 
-    async fn ask_check(&self, request: v1::CheckTierRequest) -> Result<v1::CheckTierResponse, Error> {
-        ask!(self, "checking the object store", Retry::Patiently, admin_client.check_tier(request)).map_err(explain)
+    async fn ask_check(
+        &self,
+        request: v1::CheckTierRequest,
+    ) -> Result<v1::CheckTierResponse, Error> {
+        ask!(self, "checking the object store", Retry::Patiently, admin_client.check_tier(request))
+            .map_err(explain)
     }
 
     /// The partitions that are or were tiered, of one topic or of all that the caller may see, as
@@ -38,13 +42,27 @@ impl Admin {
     ///
     /// # Errors
     /// `unknown_topic`, `timeout`; `unsupported` from a node of version 0.2.
-    pub async fn describe_tier(&self, topic: Option<&str>) -> Result<Vec<v1::PartitionTier>, Error> {
+    pub async fn describe_tier(
+        &self,
+        topic: Option<&str>,
+    ) -> Result<Vec<v1::PartitionTier>, Error> {
         let name = topic.map(topic_name).transpose()?;
-        let request = v1::DescribeTierRequest { topic: name.clone().map(|name| (&TopicRef::Name(name)).into()) };
-        let read = || async {
-            ask!(self, "describing tiered partitions", Retry::Patiently, admin_client.describe_tier(request.clone()))
+        let request = v1::DescribeTierRequest {
+            topic: name.clone().map(|name| (&TopicRef::Name(name)).into()),
         };
-        Ok(self.read_topic(name.as_ref(), self.client.deadline(), read).await.map_err(explain)?.partitions)
+        let read = || async {
+            ask!(
+                self,
+                "describing tiered partitions",
+                Retry::Patiently,
+                admin_client.describe_tier(request.clone())
+            )
+        };
+        Ok(self
+            .read_topic(name.as_ref(), self.client.deadline(), read)
+            .await
+            .map_err(explain)?
+            .partitions)
     }
 }
 

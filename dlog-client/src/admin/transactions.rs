@@ -18,7 +18,12 @@ impl Admin {
     /// is finished.
     pub async fn list_transactions(&self, all: bool) -> Result<Vec<TransactionDescription>, Error> {
         let request = v1::ListTransactionsRequest { all };
-        let answer = ask!(self, "listing the transactions", Retry::Always, transactions_client.list(request));
+        let answer = ask!(
+            self,
+            "listing the transactions",
+            Retry::Always,
+            transactions_client.list(request)
+        );
         Ok(answer.map_err(Error::of_read)?.transactions)
     }
 
@@ -28,7 +33,12 @@ impl Admin {
     /// `unknown_producer_id` for an unknown id, `permission_denied`, `timeout`.
     pub async fn describe_transaction(&self, id: &str) -> Result<TransactionDescription, Error> {
         let request = v1::DescribeTransactionRequest { transactional_id: id.to_owned() };
-        let answer = ask!(self, "describing the transaction", Retry::Always, transactions_client.describe(request));
+        let answer = ask!(
+            self,
+            "describing the transaction",
+            Retry::Always,
+            transactions_client.describe(request)
+        );
         Ok(answer.map_err(Error::of_read)?.transaction.unwrap_or_default())
     }
 
@@ -44,7 +54,12 @@ impl Admin {
         let deadline = self.client.deadline();
         let mut backoff = backoff(random_seed());
         let request = v1::AbortTransactionRequest { transactional_id: id.to_owned() };
-        let answer = ask!(self, "aborting the transaction", Retry::Always, transactions_client.abort(request));
+        let answer = ask!(
+            self,
+            "aborting the transaction",
+            Retry::Always,
+            transactions_client.abort(request)
+        );
         let mut latest = answer?.transaction.unwrap_or_default();
         while latest.state() == TransactionState::Aborting && !deadline.has_passed() {
             deadline.sleep(backoff.step()).await;

@@ -24,9 +24,14 @@ impl Admin {
     /// `unknown_topic`, `unknown_partition`; `offset_out_of_range` for an offset above the high
     /// watermark, or behind the start of an open transaction; `timeout`. Partitions that were
     /// trimmed before the error stay trimmed. Safe to repeat.
-    pub async fn trim(&self, name: &str, to: &BTreeMap<u32, Offset>) -> Result<BTreeMap<u32, Offset>, Error> {
+    pub async fn trim(
+        &self,
+        name: &str,
+        to: &BTreeMap<u32, Offset>,
+    ) -> Result<BTreeMap<u32, Offset>, Error> {
         let deadline = self.client.deadline();
-        let topic = self.client.refresh(&topic_name(name)?, false, Instant::now(), deadline).await?;
+        let topic =
+            self.client.refresh(&topic_name(name)?, false, Instant::now(), deadline).await?;
         self.check_topic_id(name, topic.id)?;
         each_partition(&topic, to.keys().copied().collect(), |partition| {
             let client = self.client.clone();
@@ -42,24 +47,40 @@ impl Admin {
     /// # Errors
     /// `unknown_topic`, `invalid_argument`; `timeout` if a partition has no leader; `unsupported` from a
     /// node before version 0.6.
-    pub async fn deletion_by(&self, name: &str, config: &BTreeMap<String, String>) -> Result<v1::Deletion, Error> {
+    pub async fn deletion_by(
+        &self,
+        name: &str,
+        config: &BTreeMap<String, String>,
+    ) -> Result<v1::Deletion, Error> {
         let deadline = self.client.deadline();
-        let topic = self.client.refresh(&topic_name(name)?, false, Instant::now(), deadline).await?;
-        let each = each_partition(&topic, (0..topic.partitions.len() as u32).collect(), |partition| {
-            let client = self.client.clone();
-            let topic = Arc::clone(&topic);
-            let selector = (&TopicRef::Id(topic.id)).into();
-            let request =
-                v1::DescribeDeletionRequest { topic: Some(selector), partition: partition.0, config: config.clone() };
-            async move {
-                let call = |connection: Connection, within: Duration| {
-                    let request = client.timed_request(request.clone(), within);
-                    async move { services::replicas_client(connection.channel).describe_deletion(request).await }
+        let topic =
+            self.client.refresh(&topic_name(name)?, false, Instant::now(), deadline).await?;
+        let each =
+            each_partition(&topic, (0..topic.partitions.len() as u32).collect(), |partition| {
+                let client = self.client.clone();
+                let topic = Arc::clone(&topic);
+                let selector = (&TopicRef::Id(topic.id)).into();
+                let request = v1::DescribeDeletionRequest {
+                    topic: Some(selector),
+                    partition: partition.0,
+                    config: config.clone(),
                 };
-                client.ask_leader(&topic, partition, "counting the records of", deadline, call).await
-            }
-        });
-        let each = each.await.map_err(|error| error.of_read().of_version("that can't count them"))?;
+                async move {
+                    let call = |connection: Connection, within: Duration| {
+                        let request = client.timed_request(request.clone(), within);
+                        async move {
+                            services::replicas_client(connection.channel)
+                                .describe_deletion(request)
+                                .await
+                        }
+                    };
+                    client
+                        .ask_leader(&topic, partition, "counting the records of", deadline, call)
+                        .await
+                }
+            });
+        let each =
+            each.await.map_err(|error| error.of_read().of_version("that can't count them"))?;
         let records = each.values().map(|it| it.records).sum();
         let is_upper_bound = each.values().any(|it| it.is_upper_bound);
         Ok(v1::Deletion { records, is_upper_bound })
@@ -68,7 +89,12 @@ impl Admin {
     /// How many records a trim to this offset would delete; `None` if the leader's version can't
     /// count them. This is for dlog's own commands.
     #[doc(hidden)]
-    pub async fn records_below(&self, name: &str, partition: u32, offset: Offset) -> Result<Option<u64>, Error> {
+    pub async fn records_below(
+        &self,
+        name: &str,
+        partition: u32,
+        offset: Offset,
+    ) -> Result<Option<u64>, Error> {
         let client = &self.client;
         let deadline = self.client.deadline();
         let topic = client.topic(&topic_name(name)?, false, deadline).await?;
@@ -89,7 +115,13 @@ impl Admin {
                 }
             }
         };
-        let counted = client.ask_leader(&topic, PartitionIndex(partition), "counting the records of", deadline, call);
+        let counted = client.ask_leader(
+            &topic,
+            PartitionIndex(partition),
+            "counting the records of",
+            deadline,
+            call,
+        );
         counted.await.map_err(Error::of_read)
     }
 }
@@ -104,7 +136,8 @@ impl Client {
         deadline: Deadline,
     ) -> Result<Offset, Error> {
         let selector = Some((&TopicRef::Id(topic.id)).into());
-        let request = v1::TrimPartitionRequest { topic: selector, partition: partition.0, to: Some(to.0) };
+        let request =
+            v1::TrimPartitionRequest { topic: selector, partition: partition.0, to: Some(to.0) };
         let call = |connection: Connection, within: Duration| {
             let request = self.timed_request(request.clone(), within);
             async move { services::admin_client(connection.channel).trim_partition(request).await }

@@ -45,16 +45,27 @@ impl Added {
             match found {
                 Ok(found) => {
                     for (partition, range) in &found {
-                        let begins = Chunk { moved: Some((partition.0, range.position.next)), ..Chunk::default() };
+                        let begins = Chunk {
+                            moved: Some((partition.0, range.position.next)),
+                            ..Chunk::default()
+                        };
                         chunks.send(Ok(begins)).await.unwrap_or(());
                     }
-                    let added = Some(NewPartitions { topic: self.topic.clone(), ranges: found.clone() });
+                    let added =
+                        Some(NewPartitions { topic: self.topic.clone(), ranges: found.clone() });
                     chunks.send(Ok(Chunk { added, ..Chunk::default() })).await.unwrap_or(());
                     for (partition, range) in found {
                         let client = self.client.clone();
                         let topic = self.topic.clone();
                         let options = self.options.clone();
-                        let reader = Reader::new(client, topic, partition, range, self.node.clone(), options);
+                        let reader = Reader::new(
+                            client,
+                            topic,
+                            partition,
+                            range,
+                            self.node.clone(),
+                            options,
+                        );
                         readers.spawn(reader.run(self.ahead.clone(), chunks.clone()));
                     }
                 }
@@ -69,7 +80,10 @@ impl Added {
     }
 
     /// The partitions that were added since the last search, with the range to read of each.
-    async fn look(&mut self, warnings: &mut Vec<String>) -> Result<Vec<(PartitionIndex, Range)>, Error> {
+    async fn look(
+        &mut self,
+        warnings: &mut Vec<String>,
+    ) -> Result<Vec<(PartitionIndex, Range)>, Error> {
         let deadline = Deadline::after(self.options.timeout);
         let topic = self.client.refresh(&self.topic.name, false, Instant::now(), deadline).await?;
         let known = self.topic.partitions.len() as u32;
@@ -82,8 +96,11 @@ impl Added {
         }
         let from = self.options.from.in_added_partition();
         let options = ConsumerOptions { from, ..ConsumerOptions::clone(&self.options) };
-        let wanted = Wanted { partitions: &new, starts: &BTreeMap::new(), ends: None, options: &options };
-        let ranges = range::find(&self.client, &topic, wanted, self.node.as_ref(), deadline, warnings).await?;
+        let wanted =
+            Wanted { partitions: &new, starts: &BTreeMap::new(), ends: None, options: &options };
+        let ranges =
+            range::find(&self.client, &topic, wanted, self.node.as_ref(), deadline, warnings)
+                .await?;
         self.topic = topic;
         Ok(new.into_iter().zip(ranges).collect())
     }

@@ -13,7 +13,9 @@ pub(crate) fn check_decryption(decrypts: bool, is_selective: bool) -> Result<(),
         return refuse("the consumer decrypts already; give all keys in one Decryption");
     }
     if is_selective {
-        return refuse("a consumer that decrypts must get all records and values; use Decryption::filter");
+        return refuse(
+            "a consumer that decrypts must get all records and values; use Decryption::filter",
+        );
     }
     Ok(())
 }
@@ -31,7 +33,8 @@ impl Consumer {
     pub fn decrypting(mut self, decryption: Decryption) -> Result<Consumer, Error> {
         check_decryption(self.opener.is_some(), self.is_selective)?;
         let mut opener = Opener::new(decryption, self.topic_name());
-        for (partition, _) in self.positions().into_iter().filter(|(_, next)| *next == Offset::ZERO) {
+        for (partition, _) in self.positions().into_iter().filter(|(_, next)| *next == Offset::ZERO)
+        {
             opener.begins_at_zero(partition);
         }
         self.opener = Some(Box::new(opener));

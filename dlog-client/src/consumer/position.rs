@@ -31,7 +31,11 @@ impl Position {
     ///
     /// # Errors
     /// Why a batch or a record can't be read.
-    pub fn take(&mut self, batches: &[Bytes], records: &mut Vec<OffsetRecord>) -> Result<(), String> {
+    pub fn take(
+        &mut self,
+        batches: &[Bytes],
+        records: &mut Vec<OffsetRecord>,
+    ) -> Result<(), String> {
         batches.iter().enumerate().try_for_each(|(at, batch)| {
             let header = check_batch(batch, self.next, Offset::MAX, at == 0)?;
             self.take_checked(&header, batch, records).map_err(|record| record.to_string())
@@ -52,7 +56,11 @@ impl Position {
         if self.is_at_end() || header.is_control() {
             return Ok(());
         }
-        self.take_records(batch, records).map_err(|error| Undecodable { offset: self.next, next, error })
+        self.take_records(batch, records).map_err(|error| Undecodable {
+            offset: self.next,
+            next,
+            error,
+        })
     }
 
     /// Passes offsets that have no records, but not the end.
@@ -60,7 +68,11 @@ impl Position {
         self.next = self.next.max(self.until.map_or(offset, |until| until.min(offset)));
     }
 
-    fn take_records(&mut self, batch: &Bytes, records: &mut Vec<OffsetRecord>) -> Result<(), BatchError> {
+    fn take_records(
+        &mut self,
+        batch: &Bytes,
+        records: &mut Vec<OffsetRecord>,
+    ) -> Result<(), BatchError> {
         let mut decoded = decode_records(batch)?;
         decoded.skip_to(self.next)?;
         while !self.is_at_end()
@@ -105,7 +117,11 @@ mod tests {
     fn what_was_taken_is_not_taken_again_and_nothing_is_left_out() {
         let all = batches(3);
         let mut position = Position { next: Offset(1), ..Position::default() };
-        assert_eq!(taken(&mut position, &all[..1]), Ok(vec![1, 2]), "it begins in the middle of a batch");
+        assert_eq!(
+            taken(&mut position, &all[..1]),
+            Ok(vec![1, 2]),
+            "it begins in the middle of a batch"
+        );
         taken(&mut position, &all[..1]).expect_err("nothing of it is new");
         assert_eq!(taken(&mut position, &all[1..]), Ok((3..9).collect()));
         assert!(position.next == Offset(9) && !position.is_at_end());
@@ -115,10 +131,14 @@ mod tests {
     fn gaps_are_passed_up_to_the_end() {
         let all = batches(4);
         let some = [all[1].clone(), all[3].clone()];
-        for (from, until, wanted) in
-            [(0, 12, vec![3, 4, 5, 9, 10, 11]), (0, 2, vec![]), (4, 7, vec![4, 5]), (1, 10, vec![3, 4, 5, 9])]
-        {
-            let mut position = Position { next: Offset(from), until: Some(Offset(until)), until_time: None };
+        for (from, until, wanted) in [
+            (0, 12, vec![3, 4, 5, 9, 10, 11]),
+            (0, 2, vec![]),
+            (4, 7, vec![4, 5]),
+            (1, 10, vec![3, 4, 5, 9]),
+        ] {
+            let mut position =
+                Position { next: Offset(from), until: Some(Offset(until)), until_time: None };
             assert_eq!(taken(&mut position, &some), Ok(wanted));
             position.skip_to(Offset(12));
             assert_eq!(position.next, Offset(until));

@@ -44,13 +44,15 @@ pub(crate) async fn find(
     warnings: &mut Vec<String>,
 ) -> Result<Vec<Range>, Error> {
     let Wanted { partitions, starts, ends: named_ends, options } = wanted;
-    let mut ask = Asking { client, topic, partitions, node, options, deadline, local: false, warnings };
+    let mut ask =
+        Asking { client, topic, partitions, node, options, deadline, local: false, warnings };
     let query = options.from.query();
     let mut marks = ask.offsets(query).await?;
     let mut ends = ask.ends(named_ends).await?;
     let mut held = HeldBack::default();
     for marks in &marks {
-        let reads = !options.follow && (options.from != Start::Latest || starts.contains_key(&marks.partition));
+        let reads = !options.follow
+            && (options.from != Start::Latest || starts.contains_key(&marks.partition));
         if named_ends.map_or(reads, |_| options.read == ReadLevel::Linearizable) {
             held.note(marks, ends.get(&marks.partition).map(|end| end.0));
         }
@@ -133,7 +135,13 @@ fn range(
                 OnGap::Earliest => log_start,
                 OnGap::Latest => high_watermark,
                 OnGap::Fail => {
-                    return Err(out_of_range(topic.name.as_str(), partition, offset, log_start, *existing.end()));
+                    return Err(out_of_range(
+                        topic.name.as_str(),
+                        partition,
+                        offset,
+                        log_start,
+                        *existing.end(),
+                    ));
                 }
             };
             warnings.push(jumped(topic.name.as_str(), partition, offset, next));
@@ -141,13 +149,21 @@ fn range(
         }
         _ => Offset(start.offset_in(marks)).max(log_start),
     };
-    let until = if options.follow { asked } else { Some(asked.unwrap_or(high_watermark).min(high_watermark)) };
+    let until = if options.follow {
+        asked
+    } else {
+        Some(asked.unwrap_or(high_watermark).min(high_watermark))
+    };
     let until_time = match options.to {
         Some(End::Time(at)) if until.is_none() => Some(at),
         _ => None,
     };
     let dense_from = if marks.has_transactions { u64::MAX } else { marks.compacted_to };
-    Ok(Range { position: Position { next, until, until_time }, is_behind: next < high_watermark, dense_from })
+    Ok(Range {
+        position: Position { next, until, until_time },
+        is_behind: next < high_watermark,
+        dense_from,
+    })
 }
 
 /// Asks for the log starts and high watermarks. It asks the leaders; if no leader answers and the
@@ -168,7 +184,10 @@ struct Asking<'a> {
 impl Asking<'_> {
     async fn offsets(&mut self, query: OffsetsQuery) -> Result<Vec<PartitionOffsets>, Error> {
         let Some(node) = self.node else {
-            return self.client.leader_offsets(self.topic, self.partitions, query, self.deadline).await;
+            return self
+                .client
+                .leader_offsets(self.topic, self.partitions, query, self.deadline)
+                .await;
         };
         if self.options.read == ReadLevel::Linearizable {
             return self.of_node(node, Marks::Confirmed, query).await;
@@ -177,7 +196,10 @@ impl Asking<'_> {
             // If a node was chosen, it can answer instead. So only a third of the time is for
             // finding leaders.
             let within = self.deadline.remaining(self.options.timeout) / 3;
-            let asked = self.client.leader_offsets(self.topic, self.partitions, query, Deadline::after(within)).await;
+            let asked = self
+                .client
+                .leader_offsets(self.topic, self.partitions, query, Deadline::after(within))
+                .await;
             match asked {
                 Err(error) if error.is_retryable() => {
                     self.warnings.push(format!(
@@ -193,13 +215,21 @@ impl Asking<'_> {
     }
 
     /// The end of each partition for which the options or `named` have one.
-    async fn ends(&mut self, named: Option<&BTreeMap<u32, Offset>>) -> Result<BTreeMap<u32, Offset>, Error> {
+    async fn ends(
+        &mut self,
+        named: Option<&BTreeMap<u32, Offset>>,
+    ) -> Result<BTreeMap<u32, Offset>, Error> {
         Ok(match self.options.to {
             None => named.cloned().unwrap_or_default(),
-            Some(End::Offset(end)) => self.partitions.iter().map(|partition| (partition.0, end)).collect(),
+            Some(End::Offset(end)) => {
+                self.partitions.iter().map(|partition| (partition.0, end)).collect()
+            }
             Some(End::Time(at)) => {
                 let found = self.offsets(Start::Time(at).query()).await?;
-                found.iter().filter_map(|marks| Some((marks.partition, Offset(marks.at_offset?)))).collect()
+                found
+                    .iter()
+                    .filter_map(|marks| Some((marks.partition, Offset(marks.at_offset?))))
+                    .collect()
             }
         })
     }
@@ -212,9 +242,10 @@ impl Asking<'_> {
         let is_linearizable = self.options.read == ReadLevel::Linearizable;
         let (wait, replica) = match self.node {
             node if is_linearizable => (timeout, node.map(|node| (node, Marks::Confirmed))),
-            node => {
-                (HeldBack::WAIT.min(timeout), if self.local { node.map(|node| (node, Marks::Local)) } else { None })
-            }
+            node => (
+                HeldBack::WAIT.min(timeout),
+                if self.local { node.map(|node| (node, Marks::Local)) } else { None },
+            ),
         };
         held.wait_at(self.client, self.topic, replica, wait).await?;
         self.deadline = Deadline::after(timeout);
@@ -233,7 +264,9 @@ impl Asking<'_> {
         marks: Marks,
         query: OffsetsQuery,
     ) -> Result<Vec<PartitionOffsets>, Error> {
-        self.client.replica_offsets(node, marks, self.topic, self.partitions, query, self.deadline).await
+        self.client
+            .replica_offsets(node, marks, self.topic, self.partitions, query, self.deadline)
+            .await
     }
 }
 
@@ -254,7 +287,10 @@ mod tests {
         }
     }
 
-    fn found(options: &ConsumerOptions, end_at: Option<u64>) -> Result<(u64, Option<u64>), ErrorCode> {
+    fn found(
+        options: &ConsumerOptions,
+        end_at: Option<u64>,
+    ) -> Result<(u64, Option<u64>), ErrorCode> {
         let marks = PartitionOffsets {
             log_start: 10,
             high_watermark: 50,
@@ -262,7 +298,8 @@ mod tests {
             last_records_offset: Some(45),
             ..PartitionOffsets::default()
         };
-        let end = if let Some(End::Offset(end)) = options.to { Some(end) } else { end_at.map(Offset) };
+        let end =
+            if let Some(End::Offset(end)) = options.to { Some(end) } else { end_at.map(Offset) };
         let mut warnings = Vec::new();
         match range(&topic(), &marks, end, options.from, options, &mut warnings) {
             Ok(Range { position: range, .. }) => {
@@ -279,14 +316,27 @@ mod tests {
         let base = || ConsumerOptions::new("t");
         assert_eq!(found(&base(), None), Ok((10, Some(50))));
         assert_eq!(found(&ConsumerOptions { follow: true, ..base() }, None), Ok((10, None)));
-        assert_eq!(found(&ConsumerOptions { from: Start::Latest, ..base() }, None), Ok((50, Some(50))));
-        assert_eq!(found(&ConsumerOptions { from: Start::Last(5), ..base() }, None), Ok((45, Some(50))));
+        assert_eq!(
+            found(&ConsumerOptions { from: Start::Latest, ..base() }, None),
+            Ok((50, Some(50)))
+        );
+        assert_eq!(
+            found(&ConsumerOptions { from: Start::Last(5), ..base() }, None),
+            Ok((45, Some(50)))
+        );
         let from_time = Start::Time(TimestampMs(7));
         assert_eq!(found(&ConsumerOptions { from: from_time, ..base() }, None), Ok((20, Some(50))));
         let to = |offset| Some(End::Offset(Offset(offset)));
         assert_eq!(found(&ConsumerOptions { to: to(30), ..base() }, None), Ok((10, Some(30))));
-        assert_eq!(found(&ConsumerOptions { to: to(99), ..base() }, None), Ok((10, Some(50))), "never waits");
-        assert_eq!(found(&ConsumerOptions { to: to(99), follow: true, ..base() }, None), Ok((10, Some(99))));
+        assert_eq!(
+            found(&ConsumerOptions { to: to(99), ..base() }, None),
+            Ok((10, Some(50))),
+            "never waits"
+        );
+        assert_eq!(
+            found(&ConsumerOptions { to: to(99), follow: true, ..base() }, None),
+            Ok((10, Some(99)))
+        );
         let to_time = Some(End::Time(TimestampMs(9)));
         assert_eq!(found(&ConsumerOptions { to: to_time, ..base() }, Some(33)), Ok((10, Some(33))));
         assert_eq!(found(&ConsumerOptions { to: to_time, ..base() }, None), Ok((10, Some(50))));
@@ -295,12 +345,22 @@ mod tests {
     #[tokio::test]
     async fn an_offset_out_of_range_is_never_a_silent_jump() {
         for offset in [9, 51] {
-            let base = || ConsumerOptions { from: Start::Offset(Offset(offset)), ..ConsumerOptions::new("t") };
+            let base = || ConsumerOptions {
+                from: Start::Offset(Offset(offset)),
+                ..ConsumerOptions::new("t")
+            };
             assert_eq!(found(&base(), None), Err(ErrorCode::OffsetOutOfRange));
-            assert_eq!(found(&ConsumerOptions { on_gap: OnGap::Earliest, ..base() }, None), Ok((10, Some(50))));
-            assert_eq!(found(&ConsumerOptions { on_gap: OnGap::Latest, ..base() }, None), Ok((50, Some(50))));
+            assert_eq!(
+                found(&ConsumerOptions { on_gap: OnGap::Earliest, ..base() }, None),
+                Ok((10, Some(50)))
+            );
+            assert_eq!(
+                found(&ConsumerOptions { on_gap: OnGap::Latest, ..base() }, None),
+                Ok((50, Some(50)))
+            );
         }
-        let at_the_end = ConsumerOptions { from: Start::Offset(Offset(50)), ..ConsumerOptions::new("t") };
+        let at_the_end =
+            ConsumerOptions { from: Start::Offset(Offset(50)), ..ConsumerOptions::new("t") };
         assert_eq!(found(&at_the_end, None), Ok((50, Some(50))));
     }
 }

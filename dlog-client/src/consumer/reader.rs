@@ -83,7 +83,8 @@ impl Reader {
         options: Arc<ConsumerOptions>,
     ) -> Reader {
         let Range { position, is_behind, .. } = range;
-        let mut stream = BatchStream::new(&client, topic.name.clone(), topic.id, partition.0, options.timeout);
+        let mut stream =
+            BatchStream::new(&client, topic.name.clone(), topic.id, partition.0, options.timeout);
         (stream.node, stream.rack) = (node, options.prefer_rack.clone());
         stream.request.follow = options.follow;
         stream.request.max_bytes = u32::try_from(options.max_bytes).unwrap_or(u32::MAX);
@@ -104,10 +105,16 @@ impl Reader {
     }
 
     /// As [`Reader::run`], and returns the error.
-    pub(crate) async fn read(&mut self, ahead: &Arc<Semaphore>, chunks: &Chunks) -> Result<(), Error> {
+    pub(crate) async fn read(
+        &mut self,
+        ahead: &Arc<Semaphore>,
+        chunks: &Chunks,
+    ) -> Result<(), Error> {
         while !self.position.is_at_end() && !chunks.is_closed() {
             let recovered = match self.read_call(ahead, chunks).await {
-                Err(error) if error.code() == ErrorCode::OffsetOutOfRange => self.jump(error, chunks).await,
+                Err(error) if error.code() == ErrorCode::OffsetOutOfRange => {
+                    self.jump(error, chunks).await
+                }
                 Err(error) => self.stream.recover(error).await,
                 Ok(()) => Ok(()),
             };
@@ -127,15 +134,28 @@ impl Reader {
         let client = &self.client;
         let topic = &self.topic;
         let marks = match &self.stream.node {
-            Some(node) => client.replica_offsets(node, Marks::Local, topic, &partitions, query, deadline).await?,
+            Some(node) => {
+                client
+                    .replica_offsets(node, Marks::Local, topic, &partitions, query, deadline)
+                    .await?
+            }
             None => client.leader_offsets(topic, &partitions, query, deadline).await?,
         };
         let Some(marks) = marks.first() else { return Err(error) };
-        let next = Offset(if self.options.on_gap == OnGap::Latest { marks.high_watermark } else { marks.log_start });
+        let next = Offset(if self.options.on_gap == OnGap::Latest {
+            marks.high_watermark
+        } else {
+            marks.log_start
+        });
         if next != self.position.next {
-            let warning = jumped(self.topic.name.as_str(), self.partition, self.position.next, next);
+            let warning =
+                jumped(self.topic.name.as_str(), self.partition, self.position.next, next);
             self.position.next = next;
-            let chunk = Chunk { warning: Some(warning), moved: Some((self.partition.0, next)), ..Chunk::default() };
+            let chunk = Chunk {
+                warning: Some(warning),
+                moved: Some((self.partition.0, next)),
+                ..Chunk::default()
+            };
             chunks.send(Ok(Chunk { reader: self.number, ..chunk })).await.unwrap_or(());
         }
         self.stream.pause(error).await
@@ -152,12 +172,15 @@ impl Reader {
             self.is_behind = self.has_more(&answer);
             if !self.options.follow && self.options.to.is_none() {
                 // A record that is missing may have been replaced by one after the end.
-                self.position.until = self.position.until.max(Some(Offset(answer.marks.compacted_to)));
+                self.position.until =
+                    self.position.until.max(Some(Offset(answer.marks.compacted_to)));
             }
             self.warn_of_loss(&answer, &ahead, chunks).await;
             self.take_answer(&answer, &ahead, chunks).await?;
-            let is_over = self.position.is_at_end() || self.stream.is_at_end() || chunks.is_closed();
-            let moves = self.stream.returns_to_rack(self.options.rack_recheck) || self.stream.should_yield();
+            let is_over =
+                self.position.is_at_end() || self.stream.is_at_end() || chunks.is_closed();
+            let moves = self.stream.returns_to_rack(self.options.rack_recheck)
+                || self.stream.should_yield();
             if is_over || moves || !ahead.goes_on(self.is_behind) {
                 break;
             }
@@ -172,13 +195,19 @@ impl Reader {
             && answer.marks.next_offset > next
         {
             let what = lost_text(self.topic.name.as_str(), self.partition.0, &lost);
-            let warning = Some(format!("{what}, and this reader was past them; it goes on after the gap"));
+            let warning =
+                Some(format!("{what}, and this reader was past them; it goes on after the gap"));
             self.hand_on(Chunk { warning, ..Chunk::default() }, ahead, chunks).await;
         }
     }
 
     /// Passes on the records of a response, and the gap after them.
-    async fn take_answer(&mut self, answer: &CheckedBatches, ahead: &Ahead, chunks: &Chunks) -> Result<(), Error> {
+    async fn take_answer(
+        &mut self,
+        answer: &CheckedBatches,
+        ahead: &Ahead,
+        chunks: &Chunks,
+    ) -> Result<(), Error> {
         let mut batches = &answer.batches[..];
         let mut handed_on = self.position.next;
         while !batches.is_empty() {
@@ -193,7 +222,8 @@ impl Reader {
         self.position.skip_to(Offset(answer.marks.next_offset));
         if self.position.next > handed_on {
             // A group commits this offset, since retention may delete those before it.
-            let chunk = Chunk { passed: Some((self.partition.0, self.position.next)), ..Chunk::default() };
+            let chunk =
+                Chunk { passed: Some((self.partition.0, self.position.next)), ..Chunk::default() };
             self.hand_on(chunk, ahead, chunks).await;
         }
         Ok(())
@@ -214,7 +244,11 @@ impl Reader {
 
     /// Whether there was more to read than the answer holds.
     fn has_more(&self, CheckedBatches { batches, marks }: &CheckedBatches) -> bool {
-        let bytes = batches.iter().map(|(_, batch)| batch.len()).sum::<usize>().max(marks.scanned_bytes as usize);
+        let bytes = batches
+            .iter()
+            .map(|(_, batch)| batch.len())
+            .sum::<usize>()
+            .max(marks.scanned_bytes as usize);
         // The next batch, which didn't fit into the answer, may be as large as this one.
         marks.next_offset < marks.high_watermark
             && bytes >= self.options.max_bytes.min(CONSUME_ANSWER_BYTES_MAX).div_ceil(2)
@@ -232,7 +266,8 @@ impl Reader {
         let partition = self.partition.0;
         let mut found = Vec::new();
         let mut bytes = 0;
-        let selection = Some(self.client.selection()).filter(|selection| !is_filtered && !selection.is_everything());
+        let selection = Some(self.client.selection())
+            .filter(|selection| !is_filtered && !selection.is_everything());
         while bytes < CHUNK_BYTES
             && let Some((header, batch)) = batches.split_off_first()
         {

@@ -41,9 +41,14 @@ impl Plan {
             let topic = topic.clone();
             let node = node.clone();
             let options = options.clone();
-            readers.spawn(Added { client, topic, node, options, ahead: ahead.clone() }.run(sender.downgrade()));
+            readers.spawn(
+                Added { client, topic, node, options, ahead: ahead.clone() }
+                    .run(sender.downgrade()),
+            );
         }
-        for (partition, range) in self.ranges.iter().filter(|(_, range)| !range.position.is_at_end()) {
+        for (partition, range) in
+            self.ranges.iter().filter(|(_, range)| !range.position.is_at_end())
+        {
             let ahead = ahead.clone();
             let sender = sender.clone();
             if self.paused.contains(partition) {
@@ -52,7 +57,14 @@ impl Plan {
                 continue;
             }
             let index = PartitionIndex(*partition);
-            let reader = Reader::new(client.clone(), topic.clone(), index, *range, node.clone(), options.clone());
+            let reader = Reader::new(
+                client.clone(),
+                topic.clone(),
+                index,
+                *range,
+                node.clone(),
+                options.clone(),
+            );
             readers.spawn(reader.run(ahead, sender));
         }
         self.left_out.clone_from(&self.paused);
@@ -85,7 +97,8 @@ impl Consumer {
         let starts = &BTreeMap::new();
         let wanted = Wanted { partitions, starts, ends: None, options: &options };
         let deadline = Deadline::after(options.timeout);
-        let range = range::find(client, topic, wanted, node.as_ref(), deadline, &mut self.warnings).await?[0];
+        let range = range::find(client, topic, wanted, node.as_ref(), deadline, &mut self.warnings)
+            .await?[0];
         self.passed.remove(&partition);
         self.failed = false;
         self.restart(Some((partition, range)));
@@ -106,7 +119,10 @@ impl Consumer {
 
     /// Applies the pauses. It waits for a poll, so that one which is undone before costs nothing.
     pub(super) fn follow_pauses(&mut self) {
-        if std::mem::take(&mut self.is_steered) && !self.failed && self.plan.paused != self.plan.left_out {
+        if std::mem::take(&mut self.is_steered)
+            && !self.failed
+            && self.plan.paused != self.plan.left_out
+        {
             self.restart(None);
         }
     }
@@ -114,7 +130,10 @@ impl Consumer {
     /// Keeps what a later start of the readers has to know.
     pub(super) fn note_plan(&mut self, until: Option<(u32, Offset)>, added: Option<NewPartitions>) {
         if let Some((partition, until)) = until {
-            self.plan.ranges.entry(partition).and_modify(|range| range.position.until = Some(until));
+            self.plan
+                .ranges
+                .entry(partition)
+                .and_modify(|range| range.position.until = Some(until));
         }
         let Some(NewPartitions { topic, ranges }) = added else { return };
         self.plan.topic = topic;
@@ -129,7 +148,8 @@ impl Consumer {
         self.positions.extend(moved.map(|(partition, range)| (partition, range.position.next)));
         self.plan.ranges.extend(moved);
         for (partition, range) in &mut self.plan.ranges {
-            range.position.next = self.positions.get(partition).copied().unwrap_or(range.position.next);
+            range.position.next =
+                self.positions.get(partition).copied().unwrap_or(range.position.next);
             range.is_behind = true;
         }
         self.current.clear();

@@ -70,13 +70,21 @@ impl Cipher {
         seal.extend_from_slice(value);
         let associated = Aad::from(&self.associated);
         let text = &mut seal[NUMBER_BYTES..];
-        let tag = self.key.seal_in_place_separate_tag(nonce(number), associated, text).map_err(library_failed)?;
+        let tag = self
+            .key
+            .seal_in_place_separate_tag(nonce(number), associated, text)
+            .map_err(library_failed)?;
         seal.extend_from_slice(tag.as_ref());
         Ok(seal.into())
     }
 
     /// The number and the text of a record's seal, cut from `buffer`; `None` if it isn't genuine.
-    pub(super) fn open(&mut self, seal: &[u8], record: &Record, buffer: &mut BytesMut) -> Option<(u32, Bytes)> {
+    pub(super) fn open(
+        &mut self,
+        seal: &[u8],
+        record: &Record,
+        buffer: &mut BytesMut,
+    ) -> Option<(u32, Bytes)> {
         let (number, rest) = seal.split_first_chunk::<NUMBER_BYTES>()?;
         let (ciphertext, tag) = rest.split_last_chunk::<TAG_BYTES>()?;
         let number = u32::from_be_bytes(*number);
@@ -85,7 +93,13 @@ impl Cipher {
             *buffer = BytesMut::with_capacity(ciphertext.len().max(OPENED_BYTES));
         }
         buffer.resize(ciphertext.len(), 0);
-        let opened = self.key.open_separate_gather(nonce(number), Aad::from(&self.associated), ciphertext, tag, buffer);
+        let opened = self.key.open_separate_gather(
+            nonce(number),
+            Aad::from(&self.associated),
+            ciphertext,
+            tag,
+            buffer,
+        );
         let text = buffer.split();
         opened.ok().map(|()| (number, text.freeze()))
     }

@@ -46,8 +46,12 @@ impl<'a> Envelope<'a> {
         readers: &[PublicKey],
         signer: Option<&PrivateKey>,
     ) -> Result<Vec<u8>, Error> {
-        let mut bytes = Vec::with_capacity(Envelope::length(topic, readers.len(), signer.is_some()));
-        bytes.extend([VERSION, u8::try_from(topic.as_str().len()).expect("a name has at most 249 bytes")]);
+        let mut bytes =
+            Vec::with_capacity(Envelope::length(topic, readers.len(), signer.is_some()));
+        bytes.extend([
+            VERSION,
+            u8::try_from(topic.as_str().len()).expect("a name has at most 249 bytes"),
+        ]);
         bytes.extend_from_slice(topic.as_str().as_bytes());
         bytes.extend_from_slice(&partition.to_be_bytes());
         bytes.extend_from_slice(&key.commitment());
@@ -59,7 +63,10 @@ impl<'a> Envelope<'a> {
         bytes.push(u8::from(signer.is_some()));
         if let Some(signer) = signer {
             bytes.extend_from_slice(signer.public().signing());
-            let signature = signer.signing().try_sign(&[SIGNATURE_LABEL, &bytes].concat()).map_err(library_failed)?;
+            let signature = signer
+                .signing()
+                .try_sign(&[SIGNATURE_LABEL, &bytes].concat())
+                .map_err(library_failed)?;
             bytes.extend_from_slice(signature.as_ref());
         }
         Ok(bytes)
@@ -67,12 +74,17 @@ impl<'a> Envelope<'a> {
 
     pub(super) fn parse(bytes: &'a [u8]) -> Result<Envelope<'a>, Cause> {
         let mut rest = bytes;
-        let mut take = |length: usize| rest.split_off(..length).ok_or(Cause::Malformed("its envelope is cut short"));
+        let mut take = |length: usize| {
+            rest.split_off(..length).ok_or(Cause::Malformed("its envelope is cut short"))
+        };
         if take(1)?[0] != VERSION {
-            return Err(Cause::Malformed("its envelope has an unknown version, so it may need a newer reader"));
+            return Err(Cause::Malformed(
+                "its envelope has an unknown version, so it may need a newer reader",
+            ));
         }
         let name_bytes = usize::from(take(1)?[0]);
-        let topic = std::str::from_utf8(take(name_bytes)?).ok().and_then(|name| TopicName::new(name).ok());
+        let topic =
+            std::str::from_utf8(take(name_bytes)?).ok().and_then(|name| TopicName::new(name).ok());
         let topic = topic.ok_or(Cause::Malformed("its envelope names no valid topic"))?;
         let partition = u32::from_be_bytes(take(4)?.try_into().expect("four bytes"));
         let commitment = take(32)?;
@@ -97,7 +109,8 @@ impl<'a> Envelope<'a> {
     pub(super) fn verify(&self) -> Result<(), Cause> {
         let Some(signer) = self.signer else { return Ok(()) };
         let (signed, signature) = self.bytes.split_at(self.bytes.len() - SIGNATURE_BYTES);
-        let verified = UnparsedPublicKey::new(&ED25519, signer).verify(&[SIGNATURE_LABEL, signed].concat(), signature);
+        let verified = UnparsedPublicKey::new(&ED25519, signer)
+            .verify(&[SIGNATURE_LABEL, signed].concat(), signature);
         verified.map_err(|_| Cause::Changed("the signature of its envelope is wrong"))
     }
 
@@ -109,7 +122,13 @@ impl<'a> Envelope<'a> {
             let (hint, wrapped) = entry.split_at(HINT_BYTES);
             let (enc, ciphertext) = wrapped.split_at(ENC_BYTES);
             for key in keys.iter().filter(|key| key.public().receiving().starts_with(hint)) {
-                let opened = HPKE.open(&EncapsulatedSecret(enc.to_vec()), &info, &[], ciphertext, key.receiving());
+                let opened = HPKE.open(
+                    &EncapsulatedSecret(enc.to_vec()),
+                    &info,
+                    &[],
+                    ciphertext,
+                    key.receiving(),
+                );
                 let Ok(opened) = opened.map(Zeroizing::new) else {
                     cause = Cause::Changed("the data key in its envelope can't be unwrapped");
                     continue;
@@ -126,7 +145,12 @@ impl<'a> Envelope<'a> {
 }
 
 /// The data key, wrapped for one reader. Fails for a point of low order, which would hide nothing.
-pub(super) fn entry(key: &DataKey, info: &[u8], reader: &PublicKey) -> Result<Vec<u8>, rustls::Error> {
-    let (enc, ciphertext) = HPKE.seal(info, &[], key.bytes(), &HpkePublicKey(reader.receiving().to_vec()))?;
+pub(super) fn entry(
+    key: &DataKey,
+    info: &[u8],
+    reader: &PublicKey,
+) -> Result<Vec<u8>, rustls::Error> {
+    let (enc, ciphertext) =
+        HPKE.seal(info, &[], key.bytes(), &HpkePublicKey(reader.receiving().to_vec()))?;
     Ok([&reader.receiving()[..HINT_BYTES], &enc.0, &ciphertext].concat())
 }

@@ -50,16 +50,23 @@ impl Kind {
         let Some(encoded) = word.strip_prefix(self.prefix()) else { return Err(self.other(word)) };
         let length = word.chars().count();
         if length != WORD_BYTES {
-            return Err(format!("the key has {length} characters instead of {WORD_BYTES}; copy it again"));
+            return Err(format!(
+                "the key has {length} characters instead of {WORD_BYTES}; copy it again"
+            ));
         }
         let mut bytes = Zeroizing::new([0; HALVES_BYTES + CHECKSUM_BYTES]);
         if URL_SAFE_NO_PAD.decode_slice(encoded, &mut bytes[..]) != Ok(bytes.len()) {
-            return Err("the key has a character other than letters, digits, - and _; copy it again".to_owned());
+            return Err(
+                "the key has a character other than letters, digits, - and _; copy it again"
+                    .to_owned(),
+            );
         }
         let mut halves = Zeroizing::new([0; HALVES_BYTES]);
         halves.copy_from_slice(&bytes[..HALVES_BYTES]);
         if self.checksum(&halves)[..CHECKSUM_BYTES] != bytes[HALVES_BYTES..] {
-            return Err("the key's checksum is wrong, so a character was changed; copy it again".to_owned());
+            return Err(
+                "the key's checksum is wrong, so a character was changed; copy it again".to_owned()
+            );
         }
         Ok(halves)
     }
@@ -91,7 +98,8 @@ pub(super) fn words(file: &[u8]) -> Result<Vec<(usize, &str)>, String> {
     }
     let text = std::str::from_utf8(file).map_err(|_| "this is no key file, which is UTF-8 text")?;
     let lines = (1..).zip(text.strip_prefix('\u{feff}').unwrap_or(text).lines().map(str::trim));
-    let words: Vec<_> = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).collect();
+    let words: Vec<_> =
+        lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).collect();
     if words.is_empty() {
         return Err("there is no key in it; `dlog key new FILE` makes one".to_owned());
     }
@@ -101,10 +109,13 @@ pub(super) fn words(file: &[u8]) -> Result<Vec<(usize, &str)>, String> {
 /// Reads a file or a pipe into a buffer that never grows, since that would leave copies behind.
 pub(super) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(FILE_BYTES_MAX + 2));
-    let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes));
+    let read = File::open(path)
+        .and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes));
     match read {
         Err(error) => Err(format!("the key file can't be read: {error}")),
-        Ok(length) if length > FILE_BYTES_MAX => Err("this is no key file, which has at most 256 KiB".to_owned()),
+        Ok(length) if length > FILE_BYTES_MAX => {
+            Err("this is no key file, which has at most 256 KiB".to_owned())
+        }
         Ok(_) => Ok(bytes),
     }
 }
@@ -116,15 +127,23 @@ pub(super) fn create(path: &Path, word: &str) -> io::Result<()> {
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let mut file = options.write(true).create_new(true).open(path)?;
-    let lines = ["# A private key of dlog. Keep it secret. `dlog key show FILE` prints its public key.\n", word, "\n"];
-    let written = lines.iter().try_for_each(|text| file.write_all(text.as_bytes())).and_then(|()| file.sync_all());
+    let lines = [
+        "# A private key of dlog. Keep it secret. `dlog key show FILE` prints its public key.\n",
+        word,
+        "\n",
+    ];
+    let written = lines
+        .iter()
+        .try_for_each(|text| file.write_all(text.as_bytes()))
+        .and_then(|()| file.sync_all());
     if written.is_err() {
         // Half a file would make the next attempt fail.
         drop(std::fs::remove_file(path));
         return written;
     }
     // Not every system lets a folder be opened and synced.
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let folder =
+        path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     drop(File::open(folder).and_then(|folder| folder.sync_all()));
     Ok(())
 }

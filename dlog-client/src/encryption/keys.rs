@@ -42,14 +42,21 @@ impl PrivateKey {
 
     pub(super) fn of(secret: &[u8; HALVES_BYTES]) -> Result<PrivateKey, Error> {
         let (x25519, seed) = secret.split_at(32);
-        let receiving = agreement::PrivateKey::from_private_key(&agreement::X25519, x25519).map_err(library_failed)?;
+        let receiving = agreement::PrivateKey::from_private_key(&agreement::X25519, x25519)
+            .map_err(library_failed)?;
         let signing = Ed25519KeyPair::from_seed_unchecked(seed).map_err(library_failed)?;
         let mut public = PublicKey([0; HALVES_BYTES]);
-        public.0[..32].copy_from_slice(receiving.compute_public_key().map_err(library_failed)?.as_ref());
+        public.0[..32]
+            .copy_from_slice(receiving.compute_public_key().map_err(library_failed)?.as_ref());
         public.0[32..].copy_from_slice(signing.public_key().as_ref());
         let mut halves = Box::new(Zeroizing::new([0; HALVES_BYTES]));
         halves.copy_from_slice(secret);
-        Ok(PrivateKey(Arc::new(Secret { halves, receiving: x25519.to_vec().into(), signing, public })))
+        Ok(PrivateKey(Arc::new(Secret {
+            halves,
+            receiving: x25519.to_vec().into(),
+            signing,
+            public,
+        })))
     }
 
     /// Reads a file that [`PrivateKey::write_new`] or `dlog key new` wrote.
@@ -59,7 +66,9 @@ impl PrivateKey {
     pub fn read(path: impl AsRef<Path>) -> Result<PrivateKey, Error> {
         let path = path.as_ref();
         if path.to_str().is_some_and(|text| Kind::Public.looks_like(text)) {
-            return Err(invalid("a public key was given, where the file of a private key is needed"));
+            return Err(invalid(
+                "a public key was given, where the file of a private key is needed",
+            ));
         }
         from_file(path, PrivateKey::parse)
     }
@@ -72,7 +81,9 @@ impl PrivateKey {
         let words = key_text::words(file).map_err(invalid)?;
         let halves = decode_line(Kind::Private, words[0])?;
         if let Some((line, _)) = words.get(1) {
-            return Err(invalid(format!("line {line}: more follows the private key; give each key its own file")));
+            return Err(invalid(format!(
+                "line {line}: more follows the private key; give each key its own file"
+            )));
         }
         PrivateKey::of(&halves)
     }
@@ -86,7 +97,10 @@ impl PrivateKey {
         key_text::create(path, &Kind::Private.encode(&self.0.halves)).map_err(|error| {
             invalid(match error.kind() {
                 ErrorKind::AlreadyExists => {
-                    format!("{} exists, and a key never replaces a file; choose another name", path.display())
+                    format!(
+                        "{} exists, and a key never replaces a file; choose another name",
+                        path.display()
+                    )
                 }
                 _ => format!("{}: the key file can't be written: {error}", path.display()),
             })
@@ -134,7 +148,12 @@ impl PublicKey {
         // A file must not be able to stand in for a key by having its name.
         match word_or_path.parse() {
             Ok(key) => Ok(vec![key]),
-            Err(error) if Kind::Public.looks_like(word_or_path) || Kind::Private.looks_like(word_or_path) => Err(error),
+            Err(error)
+                if Kind::Public.looks_like(word_or_path)
+                    || Kind::Private.looks_like(word_or_path) =>
+            {
+                Err(error)
+            }
             Err(_) => PublicKey::read_all(word_or_path),
         }
     }
@@ -148,7 +167,10 @@ impl PublicKey {
     }
 }
 
-fn decode_line(kind: Kind, (line, word): (usize, &str)) -> Result<Zeroizing<[u8; HALVES_BYTES]>, Error> {
+fn decode_line(
+    kind: Kind,
+    (line, word): (usize, &str),
+) -> Result<Zeroizing<[u8; HALVES_BYTES]>, Error> {
     kind.decode(word).map_err(|why| invalid(format!("line {line}: {why}")))
 }
 

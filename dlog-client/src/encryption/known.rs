@@ -35,17 +35,30 @@ impl Known {
     }
 
     /// Takes the number of a genuine record. After a gap the count goes on from it.
-    pub(super) fn count(&mut self, number: u32, history: History, allows_gaps: bool) -> Result<(), Cause> {
+    pub(super) fn count(
+        &mut self,
+        number: u32,
+        history: History,
+        allows_gaps: bool,
+    ) -> Result<(), Cause> {
         let (first, expected, is_strict) = match self.run {
-            Some((first, last)) if (first..=last).contains(&number) => return Err(Cause::Repeated { number }),
-            Some((_, last)) if number < last => return Err(Cause::OutOfOrder { number, after: last }),
+            Some((first, last)) if (first..=last).contains(&number) => {
+                return Err(Cause::Repeated { number });
+            }
+            Some((_, last)) if number < last => {
+                return Err(Cause::OutOfOrder { number, after: last });
+            }
             Some((first, last)) => (first, last + 1, self.moves == history.moves),
             None => (number, 0, history.is_complete),
         };
         self.run = Some((if number == expected { first } else { number }, number));
         self.moves = history.moves;
         let is_excused = number - expected <= std::mem::take(&mut self.damaged);
-        if is_excused || allows_gaps || !is_strict { Ok(()) } else { Err(Cause::Gap { number, expected }) }
+        if is_excused || allows_gaps || !is_strict {
+            Ok(())
+        } else {
+            Err(Cause::Gap { number, expected })
+        }
     }
 }
 
@@ -59,7 +72,12 @@ pub(super) struct KnownKeys {
 
 impl KnownKeys {
     pub(super) fn new() -> KnownKeys {
-        KnownKeys { recent: HashMap::new(), older: HashMap::new(), generation: REMEMBERED, histories: BTreeMap::new() }
+        KnownKeys {
+            recent: HashMap::new(),
+            older: HashMap::new(),
+            generation: REMEMBERED,
+            histories: BTreeMap::new(),
+        }
     }
 
     pub(super) fn take(&mut self, hash: &EnvelopeHash) -> Option<Known> {

@@ -46,7 +46,15 @@ impl Opener {
     pub fn new(decryption: Decryption, topic: &str) -> Opener {
         let topic = topic.to_owned();
         let others = KnownKeys::new();
-        Opener { decryption, topic, current: None, others, refused: None, buffer: BytesMut::new(), checks_order: true }
+        Opener {
+            decryption,
+            topic,
+            current: None,
+            others,
+            refused: None,
+            buffer: BytesMut::new(),
+            checks_order: true,
+        }
     }
 
     /// This opener for records that come in any order and any number of times, as jobs do. It
@@ -79,13 +87,21 @@ impl Opener {
     ///
     /// # Errors
     /// The record can't be verified. The opener can go on with the next.
-    pub fn open(&mut self, mut found: ConsumedRecord) -> Result<Option<ConsumedRecord>, Unverified> {
+    pub fn open(
+        &mut self,
+        mut found: ConsumedRecord,
+    ) -> Result<Option<ConsumedRecord>, Unverified> {
         let Err(cause) = self.decrypt_any(found.partition, &mut found.record) else {
-            let matches = self.decryption.filter.as_ref().is_none_or(|filter| filter.matches(&found.record));
+            let matches =
+                self.decryption.filter.as_ref().is_none_or(|filter| filter.matches(&found.record));
             return Ok(matches.then_some(found));
         };
-        let unverified =
-            Unverified { topic: self.topic.clone(), partition: found.partition, offset: found.offset, cause };
+        let unverified = Unverified {
+            topic: self.topic.clone(),
+            partition: found.partition,
+            offset: found.offset,
+            cause,
+        };
         let Some(report) = &self.decryption.skip else { return Err(unverified) };
         report(&unverified);
         Ok(None)
@@ -95,7 +111,9 @@ impl Opener {
     fn decrypt_any(&mut self, partition: u32, record: &mut Record) -> Result<(), Cause> {
         let former_names = &self.decryption.former_names;
         let origin = if former_names.is_empty() { None } else { Origin::of(record) };
-        let Some(origin) = origin.filter(|origin| former_names.iter().any(|name| name.as_str() == origin.topic)) else {
+        let Some(origin) =
+            origin.filter(|origin| former_names.iter().any(|name| name.as_str() == origin.topic))
+        else {
             return self.decrypt(partition, record, self.checks_order);
         };
         dead_letter::strip(record);
@@ -104,9 +122,16 @@ impl Opener {
         opened
     }
 
-    fn decrypt(&mut self, partition: u32, record: &mut Record, checks_order: bool) -> Result<(), Cause> {
+    fn decrypt(
+        &mut self,
+        partition: u32,
+        record: &mut Record,
+        checks_order: bool,
+    ) -> Result<(), Cause> {
         let (envelope, seal) = parts(record)?;
-        let is_current = |current: &Current| current.known.partition == partition && current.envelope == envelope;
+        let is_current = |current: &Current| {
+            current.known.partition == partition && current.envelope == envelope
+        };
         if !self.current.as_ref().is_some_and(is_current) {
             self.change_to(envelope, partition)?;
         }
@@ -128,7 +153,9 @@ impl Opener {
 
     fn change_to(&mut self, envelope: &[u8], partition: u32) -> Result<(), Cause> {
         let hash = sha256(&[envelope]);
-        if let Some((_, cause)) = self.refused.as_ref().filter(|(which, _)| *which == (hash, partition)) {
+        if let Some((_, cause)) =
+            self.refused.as_ref().filter(|(which, _)| *which == (hash, partition))
+        {
             return Err(cause.clone());
         }
         let known = match self.others.take(&hash) {
@@ -138,10 +165,16 @@ impl Opener {
                     self.others.put(hash, known);
                 }
                 let admitted = self.admit(envelope, partition);
-                admitted.inspect_err(|cause| self.refused = Some(((hash, partition), cause.clone())))?
+                admitted
+                    .inspect_err(|cause| self.refused = Some(((hash, partition), cause.clone())))?
             }
         };
-        let next = Current { envelope: envelope.to_vec(), hash, cipher: Cipher::new(&known.key, &hash), known };
+        let next = Current {
+            envelope: envelope.to_vec(),
+            hash,
+            cipher: Cipher::new(&known.key, &hash),
+            known,
+        };
         if let Some(previous) = self.current.replace(next) {
             self.others.put(previous.hash, previous.known);
         }
@@ -153,12 +186,18 @@ impl Opener {
         let Decryption { keys, trusted, former_names, .. } = &self.decryption;
         let envelope = Envelope::parse(envelope)?;
         envelope.verify()?;
-        if trusted.as_ref().is_some_and(|trusted| !trusted.iter().any(|key| Some(key.signing()) == envelope.signer)) {
+        if trusted.as_ref().is_some_and(|trusted| {
+            !trusted.iter().any(|key| Some(key.signing()) == envelope.signer)
+        }) {
             return Err(Cause::Untrusted { is_signed: envelope.signer.is_some() });
         }
-        let is_of_topic = envelope.topic.as_str() == self.topic || former_names.contains(&envelope.topic);
+        let is_of_topic =
+            envelope.topic.as_str() == self.topic || former_names.contains(&envelope.topic);
         if !is_of_topic || envelope.partition != partition {
-            return Err(Cause::Misplaced { topic: envelope.topic.to_string(), partition: envelope.partition });
+            return Err(Cause::Misplaced {
+                topic: envelope.topic.to_string(),
+                partition: envelope.partition,
+            });
         }
         Ok(Known::new(envelope.data_key(keys)?, partition))
     }

@@ -2,7 +2,9 @@
 
 use super::cipher::{DataKey, SEAL_BYTES};
 use super::envelope::{self, Envelope, READERS_MAX};
-use super::{ENVELOPE_HEADER, PrivateKey, PublicKey, SEAL_HEADER, Unverified, invalid, is_own_header};
+use super::{
+    ENVELOPE_HEADER, PrivateKey, PublicKey, SEAL_HEADER, Unverified, invalid, is_own_header,
+};
 use crate::admin::topic_name;
 use crate::error::Error;
 use dlog_core::filter::Filter;
@@ -31,11 +33,17 @@ impl Encryption {
         readers.dedup();
         if !(1..=READERS_MAX).contains(&readers.len()) {
             let count = readers.len();
-            return Err(invalid(format!("records are encrypted to 1 to {READERS_MAX} public keys, not to {count}")));
+            return Err(invalid(format!(
+                "records are encrypted to 1 to {READERS_MAX} public keys, not to {count}"
+            )));
         }
         let trial = DataKey::draw()?;
-        if let Some(reader) = readers.iter().find(|reader| envelope::entry(&trial, &[], reader).is_err()) {
-            return Err(invalid(format!("nothing can be encrypted to {reader}; make a key with `dlog key new`")));
+        if let Some(reader) =
+            readers.iter().find(|reader| envelope::entry(&trial, &[], reader).is_err())
+        {
+            return Err(invalid(format!(
+                "nothing can be encrypted to {reader}; make a key with `dlog key new`"
+            )));
         }
         Ok(Encryption { readers: readers.into(), signer: None, codec: Codec::Lz4 })
     }
@@ -66,7 +74,8 @@ impl Encryption {
             None => (0, record.headers.len() + 2, SEAL_HEADER.len()),
         };
         let too_large = |what: &str, size: usize, max: usize| {
-            let message = format!("encrypted, the record has {size} {what}, at most {max} are allowed");
+            let message =
+                format!("encrypted, the record has {size} {what}, at most {max} are allowed");
             Err(Error::rejected(ErrorCode::BatchTooLarge, message))
         };
         if headers > RECORD_HEADERS_MAX {
@@ -105,7 +114,14 @@ impl Decryption {
         if keys.is_empty() {
             return Err(invalid("decrypting needs at least one private key"));
         }
-        Ok(Decryption { keys, trusted: None, allows_gaps: false, former_names: Vec::new(), filter: None, skip: None })
+        Ok(Decryption {
+            keys,
+            trusted: None,
+            allows_gaps: false,
+            former_names: Vec::new(),
+            filter: None,
+            skip: None,
+        })
     }
 
     /// Accepts only records that one of `producers` has [signed](Encryption::signed_with); with an
@@ -148,7 +164,10 @@ impl Decryption {
     /// Passes over records that can't be verified, and calls `report` for each, instead of failing.
     /// A group commits past them.
     #[must_use]
-    pub fn skip_unverified(self, report: impl Fn(&Unverified) + Send + Sync + 'static) -> Decryption {
+    pub fn skip_unverified(
+        self,
+        report: impl Fn(&Unverified) + Send + Sync + 'static,
+    ) -> Decryption {
         Decryption { skip: Some(Arc::new(report)), ..self }
     }
 }

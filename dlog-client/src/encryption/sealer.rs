@@ -55,7 +55,9 @@ impl Sealer {
     /// `invalid_argument` if the record has a header of encryption already, `batch_too_large` if
     /// the result would exceed a record's limits. Such a record gets no number.
     pub fn seal(&mut self, mut record: Record) -> Result<Record, Error> {
-        record.check().map_err(|error| Error::rejected(ErrorCode::BatchTooLarge, error.to_string()))?;
+        record
+            .check()
+            .map_err(|error| Error::rejected(ErrorCode::BatchTooLarge, error.to_string()))?;
         self.encryption.check(&self.topic, &record)?;
         self.expire(Instant::now());
         self.seal_checked(&mut record)?;
@@ -100,9 +102,19 @@ impl Sealer {
 impl Current {
     fn draw(encryption: &Encryption, topic: &TopicName, partition: u32) -> Result<Current, Error> {
         let key = DataKey::draw()?;
-        let envelope = Envelope::write(&key, (topic, partition), &encryption.readers, encryption.signer.as_ref())?;
+        let envelope = Envelope::write(
+            &key,
+            (topic, partition),
+            &encryption.readers,
+            encryption.signer.as_ref(),
+        )?;
         let cipher = Cipher::new(&key, &sha256(&[&envelope]));
-        Ok(Current { cipher, envelope: envelope.into(), next: 0, expires: Instant::now() + DATA_KEY_AGE_MAX })
+        Ok(Current {
+            cipher,
+            envelope: envelope.into(),
+            next: 0,
+            expires: Instant::now() + DATA_KEY_AGE_MAX,
+        })
     }
 }
 
@@ -115,13 +127,15 @@ mod tests {
     /// The envelope and the number of the next record.
     fn next(sealer: &mut Sealer) -> (Option<Bytes>, u32) {
         let mut record = sealer.seal(Record::new(TimestampMs(1), "v")).expect("sealed");
-        let number = u32::from_be_bytes(*record.value.expect("a value").first_chunk().expect("a number"));
+        let number =
+            u32::from_be_bytes(*record.value.expect("a value").first_chunk().expect("a number"));
         (record.headers.remove(0).value, number)
     }
 
     #[test]
     fn a_data_key_ends_after_an_hour_after_its_last_number_and_on_demand() {
-        let encryption = Encryption::to([PrivateKey::generate().expect("a key").public()]).expect("one reader");
+        let encryption =
+            Encryption::to([PrivateKey::generate().expect("a key").public()]).expect("one reader");
         let mut sealer = Sealer::new(encryption, "t", 0).expect("a name");
         let (first, _) = next(&mut sealer);
         sealer.expire(Instant::now() + DATA_KEY_AGE_MAX / 2);
@@ -133,7 +147,12 @@ mod tests {
         assert_eq!(sealer.expires(), None, "it is forgotten even if no record follows");
         let after_an_hour = next(&mut sealer);
         sealer.rotate();
-        let all = std::collections::BTreeSet::from([(first, 0), after_the_last, after_an_hour, next(&mut sealer)]);
+        let all = std::collections::BTreeSet::from([
+            (first, 0),
+            after_the_last,
+            after_an_hour,
+            next(&mut sealer),
+        ]);
         assert_eq!(all.iter().map(|(_, number)| *number).collect::<Vec<_>>(), [0; 4]);
     }
 }

@@ -86,7 +86,9 @@ impl Cause {
             Cause::Misplaced { .. } => {
                 "if the topic was restored under another name, give the old one with --from-topic"
             }
-            Cause::NotForKey => "give that reader's key with --decrypt-with too, or go on with --skip-unverified",
+            Cause::NotForKey => {
+                "give that reader's key with --decrypt-with too, or go on with --skip-unverified"
+            }
             Cause::Untrusted { is_signed: true } => {
                 "add its producer's key to --trust, or go on with --skip-unverified"
             }
@@ -102,18 +104,27 @@ impl fmt::Display for Cause {
             Cause::Plain => f.write_str("is plain, not encrypted"),
             Cause::Malformed(how) => write!(f, "is malformed: {how}"),
             Cause::Changed(how) => write!(f, "was changed: {how}"),
-            Cause::Untrusted { is_signed: true } => f.write_str("is signed by a key that isn't trusted"),
+            Cause::Untrusted { is_signed: true } => {
+                f.write_str("is signed by a key that isn't trusted")
+            }
             Cause::Untrusted { is_signed: false } => {
                 f.write_str("isn't signed, and only trusted producers are accepted")
             }
-            Cause::Misplaced { topic, partition } => write!(f, "was written to partition {partition} of topic {topic}"),
+            Cause::Misplaced { topic, partition } => {
+                write!(f, "was written to partition {partition} of topic {topic}")
+            }
             Cause::NotForKey => f.write_str("is not encrypted for any of the given keys"),
-            Cause::Repeated { number } => write!(f, "is repeated: number {number} of its data key came before"),
+            Cause::Repeated { number } => {
+                write!(f, "is repeated: number {number} of its data key came before")
+            }
             Cause::OutOfOrder { number, after } => {
                 write!(f, "is out of order: number {number} of its data key comes after {after}")
             }
             Cause::Gap { number, expected } => {
-                write!(f, "is behind a gap: it has number {number} of its data key, and {expected} is missing")
+                write!(
+                    f,
+                    "is behind a gap: it has number {number} of its data key, and {expected} is missing"
+                )
             }
         }
     }

@@ -27,7 +27,8 @@ impl GroupConsumer {
         if !self.is_by_hand {
             self.mark_done();
         }
-        let refusal = (self.last.is_some() || !self.read.is_empty()).then_some("call `mark_done` before `messages`");
+        let refusal = (self.last.is_some() || !self.read.is_empty())
+            .then_some("call `mark_done` before `messages`");
         let ledger = Shared::new(self.done.clone());
         let topic = self.consumer.topic_name().into();
         let topic_id = self.consumer.topic_id();
@@ -42,7 +43,11 @@ impl Commits for Mutex<Offsets> {
 }
 
 impl Source for WholeTopic {
-    fn poll_message(&mut self, ledger: &mut Ledger, context: &mut Context<'_>) -> Poll<Result<Option<Message>, Error>> {
+    fn poll_message(
+        &mut self,
+        ledger: &mut Ledger,
+        context: &mut Context<'_>,
+    ) -> Poll<Result<Option<Message>, Error>> {
         if let Poll::Ready(Some(error)) = self.group.lost.poll_recv(context) {
             ledger.forget_all();
             return Poll::Ready(Err(error));
@@ -54,12 +59,20 @@ impl Source for WholeTopic {
             return Poll::Pending;
         }
         let next = Pin::new(&mut self.group.consumer).poll_next(context);
-        let of = |partition| TopicPartition { topic_id: self.topic_id, partition, topic: Arc::clone(&self.topic) };
+        let of = |partition| TopicPartition {
+            topic_id: self.topic_id,
+            partition,
+            topic: Arc::clone(&self.topic),
+        };
         while let Some((partition, next)) = self.group.consumer.passed.pop_first() {
             let _ = ledger.admit(Read { partition: of(partition), next, record: None });
         }
         let Some(found) = ready!(next).transpose()? else { return Poll::Ready(Ok(None)) };
-        let read = Read { partition: of(found.partition), next: found.offset.plus(1), record: Some(found) };
+        let read = Read {
+            partition: of(found.partition),
+            next: found.offset.plus(1),
+            record: Some(found),
+        };
         Poll::Ready(Ok(ledger.admit(read)))
     }
 

@@ -8,7 +8,9 @@ use crate::error::Error;
 use crate::metadata::Topic;
 use dlog_core::{ErrorCode, Offset};
 use dlog_protocol::services;
-use dlog_protocol::v1::{CommitPositionsRequest, GroupMembership, GroupPosition, JoinGroupRequest, JoinGroupResponse};
+use dlog_protocol::v1::{
+    CommitPositionsRequest, GroupMembership, GroupPosition, JoinGroupRequest, JoinGroupResponse,
+};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -59,7 +61,9 @@ pub(crate) fn lost(message: &str) -> Error {
 
 /// The name by which an operator recognizes the reader: its program and process id.
 pub(crate) fn own_name() -> String {
-    let program = std::env::current_exe().ok().and_then(|path| Some(path.file_name()?.to_string_lossy().into_owned()));
+    let program = std::env::current_exe()
+        .ok()
+        .and_then(|path| Some(path.file_name()?.to_string_lossy().into_owned()));
     format!("{} (process {})", program.as_deref().unwrap_or("a program"), std::process::id())
 }
 
@@ -83,7 +87,8 @@ impl Reader {
         let call = None;
         let membership = None;
         let topic = topic.name.to_string();
-        let mut reader = Reader { client, request, topic, call, membership, done, committed, attempted };
+        let mut reader =
+            Reader { client, request, topic, call, membership, done, committed, attempted };
         reader.committed = reader.call().await?;
         reader.attempted.clone_from(&reader.committed);
         Ok(reader)
@@ -103,14 +108,21 @@ impl Reader {
             // Without a timeout: the call lasts as long as the reader.
             let request = client.request(ReceiverStream::new(receiver));
             async move {
-                let response = services::groups_client(connection.channel).join_group(request).await?;
+                let response =
+                    services::groups_client(connection.channel).join_group(request).await?;
                 Ok(response.map(|answers| Call { requests, answers }))
             }
         };
-        let mut call = client.any_node(0, "joining the group", client.deadline(), Retry::Always, call).await?;
-        let first =
-            call.answers.message().await.map_err(|status| Error::new(dlog_protocol::status::from_status(&status)))?;
-        let first = first.ok_or_else(|| Error::rejected(ErrorCode::Unavailable, "the node ended the call at once"))?;
+        let mut call =
+            client.any_node(0, "joining the group", client.deadline(), Retry::Always, call).await?;
+        let first = call
+            .answers
+            .message()
+            .await
+            .map_err(|status| Error::new(dlog_protocol::status::from_status(&status)))?;
+        let first = first.ok_or_else(|| {
+            Error::rejected(ErrorCode::Unavailable, "the node ended the call at once")
+        })?;
         self.membership = first.membership;
         self.call = Some(call);
         Ok(first.positions.into_iter().map(|at| (at.partition, Offset(at.offset))).collect())
@@ -128,12 +140,18 @@ impl Reader {
             self.committed = found;
             Ok(())
         } else {
-            Err(lost("the group's positions were changed while its reader was cut off; start it again"))
+            Err(lost(
+                "the group's positions were changed while its reader was cut off; start it again",
+            ))
         }
     }
 
     /// Serves the consumer until it is gone or the group is lost.
-    pub(super) async fn run(mut self, mut commands: mpsc::Receiver<Command>, lose: mpsc::Sender<Error>) {
+    pub(super) async fn run(
+        mut self,
+        mut commands: mpsc::Receiver<Command>,
+        lose: mpsc::Sender<Error>,
+    ) {
         let mut tick = tokio::time::interval(COMMIT_EVERY);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -178,7 +196,8 @@ impl Reader {
     /// Commits the offsets that changed.
     async fn commit(&mut self) -> Result<(), Error> {
         let done = self.done.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let is_new = |(partition, next): &(&u32, &Offset)| self.committed.get(partition) != Some(next);
+        let is_new =
+            |(partition, next): &(&u32, &Offset)| self.committed.get(partition) != Some(next);
         let position = |(partition, next): (&u32, &Offset)| GroupPosition {
             topic: self.topic.clone(),
             partition: *partition,
@@ -205,8 +224,12 @@ impl Reader {
     async fn send(&self, positions: Vec<GroupPosition>) -> Result<(), Error> {
         let group = self.request.group.clone();
         let membership = self.membership.clone();
-        let request =
-            CommitPositionsRequest { group, membership, positions, topic_ids: self.request.topic_ids.clone() };
+        let request = CommitPositionsRequest {
+            group,
+            membership,
+            positions,
+            topic_ids: self.request.topic_ids.clone(),
+        };
         self.client.commit_positions(request, self.client.deadline()).await
     }
 

@@ -130,7 +130,8 @@ impl Ledger {
     /// Notes what was read, and returns its record as a message. A gap is done when all before it is.
     pub(crate) fn admit(&mut self, Read { partition, next, record }: Read) -> Option<Message> {
         let lane = self.lanes.entry(partition).or_insert_with_key(|partition| {
-            let origin = Arc::new(Origin { partition: partition.clone(), ledger: Weak::clone(&self.own) });
+            let origin =
+                Arc::new(Origin { partition: partition.clone(), ledger: Weak::clone(&self.own) });
             Lane { origin, unfinished: VecDeque::new(), held: 0, next, revoked_at: None }
         });
         lane.next = next;
@@ -150,7 +151,9 @@ impl Ledger {
     /// Returns whether one who waits on the ledger has to know.
     fn settle(&mut self, origin: &Arc<Origin>, offset: Offset, is_done: bool) -> bool {
         let partition = &origin.partition;
-        let Some(lane) = self.lanes.get_mut(partition).filter(|lane| Arc::ptr_eq(&lane.origin, origin)) else {
+        let Some(lane) =
+            self.lanes.get_mut(partition).filter(|lane| Arc::ptr_eq(&lane.origin, origin))
+        else {
             return false;
         };
         lane.held -= 1;
@@ -183,10 +186,15 @@ impl Ledger {
 
     /// Releases the revoked partitions whose messages have had their time.
     pub(crate) fn release_overdue(&mut self, now: Instant) {
-        let is_overdue = |lane: &&Lane| lane.revoked_at.is_some_and(|at| now.duration_since(at) >= self.grace);
-        for origin in Vec::from_iter(self.lanes.values().filter(is_overdue).map(|lane| Arc::clone(&lane.origin))) {
+        let is_overdue =
+            |lane: &&Lane| lane.revoked_at.is_some_and(|at| now.duration_since(at) >= self.grace);
+        for origin in Vec::from_iter(
+            self.lanes.values().filter(is_overdue).map(|lane| Arc::clone(&lane.origin)),
+        ) {
             let TopicPartition { topic, partition, .. } = &origin.partition;
-            tracing::warn!("{topic}/{partition} goes to another member, which gets its unfinished messages again");
+            tracing::warn!(
+                "{topic}/{partition} goes to another member, which gets its unfinished messages again"
+            );
             self.release(&origin.partition);
             self.waker.take().into_iter().for_each(Waker::wake);
         }
@@ -212,7 +220,10 @@ impl Ledger {
         let held = self.held();
         self.forget_all();
         self.take_dropped()?;
-        let text = format!("{held} messages were not done within {:?}; the group gets them again", self.grace);
+        let text = format!(
+            "{held} messages were not done within {:?}; the group gets them again",
+            self.grace
+        );
         if held == 0 { Ok(()) } else { Err(Error::rejected(ErrorCode::Timeout, text)) }
     }
 }
@@ -261,7 +272,11 @@ mod tests {
     }
 
     fn read(ledger: &Shared, offset: u64, is_gap: bool) -> Option<Message> {
-        let record = (!is_gap).then(|| ConsumedRecord { partition: 0, offset: Offset(offset), record: "four".into() });
+        let record = (!is_gap).then(|| ConsumedRecord {
+            partition: 0,
+            offset: Offset(offset),
+            record: "four".into(),
+        });
         ledger.lock().admit(Read { partition: partition(), next: Offset(offset + 1), record })
     }
 

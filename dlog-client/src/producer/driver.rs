@@ -3,7 +3,8 @@
 
 use super::link::{Link, LinkEvent, SendPermit};
 use super::queue::{
-    Find, Found, NewId, Output, PartitionQueue, PartitionQueueOptions, Placed, QueuedRecord, Refused, Send,
+    Find, Found, NewId, Output, PartitionQueue, PartitionQueueOptions, Placed, QueuedRecord,
+    Refused, Send,
 };
 use super::together::Reply;
 use super::{Delivered, Shared, note_first};
@@ -124,7 +125,8 @@ impl Driver {
     ) -> mpsc::UnboundedSender<Command> {
         let (sender, commands) = mpsc::unbounded_channel();
         let (event_sender, events) = mpsc::unbounded_channel();
-        let topic_bytes = if topic.max_batch_bytes == 0 { usize::MAX } else { topic.max_batch_bytes };
+        let topic_bytes =
+            if topic.max_batch_bytes == 0 { usize::MAX } else { topic.max_batch_bytes };
         let options = &shared.options;
         let queue = PartitionQueue::new(PartitionQueueOptions {
             place: format!("{}/{partition}", topic.name),
@@ -137,7 +139,10 @@ impl Driver {
             stops: shared.stops.then_some(options.timeout),
         });
         let stopped = shared.stopped.subscribe();
-        let sealer = shared.encryption.clone().map(|keys| Box::new(Sealer::of(keys, topic.name.clone(), partition.0)));
+        let sealer = shared
+            .encryption
+            .clone()
+            .map(|keys| Box::new(Sealer::of(keys, topic.name.clone(), partition.0)));
         let driver = Driver {
             shared,
             topic: topic.name.clone(),
@@ -175,7 +180,8 @@ impl Driver {
             if self.queue.is_done() {
                 return;
             }
-            let wake = self.queue.wake_at(now).map(|at| self.shared.clock.instant(at.min(now.plus(TICK))));
+            let wake =
+                self.queue.wake_at(now).map(|at| self.shared.clock.instant(at.min(now.plus(TICK))));
             // An idle queue, too, forgets its data key in time.
             let wake = wake.or_else(|| self.sealer.as_ref()?.expires().map(Instant::from_std));
             let goes_on = self.queue.stopped().is_none();
@@ -245,7 +251,8 @@ impl Driver {
                 let previous = self.transaction.replace(transaction);
                 // Readers never get the numbers of an aborted transaction.
                 if let Some(sealer) = &mut self.sealer
-                    && previous.is_some_and(|previous| !previous.is_committed.load(Ordering::Acquire))
+                    && previous
+                        .is_some_and(|previous| !previous.is_committed.load(Ordering::Acquire))
                 {
                     sealer.rotate();
                 }
@@ -332,9 +339,13 @@ impl Driver {
             match output {
                 Output::Tell(reply, result) => {
                     let delivered = |offset| Delivered { partition: self.partition.0, offset };
-                    reply.tell(result.map(delivered).inspect_err(|error| self.shared.count_failure(error)));
+                    reply.tell(
+                        result.map(delivered).inspect_err(|error| self.shared.count_failure(error)),
+                    );
                 }
-                Output::Release(bytes) => drop(self.room.as_mut().and_then(|room| room.split(bytes))),
+                Output::Release(bytes) => {
+                    drop(self.room.as_mut().and_then(|room| room.split(bytes)))
+                }
                 Output::Find(find) => {
                     // The previous leader has lost its leadership, or doesn't answer.
                     if let Some(link) = self.link.as_ref()
@@ -373,7 +384,11 @@ impl Driver {
             batch: send.batch,
             acks: self.shared.options.acks.to_message(),
             timeout_ms: (send.within.as_millis() as u32).clamp(1, PRODUCE_TIMEOUT_MS_MAX),
-            transactional_id: self.transaction.as_ref().map(|open| open.id.to_string()).unwrap_or_default(),
+            transactional_id: self
+                .transaction
+                .as_ref()
+                .map(|open| open.id.to_string())
+                .unwrap_or_default(),
         };
         let request_id = request.request_id;
         link.submit(request, send.attempt, &self.event_sender)?;

@@ -20,7 +20,11 @@ impl Client {
     /// # Errors
     /// As [`Client::producer`]; also `invalid_argument` for [`Acks::Leader`], or if the options aren't
     /// [`idempotent`](ProducerOptions::idempotent).
-    pub fn encrypting_producer(&self, options: ProducerOptions, encryption: Encryption) -> Result<Producer, Error> {
+    pub fn encrypting_producer(
+        &self,
+        options: ProducerOptions,
+        encryption: Encryption,
+    ) -> Result<Producer, Error> {
         Producer::with(self.clone(), options.for_encryption(&encryption)?, true, Some(encryption))
     }
 }

@@ -35,7 +35,8 @@ impl Producer {
     /// The first failure and the number of all, also of those that a `Delivery` has reported.
     pub async fn finish(&self) -> Result<(), Undelivered> {
         self.close().await;
-        let undelivered = self.inner.shared.undelivered.lock().unwrap_or_else(PoisonError::into_inner);
+        let undelivered =
+            self.inner.shared.undelivered.lock().unwrap_or_else(PoisonError::into_inner);
         undelivered.clone().map_or(Ok(()), Err)
     }
 }
@@ -43,7 +44,8 @@ impl Producer {
 impl super::Shared {
     pub(super) fn count_failure(&self, error: &Error) {
         let mut undelivered = self.undelivered.lock().unwrap_or_else(PoisonError::into_inner);
-        undelivered.get_or_insert_with(|| Undelivered { first: error.clone(), count: 0 }).count += 1;
+        undelivered.get_or_insert_with(|| Undelivered { first: error.clone(), count: 0 }).count +=
+            1;
     }
 }
 
@@ -59,7 +61,10 @@ impl std::error::Error for Undelivered {}
 impl From<Undelivered> for Error {
     fn from(undelivered: Undelivered) -> Error {
         let mut detail = undelivered.first.detail().clone();
-        detail.message = format!("{} (records that were not acknowledged: {})", detail.message, undelivered.count);
+        detail.message = format!(
+            "{} (records that were not acknowledged: {})",
+            detail.message, undelivered.count
+        );
         Error::new(detail)
     }
 }

@@ -42,7 +42,11 @@ pub(crate) struct InFlightBatch<W> {
 }
 
 impl<W> InFlightBatch<W> {
-    pub(crate) fn new(bytes: Bytes, waiters: Vec<Waiter<W>>, first_number: u64) -> InFlightBatch<W> {
+    pub(crate) fn new(
+        bytes: Bytes,
+        waiters: Vec<Waiter<W>>,
+        first_number: u64,
+    ) -> InFlightBatch<W> {
         let cost = waiters.iter().map(|waiter| waiter.cost).sum();
         InFlightBatch {
             bytes,
@@ -111,11 +115,14 @@ impl<W> InFlightBatch<W> {
         last: Option<&Error>,
         outputs: &mut Vec<Output<W>>,
     ) -> bool {
-        let ends = self.waiters.iter().all(|waiter| waiter.waiter.is_none() || waiter.deadline <= now);
+        let ends =
+            self.waiters.iter().all(|waiter| waiter.waiter.is_none() || waiter.deadline <= now);
         let outcome = if ends { self.outcome() } else { Outcome::Unknown };
         for waiter in self.waiters.iter_mut().filter(|waiter| waiter.deadline <= now) {
             let told = waiter.waiter.take();
-            outputs.extend(told.map(|waiter| Output::Tell(waiter, Err(timed_out(outcome, place, last)))));
+            outputs.extend(
+                told.map(|waiter| Output::Tell(waiter, Err(timed_out(outcome, place, last)))),
+            );
         }
         ends
     }
@@ -143,7 +150,11 @@ pub(crate) fn timed_out(outcome: Outcome, place: &str, last: Option<&Error>) -> 
         let message = format!("the leader of {place} did not answer");
         Error::new(ErrorDetail::new(ErrorCode::Timeout, Stage::Replication, outcome, message))
     };
-    Error::timeout(outcome, &format!("the append to {place}"), Some(last.cloned().unwrap_or_else(silent)))
+    Error::timeout(
+        outcome,
+        &format!("the append to {place}"),
+        Some(last.cloned().unwrap_or_else(silent)),
+    )
 }
 
 #[cfg(test)]
@@ -160,9 +171,16 @@ mod tests {
 
     /// A batch of records with these deadlines, seconds from now.
     fn in_flight(seconds: &[u64]) -> InFlightBatch<usize> {
-        let waiter =
-            |(number, seconds): (usize, &u64)| Waiter { deadline: after(*seconds), cost: 5, waiter: Some(number) };
-        InFlightBatch::new(Bytes::from_static(b"batch"), seconds.iter().enumerate().map(waiter).collect(), 0)
+        let waiter = |(number, seconds): (usize, &u64)| Waiter {
+            deadline: after(*seconds),
+            cost: 5,
+            waiter: Some(number),
+        };
+        InFlightBatch::new(
+            Bytes::from_static(b"batch"),
+            seconds.iter().enumerate().map(waiter).collect(),
+            0,
+        )
     }
 
     /// The outcome is unknown exactly while some attempt was never answered for certain.
@@ -199,6 +217,8 @@ mod tests {
         assert_eq!(in_flight.next_deadline(), in_flight.last_deadline());
         outputs.clear();
         in_flight.acked(Offset(7), &mut outputs);
-        let [Output::Tell(1, Ok(Offset(8))), Output::Release(10)] = &outputs[..] else { panic!("{outputs:?}") };
+        let [Output::Tell(1, Ok(Offset(8))), Output::Release(10)] = &outputs[..] else {
+            panic!("{outputs:?}")
+        };
     }
 }

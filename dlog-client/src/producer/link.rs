@@ -132,10 +132,22 @@ impl Links {
 
     /// The link to a node, opened now if there is no open one to its present address. After an
     /// error, no request was sent.
-    pub(crate) async fn get(&self, node: &NodeInfo, deadline: Deadline) -> Result<Arc<Link>, Error> {
-        let slot = self.open.lock().unwrap_or_else(PoisonError::into_inner).entry(node.id).or_default().clone();
+    pub(crate) async fn get(
+        &self,
+        node: &NodeInfo,
+        deadline: Deadline,
+    ) -> Result<Arc<Link>, Error> {
+        let slot = self
+            .open
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .entry(node.id)
+            .or_default()
+            .clone();
         let mut slot = slot.lock().await;
-        if let Some(link) = slot.as_ref().filter(|link| !link.is_closed() && link.address == node.address) {
+        if let Some(link) =
+            slot.as_ref().filter(|link| !link.is_closed() && link.address == node.address)
+        {
             return Ok(link.clone());
         }
         let link = Arc::new(self.open(node, deadline).await?);
@@ -145,7 +157,8 @@ impl Links {
 
     async fn open(&self, node: &NodeInfo, deadline: Deadline) -> Result<Link, Error> {
         let within = deadline.remaining(OPENING);
-        let connection = self.client.connections().get(&node.address, Deadline::after(within)).await?;
+        let connection =
+            self.client.connections().get(&node.address, Deadline::after(within)).await?;
         let (requests, receiver) = mpsc::unbounded_channel();
         let request = self.client.request(UnboundedReceiverStream::new(receiver));
         let mut service = services::log_client(connection.channel.clone());
@@ -155,9 +168,19 @@ impl Links {
                 let window = Window::new(self.batch_bytes);
                 let waiting = Arc::new(Mutex::new(Waiting { window, ..Waiting::default() }));
                 let number = self.numbers.fetch_add(1, Ordering::Relaxed);
-                let link =
-                    Link { node: node.id, address: node.address.clone(), number, requests, waiting: waiting.clone() };
-                let reader = Reader { client: self.client.clone(), connection, waiting, name: node.name.clone() };
+                let link = Link {
+                    node: node.id,
+                    address: node.address.clone(),
+                    number,
+                    requests,
+                    waiting: waiting.clone(),
+                };
+                let reader = Reader {
+                    client: self.client.clone(),
+                    connection,
+                    waiting,
+                    name: node.name.clone(),
+                };
                 tokio::spawn(reader.run(response.into_inner()));
                 return Ok(link);
             }
@@ -198,7 +221,12 @@ impl Link {
     ///
     /// # Errors
     /// The error with which the stream has ended. The request was not sent.
-    pub(crate) fn submit(&self, request: ProduceRequest, attempt: u64, queue: &PartitionQueue) -> Result<(), Error> {
+    pub(crate) fn submit(
+        &self,
+        request: ProduceRequest,
+        attempt: u64,
+        queue: &PartitionQueue,
+    ) -> Result<(), Error> {
         let mut waiting = lock(&self.waiting);
         if let Some(error) = &waiting.closed {
             return Err(error.clone());
@@ -207,10 +235,17 @@ impl Link {
         let cost = Window::cost(request.batch.len());
         if self.requests.send(request).is_err() {
             let message = "the produce stream has ended";
-            return Err(Error::new(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, message)));
+            return Err(Error::new(ErrorDetail::rejected(
+                ErrorCode::Unavailable,
+                Stage::Connection,
+                message,
+            )));
         }
         waiting.window.enter(cost);
-        waiting.requests.insert(request_id, Waiter { queue: queue.clone(), attempt, cost, sent: Instant::now() });
+        waiting.requests.insert(
+            request_id,
+            Waiter { queue: queue.clone(), attempt, cost, sent: Instant::now() },
+        );
         Ok(())
     }
 
@@ -317,7 +352,11 @@ impl Drop for Reader {
     fn drop(&mut self) {
         if !self.is_closed() {
             let message = "the runtime of the produce stream has ended";
-            self.close(Error::new(ErrorDetail::unknown(ErrorCode::Unavailable, Stage::Connection, message)));
+            self.close(Error::new(ErrorDetail::unknown(
+                ErrorCode::Unavailable,
+                Stage::Connection,
+                message,
+            )));
         }
     }
 }
@@ -336,7 +375,13 @@ mod tests {
         /// A link whose window is full with requests 1, 2 and so on.
         fn full() -> (Lanes, u64) {
             let (requests, receiver) = mpsc::unbounded_channel();
-            let link = Link { node: NodeId(1), address: String::new(), number: 1, requests, waiting: Arc::default() };
+            let link = Link {
+                node: NodeId(1),
+                address: String::new(),
+                number: 1,
+                requests,
+                waiting: Arc::default(),
+            };
             let (queue, _told) = mpsc::unbounded_channel();
             let mut count = 0;
             while let Some(place) = link.enter(&queue) {

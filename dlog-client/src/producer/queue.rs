@@ -26,7 +26,10 @@ use crate::error::Error;
 use crate::retry::{Next, Retry, Tries};
 use bytes::Bytes;
 use dlog_core::limits::PRODUCER_WINDOW_BATCHES;
-use dlog_core::{BatchHeader, Codec, MonotonicTime, NodeId, Offset, Outcome, ProducerId, ProducerSequence, Record};
+use dlog_core::{
+    BatchHeader, Codec, MonotonicTime, NodeId, Offset, Outcome, ProducerId, ProducerSequence,
+    Record,
+};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -289,7 +292,10 @@ impl<W> PartitionQueue<W> {
         let linger = linger.filter(|at| *at > now);
         let patience = if self.finding || self.way.is_none() { None } else { self.patience_ends() };
         let spaced = self.queue.front().and_then(|_| self.spaced_at()).filter(|at| *at > now);
-        [self.next_deadline(now), linger, spaced, self.retry_at, patience].into_iter().flatten().min()
+        [self.next_deadline(now), linger, spaced, self.retry_at, patience]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     fn is_empty(&self) -> bool {
@@ -315,7 +321,12 @@ impl<W> PartitionQueue<W> {
         }
         let mut kept = VecDeque::with_capacity(self.in_flight_batches.len());
         for mut in_flight in std::mem::take(&mut self.in_flight_batches) {
-            if in_flight.expire(now, &self.options.place, self.last_error.as_ref(), &mut self.outputs) {
+            if in_flight.expire(
+                now,
+                &self.options.place,
+                self.last_error.as_ref(),
+                &mut self.outputs,
+            ) {
                 self.outputs.extend(in_flight.attempt.map(Output::Abandon));
                 self.outputs.push(Output::Release(in_flight.cost));
                 self.renew = true;
@@ -340,7 +351,9 @@ impl<W> PartitionQueue<W> {
     fn patience_ends(&self) -> Option<MonotonicTime> {
         // Without idempotence, no batch is sent again, so another leader would not help.
         let front = if self.options.idempotent { self.in_flight_batches.front() } else { None };
-        front.and_then(|in_flight| in_flight.attempt.and(in_flight.sent_at)).map(|at| at.plus(PATIENCE))
+        front
+            .and_then(|in_flight| in_flight.attempt.and(in_flight.sent_at))
+            .map(|at| at.plus(PATIENCE))
     }
 
     // ---- Finding the leader
@@ -363,7 +376,10 @@ impl<W> PartitionQueue<W> {
             self.stale_since = Some(now);
         }
         let queued = self.queue.back().map(|(given, _)| given.deadline);
-        let flying = self.in_flight_batches.back().and_then(|in_flight| in_flight.answered_by(self.options.stops));
+        let flying = self
+            .in_flight_batches
+            .back()
+            .and_then(|in_flight| in_flight.answered_by(self.options.stops));
         let Some(deadline) = queued.max(flying) else { return };
         let new_id = if self.own_id { NewId::Own } else { NewId::Shared };
         let id = (!has_id).then_some(new_id);
@@ -412,8 +428,9 @@ impl<W> PartitionQueue<W> {
     pub fn unsent(&mut self, now: MonotonicTime, attempts: &[u64], refused: Refused) {
         self.link_closed();
         let Some(node) = self.way.map(|way| way.node) else { return };
-        let unsent =
-            |in_flight: &&mut InFlightBatch<W>| in_flight.attempt.is_some_and(|attempt| attempts.contains(&attempt));
+        let unsent = |in_flight: &&mut InFlightBatch<W>| {
+            in_flight.attempt.is_some_and(|attempt| attempts.contains(&attempt))
+        };
         let mut current = false;
         for in_flight in self.in_flight_batches.iter_mut().filter(unsent) {
             in_flight.not_applied(node);
@@ -471,9 +488,14 @@ impl<W> PartitionQueue<W> {
 
     /// Checks the invariants in the type's documentation.
     fn assert_invariants(&self) {
-        debug_assert!(self.in_flight_batches.iter().is_sorted_by(|a, b| a.first_number < b.first_number));
+        debug_assert!(
+            self.in_flight_batches.iter().is_sorted_by(|a, b| a.first_number < b.first_number)
+        );
         debug_assert!(self.in_flight_batches.len() <= PRODUCER_WINDOW_BATCHES);
-        debug_assert!(self.way.is_some() || self.in_flight_batches.iter().all(|in_flight| in_flight.attempt.is_none()));
+        debug_assert!(
+            self.way.is_some()
+                || self.in_flight_batches.iter().all(|in_flight| in_flight.attempt.is_none())
+        );
         debug_assert!(self.sequence.is_none() || self.in_flight_batches.iter().all(has_producer));
         debug_assert!(!self.queue.is_empty() || self.queued_bytes == 0);
     }
@@ -491,7 +513,11 @@ fn has_producer<W>(in_flight: &InFlightBatch<W>) -> bool {
 
 /// The first sequence of the next epoch; `None` if the producer id has no further epoch.
 fn next_epoch(sequence: ProducerSequence) -> Option<ProducerSequence> {
-    Some(ProducerSequence { id: sequence.id, epoch: sequence.epoch.checked_add(1)?, base_sequence: 0 })
+    Some(ProducerSequence {
+        id: sequence.id,
+        epoch: sequence.epoch.checked_add(1)?,
+        base_sequence: 0,
+    })
 }
 
 #[cfg(test)]

@@ -93,7 +93,9 @@ impl Model {
                     assert!(before.is_none(), "record {record} is told of twice");
                 }
                 Output::Release(bytes) => self.held -= bytes,
-                Output::Find(find) => assert!(self.finding.replace(find).is_none(), "one search at a time"),
+                Output::Find(find) => {
+                    assert!(self.finding.replace(find).is_none(), "one search at a time")
+                }
                 Output::Send(send) => {
                     let stream = self.streams.last_mut().expect("a link was found");
                     if stream.open {
@@ -107,7 +109,11 @@ impl Model {
             }
         }
         if !unsent.is_empty() {
-            self.queue.unsent(self.now, &unsent, refused(ErrorCode::Unavailable, Outcome::Rejected, false));
+            self.queue.unsent(
+                self.now,
+                &unsent,
+                refused(ErrorCode::Unavailable, Outcome::Rejected, false),
+            );
             self.carry_out();
         }
     }
@@ -125,12 +131,15 @@ impl Model {
     fn find(&mut self, well: bool) {
         let Some(find) = self.finding.take() else { return };
         if !well && self.random.u8(0..4) == 0 {
-            return self.queue.found(self.now, Err(refused(ErrorCode::NoLeader, Outcome::Rejected, false)));
+            return self
+                .queue
+                .found(self.now, Err(refused(ErrorCode::NoLeader, Outcome::Rejected, false)));
         }
         let node = if well { self.leader } else { self.random.usize(0..NODES) };
         let same = self.streams.last().is_some_and(|stream| stream.open && stream.node == node);
         if !same {
-            let stream = Stream { node, open: true, requests: VecDeque::new(), unanswered: Vec::new() };
+            let stream =
+                Stream { node, open: true, requests: VecDeque::new(), unanswered: Vec::new() };
             self.streams.push(stream);
         }
         let (link, node) = (self.streams.len() as u64, NodeId(node as u32 + 1));
@@ -146,19 +155,25 @@ impl Model {
             return self.answers.push((at, attempt, no(ErrorCode::NotLeader, hinted)));
         }
         match self.random.u8(0..40) {
-            0 | 1 if !well => return self.answers.push((at, attempt, no(ErrorCode::Overloaded, false))),
-            2 if !well => return self.answers.push((at, attempt, no(ErrorCode::BatchTooLarge, false))),
+            0 | 1 if !well => {
+                return self.answers.push((at, attempt, no(ErrorCode::Overloaded, false)));
+            }
+            2 if !well => {
+                return self.answers.push((at, attempt, no(ErrorCode::BatchTooLarge, false)));
+            }
             _ => {}
         }
         let header = BatchHeader::decode(&batch).expect("a batch");
         let number = |key: Bytes| u32::from_be_bytes(key[..].try_into().expect("4 bytes"));
         let decoded = decode_records(&batch).expect("a batch");
-        let records: Vec<u32> = decoded.map(|one| number(one.expect("whole").record.key.expect("a key"))).collect();
+        let records: Vec<u32> =
+            decoded.map(|one| number(one.expect("whole").record.key.expect("a key"))).collect();
         let sequence = header.producer();
         match self.admit(sequence) {
             Ok(Some(original)) => self.log[original].askers.push((at, attempt)),
             Ok(None) => {
-                let first = self.log.last().map_or(0, |entry| entry.first + entry.records.len() as u64);
+                let first =
+                    self.log.last().map_or(0, |entry| entry.first + entry.records.len() as u64);
                 self.log.push(Entry { sequence, records, first, askers: vec![(at, attempt)] });
             }
             Err(code) => self.answers.push((at, attempt, no(code, false))),
@@ -168,7 +183,11 @@ impl Model {
     /// The entry that is the original of a duplicate; an error if the sequence doesn't follow.
     fn admit(&self, sequence: Option<ProducerSequence>) -> Result<Option<usize>, ErrorCode> {
         let Some(sequence) = sequence else { return Ok(None) };
-        let last = self.log.iter().rev().find_map(|entry| entry.sequence.map(|known| (known, entry.records.len())));
+        let last = self
+            .log
+            .iter()
+            .rev()
+            .find_map(|entry| entry.sequence.map(|known| (known, entry.records.len())));
         let (epoch, due) = last.map_or((sequence.epoch, 0), |(known, count)| {
             (known.epoch, ProducerSequence::advance(known.base_sequence, count as u32))
         });
@@ -188,7 +207,9 @@ impl Model {
         for entry in &mut self.log[..self.committed] {
             let last = Offset(entry.first + entry.records.len() as u64 - 1);
             let placed = Placed { first: Offset(entry.first), last };
-            self.answers.extend(entry.askers.drain(..).map(|(stream, attempt)| (stream, attempt, Ok(placed))));
+            self.answers.extend(
+                entry.askers.drain(..).map(|(stream, attempt)| (stream, attempt, Ok(placed))),
+            );
         }
     }
 
@@ -283,12 +304,16 @@ impl Model {
     }
 
     fn check(&self) {
-        let log: Vec<u32> = self.log.iter().flat_map(|entry| entry.records.iter().copied()).collect();
+        let log: Vec<u32> =
+            self.log.iter().flat_map(|entry| entry.records.iter().copied()).collect();
         if self.idempotent {
             assert!(log.is_sorted_by(|a, b| a < b), "out of order, or twice: {log:?}");
         }
         if self.stops {
-            assert!(log.iter().copied().eq(0..log.len() as u32), "it went on behind a gap: {log:?}");
+            assert!(
+                log.iter().copied().eq(0..log.len() as u32),
+                "it went on behind a gap: {log:?}"
+            );
         }
         assert_eq!(self.told.len(), self.given as usize, "everybody is told");
         for (record, result) in &self.told {
@@ -298,7 +323,9 @@ impl Model {
                 Err(Outcome::Rejected) => {
                     assert!(stands.is_empty(), "record {record} was rejected, stands at {stands:?}")
                 }
-                Err(Outcome::Unknown) => assert!(stands.len() <= 1, "record {record} stands at {stands:?}"),
+                Err(Outcome::Unknown) => {
+                    assert!(stands.len() <= 1, "record {record} stands at {stands:?}")
+                }
             }
         }
         assert_eq!(self.held, 0, "all bytes are given back");
@@ -341,12 +368,19 @@ fn the_model_meets_new_epochs_doubts_and_rejections() {
     let (mut epochs, mut acked, mut unknown, mut rejected) = (0, 0, 0, 0);
     for seed in 0..200 {
         let model = play(seed);
-        epochs += model.log.iter().filter(|entry| entry.sequence.is_some_and(|known| known.epoch > 0)).count();
+        epochs += model
+            .log
+            .iter()
+            .filter(|entry| entry.sequence.is_some_and(|known| known.epoch > 0))
+            .count();
         acked += model.told.values().filter(|told| told.is_ok()).count();
         unknown += model.told.values().filter(|told| **told == Err(Outcome::Unknown)).count();
         rejected += model.told.values().filter(|told| **told == Err(Outcome::Rejected)).count();
     }
-    assert!(epochs > 50 && acked > 1000 && unknown > 50 && rejected > 50, "{epochs} {acked} {unknown} {rejected}");
+    assert!(
+        epochs > 50 && acked > 1000 && unknown > 50 && rejected > 50,
+        "{epochs} {acked} {unknown} {rejected}"
+    );
 }
 
 /// Two batches are on their way at most, and the second only once it is as large as the first:
@@ -368,7 +402,12 @@ fn as_much_again_follows_a_batch_on_its_way() {
         let deadline = now.plus(Duration::from_secs(1));
         queue.push(
             now,
-            QueuedRecord { record: Record::new(TimestampMs(1), vec![b'v'; 9]), cost, deadline, waiter: cost },
+            QueuedRecord {
+                record: Record::new(TimestampMs(1), vec![b'v'; 9]),
+                cost,
+                deadline,
+                waiter: cost,
+            },
         );
         queue.turn(now, || true);
         queue.outputs().into_iter().filter(|output| matches!(output, Output::Send(_))).count()
@@ -382,20 +421,34 @@ fn as_much_again_follows_a_batch_on_its_way() {
 
 /// Sends a record each millisecond. Returns the longest delay after the start, and the number of batches.
 fn steady_stream(round_trip_ms: u64) -> (u64, u64) {
-    let options = PartitionQueueOptions { linger: Duration::ZERO, batch_bytes: 1 << 20, ..Model::new(1).queue.options };
-    let mut queue = PartitionQueue::new(PartitionQueueOptions { idempotent: true, stops: None, ..options });
+    let options = PartitionQueueOptions {
+        linger: Duration::ZERO,
+        batch_bytes: 1 << 20,
+        ..Model::new(1).queue.options
+    };
+    let mut queue =
+        PartitionQueue::new(PartitionQueueOptions { idempotent: true, stops: None, ..options });
     let (mut flying, mut longest, mut batches) = (VecDeque::new(), 0, 0);
     for ms in 0..5000 {
         let now = MonotonicTime(1).plus(Duration::from_millis(ms));
         let record = Record { timestamp: TimestampMs(1), ..Record::default() };
-        queue.push(now, QueuedRecord { record, cost: 1, deadline: now.plus(Duration::from_secs(9)), waiter: ms });
+        queue.push(
+            now,
+            QueuedRecord {
+                record,
+                cost: 1,
+                deadline: now.plus(Duration::from_secs(9)),
+                waiter: ms,
+            },
+        );
         while let Some((_, attempt, count)) = flying.pop_front_if(|(due, _, _)| *due <= ms) {
             queue.answered(now, attempt, Ok(Placed { first: Offset(1), last: Offset(count) }));
         }
         queue.turn(now, || true);
         for output in queue.outputs() {
             match output {
-                Output::Find(_) => queue.found(now, Ok(Found { link: 1, node: NodeId(1), id: Some(ProducerId(1)) })),
+                Output::Find(_) => queue
+                    .found(now, Ok(Found { link: 1, node: NodeId(1), id: Some(ProducerId(1)) })),
                 Output::Send(send) => {
                     let count = BatchHeader::decode(&send.batch).expect("a batch").next_offset().0;
                     flying.push_back((ms + round_trip_ms, send.attempt, count));

@@ -26,8 +26,10 @@ impl Future for Deliveries {
     type Output = Vec<Result<Delivered, Error>>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let answers = ready!(Pin::new(&mut self.answers).poll(context)).expect("a call tells when it is dropped");
-        let answer = |answer: OnceLock<Answer>| answer.into_inner().unwrap_or_else(|| Err(runtime_ended()));
+        let answers = ready!(Pin::new(&mut self.answers).poll(context))
+            .expect("a call tells when it is dropped");
+        let answer =
+            |answer: OnceLock<Answer>| answer.into_inner().unwrap_or_else(|| Err(runtime_ended()));
         Poll::Ready(answers.into_iter().map(answer).collect())
     }
 }
@@ -87,17 +89,22 @@ mod tests {
     #[tokio::test]
     async fn the_last_record_tells_for_all() {
         let (call, mut deliveries) = Call::new(3);
-        let mut replies: Vec<Reply> = (0..3).map(|number| Reply::Together(call.clone(), number)).collect();
+        let mut replies: Vec<Reply> =
+            (0..3).map(|number| Reply::Together(call.clone(), number)).collect();
         drop(call);
         let at = |offset| Delivered { partition: 1, offset: Offset(offset) };
         replies.pop().expect("three").tell(Ok(at(9)));
         replies.remove(0).tell(Ok(at(7)));
         assert!(
-            std::future::poll_fn(|context| Poll::Ready(Pin::new(&mut deliveries).poll(context))).await.is_pending()
+            std::future::poll_fn(|context| Poll::Ready(Pin::new(&mut deliveries).poll(context)))
+                .await
+                .is_pending()
         );
         // The runtime of its queue has ended.
         drop(replies);
-        let [Ok(first), Err(second), Ok(third)] = &deliveries.await[..] else { panic!("in the order given") };
+        let [Ok(first), Err(second), Ok(third)] = &deliveries.await[..] else {
+            panic!("in the order given")
+        };
         assert_eq!((*first, *third), (at(7), at(9)));
         assert_eq!((second.code(), second.outcome()), (ErrorCode::ShuttingDown, Outcome::Unknown));
     }

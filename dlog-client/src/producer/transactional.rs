@@ -41,7 +41,8 @@ pub struct TransactionOptions {
 
 impl Default for TransactionOptions {
     fn default() -> TransactionOptions {
-        let producer = ProducerOptions { linger: Duration::from_millis(5), ..ProducerOptions::default() };
+        let producer =
+            ProducerOptions { linger: Duration::from_millis(5), ..ProducerOptions::default() };
         TransactionOptions { timeout: Duration::from_secs(60), producer, encryption: None }
     }
 }
@@ -107,7 +108,11 @@ pub struct TransactionalProducer {
 }
 
 impl TransactionalProducer {
-    async fn open(client: &Client, id: Option<String>, options: TransactionOptions) -> Result<Self, Error> {
+    async fn open(
+        client: &Client,
+        id: Option<String>,
+        options: TransactionOptions,
+    ) -> Result<Self, Error> {
         if options.producer.acks == Acks::Leader || !options.producer.idempotent {
             let message = "a transactional producer must be idempotent, and needs acks from a quorum or from all";
             return Err(Error::rejected(ErrorCode::InvalidArgument, message));
@@ -116,7 +121,10 @@ impl TransactionalProducer {
             Some(encryption) => client.encrypting_producer(options.producer, encryption)?,
             None => client.fail_stop_producer(options.producer)?,
         };
-        Ok(TransactionalProducer { producer, session: Session::open(client.clone(), id, options.timeout).await? })
+        Ok(TransactionalProducer {
+            producer,
+            session: Session::open(client.clone(), id, options.timeout).await?,
+        })
     }
 
     /// The transactional id.
@@ -183,8 +191,16 @@ impl Transaction<'_> {
     /// Always with outcome rejected: those of [`Producer::send`], the error of an earlier record,
     /// or `invalid_producer_epoch` if the producer is fenced. The transaction can then no longer be
     /// committed.
-    pub async fn send(&mut self, topic: &str, partition: Option<u32>, record: Record) -> Result<Sent, Error> {
-        let sent = self.queue(topic, partition, record).await.map_err(|error| error.with_outcome(Outcome::Rejected));
+    pub async fn send(
+        &mut self,
+        topic: &str,
+        partition: Option<u32>,
+        record: Record,
+    ) -> Result<Sent, Error> {
+        let sent = self
+            .queue(topic, partition, record)
+            .await
+            .map_err(|error| error.with_outcome(Outcome::Rejected));
         sent.inspect_err(|error| self.fail(error))
     }
 
@@ -194,24 +210,35 @@ impl Transaction<'_> {
             let producer = self.owner.session.begin().await?;
             let id = self.owner.session.id().into();
             let failure = self.failure.clone();
-            self.open = Some(OpenTransaction { id, producer, failure, is_committed: Arc::default() });
+            self.open =
+                Some(OpenTransaction { id, producer, failure, is_committed: Arc::default() });
         }
         Ok(())
     }
 
-    pub(crate) async fn add_positions(&mut self, commit: CommitPositionsRequest) -> Result<(), Error> {
+    pub(crate) async fn add_positions(
+        &mut self,
+        commit: CommitPositionsRequest,
+    ) -> Result<(), Error> {
         self.open().await?;
         self.owner.session.add_positions(commit).await?;
         self.has_positions = true;
         Ok(())
     }
 
-    async fn queue(&mut self, topic: &str, partition: Option<u32>, record: Record) -> Result<Sent, Error> {
+    async fn queue(
+        &mut self,
+        topic: &str,
+        partition: Option<u32>,
+        record: Record,
+    ) -> Result<Sent, Error> {
         self.open().await?;
         let producer = &self.owner.producer;
         let open = self.open.as_ref().expect("it was opened");
-        let (topic, partition, pending, delivery) = producer.prepare(topic, partition, record).await?;
-        let join = || producer.with_queue(&topic, partition, Command::Begin(open.clone()), Clone::clone);
+        let (topic, partition, pending, delivery) =
+            producer.prepare(topic, partition, record).await?;
+        let join =
+            || producer.with_queue(&topic, partition, Command::Begin(open.clone()), Clone::clone);
         let queue = self.queues.entry((topic.id, partition)).or_insert_with(join);
         queue.send(Command::Record(pending)).map_err(|_| runtime_ended())?;
         Ok(Sent(delivery))

@@ -111,13 +111,16 @@ mod tests {
 
     #[test]
     fn a_busy_node_has_a_little_to_do_and_a_long_way_is_full() {
-        let (near, waiting) = settles(Window::default(), Duration::from_micros(200), Duration::from_millis(1));
+        let (near, waiting) =
+            settles(Window::default(), Duration::from_micros(200), Duration::from_millis(1));
         assert_eq!((near, waiting), (26, 25));
         // With this delay, fifty batches in flight keep the node busy.
-        let (far, waiting) = settles(Window::default(), Duration::from_millis(50), Duration::from_millis(1));
+        let (far, waiting) =
+            settles(Window::default(), Duration::from_millis(50), Duration::from_millis(1));
         assert_eq!((far, waiting), (76, 26));
         // Four of 1 MiB.
-        let (near, waiting) = settles(Window::new(1 << 20), Duration::from_micros(200), Duration::from_millis(1));
+        let (near, waiting) =
+            settles(Window::new(1 << 20), Duration::from_micros(200), Duration::from_millis(1));
         assert_eq!((near, waiting), (103, 102));
     }
 

@@ -62,22 +62,33 @@ impl Keeper {
         drop(self.order(None).await);
     }
 
-    fn order(&self, settlement: Option<v1::Settlement>) -> impl Future<Output = Result<Settled, Error>> + use<> {
+    fn order(
+        &self,
+        settlement: Option<v1::Settlement>,
+    ) -> impl Future<Output = Result<Settled, Error>> + use<> {
         let (reply, answer) = oneshot::channel();
         drop(self.orders.send((settlement, reply)));
-        async { answer.await.unwrap_or_else(|_| Err(Error::rejected(ErrorCode::ShuttingDown, "the runtime ends"))) }
+        async {
+            answer.await.unwrap_or_else(|_| {
+                Err(Error::rejected(ErrorCode::ShuttingDown, "the runtime ends"))
+            })
+        }
     }
 
     async fn renew(&self) {
         let began = Instant::now();
-        let due =
-            Vec::from_iter(self.held().iter().filter(|(_, at)| **at <= began).map(|(receipt, _)| receipt.clone()));
+        let due = Vec::from_iter(
+            self.held().iter().filter(|(_, at)| **at <= began).map(|(receipt, _)| receipt.clone()),
+        );
         if due.is_empty() {
             return;
         }
         let verdict = v1::Verdict::Renew.into();
-        let renewals =
-            due.iter().map(|receipt| v1::Settlement { receipt: receipt.clone(), verdict, ..Default::default() });
+        let renewals = due.iter().map(|receipt| v1::Settlement {
+            receipt: receipt.clone(),
+            verdict,
+            ..Default::default()
+        });
         // After a failure they are still due, and a new coordinator starts their locks again.
         let Ok(answer) = self.queue.send(renewals.collect()).await else { return };
         let mut held = self.held();
@@ -99,11 +110,19 @@ async fn keep_renewing(keeper: Weak<Keeper>) {
     }
 }
 
-async fn send_all(queue: Queue, mut orders: mpsc::UnboundedReceiver<(Option<v1::Settlement>, Reply)>) {
+async fn send_all(
+    queue: Queue,
+    mut orders: mpsc::UnboundedReceiver<(Option<v1::Settlement>, Reply)>,
+) {
     let mut waiting = Vec::new();
     while orders.recv_many(&mut waiting, JOBS_MAX as usize).await > 0 {
-        let settlements = Vec::from_iter(waiting.iter().filter_map(|(settlement, _)| settlement.clone()));
-        let answer = if settlements.is_empty() { Ok(Default::default()) } else { queue.send(settlements).await };
+        let settlements =
+            Vec::from_iter(waiting.iter().filter_map(|(settlement, _)| settlement.clone()));
+        let answer = if settlements.is_empty() {
+            Ok(Default::default())
+        } else {
+            queue.send(settlements).await
+        };
         let mut results = answer.map(|answer| answer.lock_lost.into_iter());
         for (settlement, reply) in waiting.drain(..) {
             let result = match &mut results {

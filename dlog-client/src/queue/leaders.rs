@@ -81,27 +81,37 @@ impl Leaders {
 impl Queue {
     pub(super) async fn route(&self, deadline: Deadline) -> Result<Arc<Route>, Error> {
         let topics = match &*self.leaders.known() {
-            Known { route: Some(route), .. } if route.found_at.elapsed() < TOPIC_AGE => return Ok(Arc::clone(route)),
+            Known { route: Some(route), .. } if route.found_at.elapsed() < TOPIC_AGE => {
+                return Ok(Arc::clone(route));
+            }
             known => known.topics.clone(),
         };
         let topics = match topics {
             Some(topics) => topics,
             None => self.client.admin().queue_definition(&self.name).await?.topics,
         };
-        let named = |topic: &String| Ok(v1::TopicSelector::from(&TopicRef::Name(topic_name(topic)?)));
+        let named =
+            |topic: &String| Ok(v1::TopicSelector::from(&TopicRef::Name(topic_name(topic)?)));
         let request = v1::MetadataRequest {
             topics: topics.iter().map(named).collect::<Result<_, Error>>()?,
             ..Default::default()
         };
         // A topic that was deleted isn't in the answer.
         let existing = self.client.metadata(request, deadline).await?.topics;
-        let mut route =
-            Route { topics, partitions: 0, leaderless: None, led: BTreeMap::new(), found_at: Instant::now() };
+        let mut route = Route {
+            topics,
+            partitions: 0,
+            leaderless: None,
+            led: BTreeMap::new(),
+            found_at: Instant::now(),
+        };
         for found in existing {
             let topic = self.client.topic(&topic_name(&found.name)?, false, deadline).await?;
             for partition in (0..topic.partitions.len() as u32).map(PartitionIndex) {
                 route.partitions += 1;
-                if let Some(leader) = topic.route(partition)?.leader.and_then(|leader| self.client.node_by_id(leader)) {
+                if let Some(leader) =
+                    topic.route(partition)?.leader.and_then(|leader| self.client.node_by_id(leader))
+                {
                     *route.led.entry(leader.address).or_default() += 1;
                 } else {
                     route.leaderless = Some(format!("{}/{}", found.name, partition.0));
@@ -110,7 +120,9 @@ impl Queue {
         }
         if route.led.is_empty() {
             // Any node can say when the queue has partitions again.
-            route.led.extend(self.client.addresses(0).into_iter().take(1).map(|address| (address, 0)));
+            route
+                .led
+                .extend(self.client.addresses(0).into_iter().take(1).map(|address| (address, 0)));
         }
         let route = Arc::new(route);
         let mut known = self.leaders.known();
@@ -125,14 +137,20 @@ impl Queue {
         let mut addresses = Vec::from_iter(route.led.keys().cloned());
         let mut known = self.leaders.known();
         let first = addresses.iter().position(|address| *address == known.first);
-        let first = first.unwrap_or_else(|| crate::backoff::random_seed() as usize % addresses.len());
+        let first =
+            first.unwrap_or_else(|| crate::backoff::random_seed() as usize % addresses.len());
         addresses.rotate_left(first);
         known.first.clone_from(&addresses[1 % addresses.len()]);
         addresses.sort_by_key(|address| self.client.connections().avoided_since(address));
         addresses
     }
 
-    pub(super) async fn ask(&self, route: &Route, address: &str, count: u32) -> Result<v1::TakeResponse, Error> {
+    pub(super) async fn ask(
+        &self,
+        route: &Route,
+        address: &str,
+        count: u32,
+    ) -> Result<v1::TakeResponse, Error> {
         let wait = if count == 0 { WAIT } else { Duration::ZERO };
         let request = v1::TakeRequest {
             queue: self.name.to_string(),
@@ -153,12 +171,15 @@ impl Queue {
     pub(super) async fn news(&self, waits: &mut Waits) {
         loop {
             let Some(route) = self.leaders.known().route.clone() else { return };
-            for address in route.led.keys().filter(|address| waits.asked.insert((*address).clone())) {
+            for address in route.led.keys().filter(|address| waits.asked.insert((*address).clone()))
+            {
                 // With the line, the call would keep itself alive.
                 let queue = Queue { leaders: Arc::default(), ..self.clone() };
                 waits.calls.spawn(queue.wait_at(Arc::clone(&route), address.clone()));
             }
-            let Some(Ok((address, is_due))) = waits.calls.join_next().await else { return waits.asked.clear() };
+            let Some(Ok((address, is_due))) = waits.calls.join_next().await else {
+                return waits.asked.clear();
+            };
             waits.asked.remove(&address);
             if is_due {
                 self.leaders.known().first = address;
@@ -169,7 +190,9 @@ impl Queue {
 
     async fn wait_at(self, route: Arc<Route>, address: String) -> (String, bool) {
         let is_due = match self.ask(&route, &address, 0).await {
-            Ok(answer) if answer.error.is_none() => answer.has_jobs || !self.leaders.confirm(&route, &address, &answer),
+            Ok(answer) if answer.error.is_none() => {
+                answer.has_jobs || !self.leaders.confirm(&route, &address, &answer)
+            }
             _ => {
                 tokio::time::sleep(PAUSE_AFTER_FAILURE).await;
                 true

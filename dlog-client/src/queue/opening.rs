@@ -15,7 +15,9 @@ pub(super) struct Openers {
 impl Openers {
     pub(super) fn new(decryption: Decryption) -> Result<Openers, Error> {
         if decryption.has_filter() {
-            return Err(invalid("a queue's workers must get all jobs, so their decryption has no filter"));
+            return Err(invalid(
+                "a queue's workers must get all jobs, so their decryption has no filter",
+            ));
         }
         Ok(Openers { decryption, by_topic: Mutex::default() })
     }
@@ -24,7 +26,11 @@ impl Openers {
     fn open(&self, job: &TakenJob) -> Result<Option<TakenJob>, Unverified> {
         let mut by_topic = self.by_topic.lock().unwrap_or_else(PoisonError::into_inner);
         let new = || Opener::new(self.decryption.clone(), &job.topic).unordered();
-        let found = ConsumedRecord { partition: job.partition, offset: job.offset, record: job.record.clone() };
+        let found = ConsumedRecord {
+            partition: job.partition,
+            offset: job.offset,
+            record: job.record.clone(),
+        };
         let opened = by_topic.entry(job.topic.clone()).or_insert_with(new).open(found)?;
         Ok(opened.map(|opened| TakenJob { record: opened.record, ..job.clone() }))
     }
@@ -40,7 +46,10 @@ impl Queue {
         for job in jobs {
             match openers.open(&job) {
                 Ok(Some(job)) => opened.push(job),
-                Ok(None) => failed.push((job.receipt, Verdict::Fail("its record could not be verified".to_owned()))),
+                Ok(None) => failed.push((
+                    job.receipt,
+                    Verdict::Fail("its record could not be verified".to_owned()),
+                )),
                 Err(unverified) => {
                     failed.push((job.receipt, Verdict::Fail(as_reason(&unverified.to_string()))));
                     errors.push(unverified);

@@ -23,7 +23,9 @@ impl Queue {
         loop {
             let route = match (self.route(deadline).await, earlier.take()) {
                 // The node that was asked last had no time to answer, and isn't to blame.
-                (Err(_), Some(earlier)) if deadline.has_passed() => return Err(tries.too_late(earlier, WHAT)),
+                (Err(_), Some(earlier)) if deadline.has_passed() => {
+                    return Err(tries.too_late(earlier, WHAT));
+                }
                 (route, _) => route?,
             };
             let mut failure = route.leaderless.as_deref().map(unasked);
@@ -40,7 +42,11 @@ impl Queue {
                 if !self.leaders.confirm(&route, &address, &answer) {
                     failure.get_or_insert_with(|| unasked("a partition of the queue"));
                 }
-                failure = answer.error.clone().map(|error| status::from_message(error).into()).or(failure);
+                failure = answer
+                    .error
+                    .clone()
+                    .map(|error| status::from_message(error).into())
+                    .or(failure);
                 let taken = answer.jobs.len();
                 let jobs = self.open(jobs_of(answer)).await?;
                 if !jobs.is_empty() {
@@ -59,7 +65,12 @@ impl Queue {
     }
 
     /// The call goes on if its caller is gone, and then gives its jobs back.
-    async fn take_at(&self, route: &Arc<Route>, address: &str, count: u32) -> Result<v1::TakeResponse, Error> {
+    async fn take_at(
+        &self,
+        route: &Arc<Route>,
+        address: &str,
+        count: u32,
+    ) -> Result<v1::TakeResponse, Error> {
         let (reply, answer) = oneshot::channel();
         let queue = self.clone();
         let route = Arc::clone(route);
@@ -69,7 +80,10 @@ impl Queue {
             drop(reply.send(answer.map(|answer| Undelivered { queue, answer })));
         });
         let ended = || Error::rejected(ErrorCode::ShuttingDown, "the runtime ends");
-        answer.await.map_err(|_| ended())?.map(|mut undelivered| std::mem::take(&mut undelivered.answer))
+        answer
+            .await
+            .map_err(|_| ended())?
+            .map(|mut undelivered| std::mem::take(&mut undelivered.answer))
     }
 }
 
@@ -81,7 +95,8 @@ struct Undelivered {
 
 impl Drop for Undelivered {
     fn drop(&mut self) {
-        let verdicts = Vec::from_iter(self.answer.jobs.drain(..).map(|job| (job.receipt, Verdict::GiveBack)));
+        let verdicts =
+            Vec::from_iter(self.answer.jobs.drain(..).map(|job| (job.receipt, Verdict::GiveBack)));
         if !verdicts.is_empty()
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
@@ -112,5 +127,8 @@ fn unasked(partition: &str) -> Error {
 }
 
 fn unverified() -> Error {
-    Error::rejected(ErrorCode::NotYetAvailable, "none of the jobs that were taken so far could be verified")
+    Error::rejected(
+        ErrorCode::NotYetAvailable,
+        "none of the jobs that were taken so far could be verified",
+    )
 }

@@ -130,14 +130,18 @@ impl Stream for Worker {
         let this = self.get_mut();
         loop {
             // A job may have lost its lock while the program didn't ask for it.
-            if let Some(mut job) = std::iter::from_fn(|| this.ready.pop_front()).find(|job| !job.is_lost()) {
+            if let Some(mut job) =
+                std::iter::from_fn(|| this.ready.pop_front()).find(|job| !job.is_lost())
+            {
                 job.otherwise = Some(Verdict::Release);
                 return Poll::Ready(Some(Ok(job)));
             }
             let fetch = || tokio::spawn(this.supply.clone().fetch(this.open.subscribe()));
             let fetched = ready!(Pin::new(this.fetching.get_or_insert_with(fetch)).poll(context));
             this.fetching = None;
-            match fetched.unwrap_or_else(|_| Err(Error::rejected(ErrorCode::ShuttingDown, "the runtime ends"))) {
+            match fetched.unwrap_or_else(|_| {
+                Err(Error::rejected(ErrorCode::ShuttingDown, "the runtime ends"))
+            }) {
                 Ok(jobs) => this.ready = jobs.into(),
                 Err(error) => return Poll::Ready(Some(Err(error))),
             }
@@ -150,12 +154,20 @@ impl Supply {
     /// job stays locked unseen.
     async fn fetch(self, mut open: watch::Receiver<()>) -> Result<Vec<Job>, Error> {
         let room = async {
-            Arc::clone(&self.turn).acquire_owned().await.ok().zip(Arc::clone(&self.places).acquire_owned().await.ok())
+            Arc::clone(&self.turn)
+                .acquire_owned()
+                .await
+                .ok()
+                .zip(Arc::clone(&self.places).acquire_owned().await.ok())
         };
-        let Some((turn, mut places)) = unless_closed(&mut open, room).await.flatten() else { return Ok(Vec::new()) };
+        let Some((turn, mut places)) = unless_closed(&mut open, room).await.flatten() else {
+            return Ok(Vec::new());
+        };
         let mut waits = None;
         let taken = loop {
-            if let Ok(more) = Arc::clone(&self.places).try_acquire_many_owned(self.places.available_permits() as u32) {
+            if let Ok(more) = Arc::clone(&self.places)
+                .try_acquire_many_owned(self.places.available_permits() as u32)
+            {
                 places.merge(more);
             }
             let taken = self.queue.take_now(places.num_permits() as u32).await?;
@@ -175,13 +187,21 @@ impl Supply {
         let jobs = taken.into_iter().filter_map(|taken| {
             let permits = (places.split(1)?, turn.take_if(|_| self.isolates && taken.is_last));
             self.keeper.hold(&taken);
-            Some(Job { taken, keeper: Arc::clone(&self.keeper), otherwise: Some(Verdict::GiveBack), _permits: permits })
+            Some(Job {
+                taken,
+                keeper: Arc::clone(&self.keeper),
+                otherwise: Some(Verdict::GiveBack),
+                _permits: permits,
+            })
         });
         Ok(jobs.collect())
     }
 }
 
-async fn unless_closed<T>(open: &mut watch::Receiver<()>, wait: impl Future<Output = T>) -> Option<T> {
+async fn unless_closed<T>(
+    open: &mut watch::Receiver<()>,
+    wait: impl Future<Output = T>,
+) -> Option<T> {
     tokio::select! {
         biased;
         _ = open.changed() => None,

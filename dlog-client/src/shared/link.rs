@@ -11,7 +11,9 @@ use crate::error::Error;
 use crate::group::reader::{COMMIT_EVERY, lost, own_name};
 use dlog_core::{ErrorCode, MonotonicTime};
 use dlog_protocol::services;
-use dlog_protocol::v1::{CommitPositionsRequest, GroupMembership, GroupPosition, HeartbeatRequest, HeartbeatResponse};
+use dlog_protocol::v1::{
+    CommitPositionsRequest, GroupMembership, GroupPosition, HeartbeatRequest, HeartbeatResponse,
+};
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -53,10 +55,22 @@ fn removed() -> Error {
 }
 
 impl Link {
-    pub(super) fn new(client: Client, group: String, topics: Vec<String>, news: mpsc::Sender<()>) -> Link {
+    pub(super) fn new(
+        client: Client,
+        group: String,
+        topics: Vec<String>,
+        news: mpsc::Sender<()>,
+    ) -> Link {
         let member = format!("{:016x}{:016x}", random_seed(), random_seed());
-        let request = HeartbeatRequest { group, member, client: own_name(), topics, ..HeartbeatRequest::default() };
-        let (member, committing, commit_now, beat_now, failure, after_heartbeat) = Default::default();
+        let request = HeartbeatRequest {
+            group,
+            member,
+            client: own_name(),
+            topics,
+            ..HeartbeatRequest::default()
+        };
+        let (member, committing, commit_now, beat_now, failure, after_heartbeat) =
+            Default::default();
         Link {
             client,
             request,
@@ -101,7 +115,11 @@ impl Link {
                     _ = timeout(COMMIT_EVERY, self.commit_now.notified()) => {}
                 }
                 match self.commit().await {
-                    Err(error) if !error.is_retryable() && error.code() != ErrorCode::GroupInUse => return Err(error),
+                    Err(error)
+                        if !error.is_retryable() && error.code() != ErrorCode::GroupInUse =>
+                    {
+                        return Err(error);
+                    }
                     // The next round commits again, or the member joins again.
                     _ => {}
                 }
@@ -128,7 +146,9 @@ impl Link {
             // The session counts from a call's first attempt, so a call has time for few nodes.
             match self.beat(Deadline::after(2 * ATTEMPT)).await {
                 Ok(interval) => (pause, answered) = (interval, Instant::now()),
-                Err(error) if error.is_retryable() && answered.elapsed() < patience => pause = RETRY_AFTER,
+                Err(error) if error.is_retryable() && answered.elapsed() < patience => {
+                    pause = RETRY_AFTER
+                }
                 Err(error) => return error,
             }
             self.after_heartbeat.get().inspect(|Hook(hook)| hook());
@@ -140,18 +160,26 @@ impl Link {
     /// Sends one heartbeat, and returns the pause before the next.
     async fn beat(&self, deadline: Deadline) -> Result<Duration, Error> {
         let mut request = self.request.clone();
-        let Some(sent) = self.member().heartbeat(self.now(), &mut request) else { return Ok(RETRY_AFTER) };
+        let Some(sent) = self.member().heartbeat(self.now(), &mut request) else {
+            return Ok(RETRY_AFTER);
+        };
         match self.call(request, deadline).await {
             Ok(answer) => {
                 self.member().answered(sent, &answer);
                 Ok(Duration::from_millis(answer.interval_ms.into()))
             }
-            Err(error) if error.code() == ErrorCode::GroupInUse && self.member().refused(sent) => Ok(RETRY_AFTER),
+            Err(error) if error.code() == ErrorCode::GroupInUse && self.member().refused(sent) => {
+                Ok(RETRY_AFTER)
+            }
             Err(error) => Err(error.of_read()),
         }
     }
 
-    async fn call(&self, request: HeartbeatRequest, deadline: Deadline) -> Result<HeartbeatResponse, Error> {
+    async fn call(
+        &self,
+        request: HeartbeatRequest,
+        deadline: Deadline,
+    ) -> Result<HeartbeatResponse, Error> {
         let call = |connection: Connection, within| {
             let request = self.client.timed_request(request.clone(), within);
             async move { services::members_client(connection.channel).heartbeat(request).await }
@@ -166,7 +194,10 @@ impl Link {
         // One call for each topic, since a deleted one fails the whole call.
         for partitions in by_topic(&Vec::from_iter(offsets.keys().cloned())) {
             let request = self.commit_request(sent, partitions, &offsets);
-            let Err(error) = self.client.commit_positions(request, self.client.deadline()).await else { continue };
+            let Err(error) = self.client.commit_positions(request, self.client.deadline()).await
+            else {
+                continue;
+            };
             match error.code() {
                 ErrorCode::UnknownTopic => continue,
                 ErrorCode::GroupInUse => _ = self.member().refused(sent),
@@ -181,7 +212,11 @@ impl Link {
     }
 
     /// Adds offsets to a transaction.
-    pub(super) async fn stage(&self, transaction: &mut Transaction<'_>, offsets: &Offsets) -> Result<(), Error> {
+    pub(super) async fn stage(
+        &self,
+        transaction: &mut Transaction<'_>,
+        offsets: &Offsets,
+    ) -> Result<(), Error> {
         // A start that is committed later would replace them.
         self.commit().await?;
         let (sent, _) = self.member().commit(self.now()).ok_or_else(removed)?;
@@ -194,7 +229,12 @@ impl Link {
         Ok(())
     }
 
-    fn commit_request(&self, sent: Sent, partitions: &[TopicPartition], offsets: &Offsets) -> CommitPositionsRequest {
+    fn commit_request(
+        &self,
+        sent: Sent,
+        partitions: &[TopicPartition],
+        offsets: &Offsets,
+    ) -> CommitPositionsRequest {
         let position = |of: &TopicPartition| GroupPosition {
             topic: of.topic.to_string(),
             partition: of.partition,
@@ -203,7 +243,10 @@ impl Link {
         };
         CommitPositionsRequest {
             group: self.request.group.clone(),
-            membership: Some(GroupMembership { member: self.request.member.clone(), generation: sent.epoch }),
+            membership: Some(GroupMembership {
+                member: self.request.member.clone(),
+                generation: sent.epoch,
+            }),
             positions: partitions.iter().map(position).collect(),
             topic_ids: partitions.iter().map(|of| (of.topic.to_string(), of.topic_id.0)).collect(),
         }

@@ -83,7 +83,11 @@ pub(super) fn by_topic(partitions: &[TopicPartition]) -> impl Iterator<Item = &[
 pub(super) fn message(partitions: &[TopicPartition]) -> TopicPartitions {
     let topic = partitions[0].topic.to_string();
     let topic_id = partitions[0].topic_id.0;
-    TopicPartitions { topic, topic_id, partitions: partitions.iter().map(|it| it.partition).collect() }
+    TopicPartitions {
+        topic,
+        topic_id,
+        partitions: partitions.iter().map(|it| it.partition).collect(),
+    }
 }
 
 impl Member {
@@ -94,7 +98,11 @@ impl Member {
     }
 
     /// Completes a heartbeat that has the member's names and topics.
-    pub fn heartbeat(&mut self, now: MonotonicTime, request: &mut HeartbeatRequest) -> Option<Sent> {
+    pub fn heartbeat(
+        &mut self,
+        now: MonotonicTime,
+        request: &mut HeartbeatRequest,
+    ) -> Option<Sent> {
         let sent = self.send(now)?;
         self.sequence += 1;
         let owned = by_topic(&Vec::from_iter(self.owned.keys().cloned())).map(message).collect();
@@ -118,7 +126,11 @@ impl Member {
         for of in &answer.assigned {
             let topic_id = TopicId(of.topic_id);
             let topic = Arc::<str>::from(of.topic.as_str());
-            let one = |&partition: &u32| TopicPartition { topic_id, partition, topic: Arc::clone(&topic) };
+            let one = |&partition: &u32| TopicPartition {
+                topic_id,
+                partition,
+                topic: Arc::clone(&topic),
+            };
             given.extend(of.partitions.iter().map(one));
         }
         self.owned.retain(|partition, owned| {
@@ -132,7 +144,9 @@ impl Member {
             }
             is_kept || owned.has_started()
         });
-        self.owned.extend(given.into_iter().map(|new| (new, Owned { stage: Stage::Granted, uncommitted: None })));
+        self.owned.extend(
+            given.into_iter().map(|new| (new, Owned { stage: Stage::Granted, uncommitted: None })),
+        );
     }
 
     /// Handles `group_in_use`. Returns `false` if that was the answer to a join, so that another won't help.
@@ -150,9 +164,11 @@ impl Member {
     }
 
     fn lose(&mut self) {
-        let started = std::mem::take(&mut self.owned).into_iter().filter(|(_, owned)| owned.has_started());
+        let started =
+            std::mem::take(&mut self.owned).into_iter().filter(|(_, owned)| owned.has_started());
         self.lost = Some(started.map(|(partition, _)| partition).collect());
-        (self.epoch, self.expires, self.is_complete, self.losses) = (JOINS, None, false, self.losses + 1);
+        (self.epoch, self.expires, self.is_complete, self.losses) =
+            (JOINS, None, false, self.losses + 1);
     }
 
     /// The consumer must ask before each record.
@@ -178,7 +194,9 @@ impl Member {
     fn advance(&mut self, from: Stage, to: Stage) -> Vec<TopicPartition> {
         let mut moved = Vec::new();
         // After a rewind, a start such as "latest" must be committed before it is looked up again.
-        let is_ready = |owned: &Owned| owned.stage == from && (from != Stage::Granted || owned.uncommitted.is_none());
+        let is_ready = |owned: &Owned| {
+            owned.stage == from && (from != Stage::Granted || owned.uncommitted.is_none())
+        };
         for (partition, owned) in self.owned.iter_mut().filter(|(_, owned)| is_ready(owned)) {
             owned.stage = to;
             moved.push(partition.clone());
@@ -211,7 +229,9 @@ impl Member {
 
     /// As [`Member::release`], for one partition.
     pub(super) fn release_one(&mut self, partition: &TopicPartition) {
-        if let Some(owned) = self.owned.get_mut(partition).filter(|owned| owned.stage == Stage::Finishing) {
+        if let Some(owned) =
+            self.owned.get_mut(partition).filter(|owned| owned.stage == Stage::Finishing)
+        {
             owned.stage = Stage::Releasing;
         }
     }
@@ -231,14 +251,22 @@ impl Member {
     /// What to commit, which may be nothing; `None` if the membership is lost.
     pub fn commit(&mut self, now: MonotonicTime) -> Option<(Sent, Offsets)> {
         let sent = self.send(now)?;
-        Some((sent, self.owned.iter().filter_map(|(it, owned)| Some((it.clone(), owned.uncommitted?))).collect()))
+        Some((
+            sent,
+            self.owned
+                .iter()
+                .filter_map(|(it, owned)| Some((it.clone(), owned.uncommitted?)))
+                .collect(),
+        ))
     }
 
     /// Returns whether a partition is released, so that a heartbeat should follow at once.
     pub fn committed(&mut self, sent: Sent, offsets: &Offsets) -> bool {
         let before = self.owned.len();
         self.owned.retain(|partition, owned| {
-            owned.uncommitted.take_if(|next| sent.losses == self.losses && offsets.get(partition) == Some(next));
+            owned
+                .uncommitted
+                .take_if(|next| sent.losses == self.losses && offsets.get(partition) == Some(next));
             owned.stage != Stage::Releasing || owned.uncommitted.is_some()
         });
         self.owned.len() < before
@@ -271,7 +299,13 @@ mod tests {
 
     fn answer(grants: bool) -> HeartbeatResponse {
         let assigned = Vec::from_iter(grants.then(|| message(&[partition()])));
-        HeartbeatResponse { epoch: 3, assigned, complete: true, interval_ms: 500, session_ms: 10_000 }
+        HeartbeatResponse {
+            epoch: 3,
+            assigned,
+            complete: true,
+            interval_ms: 500,
+            session_ms: 10_000,
+        }
     }
 
     /// Returns whether the heartbeat named the partition as owned.
@@ -291,7 +325,9 @@ mod tests {
     fn reading() -> Member {
         let mut member = Member::default();
         let grant = grant(&mut member);
-        assert!(!member.is_settled() && member.start(grant, &partition(), None) && member.is_settled());
+        assert!(
+            !member.is_settled() && member.start(grant, &partition(), None) && member.is_settled()
+        );
         member
     }
 
@@ -326,9 +362,14 @@ mod tests {
     fn a_start_from_an_earlier_grant_is_not_used() {
         let mut member = Member::default();
         let first = grant(&mut member);
-        assert!(beat(&mut member, false) && !beat(&mut member, false), "it is released without the program");
+        assert!(
+            beat(&mut member, false) && !beat(&mut member, false),
+            "it is released without the program"
+        );
         let second = grant(&mut member);
-        assert!(!member.start(first, &partition(), None) && member.start(second, &partition(), None));
+        assert!(
+            !member.start(first, &partition(), None) && member.start(second, &partition(), None)
+        );
     }
 
     #[test]
@@ -336,7 +377,9 @@ mod tests {
         let (mut member, mut request) = (reading(), HeartbeatRequest::default());
         let late = member.heartbeat(at(9), &mut request).expect("a member");
         assert_eq!(member.next_change(at(9)), None);
-        assert!(member.commit(at(10)).is_none() && member.heartbeat(at(10), &mut request).is_none());
+        assert!(
+            member.commit(at(10)).is_none() && member.heartbeat(at(10), &mut request).is_none()
+        );
         member.answered(late, &answer(true));
         assert_eq!(member.next_change(at(10)), Some(Change::Lost(vec![partition()])));
         assert_eq!(member.next_change(at(10)), None);

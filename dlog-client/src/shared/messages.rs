@@ -25,7 +25,9 @@ impl SharedConsumer {
         }
         self.release_revoked();
         let refusal = match (&self.next_commit, self.read.is_empty()) {
-            (Some(_), _) => Some("a transactional consumer has no `messages`; use `next` and `commit_in`"),
+            (Some(_), _) => {
+                Some("a transactional consumer has no `messages`; use `next` and `commit_in`")
+            }
             (None, false) => Some("call `mark_done` before `messages`"),
             (None, true) => None,
         };
@@ -56,7 +58,11 @@ impl Commits for Link {
 }
 
 impl Source for SharedConsumer {
-    fn poll_message(&mut self, ledger: &mut Ledger, context: &mut Context<'_>) -> Poll<Result<Option<Message>, Error>> {
+    fn poll_message(
+        &mut self,
+        ledger: &mut Ledger,
+        context: &mut Context<'_>,
+    ) -> Poll<Result<Option<Message>, Error>> {
         while self.news.poll_recv(context).is_ready() {}
         loop {
             if let Some(error) = self.link.failure.get() {
@@ -84,7 +90,11 @@ impl Source for SharedConsumer {
                         let Some(message) = ledger.admit(read) else { continue };
                         return Poll::Ready(Ok(Some(message)));
                     } else {
-                        return if self.is_at_end() { Poll::Ready(Ok(None)) } else { Poll::Pending };
+                        return if self.is_at_end() {
+                            Poll::Ready(Ok(None))
+                        } else {
+                            Poll::Pending
+                        };
                     }
                 }
             }

@@ -32,15 +32,33 @@ pub struct SharedOptions {
 impl SharedOptions {
     /// Options that follow these topics.
     pub fn new(topics: impl IntoIterator<Item = impl Into<String>>) -> SharedOptions {
-        let ConsumerOptions { from, prefer_rack, read, on_gap, timeout, .. } = ConsumerOptions::new("");
+        let ConsumerOptions { from, prefer_rack, read, on_gap, timeout, .. } =
+            ConsumerOptions::new("");
         let topics = topics.into_iter().map(Into::into).collect();
-        SharedOptions { topics, from, follow: true, prefer_rack, read, on_gap, timeout, transactional: false }
+        SharedOptions {
+            topics,
+            from,
+            follow: true,
+            prefer_rack,
+            read,
+            on_gap,
+            timeout,
+            transactional: false,
+        }
     }
 
     /// The options of a topic's readers.
     pub(super) fn of_topic(&self, topic: &str) -> ConsumerOptions {
         let SharedOptions { from, follow, read, on_gap, timeout, .. } = *self;
         let prefer_rack = self.prefer_rack.clone();
-        ConsumerOptions { from, follow, prefer_rack, read, on_gap, timeout, ..ConsumerOptions::new(topic) }
+        ConsumerOptions {
+            from,
+            follow,
+            prefer_rack,
+            read,
+            on_gap,
+            timeout,
+            ..ConsumerOptions::new(topic)
+        }
     }
 }

@@ -59,7 +59,19 @@ impl Readers {
         let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
         let ahead = Arc::new(Semaphore::new(PARTITIONS_AHEAD));
         let (decryption, warnings, current, running, started, paused) = Default::default();
-        Readers { client, options, decryption, warnings, ahead, sender, chunks, current, running, started, paused }
+        Readers {
+            client,
+            options,
+            decryption,
+            warnings,
+            ahead,
+            sender,
+            chunks,
+            current,
+            running,
+            started,
+            paused,
+        }
     }
 
     pub(super) fn has_started(&self) -> bool {
@@ -67,8 +79,11 @@ impl Readers {
     }
 
     pub(super) fn start(&mut self, Beginning { partition, topic, range, .. }: Beginning) {
-        let mut opener = self.decryption.clone().map(|keys| Box::new(Opener::new(keys, &partition.topic)));
-        opener.iter_mut().for_each(|opener| opener.goes_on_at(partition.partition, range.position.next));
+        let mut opener =
+            self.decryption.clone().map(|keys| Box::new(Opener::new(keys, &partition.topic)));
+        opener
+            .iter_mut()
+            .for_each(|opener| opener.goes_on_at(partition.partition, range.position.next));
         self.run(Running { partition, topic, range, opener, task: None });
     }
 
@@ -84,8 +99,11 @@ impl Readers {
             return;
         }
         self.paused.remove(partition);
-        let stopped = self.running.iter().find(|(_, it)| it.task.is_none() && it.partition == *partition);
-        if let Some(running) = stopped.map(|(number, _)| *number).and_then(|number| self.running.remove(&number)) {
+        let stopped =
+            self.running.iter().find(|(_, it)| it.task.is_none() && it.partition == *partition);
+        if let Some(running) =
+            stopped.map(|(number, _)| *number).and_then(|number| self.running.remove(&number))
+        {
             self.run(running);
         }
     }
@@ -102,17 +120,21 @@ impl Readers {
         let chunks = self.sender.clone();
         let task = tokio::spawn(async move {
             let end = loop {
-                let mut reader = Reader::new(client.clone(), topic.clone(), index, range, None, options.clone());
+                let mut reader =
+                    Reader::new(client.clone(), topic.clone(), index, range, None, options.clone());
                 reader.number = number;
                 match reader.read(&ahead, &chunks).await {
                     // One partition without a leader must not end the member.
-                    Err(error) if options.follow && error.is_retryable() => range.position = reader.position,
+                    Err(error) if options.follow && error.is_retryable() => {
+                        range.position = reader.position
+                    }
                     // The coordinator revokes the partitions of a deleted topic.
                     Err(error) if error.code() == ErrorCode::UnknownTopic => break Ok(()),
                     end => break end,
                 }
             };
-            let _ = chunks.send(Ok(Chunk { reader: number, end: Some(end), ..Chunk::default() })).await;
+            let _ =
+                chunks.send(Ok(Chunk { reader: number, end: Some(end), ..Chunk::default() })).await;
         });
         self.running.insert(number, Running { task: Some(Task(task)), ..running });
     }
@@ -136,7 +158,9 @@ impl Readers {
 
     fn next_of_chunk(&mut self) -> Result<Option<Read>, Error> {
         let chunk = &mut self.current;
-        let Some(Running { partition, range, opener, task, .. }) = self.running.get_mut(&chunk.reader) else {
+        let Some(Running { partition, range, opener, task, .. }) =
+            self.running.get_mut(&chunk.reader)
+        else {
             return Ok(None);
         };
         if !chunk.records.is_empty() && self.paused.contains(partition) {

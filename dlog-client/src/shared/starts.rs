@@ -47,26 +47,44 @@ impl Starts {
     pub(super) async fn find(&self, partitions: &[TopicPartition]) -> Result<Found, Error> {
         let deadline = Deadline::after(self.options.timeout);
         let id = partitions[0].topic_id;
-        let FetchPositionsResponse { positions, unstable } = self.fetch(partitions, deadline).await?;
-        let starts = BTreeMap::from_iter(positions.iter().map(|at| (at.partition, Offset(at.offset))));
+        let FetchPositionsResponse { positions, unstable } =
+            self.fetch(partitions, deadline).await?;
+        let starts =
+            BTreeMap::from_iter(positions.iter().map(|at| (at.partition, Offset(at.offset))));
         let topic = self.topic_of(&partitions[0], deadline).await?;
         let from = |of: &TopicPartition| match self.existing.get(&id) {
             Some(count) if of.partition < *count => self.options.from,
             _ => self.options.from.in_added_partition(),
         };
-        let stable = Vec::from_iter(partitions.iter().filter(|of| !unstable.contains(&of.partition)));
+        let stable =
+            Vec::from_iter(partitions.iter().filter(|of| !unstable.contains(&of.partition)));
         let mut found = Found::default();
         for alike in stable.chunk_by(|one, next| from(one) == from(next)) {
-            let options = ConsumerOptions { from: from(alike[0]), ..ConsumerOptions::clone(&self.options) };
+            let options =
+                ConsumerOptions { from: from(alike[0]), ..ConsumerOptions::clone(&self.options) };
             let indexes = Vec::from_iter(alike.iter().map(|of| PartitionIndex(of.partition)));
-            let wanted = Wanted { partitions: &indexes, starts: &starts, ends: None, options: &options };
-            let ranges = range::find(&self.client, &topic, wanted, None, deadline, &mut found.warnings).await?;
+            let wanted =
+                Wanted { partitions: &indexes, starts: &starts, ends: None, options: &options };
+            let ranges =
+                range::find(&self.client, &topic, wanted, None, deadline, &mut found.warnings)
+                    .await?;
             found.beginnings.extend(alike.iter().zip(ranges).map(|(partition, range)| {
-                let to_commit = (!starts.contains_key(&partition.partition)).then_some(range.position.next);
+                let to_commit =
+                    (!starts.contains_key(&partition.partition)).then_some(range.position.next);
                 if to_commit.is_some() && !starts.is_empty() {
-                    found.warnings.extend(skipped(&topic, partition.partition, options.from, range.position.next));
+                    found.warnings.extend(skipped(
+                        &topic,
+                        partition.partition,
+                        options.from,
+                        range.position.next,
+                    ));
                 }
-                Beginning { partition: (*partition).clone(), topic: Arc::clone(&topic), range, to_commit }
+                Beginning {
+                    partition: (*partition).clone(),
+                    topic: Arc::clone(&topic),
+                    range,
+                    to_commit,
+                }
             }));
         }
         Ok(found)
@@ -89,20 +107,39 @@ impl Starts {
         Ok(Beginning { partition: partition.clone(), topic, range, to_commit: None })
     }
 
-    async fn topic_of(&self, partition: &TopicPartition, deadline: Deadline) -> Result<Arc<Topic>, Error> {
-        let topic = self.client.refresh(&topic_name(&partition.topic)?, false, Instant::now(), deadline).await?;
+    async fn topic_of(
+        &self,
+        partition: &TopicPartition,
+        deadline: Deadline,
+    ) -> Result<Arc<Topic>, Error> {
+        let topic = self
+            .client
+            .refresh(&topic_name(&partition.topic)?, false, Instant::now(), deadline)
+            .await?;
         if topic.id != partition.topic_id {
-            return Err(Error::rejected(ErrorCode::UnknownTopic, format!("topic {} was created again", topic.name)));
+            return Err(Error::rejected(
+                ErrorCode::UnknownTopic,
+                format!("topic {} was created again", topic.name),
+            ));
         }
         Ok(topic)
     }
 
-    async fn fetch(&self, partitions: &[TopicPartition], deadline: Deadline) -> Result<FetchPositionsResponse, Error> {
-        let request = FetchPositionsRequest { group: self.group.clone(), partitions: Some(message(partitions)) };
+    async fn fetch(
+        &self,
+        partitions: &[TopicPartition],
+        deadline: Deadline,
+    ) -> Result<FetchPositionsResponse, Error> {
+        let request = FetchPositionsRequest {
+            group: self.group.clone(),
+            partitions: Some(message(partitions)),
+        };
         let call = |connection: Connection, within| {
             let request = self.client.timed_request(request.clone(), within);
             async move { services::members_client(connection.channel).fetch_positions(request).await }
         };
-        self.client.any_node(0, "fetching the group's positions", deadline, Retry::Always, call).await
+        self.client
+            .any_node(0, "fetching the group's positions", deadline, Retry::Always, call)
+            .await
     }
 }

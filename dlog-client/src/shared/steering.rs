@@ -15,12 +15,16 @@ impl SharedConsumer {
     /// [`OnGap`](crate::OnGap) says; `invalid_argument` if the consumer is transactional; `timeout`.
     pub async fn seek(&mut self, partition: &TopicPartition, to: Start) -> Result<Offset, Error> {
         if self.next_commit.is_some() {
-            return Err(Error::rejected(ErrorCode::InvalidArgument, "a transactional consumer can only `rewind`"));
+            return Err(Error::rejected(
+                ErrorCode::InvalidArgument,
+                "a transactional consumer can only `rewind`",
+            ));
         }
         let beginning = self.starts.at(partition, to, &mut self.readers.warnings).await?;
         let next = beginning.range.position.next;
         if !self.link.member().moves_to(partition, next) {
-            let text = format!("this member doesn't read {}/{}", partition.topic, partition.partition);
+            let text =
+                format!("this member doesn't read {}/{}", partition.topic, partition.partition);
             return Err(Error::rejected(ErrorCode::GroupInUse, text));
         }
         self.read.remove(partition);

@@ -29,11 +29,16 @@ impl SharedConsumer {
     /// `invalid_argument` without [`SharedOptions::transactional`](super::SharedOptions::transactional).
     pub async fn commit_in(&mut self, mut transaction: Transaction<'_>) -> Result<(), Error> {
         let Some(next) = &mut self.next_commit else {
-            return Err(Error::rejected(ErrorCode::InvalidArgument, "`commit_in` needs the option `transactional`"));
+            return Err(Error::rejected(
+                ErrorCode::InvalidArgument,
+                "`commit_in` needs the option `transactional`",
+            ));
         };
         // If this future is dropped, the next commit must not skip these records.
         let staged = if std::mem::replace(&mut next.must_abort, true) {
-            Err(lost("the transaction is aborted, since the member has lost partitions or a commit was cancelled"))
+            Err(lost(
+                "the transaction is aborted, since the member has lost partitions or a commit was cancelled",
+            ))
         } else {
             next.passed.extend(self.read.clone());
             self.link.stage(&mut transaction, &next.passed).await

@@ -11,8 +11,8 @@ use crate::{Admin, Client, Error};
 use bytes::Bytes;
 use dlog_core::table::Condition;
 use dlog_core::{
-    BatchBuilder, Codec, ErrorCode, Offset, Outcome, PartitionIndex, ProducerSequence, Record, Stage, TimestampMs,
-    TopicId,
+    BatchBuilder, Codec, ErrorCode, Offset, Outcome, PartitionIndex, ProducerSequence, Record,
+    Stage, TimestampMs, TopicId,
 };
 use dlog_protocol::{services, v1};
 use std::collections::BTreeMap;
@@ -104,29 +104,41 @@ impl Client {
         let deadline = self.deadline();
         let now = crate::producer::now();
         let place = (topic.id, partition);
-        records.iter_mut().filter(|it| it.timestamp == TimestampMs::NONE).for_each(|it| it.timestamp = now);
+        records
+            .iter_mut()
+            .filter(|it| it.timestamp == TimestampMs::NONE)
+            .for_each(|it| it.timestamp = now);
         let mut idle = self.sequences().idle().get_mut(&place).and_then(Vec::pop);
         loop {
             let mut sequence = match idle.take() {
                 Some(sequence) => sequence,
                 None => {
-                    let (id, _) = self.admin().allocate_within(1, deadline).await.map_err(Error::of_read)?;
+                    let (id, _) =
+                        self.admin().allocate_within(1, deadline).await.map_err(Error::of_read)?;
                     ProducerSequence { id, epoch: 0, base_sequence: 0 }
                 }
             };
             let mut builder = BatchBuilder::new(Codec::None);
             builder.set_producer(Some(sequence));
-            let batch = records.iter().try_for_each(|record| builder.push(record)).and_then(|()| builder.build());
+            let batch = records
+                .iter()
+                .try_for_each(|record| builder.push(record))
+                .and_then(|()| builder.build());
             let batch = batch.map_err(|error| error.to_detail(Stage::Client))?;
-            let (result, was_retried) = match self.send_if(topic, partition, condition, batch, deadline).await {
-                // The partition has forgotten the idle producer.
-                Err(error) if (error.code(), error.outcome()) == (ErrorCode::UnknownProducerId, Outcome::Rejected) => {
-                    continue;
-                }
-                answer => answer?,
-            };
+            let (result, was_retried) =
+                match self.send_if(topic, partition, condition, batch, deadline).await {
+                    // The partition has forgotten the idle producer.
+                    Err(error)
+                        if (error.code(), error.outcome())
+                            == (ErrorCode::UnknownProducerId, Outcome::Rejected) =>
+                    {
+                        continue;
+                    }
+                    answer => answer?,
+                };
             if result.is_ok() {
-                sequence.base_sequence = ProducerSequence::advance(sequence.base_sequence, records.len() as u32);
+                sequence.base_sequence =
+                    ProducerSequence::advance(sequence.base_sequence, records.len() as u32);
             }
             // An attempt that may still arrive must not share its sequence number with another write.
             if !was_retried {
@@ -147,18 +159,30 @@ impl Client {
     ) -> Result<(Result<Offset, Conflict>, bool), Error> {
         let topic_selector = selector(topic);
         let batch = Some(batch);
-        let write =
-            v1::ProduceOnceRequest { topic: topic_selector, partition: Some(partition), batch, ..Default::default() };
+        let write = v1::ProduceOnceRequest {
+            topic: topic_selector,
+            partition: Some(partition),
+            batch,
+            ..Default::default()
+        };
         let call = |connection: Connection, within, earlier| {
             let write = Some(write.clone());
             let condition = Some(condition.into());
             let is_retry = earlier == Outcome::Unknown;
-            let request = self
-                .timed_request(v1::AppendIfRequest { write, condition, is_retry, timeout_ms: wait_ms(within) }, within);
-            async move { Ok(services::kv_client(connection.channel).append_if(request).await?.map(|it| (it, is_retry))) }
+            let request = self.timed_request(
+                v1::AppendIfRequest { write, condition, is_retry, timeout_ms: wait_ms(within) },
+                within,
+            );
+            async move {
+                Ok(services::kv_client(connection.channel)
+                    .append_if(request)
+                    .await?
+                    .map(|it| (it, is_retry)))
+            }
         };
         let target = (PartitionIndex(partition), Target::Decider);
-        let (answer, is_retry) = self.ask_partition(topic, target, "writing to", deadline, call).await?;
+        let (answer, is_retry) =
+            self.ask_partition(topic, target, "writing to", deadline, call).await?;
         let conflict = Conflict { revision: answer.revision.map(Offset), end: Offset(answer.end) };
         Ok((answer.appended.map(|appended| Offset(appended.base_offset)).ok_or(conflict), is_retry))
     }

@@ -51,9 +51,18 @@ pub struct Listing {
 impl Table {
     /// Lists entries. Nothing is read before the first call of [`Listing::next`].
     pub fn list(&self, options: ListOptions) -> Listing {
-        let due = (0..self.partitions()).map(|partition| (partition, options.after.clone())).collect();
+        let due =
+            (0..self.partitions()).map(|partition| (partition, options.after.clone())).collect();
         let (entries, misplaced, reading, has_stream_failed) = Default::default();
-        Listing { table: self.clone(), options, due, entries, misplaced, reading, has_stream_failed }
+        Listing {
+            table: self.clone(),
+            options,
+            due,
+            entries,
+            misplaced,
+            reading,
+            has_stream_failed,
+        }
     }
 
     pub(super) async fn page(
@@ -107,15 +116,20 @@ impl Listing {
                 self.reading.spawn(async move { table.page(partition, &options, after).await });
             }
             let page = ready!(self.reading.poll_join_next(context)).and_then(Result::ok);
-            let mut page = page.ok_or_else(|| Error::rejected(ErrorCode::Unavailable, "the runtime has ended"))??;
+            let mut page = page.ok_or_else(|| {
+                Error::rejected(ErrorCode::Unavailable, "the runtime has ended")
+            })??;
             self.due.pop();
             self.misplaced += u64::from(page.misplaced);
             for entry in page.entries.into_iter().rev() {
-                self.entries.insert(entry.key.clone(), (Entry::new(partition, entry), page.next.take()));
+                self.entries
+                    .insert(entry.key.clone(), (Entry::new(partition, entry), page.next.take()));
             }
             self.due.extend(page.next.map(|after| (partition, after)));
         }
-        let Some((_, (entry, next))) = self.entries.pop_first() else { return Poll::Ready(Ok(None)) };
+        let Some((_, (entry, next))) = self.entries.pop_first() else {
+            return Poll::Ready(Ok(None));
+        };
         self.due.extend(next.map(|after| (entry.partition, after)));
         self.options.limit = self.options.limit.map(|limit| limit - 1);
         Poll::Ready(Ok(Some(entry)))

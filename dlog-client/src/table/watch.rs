@@ -106,7 +106,8 @@ impl Table {
             );
         }
         followers.spawn(follower::keep_layout(table, sender));
-        let position = Bookmark { is_of_all: true, topic: Some(self.topic.id), ..Bookmark::default() };
+        let position =
+            Bookmark { is_of_all: true, topic: Some(self.topic.id), ..Bookmark::default() };
         Ok(Watch {
             updates,
             position,
@@ -127,16 +128,24 @@ impl Table {
             WatchFrom::Cursor(Cursor(cursor)) => Some(cursor),
         };
         if cursor.is_some_and(|cursor| cursor.topic.is_some_and(|id| id != self.topic.id)) {
-            let text = format!("the cursor is of another table, or of an earlier {name}; watch from a snapshot");
+            let text = format!(
+                "the cursor is of another table, or of an earlier {name}; watch from a snapshot"
+            );
             return Err(Error::rejected(ErrorCode::UnknownTopic, text));
         }
-        let ends =
-            self.client.leader_offsets(&self.topic, &partitions, OffsetsQuery::default(), self.client.deadline());
+        let ends = self.client.leader_offsets(
+            &self.topic,
+            &partitions,
+            OffsetsQuery::default(),
+            self.client.deadline(),
+        );
         let starts = ends.await?.into_iter().map(|marks| {
-            let next = cursor.map_or(Some(&marks.high_watermark), |cursor| cursor.offsets.get(&marks.partition));
+            let next = cursor
+                .map_or(Some(&marks.high_watermark), |cursor| cursor.offsets.get(&marks.partition));
             let next = next.filter(|next| **next <= marks.uncommitted_end);
-            let next =
-                next.ok_or_else(|| invalid(format!("the cursor has no valid offset for {name}/{}", marks.partition)))?;
+            let next = next.ok_or_else(|| {
+                invalid(format!("the cursor has no valid offset for {name}/{}", marks.partition))
+            })?;
             Ok(Some(Coverage {
                 indexed_to: Offset(*next),
                 complete_at: Offset(marks.high_watermark),
@@ -162,12 +171,15 @@ impl Watch {
             self.turn = None;
             self.failure.clone().map_or(Ok(()), Err)?;
             let ended = || Error::rejected(ErrorCode::Unavailable, "the watch's runtime has ended");
-            let (partition, update) = ready!(self.updates.poll_recv(context)).unwrap_or_else(|| (0, Err(ended())));
-            let Update { event, next, turn } = update.inspect_err(|error| self.failure = Some(error.clone()))?;
+            let (partition, update) =
+                ready!(self.updates.poll_recv(context)).unwrap_or_else(|| (0, Err(ended())));
+            let Update { event, next, turn } =
+                update.inspect_err(|error| self.failure = Some(error.clone()))?;
             self.turn = turn;
             self.position.offsets.insert(partition, next.0);
             match event {
-                Some(Event::Synced) if !self.unsynced.remove(&partition) || !self.unsynced.is_empty() => {}
+                Some(Event::Synced)
+                    if !self.unsynced.remove(&partition) || !self.unsynced.is_empty() => {}
                 Some(event) => {
                     self.unsynced.extend((event == Event::Reset(partition)).then_some(partition));
                     return Poll::Ready(Ok(event));

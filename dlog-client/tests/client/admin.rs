@@ -31,16 +31,22 @@ async fn a_dead_server_in_the_list_does_no_harm() {
 #[tokio::test]
 async fn a_dead_server_does_not_hide_why_the_others_refuse() {
     let fake = Fake::start(1, 1).await;
-    let refusal = to_status(&ErrorDetail::rejected(ErrorCode::DiskFull, Stage::Service, "the fake says so"));
+    let refusal =
+        to_status(&ErrorDetail::rejected(ErrorCode::DiskFull, Stage::Service, "the fake says so"));
     fake.state().create_answers = vec![Err(refusal.clone()); 1000];
     fake.state().id_refusals.insert(1, refusal);
     let options = ClientOptions::new([dead_address(), fake.addresses().remove(0)]);
-    let client = Client::connect(options.with_timeout(Duration::from_secs(3))).await.expect("the second answers");
+    let client = Client::connect(options.with_timeout(Duration::from_secs(3)))
+        .await
+        .expect("the second answers");
     let admin = client.admin();
     let (created, ids) = tokio::join!(admin.create_topic(new_topic()), client.next_ids(1));
     for error in [created.expect_err("the disk is full"), ids.expect_err("the disk is full")] {
         let cause = std::error::Error::source(&error).expect("a cause").to_string();
-        assert!(error.code() == ErrorCode::Timeout && cause.contains("disk_full"), "{error}: {cause}");
+        assert!(
+            error.code() == ErrorCode::Timeout && cause.contains("disk_full"),
+            "{error}: {cause}"
+        );
     }
 }
 
@@ -67,7 +73,8 @@ async fn another_cluster_is_refused() {
 async fn an_unknown_topic_is_said_to_be_unknown() {
     let fake = Fake::start(2, 1).await;
     let admin = fake.client().await.admin();
-    let error = admin.offsets("nothing", &[], OffsetsQuery::default()).await.expect_err("there is none");
+    let error =
+        admin.offsets("nothing", &[], OffsetsQuery::default()).await.expect_err("there is none");
     assert_eq!((error.code(), error.outcome()), (ErrorCode::UnknownTopic, Outcome::Rejected));
     assert_eq!(
         admin.offsets("a/b", &[], OffsetsQuery::default()).await.expect_err("no name").code(),
@@ -82,9 +89,12 @@ async fn offsets_come_from_the_leader() {
     let admin = fake.client().await.admin();
     fake.elect(Some(2));
     fake.state().claimed_leader = Some(1);
-    let offsets =
-        admin.offsets(TOPIC, &[], OffsetsQuery { last_records: Some(1), at: None }).await.expect("redirected");
-    let found: Vec<_> = offsets.iter().map(|o| (o.partition, o.high_watermark, o.last_records_offset)).collect();
+    let offsets = admin
+        .offsets(TOPIC, &[], OffsetsQuery { last_records: Some(1), at: None })
+        .await
+        .expect("redirected");
+    let found: Vec<_> =
+        offsets.iter().map(|o| (o.partition, o.high_watermark, o.last_records_offset)).collect();
     assert_eq!(found, [(0, 0, Some(0)), (1, 2, Some(1))]);
 }
 
@@ -113,7 +123,13 @@ async fn a_delete_that_was_done_by_an_earlier_try_is_done() {
 #[tokio::test]
 async fn a_node_that_can_not_finish_an_upgrade_is_too_old() {
     let fake = Fake::start(1, 1).await;
-    let error = fake.client().await.admin().finish_upgrade(true).await.expect_err("it doesn't know the call");
+    let error = fake
+        .client()
+        .await
+        .admin()
+        .finish_upgrade(true)
+        .await
+        .expect_err("it doesn't know the call");
     assert_eq!((error.code(), error.outcome()), (ErrorCode::UnsafeRefused, Outcome::Rejected));
 }
 

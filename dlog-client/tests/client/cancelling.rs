@@ -2,7 +2,9 @@
 //! producer.
 
 use crate::fake::{Action, Fake, TOPIC, text};
-use dlog_client::{ConsumerOptions, Delivery, ErrorCode, Outcome, Producer, ProducerOptions, Record, TimestampMs};
+use dlog_client::{
+    ConsumerOptions, Delivery, ErrorCode, Outcome, Producer, ProducerOptions, Record, TimestampMs,
+};
 use std::future::Future;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
@@ -22,7 +24,12 @@ fn large(number: usize) -> Record {
 
 fn options() -> ProducerOptions {
     let timeout = Duration::from_secs(20);
-    ProducerOptions { timeout, in_flight_bytes: ROOM, batch_bytes: 4 * 1024, ..ProducerOptions::default() }
+    ProducerOptions {
+        timeout,
+        in_flight_bytes: ROOM,
+        batch_bytes: 4 * 1024,
+        ..ProducerOptions::default()
+    }
 }
 
 /// A producer whose leader doesn't answer until another leads.
@@ -40,14 +47,19 @@ fn poll_once<F: Future>(future: F) -> Poll<F::Output> {
 async fn fill(producer: &Producer) -> Vec<Delivery> {
     // The topic's metadata are not waited for below.
     let mut deliveries = vec![producer.send(TOPIC, Some(0), large(0)).await.expect("room")];
-    while let Poll::Ready(sent) = poll_once(producer.send(TOPIC, Some(0), large(deliveries.len()))) {
+    while let Poll::Ready(sent) = poll_once(producer.send(TOPIC, Some(0), large(deliveries.len())))
+    {
         deliveries.push(sent.expect("room"));
     }
     deliveries
 }
 
 fn numbers(fake: &Fake) -> Vec<usize> {
-    fake.state().logs[0].values().iter().map(|value| value.trim().parse().expect("a number")).collect()
+    fake.state().logs[0]
+        .values()
+        .iter()
+        .map(|value| value.trim().parse().expect("a number"))
+        .collect()
 }
 
 #[tokio::test]
@@ -134,8 +146,10 @@ async fn no_room_in_time_is_a_rejection_that_says_so() {
 async fn a_next_that_is_dropped_loses_nothing() {
     let fake = Fake::start(1, 1).await;
     let client = fake.client().await;
-    let mut consumer =
-        client.consumer(ConsumerOptions { follow: true, ..ConsumerOptions::new(TOPIC) }).await.expect("there");
+    let mut consumer = client
+        .consumer(ConsumerOptions { follow: true, ..ConsumerOptions::new(TOPIC) })
+        .await
+        .expect("there");
     for number in 0..50 {
         assert!(poll_once(consumer.next()).is_pending(), "nothing is there yet");
         let value = number.to_string();

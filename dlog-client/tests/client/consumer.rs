@@ -40,7 +40,10 @@ async fn reads_to_the_high_watermark_of_the_start() {
     let mut records = read(&mut consumer).await.expect("read");
     records.sort();
     let expected = [(0, 0, "a"), (0, 1, "b"), (0, 2, "c"), (1, 0, "z")];
-    assert_eq!(records, expected.map(|(partition, offset, value)| (partition, offset, value.to_owned())));
+    assert_eq!(
+        records,
+        expected.map(|(partition, offset, value)| (partition, offset, value.to_owned()))
+    );
 }
 
 #[tokio::test]
@@ -49,7 +52,11 @@ async fn begins_and_ends_inside_batches() {
     fake.fill(0, &["0", "1", "2", "3"]);
     fake.fill(0, &["4", "5"]);
     let client = fake.client().await;
-    let part = ConsumerOptions { from: Start::Offset(Offset(1)), to: Some(End::Offset(Offset(5))), ..options() };
+    let part = ConsumerOptions {
+        from: Start::Offset(Offset(1)),
+        to: Some(End::Offset(Offset(5))),
+        ..options()
+    };
     assert_eq!(read_all(&client, part).await.expect("read"), ["1", "2", "3", "4"]);
     let last = ConsumerOptions { from: Start::Last(3), ..options() };
     assert_eq!(read_all(&client, last).await.expect("read"), ["3", "4", "5"]);
@@ -83,7 +90,9 @@ async fn goes_on_after_every_cut() {
 async fn another_replica_serves_if_the_leader_does_not() {
     let fake = Fake::start(2, 1).await;
     fake.fill(0, &["a", "b"]);
-    fake.on_consume(|node, batch| if node == 1 { Err(Status::unavailable("not me")) } else { Ok(batch) });
+    fake.on_consume(
+        |node, batch| if node == 1 { Err(Status::unavailable("not me")) } else { Ok(batch) },
+    );
     let client = fake.client().await;
     assert_eq!(read_all(&client, options()).await.expect("read"), ["a", "b"]);
 }
@@ -108,7 +117,10 @@ async fn damage_is_never_handed_on() {
     let pinned = ConsumerOptions { node: Some("n1".into()), ..options() };
     let mut consumer = client.consumer(pinned).await.expect("there");
     assert_eq!(text(consumer.next().await.expect("one").expect("whole").record.value), "good");
-    assert_eq!(consumer.next().await.expect("one").expect_err("damaged").code(), ErrorCode::CorruptData);
+    assert_eq!(
+        consumer.next().await.expect("one").expect_err("damaged").code(),
+        ErrorCode::CorruptData
+    );
     assert!(consumer.next().await.is_none(), "it ends after an error");
 }
 
@@ -121,7 +133,9 @@ async fn a_malformed_record_ends_the_reader_at_its_offset() {
     let asked = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&asked);
     fake.on_consume(move |_, batch| {
-        let Some(value) = batch.windows(6).position(|window| window == b"target") else { return Ok(batch) };
+        let Some(value) = batch.windows(6).position(|window| window == b"target") else {
+            return Ok(batch);
+        };
         count.fetch_add(1, Ordering::Relaxed);
         let mut bytes = batch.to_vec();
         // The value's length now reaches beyond its record. The checksum is made to match.
@@ -130,9 +144,13 @@ async fn a_malformed_record_ends_the_reader_at_its_offset() {
     });
     let client = fake.client().await;
     for follow in [false, true] {
-        let mut consumer = client.consumer(ConsumerOptions { follow, ..options() }).await.expect("there");
+        let mut consumer =
+            client.consumer(ConsumerOptions { follow, ..options() }).await.expect("there");
         for value in ["first", "second"] {
-            assert_eq!(text(consumer.next().await.expect("one").expect("whole").record.value), value);
+            assert_eq!(
+                text(consumer.next().await.expect("one").expect("whole").record.value),
+                value
+            );
         }
         let error = consumer.next().await.expect("one").expect_err("malformed");
         assert_eq!(error.code(), ErrorCode::InvalidBatch);
@@ -165,8 +183,14 @@ async fn only_a_read_to_the_end_follows_a_compaction() {
         state.has.clear();
     });
     assert_eq!(read(&mut bounded).await.expect("read"), [(0, 1, "kept".into())]);
-    assert_eq!(read(&mut whole).await.expect("read"), [(0, 1, "kept".into()), (0, 2, "replacement".into())]);
-    assert!(whole.take_warnings().is_empty() && fake.state().consumed.iter().all(|(_, input)| input.accepts_gaps));
+    assert_eq!(
+        read(&mut whole).await.expect("read"),
+        [(0, 1, "kept".into()), (0, 2, "replacement".into())]
+    );
+    assert!(
+        whole.take_warnings().is_empty()
+            && fake.state().consumed.iter().all(|(_, input)| input.accepts_gaps)
+    );
 }
 
 #[tokio::test]
@@ -178,7 +202,10 @@ async fn a_batch_with_a_wrong_offset_is_not_taken_for_a_gap() {
     fake.on_consume(move |_, _| Ok(other.clone()));
     let client = fake.client().await;
     let pinned = ConsumerOptions { node: Some("n1".into()), ..options() };
-    assert_eq!(read_all(&client, pinned).await.expect_err("beyond its response").code(), ErrorCode::CorruptData);
+    assert_eq!(
+        read_all(&client, pinned).await.expect_err("beyond its response").code(),
+        ErrorCode::CorruptData
+    );
 }
 
 #[tokio::test]
@@ -222,7 +249,8 @@ async fn what_a_replica_has_not_yet_is_waited_for_within_the_timeout() {
     fake.fill(0, &["a"]);
     let client = fake.client().await;
     let not_yet = || {
-        let detail = ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, "not here yet");
+        let detail =
+            ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, "not here yet");
         Err(status::to_status(&detail))
     };
     let mut refusals = 3;
@@ -234,5 +262,8 @@ async fn what_a_replica_has_not_yet_is_waited_for_within_the_timeout() {
     fake.on_consume(move |_, _| not_yet());
     let short = ConsumerOptions { timeout: Duration::from_millis(400), ..options() };
     let error = read_all(&client, short).await.expect_err("never there");
-    assert_eq!((error.code(), error.outcome()), (ErrorCode::Timeout, dlog_client::Outcome::Rejected));
+    assert_eq!(
+        (error.code(), error.outcome()),
+        (ErrorCode::Timeout, dlog_client::Outcome::Rejected)
+    );
 }

@@ -27,7 +27,10 @@ fn reading() -> ConsumerOptions {
 
 impl Setup {
     async fn new(partitions: usize) -> Setup {
-        Setup { fake: Fake::start(2, partitions).await, key: PrivateKey::generate().expect("a key") }
+        Setup {
+            fake: Fake::start(2, partitions).await,
+            key: PrivateKey::generate().expect("a key"),
+        }
     }
 
     fn encryption(&self) -> Encryption {
@@ -35,12 +38,18 @@ impl Setup {
     }
 
     async fn producer(&self, options: ProducerOptions) -> Producer {
-        self.fake.client().await.encrypting_producer(options, self.encryption()).expect("valid options")
+        self.fake
+            .client()
+            .await
+            .encrypting_producer(options, self.encryption())
+            .expect("valid options")
     }
 
     async fn consumer(&self, options: ConsumerOptions) -> Consumer {
         let consumer = self.fake.client().await.consumer(options).await.expect("the topic exists");
-        consumer.decrypting(Decryption::with([self.key.clone()]).expect("a key")).expect("it gets all")
+        consumer
+            .decrypting(Decryption::with([self.key.clone()]).expect("a key"))
+            .expect("it gets all")
     }
 
     /// Records 0 to 9 of a new data key of partition 0.
@@ -81,7 +90,11 @@ async fn retries_new_epochs_and_reconnects_keep_the_numbers() {
     setup.fake.on_produce(move |_, _| {
         requests += 1;
         match requests {
-            1 => Action::Refuse(ErrorDetail::rejected(ErrorCode::UnknownProducerId, Stage::Admission, "forgotten")),
+            1 => Action::Refuse(ErrorDetail::rejected(
+                ErrorCode::UnknownProducerId,
+                Stage::Admission,
+                "forgotten",
+            )),
             4 => Action::AppendAndCut,
             9 => Action::Cut,
             _ => Action::Serve,
@@ -114,7 +127,8 @@ async fn a_refused_batch_stops_the_producer_and_leaves_no_gap() {
         if requests == 2 { Action::Refuse(refusal) } else { Action::Serve }
     });
     let producer = setup.producer(ProducerOptions { batch_bytes: 1024, ..options() }).await;
-    let sealed = producer.send(TOPIC, None, setup.sealed().remove(0)).await.expect_err("it has an envelope");
+    let sealed =
+        producer.send(TOPIC, None, setup.sealed().remove(0)).await.expect_err("it has an envelope");
     assert_eq!(sealed.code(), ErrorCode::InvalidArgument);
     let all = producer.send_all(TOPIC, (0..100).map(|number| (None, record(number))).collect());
     let results = all.await.expect("queued").await;
@@ -125,7 +139,10 @@ async fn a_refused_batch_stops_the_producer_and_leaves_no_gap() {
 
     let next = setup.producer(options()).await;
     next.send(TOPIC, None, record(written)).await.expect("queued").await.expect("acknowledged");
-    assert_eq!(read(&mut setup.consumer(reading()).await).await, (numbers(0..written as u32 + 1), None));
+    assert_eq!(
+        read(&mut setup.consumer(reading()).await).await,
+        (numbers(0..written as u32 + 1), None)
+    );
 }
 
 #[tokio::test]
@@ -145,18 +162,23 @@ async fn records_without_keys_are_sealed_for_their_partition_even_an_added_one()
 async fn options_that_allow_gaps_are_refused_and_envelopes_count_as_memory() {
     let setup = Setup::new(1).await;
     let client = setup.fake.client().await;
-    for wrong in
-        [ProducerOptions { acks: Acks::Leader, ..options() }, ProducerOptions { idempotent: false, ..options() }]
-    {
+    for wrong in [
+        ProducerOptions { acks: Acks::Leader, ..options() },
+        ProducerOptions { idempotent: false, ..options() },
+    ] {
         let error = client.encrypting_producer(wrong, setup.encryption()).expect_err("refused");
         assert_eq!(error.code(), ErrorCode::InvalidArgument);
     }
     setup.fake.on_produce(|_, _| Action::Ignore);
-    let (plain, encrypting) = (client.producer(options()).expect("valid"), setup.producer(options()).await);
+    let (plain, encrypting) =
+        (client.producer(options()).expect("valid"), setup.producer(options()).await);
     for producer in [&plain, &encrypting] {
         drop(producer.send(TOPIC, None, record(0)).await.expect("queued"));
     }
-    assert_eq!(encrypting.bytes_in_flight() - plain.bytes_in_flight(), 20 + "dlog-envelope".len() + 125);
+    assert_eq!(
+        encrypting.bytes_in_flight() - plain.bytes_in_flight(),
+        20 + "dlog-envelope".len() + 125
+    );
 }
 
 #[tokio::test]
@@ -168,16 +190,24 @@ async fn a_consumer_ends_at_a_bad_record_and_stays_there() {
     let mut consumer = setup.consumer(reading()).await;
     let (values, error) = read(&mut consumer).await;
     let error = error.expect("a record is missing");
-    assert_eq!((values, error.code(), error.detail().name()), (numbers(0..2), ErrorCode::CorruptData, "unverified"));
+    assert_eq!(
+        (values, error.code(), error.detail().name()),
+        (numbers(0..2), ErrorCode::CorruptData, "unverified")
+    );
     let unverified = error.unverified().expect("it says which");
-    assert_eq!((unverified.offset, &unverified.cause), (Offset(2), &Cause::Gap { number: 3, expected: 2 }));
+    assert_eq!(
+        (unverified.offset, &unverified.cause),
+        (Offset(2), &Cause::Gap { number: 3, expected: 2 })
+    );
     assert!(error.to_string().contains("offset 2 of partition 0 of t"), "{error}");
     assert!(error.hint().is_some_and(|hint| hint.contains("--allow-gaps")));
     assert_eq!(consumer.positions()[&0], Offset(2));
 
     let selective = setup.fake.client().await.with_selection(Selection::default().without_values());
     let consumer = selective.consumer(reading()).await.expect("the topic exists");
-    let refused = consumer.decrypting(Decryption::with([setup.key]).expect("a key")).expect_err("it gets no values");
+    let refused = consumer
+        .decrypting(Decryption::with([setup.key]).expect("a key"))
+        .expect_err("it gets no values");
     assert_eq!(refused.code(), ErrorCode::InvalidArgument);
 }
 
@@ -186,7 +216,10 @@ async fn only_a_reader_from_offset_0_needs_the_first_number() {
     let setup = Setup::new(1).await;
     setup.append(&setup.sealed()[1..]);
     let (values, error) = read(&mut setup.consumer(reading()).await).await;
-    assert_eq!((values.len(), error.expect("a gap").unverified().map(|it| it.cause.name())), (0, Some("gap")));
+    assert_eq!(
+        (values.len(), error.expect("a gap").unverified().map(|it| it.cause.name())),
+        (0, Some("gap"))
+    );
     let middle = ConsumerOptions { from: Start::Offset(Offset(4)), ..reading() };
     assert_eq!(read(&mut setup.consumer(middle).await).await, (numbers(5..10), None));
     setup.fake.set(|state| state.log_start = 1);
@@ -198,7 +231,9 @@ async fn a_reader_that_retention_overtakes_goes_on() {
     let setup = Setup::new(1).await;
     let sealed = setup.sealed();
     setup.append(&sealed[..1]);
-    let mut consumer = setup.consumer(ConsumerOptions { follow: true, on_gap: OnGap::Earliest, ..reading() }).await;
+    let mut consumer = setup
+        .consumer(ConsumerOptions { follow: true, on_gap: OnGap::Earliest, ..reading() })
+        .await;
     assert_eq!(text(consumer.next().await.expect("a record").expect("genuine").record.value), "0");
     // The reader's task doesn't run between these two lines.
     setup.append(&sealed[1..]);

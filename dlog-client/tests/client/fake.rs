@@ -141,7 +141,10 @@ impl Fake {
         self.state().produce_rule = Box::new(rule);
     }
 
-    pub fn on_consume(&self, rule: impl FnMut(u32, Bytes) -> Result<Bytes, Status> + Send + 'static) {
+    pub fn on_consume(
+        &self,
+        rule: impl FnMut(u32, Bytes) -> Result<Bytes, Status> + Send + 'static,
+    ) {
         self.state().consume_rule = Box::new(rule);
     }
 
@@ -185,7 +188,9 @@ impl Fake {
         let state = self.state();
         let error = ErrorDetail::rejected(code, Stage::Admission, "the fake says so");
         match state.leader.filter(|_| hint) {
-            Some(leader) => error.with_leader(Some(NodeId(leader)), state.addresses.get(&leader).cloned()),
+            Some(leader) => {
+                error.with_leader(Some(NodeId(leader)), state.addresses.get(&leader).cloned())
+            }
             None => error,
         }
     }

@@ -1,7 +1,9 @@
 //! Where a consumer reads: a preferred rack, one node, and what a linearizable read asks for.
 
 use crate::fake::{Fake, TOPIC, text};
-use dlog_client::{Client, Consumer, ConsumerOptions, Error, ErrorCode, Offset, OnGap, Outcome, ReadLevel, Start};
+use dlog_client::{
+    Client, Consumer, ConsumerOptions, Error, ErrorCode, Offset, OnGap, Outcome, ReadLevel, Start,
+};
 use std::time::Duration;
 use tonic::Status;
 
@@ -18,7 +20,10 @@ fn linearizable() -> ConsumerOptions {
 }
 
 /// Everything up to the consumer's end, and what it warned of.
-async fn read(client: &Client, options: ConsumerOptions) -> Result<(Vec<String>, Vec<String>), Error> {
+async fn read(
+    client: &Client,
+    options: ConsumerOptions,
+) -> Result<(Vec<String>, Vec<String>), Error> {
     let mut consumer = client.consumer(options).await?;
     let mut values = Vec::new();
     while let Some(found) = consumer.next().await {
@@ -42,7 +47,10 @@ async fn the_replica_in_the_rack_is_read_and_not_the_leader() {
     fake.set(|state| state.racks.extend([(1, "a".into()), (2, "b".into()), (3, "c".into())]));
     fake.fill(0, &["x", "y"]);
     let client = fake.client().await;
-    assert_eq!(read(&client, in_rack("b")).await.expect("read"), (vec!["x".into(), "y".into()], vec![]));
+    assert_eq!(
+        read(&client, in_rack("b")).await.expect("read"),
+        (vec!["x".into(), "y".into()], vec![])
+    );
     assert_eq!(consumed(&fake), [2]);
     // The end is the leader's all the same.
     assert_eq!(fake.state().offsets_asked.iter().map(|(node, _)| *node).collect::<Vec<_>>(), [1]);
@@ -69,7 +77,9 @@ async fn a_rack_that_lags_or_fails_is_left_for_another_replica() {
     assert_eq!(read(&client, in_rack("b")).await.expect("read").0, ["x"]);
     assert_eq!(consumed(&fake), [2, 1], "first the rack, then the leader");
 
-    fake.on_consume(|node, batch| if node == 2 { Err(Status::unavailable("going down")) } else { Ok(batch) });
+    fake.on_consume(
+        |node, batch| if node == 2 { Err(Status::unavailable("going down")) } else { Ok(batch) },
+    );
     fake.set(|state| state.has.clear());
     assert_eq!(read(&client, in_rack("b")).await.expect("read").0, ["x"]);
 }
@@ -86,7 +96,8 @@ async fn a_follower_comes_back_to_its_rack() {
         false => Ok(batch),
     });
     let client = fake.client().await;
-    let follow = ConsumerOptions { follow: true, rack_recheck: Duration::from_millis(1), ..in_rack("b") };
+    let follow =
+        ConsumerOptions { follow: true, rack_recheck: Duration::from_millis(1), ..in_rack("b") };
     let mut consumer = client.consumer(follow).await.expect("there");
     assert_eq!(next(&mut consumer).await, "x");
     // The leader's answers go on; one of them finds that it is time to look at the rack again.
@@ -94,7 +105,11 @@ async fn a_follower_comes_back_to_its_rack() {
     fake.fill(0, &["y"]);
     assert_eq!(next(&mut consumer).await, "y");
     assert_eq!(consumed(&fake), [2, 1, 2]);
-    assert_eq!(fake.state().consumed.last().map(|(_, input)| input.from), Some(Offset(1)), "nothing twice");
+    assert_eq!(
+        fake.state().consumed.last().map(|(_, input)| input.from),
+        Some(Offset(1)),
+        "nothing twice"
+    );
 }
 
 #[tokio::test]
@@ -136,7 +151,12 @@ async fn a_linearizable_read_of_one_node_asks_that_node_alone() {
     fake.set(|state| state.has.clear());
     assert_eq!(reading.await.expect("no panic").expect("read").0, ["x", "y"]);
     let state = fake.state();
-    assert!(state.offsets_asked.iter().all(|(node, input)| *node == 2 && input.local && input.linearizable));
+    assert!(
+        state
+            .offsets_asked
+            .iter()
+            .all(|(node, input)| *node == 2 && input.local && input.linearizable)
+    );
     assert!(state.consumed.iter().all(|(node, _)| *node == 2));
 }
 
@@ -164,19 +184,26 @@ async fn a_linearizable_follower_asks_for_it_at_each_new_stream() {
         false => Ok(batch),
     });
     let client = fake.client().await;
-    let mut consumer = client.consumer(ConsumerOptions { follow: true, ..linearizable() }).await.expect("there");
+    let mut consumer =
+        client.consumer(ConsumerOptions { follow: true, ..linearizable() }).await.expect("there");
     assert_eq!(next(&mut consumer).await, "x");
-    let flags: Vec<bool> = fake.state().consumed.iter().map(|(_, input)| input.linearizable).collect();
+    let flags: Vec<bool> =
+        fake.state().consumed.iter().map(|(_, input)| input.linearizable).collect();
     assert_eq!(flags, [true, true]);
     let mut consumer = client.consumer(options()).await.expect("there");
     assert_eq!(next(&mut consumer).await, "x");
-    assert!(!fake.state().consumed.last().expect("one").1.linearizable, "a committed read doesn't ask");
+    assert!(
+        !fake.state().consumed.last().expect("one").1.linearizable,
+        "a committed read doesn't ask"
+    );
 }
 
 /// Retention passes a reader: an error, or a jump that is told.
 #[tokio::test]
 async fn a_gap_in_the_middle_is_an_error_or_told() {
-    for (on_gap, expected) in [(OnGap::Fail, None), (OnGap::Earliest, Some("z")), (OnGap::Latest, Some("later"))] {
+    for (on_gap, expected) in
+        [(OnGap::Fail, None), (OnGap::Earliest, Some("z")), (OnGap::Latest, Some("later"))]
+    {
         let fake = Fake::start(1, 1).await;
         fake.fill(0, &["x"]);
         let client = fake.client().await;
@@ -195,7 +222,10 @@ async fn a_gap_in_the_middle_is_an_error_or_told() {
             continue;
         };
         if on_gap == OnGap::Latest {
-            fake.until(|state| state.consumed.last().is_some_and(|(_, input)| input.from == Offset(3))).await;
+            fake.until(|state| {
+                state.consumed.last().is_some_and(|(_, input)| input.from == Offset(3))
+            })
+            .await;
             fake.fill(0, &["later"]);
         }
         assert_eq!(next(&mut consumer).await, expected);
@@ -212,8 +242,12 @@ async fn a_gap_at_the_start_is_told_too() {
     fake.set(|state| state.log_start = 1);
     let client = fake.client().await;
     let below = ConsumerOptions { from: Start::Offset(Offset(0)), ..options() };
-    assert_eq!(client.consumer(below.clone()).await.expect_err("a gap").code(), ErrorCode::OffsetOutOfRange);
-    let (values, warnings) = read(&client, ConsumerOptions { on_gap: OnGap::Earliest, ..below }).await.expect("read");
+    assert_eq!(
+        client.consumer(below.clone()).await.expect_err("a gap").code(),
+        ErrorCode::OffsetOutOfRange
+    );
+    let (values, warnings) =
+        read(&client, ConsumerOptions { on_gap: OnGap::Earliest, ..below }).await.expect("read");
     assert_eq!((values, warnings.len()), (vec!["y".to_owned()], 1));
 }
 
@@ -227,12 +261,18 @@ async fn a_leader_that_has_just_died_costs_a_part_of_the_timeout() {
     fake.set(|state| state.silent = vec![1]);
     // The client repeats a refused question only if the leader has left it some of the timeout.
     fake.set(|state| state.busy_once = Some(2));
-    let pinned = ConsumerOptions { node: Some("n2".into()), timeout: Duration::from_secs(9), ..options() };
+    let pinned =
+        ConsumerOptions { node: Some("n2".into()), timeout: Duration::from_secs(9), ..options() };
     let (values, warnings) = read(&client, pinned).await.expect("read");
     assert_eq!((values, warnings.len()), (vec!["x".to_owned()], 1));
-    let mut asked = Vec::from_iter(fake.state().offsets_asked.iter().map(|(node, input)| (*node, input.local)));
+    let mut asked =
+        Vec::from_iter(fake.state().offsets_asked.iter().map(|(node, input)| (*node, input.local)));
     asked.dedup();
-    assert_eq!(asked, [(1, false), (2, true)], "first the leader, then the chosen node for its own mark");
+    assert_eq!(
+        asked,
+        [(1, false), (2, true)],
+        "first the leader, then the chosen node for its own mark"
+    );
 }
 
 #[tokio::test]
@@ -240,7 +280,10 @@ async fn a_node_without_the_partition_is_said_to_be_one() {
     let fake = Fake::start(2, 1).await;
     let client = fake.client().await;
     let unknown = ConsumerOptions { node: Some("n7".into()), ..options() };
-    assert_eq!(client.consumer(unknown).await.expect_err("no such node").code(), ErrorCode::UnknownNode);
+    assert_eq!(
+        client.consumer(unknown).await.expect_err("no such node").code(),
+        ErrorCode::UnknownNode
+    );
     fake.set(|state| state.replicas = Some(vec![1]));
     let client = fake.client().await;
     let pinned = ConsumerOptions { node: Some("n2".into()), ..options() };

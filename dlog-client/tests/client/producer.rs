@@ -3,7 +3,8 @@
 use crate::fake::{Action, Fake, TOPIC};
 use bytes::Bytes;
 use dlog_client::{
-    Client, Delivered, Delivery, Error, ErrorCode, Outcome, Producer, ProducerOptions, Record, TimestampMs,
+    Client, Delivered, Delivery, Error, ErrorCode, Outcome, Producer, ProducerOptions, Record,
+    TimestampMs,
 };
 use dlog_core::{BatchHeader, ErrorDetail, Stage};
 use dlog_protocol::ProduceInput;
@@ -23,7 +24,10 @@ async fn producer(fake: &Fake, options: ProducerOptions) -> (Client, Producer) {
     (client, producer)
 }
 
-async fn send(producer: &Producer, values: impl IntoIterator<Item = impl ToString>) -> Vec<Delivery> {
+async fn send(
+    producer: &Producer,
+    values: impl IntoIterator<Item = impl ToString>,
+) -> Vec<Delivery> {
     let mut deliveries = Vec::new();
     for value in values {
         deliveries.push(producer.send(TOPIC, Some(0), record(value)).await.expect("there is room"));
@@ -40,7 +44,11 @@ async fn all(deliveries: Vec<Delivery>) -> Vec<Result<Delivered, Error>> {
 }
 
 /// Every record is where its future says, in the order given, once.
-fn assert_in_order(fake: &Fake, results: &[Result<Delivered, Error>], values: impl IntoIterator<Item = impl ToString>) {
+fn assert_in_order(
+    fake: &Fake,
+    results: &[Result<Delivered, Error>],
+    values: impl IntoIterator<Item = impl ToString>,
+) {
     let values: Vec<String> = values.into_iter().map(|value| value.to_string()).collect();
     assert_eq!(fake.state().logs[0].values(), values);
     for (at, result) in results.iter().enumerate() {
@@ -63,7 +71,8 @@ async fn records_get_partition_and_offset() {
     let (_client, producer) = producer(&fake, options()).await;
     for number in 0..10u64 {
         let keyed = record(number).with_key(&b"abc"[..]);
-        let delivered = producer.send(TOPIC, None, keyed).await.expect("room").await.expect("acked");
+        let delivered =
+            producer.send(TOPIC, None, keyed).await.expect("room").await.expect("acked");
         assert_eq!(delivered.partition, dlog_client::partitioner::partition_for_key(b"abc", 3));
         assert_eq!(delivered.offset.0, number);
     }
@@ -95,7 +104,8 @@ async fn what_queues_meanwhile_is_a_batch() {
     producer.flush().await;
     let results = all(deliveries).await;
     assert_in_order(&fake, &results, 0..50);
-    let sizes: Vec<u32> = fake.state().produced.iter().map(|(_, input)| records_of(input)).collect();
+    let sizes: Vec<u32> =
+        fake.state().produced.iter().map(|(_, input)| records_of(input)).collect();
     assert_eq!(&sizes[..2], [1, 49]);
 }
 
@@ -105,7 +115,8 @@ async fn a_partition_that_was_just_added_can_be_named() {
     let (_client, producer) = producer(&fake, options()).await;
     producer.send(TOPIC, Some(0), record(0)).await.expect("queued").await.expect("acked");
     fake.set(|state| state.logs.push(Default::default()));
-    let delivered = producer.send(TOPIC, Some(1), record(1)).await.expect("queued").await.expect("acked");
+    let delivered =
+        producer.send(TOPIC, Some(1), record(1)).await.expect("queued").await.expect("acked");
     assert_eq!(delivered.partition, 1);
 }
 
@@ -115,13 +126,17 @@ async fn what_is_given_together_goes_together() {
     let fake = Fake::start(1, 3).await;
     let (_client, producer) = producer(&fake, options()).await;
     let to = |partition: u64, number: u64| (Some(partition as u32), record(number));
-    let delivered = producer.send_all(TOPIC, (0..30).map(|number| to(number % 3, number)).collect()).await;
+    let delivered =
+        producer.send_all(TOPIC, (0..30).map(|number| to(number % 3, number)).collect()).await;
     for (number, result) in (0..).zip(delivered.expect("there is room").await) {
         let at = result.expect("acked");
         assert_eq!((u64::from(at.partition), at.offset.0), (number % 3, number / 3));
     }
     assert!(fake.state().produced.iter().all(|(_, input)| records_of(input) == 10));
-    let error = producer.send_all(TOPIC, vec![to(0, 0), to(3, 0)]).await.expect_err("there are three partitions");
+    let error = producer
+        .send_all(TOPIC, vec![to(0, 0), to(3, 0)])
+        .await
+        .expect_err("there are three partitions");
     assert_eq!((error.code(), error.outcome()), (ErrorCode::UnknownPartition, Outcome::Rejected));
     assert!(producer.send_all(TOPIC, Vec::new()).await.expect("nothing to do").await.is_empty());
     let keyed = vec![(None, record("a").with_key(&b"abc"[..])), (None, record("b"))];
@@ -139,10 +154,12 @@ async fn what_is_given_together_goes_together() {
 #[tokio::test]
 async fn a_call_may_be_larger_than_the_room() {
     let fake = Fake::start(1, 1).await;
-    let options = ProducerOptions { in_flight_bytes: 16 * 1024, batch_bytes: 8 * 1024, ..options() };
+    let options =
+        ProducerOptions { in_flight_bytes: 16 * 1024, batch_bytes: 8 * 1024, ..options() };
     let (_client, producer) = producer(&fake, options).await;
     let values: Vec<String> = (0..50).map(|number| format!("{number:01000}")).collect();
-    let sending = producer.send_all(TOPIC, values.iter().map(|value| (Some(0), record(value))).collect());
+    let sending =
+        producer.send_all(TOPIC, values.iter().map(|value| (Some(0), record(value))).collect());
     let deliveries = sending.await.expect("there is room");
     assert_eq!(producer.bytes_in_flight(), 16 * 1024);
     assert_in_order(&fake, &deliveries.await, values);
@@ -168,7 +185,9 @@ async fn without_a_hint_the_metadata_tell() {
     assert_in_order(&fake, &all(send(&producer, [0]).await).await, [0]);
     fake.elect(Some(2));
     fake.on_produce(|node, _| match node {
-        1 => Action::Refuse(ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Admission, "no hint")),
+        1 => {
+            Action::Refuse(ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Admission, "no hint"))
+        }
         _ => Action::Serve,
     });
     let results = all(send(&producer, [1]).await).await;
@@ -205,7 +224,11 @@ async fn order_holds_through_failovers() {
         match count % 7 {
             3 => Action::AppendAndCut,
             5 => Action::Cut,
-            6 => Action::Refuse(ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, "full")),
+            6 => Action::Refuse(ErrorDetail::rejected(
+                ErrorCode::Overloaded,
+                Stage::Admission,
+                "full",
+            )),
             _ => Action::Serve,
         }
     });
@@ -241,7 +264,10 @@ async fn a_deadline_after_sending_is_unknown_and_one_before_is_rejected() {
     };
     let error = all(send(&producer, [0]).await).await.remove(0).expect_err("nobody to send to");
     assert_eq!((error.code(), error.outcome()), (ErrorCode::Timeout, Outcome::Rejected));
-    assert_eq!(std::error::Error::source(&error).map(|cause| cause.to_string().contains("nobody leads")), Some(true));
+    assert_eq!(
+        std::error::Error::source(&error).map(|cause| cause.to_string().contains("nobody leads")),
+        Some(true)
+    );
 }
 
 /// After a batch was given up its sequence has a gap: what follows begins a new epoch and is
@@ -257,7 +283,8 @@ async fn a_batch_given_up_does_not_stop_the_next() {
     assert_eq!(given_up.expect_err("ignored").outcome(), Outcome::Unknown);
     let results = all(send(&producer, ["kept"]).await).await;
     assert_in_order(&fake, &results, ["kept"]);
-    let epochs: Vec<_> = fake.state().produced.iter().map(|(_, input)| header_epoch(input)).collect();
+    let epochs: Vec<_> =
+        fake.state().produced.iter().map(|(_, input)| header_epoch(input)).collect();
     assert_eq!((epochs.first(), epochs.last()), (Some(&0), Some(&1)));
 }
 
@@ -276,7 +303,8 @@ async fn a_gap_left_by_a_failover_begins_a_new_epoch() {
     all(send(&producer, ["b"]).await).await.remove(0).expect("acked, then lost");
     fake.state().logs[0] = kept;
     fake.elect(Some(2));
-    let delivered = all(send(&producer, ["c"]).await).await.remove(0).expect("appended under a new epoch");
+    let delivered =
+        all(send(&producer, ["c"]).await).await.remove(0).expect("appended under a new epoch");
     assert_eq!(delivered.offset.0, 1);
     assert_eq!(fake.state().logs[0].values(), ["a", "c"]);
 }
@@ -285,7 +313,11 @@ async fn a_gap_left_by_a_failover_begins_a_new_epoch() {
 async fn a_refused_batch_fails_alone() {
     let fake = Fake::start(1, 1).await;
     fake.on_produce(|_, input| match input.batch.windows(3).any(|bytes| bytes == b"bad") {
-        true => Action::Refuse(ErrorDetail::rejected(ErrorCode::BatchTooLarge, Stage::Admission, "too large")),
+        true => Action::Refuse(ErrorDetail::rejected(
+            ErrorCode::BatchTooLarge,
+            Stage::Admission,
+            "too large",
+        )),
         false => Action::Serve,
     });
     let (_client, producer) = producer(&fake, options()).await;
@@ -351,7 +383,8 @@ async fn a_silent_leader_is_left_for_the_new_one() {
 #[tokio::test]
 async fn dropping_a_producer_or_a_future_loses_nothing() {
     let fake = Fake::start(1, 1).await;
-    let (_client, producer) = producer(&fake, ProducerOptions { linger: Duration::from_secs(10), ..options() }).await;
+    let (_client, producer) =
+        producer(&fake, ProducerOptions { linger: Duration::from_secs(10), ..options() }).await;
     drop(send(&producer, 0..5).await);
     drop(producer);
     fake.until(|state| state.logs[0].values().len() == 5).await;
@@ -368,6 +401,9 @@ async fn nonsense_options_are_refused() {
         ProducerOptions { in_flight_bytes: 10, ..options() },
     ];
     for options in wrong {
-        assert_eq!(client.producer(options).expect_err("refused").code(), ErrorCode::InvalidArgument);
+        assert_eq!(
+            client.producer(options).expect_err("refused").code(),
+            ErrorCode::InvalidArgument
+        );
     }
 }

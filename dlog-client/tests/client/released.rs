@@ -4,9 +4,10 @@
 
 use bytes::Bytes;
 use dlog_client::{
-    Acks, Admin, Client, ClientOptions, ClusterId, Codec, ConsumedRecord, Consumer, ConsumerOptions, Delivered,
-    Deliveries, Delivery, End, Error, ErrorCode, Header, NewTopic, Offset, OffsetsQuery, OnGap, Outcome, Producer,
-    ProducerOptions, ReadLevel, Record, Stage, Start, TimestampMs, histogram, partitioner, v1,
+    Acks, Admin, Client, ClientOptions, ClusterId, Codec, ConsumedRecord, Consumer,
+    ConsumerOptions, Delivered, Deliveries, Delivery, End, Error, ErrorCode, Header, NewTopic,
+    Offset, OffsetsQuery, OnGap, Outcome, Producer, ProducerOptions, ReadLevel, Record, Stage,
+    Start, TimestampMs, histogram, partitioner, v1,
 };
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};
@@ -72,8 +73,14 @@ fn options(cluster_id: ClusterId) -> (ClientOptions, ProducerOptions, ConsumerOp
         timeout: wait,
     };
     let config = BTreeMap::from([("retention.ms".to_owned(), "1".to_owned())]);
-    let topic =
-        NewTopic { name: "t".to_owned(), partitions: 1, replicas: 1, config, if_not_exists: true, dry_run: true };
+    let topic = NewTopic {
+        name: "t".to_owned(),
+        partitions: 1,
+        replicas: 1,
+        config,
+        if_not_exists: true,
+        dry_run: true,
+    };
     (client, producer, consumer, topic)
 }
 
@@ -98,7 +105,8 @@ async fn admin(admin: Admin, topic: NewTopic) -> Result<(), Error> {
     let _: v1::TransferLeadershipResponse = admin.transfer_leadership("t", 0, "n1", true).await?;
     let _: Vec<v1::TopicDescription> = admin.list_partitions(Some("t")).await?;
     let _: v1::ChangeNodeResponse = admin.change_node("n1", v1::NodeChange::Drain, true).await?;
-    let _: v1::MovePartitionResponse = admin.move_partition("t", 0, &["n1".to_owned()], true).await?;
+    let _: v1::MovePartitionResponse =
+        admin.move_partition("t", 0, &["n1".to_owned()], true).await?;
     let _: v1::PlacementResponse = admin.placement().await?;
     Ok(())
 }
@@ -110,7 +118,9 @@ async fn program(cluster_id: ClusterId) -> Result<(), Error> {
     admin(client.admin(), topic).await?;
 
     let producer: Producer = client.producer(producer_options)?;
-    let record = Record::new(TimestampMs(1), "value").with_key("key").with_header("name", Some(Bytes::new()));
+    let record = Record::new(TimestampMs(1), "value")
+        .with_key("key")
+        .with_header("name", Some(Bytes::new()));
     let delivery: Delivery = producer.send("t", None, record.clone()).await?;
     let Delivered { partition, offset } = delivery.await?;
     let deliveries: Deliveries = producer.send_all("t", vec![(Some(partition), record)]).await?;
@@ -131,15 +141,30 @@ async fn program(cluster_id: ClusterId) -> Result<(), Error> {
 }
 
 /// Every variant, and nothing else.
-fn variants(from: Start, to: End, gap: OnGap, read: ReadLevel, acks: Acks, codec: Codec, outcome: Outcome) {
+fn variants(
+    from: Start,
+    to: End,
+    gap: OnGap,
+    read: ReadLevel,
+    acks: Acks,
+    codec: Codec,
+    outcome: Outcome,
+) {
     match from {
-        Start::Earliest | Start::Latest | Start::Offset(Offset(_)) | Start::Last(_) | Start::Time(TimestampMs(_)) => {}
+        Start::Earliest
+        | Start::Latest
+        | Start::Offset(Offset(_))
+        | Start::Last(_)
+        | Start::Time(TimestampMs(_)) => {}
     }
     match to {
         End::Offset(Offset(_)) | End::Time(TimestampMs(_)) => {}
     }
     match (gap, read) {
-        (OnGap::Fail | OnGap::Earliest | OnGap::Latest, ReadLevel::Committed | ReadLevel::Linearizable) => {}
+        (
+            OnGap::Fail | OnGap::Earliest | OnGap::Latest,
+            ReadLevel::Committed | ReadLevel::Linearizable,
+        ) => {}
     }
     match (acks, codec) {
         (
@@ -154,20 +179,40 @@ fn variants(from: Start, to: End, gap: OnGap, read: ReadLevel, acks: Acks, codec
 
 fn errors(error: &Error) {
     use ErrorCode as C;
-    let _: (Option<&str>, bool, Option<&'static str>) = (error.node(), error.is_retryable(), error.hint());
+    let _: (Option<&str>, bool, Option<&'static str>) =
+        (error.node(), error.is_retryable(), error.hint());
     let _: Outcome = error.outcome();
     let detail = error.detail();
-    let _: (C, Stage, Outcome, &String) = (detail.code, detail.stage, detail.outcome, &detail.message);
-    let _: (Option<u32>, &Option<String>) = (detail.leader.map(|node| node.0), &detail.leader_address);
+    let _: (C, Stage, Outcome, &String) =
+        (detail.code, detail.stage, detail.outcome, &detail.message);
+    let _: (Option<u32>, &Option<String>) =
+        (detail.leader.map(|node| node.0), &detail.leader_address);
     let _: (Option<u32>, &Option<String>) = (detail.retry_after_ms, &detail.node);
     let _: [Error; 2] = [Error::new(detail.clone()), detail.clone().into()];
     #[allow(unreachable_patterns, reason = "new codes may come: programs must expect them")]
     match error.code() {
-        C::Internal | C::NotLeader | C::NoLeader | C::UnknownTopic | C::UnknownPartition | C::TopicExists => {}
-        C::InvalidTopicName | C::InvalidArgument | C::InvalidBatch | C::BatchTooLarge | C::OffsetOutOfRange => {}
-        C::NotYetAvailable | C::Overloaded | C::OutOfOrderSequence | C::InvalidProducerEpoch | C::UnknownProducerId => {
-        }
-        C::Timeout | C::Unavailable | C::ShuttingDown | C::DiskFull | C::CorruptData | C::UnsafeRefused => {}
+        C::Internal
+        | C::NotLeader
+        | C::NoLeader
+        | C::UnknownTopic
+        | C::UnknownPartition
+        | C::TopicExists => {}
+        C::InvalidTopicName
+        | C::InvalidArgument
+        | C::InvalidBatch
+        | C::BatchTooLarge
+        | C::OffsetOutOfRange => {}
+        C::NotYetAvailable
+        | C::Overloaded
+        | C::OutOfOrderSequence
+        | C::InvalidProducerEpoch
+        | C::UnknownProducerId => {}
+        C::Timeout
+        | C::Unavailable
+        | C::ShuttingDown
+        | C::DiskFull
+        | C::CorruptData
+        | C::UnsafeRefused => {}
         C::WrongCluster | C::Unsupported | C::NotInSync | C::SingleNotAllowed | C::UnknownNode => {}
         _ => {}
     }
@@ -200,14 +245,20 @@ async fn programs_written_for_version_0_1_0_still_compile_and_mean_the_same() {
     let shown = |options: &dyn Debug| format!("{options:?}");
     assert_eq!(shown(&ProducerOptions::default()), shown(&producer));
     let defaults = ConsumerOptions::new("t");
-    assert_eq!((defaults.from, defaults.on_gap, defaults.read), (consumer.from, consumer.on_gap, consumer.read));
+    assert_eq!(
+        (defaults.from, defaults.on_gap, defaults.read),
+        (consumer.from, consumer.on_gap, consumer.read)
+    );
 
     let refused = Client::connect(ClientOptions::new([""; 0])).await.expect_err("no server");
     errors(&refused);
     assert_eq!((refused.code(), refused.stage()), (ErrorCode::InvalidArgument, Stage::Client));
     assert!(ErrorCode::ALL.len() >= 27);
     assert_eq!(ErrorCode::from_number(27), ErrorCode::from_name("unknown_node"));
-    assert_eq!((Stage::ALL.len(), Stage::Bootstrap.number(), Outcome::Unknown.name()), (8, 8, "unknown"));
+    assert_eq!(
+        (Stage::ALL.len(), Stage::Bootstrap.number(), Outcome::Unknown.name()),
+        (8, 8, "unknown")
+    );
 
     assert_eq!((Offset::ZERO.plus(3).since(Offset(1)), TimestampMs::NONE), (2, TimestampMs(-1)));
     assert!(Record::new(TimestampMs::NONE, "v").check().is_ok());
@@ -216,9 +267,15 @@ async fn programs_written_for_version_0_1_0_still_compile_and_mean_the_same() {
         packed.clear();
         codec.compress(b"bytes", &mut packed).expect("it fits");
         assert_eq!(codec.decompress(&packed, 5).expect("its own"), b"bytes");
-        assert_eq!((Codec::from_number(codec.number()), codec.name().parse()), (Some(codec), Ok(codec)));
+        assert_eq!(
+            (Codec::from_number(codec.number()), codec.name().parse()),
+            (Some(codec), Ok(codec))
+        );
     }
-    assert_eq!(partitioner::partition_for_key(b"key", 7), (partitioner::murmur2(b"key") & 0x7fff_ffff) % 7);
+    assert_eq!(
+        partitioner::partition_for_key(b"key", 7),
+        (partitioner::murmur2(b"key") & 0x7fff_ffff) % 7
+    );
     let counts = v1::Histogram { bounds_us: vec![1, 2], counts: vec![0, 5], max_us: 2 };
     let since = histogram::between(&v1::Histogram::default(), &counts);
     assert_eq!(histogram::quantile_us(&since, 0.5), histogram::quantile_us(&counts, 0.5));

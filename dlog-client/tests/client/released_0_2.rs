@@ -4,8 +4,9 @@
 use crate::released::has;
 use bytes::Bytes;
 use dlog_client::{
-    Acks, Admin, Client, ClientOptions, ConsumedRecord, Consumer, ConsumerOptions, Error, ErrorCode, GroupConsumer,
-    Login, NotAToken, Offset, Producer, ProducerOptions, Security, Token, partitioner, v1,
+    Acks, Admin, Client, ClientOptions, ConsumedRecord, Consumer, ConsumerOptions, Error,
+    ErrorCode, GroupConsumer, Login, NotAToken, Offset, Producer, ProducerOptions, Security, Token,
+    partitioner, v1,
 };
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};
@@ -28,7 +29,8 @@ async fn admin(admin: Admin) -> Result<(), Error> {
         admin.page_of_partitions(Some("t"), v1::ListPartitionsRequest::default()).await?;
     let _: u32 = admin.refresh_topic("t", Duration::ZERO).await?;
     let _: v1::FinishUpgradeResponse = admin.finish_upgrade(true).await?;
-    let _: v1::NodeStatsResponse = admin.node_stats_with("n1", v1::NodeStatsRequest::default()).await?;
+    let _: v1::NodeStatsResponse =
+        admin.node_stats_with("n1", v1::NodeStatsRequest::default()).await?;
     let _: v1::ProduceOnceResponse = admin.append_batch("t", 0u32, Bytes::new()).await?;
     let _: Vec<Bytes> = admin.read_batches("t", 0u32, 0u64..1, 1usize).await?;
     let _: v1::AddPartitionsResponse = admin.add_partitions("t", 2u32, true).await?;
@@ -63,7 +65,8 @@ async fn program(token: Token) -> Result<(), Error> {
     let consumer: Consumer =
         client.consumer_at(ConsumerOptions::new("t"), &BTreeMap::from([(0u32, Offset(1))])).await?;
     let _: BTreeMap<u32, Offset> = consumer.positions();
-    let mut member: GroupConsumer = client.group_consumer("g", ConsumerOptions::new("t")).await?.by_hand();
+    let mut member: GroupConsumer =
+        client.group_consumer("g", ConsumerOptions::new("t")).await?.by_hand();
     let _: Option<Result<ConsumedRecord, Error>> = member.next().await;
     let _: Vec<String> = member.take_warnings();
     member.mark_done();
@@ -78,7 +81,8 @@ fn programs_written_for_version_0_2_0_still_compile_and_mean_the_same() {
     // Never run: it would need a cluster.
     drop(Box::new(program(token.clone())) as Box<dyn Future<Output = _> + Send>);
 
-    let same = Token::from_header(format!("Bearer {}", token.reveal()).as_bytes()).expect("a token");
+    let same =
+        Token::from_header(format!("Bearer {}", token.reveal()).as_bytes()).expect("a token");
     assert!(same.has_hash(&token.hash()) && token.reveal().contains(same.id()));
     let mut headers = tonic::metadata::MetadataMap::new();
     token.attach(&mut headers);
@@ -88,9 +92,16 @@ fn programs_written_for_version_0_2_0_still_compile_and_mean_the_same() {
         other @ (NotAToken::Length(_) | NotAToken::Checksum) => panic!("{other}"),
     }
 
-    let codes =
-        [ErrorCode::UnknownGroup, ErrorCode::GroupInUse, ErrorCode::Unauthenticated, ErrorCode::PermissionDenied];
+    let codes = [
+        ErrorCode::UnknownGroup,
+        ErrorCode::GroupInUse,
+        ErrorCode::Unauthenticated,
+        ErrorCode::PermissionDenied,
+    ];
     assert_eq!(ErrorCode::ALL[27..], codes, "programs match all codes, so there are no new ones");
-    assert_eq!((Acks::All.name(), Acks::from_message(Acks::All.to_message())), ("all", Ok(Acks::All)));
+    assert_eq!(
+        (Acks::All.name(), Acks::from_message(Acks::All.to_message())),
+        ("all", Ok(Acks::All))
+    );
     assert_eq!(partitioner::partition_for_key_by_crc32(b"123456789", 7), 0xcbf4_3926_u32 % 7);
 }

@@ -4,10 +4,12 @@
 use crate::released::has;
 use bytes::Bytes;
 use dlog_client::encryption::Decryption;
-use dlog_client::table::{self, Conflict, Cursor, Entry, If, ListOptions, Listing, Table, Watch, WatchFrom};
+use dlog_client::table::{
+    self, Conflict, Cursor, Entry, If, ListOptions, Listing, Table, Watch, WatchFrom,
+};
 use dlog_client::{
-    Admin, Client, ConsumedRecord, Error, ErrorReason, Event, Header, Offset, OnGap, ReadLevel, Record, SharedConsumer,
-    SharedOptions, Start, TimestampMs, TopicPartition, Transaction, v1,
+    Admin, Client, ConsumedRecord, Error, ErrorReason, Event, Header, Offset, OnGap, ReadLevel,
+    Record, SharedConsumer, SharedOptions, Start, TimestampMs, TopicPartition, Transaction, v1,
 };
 use std::fmt::{Debug, Display};
 use std::str::FromStr;
@@ -29,7 +31,8 @@ fn types() {
 
 async fn admin(admin: Admin) -> Result<(), Error> {
     let _: v1::CheckTierResponse = admin.reset_tier(true).await?;
-    let _: Result<Offset, Conflict> = admin.append_if("t", 0u32, Offset(0), vec![Record::default()]).await?;
+    let _: Result<Offset, Conflict> =
+        admin.append_if("t", 0u32, Offset(0), vec![Record::default()]).await?;
     Ok(())
 }
 
@@ -47,7 +50,8 @@ async fn keys(table: Table) -> Result<(), Error> {
     let revision: Offset = table.delete(String::from("k")).await?;
     let _: Result<Offset, Conflict> = table.put_if("k", "v", If::Revision(revision)).await?;
     let _: Result<Offset, Conflict> = table.delete_if("k", If::Exists).await?;
-    let changed: Result<Offset, Conflict> = table.change(Bytes::new(), Some(Bytes::new()), Some(If::Absent)).await?;
+    let changed: Result<Offset, Conflict> =
+        table.change(Bytes::new(), Some(Bytes::new()), Some(If::Absent)).await?;
     if let Err(Conflict { revision, end, .. }) = changed {
         let _: (Option<Offset>, Offset) = (revision, end);
     }
@@ -56,7 +60,8 @@ async fn keys(table: Table) -> Result<(), Error> {
 
 async fn list_and_watch(table: Table) -> Result<(), Error> {
     let mut options = ListOptions::default();
-    (options.prefix, options.after, options.limit, options.values) = (Bytes::new(), Bytes::new(), Some(1u64), true);
+    (options.prefix, options.after, options.limit, options.values) =
+        (Bytes::new(), Bytes::new(), Some(1u64), true);
     let mut listing: Listing = table.list(options);
     let _: Option<Entry> = listing.next().await?;
     let _: u64 = listing.misplaced();
@@ -68,7 +73,8 @@ async fn list_and_watch(table: Table) -> Result<(), Error> {
         _ => {}
     }
     let cursor: Option<Cursor> = watch.cursor();
-    let _: Watch = table.watch(Bytes::new(), cursor.map_or(WatchFrom::Latest, WatchFrom::Cursor)).await?;
+    let _: Watch =
+        table.watch(Bytes::new(), cursor.map_or(WatchFrom::Latest, WatchFrom::Cursor)).await?;
     Ok(())
 }
 
@@ -85,8 +91,13 @@ fn event(event: Event) {
     }
 }
 
-async fn share(client: &Client, decryption: Decryption, transaction: Transaction<'_>) -> Result<(), Error> {
-    let consumer: SharedConsumer = client.shared_consumer("g", SharedOptions::new([String::from("t")])).await?;
+async fn share(
+    client: &Client,
+    decryption: Decryption,
+    transaction: Transaction<'_>,
+) -> Result<(), Error> {
+    let consumer: SharedConsumer =
+        client.shared_consumer("g", SharedOptions::new([String::from("t")])).await?;
     let mut consumer: SharedConsumer = consumer.by_hand().decrypting(decryption)?;
     let next: Option<Result<Event, Error>> = consumer.next().await;
     next.transpose()?.into_iter().for_each(event);
@@ -98,7 +109,11 @@ async fn share(client: &Client, decryption: Decryption, transaction: Transaction
     consumer.close().await
 }
 
-async fn program(client: Client, decryption: Decryption, transaction: Transaction<'_>) -> Result<(), Error> {
+async fn program(
+    client: Client,
+    decryption: Decryption,
+    transaction: Transaction<'_>,
+) -> Result<(), Error> {
     let client: Client = client.as_bearer("token")?;
     admin(client.admin()).await?;
     keys(client.table("t").await?).await?;
@@ -114,16 +129,38 @@ fn programs_written_for_version_0_4_0_still_compile_and_mean_the_same() {
         Box::new(program(client, decryption, transaction)) as Box<dyn Future<Output = _> + Send>
     };
 
-    let reasons =
-        [ErrorReason::NotATable, ErrorReason::KeyNotFound, ErrorReason::ConditionFailed, ErrorReason::MirrorTopic];
+    let reasons = [
+        ErrorReason::NotATable,
+        ErrorReason::KeyNotFound,
+        ErrorReason::ConditionFailed,
+        ErrorReason::MirrorTopic,
+    ];
     assert_eq!(ErrorReason::ALL[4..8], reasons);
-    assert_eq!(reasons.map(ErrorReason::name), ["not_a_table", "key_not_found", "condition_failed", "mirror_topic"]);
+    assert_eq!(
+        reasons.map(ErrorReason::name),
+        ["not_a_table", "key_not_found", "condition_failed", "mirror_topic"]
+    );
     assert_eq!(reasons.map(ErrorReason::number), [5u8, 6, 7, 8]);
 
-    let SharedOptions { topics, from, follow, prefer_rack, read, on_gap, timeout, transactional, .. } =
-        SharedOptions::new(["t"]);
-    assert_eq!((topics, from, prefer_rack), (vec!["t".to_owned()], Start::Earliest, None::<String>));
-    assert_eq!((read, on_gap, timeout), (ReadLevel::Committed, OnGap::Fail, Duration::from_secs(10)));
+    let SharedOptions {
+        topics,
+        from,
+        follow,
+        prefer_rack,
+        read,
+        on_gap,
+        timeout,
+        transactional,
+        ..
+    } = SharedOptions::new(["t"]);
+    assert_eq!(
+        (topics, from, prefer_rack),
+        (vec!["t".to_owned()], Start::Earliest, None::<String>)
+    );
+    assert_eq!(
+        (read, on_gap, timeout),
+        (ReadLevel::Committed, OnGap::Fail, Duration::from_secs(10))
+    );
     assert!(follow && !transactional);
 
     let ListOptions { prefix, after, limit, values, .. } = ListOptions::default();
@@ -133,7 +170,10 @@ fn programs_written_for_version_0_4_0_still_compile_and_mean_the_same() {
 #[test]
 fn cursors_that_version_0_4_0_printed_mean_the_same() {
     assert_eq!(WatchFrom::default(), WatchFrom::Snapshot);
-    assert_eq!(["snapshot", "latest"].map(str::parse), [Ok(WatchFrom::Snapshot), Ok(WatchFrom::Latest)]);
+    assert_eq!(
+        ["snapshot", "latest"].map(str::parse),
+        [Ok(WatchFrom::Snapshot), Ok(WatchFrom::Latest)]
+    );
     let printed = "0:12,1:7,*@3";
     let Ok(WatchFrom::Cursor(cursor)) = printed.parse() else { panic!("{printed} is no cursor") };
     assert_eq!(cursor.to_string(), printed);

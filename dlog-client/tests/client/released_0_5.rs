@@ -4,13 +4,14 @@
 use crate::released::has;
 use dlog_client::encryption::{Decryption, Opener};
 use dlog_client::queue::{
-    Job, JobCounts, Queue, QueueDescription, QueuePartition, QueueSettings, Settled, TakenJob, Verdict, Worker,
-    WorkerOptions,
+    Job, JobCounts, Queue, QueueDescription, QueuePartition, QueueSettings, Settled, TakenJob,
+    Verdict, Worker, WorkerOptions,
 };
 use dlog_client::table::{self, Entry, Listing, Watch};
 use dlog_client::{
-    Admin, Bytes, Client, Consumer, Delivered, Error, ErrorReason, GroupConsumer, Isolation, Message, Messages, Offset,
-    Producer, Record, SharedConsumer, Start, TopicId, TopicPartition, Undelivered,
+    Admin, Bytes, Client, Consumer, Delivered, Error, ErrorReason, GroupConsumer, Isolation,
+    Message, Messages, Offset, Producer, Record, SharedConsumer, Start, TopicId, TopicPartition,
+    Undelivered,
 };
 use std::fmt::Debug;
 use std::ops::Deref;
@@ -44,11 +45,14 @@ async fn admin(admin: Admin) -> Result<(), Error> {
     let () = admin.alter_queue("q", &["t"], &settings).await?;
     let () = admin.ensure_queue("q", &["t"], &settings).await?;
     let it: QueueDescription = admin.describe_queue("q").await?;
-    let _: (String, Vec<String>, u32, bool, JobCounts) = (it.queue, it.topics, it.hidden_topics, it.is_full, it.jobs);
+    let _: (String, Vec<String>, u32, bool, JobCounts) =
+        (it.queue, it.topics, it.hidden_topics, it.is_full, it.jobs);
     let _: (Duration, u32, u32, Duration) = (it.lock, it.deliveries, it.max_locked, it.retry_delay);
-    let _: (Option<String>, Isolation, &Vec<QueuePartition>) = (it.dead_letter, it.isolation, &it.partitions);
+    let _: (Option<String>, Isolation, &Vec<QueuePartition>) =
+        (it.dead_letter, it.isolation, &it.partitions);
     for QueuePartition { topic, partition, start, next, jobs, trouble, .. } in it.partitions {
-        let _: (String, u32, Offset, Offset, Option<String>) = (topic, partition, start, next, trouble);
+        let _: (String, u32, Offset, Offset, Option<String>) =
+            (topic, partition, start, next, trouble);
         let JobCounts { ready, locked, delayed, dying, dead, lost, .. } = jobs;
         let _: (Option<u64>, [u64; 5]) = (ready, [locked, delayed, dying, dead, lost]);
     }
@@ -58,12 +62,18 @@ async fn admin(admin: Admin) -> Result<(), Error> {
 async fn queue(queue: Queue) -> Result<(), Error> {
     let _: &str = queue.name();
     let jobs: Vec<TakenJob> = queue.take(1u32, Duration::ZERO).await?;
-    for TakenJob { topic, partition, offset, record, delivery, is_last, lock, receipt, .. } in jobs {
+    for TakenJob { topic, partition, offset, record, delivery, is_last, lock, receipt, .. } in jobs
+    {
         let _: (String, u32, Offset, Record) = (topic, partition, offset, record);
         let _: (u32, bool, Duration, &String) = (delivery, is_last, lock, &receipt);
         let _: Vec<Settled> = queue.settle([(receipt, Verdict::Accept)]).await?;
     }
-    let _ = [Verdict::Release, Verdict::ReleaseAfter(Duration::ZERO), Verdict::Renew, Verdict::GiveBack];
+    let _ = [
+        Verdict::Release,
+        Verdict::ReleaseAfter(Duration::ZERO),
+        Verdict::Renew,
+        Verdict::GiveBack,
+    ];
     let _ = [Verdict::Fail(String::new()), Verdict::Reject(String::new())];
     let mut worker: Worker = queue.worker(WorkerOptions::default().with_jobs(2u32))?;
     while let Some(job) = worker.next().await {
@@ -87,7 +97,8 @@ async fn messages(messages: Messages) -> Result<(), Error> {
     while let Some(message) = messages.next().await {
         let it: Message = message?;
         let _: (Option<&[u8]>, Option<&[u8]>, &Record) = (it.key(), it.value(), it.record());
-        let _: (&str, TopicId, u32, Offset) = (it.topic(), it.topic_id(), it.partition(), it.offset());
+        let _: (&str, TopicId, u32, Offset) =
+            (it.topic(), it.topic_id(), it.partition(), it.offset());
         let () = it.done();
     }
     let _: Vec<String> = messages.take_warnings();
@@ -115,7 +126,8 @@ async fn consumers(
 
 async fn program(producer: Producer, decryption: Decryption) -> Result<(), Error> {
     let client: Client = Client::from_login("app.login").await?.as_user("name", "password")?;
-    let client: Client = client.with_tokens(|| async { Ok::<String, std::io::Error>(String::new()) }).await?;
+    let client: Client =
+        client.with_tokens(|| async { Ok::<String, std::io::Error>(String::new()) }).await?;
     let _: Delivered = producer.write("t", Record::default()).await?;
     if let Err(Undelivered { first, count, .. }) = producer.finish().await {
         let _: (Error, u64) = (first, count);
@@ -130,7 +142,9 @@ fn programs_written_for_version_0_5_0_still_compile_and_mean_the_same() {
     types();
     // These are never called, since they would need a cluster.
     let _ = |producer, decryption| Box::new(program(producer, decryption)) as Task;
-    let _ = |plain, group, shared, partition| Box::new(consumers(plain, group, shared, partition)) as Task;
+    let _ = |plain, group, shared, partition| {
+        Box::new(consumers(plain, group, shared, partition)) as Task
+    };
 
     let reason = ErrorReason::NotAQueue;
     assert_eq!((ErrorReason::ALL[8], reason.name(), reason.number()), (reason, "not_a_queue", 9u8));

@@ -18,9 +18,12 @@ async fn topics(admin: Admin) -> Result<(), Error> {
 
 async fn jobs(admin: Admin) -> Result<(), Error> {
     let _ = [v1::JobState::Locked, v1::JobState::Delayed, v1::JobState::Dying];
-    let v1::ListJobsResponse { jobs, next, hidden, keeps_dead } = admin.list_jobs("q", v1::JobState::Dead).await?;
+    let v1::ListJobsResponse { jobs, next, hidden, keeps_dead } =
+        admin.list_jobs("q", v1::JobState::Dead).await?;
     let _: (Option<v1::JobRange>, u64, bool) = (next, hidden, keeps_dead);
-    for change in [v1::DeadJobsChange::Retry, v1::DeadJobsChange::Discard, v1::DeadJobsChange::Restore] {
+    for change in
+        [v1::DeadJobsChange::Retry, v1::DeadJobsChange::Discard, v1::DeadJobsChange::Restore]
+    {
         let _: u64 = admin.change_dead_jobs("q", change, &jobs).await?;
     }
     for v1::JobRange { topic, topic_id, partition, first, end, deliveries, left_ms } in jobs {
@@ -37,8 +40,10 @@ fn programs_written_for_version_0_6_0_still_compile_and_mean_the_same() {
     let _ = |admin| Box::new(topics(admin)) as Task;
     let _ = |admin| Box::new(jobs(admin)) as Task;
 
-    let added =
-        [(ErrorReason::TieredStorage, "tiered_storage", 10u8), (ErrorReason::InvalidSetting, "invalid_setting", 11)];
+    let added = [
+        (ErrorReason::TieredStorage, "tiered_storage", 10u8),
+        (ErrorReason::InvalidSetting, "invalid_setting", 11),
+    ];
     for (reason, name, number) in added {
         assert_eq!((reason.name(), reason.number()), (name, number));
         assert_eq!(ErrorReason::ALL[usize::from(number) - 1], reason);

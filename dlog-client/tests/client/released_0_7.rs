@@ -12,14 +12,30 @@ fn dead_jobs(queue: QueueDescription) {
 }
 
 fn details(details: v1::QueueDetails) {
-    let v1::QueueDetails { described, dead_waiting, died, oldest_ready_ms, dead_incomplete, letter_topics, .. } =
-        details;
+    let v1::QueueDetails {
+        described,
+        dead_waiting,
+        died,
+        oldest_ready_ms,
+        dead_incomplete,
+        letter_topics,
+        ..
+    } = details;
     let _: (Option<v1::DescribeQueueResponse>, Vec<String>) = (described, letter_topics);
     let _: (u64, u64, Option<u64>, bool) = (dead_waiting, died, oldest_ready_ms, dead_incomplete);
 }
 
 fn letters(listed: v1::ListLettersResponse, changed: v1::ChangeLettersResponse) {
-    let v1::ListLettersResponse { ranges, next, tails, deaths, hidden, tails_are_empty, has_history, .. } = listed;
+    let v1::ListLettersResponse {
+        ranges,
+        next,
+        tails,
+        deaths,
+        hidden,
+        tails_are_empty,
+        has_history,
+        ..
+    } = listed;
     let _: (Option<v1::JobRange>, Vec<v1::JobRange>) = (next, tails);
     let _: (u64, bool, bool) = (hidden, tails_are_empty, has_history);
     for v1::LetterRange { letters, jobs, counted, .. } in ranges {

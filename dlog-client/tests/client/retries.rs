@@ -1,7 +1,9 @@
 //! The metadata cache and the tries within one deadline.
 
 use crate::fake::{Action, Fake, TOPIC};
-use dlog_client::{ClientOptions, ErrorCode, OffsetsQuery, Outcome, ProducerOptions, Record, TimestampMs};
+use dlog_client::{
+    ClientOptions, ErrorCode, OffsetsQuery, Outcome, ProducerOptions, Record, TimestampMs,
+};
 use dlog_core::{ErrorDetail, Offset, Stage};
 use std::time::{Duration, Instant};
 
@@ -27,7 +29,9 @@ async fn one_refresh_serves_all_partitions() {
     // No hint: each partition must find out by itself who leads now.
     fake.elect(Some(2));
     fake.on_produce(|node, _| match node {
-        1 => Action::Refuse(ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Admission, "no hint")),
+        1 => {
+            Action::Refuse(ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Admission, "no hint"))
+        }
         _ => Action::Serve,
     });
     let mut deliveries = Vec::new();
@@ -55,7 +59,11 @@ async fn who_has_lost_the_leader_is_asked_last() {
         let asked = fake.state().topics_asked.len();
         fake.elect(Some(new));
         fake.on_produce(move |node, _| match node == old {
-            true => Action::Refuse(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Admission, "cut off")),
+            true => Action::Refuse(ErrorDetail::rejected(
+                ErrorCode::NoLeader,
+                Stage::Admission,
+                "cut off",
+            )),
             false => Action::Serve,
         });
         producer.send(TOPIC, Some(0), record("b")).await.expect("room").await.expect("acked");
@@ -83,7 +91,10 @@ async fn who_does_not_answer_is_not_asked_who_leads() {
         fake.on_produce(|node, _| if node == 1 { Action::Ignore } else { Action::Serve });
         producer.send(TOPIC, Some(0), record("b")).await.expect("room").await.expect("acked");
         let asked = fake.state().topics_asked[asked..].to_vec();
-        assert!(!asked.is_empty() && !asked.contains(&1), "1 is silent, and these were asked: {asked:?}");
+        assert!(
+            !asked.is_empty() && !asked.contains(&1),
+            "1 is silent, and these were asked: {asked:?}"
+        );
     }
 }
 
@@ -105,8 +116,9 @@ async fn a_hint_makes_metadata_superfluous() {
 async fn a_leader_without_an_address_is_asked_for_again() {
     let fake = Fake::start(2, 1).await;
     let address = fake.state().addresses.insert(2, String::new()).expect("a second node");
-    let client =
-        dlog_client::Client::connect(ClientOptions::new([fake.addresses()[0].clone()])).await.expect("answers");
+    let client = dlog_client::Client::connect(ClientOptions::new([fake.addresses()[0].clone()]))
+        .await
+        .expect("answers");
     let producer = client.producer(producing()).expect("good options");
     producer.send(TOPIC, Some(0), record("a")).await.expect("room").await.expect("acked");
     fake.elect(Some(2));
@@ -127,7 +139,8 @@ async fn a_silent_leader_costs_one_try() {
     let client = fake.client().await;
     fake.set(|state| state.silent = vec![1]);
     let admin = client.admin();
-    let asking = tokio::spawn(async move { admin.offsets(TOPIC, &[], OffsetsQuery::default()).await });
+    let asking =
+        tokio::spawn(async move { admin.offsets(TOPIC, &[], OffsetsQuery::default()).await });
     fake.until(|state| !state.offsets_asked.is_empty()).await;
     fake.elect(Some(2));
     let offsets = asking.await.expect("no panic").expect("the new leader answers");
@@ -142,7 +155,11 @@ async fn all_tries_share_one_deadline() {
     let client = dlog_client::Client::connect(options).await.expect("the fake answers");
     fake.elect(None);
     let began = Instant::now();
-    let error = client.admin().offsets(TOPIC, &[], OffsetsQuery::default()).await.expect_err("nobody leads");
+    let error = client
+        .admin()
+        .offsets(TOPIC, &[], OffsetsQuery::default())
+        .await
+        .expect_err("nobody leads");
     let took = began.elapsed();
     assert_eq!((error.code(), error.outcome()), (ErrorCode::Timeout, Outcome::Rejected));
     assert!(took >= timeout, "given up too early: {took:?}");
@@ -157,11 +174,14 @@ async fn a_retry_is_acked_with_the_first_appends_offset() {
     let fake = Fake::start(2, 1).await;
     fake.fill(0, &["before"]);
     let mut first = true;
-    fake.on_produce(move |_, _| if std::mem::take(&mut first) { Action::AppendAndCut } else { Action::Serve });
+    fake.on_produce(
+        move |_, _| if std::mem::take(&mut first) { Action::AppendAndCut } else { Action::Serve },
+    );
     let producer = fake.client().await.producer(producing()).expect("good options");
     let at = producer.send(TOPIC, Some(0), record("a")).await.expect("room").await.expect("acked");
     assert_eq!(at.offset.0, 1);
-    let after = producer.send(TOPIC, Some(0), record("b")).await.expect("room").await.expect("acked");
+    let after =
+        producer.send(TOPIC, Some(0), record("b")).await.expect("room").await.expect("acked");
     assert_eq!(after.offset.0, 2);
     assert_eq!(fake.state().logs[0].values(), ["before", "a", "b"]);
 }
@@ -171,7 +191,8 @@ async fn a_retry_is_acked_with_the_first_appends_offset() {
 /// very first.
 #[test]
 fn a_producer_outlives_its_runtime() {
-    let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime =
+        || tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let (to_here, started) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         runtime().block_on(async {

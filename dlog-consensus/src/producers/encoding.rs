@@ -110,7 +110,8 @@ impl ProducerTable {
 
     /// Decodes the output of [`ProducerTable::encode`] and checks the invariants.
     pub(crate) fn decode(bytes: &[u8], max: usize) -> Result<ProducerTable, TableError> {
-        let proto = TableProto::decode(bytes).map_err(|error| TableError::Encoding(error.to_string()))?;
+        let proto =
+            TableProto::decode(bytes).map_err(|error| TableError::Encoding(error.to_string()))?;
         if proto.version != TABLE_VERSION {
             return Err(TableError::Version(proto.version));
         }
@@ -121,17 +122,24 @@ impl ProducerTable {
         table.log_start = Offset(proto.log_start);
         table.pushed_out = LogIndex(proto.pushed_out);
         table.compaction = CompactionState::from_protos(proto.finished_pass, proto.open_pass)?;
-        table.transactions = Transactions::from_proto(proto.transactions).map_err(TableError::Transactions)?;
+        table.transactions =
+            Transactions::from_proto(proto.transactions).map_err(TableError::Transactions)?;
         table.tier = TierState::from_proto(proto.tier).map_err(TableError::Tier)?;
-        table.bound =
-            proto.bound.map(SizeLimit::from_proto).transpose().map_err(TableError::SizeLimit)?.unwrap_or_default();
+        table.bound = proto
+            .bound
+            .map(SizeLimit::from_proto)
+            .transpose()
+            .map_err(TableError::SizeLimit)?
+            .unwrap_or_default();
         let mut last_indexes = BTreeSet::new();
         table.producers.reserve_exact(proto.producers.len());
         for encoded in proto.producers {
             let id = encoded.id;
             let producer = decode_producer(encoded).ok_or(TableError::Producer(id))?;
             match table.find(producer.id) {
-                Err(at) if last_indexes.insert(producer.last.index) => table.producers.insert(at, producer),
+                Err(at) if last_indexes.insert(producer.last.index) => {
+                    table.producers.insert(at, producer)
+                }
                 _ => return Err(TableError::Producer(id)),
             }
         }
@@ -151,8 +159,9 @@ fn decode_producer(proto: ProducerProto) -> Option<Producer> {
             base_offset: Offset(batch.base_offset),
             index: LogIndex(batch.index),
         };
-        let rises =
-            batches.last().is_none_or(|last| last.index < known.index && last.last_offset() < known.base_offset);
+        let rises = batches
+            .last()
+            .is_none_or(|last| last.index < known.index && last.last_offset() < known.base_offset);
         if batch.first_sequence < 0 || last_offset > Offset::MAX.0 || !rises {
             return None;
         }

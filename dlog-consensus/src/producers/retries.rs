@@ -29,7 +29,9 @@ impl Retries {
 
     pub(crate) fn note_batch(&mut self, index: LogIndex, timestamp: TimestampMs) {
         match self.spans.back_mut() {
-            Some((first, greatest)) if index.0 < first.0 + SPAN_ENTRIES => *greatest = timestamp.max(*greatest),
+            Some((first, greatest)) if index.0 < first.0 + SPAN_ENTRIES => {
+                *greatest = timestamp.max(*greatest)
+            }
             _ => self.spans.push_back((index, timestamp)),
         }
     }
@@ -47,7 +49,8 @@ impl Retries {
     /// Whether a batch with this first timestamp repeats none up to the entry `forgotten`.
     pub(crate) fn is_new(&self, timestamp: TimestampMs, forgotten: LogIndex) -> bool {
         let mut spans = self.spans.iter().take_while(|(first, _)| *first <= forgotten);
-        self.have_ended(forgotten) || (self.have_ended(self.loaded) && spans.all(|(_, greatest)| *greatest < timestamp))
+        self.have_ended(forgotten)
+            || (self.have_ended(self.loaded) && spans.all(|(_, greatest)| *greatest < timestamp))
     }
 }
 
@@ -59,7 +62,8 @@ mod tests {
     fn a_batch_is_new_if_it_is_later_than_all_that_may_be_repeated() {
         let mut retries = Retries::new(LogIndex(10));
         retries.note_batch(LogIndex(11), TimestampMs(i64::MAX));
-        (12..20_000).for_each(|index| retries.note_batch(LogIndex(index), TimestampMs(index as i64)));
+        (12..20_000)
+            .for_each(|index| retries.note_batch(LogIndex(index), TimestampMs(index as i64)));
         for (ended, forgotten, timestamp, is_new) in [
             (0, 0, 0, true),
             (0, 5, 20_000, false),
@@ -69,7 +73,11 @@ mod tests {
             (5_000, 5_000, 0, true),
         ] {
             retries.end(LogIndex(ended));
-            assert_eq!(retries.is_new(TimestampMs(timestamp), LogIndex(forgotten)), is_new, "{ended} {timestamp}");
+            assert_eq!(
+                retries.is_new(TimestampMs(timestamp), LogIndex(forgotten)),
+                is_new,
+                "{ended} {timestamp}"
+            );
         }
     }
 }

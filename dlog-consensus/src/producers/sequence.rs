@@ -43,7 +43,9 @@ pub(crate) enum SequenceError {
          older than the last {PRODUCER_WINDOW_BATCHES}"
     )]
     OutOfOrder { expected: i32, found: i32 },
-    #[error("a newer instance of this producer has epoch {current}, the batch has {found}; close this producer")]
+    #[error(
+        "a newer instance of this producer has epoch {current}, the batch has {found}; close this producer"
+    )]
     Epoch { current: i16, found: i16 },
     #[error(
         "the partition does not remember this producer, and the batch begins with sequence {found}; use a new epoch \
@@ -57,7 +59,9 @@ impl SequenceError {
     pub(crate) fn follows_gap(self) -> bool {
         match self {
             // Sequences wrap around, so half of them count as later ones.
-            SequenceError::OutOfOrder { expected, found } => (found.wrapping_sub(expected) & i32::MAX) < i32::MAX / 2,
+            SequenceError::OutOfOrder { expected, found } => {
+                (found.wrapping_sub(expected) & i32::MAX) < i32::MAX / 2
+            }
             SequenceError::Unknown { .. } => true,
             SequenceError::Epoch { .. } => false,
         }
@@ -65,25 +69,43 @@ impl SequenceError {
 }
 
 /// Decides whether a batch of `count` records is new, a retry or out of order.
-pub(super) fn decide(known: Option<&Producer>, batch: ProducerSequence, count: u32) -> Result<Decision, SequenceError> {
+pub(super) fn decide(
+    known: Option<&Producer>,
+    batch: ProducerSequence,
+    count: u32,
+) -> Result<Decision, SequenceError> {
     let found = batch.base_sequence;
     if mutants::is(Mutant::SequenceUnchecked) {
         return Ok(Decision::Append);
     }
     let Some(producer) = known else {
-        return if found == 0 { Ok(Decision::Append) } else { Err(SequenceError::Unknown { found }) };
+        return if found == 0 {
+            Ok(Decision::Append)
+        } else {
+            Err(SequenceError::Unknown { found })
+        };
     };
     if batch.epoch < producer.epoch {
         return Err(SequenceError::Epoch { current: producer.epoch, found: batch.epoch });
     }
     if batch.epoch > producer.epoch {
-        return if found == 0 { Ok(Decision::Append) } else { Err(SequenceError::OutOfOrder { expected: 0, found }) };
+        return if found == 0 {
+            Ok(Decision::Append)
+        } else {
+            Err(SequenceError::OutOfOrder { expected: 0, found })
+        };
     }
-    if let Some(original) = producer.batches().rfind(|known| (known.first_sequence, known.count) == (found, count)) {
+    if let Some(original) =
+        producer.batches().rfind(|known| (known.first_sequence, known.count) == (found, count))
+    {
         return Ok(Decision::Duplicate(*original));
     }
     let expected = ProducerSequence::advance(producer.last.last_sequence(), 1);
-    if found == expected { Ok(Decision::Append) } else { Err(SequenceError::OutOfOrder { expected, found }) }
+    if found == expected {
+        Ok(Decision::Append)
+    } else {
+        Err(SequenceError::OutOfOrder { expected, found })
+    }
 }
 
 impl KnownBatch {
@@ -109,17 +131,25 @@ impl Producer {
             let is_full = known.earlier.len() + 1 == PRODUCER_WINDOW_BATCHES;
             known.batches().skip(is_full.into()).copied().collect()
         };
-        let earlier = known.filter(|known| known.epoch == batch.epoch).map(kept).unwrap_or_default();
+        let earlier =
+            known.filter(|known| known.epoch == batch.epoch).map(kept).unwrap_or_default();
         let last = KnownBatch { first_sequence: batch.base_sequence, count, base_offset, index };
         Producer { id: batch.id, epoch: batch.epoch, earlier, last }
     }
 
     /// [`Producer::with`] in place. A full window needs no allocation.
-    pub(super) fn add(&mut self, batch: ProducerSequence, count: u32, base_offset: Offset, index: LogIndex) {
+    pub(super) fn add(
+        &mut self,
+        batch: ProducerSequence,
+        count: u32,
+        base_offset: Offset,
+        index: LogIndex,
+    ) {
         if self.epoch == batch.epoch && self.earlier.len() + 1 == PRODUCER_WINDOW_BATCHES {
             self.earlier.copy_within(1.., 0);
             self.earlier[PRODUCER_WINDOW_BATCHES - 2] = self.last;
-            self.last = KnownBatch { first_sequence: batch.base_sequence, count, base_offset, index };
+            self.last =
+                KnownBatch { first_sequence: batch.base_sequence, count, base_offset, index };
         } else {
             *self = Producer::with(Some(self), batch, count, base_offset, index);
         }

@@ -47,7 +47,9 @@ impl Driver {
     /// last change's index.
     pub(super) fn apply_changes(&mut self, committed: &[Entry]) -> Option<(LogIndex, Membership)> {
         let mut changed = None;
-        for entry in committed.iter().filter(|entry| entry.get_entry_type() == EntryType::EntryConfChangeV2) {
+        for entry in
+            committed.iter().filter(|entry| entry.get_entry_type() == EntryType::EntryConfChangeV2)
+        {
             let index = LogIndex(entry.index);
             let is_new = index > self.as_of || mutants::is(Mutant::ChangesBelowState);
             if is_new && self.apply_change(index, &entry.data) {

@@ -54,7 +54,8 @@ impl Driver {
         let last = self.raw.raft.raft_log.last_index();
         let Some(peer) = self.raw.raft.mut_prs().get_mut(from.0) else { return false };
         // After a broken connection the crate probes, until there is another entry to send.
-        let has_all = peer.state != ProgressState::Snapshot && peer.matched == last && !peer.is_paused();
+        let has_all =
+            peer.state != ProgressState::Snapshot && peer.matched == last && !peer.is_paused();
         if !has_all || peer.pending_request_snapshot != INVALID_INDEX {
             return false;
         }
@@ -80,6 +81,11 @@ impl Driver {
         }
         // Only messages are new, so no `Ready` is needed.
         let messages = std::mem::take(&mut self.raw.raft.msgs);
-        Some(messages.into_iter().filter_map(|message| PeerMessage::from_raft(self.log, message)).collect())
+        Some(
+            messages
+                .into_iter()
+                .filter_map(|message| PeerMessage::from_raft(self.log, message))
+                .collect(),
+        )
     }
 }

@@ -16,13 +16,17 @@ impl Driver {
     /// Whether the newest commit index still has to be sent to followers.
     pub(crate) fn needs_commit_notice(&self) -> bool {
         let raft = &self.raw.raft;
-        self.is_leader() && !raft.should_bcast_commit() && raft.raft_log.committed > self.sent_commit
+        self.is_leader()
+            && !raft.should_bcast_commit()
+            && raft.raft_log.committed > self.sent_commit
     }
 
     /// Takes back the crate's answer to an empty append that has raised the commit index. If the leader
     /// lacks an earlier answer, it sends another append with its next heartbeat, which raises nothing.
     pub(crate) fn drop_answer_to_notice(&mut self) {
-        self.raw.raft.msgs.pop_if(|answer| answer.get_msg_type() == MessageType::MsgAppendResponse && !answer.reject);
+        self.raw.raft.msgs.pop_if(|answer| {
+            answer.get_msg_type() == MessageType::MsgAppendResponse && !answer.reject
+        });
     }
 
     /// Sends the commit index in an append, which is empty if no entries are due.

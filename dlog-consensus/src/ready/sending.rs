@@ -13,11 +13,21 @@ const HELD_MESSAGES_MAX: usize = 1024;
 impl Driver {
     /// Sends each message at once if it may leave early. All others wait until every earlier write
     /// is durable.
-    pub(crate) fn send(&mut self, leads: bool, messages: impl IntoIterator<Item = PeerMessage>, out: &mut Vec<Output>) {
+    pub(crate) fn send(
+        &mut self,
+        leads: bool,
+        messages: impl IntoIterator<Item = PeerMessage>,
+        out: &mut Vec<Output>,
+    ) {
         messages.into_iter().for_each(|message| self.send_one(leads, message, out));
     }
 
-    pub(super) fn send_one(&mut self, leads: bool, mut message: PeerMessage, out: &mut Vec<Output>) {
+    pub(super) fn send_one(
+        &mut self,
+        leads: bool,
+        mut message: PeerMessage,
+        out: &mut Vec<Output>,
+    ) {
         let term_is_durable = self.hard_states == 0;
         let kind = message.kind;
         match kind {
@@ -29,8 +39,10 @@ impl Driver {
             MessageKind::Append if !self.has_use_for(&mut message) => return,
             _ => {}
         }
-        let promises_nothing =
-            matches!(kind, MessageKind::HeartbeatResponse | MessageKind::ReadIndex | MessageKind::SnapshotResponse);
+        let promises_nothing = matches!(
+            kind,
+            MessageKind::HeartbeatResponse | MessageKind::ReadIndex | MessageKind::SnapshotResponse
+        );
         let at_once = term_is_durable && (leads || promises_nothing)
             || mutants::is(Mutant::AnswerBeforeSync) && kind == MessageKind::AppendResponse
             || mutants::is(Mutant::VoteBeforeSync) && kind == MessageKind::RequestVoteResponse
@@ -65,13 +77,17 @@ impl Driver {
 /// Sends a message that has waited for a write. The appends of one sync get a single answer, since
 /// each answer costs the leader a step.
 pub(super) fn release(message: PeerMessage, out: &mut Vec<Output>) {
-    out.pop_if(|last| matches!(last, Output::Send { message: earlier } if replaces(&message, earlier)));
+    out.pop_if(
+        |last| matches!(last, Output::Send { message: earlier } if replaces(&message, earlier)),
+    );
     out.push(Output::Send { message });
 }
 
 /// Whether both accept appends of one leader, and `later` says all that `earlier` does.
 fn replaces(later: &PeerMessage, earlier: &PeerMessage) -> bool {
-    let accepts = |message: &PeerMessage| message.kind == MessageKind::AppendResponse && !message.reject;
-    let has_same_parties = (later.from, later.to, later.term) == (earlier.from, earlier.to, earlier.term);
+    let accepts =
+        |message: &PeerMessage| message.kind == MessageKind::AppendResponse && !message.reject;
+    let has_same_parties =
+        (later.from, later.to, later.term) == (earlier.from, earlier.to, earlier.term);
     accepts(later) && accepts(earlier) && has_same_parties && later.index >= earlier.index
 }

@@ -42,7 +42,12 @@ impl Windows {
         }
         let bytes = message.entries.iter().map(|entry| entry.payload.len()).sum();
         if self.of(message.to).is_none() {
-            self.by_peer.push(Window { peer: message.to, appends: VecDeque::new(), bytes: 0, count_max: None });
+            self.by_peer.push(Window {
+                peer: message.to,
+                appends: VecDeque::new(),
+                bytes: 0,
+                count_max: None,
+            });
         }
         let window = self.of(message.to).expect("it is there now");
         window.appends.push_back((last.index, bytes));
@@ -60,10 +65,18 @@ impl Windows {
 
 impl Window {
     /// Forgets the appends through `answered`, and sets the crate's count for the others.
-    fn fit(&mut self, progress: &mut Progress, answered: LogIndex, bytes_max: usize, append_bytes: usize) {
+    fn fit(
+        &mut self,
+        progress: &mut Progress,
+        answered: LogIndex,
+        bytes_max: usize,
+        append_bytes: usize,
+    ) {
         // In the other states the crate sends one message at a time, and takes earlier ones for lost.
         let is_streaming = progress.state == ProgressState::Replicate;
-        while let Some((_, bytes)) = self.appends.pop_front_if(|(last, _)| *last <= answered || !is_streaming) {
+        while let Some((_, bytes)) =
+            self.appends.pop_front_if(|(last, _)| *last <= answered || !is_streaming)
+        {
             self.bytes -= bytes;
         }
         // With each heartbeat the crate gives up one append of a full window, in case they were lost.
@@ -99,7 +112,9 @@ impl Driver {
         let append_bytes = self.largest_append();
         let mut has_opened = false;
         self.windows.by_peer.retain_mut(|window| {
-            let Some(progress) = self.raw.raft.mut_prs().get_mut(window.peer.0) else { return false };
+            let Some(progress) = self.raw.raft.mut_prs().get_mut(window.peer.0) else {
+                return false;
+            };
             let was_full = progress.ins.full();
             let answered = LogIndex(progress.matched);
             window.fit(progress, answered, bytes_max, append_bytes);

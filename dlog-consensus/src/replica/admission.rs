@@ -18,7 +18,9 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::frame::FRAME_HEADER_BYTES;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::transaction::ProducerEpoch;
-use dlog_core::{FrameKind, LogIndex, MonotonicTime, Offset, ProducerId, RequestId, Term, copy, limits};
+use dlog_core::{
+    FrameKind, LogIndex, MonotonicTime, Offset, ProducerId, RequestId, Term, copy, limits,
+};
 use raft_proto::eraftpb::{Entry, Message, MessageType};
 
 /// The most bytes of entries in one step; a single larger batch is still taken. They become one
@@ -71,34 +73,55 @@ impl Replica {
         let last = self.driver.storage().view.last();
         let next_index = last.index.next();
         let next_offset = last.next_offset;
-        Step { entries: Vec::new(), waiting: Vec::new(), bytes: 0, next_index, next_offset, bound: self.bound() }
+        Step {
+            entries: Vec::new(),
+            waiting: Vec::new(),
+            bytes: 0,
+            next_index,
+            next_offset,
+            bound: self.bound(),
+        }
     }
 
-    pub(super) fn propose_all(&mut self, now: MonotonicTime, proposals: Vec<Proposal>, out: &mut Vec<Output>) {
+    pub(super) fn propose_all(
+        &mut self,
+        now: MonotonicTime,
+        proposals: Vec<Proposal>,
+        out: &mut Vec<Output>,
+    ) {
         let proposals = self.keep_early(proposals, out);
         let mut step = self.begin_step();
         for proposal in proposals {
-            if step.bytes > 0 && step.bytes + proposal.batch.len() + SizeLimit::BYTES_MAX > STEP_BYTES_MAX {
+            if step.bytes > 0
+                && step.bytes + proposal.batch.len() + SizeLimit::BYTES_MAX > STEP_BYTES_MAX
+            {
                 self.take_step(now, step, out);
                 step = self.begin_step();
             }
             let request = proposal.request;
             let chain = proposal.chain.clone();
             let is_copy = proposal.after.is_some();
-            let result = self.admit(now, &proposal, &mut step).and_then(|admitted| match admitted {
-                Admitted::Now => Ok(()),
-                Admitted::Never { look_to } => {
-                    out.push(Output::Reply { request, result: Ok(Reply::NotAppended { look_to }) });
-                    Ok(())
-                }
-                Admitted::AfterCheck(producer) => self.hold(now, (proposal, producer), out),
-            });
+            let result =
+                self.admit(now, &proposal, &mut step).and_then(|admitted| match admitted {
+                    Admitted::Now => Ok(()),
+                    Admitted::Never { look_to } => {
+                        out.push(Output::Reply {
+                            request,
+                            result: Ok(Reply::NotAppended { look_to }),
+                        });
+                        Ok(())
+                    }
+                    Admitted::AfterCheck(producer) => self.hold(now, (proposal, producer), out),
+                });
             match result {
                 Ok(()) => {}
                 // A successor may have taken the batches in between, and clients take these for fatal.
                 Err(error)
                     if !is_copy
-                        && matches!(error.code, ErrorCode::OutOfOrderSequence | ErrorCode::UnknownProducerId) =>
+                        && matches!(
+                            error.code,
+                            ErrorCode::OutOfOrderSequence | ErrorCode::UnknownProducerId
+                        ) =>
                 {
                     self.refuse_if_leading(request, error, out);
                 }
@@ -156,7 +179,8 @@ impl Replica {
     ) {
         let term = self.term();
         let index = self.driver.storage().view.last().index.next();
-        let pending = Pending { request, acks: Acks::Quorum, index, term, reply: Reply::Command { index } };
+        let pending =
+            Pending { request, acks: Acks::Quorum, index, term, reply: Reply::Command { index } };
         if let Err(error) = self.propose_entry(now, kind, payload, Some(pending), out) {
             out.push(Output::Reply { request, result: Err(error) });
         }
@@ -175,7 +199,10 @@ impl Replica {
                 let text = format!("the proposal was dropped ({error}); send it again");
                 let error = ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Replication, text);
                 let replies = step.waiting.into_iter();
-                out.extend(replies.map(|p| Output::Reply { request: p.request, result: Err(error.clone()) }));
+                out.extend(
+                    replies
+                        .map(|p| Output::Reply { request: p.request, result: Err(error.clone()) }),
+                );
                 return;
             }
             self.driver.note_commit_sent();
@@ -193,22 +220,30 @@ impl Replica {
     }
 
     /// Checks one proposal and adds it to the step. After an error the step is unchanged.
-    fn admit(&mut self, now: MonotonicTime, proposal: &Proposal, step: &mut Step) -> Result<Admitted, ErrorDetail> {
+    fn admit(
+        &mut self,
+        now: MonotonicTime,
+        proposal: &Proposal,
+        step: &mut Step,
+    ) -> Result<Admitted, ErrorDetail> {
         let Proposal { request, ref batch, any_first_sequence, ref chain, acks, .. } = *proposal;
         self.check_leading()?;
         chain.as_ref().map_or(Ok(()), |chain| self.check_chain(chain))?;
-        let bound_bytes = if proposal.bound.replaces(step.bound) { SizeLimit::BYTES_MAX } else { 0 };
+        let bound_bytes =
+            if proposal.bound.replaces(step.bound) { SizeLimit::BYTES_MAX } else { 0 };
         self.check_room(batch.len() + bound_bytes, step)?;
         if self.log.has_state() {
             let text = "the topic is internal to dlog and accepts no records";
             return Err(ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Admission, text));
         }
-        let header = BatchHeader::decode(batch).map_err(|error| error.to_detail(Stage::Admission))?;
+        let header =
+            BatchHeader::decode(batch).map_err(|error| error.to_detail(Stage::Admission))?;
         check_batch(proposal, &header, step.next_offset)?;
         if let Some(after) = proposal.after {
             return self.admit_copy(proposal, &header, after, step).map(|()| Admitted::Now);
         }
-        let producer = ProducerEpoch { id: ProducerId(header.producer_id), epoch: header.producer_epoch };
+        let producer =
+            ProducerEpoch { id: ProducerId(header.producer_id), epoch: header.producer_epoch };
         if self.held.has(producer.id) {
             return Ok(Admitted::AfterCheck(producer));
         }
@@ -217,7 +252,8 @@ impl Replica {
             return Err(overloaded("batches that wait until its size is known"));
         }
         // A commit must not rest on a batch that a new leader lacks.
-        let acks = if header.is_transactional() && acks == Acks::Leader { Acks::Quorum } else { acks };
+        let acks =
+            if header.is_transactional() && acks == Acks::Leader { Acks::Quorum } else { acks };
         let term = self.term();
         let below_bound = self.check_bound(step.bound.or_newer(proposal.bound), step.frame_bytes());
         let original = self.find_original(&header, any_first_sequence, &below_bound)?;
@@ -256,10 +292,17 @@ impl Replica {
         let end = step.next_offset;
         if after != end && !(after > end && mutants::is(Mutant::CopyAtAnyEnd)) {
             let text = format!("the log ends at offset {end}, and the copy expects {after}");
-            return Err(ErrorDetail::rejected(ErrorCode::OutOfOrderSequence, Stage::Admission, text));
+            return Err(ErrorDetail::rejected(
+                ErrorCode::OutOfOrderSequence,
+                Stage::Admission,
+                text,
+            ));
         }
         if copy::end_after(end, header).is_none() {
-            let text = format!("a batch at offset {} can't follow the log's end, {end}", header.base_offset);
+            let text = format!(
+                "a batch at offset {} can't follow the log's end, {end}",
+                header.base_offset
+            );
             return Err(ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Admission, text));
         }
         self.check_bound(step.bound.or_newer(proposal.bound), step.frame_bytes())?;
@@ -303,19 +346,28 @@ impl Replica {
         step: &mut Step,
     ) -> Result<(), ErrorDetail> {
         self.check_leading()?;
-        if decided_in.is_some_and(|term| term != self.term()) && !mutants::is(Mutant::CommandOfAnyTerm) {
+        if decided_in.is_some_and(|term| term != self.term())
+            && !mutants::is(Mutant::CommandOfAnyTerm)
+        {
             return Err(self.not_leader(false));
         }
         self.check_room(command.len(), step)?;
         if !self.log.has_state() || command.is_empty() || command.len() > COMMAND_BYTES_MAX {
-            let text = format!("log {} does not take a command of {} bytes", self.log, command.len());
+            let text =
+                format!("log {} does not take a command of {} bytes", self.log, command.len());
             return Err(ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Admission, text));
         }
         let term = self.term();
         let index = step.next_index;
         step.bytes += command.len();
         step.entries.push(raft_entry(FrameKind::Command, term, index, command));
-        step.waiting.push(Pending { request, acks: Acks::Quorum, index, term, reply: Reply::Command { index } });
+        step.waiting.push(Pending {
+            request,
+            acks: Acks::Quorum,
+            index,
+            term,
+            reply: Reply::Command { index },
+        });
         Ok(())
     }
 
@@ -337,8 +389,14 @@ impl Replica {
         match self.producers.decide(sequence, header.record_count) {
             Ok(Decision::Append) => Ok(None),
             Ok(Decision::Duplicate(original)) => Ok(Some(original)),
-            Err(SequenceError::Unknown { .. }) if any_first_sequence && self.is_no_retry(header) => Ok(None),
-            Err(error) if error.follows_gap() => below_bound.clone().and(Err(sequence_error(sequence, error))),
+            Err(SequenceError::Unknown { .. })
+                if any_first_sequence && self.is_no_retry(header) =>
+            {
+                Ok(None)
+            }
+            Err(error) if error.follows_gap() => {
+                below_bound.clone().and(Err(sequence_error(sequence, error)))
+            }
             Err(error) => Err(sequence_error(sequence, error)),
         }
     }
@@ -394,16 +452,18 @@ impl Replica {
     /// The error for a replica that doesn't lead, with the known leader. `unknown` is for requests
     /// whose entries may still be committed.
     pub(super) fn not_leader(&self, unknown: bool) -> ErrorDetail {
-        let leader = self.leader().filter(|leader| *leader != self.replica).map(|leader| leader.node());
+        let leader =
+            self.leader().filter(|leader| *leader != self.replica).map(|leader| leader.node());
         let (code, text) = match (unknown, leader) {
             (true, _) => (
                 ErrorCode::NotLeader,
                 "leadership was lost before the records were committed; they may or may not have been appended",
             ),
             (false, Some(_)) => (ErrorCode::NotLeader, "another replica leads this partition"),
-            (false, None) => {
-                (ErrorCode::NoLeader, "no leader is known; an election is under way or a majority is missing")
-            }
+            (false, None) => (
+                ErrorCode::NoLeader,
+                "no leader is known; an election is under way or a majority is missing",
+            ),
         };
         let error = if unknown {
             ErrorDetail::unknown(code, Stage::Replication, text)
@@ -416,12 +476,22 @@ impl Replica {
 
 /// Checks the header fields that the frame needs. The service has already validated the whole
 /// batch.
-fn check_batch(proposal: &Proposal, header: &BatchHeader, next_offset: Offset) -> Result<(), ErrorDetail> {
+fn check_batch(
+    proposal: &Proposal,
+    header: &BatchHeader,
+    next_offset: Offset,
+) -> Result<(), ErrorDetail> {
     let wrong = |code, text: String| Err(ErrorDetail::rejected(code, Stage::Admission, text));
     let bytes = &proposal.batch;
-    let closes_gap = proposal.after.is_some() && header.is_control() && header.producer_id == copy::CLOSER.0;
-    if !closes_gap && (header.is_control() || (header.is_transactional() && proposal.transaction.is_none())) {
-        return wrong(ErrorCode::InvalidBatch, "the batch is a marker, or lacks its transactional id".to_owned());
+    let closes_gap =
+        proposal.after.is_some() && header.is_control() && header.producer_id == copy::CLOSER.0;
+    if !closes_gap
+        && (header.is_control() || (header.is_transactional() && proposal.transaction.is_none()))
+    {
+        return wrong(
+            ErrorCode::InvalidBatch,
+            "the batch is a marker, or lacks its transactional id".to_owned(),
+        );
     }
     if bytes.len() > limits::BATCH_BYTES_MAX {
         return wrong(ErrorCode::BatchTooLarge, format!("the batch has {} bytes", bytes.len()));
@@ -431,7 +501,10 @@ fn check_batch(proposal: &Proposal, header: &BatchHeader, next_offset: Offset) -
         && records <= limits::RECORDS_PER_BATCH_MAX
         && records == header.last_offset_delta.saturating_add(1);
     if header.total_bytes() != bytes.len() || !counts {
-        return wrong(ErrorCode::InvalidBatch, "the batch's length or record count is wrong".to_owned());
+        return wrong(
+            ErrorCode::InvalidBatch,
+            "the batch's length or record count is wrong".to_owned(),
+        );
     }
     if next_offset.0 + u64::from(records) > Offset::MAX.0 {
         return wrong(ErrorCode::InvalidArgument, "the partition has no offsets left".to_owned());
@@ -441,7 +514,8 @@ fn check_batch(proposal: &Proposal, header: &BatchHeader, next_offset: Offset) -
 
 pub(super) fn overloaded(what: &str) -> ErrorDetail {
     let text = format!("the partition has reached its limit of {what}; retry in a moment");
-    ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text).with_retry_after_ms(RETRY_SOON_MS)
+    ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text)
+        .with_retry_after_ms(RETRY_SOON_MS)
 }
 
 fn sequence_error(batch: ProducerSequence, error: SequenceError) -> ErrorDetail {

@@ -11,7 +11,12 @@ use dlog_core::{Frame, FrameKind, MonotonicTime};
 impl Replica {
     /// Applies entries that are committed and durable here. The snapshots to send stay in `drained`: they
     /// contain the state after these entries.
-    pub(super) fn apply(&mut self, now: MonotonicTime, drained: &mut Drained, out: &mut Vec<Output>) {
+    pub(super) fn apply(
+        &mut self,
+        now: MonotonicTime,
+        drained: &mut Drained,
+        out: &mut Vec<Output>,
+    ) {
         let log_start = self.log_start;
         for frame in &drained.committed {
             match frame.kind {
@@ -81,7 +86,8 @@ impl Replica {
         let is_news = frame.index > self.as_of;
         match frame.kind {
             FrameKind::Records if is_news => {
-                let header = BatchHeader::decode(&frame.payload).map_err(|error| error.to_string())?;
+                let header =
+                    BatchHeader::decode(&frame.payload).map_err(|error| error.to_string())?;
                 self.producers.apply(&header, &frame.payload, frame.index);
                 if header.producer().is_some() {
                     self.retries.note_batch(frame.index, header.base_timestamp);
@@ -89,14 +95,16 @@ impl Replica {
                 self.producers.note_gap(frame);
             }
             FrameKind::LogStart => {
-                let to = payload::decode_log_start(&frame.payload).map_err(|error| error.to_string())?;
+                let to =
+                    payload::decode_log_start(&frame.payload).map_err(|error| error.to_string())?;
                 self.log_start = self.log_start.max(to.offset);
                 if is_news {
                     self.producers.move_log_start(to);
                 }
             }
             FrameKind::ProducerExpiry if is_news => {
-                let expired = payload::decode_expiry(&frame.payload).map_err(|error| error.to_string())?;
+                let expired =
+                    payload::decode_expiry(&frame.payload).map_err(|error| error.to_string())?;
                 self.producers.expire(&expired);
             }
             FrameKind::Compaction if is_news => {
@@ -107,8 +115,12 @@ impl Replica {
                 self.producers.move_tier(frame).map_err(|error| error.to_string())?;
                 self.tier_unsaid = true;
             }
-            FrameKind::Transaction if is_news => self.producers.transact(frame).map_err(|error| error.to_string())?,
-            FrameKind::Bound if is_news => self.producers.move_bound(frame).map_err(|error| error.to_string())?,
+            FrameKind::Transaction if is_news => {
+                self.producers.transact(frame).map_err(|error| error.to_string())?
+            }
+            FrameKind::Bound if is_news => {
+                self.producers.move_bound(frame).map_err(|error| error.to_string())?
+            }
             FrameKind::Records | FrameKind::ProducerExpiry | FrameKind::Bound => {}
             FrameKind::Compaction | FrameKind::Tier | FrameKind::Transaction => {}
             kind => return Err(format!("this version does not support {kind:?} here")),

@@ -15,8 +15,9 @@ impl Replica {
         if !self.membership.is_voter(peer) {
             return true;
         }
-        let in_sync =
-            |voter: &&ReplicaId| **voter == self.replica || self.peers.in_sync(**voter, self.matched(**voter));
+        let in_sync = |voter: &&ReplicaId| {
+            **voter == self.replica || self.peers.in_sync(**voter, self.matched(**voter))
+        };
         let is_needed = |voters: &BTreeSet<ReplicaId>| {
             voters.contains(&peer) && voters.iter().filter(in_sync).count() < majority(voters.len())
         };
@@ -24,6 +25,9 @@ impl Replica {
         let has_waited = self.waited_ticks() >= u64::from(self.options.election_ticks);
         let is_stalled = has_waited && !self.peers.has_advanced(self.driver.commit());
         let is_awaited = self.peers.is_awaited(peer, self.matched(peer));
-        !(is_awaited || is_stalled || is_needed(&self.membership.voters) || is_needed(&self.membership.voters_outgoing))
+        !(is_awaited
+            || is_stalled
+            || is_needed(&self.membership.voters)
+            || is_needed(&self.membership.voters_outgoing))
     }
 }

@@ -41,15 +41,20 @@ pub(crate) fn next_step(
         let stays = membership.voters.contains(&me) || mutants::is(Mutant::LeavesWithoutHandover);
         return if stays { Step::Propose(Change::Leave) } else { Step::HandOver };
     }
-    let Some(intent) = intent.filter(|intent| intent.version >= membership.intent) else { return Step::Rest };
-    let missing = intent.voters.union(&intent.learners).find(|replica| !membership.contains(**replica));
+    let Some(intent) = intent.filter(|intent| intent.version >= membership.intent) else {
+        return Step::Rest;
+    };
+    let missing =
+        intent.voters.union(&intent.learners).find(|replica| !membership.contains(**replica));
     if let Some(replica) = missing {
         return Step::Propose(Change::AddLearner(*replica));
     }
     if intent.voters != membership.voters {
-        let here =
-            |replica: &ReplicaId| *replica == me || in_sync(*replica) || mutants::is(Mutant::NewcomersNotAwaited);
-        let behind: BTreeSet<ReplicaId> = intent.voters.iter().copied().filter(|voter| !here(voter)).collect();
+        let here = |replica: &ReplicaId| {
+            *replica == me || in_sync(*replica) || mutants::is(Mutant::NewcomersNotAwaited)
+        };
+        let behind: BTreeSet<ReplicaId> =
+            intent.voters.iter().copied().filter(|voter| !here(voter)).collect();
         let all_new_are_here = behind.is_subset(&membership.voters);
         if all_new_are_here && behind.len() * 2 < intent.voters.len() {
             return Step::Propose(Change::entering(membership, &intent.voters));
@@ -79,7 +84,12 @@ mod tests {
     }
 
     fn intent(voters: &[u32], learners: &[u32]) -> Intent {
-        Intent { version: LogIndex(1), voters: set(voters), learners: set(learners), confirmed: false }
+        Intent {
+            version: LogIndex(1),
+            voters: set(voters),
+            learners: set(learners),
+            confirmed: false,
+        }
     }
 
     fn step(me: u32, membership: &Membership, intent: &Intent, here: &[u32]) -> Step {
@@ -90,29 +100,48 @@ mod tests {
     fn a_move_takes_its_steps_in_order() {
         let mut membership = Membership::of_voters(set(&[1, 2, 3]));
         let wanted = intent(&[1, 2, 4], &[]);
-        assert_eq!(step(1, &membership, &wanted, &[2, 3]), Step::Propose(Change::AddLearner(replica(4))));
+        assert_eq!(
+            step(1, &membership, &wanted, &[2, 3]),
+            Step::Propose(Change::AddLearner(replica(4)))
+        );
         membership.learners = set(&[4]);
         assert_eq!(step(1, &membership, &wanted, &[2, 3]), Step::Wait(set(&[4])));
-        let Step::Propose(enter) = step(1, &membership, &wanted, &[2, 4]) else { panic!("everyone is there") };
+        let Step::Propose(enter) = step(1, &membership, &wanted, &[2, 4]) else {
+            panic!("everyone is there")
+        };
         membership = enter.applied_to(&membership).expect("it fits");
         assert_eq!(step(1, &membership, &wanted, &[]), Step::Propose(Change::Leave));
-        assert_eq!(step(3, &membership, &wanted, &[]), Step::HandOver, "it has no vote when the change is done");
+        assert_eq!(
+            step(3, &membership, &wanted, &[]),
+            Step::HandOver,
+            "it has no vote when the change is done"
+        );
         membership = Change::Leave.applied_to(&membership).expect("it fits");
         assert_eq!(membership.learners, set(&[3]), "it hears that it has no vote");
-        assert_eq!(step(1, &membership, &wanted, &[]), Step::Propose(Change::RemoveLearner(replica(3))));
+        assert_eq!(
+            step(1, &membership, &wanted, &[]),
+            Step::Propose(Change::RemoveLearner(replica(3)))
+        );
         membership.learners.clear();
         assert_eq!(step(1, &membership, &wanted, &[]), Step::Propose(Change::Note));
         membership.intent = wanted.version;
         assert_eq!(step(1, &membership, &wanted, &[]), Step::Reached);
         membership.intent = wanted.version.next();
-        assert_eq!(step(1, &membership, &intent(&[5], &[]), &[]), Step::Rest, "the log names a newer intent");
+        assert_eq!(
+            step(1, &membership, &intent(&[5], &[]), &[]),
+            Step::Rest,
+            "the log names a newer intent"
+        );
     }
 
     #[test]
     fn a_joint_state_is_left_whatever_is_wanted() {
         let mut membership = Membership::of_voters(set(&[1, 2]));
         membership.voters_outgoing = set(&[1, 3]);
-        assert_eq!(next_step(replica(1), &membership, None, |_| false), Step::Propose(Change::Leave));
+        assert_eq!(
+            next_step(replica(1), &membership, None, |_| false),
+            Step::Propose(Change::Leave)
+        );
         assert_eq!(next_step(replica(3), &membership, None, |_| false), Step::HandOver);
         let other = intent(&[5], &[]);
         assert_eq!(step(1, &membership, &other, &[]), Step::Propose(Change::Leave));
@@ -122,13 +151,20 @@ mod tests {
     fn nothing_is_entered_that_could_not_be_left() {
         let membership = Membership::of_voters(set(&[1, 2, 3]));
         assert_eq!(step(1, &membership, &intent(&[1, 2], &[]), &[3]), Step::Wait(set(&[2])));
-        assert!(matches!(step(1, &membership, &intent(&[1, 2], &[]), &[2]), Step::Propose(Change::Enter(_))));
+        assert!(matches!(
+            step(1, &membership, &intent(&[1, 2], &[]), &[2]),
+            Step::Propose(Change::Enter(_))
+        ));
         // A voter that is away is no hindrance while the others are a majority.
         let mut membership = Membership::of_voters(set(&[1, 2, 3]));
         membership.learners = set(&[4]);
         let replace = intent(&[1, 2, 4], &[]);
         assert!(matches!(step(1, &membership, &replace, &[4]), Step::Propose(Change::Enter(_))));
-        assert_eq!(step(1, &membership, &replace, &[2]), Step::Wait(set(&[4])), "whoever comes must be there");
+        assert_eq!(
+            step(1, &membership, &replace, &[2]),
+            Step::Wait(set(&[4])),
+            "whoever comes must be there"
+        );
     }
 
     #[test]
@@ -136,7 +172,10 @@ mod tests {
         let mut membership = Membership::of_voters(set(&[1, 2, 3]));
         membership.learners = set(&[4]);
         let old = intent(&[1, 2, 3], &[]);
-        assert_eq!(step(1, &membership, &old, &[]), Step::Propose(Change::RemoveLearner(replica(4))));
+        assert_eq!(
+            step(1, &membership, &old, &[]),
+            Step::Propose(Change::RemoveLearner(replica(4)))
+        );
         let kept = intent(&[1, 2, 3], &[4]);
         membership.intent = kept.version;
         assert_eq!(step(1, &membership, &kept, &[]), Step::Reached);

@@ -136,7 +136,8 @@ impl Replica {
             Step::Rest | Step::Wait(_) => self.changes.asked = None,
             Step::Propose(change) => {
                 self.changes.asked = None;
-                let intent = self.changes.intent.as_ref().map_or(LogIndex::ZERO, |intent| intent.version);
+                let intent =
+                    self.changes.intent.as_ref().map_or(LogIndex::ZERO, |intent| intent.version);
                 let payload = ChangeEntry { change, intent }.encode();
                 // If there is no room for the entry, the next tick tries again.
                 let _ = self.propose_entry(now, FrameKind::Configuration, payload, None, out);
@@ -155,11 +156,15 @@ impl Replica {
     fn may_change(&self) -> bool {
         let raft = self.driver.raft();
         let leads = self.is_leader() && !self.is_handing_over();
-        leads && raft.apply_to_current_term() && (!self.driver.is_configuring() || mutants::is(Mutant::ChangeInFlight))
+        leads
+            && raft.apply_to_current_term()
+            && (!self.driver.is_configuring() || mutants::is(Mutant::ChangeInFlight))
     }
 
     fn next_change(&self) -> Step {
-        next_step(self.replica, &self.membership, self.changes.intent.as_ref(), |replica| self.is_caught_up(replica))
+        next_step(self.replica, &self.membership, self.changes.intent.as_ref(), |replica| {
+            self.is_caught_up(replica)
+        })
     }
 
     /// Whether a replica is in sync, and has all entries from before this leader's term. It must
@@ -168,30 +173,41 @@ impl Replica {
     fn is_caught_up(&self, replica: ReplicaId) -> bool {
         let matched = self.matched(replica);
         let view = &self.driver.storage().view;
-        let heard_since =
-            self.peers.silent_ticks(replica).is_some_and(|silent| self.ticks - silent > self.changes.since);
-        heard_since && self.peers.in_sync(replica, matched) && view.term(matched) == Some(self.term())
+        let heard_since = self
+            .peers
+            .silent_ticks(replica)
+            .is_some_and(|silent| self.ticks - silent > self.changes.since);
+        heard_since
+            && self.peers.in_sync(replica, matched)
+            && view.term(matched) == Some(self.term())
     }
 
     /// Whether a peer was heard lately and knows that it is a voter. Before it has applied that
     /// membership, it would not campaign.
     pub(super) fn is_ready_to_lead(&self, peer: ReplicaId) -> bool {
         let silent = self.peers.silent_ticks(peer).unwrap_or(u64::MAX);
-        let knows =
-            self.driver.raft().prs().get(peer.0).is_some_and(|peer| peer.committed_index >= self.membership_index.0);
+        let knows = self
+            .driver
+            .raft()
+            .prs()
+            .get(peer.0)
+            .is_some_and(|peer| peer.committed_index >= self.membership_index.0);
         silent <= u64::from(self.options.election_ticks) && knows
     }
 
     /// Confirms that the membership matches the intent, after a majority has confirmed that this
     /// replica leads.
     fn confirm(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
-        let Some((version, confirmed)) = self.changes.intent.as_ref().map(|intent| (intent.version, intent.confirmed))
+        let Some((version, confirmed)) =
+            self.changes.intent.as_ref().map(|intent| (intent.version, intent.confirmed))
         else {
             return;
         };
         let ticks = self.ticks;
         let election = u64::from(self.options.election_ticks);
-        if confirmed || self.changes.said.is_some_and(|(said, again)| said == version && ticks < again) {
+        if confirmed
+            || self.changes.said.is_some_and(|(said, again)| said == version && ticks < again)
+        {
             self.changes.asked = None;
             return;
         }
@@ -199,18 +215,24 @@ impl Replica {
             Some(Asked { confirmed: Some(index), .. }) => {
                 self.changes.said = Some((version, ticks + SAY_ELECTIONS * election));
                 let membership = Box::new(self.membership.clone());
-                out.push(Output::Confirmed { intent: version, membership_index: index, membership });
+                out.push(Output::Confirmed {
+                    intent: version,
+                    membership_index: index,
+                    membership,
+                });
             }
             Some(asked) if ticks < asked.again => self.changes.asked = Some(asked),
             _ => {
                 let context = self.reads.next_context();
                 let again = ticks + ASK_ELECTIONS * election;
-                let asked = Asked { intent: version, context: context.clone(), again, confirmed: None };
+                let asked =
+                    Asked { intent: version, context: context.clone(), again, confirmed: None };
                 self.changes.asked = Some(asked);
                 self.driver.call(|raw| raw.read_index(context));
                 self.settle(now, out);
                 // A single voter gets its answer at once.
-                self.changes.due |= self.changes.asked.as_ref().is_some_and(|asked| asked.confirmed.is_some());
+                self.changes.due |=
+                    self.changes.asked.as_ref().is_some_and(|asked| asked.confirmed.is_some());
             }
         }
     }
@@ -225,12 +247,16 @@ impl Replica {
             Step::Rest => return None,
             Step::Wait(replicas) => (ChangeStep::CatchUp, replicas.into_iter().collect()),
             Step::Propose(Change::AddLearner(replica)) => (ChangeStep::AddLearner, vec![replica]),
-            Step::Propose(Change::RemoveLearner(replica)) => (ChangeStep::RemoveLearner, vec![replica]),
+            Step::Propose(Change::RemoveLearner(replica)) => {
+                (ChangeStep::RemoveLearner, vec![replica])
+            }
             Step::Propose(Change::Enter(_)) => (ChangeStep::EnterJoint, Vec::new()),
             Step::Propose(Change::Leave) => (ChangeStep::LeaveJoint, Vec::new()),
             Step::HandOver => (ChangeStep::HandOver, self.successor().into_iter().collect()),
             Step::Propose(Change::Note) => (ChangeStep::Confirm, Vec::new()),
-            Step::Reached if intent.is_some_and(|intent| intent.confirmed) => (ChangeStep::Done, Vec::new()),
+            Step::Reached if intent.is_some_and(|intent| intent.confirmed) => {
+                (ChangeStep::Done, Vec::new())
+            }
             Step::Reached => (ChangeStep::Confirm, Vec::new()),
         };
         Some(ChangeStatus { intent: intent.map(|intent| intent.version), step, waits_for })

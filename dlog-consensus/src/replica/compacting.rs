@@ -32,10 +32,17 @@ impl Replica {
         self.check_applied_earlier_terms()?;
         let last = self.driver.storage().view.last();
         let entry = Entry::decode(entry)
-            .and_then(|entry| entry.check_place(last.index.next(), last.next_offset).map(|()| entry))
+            .and_then(|entry| {
+                entry.check_place(last.index.next(), last.next_offset).map(|()| entry)
+            })
             .map_err(|error| refused(ErrorCode::InvalidArgument, &error.to_string()))?;
-        if self.log.has_state() || entry.pass().is_some_and(|pass| !self.compaction().accepts(&pass)) {
-            return Err(refused(ErrorCode::InvalidArgument, "the log doesn't take this pass of compaction"));
+        if self.log.has_state()
+            || entry.pass().is_some_and(|pass| !self.compaction().accepts(&pass))
+        {
+            return Err(refused(
+                ErrorCode::InvalidArgument,
+                "the log doesn't take this pass of compaction",
+            ));
         }
         // The end of a pass frees space, so it may use the disk's reserve.
         if matches!(entry, Entry::Chunk(_)) { self.check_space() } else { Ok(()) }
@@ -48,7 +55,9 @@ impl Replica {
 
     /// Storage keeps this state only in memory, so it is told again after a start or a snapshot.
     pub(super) fn report_compaction(&mut self, out: &mut Vec<Output>) {
-        if std::mem::take(&mut self.compaction_unsaid) && self.compaction() != CompactionState::default() {
+        if std::mem::take(&mut self.compaction_unsaid)
+            && self.compaction() != CompactionState::default()
+        {
             out.push(Output::Compacted(Box::new(self.compaction())));
         }
     }

@@ -33,8 +33,9 @@ impl Replica {
             return Err(ErrorDetail::unknown(ErrorCode::UnsafeRefused, Stage::Admission, text));
         }
         let changed_below = guard.key.map_or(log_end, |key| {
-            let recent =
-                self.recent_keys.get_or_insert_with(|| RecentKeys { slots: vec![log_end; SLOTS], used_at: now });
+            let recent = self
+                .recent_keys
+                .get_or_insert_with(|| RecentKeys { slots: vec![log_end; SLOTS], used_at: now });
             recent.used_at = now;
             recent.slots[key as usize % SLOTS]
         });
@@ -45,7 +46,9 @@ impl Replica {
     /// Notes the hashes of the keys in a batch that ends at `end`; `None` if they aren't known.
     pub(super) fn note_keys(&mut self, keys: Option<&[u32]>, end: Offset) {
         match (&mut self.recent_keys, keys) {
-            (Some(recent), Some(keys)) => keys.iter().for_each(|key| recent.slots[*key as usize % SLOTS] = end),
+            (Some(recent), Some(keys)) => {
+                keys.iter().for_each(|key| recent.slots[*key as usize % SLOTS] = end)
+            }
             _ => self.recent_keys = None,
         }
     }

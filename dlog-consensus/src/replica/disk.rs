@@ -66,7 +66,8 @@ impl Replica {
                  then writes resume automatically"
             )
         } else if self.lacks_room() {
-            let full: Vec<String> = self.full_voters().map(|voter| voter.node().to_string()).collect();
+            let full: Vec<String> =
+                self.full_voters().map(|voter| voter.node().to_string()).collect();
             format!(
                 "the disks of a majority of the partition's replicas are full (nodes {}); free some space there, \
                  shorten retention or delete a topic, then writes resume automatically",
@@ -75,7 +76,8 @@ impl Replica {
         } else {
             return Ok(());
         };
-        Err(ErrorDetail::rejected(ErrorCode::DiskFull, Stage::Storage, text).with_retry_after_ms(RETRY_FULL_MS))
+        Err(ErrorDetail::rejected(ErrorCode::DiskFull, Stage::Storage, text)
+            .with_retry_after_ms(RETRY_FULL_MS))
     }
 
     pub(super) fn has_room(&self, voter: ReplicaId) -> bool {
@@ -95,7 +97,8 @@ impl Replica {
             voters.iter().filter(|voter| self.has_room(**voter)).count() < majority(voters.len())
         };
         let membership = &self.membership;
-        few(&membership.voters) || (!membership.voters_outgoing.is_empty() && few(&membership.voters_outgoing))
+        few(&membership.voters)
+            || (!membership.voters_outgoing.is_empty() && few(&membership.voters_outgoing))
     }
 
     /// Whether a voter can lead this log. A log with records needs a leader with free space.
@@ -111,7 +114,9 @@ impl Replica {
         }
         let fits = |voter: &ReplicaId| {
             let ample = self.driver.peer_space.get(voter) == Some(&SpaceLevel::Ample);
-            ample && self.is_ready_to_lead(*voter) && self.peers.in_sync(*voter, self.matched(*voter))
+            ample
+                && self.is_ready_to_lead(*voter)
+                && self.peers.in_sync(*voter, self.matched(*voter))
         };
         let others = self.membership.voters.iter().copied().filter(|voter| *voter != self.replica);
         others.filter(fits).max_by_key(|voter| (self.matched(*voter), std::cmp::Reverse(*voter)))

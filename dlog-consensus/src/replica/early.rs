@@ -43,7 +43,11 @@ impl Early {
 
 impl Replica {
     /// Holds the proposals that must wait, as far as there is room, and returns the others.
-    pub(super) fn keep_early(&mut self, proposals: Vec<Proposal>, out: &mut Vec<Output>) -> Vec<Proposal> {
+    pub(super) fn keep_early(
+        &mut self,
+        proposals: Vec<Proposal>,
+        out: &mut Vec<Output>,
+    ) -> Vec<Proposal> {
         let is_for_bound = self.early.is_for_bound || self.is_room_unknown(&proposals, out);
         if !self.is_early() && !is_for_bound {
             return proposals;
@@ -52,8 +56,10 @@ impl Replica {
         for proposal in proposals {
             let bytes = self.early.bytes + proposal.batch.len();
             let waiting = self.pending.len() + self.early.len();
-            let has_room = bytes <= self.options.uncommitted_bytes_max && waiting < PENDING_REQUESTS_MAX;
-            let producer = BatchHeader::decode(&proposal.batch).ok().and_then(|header| header.producer());
+            let has_room =
+                bytes <= self.options.uncommitted_bytes_max && waiting < PENDING_REQUESTS_MAX;
+            let producer =
+                BatchHeader::decode(&proposal.batch).ok().and_then(|header| header.producer());
             // It must stay behind the batches that wait for their transaction's coordinator.
             let joins_check = producer.is_some_and(|producer| self.held.has(producer.id));
             if has_room && !joins_check && (producer.is_some() || is_for_bound) {
@@ -86,7 +92,8 @@ impl Replica {
     /// Proposes the held batches as soon as they can be checked. If leadership was lost or is being
     /// handed over, they are refused.
     pub(super) fn take_early(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
-        let is_measuring = self.early.is_for_bound && self.is_measuring() && self.check_leading().is_ok();
+        let is_measuring =
+            self.early.is_for_bound && self.is_measuring() && self.check_leading().is_ok();
         if self.early.len() > 0 && !self.is_early() && !is_measuring {
             let early = std::mem::take(&mut self.early);
             self.propose_all(now, early.proposals, out);
@@ -95,7 +102,8 @@ impl Replica {
 
     /// Whether this replica leads but doesn't know the producers' last sequence numbers yet.
     fn is_early(&self) -> bool {
-        let knows = self.driver.raft().apply_to_current_term() || mutants::is(Mutant::EarlyProducers);
+        let knows =
+            self.driver.raft().apply_to_current_term() || mutants::is(Mutant::EarlyProducers);
         !knows && self.check_leading().is_ok()
     }
 }

@@ -22,13 +22,21 @@ impl Replica {
     }
 
     /// A leader proposes to forget the producers whose last batch is at or below `through`.
-    pub(super) fn expire_producers(&mut self, now: MonotonicTime, through: LogIndex, out: &mut Vec<Output>) {
+    pub(super) fn expire_producers(
+        &mut self,
+        now: MonotonicTime,
+        through: LogIndex,
+        out: &mut Vec<Output>,
+    ) {
         if self.check_leading().is_err() || !self.driver.raft().apply_to_current_term() {
             return;
         }
         for expired in self.producers.silent(through).chunks(EXPIRED_PRODUCERS_MAX) {
             // If there is no room for the entry, the node's next search tries again.
-            if self.propose_entry(now, FrameKind::ProducerExpiry, encode_expiry(expired), None, out).is_err() {
+            if self
+                .propose_entry(now, FrameKind::ProducerExpiry, encode_expiry(expired), None, out)
+                .is_err()
+            {
                 return;
             }
         }

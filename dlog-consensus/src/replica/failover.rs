@@ -55,12 +55,16 @@ impl Replica {
         let leader = self.leader();
         let round_trip = self.round_trip_to_majority();
         let turn = self.turn_after(leader).unwrap_or(0);
-        let yields = self.heirs(leader).any(|heir| self.place_of(heir) < self.place_of(self.replica));
+        let yields =
+            self.heirs(leader).any(|heir| self.place_of(heir) < self.place_of(self.replica));
         // A drawn timeout varies by `election_ticks`, so the preferred voter's ends first.
-        let first = turn * ELECTION_ROUND_TRIPS * round_trip + if yields { self.options.election_ticks } else { 0 };
+        let first = turn * ELECTION_ROUND_TRIPS * round_trip
+            + if yields { self.options.election_ticks } else { 0 };
         self.driver.delay_elections(Delays { first, round_trip });
-        let is_preferred = self.heirs(leader).any(|heir| self.place_of(heir) > self.place_of(self.replica));
-        self.repeats.ticks = if turn == 0 && (is_preferred || round_trip > 0) { turn_ticks(round_trip) } else { 0 };
+        let is_preferred =
+            self.heirs(leader).any(|heir| self.place_of(heir) > self.place_of(self.replica));
+        self.repeats.ticks =
+            if turn == 0 && (is_preferred || round_trip > 0) { turn_ticks(round_trip) } else { 0 };
     }
 
     /// Runs at each tick, before the raft crate gets it.
@@ -84,14 +88,19 @@ impl Replica {
     /// the first differs from log to log, so that leaderships are spread.
     fn turn_after(&self, leader: Option<ReplicaId>) -> Option<u32> {
         let count = self.heirs(leader).count() as u64;
-        let order = |(position, heir): (u64, ReplicaId)| (self.place_of(heir), (position + self.log.0) % count);
+        let order = |(position, heir): (u64, ReplicaId)| {
+            (self.place_of(heir), (position + self.log.0) % count)
+        };
         let own = order((0..).zip(self.heirs(leader)).find(|(_, heir)| *heir == self.replica)?);
-        u32::try_from((0..).zip(self.heirs(leader)).filter(|other| order(*other) < own).count()).ok()
+        u32::try_from((0..).zip(self.heirs(leader)).filter(|other| order(*other) < own).count())
+            .ok()
     }
 
     /// The ticks within which a majority answers, also without the nearest voter.
     fn round_trip_to_majority(&self) -> u32 {
-        let mut all = Vec::from_iter(self.heirs(Some(self.replica)).map(|voter| self.topology.round_trip(voter)));
+        let mut all = Vec::from_iter(
+            self.heirs(Some(self.replica)).map(|voter| self.topology.round_trip(voter)),
+        );
         all.sort_unstable();
         all.into_iter().take(majority(self.membership.voters.len())).max().unwrap_or(0)
     }

@@ -46,10 +46,14 @@ impl Replica {
                 Err(Refusal::NotAMember(message.from))
             }
             MessageKind::ReadIndex if !self.driver.is_leader() => Err(Refusal::NotLeader),
-            MessageKind::ReadIndex if self.driver.raft().pending_read_count() >= PENDING_READS_MAX => {
+            MessageKind::ReadIndex
+                if self.driver.raft().pending_read_count() >= PENDING_READS_MAX =>
+            {
                 Err(Refusal::Overloaded)
             }
-            MessageKind::ReadIndexResponse if !self.reads.is_pending(&message.context) => Err(Refusal::Unasked),
+            MessageKind::ReadIndexResponse if !self.reads.is_pending(&message.context) => {
+                Err(Refusal::Unasked)
+            }
             _ => Ok(()),
         }
     }
@@ -83,11 +87,13 @@ impl Replica {
         }
         // Only disks that were rolled back can elect a leader that lacks a committed entry. The crate
         // would tell it that the logs match.
-        let sent =
-            [(message.index, message.log_term)].into_iter().chain(message.entries.iter().map(|it| (it.index, it.term)));
+        let sent = [(message.index, message.log_term)]
+            .into_iter()
+            .chain(message.entries.iter().map(|it| (it.index, it.term)));
         let mut committed = sent.take_while(|(index, _)| *index <= self.driver.commit());
-        let differs =
-            |(index, term): &(LogIndex, Term)| *index > view.local_start().index && view.term(*index) != Some(*term);
+        let differs = |(index, term): &(LogIndex, Term)| {
+            *index > view.local_start().index && view.term(*index) != Some(*term)
+        };
         if let Some((index, _)) = committed.find(differs) {
             return Err(Refusal::Committed(index));
         }
@@ -106,7 +112,9 @@ impl Replica {
             return Ok(());
         }
         let is_new = |entry: &&WireEntry| view.term(entry.index) != Some(entry.term);
-        let Some(first) = message.entries.iter().position(|entry| is_new(&entry)) else { return Ok(()) };
+        let Some(first) = message.entries.iter().position(|entry| is_new(&entry)) else {
+            return Ok(());
+        };
         let new = &message.entries[first..];
         let bytes: usize = new.iter().map(|entry| entry.payload.len()).sum();
         // The bound applies only while pending writes will free memory. Frames that only wait for
@@ -129,15 +137,23 @@ impl Replica {
 }
 
 /// Checks an entry that would be appended at `next_offset`. Returns the offset after it.
-pub(crate) fn check_entry(log: LogId, entry: &WireEntry, next_offset: Offset) -> Result<Offset, Refusal> {
+pub(crate) fn check_entry(
+    log: LogId,
+    entry: &WireEntry,
+    next_offset: Offset,
+) -> Result<Offset, Refusal> {
     let index = entry.index;
     let wrong = |reason: String| Refusal::Entry { index, reason };
     match entry.kind {
         FrameKind::Records if !log.has_state() => {
-            let header =
-                batch::validate(&entry.payload, BatchLimits::HARD).map_err(|error| wrong(error.to_string()))?;
+            let header = batch::validate(&entry.payload, BatchLimits::HARD)
+                .map_err(|error| wrong(error.to_string()))?;
             let Some(end) = copy::end_after(next_offset, &header) else {
-                return Err(Refusal::BaseOffset { index, expected: next_offset, found: header.base_offset });
+                return Err(Refusal::BaseOffset {
+                    index,
+                    expected: next_offset,
+                    found: header.base_offset,
+                });
             };
             if header.term() != Some(stamped_term(entry.term)) {
                 return Err(wrong("the batch is stamped with another term".to_owned()));
@@ -149,13 +165,19 @@ pub(crate) fn check_entry(log: LogId, entry: &WireEntry, next_offset: Offset) ->
             Ok(next_offset)
         }
         FrameKind::NoOp if entry.payload.is_empty() => Ok(next_offset),
-        FrameKind::Command if log.has_state() && entry.payload.len() <= crate::options::COMMAND_BYTES_MAX => {
+        FrameKind::Command
+            if log.has_state() && entry.payload.len() <= crate::options::COMMAND_BYTES_MAX =>
+        {
             Ok(next_offset)
         }
         FrameKind::LogStart if !log.has_state() => {
-            let to = payload::decode_log_start(&entry.payload).map_err(|error| wrong(error.to_string()))?.offset;
+            let to = payload::decode_log_start(&entry.payload)
+                .map_err(|error| wrong(error.to_string()))?
+                .offset;
             if to > next_offset {
-                return Err(wrong(format!("the log would start at {to}, after its end {next_offset}")));
+                return Err(wrong(format!(
+                    "the log would start at {to}, after its end {next_offset}"
+                )));
             }
             Ok(next_offset)
         }
@@ -164,19 +186,21 @@ pub(crate) fn check_entry(log: LogId, entry: &WireEntry, next_offset: Offset) ->
             Ok(next_offset)
         }
         FrameKind::Compaction if !log.has_state() => {
-            let checked = Entry::decode(&entry.payload).and_then(|entry| entry.check_place(index, next_offset));
+            let checked = Entry::decode(&entry.payload)
+                .and_then(|entry| entry.check_place(index, next_offset));
             checked.map(|()| next_offset).map_err(|error| wrong(error.to_string()))
         }
         FrameKind::Tier if !log.has_state() => {
-            let checked = tier::Entry::decode(&entry.payload).and_then(|entry| entry.check_place(index, next_offset));
+            let checked = tier::Entry::decode(&entry.payload)
+                .and_then(|entry| entry.check_place(index, next_offset));
             checked.map(|()| next_offset).map_err(|error| wrong(error.to_string()))
         }
-        FrameKind::Transaction if !log.has_state() => {
-            transaction::Entry::decode(&entry.payload).map(|_| next_offset).map_err(|error| wrong(error.to_string()))
-        }
-        FrameKind::Bound if !log.has_state() => {
-            SizeLimit::decode(&entry.payload).map(|_| next_offset).map_err(|error| wrong(error.to_string()))
-        }
+        FrameKind::Transaction if !log.has_state() => transaction::Entry::decode(&entry.payload)
+            .map(|_| next_offset)
+            .map_err(|error| wrong(error.to_string())),
+        FrameKind::Bound if !log.has_state() => SizeLimit::decode(&entry.payload)
+            .map(|_| next_offset)
+            .map_err(|error| wrong(error.to_string())),
         kind => Err(wrong(format!("{kind:?} is not valid in this log, or is malformed"))),
     }
 }

@@ -37,7 +37,9 @@ impl Replica {
     pub(super) fn begin_handover(&mut self, to: Option<ReplicaId>) {
         let voters = &self.membership.voters;
         let possible = voters.iter().any(|voter| *voter != self.replica)
-            && to.is_none_or(|to| to != self.replica && voters.contains(&to) && self.may_lead_records(to));
+            && to.is_none_or(|to| {
+                to != self.replica && voters.contains(&to) && self.may_lead_records(to)
+            });
         if self.driver.is_leader() && possible && self.handover.is_none() {
             let until = self.ticks + HANDOVER_ELECTIONS * u64::from(self.options.election_ticks);
             self.handover = Some(Handover { to, until });
@@ -66,7 +68,8 @@ impl Replica {
         // Acks that are due because of the last input are sent first. Otherwise their producers
         // would get "outcome unknown".
         self.settle(now, out);
-        if self.driver.is_leader() && self.is_idle() && self.driver.raft().lead_transferee.is_none() {
+        if self.driver.is_leader() && self.is_idle() && self.driver.raft().lead_transferee.is_none()
+        {
             let named = handover.to.filter(|to| self.membership.voters.contains(to));
             let to = named.or_else(|| self.successor());
             if let Some(to) = to {
@@ -82,10 +85,12 @@ impl Replica {
         let others = self.membership.voters.iter().copied().filter(|voter| *voter != self.replica);
         let rank = |voter: &ReplicaId| {
             let silent = self.peers.silent_ticks(*voter).unwrap_or(u64::MAX);
-            let lately = silent <= u64::from(self.options.election_ticks) && !self.is_blocked(*voter);
+            let lately =
+                silent <= u64::from(self.options.election_ticks) && !self.is_blocked(*voter);
             let able = (self.is_ready_to_lead(*voter), self.may_lead_records(*voter));
             let matched = self.matched(*voter);
-            let place = self.peers.keeps_up(*voter, matched).then(|| Reverse(self.place_of(*voter)));
+            let place =
+                self.peers.keeps_up(*voter, matched).then(|| Reverse(self.place_of(*voter)));
             (lately, able, place, matched, Reverse(*voter))
         };
         others.max_by_key(rank)

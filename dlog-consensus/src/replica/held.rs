@@ -80,7 +80,11 @@ impl Held {
     /// Fails the proposals whose check has got no answer in time.
     pub(crate) fn expire(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
         while let Some(late) = self.take(|checking| now.since(checking.since) >= CHECK_TIMEOUT) {
-            fail(late.proposals, &retry("the transaction's coordinator didn't answer in time"), out);
+            fail(
+                late.proposals,
+                &retry("the transaction's coordinator didn't answer in time"),
+                out,
+            );
         }
     }
 }
@@ -95,7 +99,8 @@ impl Replica {
     ) -> Result<(), ErrorDetail> {
         let held = &mut self.held;
         let bytes = held.bytes + proposal.batch.len();
-        let is_full = bytes > self.options.uncommitted_bytes_max || held.proposals >= PENDING_REQUESTS_MAX;
+        let is_full =
+            bytes > self.options.uncommitted_bytes_max || held.proposals >= PENDING_REQUESTS_MAX;
         if is_full && held.proposals > 0 {
             return Err(overloaded("batches that wait for the coordinators of their transactions"));
         }
@@ -104,10 +109,16 @@ impl Replica {
         {
             let id = CheckId(held.next_id);
             held.next_id = held.next_id.wrapping_add(1);
-            held.checks.insert(producer.id, Checking { id, producer, since: now, ended: None, proposals: Vec::new() });
+            held.checks.insert(
+                producer.id,
+                Checking { id, producer, since: now, ended: None, proposals: Vec::new() },
+            );
             out.push(Output::CheckTransaction { check: id, ask: transaction.check(producer) });
         }
-        let checking = held.checks.get_mut(&producer.id).expect("a batch outside a transaction only joins a check");
+        let checking = held
+            .checks
+            .get_mut(&producer.id)
+            .expect("a batch outside a transaction only joins a check");
         checking.proposals.push(proposal);
         (held.proposals, held.bytes) = (held.proposals + 1, bytes);
         Ok(())
@@ -120,11 +131,14 @@ impl Replica {
         out: &mut Vec<Output>,
     ) {
         let Some(mut checking) = self.held.take(|checking| checking.id == id) else { return };
-        if let Err(error) = result.and_then(|number| self.begin_transaction(now, &checking, number, out)) {
+        if let Err(error) =
+            result.and_then(|number| self.begin_transaction(now, &checking, number, out))
+        {
             // The answer says nothing about a later epoch.
             let epoch = checking.producer.epoch;
             let is_checked = |proposal: &mut Proposal| {
-                BatchHeader::decode(&proposal.batch).is_ok_and(|header| header.producer_epoch <= epoch)
+                BatchHeader::decode(&proposal.batch)
+                    .is_ok_and(|header| header.producer_epoch <= epoch)
             };
             fail(checking.proposals.extract_if(.., is_checked).collect(), &error, out);
         }
@@ -143,11 +157,21 @@ impl Replica {
             return Err(retry("the transaction has ended while the batch waited"));
         }
         if self.open_transaction(producer.id).is_some() {
-            return Err(retry("the producer's previous transaction hasn't ended in this partition"));
+            return Err(retry(
+                "the producer's previous transaction hasn't ended in this partition",
+            ));
         }
         // The producer table can't forget these producers, and needs room for others.
-        let begun = self.driver.storage().view.boundaries().filter(|boundary| boundary.begins.is_some()).count();
-        if self.producers.table().transactions.open().len() + begun >= self.options.producers_max.div_ceil(2) {
+        let begun = self
+            .driver
+            .storage()
+            .view
+            .boundaries()
+            .filter(|boundary| boundary.begins.is_some())
+            .count();
+        if self.producers.table().transactions.open().len() + begun
+            >= self.options.producers_max.div_ceil(2)
+        {
             return Err(overloaded("open transactions"));
         }
         let begin = Entry::Begin { producer: *producer, number };

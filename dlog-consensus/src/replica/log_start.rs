@@ -35,7 +35,10 @@ impl Replica {
             return;
         }
         if to <= self.log_start {
-            out.push(Output::Reply { request, result: Ok(Reply::LogStart { log_start: self.log_start }) });
+            out.push(Output::Reply {
+                request,
+                result: Ok(Reply::LogStart { log_start: self.log_start }),
+            });
             return;
         }
         let pending = |index, log_start| Pending {
@@ -54,10 +57,17 @@ impl Replica {
         }
         let index = self.driver.storage().view.last().index.next();
         let pending = pending(index, to);
-        match self.propose_entry(now, FrameKind::LogStart, encode_log_start(start), Some(pending), out) {
+        match self.propose_entry(
+            now,
+            FrameKind::LogStart,
+            encode_log_start(start),
+            Some(pending),
+            out,
+        ) {
             Ok(()) => {
                 // The crate may have dropped the entry, or leadership may have ended in this step.
-                let appended = self.driver.is_leader() && self.driver.storage().view.last().index >= index;
+                let appended =
+                    self.driver.is_leader() && self.driver.storage().view.last().index >= index;
                 self.moving = appended.then_some(LogStartMove { to, index });
             }
             Err(error) => out.push(Output::Reply { request, result: Err(error) }),
@@ -66,17 +76,20 @@ impl Replica {
 
     fn check_move(&self, to: Offset) -> Result<(), ErrorDetail> {
         if self.log.has_state() {
-            let text = "a log with a state machine has no records; it is shortened as its state is synced";
+            let text =
+                "a log with a state machine has no records; it is shortened as its state is synced";
             return Err(ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Admission, text));
         }
         self.check_leading()?;
         let end = self.progress.high_watermark;
         if to > end {
-            let text = format!("the log can't start at {to}: records are committed up to {end} only");
+            let text =
+                format!("the log can't start at {to}: records are committed up to {end} only");
             return Err(ErrorDetail::rejected(ErrorCode::OffsetOutOfRange, Stage::Admission, text));
         }
         if let Some(first) = self.progress.open_from.filter(|first| to > *first) {
-            let text = format!("the log can't start at {to}: an open transaction begins at {first}");
+            let text =
+                format!("the log can't start at {to}: an open transaction begins at {first}");
             return Err(ErrorDetail::rejected(ErrorCode::OffsetOutOfRange, Stage::Admission, text));
         }
         Ok(())

@@ -24,7 +24,11 @@ pub(crate) struct Peers {
 
 impl Peers {
     pub(crate) fn new(election_ticks: u32, heartbeat_ticks: u32) -> Peers {
-        Peers { election_ticks: election_ticks.into(), heartbeat_ticks: heartbeat_ticks.into(), ..Peers::default() }
+        Peers {
+            election_ticks: election_ticks.into(),
+            heartbeat_ticks: heartbeat_ticks.into(),
+            ..Peers::default()
+        }
     }
 
     /// Forgets everything after a change of term or role.
@@ -68,19 +72,22 @@ impl Peers {
 
     /// Whether a replica has all entries that were committed one heartbeat and its round trip ago.
     pub(crate) fn keeps_up(&self, replica: ReplicaId, matched: LogIndex) -> bool {
-        let heartbeats = 1 + u64::from(self.topology.round_trip(replica)).div_ceil(self.heartbeat_ticks) as usize;
+        let heartbeats = 1 + u64::from(self.topology.round_trip(replica))
+            .div_ceil(self.heartbeat_ticks) as usize;
         matched >= self.commit_marks[heartbeats.min(COMMIT_MARKS - 1)]
     }
 
     /// Whether a peer was heard within one election timeout, and keeps up.
     pub(crate) fn in_sync(&self, peer: ReplicaId, matched: LogIndex) -> bool {
-        self.silent_ticks(peer).is_some_and(|ticks| ticks <= self.election_ticks) && self.keeps_up(peer, matched)
+        self.silent_ticks(peer).is_some_and(|ticks| ticks <= self.election_ticks)
+            && self.keeps_up(peer, matched)
     }
 
     /// Whether `acks=all` waits for this peer. It does if the peer is in sync, or if the leader is
     /// too new to know.
     pub(crate) fn is_awaited(&self, peer: ReplicaId, matched: LogIndex) -> bool {
-        let first_answer = || self.led_since + self.election_ticks + u64::from(self.topology.round_trip(peer));
+        let first_answer =
+            || self.led_since + self.election_ticks + u64::from(self.topology.round_trip(peer));
         let unknown_yet = !self.heard.contains_key(&peer) && self.now <= first_answer();
         unknown_yet || self.in_sync(peer, matched)
     }
@@ -107,9 +114,15 @@ mod tests {
         for _ in 0..7 {
             peers.tick(LogIndex(9));
         }
-        assert!(!peers.in_sync(peer, LogIndex(9)) && !peers.is_awaited(peer, LogIndex(9)), "silent for too long");
+        assert!(
+            !peers.in_sync(peer, LogIndex(9)) && !peers.is_awaited(peer, LogIndex(9)),
+            "silent for too long"
+        );
         peers.hear(peer);
         peers.lose(peer);
-        assert!(!peers.in_sync(peer, LogIndex(9)) && !peers.is_awaited(peer, LogIndex(9)), "it has ended");
+        assert!(
+            !peers.in_sync(peer, LogIndex(9)) && !peers.is_awaited(peer, LogIndex(9)),
+            "it has ended"
+        );
     }
 }

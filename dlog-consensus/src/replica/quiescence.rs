@@ -37,13 +37,15 @@ impl Following {
     /// The crate's answer to a heartbeat without news. `None` if the replica must be stepped with
     /// the message.
     pub(crate) fn answer(&self, message: &PeerMessage) -> Option<PeerMessage> {
-        let is_from_leader = (message.log, message.from, message.term) == (self.log, self.leader, self.term);
+        let is_from_leader =
+            (message.log, message.from, message.term) == (self.log, self.leader, self.term);
         let is_heartbeat = message.kind == MessageKind::Heartbeat && says_no_more(message);
         if !is_heartbeat || !is_from_leader || message.commit > self.commit {
             return None;
         }
         let parties = (self.log, message.to, self.leader);
-        let blank = PeerMessage::blank(MessageKind::HeartbeatResponse, parties, self.term, LogIndex::ZERO);
+        let blank =
+            PeerMessage::blank(MessageKind::HeartbeatResponse, parties, self.term, LogIndex::ZERO);
         Some(PeerMessage { commit: self.known_commit, ..blank })
     }
 }
@@ -98,11 +100,19 @@ impl Replica {
 
     /// Handles a follower's answer without news. Returns `false` if the answer needs a whole step.
     /// Only for an idle leader; `withheld` is the number of ticks that the leader hasn't got yet.
-    pub(crate) fn receive_quiescent_answer(&mut self, message: &PeerMessage, withheld: u32) -> bool {
+    pub(crate) fn receive_quiescent_answer(
+        &mut self,
+        message: &PeerMessage,
+        withheld: u32,
+    ) -> bool {
         let is_answer = message.kind == MessageKind::HeartbeatResponse && says_no_more(message);
-        let is_ours = message.log == self.log && message.term == self.term() && self.driver.is_leader();
+        let is_ours =
+            message.log == self.log && message.term == self.term() && self.driver.is_leader();
         let has_room = || self.driver.peer_space.get(&message.from) == Some(&SpaceLevel::Ample);
-        if !is_answer || !is_ours || !has_room() || !self.driver.receive_heartbeat_answer(message.from, message.commit)
+        if !is_answer
+            || !is_ours
+            || !has_room()
+            || !self.driver.receive_heartbeat_answer(message.from, message.commit)
         {
             return false;
         }

@@ -61,9 +61,16 @@ impl Reads {
     }
 
     /// Adds a read and returns the context of its first attempt.
-    fn begin(&mut self, request: RequestId, refusal: Option<ErrorDetail>, deadline: u64, again: u64) -> Vec<u8> {
+    fn begin(
+        &mut self,
+        request: RequestId,
+        refusal: Option<ErrorDetail>,
+        deadline: u64,
+        again: u64,
+    ) -> Vec<u8> {
         let number = self.next;
-        let read = PendingRead { request, deadline, again, index: None, refusal, attempts: Vec::new() };
+        let read =
+            PendingRead { request, deadline, again, index: None, refusal, attempts: Vec::new() };
         self.pending.insert(number, read);
         self.attempt(number)
     }
@@ -94,7 +101,12 @@ impl Reads {
     /// due at tick `again`.
     fn begin_again(&mut self, now: u64, again: u64) -> Vec<Vec<u8>> {
         let waits = |read: &PendingRead| read.index.is_none() && read.again <= now;
-        let due: Vec<u64> = self.pending.iter().filter(|(_, read)| waits(read)).map(|(number, _)| *number).collect();
+        let due: Vec<u64> = self
+            .pending
+            .iter()
+            .filter(|(_, read)| waits(read))
+            .map(|(number, _)| *number)
+            .collect();
         let mut contexts = Vec::with_capacity(due.len());
         for number in due {
             let attempt = self.next;
@@ -110,7 +122,8 @@ impl Reads {
     /// The pending read that an attempt of this replica belongs to.
     fn number(&self, context: &[u8]) -> Option<u64> {
         let word = |at: usize| context.get(at..at + 8)?.try_into().ok().map(u64::from_be_bytes);
-        let ours = context.len() == CONTEXT_BYTES && word(0)? == self.replica.0 && word(8)? == self.start;
+        let ours =
+            context.len() == CONTEXT_BYTES && word(0)? == self.replica.0 && word(8)? == self.start;
         let attempt = word(16)?;
         ours.then(|| self.attempts.get(&attempt).copied()).flatten()
     }
@@ -129,7 +142,12 @@ impl Reads {
     }
 
     /// Answers confirmed reads whose index is committed here.
-    pub(crate) fn release(&mut self, commit: LogIndex, high_watermark: Offset, out: &mut Vec<Output>) {
+    pub(crate) fn release(
+        &mut self,
+        commit: LogIndex,
+        high_watermark: Offset,
+        out: &mut Vec<Output>,
+    ) {
         let end = Reply::ReadIndex { high_watermark, index: commit };
         let result = |read: &PendingRead| read.refusal.clone().map_or(Ok(end.clone()), Err);
         self.end_where(|read| read.index.is_some_and(|index| index <= commit), result, out);
@@ -194,11 +212,21 @@ impl Replica {
 
     /// Answers with an error that is true only if this replica still leads, once a majority has
     /// confirmed that. Otherwise the answer is one that the sender retries.
-    pub(super) fn refuse_if_leading(&mut self, request: RequestId, refusal: ErrorDetail, out: &mut Vec<Output>) {
+    pub(super) fn refuse_if_leading(
+        &mut self,
+        request: RequestId,
+        refusal: ErrorDetail,
+        out: &mut Vec<Output>,
+    ) {
         self.begin_read(request, Some(refusal), out);
     }
 
-    fn begin_read(&mut self, request: RequestId, refusal: Option<ErrorDetail>, out: &mut Vec<Output>) {
+    fn begin_read(
+        &mut self,
+        request: RequestId,
+        refusal: Option<ErrorDetail>,
+        out: &mut Vec<Output>,
+    ) {
         let refused = if self.reads.is_full() {
             let text = "too many reads wait for the leader's confirmation; ask again in a moment";
             Some(ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Replication, text))
@@ -214,10 +242,14 @@ impl Replica {
             out.push(Output::Reply { request, result: Err(error) });
             return;
         }
-        if mutants::is(Mutant::EndWithoutReadIndex) && refusal.is_none() && self.driver.is_leader() {
+        if mutants::is(Mutant::EndWithoutReadIndex) && refusal.is_none() && self.driver.is_leader()
+        {
             let high_watermark = self.progress.high_watermark;
             let index = self.progress.commit;
-            out.push(Output::Reply { request, result: Ok(Reply::ReadIndex { high_watermark, index }) });
+            out.push(Output::Reply {
+                request,
+                result: Ok(Reply::ReadIndex { high_watermark, index }),
+            });
             return;
         }
         let deadline = self.ticks + DEADLINE_ELECTIONS * u64::from(self.options.election_ticks);

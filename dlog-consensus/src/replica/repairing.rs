@@ -25,7 +25,9 @@ impl Replica {
 
     pub(super) fn on_faulty(&mut self, faults: &[Fault]) {
         self.repair.add(faults);
-        let other = |member: &ReplicaId| *member != self.replica && self.peers.in_sync(*member, self.matched(*member));
+        let other = |member: &ReplicaId| {
+            *member != self.replica && self.peers.in_sync(*member, self.matched(*member))
+        };
         // The next leader can read these frames from an intact disk.
         if self.repair.is_repairing() && self.membership.voters.iter().any(other) {
             self.begin_handover(None);
@@ -34,7 +36,12 @@ impl Replica {
 
     pub(super) fn on_repaired(&mut self, fault: &Fault, result: Result<Repaired, String>) {
         if let Err(reason) = &result {
-            tracing::warn!(log = self.log.0, replica = self.replica.0, reason, "can't repair the damage at the moment");
+            tracing::warn!(
+                log = self.log.0,
+                replica = self.replica.0,
+                reason,
+                "can't repair the damage at the moment"
+            );
         }
         self.repair.wrote(fault, result);
     }
@@ -64,7 +71,8 @@ impl Replica {
         let from = message.from;
         let after = message.index;
         let view = &self.driver.storage().view;
-        let entries = of_our_terms((!message.reject).then_some(message.entries), |index| view.term(index));
+        let entries =
+            of_our_terms((!message.reject).then_some(message.entries), |index| view.term(index));
         match self.repair.answered(self.log, from, after, entries) {
             Ok(part) => out.extend(part.map(Output::from)),
             Err(refusal) => out.push(Output::Refused { from, refusal }),
@@ -81,7 +89,12 @@ impl Replica {
     }
 
     /// Handles frames that were read for another replica's repair or for a lagging peer.
-    pub(super) fn on_read(&mut self, fetch: FetchId, result: Result<Vec<Frame>, FetchError>, out: &mut Vec<Output>) {
+    pub(super) fn on_read(
+        &mut self,
+        fetch: FetchId,
+        result: Result<Vec<Frame>, FetchError>,
+        out: &mut Vec<Output>,
+    ) {
         if Giving::owns(fetch) {
             out.extend(self.giving.finish(fetch, result));
         } else {

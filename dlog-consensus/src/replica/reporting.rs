@@ -35,7 +35,8 @@ impl Replica {
     pub(super) fn measure(&self) -> ReplicaProgress {
         let view = &self.driver.storage().view;
         let commit = self.driver.commit();
-        let high_watermark = view.offset_after(commit).expect("every frame above the applied one is pinned");
+        let high_watermark =
+            view.offset_after(commit).expect("every frame above the applied one is pinned");
         // Segments are reset only after the snapshot is durable. Until then they may contain frames
         // that were never committed, so the read bound stays where it was.
         let is_reset = self.driver.is_installing() || view.awaits_reset;
@@ -58,9 +59,22 @@ impl Replica {
         let open_from = self.open_from();
         let has_transactions = self.has_transactions();
         let is_end_unknown = self.is_end_unknown(high_watermark);
-        let progress =
-            ReplicaProgress { high_watermark, is_end_unknown, commit, read_bound, log_end, log_start, ..self.progress };
-        ReplicaProgress { open_from, has_transactions, durable_bound, durable_bytes: self.durable_bytes, ..progress }
+        let progress = ReplicaProgress {
+            high_watermark,
+            is_end_unknown,
+            commit,
+            read_bound,
+            log_end,
+            log_start,
+            ..self.progress
+        };
+        ReplicaProgress {
+            open_from,
+            has_transactions,
+            durable_bound,
+            durable_bytes: self.durable_bytes,
+            ..progress
+        }
     }
 
     /// Whether this is a leader whose log may have acknowledged records after this point.
@@ -81,7 +95,10 @@ impl Replica {
             before.commit,
             progress.commit
         );
-        assert!(progress.high_watermark >= before.high_watermark && progress.read_bound >= before.read_bound);
+        assert!(
+            progress.high_watermark >= before.high_watermark
+                && progress.read_bound >= before.read_bound
+        );
         assert!(progress.durable_bound >= before.durable_bound);
         out.push(Output::Progress(progress));
     }
@@ -93,7 +110,13 @@ impl Replica {
 
     /// How long the followers may wait for the newest commit index; `None` if it has been sent.
     pub(crate) fn commit_notice_delay(&self) -> Option<Duration> {
-        let delay = || if self.followers_can_wait() { stream::NOTICE_AFTER } else { self.options.commit_notice_after };
+        let delay = || {
+            if self.followers_can_wait() {
+                stream::NOTICE_AFTER
+            } else {
+                self.options.commit_notice_after
+            }
+        };
         (!self.halted && self.driver.needs_commit_notice()).then(delay)
     }
 
@@ -119,7 +142,10 @@ impl Replica {
             peers: if self.driver.is_leader() { self.peer_statuses() } else { Vec::new() },
             held_bytes: self.held_bytes(),
             pinned_bytes: view.pinned_bytes(),
-            pending_requests: self.pending.len() + self.early.len() + self.held.len() + self.reads.len(),
+            pending_requests: self.pending.len()
+                + self.early.len()
+                + self.held.len()
+                + self.reads.len(),
             producers: self.producers.table().len(),
             knows_who_retries: self.knows_who_retries(),
             unpersisted_since: self.driver.writing_since(),
@@ -146,7 +172,11 @@ impl Replica {
                 standing,
                 matched,
                 silent_ticks: if ours { Some(0) } else { self.peers.silent_ticks(member) },
-                in_sync: if ours { self.peers.keeps_up(member, matched) } else { self.peers.in_sync(member, matched) },
+                in_sync: if ours {
+                    self.peers.keeps_up(member, matched)
+                } else {
+                    self.peers.in_sync(member, matched)
+                },
                 has_room: self.has_room(member),
                 is_blocked: self.is_blocked(member),
             })
@@ -160,7 +190,8 @@ impl Replica {
     /// is durable here, unless it comes from a snapshot: then this log may end before it.
     pub fn producer_table(&self) -> Option<(LogIndex, Bytes)> {
         let durable = !self.driver.is_installing() && !self.driver.is_writing_membership();
-        (durable && !self.log.has_state()).then(|| (self.table_index(), self.producers.table().encode()))
+        (durable && !self.log.has_state())
+            .then(|| (self.table_index(), self.producers.table().encode()))
     }
 
     /// The last entry that the producer table includes.
@@ -185,13 +216,23 @@ impl Replica {
         view.assert_invariants();
         assert_eq!(view.last().index.0, raft.raft_log.last_index(), "the view is the crate's log");
         if !self.driver.is_installing() {
-            assert_eq!(view.applied().0, raft.raft_log.applied, "what is applied is applied on both sides");
+            assert_eq!(
+                view.applied().0,
+                raft.raft_log.applied,
+                "what is applied is applied on both sides"
+            );
             assert_eq!(&self.membership, self.driver.membership(), "the membership is the crate's");
         }
         let counted = raft.prs().conf().to_conf_state();
         let ours = self.driver.membership().to_conf_state();
-        assert!(raft_proto::conf_state_eq(&counted, &ours), "the crate counts with {counted:?}, here it is {ours:?}");
-        assert!(!self.driver.is_leader() || self.driver.membership().is_voter(self.replica), "only a voter leads");
+        assert!(
+            raft_proto::conf_state_eq(&counted, &ours),
+            "the crate counts with {counted:?}, here it is {ours:?}"
+        );
+        assert!(
+            !self.driver.is_leader() || self.driver.membership().is_voter(self.replica),
+            "only a voter leads"
+        );
         assert!(raft.raft_log.unstable_entries().is_empty(), "every entry is in the view");
         assert!(
             self.pending.len() + self.early.len() + self.held.len() == 0 || self.driver.is_leader(),

@@ -24,7 +24,11 @@ impl Replica {
 
     /// The bytes that a leader holds, if it counts them. An upper limit while storage is asked.
     pub(super) fn held_bytes(&self) -> Option<u64> {
-        if self.counts_bytes && self.driver.is_leader() { self.driver.storage().view.held_bytes() } else { None }
+        if self.counts_bytes && self.driver.is_leader() {
+            self.driver.storage().view.held_bytes()
+        } else {
+            None
+        }
     }
 
     fn measured(&self) -> Option<&Measured> {
@@ -44,8 +48,7 @@ impl Replica {
         let from = self.log_start;
         let ticks = self.ticks;
         let view = &mut self.driver.storage_mut().view;
-        let is_due =
-            |tally: &Tally| matches!(tally.measured, Measured::Failed { retry_tick, .. } if retry_tick <= ticks);
+        let is_due = |tally: &Tally| matches!(tally.measured, Measured::Failed { retry_tick, .. } if retry_tick <= ticks);
         if view.tally.as_ref().is_some_and(|tally| tally.span.from == from && !is_due(tally)) {
             return;
         }
@@ -61,8 +64,11 @@ impl Replica {
 
     pub(super) fn on_measured(&mut self, span: Span, result: Result<u64, String>) {
         let retry_tick = self.ticks + RETRY_TICKS;
-        if let Some(tally) = self.driver.storage_mut().view.tally.as_mut().filter(|tally| tally.span == span) {
-            tally.measured = result.map_or_else(|reason| Measured::Failed { reason, retry_tick }, Measured::Exactly);
+        if let Some(tally) =
+            self.driver.storage_mut().view.tally.as_mut().filter(|tally| tally.span == span)
+        {
+            tally.measured = result
+                .map_or_else(|reason| Measured::Failed { reason, retry_tick }, Measured::Exactly);
         }
     }
 
@@ -78,11 +84,15 @@ impl Replica {
                 return Err(full(held, bound));
             }
             (_, Some(Measured::Failed { reason, .. })) => {
-                format!("the leader can't tell whether the partition is full: {reason}; see `dlog cluster health`")
+                format!(
+                    "the leader can't tell whether the partition is full: {reason}; see `dlog cluster health`"
+                )
             }
-            _ => "the leader doesn't know yet whether the partition is full; retry in a moment".to_owned(),
+            _ => "the leader doesn't know yet whether the partition is full; retry in a moment"
+                .to_owned(),
         };
-        Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Admission, text).with_retry_after_ms(RETRY_MS))
+        Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Admission, text)
+            .with_retry_after_ms(RETRY_MS))
     }
 }
 
@@ -91,5 +101,6 @@ fn full(held: u64, bound: u64) -> ErrorDetail {
         "the partition is full: it holds {held} of {bound} bytes, and retention.discard is new; make room with `dlog \
          topic trim`, a larger retention.bytes or a shorter retention.ms"
     );
-    ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Admission, text).with_reason(ErrorReason::TopicFull)
+    ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Admission, text)
+        .with_reason(ErrorReason::TopicFull)
 }

@@ -72,8 +72,12 @@ impl Replica {
             state: None,
         };
         match () {
-            () if mutants::is(Mutant::SnapshotWithoutProducers) => snapshot.table = ProducerTable::new(1),
-            () if mutants::is(Mutant::SnapshotWithoutFinish) => snapshot.table.compaction.finished = None,
+            () if mutants::is(Mutant::SnapshotWithoutProducers) => {
+                snapshot.table = ProducerTable::new(1)
+            }
+            () if mutants::is(Mutant::SnapshotWithoutFinish) => {
+                snapshot.table.compaction.finished = None
+            }
             () if mutants::is(Mutant::SnapshotOfPlace) => snapshot.as_of = snapshot.point.index,
             () if mutants::is(Mutant::StateOfApplied) => snapshot.as_of = view.applied(),
             () => {}
@@ -104,7 +108,9 @@ impl Replica {
 
     /// Notes that a peer has the snapshot, if it acks the snapshot's index or a later one.
     pub(super) fn note_snapshot_answer(&mut self, message: &PeerMessage) {
-        let is_answer = message.kind == MessageKind::AppendResponse && !message.reject && message.term == self.term();
+        let is_answer = message.kind == MessageKind::AppendResponse
+            && !message.reject
+            && message.term == self.term();
         let Some(sent) = self.sending.under_way.get(&message.from) else { return };
         if !is_answer {
             return;
@@ -140,12 +146,17 @@ impl Replica {
 
     /// Checks and decodes a message's snapshot before the crate sees it. `None` if the message has
     /// none.
-    pub(super) fn check_snapshot(&self, message: &PeerMessage) -> Result<Option<Box<Snapshot>>, Refusal> {
+    pub(super) fn check_snapshot(
+        &self,
+        message: &PeerMessage,
+    ) -> Result<Option<Box<Snapshot>>, Refusal> {
         let Some(wire) = &message.snapshot else { return Ok(None) };
-        let snapshot =
-            Snapshot::decode(wire, self.options.producers_max).map_err(|error| Refusal::Snapshot(error.to_string()))?;
+        let snapshot = Snapshot::decode(wire, self.options.producers_max)
+            .map_err(|error| Refusal::Snapshot(error.to_string()))?;
         if snapshot.state.is_some() != self.log.has_state() {
-            return Err(Refusal::Snapshot("only that of a state machine comes with a state, and always".to_owned()));
+            return Err(Refusal::Snapshot(
+                "only that of a state machine comes with a state, and always".to_owned(),
+            ));
         }
         self.check_place(&snapshot)?;
         Ok(Some(Box::new(snapshot)))
@@ -167,9 +178,11 @@ impl Replica {
         // A new leader may have applied fewer entries than its predecessor. Its older table would
         // lack the batches in between, so the snapshot is refused. After a timeout the leader sends
         // another one, and has applied more entries by then.
-        let known = self.driver.installing_as_of().map_or(self.as_of, |as_of| as_of.max(self.as_of));
+        let known =
+            self.driver.installing_as_of().map_or(self.as_of, |as_of| as_of.max(self.as_of));
         if index > commit && snapshot.as_of < known {
-            let text = format!("it is as of {}, and what is known here as of {known}", snapshot.as_of);
+            let text =
+                format!("it is as of {}, and what is known here as of {known}", snapshot.as_of);
             return Err(Refusal::Snapshot(text));
         }
         // The crate would install such a snapshot.

@@ -40,7 +40,10 @@ impl Replica {
 
     /// For how many ticks an entry of this leader has waited, at least.
     pub(super) fn waited_ticks(&self) -> u64 {
-        let waiting = self.stall.waiting.filter(|(index, _)| self.driver.is_leader() && *index > self.settled());
+        let waiting = self
+            .stall
+            .waiting
+            .filter(|(index, _)| self.driver.is_leader() && *index > self.settled());
         waiting.map_or(0, |(_, since)| self.ticks - since)
     }
 
@@ -56,8 +59,11 @@ impl Replica {
             self.stall.rests_until = 0;
         }
         let last = self.driver.storage().view.last().index;
-        if !self.driver.is_leader() || self.stall.waiting.is_none_or(|(index, _)| index <= self.settled()) {
-            self.stall.waiting = (self.driver.is_leader() && last > self.settled()).then_some((last, self.ticks));
+        if !self.driver.is_leader()
+            || self.stall.waiting.is_none_or(|(index, _)| index <= self.settled())
+        {
+            self.stall.waiting =
+                (self.driver.is_leader() && last > self.settled()).then_some((last, self.ticks));
         }
         let is_stalled = self.waited_ticks() >= self.election_timeouts(STALLED_AFTER);
         if is_stalled && self.is_cut_off() && !mutants::is(Mutant::StalledLeaderStays) {
@@ -68,14 +74,20 @@ impl Replica {
 
     /// Whether its entries reach no majority, although the other voters could be one.
     fn is_cut_off(&self) -> bool {
-        let is_heard = |voter| self.peers.silent_ticks(voter).is_some_and(|ticks| ticks <= self.election_timeouts(1));
-        let reaches = |voter: &&ReplicaId| **voter == self.replica || (is_heard(**voter) && !self.is_blocked(**voter));
+        let is_heard = |voter| {
+            self.peers.silent_ticks(voter).is_some_and(|ticks| ticks <= self.election_timeouts(1))
+        };
+        let reaches = |voter: &&ReplicaId| {
+            **voter == self.replica || (is_heard(**voter) && !self.is_blocked(**voter))
+        };
         let lacks_majority = |voters: &BTreeSet<ReplicaId>| {
             let others = voters.iter().filter(|voter| **voter != self.replica).count();
-            others >= majority(voters.len()) && voters.iter().filter(reaches).count() < majority(voters.len())
+            others >= majority(voters.len())
+                && voters.iter().filter(reaches).count() < majority(voters.len())
         };
         self.membership.voting().any(|voter| self.is_blocked(voter))
-            && (lacks_majority(&self.membership.voters) || lacks_majority(&self.membership.voters_outgoing))
+            && (lacks_majority(&self.membership.voters)
+                || lacks_majority(&self.membership.voters_outgoing))
     }
 
     fn settled(&self) -> LogIndex {

@@ -50,13 +50,21 @@ impl Replica {
     pub(super) fn needs_state(&self, snapshot: &Snapshot) -> bool {
         let point = snapshot.point;
         let view = &self.driver.storage().view;
-        self.log.has_state() && point.index > self.driver.commit() && view.term(point.index) != Some(point.term)
+        self.log.has_state()
+            && point.index > self.driver.commit()
+            && view.term(point.index) != Some(point.term)
     }
 
     /// Adds a part and answers with the number of bytes that have arrived. A part of another term
     /// is ignored: the next heartbeat brings the term, and the sender repeats the part.
-    pub(super) fn take_state_part(&mut self, message: PeerMessage, mut snapshot: Snapshot, out: &mut Vec<Output>) {
-        let follows = self.driver.raft().state == StateRole::Follower && message.term == self.term();
+    pub(super) fn take_state_part(
+        &mut self,
+        message: PeerMessage,
+        mut snapshot: Snapshot,
+        out: &mut Vec<Output>,
+    ) {
+        let follows =
+            self.driver.raft().state == StateRole::Follower && message.term == self.term();
         let Some(part) = snapshot.state.take() else { return };
         if !follows {
             return;
@@ -74,7 +82,14 @@ impl Replica {
             other => {
                 let assembly = Assembly::of(&part);
                 let bytes = part.total;
-                *other = Some(Incoming { message, head: snapshot, assembly, bytes, installing: false, heard });
+                *other = Some(Incoming {
+                    message,
+                    head: snapshot,
+                    assembly,
+                    bytes,
+                    installing: false,
+                    heard,
+                });
             }
         }
         let Some(incoming) = &mut self.incoming else { return };
@@ -116,14 +131,26 @@ impl Replica {
 
     /// Handles the end of an installation. The state store then has the snapshot's state or a later
     /// one, even if the log isn't reset.
-    pub(super) fn on_state_installed(&mut self, index: LogIndex, result: Result<(), String>, out: &mut Vec<Output>) {
-        let asked = self.incoming.as_ref().is_some_and(|known| known.installing && known.head.point.index == index);
+    pub(super) fn on_state_installed(
+        &mut self,
+        index: LogIndex,
+        result: Result<(), String>,
+        out: &mut Vec<Output>,
+    ) {
+        let asked = self
+            .incoming
+            .as_ref()
+            .is_some_and(|known| known.installing && known.head.point.index == index);
         if !asked {
             self.halt(format!("a state as of {index} was installed that nobody asked for"), out);
             return;
         }
         if let Err(reason) = result {
-            tracing::error!(index = index.0, reason, "a snapshot's state can't be installed; it will be sent again");
+            tracing::error!(
+                index = index.0,
+                reason,
+                "a snapshot's state can't be installed; it will be sent again"
+            );
             self.refuse_state(out);
             return;
         }
@@ -143,7 +170,8 @@ impl Replica {
 
     pub(super) fn expire_incoming(&mut self) {
         let silent = SILENT_ELECTIONS * u64::from(self.options.election_ticks);
-        let gone = |incoming: &Incoming| !incoming.installing && incoming.heard + silent <= self.ticks;
+        let gone =
+            |incoming: &Incoming| !incoming.installing && incoming.heard + silent <= self.ticks;
         if self.incoming.as_ref().is_some_and(gone) {
             self.incoming = None;
         }

@@ -117,7 +117,10 @@ impl Replica {
         let point = self.states.handed.iter().find(|point| point.index == index).copied();
         // After an installation, the log may have to catch up first. The crate requests a snapshot
         // again with the next heartbeat.
-        let Some(point) = point.filter(|point| point.index <= self.driver.storage().view.applied()) else { return };
+        let Some(point) = point.filter(|point| point.index <= self.driver.storage().view.applied())
+        else {
+            return;
+        };
         if self.driver.is_leader() {
             self.states.taken = Some(Taken { point, image, until: self.answer_by() });
             self.driver.storage_mut().set_state_place(Some(point));
@@ -146,7 +149,9 @@ impl Replica {
             let image = image.clone();
             self.count_sent();
             self.await_answer(peer, head.point.index);
-            self.states.under_way.insert(peer, Outgoing { message, head, image, have: 0, resend_at: 0 });
+            self.states
+                .under_way
+                .insert(peer, Outgoing { message, head, image, have: 0, resend_at: 0 });
             self.send_part(peer, out);
         }
     }
@@ -155,8 +160,10 @@ impl Replica {
         let resend_at = self.ticks + RESEND_HEARTBEATS * u64::from(self.options.heartbeat_ticks);
         let Some(outgoing) = self.states.under_way.get_mut(&peer) else { return };
         outgoing.resend_at = resend_at;
-        let part = Snapshot { state: Some(outgoing.image.part(outgoing.have)), ..outgoing.head.clone() };
-        let message = PeerMessage { snapshot: Some(Box::new(part.encode())), ..outgoing.message.clone() };
+        let part =
+            Snapshot { state: Some(outgoing.image.part(outgoing.have)), ..outgoing.head.clone() };
+        let message =
+            PeerMessage { snapshot: Some(Box::new(part.encode())), ..outgoing.message.clone() };
         self.driver.send(self.driver.is_leader(), vec![message], out);
     }
 
@@ -167,7 +174,9 @@ impl Replica {
         if !self.driver.is_leader() || message.term != self.term() {
             return;
         }
-        let Some(outgoing) = self.states.under_way.get_mut(&peer).filter(|sent| sent.head.point.index == index) else {
+        let Some(outgoing) =
+            self.states.under_way.get_mut(&peer).filter(|sent| sent.head.point.index == index)
+        else {
             return;
         };
         self.peers.hear(peer);
@@ -181,7 +190,9 @@ impl Replica {
         }
         let moved = std::mem::replace(&mut outgoing.have, have) != have;
         self.await_answer(peer, index);
-        if moved && self.states.under_way.get(&peer).is_some_and(|sent| sent.have < sent.image.len()) {
+        if moved
+            && self.states.under_way.get(&peer).is_some_and(|sent| sent.have < sent.image.len())
+        {
             self.send_part(peer, out);
         }
     }

@@ -52,7 +52,13 @@ impl Stream {
 
 impl Replica {
     pub(super) fn followers_can_wait(&self) -> bool {
-        let mut peers = self.driver.raft().prs().iter().map(|(id, _)| ReplicaId(*id)).filter(|id| *id != self.replica);
+        let mut peers = self
+            .driver
+            .raft()
+            .prs()
+            .iter()
+            .map(|(id, _)| ReplicaId(*id))
+            .filter(|id| *id != self.replica);
         self.stream.goes_on(self.ticks) && peers.all(|peer| self.stream.unread.contains(&peer))
     }
 }

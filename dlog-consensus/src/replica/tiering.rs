@@ -24,7 +24,8 @@ impl Replica {
 
     fn check_tier(&self, entry: &Entry) -> Result<(), ErrorDetail> {
         self.check_leading()?;
-        let is_committed = entry.check_place(self.progress.commit.next(), self.progress.high_watermark).is_ok();
+        let is_committed =
+            entry.check_place(self.progress.commit.next(), self.progress.high_watermark).is_ok();
         if self.log.has_state() || !is_committed || !entry.from.leads_to(entry.to) {
             let text = "only committed frames of a partition can be tiered";
             return Err(ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Admission, text));

@@ -8,23 +8,28 @@ use crate::transactions::{Boundary, OpenTransaction};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::transaction::{AbortIndex, Entry, Marker, ProducerEpoch};
-use dlog_core::{BatchHeader, FrameKind, MonotonicTime, Offset, ProducerId, RequestId, TimestampMs, batch};
+use dlog_core::{
+    BatchHeader, FrameKind, MonotonicTime, Offset, ProducerId, RequestId, TimestampMs, batch,
+};
 use std::sync::Arc;
 
 impl Replica {
     /// Whether a new batch has to wait for a check, because its transaction hasn't begun here.
     pub(super) fn needs_check(&self, header: &BatchHeader) -> Result<bool, ErrorDetail> {
         let Some(batch) = header.producer() else { return Ok(false) };
-        let refused =
-            |code, text: &str| Err(ErrorDetail::rejected(code, Stage::Apply, format!("producer {}: {text}", batch.id)));
+        let refused = |code, text: &str| {
+            Err(ErrorDetail::rejected(code, Stage::Apply, format!("producer {}: {text}", batch.id)))
+        };
         match self.open_transaction(batch.id).map(|open| open.producer) {
             None => Ok(header.is_transactional()),
-            Some(ProducerEpoch { epoch, .. }) if batch.epoch < epoch => {
-                refused(ErrorCode::InvalidProducerEpoch, "a newer instance has a transaction open; close this one")
-            }
-            Some(_) if !header.is_transactional() => {
-                refused(ErrorCode::InvalidArgument, "it has a transaction open, and the batch isn't part of that")
-            }
+            Some(ProducerEpoch { epoch, .. }) if batch.epoch < epoch => refused(
+                ErrorCode::InvalidProducerEpoch,
+                "a newer instance has a transaction open; close this one",
+            ),
+            Some(_) if !header.is_transactional() => refused(
+                ErrorCode::InvalidArgument,
+                "it has a transaction open, and the batch isn't part of that",
+            ),
             Some(ProducerEpoch { epoch, .. }) => Ok(batch.epoch > epoch),
         }
     }
@@ -52,7 +57,9 @@ impl Replica {
         }
         self.held.note_marker(&marker);
         let open = self.open_transaction(marker.producer.id);
-        if open.is_some_and(|open| open.number == marker.number || mutants::is(Mutant::MarkerOfAnyNumber)) {
+        if open.is_some_and(|open| {
+            open.number == marker.number || mutants::is(Mutant::MarkerOfAnyNumber)
+        }) {
             // It may use the disk's reserve: an open transaction stops retention.
             let offset = self.driver.storage().view.last().next_offset;
             let batch = batch::stamp(&marker.batch(at), offset, self.term(), None);
@@ -84,11 +91,16 @@ impl Replica {
         if !transactions.had_any() {
             return;
         }
-        let Some(oldest) = transactions.aborts().recent().get(..self.options.aborts_per_list) else { return };
+        let Some(oldest) = transactions.aborts().recent().get(..self.options.aborts_per_list)
+        else {
+            return;
+        };
         let view = &self.driver.storage().view;
         let last = view.last().index;
         let in_flight = if self.listed > view.applied() { view.frame(self.listed) } else { None };
-        if in_flight.is_none_or(|frame| frame.kind != FrameKind::Transaction) && self.check_knows_producers().is_ok() {
+        if in_flight.is_none_or(|frame| frame.kind != FrameKind::Transaction)
+            && self.check_knows_producers().is_ok()
+        {
             let list = Entry::Aborts(oldest.to_vec()).encode();
             self.listed = last.next();
             // If there is no room for the entry, a later step tries again.
@@ -98,13 +110,15 @@ impl Replica {
 
     /// The least first offset of the transactions whose marker isn't applied.
     pub(super) fn open_from(&self) -> Option<Offset> {
-        let mut unapplied = self.driver.storage().view.boundaries().filter(|boundary| boundary.index > self.as_of);
+        let mut unapplied =
+            self.driver.storage().view.boundaries().filter(|boundary| boundary.index > self.as_of);
         let begun = unapplied.find_map(|boundary| boundary.begins).map(|open| open.first);
         self.producers.table().transactions.open_from().or(begun)
     }
 
     pub(super) fn has_transactions(&self) -> bool {
-        self.producers.table().transactions.had_any() || self.driver.storage().view.boundaries().next().is_some()
+        self.producers.table().transactions.had_any()
+            || self.driver.storage().view.boundaries().next().is_some()
     }
 
     /// The aborts as of the last applied entry, or of the last snapshot. They are complete below
@@ -126,7 +140,10 @@ impl Replica {
     /// Must come before the progress in which the last stable offset passes a new abort.
     pub(super) fn report_aborts(&mut self, out: &mut Vec<Output>) {
         let transactions = &self.producers.table().transactions;
-        let is_known = self.reported_aborts.as_ref().is_some_and(|known| Arc::ptr_eq(known, transactions.aborts()));
+        let is_known = self
+            .reported_aborts
+            .as_ref()
+            .is_some_and(|known| Arc::ptr_eq(known, transactions.aborts()));
         if transactions.had_any() && !is_known {
             // While this copy exists, each change makes a new index.
             self.reported_aborts = Some(self.aborts());

@@ -15,7 +15,9 @@ const ROLL: [u8; 2] = [0x0a, 0];
 const CHUNK_REF_BYTES: usize = 32;
 /// The encoded size of a [`Span`].
 const SPAN_BYTES: usize = 25;
-const _: () = assert!(COMPACTION_CHUNKS_MAX * CHUNK_REF_BYTES + COMPACTION_SPANS_MAX * SPAN_BYTES <= BATCH_BYTES_MAX);
+const _: () = assert!(
+    COMPACTION_CHUNKS_MAX * CHUNK_REF_BYTES + COMPACTION_SPANS_MAX * SPAN_BYTES <= BATCH_BYTES_MAX
+);
 
 /// One entry of compaction. It takes no offsets.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,7 +127,9 @@ impl Entry {
     pub fn decode(payload: &Bytes) -> Result<Entry, EntryError> {
         match EntryProto::decode(payload.clone()).map_err(encoding)?.kind {
             Some(KindProto::Roll(())) if *payload == ROLL[..] => Ok(Entry::Roll),
-            Some(KindProto::Chunk(chunk)) if is_chunk(payload) => Chunk::from_proto(chunk).map(Entry::Chunk),
+            Some(KindProto::Chunk(chunk)) if is_chunk(payload) => {
+                Chunk::from_proto(chunk).map(Entry::Chunk)
+            }
             Some(KindProto::Finish(finish)) => Finish::from_proto(finish).map(Entry::Finish),
             _ => Err(EntryError::Invalid("the kind of the compaction entry is not known")),
         }
@@ -137,9 +141,15 @@ impl Entry {
     /// If it refers to later records or entries.
     pub fn check_place(&self, index: LogIndex, log_end: Offset) -> Result<(), EntryError> {
         let Some(pass) = self.pass() else { return Ok(()) };
-        require(pass.to <= log_end && pass.keep_from <= index, "the pass covers more than the log has")?;
+        require(
+            pass.to <= log_end && pass.keep_from <= index,
+            "the pass covers more than the log has",
+        )?;
         let Entry::Finish(finish) = self else { return Ok(()) };
-        require(finish.directory.iter().all(|chunk| chunk.index < index), "a chunk follows the end of its pass")
+        require(
+            finish.directory.iter().all(|chunk| chunk.index < index),
+            "a chunk follows the end of its pass",
+        )
     }
 }
 
@@ -154,7 +164,8 @@ impl Chunk {
         let times = batches.iter().map(|(header, bytes)| batch::greatest_timestamp(header, bytes));
         let plain = batches.iter().map(|(_, bytes)| &bytes[..]).collect::<Vec<_>>().concat();
         let mut packed = Vec::new();
-        let is_compressed = Codec::Zstd.compress(&plain, &mut packed).is_ok() && packed.len() < plain.len();
+        let is_compressed =
+            Codec::Zstd.compress(&plain, &mut packed).is_ok() && packed.len() < plain.len();
         Chunk {
             pass,
             from,
@@ -182,18 +193,30 @@ impl Chunk {
         while !rest.is_empty() {
             let header = BatchHeader::decode(&rest).map_err(encoding)?;
             require(header.total_bytes() <= rest.len(), "the chunk ends inside a batch")?;
-            require(end <= header.base_offset && header.base_offset < self.end, "the batches are not in order")?;
+            require(
+                end <= header.base_offset && header.base_offset < self.end,
+                "the batches are not in order",
+            )?;
             require(header.record_count == header.last_offset_delta + 1, "a batch has gaps")?;
             (end, records) = (header.next_offset(), records + u64::from(header.record_count));
             batches.push((header, rest.split_to(header.total_bytes())));
         }
-        require(end == self.end && records == u64::from(self.records), "the chunk has other records than it says")?;
+        require(
+            end == self.end && records == u64::from(self.records),
+            "the chunk has other records than it says",
+        )?;
         Ok(batches)
     }
 
     /// The directory's entry for this chunk, given the index and the payload size of its frame.
     pub fn reference(&self, index: LogIndex, bytes: usize) -> ChunkRef {
-        ChunkRef { index, end: self.end, greatest_time: self.greatest_time, bytes: bytes as u32, records: self.records }
+        ChunkRef {
+            index,
+            end: self.end,
+            greatest_time: self.greatest_time,
+            bytes: bytes as u32,
+            records: self.records,
+        }
     }
 
     fn to_proto(&self) -> ChunkProto {
@@ -213,8 +236,19 @@ impl Chunk {
         let pass = PassProto::checked(pass)?;
         let from = Offset(from);
         let end = Offset(end);
-        require(from < end && end <= pass.to && records > 0, "the chunk's range is empty or outside its pass")?;
-        Ok(Chunk { pass, from, end, records, greatest_time: TimestampMs(greatest_time), is_compressed, batches })
+        require(
+            from < end && end <= pass.to && records > 0,
+            "the chunk's range is empty or outside its pass",
+        )?;
+        Ok(Chunk {
+            pass,
+            from,
+            end,
+            records,
+            greatest_time: TimestampMs(greatest_time),
+            is_compressed,
+            batches,
+        })
     }
 }
 
@@ -237,26 +271,36 @@ impl Finish {
         }
         let pass = Some(self.pass.into());
         let outcome = Some(self.outcome.into());
-        FinishProto { pass, outcome, at: self.at.0, directory: directory.into(), spans: spans.into() }
+        FinishProto {
+            pass,
+            outcome,
+            at: self.at.0,
+            directory: directory.into(),
+            spans: spans.into(),
+        }
     }
 
     fn from_proto(proto: FinishProto) -> Result<Finish, EntryError> {
         let pass = PassProto::checked(proto.pass)?;
         let outcome = OutcomeProto::checked(proto.outcome, &pass)?;
-        let directory = table(&proto.directory, CHUNK_REF_BYTES, COMPACTION_CHUNKS_MAX, |row| ChunkRef {
-            index: LogIndex(row.get_u64_le()),
-            end: Offset(row.get_u64_le()),
-            greatest_time: TimestampMs(row.get_i64_le()),
-            bytes: row.get_u32_le(),
-            records: row.get_u32_le(),
-        })?;
+        let directory =
+            table(&proto.directory, CHUNK_REF_BYTES, COMPACTION_CHUNKS_MAX, |row| ChunkRef {
+                index: LogIndex(row.get_u64_le()),
+                end: Offset(row.get_u64_le()),
+                greatest_time: TimestampMs(row.get_i64_le()),
+                bytes: row.get_u32_le(),
+                records: row.get_u32_le(),
+            })?;
         let spans = table(&proto.spans, SPAN_BYTES, COMPACTION_SPANS_MAX, |row| Span {
             end: Offset(row.get_u64_le()),
             arrived: TimestampMs(row.get_i64_le()),
             compacted: TimestampMs(row.get_i64_le()),
             has_tombstones: row.get_u8() != 0,
         })?;
-        require(rise(directory.iter().map(|chunk| chunk.end), pass.to), "the chunks are not in order")?;
+        require(
+            rise(directory.iter().map(|chunk| chunk.end), pass.to),
+            "the chunks are not in order",
+        )?;
         require(rise(spans.iter().map(|span| span.end), pass.to), "the spans are not in order")?;
         let is_kept = |chunk: &ChunkRef| chunk.index >= pass.keep_from && chunk.records > 0;
         require(directory.iter().all(is_kept), "a chunk is empty, or older than its pass")?;
@@ -267,8 +311,16 @@ impl Finish {
 }
 
 /// Decodes at most `rows_max` rows of a fixed size.
-fn table<T>(bytes: &[u8], size: usize, rows_max: usize, row: impl Fn(&mut &[u8]) -> T) -> Result<Vec<T>, EntryError> {
-    require(bytes.len().is_multiple_of(size) && bytes.len() / size <= rows_max, "a table has a wrong size")?;
+fn table<T>(
+    bytes: &[u8],
+    size: usize,
+    rows_max: usize,
+    row: impl Fn(&mut &[u8]) -> T,
+) -> Result<Vec<T>, EntryError> {
+    require(
+        bytes.len().is_multiple_of(size) && bytes.len() / size <= rows_max,
+        "a table has a wrong size",
+    )?;
     Ok(bytes.chunks_exact(size).map(|mut bytes| row(&mut bytes)).collect())
 }
 
@@ -337,16 +389,25 @@ pub(super) struct PassProto {
 
 impl From<Pass> for PassProto {
     fn from(pass: Pass) -> PassProto {
-        PassProto { to: pass.to.0, keep_from: pass.keep_from.0, tombstone_limit: pass.tombstone_limit.0 }
+        PassProto {
+            to: pass.to.0,
+            keep_from: pass.keep_from.0,
+            tombstone_limit: pass.tombstone_limit.0,
+        }
     }
 }
 
 impl PassProto {
     pub(super) fn checked(proto: Option<PassProto>) -> Result<Pass, EntryError> {
         let PassProto { to, keep_from, tombstone_limit } = proto.unwrap_or_default();
-        let is_in_range = (1..=Offset::MAX.0).contains(&to) && (1..LogIndex::MAX.0).contains(&keep_from);
+        let is_in_range =
+            (1..=Offset::MAX.0).contains(&to) && (1..LogIndex::MAX.0).contains(&keep_from);
         require(is_in_range && tombstone_limit <= to, "the pass is missing or out of range")?;
-        Ok(Pass { to: Offset(to), keep_from: LogIndex(keep_from), tombstone_limit: Offset(tombstone_limit) })
+        Ok(Pass {
+            to: Offset(to),
+            keep_from: LogIndex(keep_from),
+            tombstone_limit: Offset(tombstone_limit),
+        })
     }
 }
 
@@ -365,15 +426,33 @@ pub(super) struct OutcomeProto {
 }
 
 impl From<Outcome> for OutcomeProto {
-    fn from(Outcome { from, tombstones_below, records, keyless, unreadable }: Outcome) -> OutcomeProto {
-        OutcomeProto { from: from.0, tombstones_below: tombstones_below.0, records, keyless, unreadable }
+    fn from(
+        Outcome { from, tombstones_below, records, keyless, unreadable }: Outcome,
+    ) -> OutcomeProto {
+        OutcomeProto {
+            from: from.0,
+            tombstones_below: tombstones_below.0,
+            records,
+            keyless,
+            unreadable,
+        }
     }
 }
 
 impl OutcomeProto {
     pub(super) fn checked(proto: Option<OutcomeProto>, pass: &Pass) -> Result<Outcome, EntryError> {
-        let OutcomeProto { from, tombstones_below, records, keyless, unreadable } = proto.unwrap_or_default();
-        require(from <= Offset::MAX.0 && tombstones_below.max(records) <= pass.to.0, "the outcome is out of range")?;
-        Ok(Outcome { from: Offset(from), tombstones_below: Offset(tombstones_below), records, keyless, unreadable })
+        let OutcomeProto { from, tombstones_below, records, keyless, unreadable } =
+            proto.unwrap_or_default();
+        require(
+            from <= Offset::MAX.0 && tombstones_below.max(records) <= pass.to.0,
+            "the outcome is out of range",
+        )?;
+        Ok(Outcome {
+            from: Offset(from),
+            tombstones_below: Offset(tombstones_below),
+            records,
+            keyless,
+            unreadable,
+        })
     }
 }

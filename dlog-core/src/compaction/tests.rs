@@ -32,17 +32,38 @@ fn finish(pass: Pass, tombstones_below: u64) -> Entry {
             unreadable: 0,
         },
         at: TimestampMs(7),
-        directory: vec![ChunkRef { index: pass.keep_from.next(), end, greatest_time: time, bytes: 80, records: 2 }],
-        spans: vec![Span { end, arrived: TimestampMs(6), compacted: TimestampMs(7), has_tombstones: true }],
+        directory: vec![ChunkRef {
+            index: pass.keep_from.next(),
+            end,
+            greatest_time: time,
+            bytes: 80,
+            records: 2,
+        }],
+        spans: vec![Span {
+            end,
+            arrived: TimestampMs(6),
+            compacted: TimestampMs(7),
+            has_tombstones: true,
+        }],
     })
 }
 
 fn frame(index: u64, entry: &Entry) -> Frame {
-    Frame::new(LogId(3), FrameKind::Compaction, Term(1), LogIndex(index), Offset(9), 0, 0, entry.encode())
+    Frame::new(
+        LogId(3),
+        FrameKind::Compaction,
+        Term(1),
+        LogIndex(index),
+        Offset(9),
+        0,
+        0,
+        entry.encode(),
+    )
 }
 
 fn bytes_of(hex: &str) -> Bytes {
-    let digits: Vec<u8> = hex.chars().filter_map(|digit| digit.to_digit(16)).map(|digit| digit as u8).collect();
+    let digits: Vec<u8> =
+        hex.chars().filter_map(|digit| digit.to_digit(16)).map(|digit| digit as u8).collect();
     digits.chunks(2).map(|two| two[0] << 4 | two[1]).collect()
 }
 
@@ -56,9 +77,13 @@ fn golden_bytes() {
     assert_eq!(Entry::decode(&bytes_of(golden)), Ok(finish(PASS, 2)));
 
     let stored = batch_at(8, vec![7]);
-    let golden = [&bytes_of("1257 0a06 0809 1004 1802 1001 1809 2001 280a 3a45")[..], &stored.1].concat();
+    let golden =
+        [&bytes_of("1257 0a06 0809 1004 1802 1001 1809 2001 280a 3a45")[..], &stored.1].concat();
     let Ok(Entry::Chunk(chunk)) = Entry::decode(&golden.clone().into()) else { panic!("a chunk") };
-    assert_eq!((chunk.pass, chunk.from, chunk.end, chunk.greatest_time), (PASS, Offset(1), Offset(9), TimestampMs(5)));
+    assert_eq!(
+        (chunk.pass, chunk.from, chunk.end, chunk.greatest_time),
+        (PASS, Offset(1), Offset(9), TimestampMs(5))
+    );
     assert_eq!(chunk.batches(), Ok(vec![stored]));
     assert_eq!(Entry::Chunk(chunk).encode(), golden);
 }
@@ -78,7 +103,8 @@ fn the_largest_batch_fits_into_a_frame() {
         (noise >> 56) as u8
     };
     let largest = batch_at(8, (0..RECORD_VALUE_BYTES_MAX).map(&mut next).collect());
-    let payload = Entry::Chunk(Chunk::new(PASS, Offset(0), std::slice::from_ref(&largest))).encode();
+    let payload =
+        Entry::Chunk(Chunk::new(PASS, Offset(0), std::slice::from_ref(&largest))).encode();
     assert!((BATCH_BYTES_MAX - 100..=FRAME_PAYLOAD_BYTES_MAX - 100).contains(&payload.len()));
     let Ok(Entry::Chunk(chunk)) = Entry::decode(&payload) else { panic!("a chunk") };
     assert!(chunk.batches() == Ok(vec![largest]));
@@ -87,7 +113,10 @@ fn the_largest_batch_fits_into_a_frame() {
 #[test]
 fn an_entry_refers_only_to_what_is_before_it() {
     assert_eq!(finish(PASS, 0).check_place(LogIndex(6), Offset(9)), Ok(()));
-    assert!(finish(PASS, 0).check_place(LogIndex(5), Offset(9)).is_err(), "its chunk has this index");
+    assert!(
+        finish(PASS, 0).check_place(LogIndex(5), Offset(9)).is_err(),
+        "its chunk has this index"
+    );
     assert!(chunk(PASS).check_place(LogIndex(5), Offset(8)).is_err());
     assert!(chunk(PASS).check_place(LogIndex(3), Offset(9)).is_err());
 }
@@ -104,7 +133,10 @@ fn the_state_follows_accepted_passes() {
     assert_eq!(apply(4, Entry::Roll), CompactionState::default());
     apply(5, chunk(PASS));
     let open = apply(7, chunk(PASS)).open.expect("open");
-    assert_eq!((open.first.0, open.last.0, open.bytes), (5, 7, 2 * frame(5, &chunk(PASS)).encoded_bytes() as u64));
+    assert_eq!(
+        (open.first.0, open.last.0, open.bytes),
+        (5, 7, 2 * frame(5, &chunk(PASS)).encoded_bytes() as u64)
+    );
     let first = apply(8, finish(PASS, 2));
     assert_eq!((first.to(), first.open), (Offset(9), None));
     assert!(first.replaces(LogIndex(3)) && !first.replaces(LogIndex(4)));

@@ -28,7 +28,11 @@ impl Unfit {
         let next = self.rest.next.min(limit).max(self.offset.plus(1));
         let mut skipped = Vec::new();
         let mut from = self.offset.0;
-        let kept = self.rest.batches.iter().map(|(header, _)| header.base_offset.0..header.next_offset().0);
+        let kept = self
+            .rest
+            .batches
+            .iter()
+            .map(|(header, _)| header.base_offset.0..header.next_offset().0);
         for kept in kept.chain(std::iter::once(next.0..next.0)) {
             skipped.extend((from < kept.start).then_some(from..kept.start));
             from = kept.end;
@@ -63,7 +67,9 @@ pub fn convert(
     while let Some(batch) = take_batch(&mut rest) {
         let taken = check(batch).and_then(|header| {
             let producer = ProducerId(header.producer_id);
-            while let Some((_, aborted)) = aborts.next_if(|(first, _)| *first < header.next_offset()) {
+            while let Some((_, aborted)) =
+                aborts.next_if(|(first, _)| *first < header.next_offset())
+            {
                 aborting.insert(aborted);
             }
             if header.is_control() {
@@ -76,7 +82,9 @@ pub fn convert(
         match taken {
             Ok(next) => converted.next = converted.next.max(next),
             Err(_) if converted.next > from => break,
-            Err(error) => return Err(Unfit { offset: from, error, rest: salvage(batch, from, class) }),
+            Err(error) => {
+                return Err(Unfit { offset: from, error, rest: salvage(batch, from, class) });
+            }
         }
     }
     Ok(converted)
@@ -88,7 +96,10 @@ fn salvage(batch: &[u8], from: Offset, class: SizeClass) -> Converted {
         // In the older formats, the first field is the offset of the last record.
         let last = batch.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
         let more = BatchHeader::decode(batch).map_or(0, |header| header.last_offset_delta);
-        return Converted { batches: Vec::new(), next: Offset(last.saturating_add(u64::from(more) + 1)) };
+        return Converted {
+            batches: Vec::new(),
+            next: Offset(last.saturating_add(u64::from(more) + 1)),
+        };
     };
     let split = SplitBatch::with_holes(&without_producer(header, batch).1, class, true);
     let batches = split.map_or_else(|_| Vec::new(), |split| split.runs(|offset| offset >= from));
@@ -97,7 +108,8 @@ fn salvage(batch: &[u8], from: Offset, class: SizeClass) -> Converted {
 
 fn without_producer(old: BatchHeader, batch: &[u8]) -> (BatchHeader, Bytes) {
     let attributes = Attributes { transactional: false, delete_horizon: false, ..old.attributes };
-    let new = BatchHeader { attributes, producer_id: -1, producer_epoch: -1, base_sequence: -1, ..old };
+    let new =
+        BatchHeader { attributes, producer_id: -1, producer_epoch: -1, base_sequence: -1, ..old };
     let mut copy = batch.to_vec();
     (batch::write_header(&mut copy, new), Bytes::from(copy))
 }
@@ -109,7 +121,9 @@ fn take_batch<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
 
 fn check(batch: &[u8]) -> Result<BatchHeader, BatchError> {
     // A message of an older format may be shorter than a header.
-    if let Some(magic) = batch.get(MAGIC_AT).map(|magic| *magic as i8).filter(|magic| *magic != BATCH_MAGIC) {
+    if let Some(magic) =
+        batch.get(MAGIC_AT).map(|magic| *magic as i8).filter(|magic| *magic != BATCH_MAGIC)
+    {
         return Err(BatchError::Magic(magic));
     }
     let header = BatchHeader::decode(batch)?;
@@ -139,7 +153,8 @@ pub fn convert_batch(
     }
     let (header, copy) = without_producer(old, batch);
     // A large batch is split even for a topic that would take it, so only a large record needs one.
-    let fits = SizeClass::of(copy.len()) == SizeClass::Standard && header.check_counts(BatchLimits::HARD).is_ok();
+    let fits = SizeClass::of(copy.len()) == SizeClass::Standard
+        && header.check_counts(BatchLimits::HARD).is_ok();
     // A delete horizon stands in the place of the first record's time stamp.
     if fits && old.base_offset >= from && !old.attributes.delete_horizon {
         return Ok(vec![(header, copy)]);

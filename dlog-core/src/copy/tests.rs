@@ -2,7 +2,10 @@
 
 use super::*;
 use crate::SizeClass::{Large, Standard};
-use crate::batch::{Attributes, BATCH_HEADER_BYTES, BATCH_LENGTH_END, decode_records, validate_records, write_header};
+use crate::batch::{
+    Attributes, BATCH_HEADER_BYTES, BATCH_LENGTH_END, decode_records, validate_records,
+    write_header,
+};
 use crate::limits::MIB;
 use crate::{BatchError, Record};
 use proptest::prelude::*;
@@ -48,24 +51,43 @@ fn offsets(fetched: &[u8], from: u64, aborts: &[u64]) -> (Vec<Vec<u64>>, u64) {
         assert_eq!((header.producer(), header.attributes), (None, Attributes::default()));
         assert!(header.greatest_timestamp().is_some());
         let records = decode_records(batch).expect("valid").flatten();
-        records.inspect(|it| assert_eq!(it.record.timestamp.0, it.offset.0 as i64)).map(|it| it.offset.0).collect()
+        records
+            .inspect(|it| assert_eq!(it.record.timestamp.0, it.offset.0 as i64))
+            .map(|it| it.offset.0)
+            .collect()
     };
     (converted.batches.iter().map(of_batch).collect(), converted.next.0)
 }
 
 #[test]
 fn holes_the_position_a_horizon_and_the_size_limit_rebuild_a_batch() {
-    assert_eq!(offsets(&plain(&[3, 4, 6, 9, 10]), 0, &[]), (vec![vec![3, 4], vec![6], vec![9, 10]], 11));
+    assert_eq!(
+        offsets(&plain(&[3, 4, 6, 9, 10]), 0, &[]),
+        (vec![vec![3, 4], vec![6], vec![9, 10]], 11)
+    );
     assert_eq!(offsets(&plain(&[3, 4, 5]), 4, &[]), (vec![vec![4, 5]], 6));
     let horizon = Attributes { delete_horizon: true, ..Attributes::default() };
     assert_eq!(offsets(&source(&[3, 4], 3, horizon), 0, &[]), (vec![vec![3, 4]], 5));
-    assert_eq!(offsets(&source(&[0, 1], 5 * MIB, Attributes::default()), 0, &[]), (vec![vec![0], vec![1]], 2));
+    assert_eq!(
+        offsets(&source(&[0, 1], 5 * MIB, Attributes::default()), 0, &[]),
+        (vec![vec![0], vec![1]], 2)
+    );
 }
 
 #[test]
 fn an_abort_lasts_until_its_producers_next_marker() {
-    let one = |offset, control| source(&[offset], 3, Attributes { transactional: true, control, ..Default::default() });
-    let log = [one(0, false), one(1, true), one(2, false), plain(&[3]), one(4, true), one(5, false), one(6, true)];
+    let one = |offset, control| {
+        source(&[offset], 3, Attributes { transactional: true, control, ..Default::default() })
+    };
+    let log = [
+        one(0, false),
+        one(1, true),
+        one(2, false),
+        plain(&[3]),
+        one(4, true),
+        one(5, false),
+        one(6, true),
+    ];
     assert_eq!(offsets(&log.concat(), 0, &[2]), (vec![vec![0], vec![3], vec![5]], 7));
     assert_eq!(offsets(&log.concat(), 0, &[5, 0]), (vec![vec![2], vec![3]], 7));
 }
@@ -80,13 +102,17 @@ fn the_batches_before_a_cut_or_unfit_one_are_copied() {
     }
     let error = |batch| convert(batch, Offset(1), Vec::new(), Standard).expect_err("unfit").error;
     assert!(matches!(error(&damaged), BatchError::Checksum { .. }));
-    assert_eq!((error(&old), error(&huge).code()), (BatchError::Magic(1), crate::ErrorCode::BatchTooLarge));
+    assert_eq!(
+        (error(&old), error(&huge).code()),
+        (BatchError::Magic(1), crate::ErrorCode::BatchTooLarge)
+    );
 }
 
 #[test]
 fn skipping_an_unfit_batch_gives_up_no_more_than_it_must() {
     let skipped = |batch: &[u8]| {
-        let (rest, skipped) = convert(batch, Offset(1), Vec::new(), Standard).expect_err("unfit").skip(Offset(9));
+        let (rest, skipped) =
+            convert(batch, Offset(1), Vec::new(), Standard).expect_err("unfit").skip(Offset(9));
         let kept = Vec::from_iter(rest.batches.iter().map(|(header, _)| header.base_offset.0));
         (kept, Vec::from_iter(skipped.into_iter().flatten()), rest.next.0)
     };
@@ -110,9 +136,13 @@ fn skipping_an_unfit_batch_gives_up_no_more_than_it_must() {
 fn a_long_gap_takes_several_calls() {
     let far = 2 * GAP_MAX + 9;
     let batches =
-        convert(&[plain(&[0]), plain(&[far])].concat(), Offset::ZERO, Vec::new(), Standard).expect("fit").batches;
-    let mut backlog = Backlog { end: Offset::ZERO, batches: batches.into(), reach: Offset(far + 5) };
-    let calls = std::iter::from_fn(|| backlog.next_call().inspect(|(_, end)| backlog.appended(*end)));
+        convert(&[plain(&[0]), plain(&[far])].concat(), Offset::ZERO, Vec::new(), Standard)
+            .expect("fit")
+            .batches;
+    let mut backlog =
+        Backlog { end: Offset::ZERO, batches: batches.into(), reach: Offset(far + 5) };
+    let calls =
+        std::iter::from_fn(|| backlog.next_call().inspect(|(_, end)| backlog.appended(*end)));
     let calls = Vec::from_iter(calls.map(|(batches, end)| (batches.len(), end.0)));
     assert_eq!(calls, [(1, GAP_MAX + 1), (0, 2 * GAP_MAX + 1), (1, far + 5)]);
 }

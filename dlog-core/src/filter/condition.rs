@@ -84,18 +84,27 @@ impl Condition {
     ///
     /// # Errors
     /// If a part is invalid for this test, or if both together have more than 1 KiB.
-    pub fn new(test: Test, name: impl Into<String>, operand: impl Into<Vec<u8>>) -> Result<Condition, FilterError> {
+    pub fn new(
+        test: Test,
+        name: impl Into<String>,
+        operand: impl Into<Vec<u8>>,
+    ) -> Result<Condition, FilterError> {
         let mut condition = Condition::plain(test, name, operand);
         condition.check_size()?;
         let field = match test {
-            Test::KeyEquals | Test::KeyPrefix | Test::ValueContains if !condition.name.is_empty() => {
+            Test::KeyEquals | Test::KeyPrefix | Test::ValueContains
+                if !condition.name.is_empty() =>
+            {
                 Err("this test takes no name")
             }
             Test::HeaderExists if !condition.operand.is_empty() => Err("this test takes no text"),
-            _ if test.form().0.is_empty() => Field::new(test, &condition.name, &condition.operand).map(Some),
+            _ if test.form().0.is_empty() => {
+                Field::new(test, &condition.name, &condition.operand).map(Some)
+            }
             _ => Ok(None),
         };
-        condition.field = field.map_err(|reason| FilterError::Invalid { condition: condition.to_string(), reason })?;
+        condition.field = field
+            .map_err(|reason| FilterError::Invalid { condition: condition.to_string(), reason })?;
         Ok(condition)
     }
 
@@ -160,7 +169,9 @@ impl Condition {
         let equals = |bytes: Option<&[u8]>| bytes == Some(&self.operand[..]);
         let begins = |bytes: Option<&[u8]>| bytes.unwrap_or_default().starts_with(&self.operand);
         // Lossy, as a decoded record has the name.
-        let mut named = headers.filter(|(name, _)| String::from_utf8_lossy(name) == self.name).map(|(_, value)| value);
+        let mut named = headers
+            .filter(|(name, _)| String::from_utf8_lossy(name) == self.name)
+            .map(|(_, value)| value);
         match self.test {
             Test::KeyEquals => equals(key),
             Test::KeyPrefix => begins(key),

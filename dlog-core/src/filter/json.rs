@@ -31,7 +31,9 @@ impl Pointer {
         self.0.iter().try_fold(json, |json, step| {
             let mut found = None;
             json_text::members(json, |place, member| match place {
-                Place::Name(name) if json_text::unquote(name).is_some_and(|name| name == step.name) => {
+                Place::Name(name)
+                    if json_text::unquote(name).is_some_and(|name| name == step.name) =>
+                {
                     found = Some(member)
                 }
                 Place::Index(index) if step.index == Some(index) => found = Some(member),
@@ -70,7 +72,9 @@ impl Field {
         let literal = match literal.first() {
             None => return Err("its literal is missing (the empty string is \"\")"),
             Some(b'=' | b'<' | b'>') => return Err("its operator is unknown"),
-            Some(b'"') => json_text::string(text).ok_or("its quoted literal is not a JSON string")?.into_owned(),
+            Some(b'"') => json_text::string(text)
+                .ok_or("its quoted literal is not a JSON string")?
+                .into_owned(),
             Some(_) => text.to_owned(),
         };
         Ok(Field { path, test, literal, is_quoted: text.starts_with('"') })
@@ -88,7 +92,10 @@ impl Field {
             _ if self.is_quoted => (None, false),
             Some(b't' | b'f' | b'n') => (None, json == self.literal),
             Some(b'{' | b'[') => (None, false),
-            _ => (Number::parse(json).zip(Number::parse(&self.literal)).map(|(a, b)| a.compare(b)), false),
+            _ => (
+                Number::parse(json).zip(Number::parse(&self.literal)).map(|(a, b)| a.compare(b)),
+                false,
+            ),
         };
         let is_equal = is_named || order == Some(Ordering::Equal);
         match self.test {
@@ -124,7 +131,9 @@ fn hold_inside(fields: &[Field], depth: usize, json: &str) -> bool {
     let parsed = json_text::members(json, |place, member| {
         let mut steps = fields.iter().map(|field| &field.path[depth]);
         let first = match place {
-            Place::Name(name) => json_text::unquote(name).and_then(|name| steps.position(|step| step.name == name)),
+            Place::Name(name) => {
+                json_text::unquote(name).and_then(|name| steps.position(|step| step.name == name))
+            }
             Place::Index(index) => steps.position(|step| step.index == Some(index)),
         };
         if let Some(first) = first {
@@ -138,7 +147,9 @@ fn hold_inside(fields: &[Field], depth: usize, json: &str) -> bool {
     fields.chunk_by(|a, b| a.path[depth] == b.path[depth]).all(|same| {
         let Some(member) = found[first] else { return false };
         first += same.len();
-        let (here, deeper) = same.split_at(same.partition_point(|field| field.path.len() == depth + 1));
-        here.iter().all(|field| field.holds(member)) && (deeper.is_empty() || hold_inside(deeper, depth + 1, member))
+        let (here, deeper) =
+            same.split_at(same.partition_point(|field| field.path.len() == depth + 1));
+        here.iter().all(|field| field.holds(member))
+            && (deeper.is_empty() || hold_inside(deeper, depth + 1, member))
     })
 }

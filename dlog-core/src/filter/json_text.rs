@@ -22,7 +22,10 @@ pub fn framed(value: &[u8]) -> Option<(u32, &[u8])> {
 
 /// What follows a schema registry's five bytes if that begins as a JSON object, or else all of `value`.
 pub fn unframed(value: &[u8]) -> &[u8] {
-    framed(value).map(|(_, content)| content).filter(|content| content.starts_with(b"{")).unwrap_or(value)
+    framed(value)
+        .map(|(_, content)| content)
+        .filter(|content| content.starts_with(b"{"))
+        .unwrap_or(value)
 }
 
 /// The JSON of a record's value, which may begin with a byte-order mark.
@@ -75,7 +78,9 @@ fn escape(bytes: &[u8]) -> Option<(u16, usize)> {
     let byte = match bytes.first()? {
         b'u' => {
             let mut digits = bytes.get(1..5)?.iter().map(|digit| char::from(*digit).to_digit(16));
-            return digits.try_fold(0, |unit, digit| Some(unit << 4 | digit? as u16)).map(|unit| (unit, 5));
+            return digits
+                .try_fold(0, |unit, digit| Some(unit << 4 | digit? as u16))
+                .map(|unit| (unit, 5));
         }
         itself @ (b'"' | b'\\' | b'/') => *itself,
         b'b' => 8,
@@ -161,7 +166,8 @@ impl<'a> Cursor<'a> {
     fn number(&mut self) -> Option<()> {
         let digits = |text: &mut Self| text.skip_while(|byte| byte.is_ascii_digit());
         self.skip_one_of(b"-");
-        let is_valid = (self.skip_one_of(b"0") || digits(self)) && (!self.skip_one_of(b".") || digits(self));
+        let is_valid =
+            (self.skip_one_of(b"0") || digits(self)) && (!self.skip_one_of(b".") || digits(self));
         if is_valid && self.skip_one_of(b"eE") {
             self.skip_one_of(b"+-");
             return digits(self).then_some(());

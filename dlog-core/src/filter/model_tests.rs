@@ -32,7 +32,8 @@ const OPERATORS: &[&str] = &["=", "!=", "<", "<=", ">", ">="];
 
 fn json() -> impl Strategy<Value = String> {
     let containers = |inner: BoxedStrategy<String>| {
-        let member = (select(NAMES), inner.clone()).prop_map(|(name, value)| format!("{name} : {value}"));
+        let member =
+            (select(NAMES), inner.clone()).prop_map(|(name, value)| format!("{name} : {value}"));
         prop_oneof![
             3 => vec(member, 0..6).prop_map(|members| format!("{{{}}}", members.join(",\n"))),
             1 => vec(inner, 0..4).prop_map(|elements| format!("[ {} ]", elements.join(","))),
@@ -43,7 +44,8 @@ fn json() -> impl Strategy<Value = String> {
 
 /// JSON, of which some has a byte changed.
 fn value() -> impl Strategy<Value = Vec<u8>> {
-    let damage = proptest::option::weighted(0.2, (any::<Index>(), select(&b"\",:{}[] x\\\n\xff"[..])));
+    let damage =
+        proptest::option::weighted(0.2, (any::<Index>(), select(&b"\",:{}[] x\\\n\xff"[..])));
     (json(), damage).prop_map(|(json, damage)| {
         let mut bytes = json.into_bytes();
         if let Some((at, byte)) = damage {
@@ -67,7 +69,9 @@ fn field_holds(condition: &Condition, value: &[u8]) -> bool {
     let quoted = serde_json::from_str::<String>(literal).ok();
     let order = match field {
         Value::String(text) => Some(text.as_str().cmp(quoted.as_deref().unwrap_or(literal))),
-        Value::Number(number) => literal.parse().ok().and_then(|literal: f64| number.as_f64()?.partial_cmp(&literal)),
+        Value::Number(number) => {
+            literal.parse().ok().and_then(|literal: f64| number.as_f64()?.partial_cmp(&literal))
+        }
         _ => None,
     };
     let name = matches!(field, Value::Bool(_) | Value::Null).then(|| field.to_string());
@@ -85,7 +89,8 @@ fn field_holds(condition: &Condition, value: &[u8]) -> bool {
 fn holds(condition: &Condition, record: &Record) -> bool {
     let wanted = condition.operand();
     let or_empty = |bytes: &Option<Bytes>| bytes.clone().unwrap_or_default();
-    let (value, mut named) = (or_empty(&record.value), record.headers.iter().filter(|h| h.key == condition.name()));
+    let (value, mut named) =
+        (or_empty(&record.value), record.headers.iter().filter(|h| h.key == condition.name()));
     match condition.test() {
         Test::KeyEquals => record.key.as_deref() == Some(wanted),
         Test::KeyPrefix => or_empty(&record.key).starts_with(wanted),
@@ -113,7 +118,8 @@ fn on_bytes() -> impl Strategy<Value = Condition> {
 
 fn record() -> impl Strategy<Value = Record> {
     let field = || of(bytes().prop_map(Bytes::from));
-    let header = (select(&["g", "h"][..]), field()).prop_map(|(key, value)| Header { key: key.to_owned(), value });
+    let header = (select(&["g", "h"][..]), field())
+        .prop_map(|(key, value)| Header { key: key.to_owned(), value });
     (field(), field(), vec(header, 0..4)).prop_map(|(key, value, headers)| Record {
         key,
         value,
@@ -124,8 +130,10 @@ fn record() -> impl Strategy<Value = Record> {
 
 /// Compares each condition alone, and then all that hold, together with each of the others.
 fn compare(conditions: Vec<Condition>, record: &Record) {
-    let matches = |conditions: Vec<Condition>| Filter::new(conditions).expect("few").matches(record);
-    let (good, bad): (Vec<_>, Vec<_>) = conditions.into_iter().partition(|condition| holds(condition, record));
+    let matches =
+        |conditions: Vec<Condition>| Filter::new(conditions).expect("few").matches(record);
+    let (good, bad): (Vec<_>, Vec<_>) =
+        conditions.into_iter().partition(|condition| holds(condition, record));
     for condition in &good {
         assert!(matches(vec![condition.clone()]), "{condition} holds");
     }

@@ -24,14 +24,15 @@ impl FromStr for Condition {
         }
         let invalid = |reason| FilterError::Invalid { condition: text.to_owned(), reason };
         let (subject, operator, operand) = split(text);
-        let (tests, name, operand): (&[Test], _, _) = match (subject, subject.strip_prefix("header.")) {
-            ("key", _) => (&OF_KEY, "", operand),
-            ("value", _) => (&[Test::ValueContains], "", operand),
-            (_, Some("")) => return Err(invalid("the header's name is missing")),
-            (_, Some(name)) => (&OF_HEADER, name, operand),
-            _ if subject.starts_with('/') => (&OF_FIELD, subject, operand.trim_ascii_end()),
-            _ => return Err(invalid("it begins with none of key, header., value and /")),
-        };
+        let (tests, name, operand): (&[Test], _, _) =
+            match (subject, subject.strip_prefix("header.")) {
+                ("key", _) => (&OF_KEY, "", operand),
+                ("value", _) => (&[Test::ValueContains], "", operand),
+                (_, Some("")) => return Err(invalid("the header's name is missing")),
+                (_, Some(name)) => (&OF_HEADER, name, operand),
+                _ if subject.starts_with('/') => (&OF_FIELD, subject, operand.trim_ascii_end()),
+                _ => return Err(invalid("it begins with none of key, header., value and /")),
+            };
         // Else `/a^ = b` would be displayed as `/a^=b`.
         if name.ends_with(MODIFIERS) {
             return Err(invalid("there is a space inside its operator"));

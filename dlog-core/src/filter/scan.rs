@@ -93,7 +93,12 @@ impl Scan<'_> {
     }
 
     /// Returns whether the result had room for all matches of the batch.
-    fn scan_batch(&self, batch: &Bytes, scanned: &mut Scanned, work: &mut usize) -> Result<bool, Unscannable> {
+    fn scan_batch(
+        &self,
+        batch: &Bytes,
+        scanned: &mut Scanned,
+        work: &mut usize,
+    ) -> Result<bool, Unscannable> {
         // The runs get new checksums, which would hide damage.
         let header = validate(batch, BatchLimits::HARD)?;
         if !header.is_control() {
@@ -109,16 +114,25 @@ impl Scan<'_> {
         Ok(true)
     }
 
-    fn scan_records(&self, batch: &Bytes, mut records: Records, scanned: &mut Scanned) -> Result<bool, Unscannable> {
+    fn scan_records(
+        &self,
+        batch: &Bytes,
+        mut records: Records,
+        scanned: &mut Scanned,
+    ) -> Result<bool, Unscannable> {
         let header = *records.header();
         let bytes = records.bytes().clone();
         let source = Source { header, bytes: &bytes, omits_values: self.selection.omits_values };
         let mut run = Run::default();
         while let Some((span, timestamp)) = records.next_span().transpose()? {
-            let is_selected = self.stop_at.is_some_and(|at| timestamp >= at) || self.matches(&span, &bytes);
+            let is_selected =
+                self.stop_at.is_some_and(|at| timestamp >= at) || self.matches(&span, &bytes);
             let size = source.content_bytes(&span) + 2 * varint::VARLONG_BYTES_MAX;
-            let is_near = |first: &RecordSpan| span.timestamp_delta.checked_sub(first.timestamp_delta).is_some();
-            let fits = BATCH_HEADER_BYTES + run.bytes + size <= RUN_BYTES_MAX && run.spans.first().is_none_or(is_near);
+            let is_near = |first: &RecordSpan| {
+                span.timestamp_delta.checked_sub(first.timestamp_delta).is_some()
+            };
+            let fits = BATCH_HEADER_BYTES + run.bytes + size <= RUN_BYTES_MAX
+                && run.spans.first().is_none_or(is_near);
             let continues = is_selected && fits;
             if !continues && !self.end_run(batch, &source, &mut run, scanned)? {
                 return Ok(false);
@@ -127,7 +141,8 @@ impl Scan<'_> {
                 (run.bytes, run.last_timestamp) = (run.bytes + size, timestamp);
                 run.spans.push(span);
             } else {
-                (scanned.next, scanned.timestamp) = (source.offset_of(&span).plus(1), Some(timestamp));
+                (scanned.next, scanned.timestamp) =
+                    (source.offset_of(&span).plus(1), Some(timestamp));
             }
         }
         self.end_run(batch, &source, &mut run, scanned)
@@ -148,17 +163,19 @@ impl Scan<'_> {
         scanned: &mut Scanned,
     ) -> Result<bool, Unscannable> {
         let Some(last) = run.spans.last() else { return Ok(true) };
-        let built = if run.spans.len() == source.header.record_count as usize && !source.omits_values {
-            Bytes::copy_from_slice(batch)
-        } else if source.fits_alone(last) {
-            source.build(&run.spans).1
-        } else {
-            return Err(Unscannable::Unsplittable);
-        };
+        let built =
+            if run.spans.len() == source.header.record_count as usize && !source.omits_values {
+                Bytes::copy_from_slice(batch)
+            } else if source.fits_alone(last) {
+                source.build(&run.spans).1
+            } else {
+                return Err(Unscannable::Unsplittable);
+            };
         if scanned.bytes > 0 && scanned.bytes + built.len() > self.bytes_max {
             return Ok(false);
         }
-        (scanned.next, scanned.timestamp) = (source.offset_of(last).plus(1), Some(run.last_timestamp));
+        (scanned.next, scanned.timestamp) =
+            (source.offset_of(last).plus(1), Some(run.last_timestamp));
         scanned.bytes += built.len();
         scanned.batches.push(built);
         run.spans.clear();

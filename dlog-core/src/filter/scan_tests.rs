@@ -11,7 +11,9 @@ use proptest::sample::select;
 fn record(is_match: bool, time: i64, value_bytes: Option<usize>) -> Record {
     let value = value_bytes.map(|bytes| vec![b'v'; bytes].into());
     let record = Record { timestamp: TimestampMs(time), value, ..Record::default() }.with_key("k");
-    record.with_header("other", None).with_header("h", Some(if is_match { "yes" } else { "no" }.into()))
+    record
+        .with_header("other", None)
+        .with_header("h", Some(if is_match { "yes" } else { "no" }.into()))
 }
 
 fn batch(codec: Codec, base: u64, records: &[Record], append_time: Option<TimestampMs>) -> Bytes {
@@ -21,7 +23,11 @@ fn batch(codec: Codec, base: u64, records: &[Record], append_time: Option<Timest
 }
 
 fn decoded(batches: &[Bytes]) -> Vec<OffsetRecord> {
-    batches.iter().flat_map(|batch| decode_records(batch).expect("valid")).map(|found| found.expect("valid")).collect()
+    batches
+        .iter()
+        .flat_map(|batch| decode_records(batch).expect("valid"))
+        .map(|found| found.expect("valid"))
+        .collect()
 }
 
 fn selection() -> Selection {
@@ -38,7 +44,9 @@ fn log() -> impl Strategy<Value = Vec<Bytes>> {
     vec((select(&Codec::ALL[..]), 0u64..3, records, any::<bool>()), 1..5).prop_map(|batches| {
         let mut next = 0;
         let build = |(codec, gap, records, has_append_time): (_, u64, Vec<_>, bool)| {
-            let records = Vec::from_iter(records.into_iter().map(|(is_match, at, bytes)| record(is_match, at, bytes)));
+            let records = Vec::from_iter(
+                records.into_iter().map(|(is_match, at, bytes)| record(is_match, at, bytes)),
+            );
             let base = next + gap;
             next = base + records.len() as u64;
             batch(codec, base, &records, has_append_time.then_some(TimestampMs(50)))
@@ -83,7 +91,10 @@ proptest! {
 fn a_batch_of_matches_keeps_its_bytes() {
     let whole = batch(Codec::Gzip, 5, &[record(true, 2, Some(300)), record(true, 1, None)], None);
     let scanned = scan(&selection()).run(std::slice::from_ref(&whole), Offset(0)).expect("valid");
-    assert_eq!((scanned.scanned_bytes, scanned.batches, scanned.is_complete), (whole.len(), vec![whole], true));
+    assert_eq!(
+        (scanned.scanned_bytes, scanned.batches, scanned.is_complete),
+        (whole.len(), vec![whole], true)
+    );
 }
 
 #[test]
@@ -92,22 +103,31 @@ fn work_and_memory_are_bounded() {
     let (log, selection) = ([large(0), large(1), large(2)], selection());
     let scanned = scan(&selection).run(&log, Offset(0)).expect("valid");
     assert_eq!((scanned.next, scanned.is_complete), (Offset(2), false));
-    assert_eq!(Scan { decompressed_max: MIB, ..scan(&selection) }.run(&log, Offset(0)), Err(Unscannable::TooLarge));
+    assert_eq!(
+        Scan { decompressed_max: MIB, ..scan(&selection) }.run(&log, Offset(0)),
+        Err(Unscannable::TooLarge)
+    );
 }
 
 #[test]
 fn a_scan_ends_before_what_it_cannot_split() {
-    let small = |base| batch(Codec::None, base, &[record(true, 1, Some(9)), record(false, 1, None)], None);
+    let small =
+        |base| batch(Codec::None, base, &[record(true, 1, Some(9)), record(false, 1, None)], None);
     let mut damaged = small(2).to_vec();
     damaged[70] ^= 1;
-    let huge = batch(Codec::Lz4, 2, &[record(true, 1, Some(17 * MIB)), record(false, 1, None)], None);
+    let huge =
+        batch(Codec::Lz4, 2, &[record(true, 1, Some(17 * MIB)), record(false, 1, None)], None);
     let selection = selection();
     for obstacle in [damaged.into(), huge.clone()] {
         let log = [small(0), obstacle];
         let scanned = scan(&selection).run(&log, Offset(0)).expect("the first is valid");
-        assert_eq!((scanned.batches.len(), scanned.next, scanned.is_complete), (1, Offset(2), false));
+        assert_eq!(
+            (scanned.batches.len(), scanned.next, scanned.is_complete),
+            (1, Offset(2), false)
+        );
         assert_eq!(scan(&selection).run(&log[1..], Offset(2)), Err(Unscannable::Unsplittable));
     }
-    let listed = scan(&selection.without_values()).run(&[huge], Offset(2)).expect("small without its value");
+    let listed =
+        scan(&selection.without_values()).run(&[huge], Offset(2)).expect("small without its value");
     assert_eq!(decoded(&listed.batches)[0].record.value, Some("17825792".into()));
 }

@@ -4,7 +4,9 @@ use super::*;
 use crate::TimestampMs;
 
 fn holds(condition: &str, value: &str) -> bool {
-    Filter::parse([condition]).expect(condition).matches(&Record::new(TimestampMs(1), value.to_owned()))
+    Filter::parse([condition])
+        .expect(condition)
+        .matches(&Record::new(TimestampMs(1), value.to_owned()))
 }
 
 #[test]
@@ -25,7 +27,10 @@ fn the_first_operator_splits_and_text_stays_as_it_is() {
         ("/a>=1", Test::FieldGreaterOrEqual, "/a", "1"),
     ] {
         let parsed: Condition = text.parse().expect(text);
-        assert_eq!((parsed.test(), parsed.name(), parsed.operand()), (test, name, operand.as_bytes()));
+        assert_eq!(
+            (parsed.test(), parsed.name(), parsed.operand()),
+            (test, name, operand.as_bytes())
+        );
         assert_eq!(parsed.to_string().parse(), Ok(parsed));
     }
 }
@@ -39,7 +44,10 @@ fn a_mistake_is_refused_with_the_forms() {
         let error = text.parse::<Condition>().expect_err(text).to_string();
         assert!(error.contains(&format!("{text:?}")) && error.contains(FORMS), "{error}");
     }
-    assert_eq!(Filter::parse([format!("key={}", "a".repeat(1021))]), Err(FilterError::TooLong(1025)));
+    assert_eq!(
+        Filter::parse([format!("key={}", "a".repeat(1021))]),
+        Err(FilterError::TooLong(1025))
+    );
     assert_eq!(Filter::parse(["key=a"; 17]), Err(FilterError::TooMany));
     Filter::parse(vec![format!("key={}", "a".repeat(1020)); 16]).expect("at both limits");
 }
@@ -48,7 +56,11 @@ fn a_mistake_is_refused_with_the_forms() {
 fn a_field_is_compared_by_its_own_type() {
     // For each field: conditions that hold, and conditions that don't.
     for (field, good, bad) in [
-        ("100", "=1e2 =100.0 =+0100 >99.9 <.1e4 !=x !=\"100\"", "=\"100\" <x >x !=1E+2 >100 <=\"200\""),
+        (
+            "100",
+            "=1e2 =100.0 =+0100 >99.9 <.1e4 !=x !=\"100\"",
+            "=\"100\" <x >x !=1E+2 >100 <=\"200\"",
+        ),
         ("-0.0", "=0 >=0 >-1e-400 <1e-400", "<0 !=0"),
         ("9007199254740993", ">9007199254740992", "=9007199254740992"),
         ("18446744073709551615", ">18446744073709551614 <1e999", "<=-1"),
@@ -67,7 +79,11 @@ fn a_field_is_compared_by_its_own_type() {
         let value = format!(" {{\"z\":[{{\"a\":5}}], \"a\" : {field} }}\n");
         for (conditions, expected) in [(good, true), (bad, false)] {
             for condition in conditions.split(' ') {
-                assert_eq!(holds(&format!("/a{condition}"), &value), expected, "/a{condition} of {value}");
+                assert_eq!(
+                    holds(&format!("/a{condition}"), &value),
+                    expected,
+                    "/a{condition} of {value}"
+                );
             }
         }
     }
@@ -75,7 +91,17 @@ fn a_field_is_compared_by_its_own_type() {
 
 #[test]
 fn what_is_not_json_fails_every_comparison() {
-    for value in ["", "a", "1", "\"a\"", "{\"a\":1", "{\"a\":1}x", "{\"a\":1,}", "{\"a\":1,\"b\":01}", "{\"b\":1}"] {
+    for value in [
+        "",
+        "a",
+        "1",
+        "\"a\"",
+        "{\"a\":1",
+        "{\"a\":1}x",
+        "{\"a\":1,}",
+        "{\"a\":1,\"b\":01}",
+        "{\"b\":1}",
+    ] {
         assert!(!holds("/a=1", value) && !holds("/a!=2", value), "{value}");
     }
     let deep = format!("{{\"b\":{}{},\"a\":1}}", "[".repeat(100_000), "]".repeat(100_000));

@@ -20,7 +20,8 @@ impl Receipt {
     /// Otherwise a receipt that was cut off, or came from another queue, could pass for that of a
     /// finished job.
     pub fn text(&self, queue: &str) -> String {
-        let fields = format!("{:x}-{}-{}-{:x}", self.topic.0, self.partition.0, self.offset.0, self.holder);
+        let fields =
+            format!("{:x}-{}-{}-{:x}", self.topic.0, self.partition.0, self.offset.0, self.holder);
         let checksum = crc32c::crc32c_append(crc32c::crc32c(queue.as_bytes()), fields.as_bytes());
         format!("{fields}-{checksum:08x}")
     }
@@ -53,12 +54,22 @@ mod tests {
 
     #[test]
     fn only_the_exact_text_is_a_receipt_of_its_own_queue() {
-        let receipt = Receipt { topic: TopicId(171), partition: PartitionIndex(3), offset: Offset(42), holder: 7 };
+        let receipt = Receipt {
+            topic: TopicId(171),
+            partition: PartitionIndex(3),
+            offset: Offset(42),
+            holder: 7,
+        };
         let text = receipt.text("mail");
         assert_eq!(Receipt::parse(&text, "mail"), Ok(receipt));
         assert!(Receipt::parse(&text, "post").is_err());
         let cut = (0..text.len()).map(|end| text[..end].to_owned());
-        let changed = [text.replacen("-42-", "-43-", 1), text.to_uppercase(), format!("{text}-0"), format!(" {text}")];
+        let changed = [
+            text.replacen("-42-", "-43-", 1),
+            text.to_uppercase(),
+            format!("{text}-0"),
+            format!(" {text}"),
+        ];
         for wrong in cut.chain(changed) {
             assert!(Receipt::parse(&wrong, "mail").is_err(), "{wrong}");
         }

@@ -64,7 +64,8 @@ pub const ALL: [(&str, &str); 16] = [
 ];
 
 /// What dlog's own clients get in a new queue, unless they set something else.
-pub const SAFE: [(&str, &str); 3] = [(RETRY_DELAY, "1000"), (ISOLATION, COMMITTED), (FROM, "earliest")];
+pub const SAFE: [(&str, &str); 3] =
+    [(RETRY_DELAY, "1000"), (ISOLATION, COMMITTED), (FROM, "earliest")];
 
 /// The settings that version 0.7 can't load, and that have an effect.
 pub const SCHEDULING: [&str; 2] = [ORDERED, DELAY_MAX];
@@ -126,7 +127,9 @@ pub fn is_off(value: &str) -> bool {
 /// Why a queue's setting has no effect; `None` if it has one.
 pub fn without_effect(name: &str) -> Option<&'static str> {
     match name {
-        COPIES_RECORD => Some("a dead letter always has the job's record, since a retry may need it"),
+        COPIES_RECORD => {
+            Some("a dead letter always has the job's record, since a retry may need it")
+        }
         ASSIGNMENT_INTERVAL | ASSIGNOR_OFFLOAD => Some("dlog assigns partitions at once"),
         _ => None,
     }
@@ -136,19 +139,31 @@ struct Texts<'a>(&'a BTreeMap<String, String>);
 
 impl Texts<'_> {
     fn text(&self, name: &str) -> &str {
-        let default = || ALL.iter().find(|(known, _)| *known == name).map_or("", |(_, default)| *default);
+        let default =
+            || ALL.iter().find(|(known, _)| *known == name).map_or("", |(_, default)| *default);
         self.0.get(name).map_or_else(default, |text| text.trim())
     }
 
-    fn read<T>(&self, name: &str, allowed: &str, parse: impl Fn(&str) -> Option<T>) -> Result<T, String> {
-        parse(self.text(name)).ok_or_else(|| format!("{allowed} ({name} is {:.80})", self.text(name)))
+    fn read<T>(
+        &self,
+        name: &str,
+        allowed: &str,
+        parse: impl Fn(&str) -> Option<T>,
+    ) -> Result<T, String> {
+        parse(self.text(name))
+            .ok_or_else(|| format!("{allowed} ({name} is {:.80})", self.text(name)))
     }
 
     fn number(&self, name: &str, range: RangeInclusive<u32>, allowed: &str) -> Result<u32, String> {
         self.read(name, allowed, |text| text.parse().ok().filter(|number| range.contains(number)))
     }
 
-    fn millis(&self, name: &str, range: RangeInclusive<u32>, allowed: &str) -> Result<Duration, String> {
+    fn millis(
+        &self,
+        name: &str,
+        range: RangeInclusive<u32>,
+        allowed: &str,
+    ) -> Result<Duration, String> {
         self.number(name, range, allowed).map(|millis| Duration::from_millis(millis.into()))
     }
 
@@ -163,31 +178,53 @@ impl Settings {
     /// # Errors
     /// Names the first wrong one, and what is allowed.
     pub fn parse(own: &BTreeMap<String, String>) -> Result<Settings, String> {
-        if let Some((name, _)) = own.iter().find(|(name, value)| !is_known(name) || value.len() > 256) {
+        if let Some((name, _)) =
+            own.iter().find(|(name, value)| !is_known(name) || value.len() > 256)
+        {
             return Err(format!("a queue has no setting {name:.80}, or none with so long a value"));
         }
         let texts = Texts(own);
-        texts.read(ASSIGNMENT_INTERVAL, "an interval is a number", |text| text.parse::<i32>().ok())?;
+        texts.read(ASSIGNMENT_INTERVAL, "an interval is a number", |text| {
+            text.parse::<i32>().ok()
+        })?;
         texts.switch(ASSIGNOR_OFFLOAD)?;
         texts.switch(COPIES_RECORD)?;
         let settings = Settings {
             lock: texts.millis(LOCK, 1_000..=43_200_000, "a lock lasts 1s to 12h")?,
             deliveries: texts.number(DELIVERIES, 2..=1_000, "a job has 2 to 1000 deliveries")?,
-            max_locked: texts.number(MAX_LOCKED, 1..=10_000, "1 to 10000 jobs of a partition can be locked")?,
+            max_locked: texts.number(
+                MAX_LOCKED,
+                1..=10_000,
+                "1 to 10000 jobs of a partition can be locked",
+            )?,
             retry_delay: texts.millis(RETRY_DELAY, 0..=3_600_000, "the retry delay is 0 to 1h")?,
             is_ordered: texts.switch(ORDERED)?,
             delay_max: texts.millis(DELAY_MAX, 0..=604_800_000, "the longest delay is 0 to 7d")?,
-            dead_letter: texts.read(DEAD_LETTER, "dead letters need the name of a topic, or none", |text| {
-                if text.is_empty() { Some(None) } else { text.parse().ok().map(Some) }
-            })?,
-            is_committed: texts.read(ISOLATION, "the isolation is read_committed or read_uncommitted", |text| {
-                [UNCOMMITTED, COMMITTED].contains(&text).then_some(text == COMMITTED)
-            })?,
-            from: texts.read(FROM, "a queue begins at earliest, latest, @MILLISECONDS or by_duration:PT1H", begin)?,
+            dead_letter: texts.read(
+                DEAD_LETTER,
+                "dead letters need the name of a topic, or none",
+                |text| {
+                    if text.is_empty() { Some(None) } else { text.parse().ok().map(Some) }
+                },
+            )?,
+            is_committed: texts.read(
+                ISOLATION,
+                "the isolation is read_committed or read_uncommitted",
+                |text| [UNCOMMITTED, COMMITTED].contains(&text).then_some(text == COMMITTED),
+            )?,
+            from: texts.read(
+                FROM,
+                "a queue begins at earliest, latest, @MILLISECONDS or by_duration:PT1H",
+                begin,
+            )?,
             remembers: texts.switch(REMEMBERS)?,
             renews: texts.switch(RENEWS)?,
             session: texts.millis(SESSION, 1_000..=1_800_000, "a session lasts 1s to 30m")?,
-            heartbeat: texts.millis(HEARTBEAT, 100..=600_000, "heartbeats are 100ms to 10m apart")?,
+            heartbeat: texts.millis(
+                HEARTBEAT,
+                100..=600_000,
+                "heartbeats are 100ms to 10m apart",
+            )?,
         };
         if settings.is_ordered && !settings.delay_max.is_zero() {
             return Err(format!(
@@ -201,7 +238,9 @@ impl Settings {
 
     /// The wait after a job's failed delivery of this number. It doubles with each.
     pub fn delay_after(&self, delivery: u32) -> Duration {
-        self.retry_delay.saturating_mul(2_u32.saturating_pow(delivery.saturating_sub(1))).min(RETRY_DELAY_MAX)
+        self.retry_delay
+            .saturating_mul(2_u32.saturating_pow(delivery.saturating_sub(1)))
+            .min(RETRY_DELAY_MAX)
     }
 }
 
@@ -209,7 +248,9 @@ fn begin(text: &str) -> Option<Begin> {
     match text {
         "earliest" => Some(Begin::Earliest),
         "latest" => Some(Begin::Latest),
-        _ if text.starts_with('@') => text[1..].parse().ok().map(|millis| Begin::At(TimestampMs(millis))),
+        _ if text.starts_with('@') => {
+            text[1..].parse().ok().map(|millis| Begin::At(TimestampMs(millis)))
+        }
         _ => iso_duration(&text.strip_prefix("by_duration:")?.to_uppercase()).map(Begin::Before),
     }
 }
@@ -219,7 +260,9 @@ fn iso_duration(text: &str) -> Option<Duration> {
     let all = text.strip_prefix('P').filter(|all| all.ends_with(['D', 'H', 'M', 'S']))?;
     let (date, time) = all.split_once('T').unwrap_or((all, ""));
     let mut seconds = 0.0;
-    for (mut rest, units) in [(date, &[('D', 86_400.0)][..]), (time, &[('H', 3_600.0), ('M', 60.0), ('S', 1.0)])] {
+    for (mut rest, units) in
+        [(date, &[('D', 86_400.0)][..]), (time, &[('H', 3_600.0), ('M', 60.0), ('S', 1.0)])]
+    {
         for (unit, length) in units {
             if let Some((number, after)) = rest.split_once(*unit) {
                 seconds += length * number.parse::<f64>().ok().filter(|number| *number >= 0.0)?;
@@ -249,15 +292,22 @@ mod tests {
             (DELAY_MAX, 0, 604_800_000),
         ];
         for (name, least, most) in ranges {
-            let accepted = [least - 1, least, most, most + 1].map(|value: i64| with(name, &value.to_string()).is_ok());
+            let accepted = [least - 1, least, most, most + 1]
+                .map(|value: i64| with(name, &value.to_string()).is_ok());
             assert_eq!(accepted, [false, true, true, false], "{name}");
         }
-        assert!(with("share.lock", "1").is_err() && with(DEAD_LETTER, "a b").is_err() && with(ISOLATION, "x").is_err());
+        assert!(
+            with("share.lock", "1").is_err()
+                && with(DEAD_LETTER, "a b").is_err()
+                && with(ISOLATION, "x").is_err()
+        );
     }
 
     #[test]
     fn durations_are_those_of_java() {
-        for (text, millis) in [("PT1H", 3_600_000), ("P1DT2M0.5S", 86_520_500), ("p2d", 172_800_000)] {
+        for (text, millis) in
+            [("PT1H", 3_600_000), ("P1DT2M0.5S", 86_520_500), ("p2d", 172_800_000)]
+        {
             let from = with(FROM, &format!("by_duration:{text}")).map(|settings| settings.from);
             assert_eq!(from, Ok(Begin::Before(Duration::from_millis(millis))));
         }

@@ -76,7 +76,8 @@ impl ConditionalWrite {
     /// # Errors
     /// With outcome unknown, if an earlier attempt may yet find the condition true.
     pub fn conflict(&self, seen: Seen) -> Result<Seen, ErrorDetail> {
-        let is_past = matches!(self.condition, Condition::End(at) | Condition::Revision(at) if at < seen.end);
+        let is_past =
+            matches!(self.condition, Condition::End(at) | Condition::Revision(at) if at < seen.end);
         if is_past || !self.is_retry {
             return Ok(seen);
         }
@@ -96,7 +97,10 @@ mod tests {
         let mut write = ConditionalWrite::new(Condition::Revision(Offset(7)), Some(b"k"), false);
         assert!(write.guard(SEEN).is_some_and(|guard| guard.holds && guard.since == SEEN.end));
         let later = Seen { revision: None, end: Offset(11) };
-        assert_eq!([write.guard(later), write.guard(later)].map(|guard| guard.map(|it| it.holds)), [None, Some(false)]);
+        assert_eq!(
+            [write.guard(later), write.guard(later)].map(|guard| guard.map(|it| it.holds)),
+            [None, Some(false)]
+        );
     }
 
     #[test]
@@ -109,7 +113,8 @@ mod tests {
             (End(Offset(11)), false),
             (Absent, false),
         ] {
-            let is_conflict = |is_retry| ConditionalWrite::new(condition, None, is_retry).conflict(SEEN).is_ok();
+            let is_conflict =
+                |is_retry| ConditionalWrite::new(condition, None, is_retry).conflict(SEEN).is_ok();
             assert_eq!((is_conflict(false), is_conflict(true)), (true, is_final), "{condition:?}");
         }
     }

@@ -38,12 +38,17 @@ impl Coverage {
     pub fn after_read(self, next: Offset, marks: LogMarks) -> Option<Coverage> {
         let has_missed = marks.tombstones_below > self.indexed_to.max(self.tombstones_below);
         let complete_at = self.complete_at.max(marks.compacted_to);
-        (!has_missed && marks.log_start <= self.log_start).then_some(Coverage { indexed_to: next, complete_at, ..self })
+        (!has_missed && marks.log_start <= self.log_start).then_some(Coverage {
+            indexed_to: next,
+            complete_at,
+            ..self
+        })
     }
 
     /// Whether the copy is the table as it was at this offset, or at a later one.
     pub fn covers(self, end: Offset) -> bool {
-        self.indexed_to >= end && (self.indexed_to >= self.complete_at || mutants::is(Mutant::AnswerInCleanPart))
+        self.indexed_to >= end
+            && (self.indexed_to >= self.complete_at || mutants::is(Mutant::AnswerInCleanPart))
     }
 }
 

@@ -99,7 +99,11 @@ impl AbortIndex {
     pub fn note_deleted_hidden(&mut self, offsets: Range<Offset>) {
         let known = &mut self.deleted_hidden;
         if offsets.end > known.end {
-            let start = if offsets.start <= known.end { offsets.start.min(known.start) } else { offsets.start };
+            let start = if offsets.start <= known.end {
+                offsets.start.min(known.start)
+            } else {
+                offsets.start
+            };
             *known = start..offsets.end;
         }
     }
@@ -136,12 +140,22 @@ impl AbortIndex {
         };
         let lists: Vec<_> = proto.lists.iter().map(list).collect();
         let recent = AbortProto::checked(&proto.recent)?;
-        let markers = lists.iter().map(|list| list.last_marker).chain(recent.iter().map(|abort| abort.marker));
-        if !markers.is_sorted_by(|a, b| a < b) || lists.iter().any(|list| list.index >= LogIndex::MAX) {
+        let markers = lists
+            .iter()
+            .map(|list| list.last_marker)
+            .chain(recent.iter().map(|abort| abort.marker));
+        if !markers.is_sorted_by(|a, b| a < b)
+            || lists.iter().any(|list| list.index >= LogIndex::MAX)
+        {
             return Err(EntryError::Invalid("the lists of aborts are not in order"));
         }
         let deleted_hidden = Offset(proto.hidden_start)..Offset(proto.hidden_end);
-        Ok(AbortIndex { lists: Arc::new(lists), recent, complete_from: Offset(proto.complete_from), deleted_hidden })
+        Ok(AbortIndex {
+            lists: Arc::new(lists),
+            recent,
+            complete_from: Offset(proto.complete_from),
+            deleted_hidden,
+        })
     }
 }
 
@@ -186,7 +200,9 @@ impl AbortProto {
     }
 
     pub(super) fn checked(aborts: &[AbortProto]) -> Result<Vec<Abort>, EntryError> {
-        let is_valid = |at: &AbortProto| at.producer >= 0 && at.first <= at.marker && at.marker < Offset::MAX.0;
+        let is_valid = |at: &AbortProto| {
+            at.producer >= 0 && at.first <= at.marker && at.marker < Offset::MAX.0
+        };
         if !aborts.iter().all(is_valid) || !aborts.is_sorted_by(|a, b| a.marker < b.marker) {
             return Err(EntryError::Invalid("the aborts are out of range, or not in order"));
         }

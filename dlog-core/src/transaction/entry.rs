@@ -39,10 +39,16 @@ impl Entry {
     pub fn encode(&self) -> Bytes {
         let proto = match self {
             Entry::Begin { producer, number } => {
-                let begin = BeginProto { producer: producer.id.0, epoch: producer.epoch.into(), number: *number };
+                let begin = BeginProto {
+                    producer: producer.id.0,
+                    epoch: producer.epoch.into(),
+                    number: *number,
+                };
                 EntryProto { begin: Some(begin), aborts: Vec::new() }
             }
-            Entry::Aborts(aborts) => EntryProto { begin: None, aborts: aborts.iter().map(AbortProto::of).collect() },
+            Entry::Aborts(aborts) => {
+                EntryProto { begin: None, aborts: aborts.iter().map(AbortProto::of).collect() }
+            }
         };
         Bytes::from(proto.encode_to_vec())
     }
@@ -50,13 +56,18 @@ impl Entry {
     /// # Errors
     /// If no leader writes these bytes.
     pub fn decode(bytes: &[u8]) -> Result<Entry, EntryError> {
-        let proto = EntryProto::decode(bytes).map_err(|error| EntryError::Encoding(error.to_string()))?;
+        let proto =
+            EntryProto::decode(bytes).map_err(|error| EntryError::Encoding(error.to_string()))?;
         match (proto.begin, proto.aborts.is_empty()) {
-            (Some(BeginProto { producer, epoch, number }), true) => ProducerEpoch::checked(producer, epoch)
-                .map(|producer| Entry::Begin { producer, number })
-                .ok_or(EntryError::Invalid("the producer of a transaction is out of range")),
+            (Some(BeginProto { producer, epoch, number }), true) => {
+                ProducerEpoch::checked(producer, epoch)
+                    .map(|producer| Entry::Begin { producer, number })
+                    .ok_or(EntryError::Invalid("the producer of a transaction is out of range"))
+            }
             (None, false) => AbortProto::checked(&proto.aborts).map(Entry::Aborts),
-            _ => Err(EntryError::Invalid("the entry is neither the begin of a transaction nor a list of aborts")),
+            _ => Err(EntryError::Invalid(
+                "the entry is neither the begin of a transaction nor a list of aborts",
+            )),
         }
     }
 

@@ -17,7 +17,10 @@ fn abort(first: u64, marker: u64) -> Abort {
 /// A change here breaks every data directory.
 #[test]
 fn golden_bytes() {
-    assert_eq!(hex(&Entry::Begin { producer: PRODUCER, number: 300 }.encode()), "0a070807100218ac02");
+    assert_eq!(
+        hex(&Entry::Begin { producer: PRODUCER, number: 300 }.encode()),
+        "0a070807100218ac02"
+    );
     assert_eq!(hex(&Entry::Aborts(vec![abort(3, 9)]).encode()), "1206080710031809");
 }
 
@@ -28,7 +31,10 @@ fn a_marker_is_kafkas_control_batch() {
         let header = batch::validate(&batch, BatchLimits::HARD).expect("a valid batch");
         assert!(header.is_control() && header.is_transactional());
         assert_eq!((header.producer_id, header.producer_epoch, header.base_sequence), (7, 2, -1));
-        assert_eq!(hex(&batch[BATCH_HEADER_BYTES..]), format!("20000000080000{kind}0c00000000000000"));
+        assert_eq!(
+            hex(&batch[BATCH_HEADER_BYTES..]),
+            format!("20000000080000{kind}0c00000000000000")
+        );
         assert_eq!(Marker::batch_commits(&batch), commits);
     }
 }
@@ -36,8 +42,14 @@ fn a_marker_is_kafkas_control_batch() {
 #[test]
 fn an_abort_covers_only_transactional_batches_of_its_producer_in_its_range() {
     let marker = Marker { producer: PRODUCER, number: 1, commits: false }.batch(TimestampMs(5));
-    let at = |offset| BatchHeader { base_offset: Offset(offset), ..BatchHeader::decode(&marker).expect("valid") };
-    assert_eq!([2, 3, 9, 10].map(|offset| abort(3, 9).covers(&at(offset))), [false, true, true, false]);
+    let at = |offset| BatchHeader {
+        base_offset: Offset(offset),
+        ..BatchHeader::decode(&marker).expect("valid")
+    };
+    assert_eq!(
+        [2, 3, 9, 10].map(|offset| abort(3, 9).covers(&at(offset))),
+        [false, true, true, false]
+    );
     assert!(!abort(3, 9).covers(&BatchHeader { producer_id: 8, ..at(4) }));
     assert!(!abort(3, 9).covers(&BatchHeader { attributes: Attributes::default(), ..at(4) }));
 }

@@ -67,8 +67,12 @@ impl Fields {
         let length = self.len() - start;
         assert!(length >> (7 * NESTED_LENGTH_BYTES) == 0, "a nested message of {length} bytes");
         // Protobuf allows a varint to be longer than it has to be.
-        let varint =
-            [length as u8 | 0x80, (length >> 7) as u8 | 0x80, (length >> 14) as u8 | 0x80, (length >> 21) as u8];
+        let varint = [
+            length as u8 | 0x80,
+            (length >> 7) as u8 | 0x80,
+            (length >> 14) as u8 | 0x80,
+            (length >> 21) as u8,
+        ];
         self.copied[at..at + NESTED_LENGTH_BYTES].copy_from_slice(&varint);
     }
 

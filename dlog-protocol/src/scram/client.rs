@@ -31,14 +31,22 @@ impl ClientExchange {
         let mechanism = self.mechanism;
         let challenge = str::from_utf8(challenge).map_err(|_| Malformed)?;
         let [nonces, salt, iterations] = attributes(challenge, ['r', 's', 'i'])?;
-        let (Ok(salt), Ok(iterations)) = (BASE64.decode(salt), iterations.parse()) else { return Err(Malformed) };
-        if !nonces.starts_with(&self.nonce) || !(*ITERATIONS.start()..=ITERATIONS_MAX).contains(&iterations) {
+        let (Ok(salt), Ok(iterations)) = (BASE64.decode(salt), iterations.parse()) else {
+            return Err(Malformed);
+        };
+        if !nonces.starts_with(&self.nonce)
+            || !(*ITERATIONS.start()..=ITERATIONS_MAX).contains(&iterations)
+        {
             return Err(Malformed);
         }
-        let [client_key, server_key] = mechanism.keys(&mechanism.salted(password.as_bytes(), &salt, iterations));
+        let [client_key, server_key] =
+            mechanism.keys(&mechanism.salted(password.as_bytes(), &salt, iterations));
         let second = format!("c=biws,r={nonces}");
         let exchange = format!("{},{challenge},{second}", self.bare);
         let proof = mechanism.mask(&client_key, &mechanism.hash(&client_key), &exchange);
-        Ok((format!("{second},p={}", BASE64.encode(proof)), mechanism.signature(&server_key, &exchange)))
+        Ok((
+            format!("{second},p={}", BASE64.encode(proof)),
+            mechanism.signature(&server_key, &exchange),
+        ))
     }
 }

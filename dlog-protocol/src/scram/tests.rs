@@ -16,14 +16,23 @@ const EXAMPLE: [&str; 4] = [
 fn the_client_follows_the_rfc_and_refuses_a_weak_challenge() {
     let begin = || ClientExchange::begin(Mechanism::Sha256, "user", "rOprNGfwEbeRWgbNEkqO".into());
     assert_eq!(begin().1, EXAMPLE[0]);
-    assert_eq!(begin().0.prove(EXAMPLE[1].as_bytes(), "pencil"), Ok((EXAMPLE[2].into(), EXAMPLE[3].into())));
-    for (right, wrong) in [("i=4096", "i=1"), ("i=4096", "i=4000000000"), ("r=rO", "r=xO"), ("s=", "x=")] {
-        assert_eq!(begin().0.prove(EXAMPLE[1].replace(right, wrong).as_bytes(), "pencil"), Err(Malformed));
+    assert_eq!(
+        begin().0.prove(EXAMPLE[1].as_bytes(), "pencil"),
+        Ok((EXAMPLE[2].into(), EXAMPLE[3].into()))
+    );
+    for (right, wrong) in
+        [("i=4096", "i=1"), ("i=4096", "i=4000000000"), ("r=rO", "r=xO"), ("s=", "x=")]
+    {
+        assert_eq!(
+            begin().0.prove(EXAMPLE[1].replace(right, wrong).as_bytes(), "pencil"),
+            Err(Malformed)
+        );
     }
 }
 
 static PENCIL: LazyLock<Credential> = LazyLock::new(|| {
-    let (mechanism, salt) = (Mechanism::Sha256, BASE64.decode("W22ZaJ0SNY7soEsUEjb6gQ==").expect("base64"));
+    let (mechanism, salt) =
+        (Mechanism::Sha256, BASE64.decode("W22ZaJ0SNY7soEsUEjb6gQ==").expect("base64"));
     Credential::of_salted(mechanism, 4096, &salt, &mechanism.salted(b"pencil", &salt, 4096))
 });
 
@@ -46,9 +55,15 @@ fn the_server_follows_the_rfc_and_takes_no_replay() {
 
 #[test]
 fn a_decoy_is_steady_and_looks_like_a_real_one() {
-    let decoy = |key, name| Credential::decoy(Mechanism::Sha512, key, name, &[(4096, b"of26characterslikejavasown")]);
+    let decoy = |key, name| {
+        Credential::decoy(Mechanism::Sha512, key, name, &[(4096, b"of26characterslikejavasown")])
+    };
     let one = decoy(b"key", "a");
-    assert!(one.iterations == 4096 && one.salt.len() == 26 && one.salt.iter().all(u8::is_ascii_alphanumeric));
+    assert!(
+        one.iterations == 4096
+            && one.salt.len() == 26
+            && one.salt.iter().all(u8::is_ascii_alphanumeric)
+    );
     assert_eq!(
         [decoy(b"key", "a"), decoy(b"key", "b"), decoy(b"new", "a")].map(|it| it.salt == one.salt),
         [true, false, false]

@@ -69,18 +69,26 @@ impl Fields {
 /// # Errors
 /// If there is no certificate, or a malformed one.
 pub fn last_end(pem: &str) -> Result<Timestamp, TlsError> {
-    Ok(Fields::of_all(pem.as_bytes())?.iter().map(|ca| ca.until).fold(Timestamp::MIN, Timestamp::max))
+    Ok(Fields::of_all(pem.as_bytes())?
+        .iter()
+        .map(|ca| ca.until)
+        .fold(Timestamp::MIN, Timestamp::max))
 }
 
 /// Replaces the error for a refused chain (PEM) if its order or its issuers show the cause. The
 /// verifier knows only that it has found no path to a CA.
 pub fn explain(error: TlsError, ca: &[u8], chain: &[u8]) -> TlsError {
-    let (Ok(trusted), Ok(chain)) = (Fields::of_all(ca), Fields::of_all(chain)) else { return error };
+    let (Ok(trusted), Ok(chain)) = (Fields::of_all(ca), Fields::of_all(chain)) else {
+        return error;
+    };
     let first = &chain[0];
     let last = &chain[chain.len() - 1];
     let is_issued_by_trusted = |link: &Fields| trusted.iter().any(|ca| ca.subject == link.issuer);
     let why = if first.is_ca && !last.is_ca {
-        format!("its chain is in the wrong order: {:?} must come first, and the CAs after it", last.subject)
+        format!(
+            "its chain is in the wrong order: {:?} must come first, and the CAs after it",
+            last.subject
+        )
     } else if chain.iter().any(is_issued_by_trusted) {
         return error;
     } else if first.is_self_signed() {
@@ -103,7 +111,8 @@ fn read(der: &[u8]) -> Result<Fields, TlsError> {
 fn decode(der: &[u8]) -> der::Result<Fields> {
     let certificate = Certificate::from_der(der)?;
     let fields = certificate.tbs_certificate();
-    let names = fields.get_extension::<SubjectAltName>()?.map(|(_, names)| names.0).unwrap_or_default();
+    let names =
+        fields.get_extension::<SubjectAltName>()?.map(|(_, names)| names.0).unwrap_or_default();
     let is_single = fields.subject().iter().filter(|part| part.oid == COMMON_NAME).count() == 1;
     let common_name = if is_single { fields.subject().common_name().ok().flatten() } else { None };
     Ok(Fields {
@@ -113,7 +122,9 @@ fn decode(der: &[u8]) -> der::Result<Fields> {
         names: names.iter().filter_map(name).collect(),
         subject: fields.subject().to_string(),
         issuer: fields.issuer().to_string(),
-        is_ca: fields.get_extension::<BasicConstraints>()?.is_some_and(|(_, constraints)| constraints.ca),
+        is_ca: fields
+            .get_extension::<BasicConstraints>()?
+            .is_some_and(|(_, constraints)| constraints.ca),
     })
 }
 
@@ -125,9 +136,9 @@ fn timestamp(time: Time) -> Timestamp {
 /// The text of a name, if it has one.
 fn name(name: &GeneralName) -> Option<String> {
     match name {
-        GeneralName::DnsName(text) | GeneralName::UniformResourceIdentifier(text) | GeneralName::Rfc822Name(text) => {
-            Some(text.to_string())
-        }
+        GeneralName::DnsName(text)
+        | GeneralName::UniformResourceIdentifier(text)
+        | GeneralName::Rfc822Name(text) => Some(text.to_string()),
         GeneralName::IpAddress(bytes) => {
             let v4 = <[u8; 4]>::try_from(bytes.as_bytes()).map(IpAddr::from);
             let address = v4.or_else(|_| <[u8; 16]>::try_from(bytes.as_bytes()).map(IpAddr::from));

@@ -72,7 +72,8 @@ impl Chain {
 
     /// Whether it is valid for a host's name or address, by a wildcard too.
     pub fn covers(&self, host: &str) -> bool {
-        let parsed = ParsedCertificate::try_from(&self.first).ok().zip(ServerName::try_from(host).ok());
+        let parsed =
+            ParsedCertificate::try_from(&self.first).ok().zip(ServerName::try_from(host).ok());
         parsed.is_some_and(|(certificate, name)| verify_server_name(&certificate, &name).is_ok())
     }
 
@@ -84,7 +85,8 @@ impl Chain {
     /// Whether it is valid for `name`, and not by a wildcard, which would make every node every
     /// other.
     pub fn is_for(&self, name: &str) -> bool {
-        self.covers(name) && name.split_once('.').is_none_or(|(_, domain)| !self.covers_all_below(domain))
+        self.covers(name)
+            && name.split_once('.').is_none_or(|(_, domain)| !self.covers_all_below(domain))
     }
 }
 
@@ -99,9 +101,11 @@ impl FromStr for Fingerprint {
 
     /// Reads 64 hex digits, with or without colons.
     fn from_str(text: &str) -> Result<Fingerprint, TlsError> {
-        let digits: Option<Vec<u32>> = text.chars().filter(|c| *c != ':').map(|c| c.to_digit(16)).collect();
+        let digits: Option<Vec<u32>> =
+            text.chars().filter(|c| *c != ':').map(|c| c.to_digit(16)).collect();
         let digits = digits.filter(|digits| digits.len() == 64);
-        let digits = digits.ok_or_else(|| TlsError::new("the fingerprint", "it doesn't have 64 hex digits"))?;
+        let digits = digits
+            .ok_or_else(|| TlsError::new("the fingerprint", "it doesn't have 64 hex digits"))?;
         Ok(Fingerprint(std::array::from_fn(|at| (digits[2 * at] * 16 + digits[2 * at + 1]) as u8)))
     }
 }

@@ -30,7 +30,11 @@ impl ForeignClient {
     ///
     /// # Errors
     /// As [`TlsClient::new`](super::TlsClient::new).
-    pub fn new(trusted: Trusted, own: Option<(&[u8], &[u8])>, checks_name: bool) -> Result<ForeignClient, TlsError> {
+    pub fn new(
+        trusted: Trusted,
+        own: Option<(&[u8], &[u8])>,
+        checks_name: bool,
+    ) -> Result<ForeignClient, TlsError> {
         let roots = match trusted {
             Trusted::Pem(ca) => roots(&ca)?,
             Trusted::System(all) => {
@@ -39,7 +43,8 @@ impl ForeignClient {
                 Arc::new(roots)
             }
         };
-        let config = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+        let config =
+            ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
         let config = config.map_err(|error| TlsError::new("TLS", error))?;
         let config = if checks_name {
             config.with_root_certificates(roots)
@@ -55,7 +60,9 @@ impl ForeignClient {
     /// Those of the connection; [`io::ErrorKind::InvalidData`] if either side refuses the other.
     pub async fn connect(&self, host: &str, stream: TcpStream) -> io::Result<Wire> {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        Ok(Wire::Tls(Box::new(TlsConnector::from(Arc::clone(&self.0)).connect(name, stream).await?.into())))
+        Ok(Wire::Tls(Box::new(
+            TlsConnector::from(Arc::clone(&self.0)).connect(name, stream).await?.into(),
+        )))
     }
 }
 
@@ -86,7 +93,12 @@ impl ServerCertVerifier for AnyName {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signature, &provider().signature_verification_algorithms)
+        verify_tls12_signature(
+            message,
+            certificate,
+            signature,
+            &provider().signature_verification_algorithms,
+        )
     }
 
     fn verify_tls13_signature(
@@ -95,7 +107,12 @@ impl ServerCertVerifier for AnyName {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signature, &provider().signature_verification_algorithms)
+        verify_tls13_signature(
+            message,
+            certificate,
+            signature,
+            &provider().signature_verification_algorithms,
+        )
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

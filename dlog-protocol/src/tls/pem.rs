@@ -33,7 +33,8 @@ pub fn certificates(what: &str, pem: &[u8]) -> Result<Vec<CertificateDer<'static
         Ok(_) if text.contains("CERTIFICATE REQUEST-----") => {
             "it is a request, which the CA has yet to sign".to_owned()
         }
-        Ok(_) => other_encoding(pem, "x509").unwrap_or_else(|| "it has no certificate in PEM form".to_owned()),
+        Ok(_) => other_encoding(pem, "x509")
+            .unwrap_or_else(|| "it has no certificate in PEM form".to_owned()),
         Err(_) => "its PEM text is damaged or incomplete".to_owned(),
     };
     Err(TlsError::new(what, why))
@@ -44,10 +45,14 @@ pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
     let text = unmarked(pem);
     // The parser's error may quote the key.
     PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| {
-        let why = if ["BEGIN ENCRYPTED PRIVATE KEY", "Proc-Type: 4,ENCRYPTED"].iter().any(|mark| text.contains(mark)) {
+        let why = if ["BEGIN ENCRYPTED PRIVATE KEY", "Proc-Type: 4,ENCRYPTED"]
+            .iter()
+            .any(|mark| text.contains(mark))
+        {
             "it has a passphrase; write it without one: `openssl pkey -in KEY -out NEW`".to_owned()
         } else {
-            other_encoding(pem, "pkey").unwrap_or_else(|| "it is no private key in PEM form".to_owned())
+            other_encoding(pem, "pkey")
+                .unwrap_or_else(|| "it is no private key in PEM form".to_owned())
         };
         TlsError::new("the key", why)
     })

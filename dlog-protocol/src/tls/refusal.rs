@@ -28,7 +28,9 @@ fn of_certificate(error: &CertificateError) -> String {
         CertificateError::BadEncoding => "it is damaged",
         CertificateError::UnknownIssuer => "no trusted CA has signed it",
         CertificateError::BadSignature => "its CA has the name of a trusted one, but another key",
-        CertificateError::Expired | CertificateError::ExpiredContext { .. } => "it or an intermediate CA has expired",
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
+            "it or an intermediate CA has expired"
+        }
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
             "it or an intermediate CA isn't valid yet"
         }
@@ -48,9 +50,15 @@ fn of_certificate(error: &CertificateError) -> String {
                 "it is of version 1, so it has no subject alternative names; `openssl x509 -req` adds them with \
                  -extfile or -copy_extensions copy"
             }
-            "CaUsedAsEndEntity" => "it is a CA's certificate; issue it with basicConstraints=CA:FALSE",
-            "EndEntityUsedAsCa" => "its issuer isn't a CA: that certificate lacks basicConstraints=CA:TRUE",
-            "PathLenConstraintViolated" => "its chain is longer than the pathlen of a CA in it allows",
+            "CaUsedAsEndEntity" => {
+                "it is a CA's certificate; issue it with basicConstraints=CA:FALSE"
+            }
+            "EndEntityUsedAsCa" => {
+                "its issuer isn't a CA: that certificate lacks basicConstraints=CA:TRUE"
+            }
+            "PathLenConstraintViolated" => {
+                "its chain is longer than the pathlen of a CA in it allows"
+            }
             "NameConstraintViolation" => "it has a name that the name constraints of its CA forbid",
             "UnsupportedCriticalExtension" => "it has a critical extension that dlog doesn't know",
             name => return format!("it is malformed ({name})"),

@@ -1,12 +1,15 @@
 //! [`ChangeAccess`]: the one command that changes users, tokens and grants.
 
-use super::{Access, AccessKey, Digest, EVERY_USER, Grant, Password, PasswordName, Quota, Rights, Secret, TokenInfo};
+use super::{
+    Access, AccessKey, Digest, EVERY_USER, Grant, Password, PasswordName, Quota, Rights, Secret,
+    TokenInfo,
+};
 use crate::changes::Changes;
 use crate::level::{LEVEL_OF_FREE_NAMES, LEVEL_OF_PASSWORDS};
 use crate::outcome::{Rejection, RejectionCode, shown};
 use dlog_core::limits::{
-    GRANTS_MAX, REVOKED_CERTIFICATES_MAX, TOKEN_ID_BYTES, TOKEN_NOTE_BYTES_MAX, TOKENS_MAX, USER_NAME_BYTES_MAX,
-    USERS_MAX,
+    GRANTS_MAX, REVOKED_CERTIFICATES_MAX, TOKEN_ID_BYTES, TOKEN_NOTE_BYTES_MAX, TOKENS_MAX,
+    USER_NAME_BYTES_MAX, USERS_MAX,
 };
 use dlog_core::text;
 
@@ -59,7 +62,8 @@ const EARLIER_NAME_BYTES_MAX: usize = 64;
 impl ChangeAccess {
     pub(crate) fn needs_level_of_free_names(&self) -> bool {
         let is_free = |name: &String| {
-            check_user_name(name, LEVEL_OF_FREE_NAMES).is_ok() && check_user_name(name, LEVEL_OF_PASSWORDS).is_err()
+            check_user_name(name, LEVEL_OF_FREE_NAMES).is_ok()
+                && check_user_name(name, LEVEL_OF_PASSWORDS).is_err()
         };
         self.create_users.iter().chain(&self.ensure_users).any(is_free)
     }
@@ -77,7 +81,8 @@ impl ChangeAccess {
 /// What is allowed.
 pub fn check_user_name(name: &str, level: u32) -> Result<(), String> {
     if level >= LEVEL_OF_FREE_NAMES {
-        let is_plain = name.trim() == name && !name.contains(|sign: char| sign.is_control() || sign == '*');
+        let is_plain =
+            name.trim() == name && !name.contains(|sign: char| sign.is_control() || sign == '*');
         return ((1..=USER_NAME_BYTES_MAX).contains(&name.len()) && is_plain).then_some(()).ok_or_else(|| {
             let rule =
                 format!("use 1 to {USER_NAME_BYTES_MAX} bytes, without *, control characters, or spaces at the ends");
@@ -86,13 +91,18 @@ pub fn check_user_name(name: &str, level: u32) -> Result<(), String> {
     }
     let has_later_signs = level >= LEVEL_OF_PASSWORDS;
     let is_allowed = |sign: char| {
-        sign.is_ascii_alphanumeric() || "_-".contains(sign) || (has_later_signs && LATER_SIGNS.contains(&sign))
+        sign.is_ascii_alphanumeric()
+            || "_-".contains(sign)
+            || (has_later_signs && LATER_SIGNS.contains(&sign))
     };
     if (1..=EARLIER_NAME_BYTES_MAX).contains(&name.len()) && name.chars().all(is_allowed) {
         return Ok(());
     }
     let later = if has_later_signs { " . @" } else { "" };
-    Err(format!("{} is no name for a user: use 1 to {EARLIER_NAME_BYTES_MAX} of A-Z a-z 0-9 _ -{later}", shown(name)))
+    Err(format!(
+        "{} is no name for a user: use 1 to {EARLIER_NAME_BYTES_MAX} of A-Z a-z 0-9 _ -{later}",
+        shown(name)
+    ))
 }
 
 /// Sets limits of a user or of [`EVERY_USER`], as in [`Quota`]. A missing one stays as it is.
@@ -138,7 +148,9 @@ impl Access {
         change.ensure_users.iter().try_for_each(|name| draft.ensure_user(name))?;
         change.delete_passwords.iter().try_for_each(|name| draft.delete_password(name))?;
         change.set_passwords.iter().try_for_each(|password| draft.set_password(password))?;
-        if let Some(key) = change.decoy_key.as_ref().filter(|key| self.decoy_key.0.is_empty() && !key.0.is_empty()) {
+        if let Some(key) =
+            change.decoy_key.as_ref().filter(|key| self.decoy_key.0.is_empty() && !key.0.is_empty())
+        {
             draft.access.decoy_key = key.clone();
             draft.changes.put(AccessKey::DecoyKey, key);
         }
@@ -147,7 +159,10 @@ impl Access {
         change.create_grants.iter().try_for_each(|grant| draft.create_grant(grant))?;
         change.end_tokens.iter().try_for_each(|end| draft.end_token(end))?;
         change.create_tokens.iter().try_for_each(|token| draft.create_token(token))?;
-        change.revoke_certificates.iter().try_for_each(|fingerprint| draft.revoke_certificate(fingerprint))?;
+        change
+            .revoke_certificates
+            .iter()
+            .try_for_each(|fingerprint| draft.revoke_certificate(fingerprint))?;
         let Draft { mut access, changes: drafted, .. } = draft;
         access.check_limits()?;
         access.head.closed = change.closed.unwrap_or(self.head.closed);
@@ -167,9 +182,10 @@ impl Access {
             ("revoked certificates", self.revoked.len(), REVOKED_CERTIFICATES_MAX),
         ];
         match counts.into_iter().find(|(_, count, max)| count > max) {
-            Some((what, _, max)) => {
-                Err(Rejection::new(RejectionCode::LimitReached, format!("a cluster has at most {max} {what}")))
-            }
+            Some((what, _, max)) => Err(Rejection::new(
+                RejectionCode::LimitReached,
+                format!("a cluster has at most {max} {what}"),
+            )),
             None => Ok(()),
         }
     }
@@ -189,7 +205,9 @@ impl Draft {
         for (id, _) in self.access.tokens.extract_if(.., |_, token| token.user == name) {
             self.changes.delete(AccessKey::Token(id));
         }
-        for (password, _) in self.access.passwords.extract_if(.., |password, _| password.user == name) {
+        for (password, _) in
+            self.access.passwords.extract_if(.., |password, _| password.user == name)
+        {
             self.changes.delete(AccessKey::Password(password));
         }
         for grant in self.access.rights.remove(name).unwrap_or_default().grants(name) {
@@ -202,7 +220,9 @@ impl Draft {
         check_user_name(name, self.level).map_err(invalid)?;
         if self.access.users.insert(name.to_owned(), Quota::default()).is_some() {
             let create = text::command("dlog token create", &[name], "");
-            return Err(invalid(format!("user {name} exists; `{create}` makes another login for it")));
+            return Err(invalid(format!(
+                "user {name} exists; `{create}` makes another login for it"
+            )));
         }
         self.changes.put(AccessKey::User(name.to_owned()), &Quota::default());
         Ok(())
@@ -213,7 +233,9 @@ impl Draft {
     }
 
     fn delete_password(&mut self, name: &PasswordName) -> Result<(), Rejection> {
-        let unknown = || invalid(format!("{} has no password for {}", shown(&name.user), shown(&name.mechanism)));
+        let unknown = || {
+            invalid(format!("{} has no password for {}", shown(&name.user), shown(&name.mechanism)))
+        };
         self.access.passwords.remove(name).ok_or_else(unknown)?;
         self.changes.delete(AccessKey::Password(name.clone()));
         Ok(())
@@ -223,7 +245,8 @@ impl Draft {
         if !self.access.has_user(&new.name.user) {
             return Err(unknown_user(&new.name.user));
         }
-        let since = self.access.passwords.get(&new.name).map_or(self.access.version(), |old| old.since);
+        let since =
+            self.access.passwords.get(&new.name).map_or(self.access.version(), |old| old.since);
         let password = Password { since, ..new.clone() };
         self.changes.put(AccessKey::Password(new.name.clone()), &password);
         self.access.passwords.insert(new.name.clone(), password);
@@ -235,7 +258,10 @@ impl Draft {
             EVERY_USER => &mut self.access.head.quota,
             name => self.access.users.get_mut(name).ok_or_else(|| unknown_user(name))?,
         };
-        *quota = Quota { produce: set.produce.unwrap_or(quota.produce), consume: set.consume.unwrap_or(quota.consume) };
+        *quota = Quota {
+            produce: set.produce.unwrap_or(quota.produce),
+            consume: set.consume.unwrap_or(quota.consume),
+        };
         if set.user != EVERY_USER {
             self.changes.put(AccessKey::User(set.user.clone()), quota);
         }
@@ -256,7 +282,9 @@ impl Draft {
         let rights = self.rights_for(grant)?;
         if !rights.remove(grant) {
             let describe = text::command("dlog user describe", &[user], "");
-            return Err(invalid(format!("{user} has no grant \"{grant}\"; `{describe}` shows its grants")));
+            return Err(invalid(format!(
+                "{user} has no grant \"{grant}\"; `{describe}` shows its grants"
+            )));
         }
         if rights.is_empty() {
             self.access.rights.remove(user);
@@ -273,7 +301,12 @@ impl Draft {
     }
 
     fn end_token(&mut self, end: &EndToken) -> Result<(), Rejection> {
-        let unknown = || invalid(format!("there is no token {}; `dlog token list` shows the tokens", shown(&end.id)));
+        let unknown = || {
+            invalid(format!(
+                "there is no token {}; `dlog token list` shows the tokens",
+                shown(&end.id)
+            ))
+        };
         let mut token = self.access.tokens.remove(&end.id).ok_or_else(unknown)?;
         let key = AccessKey::Token(end.id.clone());
         match end.at_ms {
@@ -289,14 +322,17 @@ impl Draft {
     }
 
     fn create_token(&mut self, token: &TokenInfo) -> Result<(), Rejection> {
-        let is_id = token.id.len() == TOKEN_ID_BYTES && token.id.bytes().all(|byte| byte.is_ascii_alphanumeric());
+        let is_id = token.id.len() == TOKEN_ID_BYTES
+            && token.id.bytes().all(|byte| byte.is_ascii_alphanumeric());
         if !is_id || token.hash.len() != size_of::<Digest>() {
             return Err(invalid(format!(
                 "a token has an id of {TOKEN_ID_BYTES} letters and digits, and a hash of 32 bytes"
             )));
         }
         if token.note.len() > TOKEN_NOTE_BYTES_MAX || token.note.contains(char::is_control) {
-            return Err(invalid(format!("a token's note is one line of at most {TOKEN_NOTE_BYTES_MAX} bytes")));
+            return Err(invalid(format!(
+                "a token's note is one line of at most {TOKEN_NOTE_BYTES_MAX} bytes"
+            )));
         }
         if !self.access.users.contains_key(&token.user) {
             return Err(unknown_user(&token.user));
@@ -309,7 +345,8 @@ impl Draft {
     }
 
     fn revoke_certificate(&mut self, fingerprint: &[u8]) -> Result<(), Rejection> {
-        let fingerprint = Digest::try_from(fingerprint).map_err(|_| invalid("a fingerprint has 32 bytes"))?;
+        let fingerprint =
+            Digest::try_from(fingerprint).map_err(|_| invalid("a fingerprint has 32 bytes"))?;
         if self.access.revoked.insert(fingerprint) {
             self.changes.put(AccessKey::Revoked(fingerprint), &());
         }

@@ -26,7 +26,9 @@ const fn implying(wanted: Operation) -> Operations {
 const fn implying_everywhere(wanted: Operation) -> Operations {
     bit(Operation::All)
         | match wanted {
-            Operation::Describe | Operation::DescribeConfigs => bit(Operation::Describe) | bit(Operation::Alter),
+            Operation::Describe | Operation::DescribeConfigs => {
+                bit(Operation::Describe) | bit(Operation::Alter)
+            }
             Operation::Create => bit(Operation::Create),
             _ => 0,
         }
@@ -48,7 +50,9 @@ impl Rights {
 
     /// Removes a grant; `false` if it wasn't there.
     pub(super) fn remove(&mut self, grant: &Grant) -> bool {
-        let Some(names) = self.0.get_mut(&(grant.resource(), grant.is_prefix)) else { return false };
+        let Some(names) = self.0.get_mut(&(grant.resource(), grant.is_prefix)) else {
+            return false;
+        };
         let Some(held) = names.get_mut(&grant.name) else { return false };
         let was_there = std::mem::replace(held, *held & !bit(grant.operation())) != *held;
         if *held == 0 {
@@ -72,9 +76,10 @@ impl Rights {
         for (&(resource, is_prefix), names) in &self.0 {
             for (name, held) in names {
                 let operations = Operation::all().filter(|operation| held & bit(*operation) != 0);
-                grants.extend(
-                    operations.map(|operation| Grant { is_prefix, ..Grant::new(user, operation, resource, name) }),
-                );
+                grants.extend(operations.map(|operation| Grant {
+                    is_prefix,
+                    ..Grant::new(user, operation, resource, name)
+                }));
             }
         }
         grants
@@ -87,7 +92,12 @@ impl Rights {
     }
 
     /// Of the grants on the cluster, only the one to create topics is no part of a role.
-    pub(super) fn allows_without_role(&self, wanted: Operation, resource: Resource, name: &str) -> bool {
+    pub(super) fn allows_without_role(
+        &self,
+        wanted: Operation,
+        resource: Resource,
+        name: &str,
+    ) -> bool {
         if wanted == Operation::Create && self.on_name(Resource::Cluster, "") & bit(wanted) != 0 {
             return true;
         }
@@ -96,7 +106,11 @@ impl Rights {
     }
 
     fn on_name(&self, resource: Resource, name: &str) -> Operations {
-        self.0.get(&(resource, false)).and_then(|names| names.get(name)).copied().unwrap_or_default()
+        self.0
+            .get(&(resource, false))
+            .and_then(|names| names.get(name))
+            .copied()
+            .unwrap_or_default()
     }
 
     /// The operations on all prefixes of `name`. They sort before it, the longest last. A key that
@@ -105,7 +119,8 @@ impl Rights {
         let Some(prefixes) = self.0.get(&(resource, true)) else { return 0 };
         let mut found = 0;
         let mut end = Bound::Included(name);
-        while let Some((key, held)) = prefixes.range::<str, _>((Bound::Unbounded, end)).next_back() {
+        while let Some((key, held)) = prefixes.range::<str, _>((Bound::Unbounded, end)).next_back()
+        {
             let shared = key.bytes().zip(name.bytes()).take_while(|(a, b)| a == b).count();
             if shared == key.len() {
                 found |= held;

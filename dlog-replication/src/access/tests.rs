@@ -17,7 +17,8 @@ struct Stored {
 impl Stored {
     fn apply_as(&mut self, id: u64, change: ChangeAccess) -> Result<(), String> {
         let audit = Some(AuditEntry { user: "ada".into(), ..AuditEntry::default() });
-        let command = Command { id: CommandId(id.into()), body: CommandBody::ChangeAccess(change), audit };
+        let command =
+            Command { id: CommandId(id.into()), body: CommandBody::ChangeAccess(change), audit };
         let applied = self.catalogue.apply(self.catalogue.applied().next(), &command.encode());
         for change in applied.changes {
             match change.value {
@@ -25,7 +26,10 @@ impl Stored {
                 None => self.store.remove(&change.key),
             };
         }
-        assert_eq!(CommandOutcome::decode(&applied.outcome.encode()).as_ref(), Some(&applied.outcome));
+        assert_eq!(
+            CommandOutcome::decode(&applied.outcome.encode()).as_ref(),
+            Some(&applied.outcome)
+        );
         match applied.outcome {
             CommandOutcome::Rejected(rejection) => Err(rejection.message),
             _ => Ok(()),
@@ -37,7 +41,10 @@ impl Stored {
     }
 
     fn assert_loads(&self) {
-        assert_eq!(Catalogue::load(self.catalogue.applied(), &self.store).as_ref(), Ok(&self.catalogue));
+        assert_eq!(
+            Catalogue::load(self.catalogue.applied(), &self.store).as_ref(),
+            Ok(&self.catalogue)
+        );
         assert_eq!(self.catalogue.entries(), Vec::from_iter(self.store.clone()));
     }
 }
@@ -69,7 +76,10 @@ fn golden_entries() {
         (b"change/\0\0\0\0\0\0\0\x01", b"\x0a\x03ada"),
         (b"grant/shop/\x02\x04\x01orders", b""),
         (b"revoked/ffffffffffffffffffffffffffffffff", b""),
-        (b"token/abcdefghij", b"\x0a\x0aabcdefghij\x12\x04shop\x1a\x20hhhhhhhhhhhhhhhhhhhhhhhhhhhhhhhh\x20\x05"),
+        (
+            b"token/abcdefghij",
+            b"\x0a\x0aabcdefghij\x12\x04shop\x1a\x20hhhhhhhhhhhhhhhhhhhhhhhhhhhhhhhh\x20\x05",
+        ),
         (b"user/shop", b"\x08\x07"),
     ];
     let mut stored = Stored::default();
@@ -86,13 +96,19 @@ fn a_rejected_command_changes_nothing() {
     let grant = |user, pattern| vec![Grant::new(user, Operation::Read, Resource::Topic, pattern)];
     let crowd = (0..USERS_MAX).map(|number| format!("u{number}")).chain(["shop".into()]).collect();
     for (change, says) in [
-        (ChangeAccess { create_users: vec!["shop".into(), "a.b".into()], ..shop() }, "no name for a user"),
+        (
+            ChangeAccess { create_users: vec!["shop".into(), "a.b".into()], ..shop() },
+            "no name for a user",
+        ),
         (ChangeAccess { create_users: vec!["shop".into(); 2], ..shop() }, "exists"),
         (ChangeAccess { create_users: crowd, ..shop() }, "at most 10000 users"),
         (ChangeAccess { create_grants: grant("nobody", "t"), ..shop() }, "no user"),
         (ChangeAccess { create_grants: grant("shop", "a*b"), ..shop() }, "only at the end"),
         (
-            ChangeAccess { create_grants: vec![Grant { user: "shop".into(), ..Grant::default() }], ..shop() },
+            ChangeAccess {
+                create_grants: vec![Grant { user: "shop".into(), ..Grant::default() }],
+                ..shop()
+            },
             "operation",
         ),
         (ChangeAccess { revoke_grants: grant("shop", "t"), ..shop() }, "has no grant"),
@@ -101,7 +117,10 @@ fn a_rejected_command_changes_nothing() {
         let mut stored = Stored::default();
         let why = stored.apply(change).expect_err(says);
         assert!(why.contains(says), "{why}");
-        assert_eq!((&**stored.catalogue.access(), stored.catalogue.audit().count()), (&Access::default(), 0));
+        assert_eq!(
+            (&**stored.catalogue.access(), stored.catalogue.audit().count()),
+            (&Access::default(), 0)
+        );
         stored.assert_loads();
     }
 }
@@ -112,10 +131,17 @@ fn a_new_user_inherits_nothing_from_a_deleted_one() {
     stored.apply(shop()).expect("valid");
     let names = vec!["shop".to_owned()];
     stored
-        .apply(ChangeAccess { delete_users: names.clone(), create_users: names, ..ChangeAccess::default() })
+        .apply(ChangeAccess {
+            delete_users: names.clone(),
+            create_users: names,
+            ..ChangeAccess::default()
+        })
         .expect("valid");
     let access = stored.catalogue.access();
-    assert_eq!((access.tokens().count(), access.grants().count(), access.quota("shop")), (0, 0, Quota::default()));
+    assert_eq!(
+        (access.tokens().count(), access.grants().count(), access.quota("shop")),
+        (0, 0, Quota::default())
+    );
     stored.assert_loads();
 }
 
@@ -126,7 +152,10 @@ fn a_revocation_never_lengthens_a_life() {
     for (at_ms, left) in [(Some(50), Some(50)), (Some(90), Some(50)), (None, None)] {
         let end_tokens = vec![EndToken { id: "abcdefghij".into(), at_ms }];
         stored.apply(ChangeAccess { end_tokens, ..ChangeAccess::default() }).expect("valid");
-        assert_eq!(stored.catalogue.access().token("abcdefghij").map(|token| token.expires_ms), left.map(Some));
+        assert_eq!(
+            stored.catalogue.access().token("abcdefghij").map(|token| token.expires_ms),
+            left.map(Some)
+        );
     }
 }
 
@@ -150,13 +179,21 @@ fn naively_allows(grants: &BTreeSet<Grant>, asked: &Grant) -> bool {
     let is_own = asked.name == *user || asked.name.starts_with(&format!("{user}."));
     let allows = |grant: &Grant| {
         let held = grant.operation();
-        let named = if grant.is_prefix { asked.name.starts_with(&grant.name) } else { asked.name == grant.name };
+        let named = if grant.is_prefix {
+            asked.name.starts_with(&grant.name)
+        } else {
+            asked.name == grant.name
+        };
         let implied = matches!(
             (held, wanted),
-            (All, _) | (Read | Write | Delete | Alter, Describe) | (Read | Write | AlterConfigs, DescribeConfigs)
+            (All, _)
+                | (Read | Write | Delete | Alter, Describe)
+                | (Read | Write | AlterConfigs, DescribeConfigs)
         );
-        let by_role =
-            matches!((held, wanted), (All, _) | (Describe | Alter, Describe | DescribeConfigs) | (Create, Create));
+        let by_role = matches!(
+            (held, wanted),
+            (All, _) | (Describe | Alter, Describe | DescribeConfigs) | (Create, Create)
+        );
         (grant.resource == asked.resource && named && (held == wanted || implied))
             || (grant.resource() == Resource::Cluster && by_role)
     };
@@ -172,7 +209,9 @@ fn any_grant(users: &'static [&'static str], star: &'static str) -> impl Strateg
         1 => (Just(Resource::Cluster), "", ""),
     ];
     (select(users), select(Vec::from_iter(Operation::all())), named)
-        .prop_map(|(user, operation, (resource, name, star))| Grant::new(user, operation, resource, &(name + &star)))
+        .prop_map(|(user, operation, (resource, name, star))| {
+            Grant::new(user, operation, resource, &(name + &star))
+        })
         .prop_filter("a valid one", |grant| grant.check().is_ok())
 }
 
@@ -180,8 +219,13 @@ fn any_grant(users: &'static [&'static str], star: &'static str) -> impl Strateg
 fn a_password_is_stored_unseen_and_goes_with_its_user() {
     let (mut stored, secret) = (Stored::default(), Secret(vec![199; 32]));
     let name = PasswordName { user: "shop".into(), mechanism: "M".into() };
-    let password = Password { name: name.clone(), stored_key: secret.clone(), ..Password::default() };
-    let set = ChangeAccess { set_passwords: vec![password], decoy_key: Some(secret), ..ChangeAccess::default() };
+    let password =
+        Password { name: name.clone(), stored_key: secret.clone(), ..Password::default() };
+    let set = ChangeAccess {
+        set_passwords: vec![password],
+        decoy_key: Some(secret),
+        ..ChangeAccess::default()
+    };
     assert!(stored.apply(set.clone()).is_err() && !format!("{set:?}").contains("199"));
     let set = ChangeAccess { ensure_users: vec!["shop".into()], ..set };
     let anew = ChangeAccess { delete_passwords: vec![name.clone()], ..set.clone() };
@@ -191,10 +235,15 @@ fn a_password_is_stored_unseen_and_goes_with_its_user() {
         stored.catalogue.access().passwords()[&name].since
     });
     assert_eq!(since, [0, 0, 2]);
-    stored.apply(ChangeAccess { delete_users: vec!["shop".into()], ..ChangeAccess::default() }).expect("valid");
+    stored
+        .apply(ChangeAccess { delete_users: vec!["shop".into()], ..ChangeAccess::default() })
+        .expect("valid");
     stored.assert_loads();
     assert!(stored.catalogue.access().passwords().is_empty());
-    assert!(!Access::default().allows("shop.eu", Operation::Read, Resource::Group, "shop.eu"), "that is shop's");
+    assert!(
+        !Access::default().allows("shop.eu", Operation::Read, Resource::Group, "shop.eu"),
+        "that is shop's"
+    );
 }
 
 #[test]
@@ -202,12 +251,24 @@ fn an_anonymous_client_owns_no_names_and_has_no_role() {
     let mut stored = Stored::default();
     let on_cluster = |operation| Grant::new(ANONYMOUS, operation, Resource::Cluster, "");
     let create_grants = vec![on_cluster(Operation::All), on_cluster(Operation::Create)];
-    let change = ChangeAccess { create_users: vec![ANONYMOUS.into()], create_grants, ..ChangeAccess::default() };
+    let change = ChangeAccess {
+        create_users: vec![ANONYMOUS.into()],
+        create_grants,
+        ..ChangeAccess::default()
+    };
     stored.apply(change).expect("valid");
     let access = stored.catalogue.access();
-    assert!(access.has_role(ANONYMOUS) && access.allows_anonymous(Operation::Create, Resource::Topic, "t"));
-    for (resource, name) in [(Resource::Group, ANONYMOUS), (Resource::Topic, "t"), (Resource::Cluster, "")] {
-        assert!(access.allows(ANONYMOUS, Operation::Describe, resource, name), "with a login, it is any user");
+    assert!(
+        access.has_role(ANONYMOUS)
+            && access.allows_anonymous(Operation::Create, Resource::Topic, "t")
+    );
+    for (resource, name) in
+        [(Resource::Group, ANONYMOUS), (Resource::Topic, "t"), (Resource::Cluster, "")]
+    {
+        assert!(
+            access.allows(ANONYMOUS, Operation::Describe, resource, name),
+            "with a login, it is any user"
+        );
         assert!(!access.allows_anonymous(Operation::Describe, resource, name), "{resource:?}");
     }
 }

@@ -10,13 +10,21 @@ use dlog_core::limits::{PARTITIONS_MAX, PARTITIONS_PER_TOPIC_MAX};
 use dlog_core::{LogIndex, LogKind, PartitionIndex};
 
 /// Checks that a topic may have `partitions` partitions, of which `new` are new.
-pub(super) fn check_partitions(partitions: u32, new: u32, topics: &Topics) -> Result<(), Rejection> {
+pub(super) fn check_partitions(
+    partitions: u32,
+    new: u32,
+    topics: &Topics,
+) -> Result<(), Rejection> {
     if partitions > PARTITIONS_PER_TOPIC_MAX {
-        let message = format!("{partitions} partitions are too many; allowed are 1 to {PARTITIONS_PER_TOPIC_MAX}");
+        let message = format!(
+            "{partitions} partitions are too many; allowed are 1 to {PARTITIONS_PER_TOPIC_MAX}"
+        );
         return Err(Rejection::new(RejectionCode::InvalidArgument, message));
     }
     if topics.partitions().len() as u64 + u64::from(new) > u64::from(PARTITIONS_MAX) {
-        let message = format!("the cluster would have more than {PARTITIONS_MAX} partitions; delete topics first");
+        let message = format!(
+            "the cluster would have more than {PARTITIONS_MAX} partitions; delete topics first"
+        );
         return Err(Rejection::new(RejectionCode::LimitReached, message));
     }
     Ok(())
@@ -36,7 +44,10 @@ impl Catalogue {
         let before = info.partitions;
         let replicas = info.replicas;
         if info.first_log.kind() == LogKind::Coordinator {
-            let message = format!("the topic {} keeps consumer groups: its partitions stay as many", info.name);
+            let message = format!(
+                "the topic {} keeps consumer groups: its partitions stay as many",
+                info.name
+            );
             return Err(Rejection::new(RejectionCode::InvalidTopicName, message));
         }
         let Some(new) = add.partitions.checked_sub(before) else {
@@ -61,7 +72,14 @@ impl Catalogue {
             let replicas = self.nodes.take_replicas(&sets, changes);
             self.topics.set_partitions(topic, add.partitions, changes);
             let chosen = !add.assignment.is_empty();
-            self.topics.place(index, (topic, PartitionIndex(before)), logs, replicas, chosen, changes);
+            self.topics.place(
+                index,
+                (topic, PartitionIndex(before)),
+                logs,
+                replicas,
+                chosen,
+                changes,
+            );
         }
         Ok(CommandOutcome::PartitionsAdded { topic, before })
     }
@@ -77,10 +95,17 @@ mod tests {
     use std::collections::BTreeSet;
 
     fn add(catalogue: &mut Catalogue, name: &str, partitions: u32) -> CommandOutcome {
-        let body = CommandBody::AddPartitions(AddPartitions { name: name.into(), partitions, ..Default::default() });
+        let body = CommandBody::AddPartitions(AddPartitions {
+            name: name.into(),
+            partitions,
+            ..Default::default()
+        });
         assert_eq!(body.level(), 3);
         let outcome = apply(catalogue, body);
-        assert_eq!(Catalogue::load(catalogue.applied(), catalogue.entries()), Ok(catalogue.clone()));
+        assert_eq!(
+            Catalogue::load(catalogue.applied(), catalogue.entries()),
+            Ok(catalogue.clone())
+        );
         outcome
     }
 
@@ -90,7 +115,10 @@ mod tests {
         create_topic(&mut catalogue, "a", 2, 2);
         create_topic(&mut catalogue, "b", 1, 1);
         let before: Vec<_> = catalogue.partitions_of(TopicId(1)).cloned().collect();
-        assert_eq!(add(&mut catalogue, "a", 4), CommandOutcome::PartitionsAdded { topic: TopicId(1), before: 2 });
+        assert_eq!(
+            add(&mut catalogue, "a", 4),
+            CommandOutcome::PartitionsAdded { topic: TopicId(1), before: 2 }
+        );
         let added_at = catalogue.applied();
         let now: Vec<_> = catalogue.partitions_of(TopicId(1)).cloned().collect();
         assert_eq!((&now[..2], now.len()), (&before[..], 4));
@@ -98,7 +126,10 @@ mod tests {
         assert!(now[2..].iter().all(|info| info.intended.len() == 2 && info.intent == added_at));
         let leaders: BTreeSet<NodeId> = now[2..].iter().map(|info| info.preferred.node()).collect();
         assert_eq!(leaders.len(), 2, "they are spread like those of a new topic");
-        assert_eq!(add(&mut catalogue, "a", 4), CommandOutcome::PartitionsAdded { topic: TopicId(1), before: 4 });
+        assert_eq!(
+            add(&mut catalogue, "a", 4),
+            CommandOutcome::PartitionsAdded { topic: TopicId(1), before: 4 }
+        );
         assert_eq!(catalogue.partitions_of(TopicId(1)).count(), 4);
         // A replica of such a log starts from the members that this one began with.
         let node = now[3].preferred.node();
@@ -129,11 +160,18 @@ mod tests {
         create_topic(&mut catalogue, "a", 1, 1);
         create_topic(&mut catalogue, "b", 1, 1);
         add(&mut catalogue, "a", 3);
-        apply(&mut catalogue, CommandBody::DeleteTopic(DeleteTopic { greatest_term: 1, ..delete("a") }));
+        apply(
+            &mut catalogue,
+            CommandBody::DeleteTopic(DeleteTopic { greatest_term: 1, ..delete("a") }),
+        );
         let gone: Vec<u64> = (1..=4).filter(|log| catalogue.was_deleted(LogId(*log))).collect();
         assert_eq!(gone, [1, 3, 4], "2 is b's");
         add(&mut catalogue, "b", 2);
         let added = catalogue.partition(TopicId(2), PartitionIndex(1)).expect("added");
-        assert_eq!((added.log, added.first_term), (LogId(5), Term(65)), "it begins where all new logs do");
+        assert_eq!(
+            (added.log, added.first_term),
+            (LogId(5), Term(65)),
+            "it begins where all new logs do"
+        );
     }
 }

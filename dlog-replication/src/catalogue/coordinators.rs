@@ -18,12 +18,16 @@ impl Catalogue {
         changes: &mut Changes,
     ) -> Result<CommandOutcome, Rejection> {
         if let Some(known) = self.topics.by_name(COORDINATOR_TOPIC) {
-            return Ok(CommandOutcome::TopicCreated { topic: known.topic, partitions: COORDINATORS, created: false });
+            return Ok(CommandOutcome::TopicCreated {
+                topic: known.topic,
+                partitions: COORDINATORS,
+                created: false,
+            });
         }
         let plan = CreatePlan::of_coordinators(self.nodes.takers() as u32);
         self.ids.check_topic(0)?;
-        let sets =
-            placement::place(self, plan.partitions, plan.replicas, &BTreeSet::new()).map_err(refuse_placement)?;
+        let sets = placement::place(self, plan.partitions, plan.replicas, &BTreeSet::new())
+            .map_err(refuse_placement)?;
         self.nodes.check_replicas(&sets)?;
         // The logs of this topic have their own range of ids.
         let (topic, _) = self.ids.take_topic(0, changes);
@@ -44,15 +48,34 @@ mod tests {
     #[test]
     fn the_coordinators_topic_is_made_once_and_stays() {
         let mut catalogue = cluster(&["", "", "", ""]);
-        let next = |created| CommandOutcome::TopicCreated { topic: TopicId(1), partitions: COORDINATORS, created };
-        assert_eq!(apply(&mut catalogue, CommandBody::CreateCoordinators(CreateCoordinators {})), next(true));
-        assert_eq!(apply(&mut catalogue, CommandBody::CreateCoordinators(CreateCoordinators {})), next(false));
+        let next = |created| CommandOutcome::TopicCreated {
+            topic: TopicId(1),
+            partitions: COORDINATORS,
+            created,
+        };
+        assert_eq!(
+            apply(&mut catalogue, CommandBody::CreateCoordinators(CreateCoordinators {})),
+            next(true)
+        );
+        assert_eq!(
+            apply(&mut catalogue, CommandBody::CreateCoordinators(CreateCoordinators {})),
+            next(false)
+        );
         catalogue.assert_invariants();
         let partitions: Vec<_> = catalogue.partitions_of(TopicId(1)).collect();
-        assert_eq!((partitions.len() as u32, partitions[0].log), (COORDINATORS, LogId::FIRST_STATE));
-        assert!(partitions.iter().all(|partition| partition.intended.len() == 3 && partition.log.has_state()));
+        assert_eq!(
+            (partitions.len() as u32, partitions[0].log),
+            (COORDINATORS, LogId::FIRST_STATE)
+        );
+        assert!(
+            partitions
+                .iter()
+                .all(|partition| partition.intended.len() == 3 && partition.log.has_state())
+        );
         let delete = DeleteTopic { name: COORDINATOR_TOPIC.to_owned(), ..DeleteTopic::default() };
         let refused = apply(&mut catalogue, CommandBody::DeleteTopic(delete));
-        assert!(matches!(refused, CommandOutcome::Rejected(why) if why.code == RejectionCode::InvalidTopicName));
+        assert!(
+            matches!(refused, CommandOutcome::Rejected(why) if why.code == RejectionCode::InvalidTopicName)
+        );
     }
 }

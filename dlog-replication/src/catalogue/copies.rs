@@ -48,7 +48,8 @@ impl CopyInfo {
         self.promoted_from.clear();
         if note.current_ms != 0 {
             let before = if self.current_ms == 0 { topic.requested_at.0 } else { self.current_ms };
-            self.longest_wait_ms = self.longest_wait_ms.max(now_ms.saturating_sub(before).max(0) as u64);
+            self.longest_wait_ms =
+                self.longest_wait_ms.max(now_ms.saturating_sub(before).max(0) as u64);
             // The bound lets a right clock replace the time of one that was ahead.
             self.current_ms = self.current_ms.max(note.current_ms).min(now_ms);
         }
@@ -56,7 +57,11 @@ impl CopyInfo {
             self.ends = note.ends.iter().copied().take(topic.partitions as usize).collect();
         }
         self.losses.retain(|loss| !note.forgotten.contains(loss));
-        self.losses.extend(note.losses.iter().filter(|loss| loss.partition < topic.partitions && loss.from < loss.to));
+        self.losses.extend(
+            note.losses
+                .iter()
+                .filter(|loss| loss.partition < topic.partitions && loss.from < loss.to),
+        );
         self.losses.sort_by_key(|loss| (loss.partition, loss.is_skipped, loss.from));
         self.join_losses(false);
         self.join_losses(self.losses.len() > LOSSES_MAX);
@@ -64,7 +69,8 @@ impl CopyInfo {
 
     fn join_losses(&mut self, across_gaps: bool) {
         self.losses.dedup_by(|later, earlier| {
-            let is_alike = (later.partition, later.is_skipped) == (earlier.partition, earlier.is_skipped);
+            let is_alike =
+                (later.partition, later.is_skipped) == (earlier.partition, earlier.is_skipped);
             let joins = is_alike && (across_gaps || later.from <= earlier.to);
             if joins {
                 earlier.to = earlier.to.max(later.to);
@@ -82,7 +88,10 @@ impl Catalogue {
 
     /// The notes on this very topic.
     pub fn copy_of(&self, topic: &TopicInfo) -> Option<&CopyInfo> {
-        self.copies.get(topic.name.as_str()).map(|info| &**info).filter(|info| info.topic == topic.topic.0)
+        self.copies
+            .get(topic.name.as_str())
+            .map(|info| &**info)
+            .filter(|info| info.topic == topic.topic.0)
     }
 
     /// Whether a mirror or a restore has made this topic. Below level 9, a finished restore of the
@@ -97,7 +106,11 @@ impl Catalogue {
         producer.is_counted() && self.copy_of(topic).is_some_and(|info| info.has_foreign_producers)
     }
 
-    pub(super) fn note_copies(&mut self, command: &NoteCopies, changes: &mut Changes) -> CommandOutcome {
+    pub(super) fn note_copies(
+        &mut self,
+        command: &NoteCopies,
+        changes: &mut Changes,
+    ) -> CommandOutcome {
         for note in &command.notes {
             let Some(topic) = self.topic(TopicId(note.topic)).cloned() else { continue };
             if note.is_restored {
@@ -120,7 +133,8 @@ impl Catalogue {
     /// Notes the end of a mirror. One that ended below level 6 has this cluster's own producers with
     /// counted ids, which must go on.
     pub(super) fn note_alteration(&mut self, altered: &TopicInfo, changes: &mut Changes) {
-        let was_mirror = self.topic(altered.topic).is_some_and(|before| before.settings.mirrors().is_some());
+        let was_mirror =
+            self.topic(altered.topic).is_some_and(|before| before.settings.mirrors().is_some());
         if was_mirror && altered.settings.mirrors().is_none() {
             self.change_copy(altered, changes, |info| info.has_foreign_producers = true);
         }
@@ -136,7 +150,12 @@ impl Catalogue {
         }
     }
 
-    fn change_copy(&mut self, topic: &TopicInfo, changes: &mut Changes, change: impl FnOnce(&mut CopyInfo)) {
+    fn change_copy(
+        &mut self,
+        topic: &TopicInfo,
+        changes: &mut Changes,
+        change: impl FnOnce(&mut CopyInfo),
+    ) {
         if self.level < LEVEL_OF_COPY_NOTES {
             return;
         }

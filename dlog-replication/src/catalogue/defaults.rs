@@ -13,7 +13,9 @@ use crate::level::LEVEL_OF_INHERITANCE;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use crate::settings::expirations::Expirations;
 use crate::settings::replication::ReplicationSettings;
-use crate::settings::{DISCARD, MIN_IN_SYNC, REMOTE_STORAGE, Setting, SettingChanges, TopicSettings};
+use crate::settings::{
+    DISCARD, MIN_IN_SYNC, REMOTE_STORAGE, Setting, SettingChanges, TopicSettings,
+};
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
 use std::collections::BTreeMap;
 
@@ -42,12 +44,22 @@ impl TopicDefaults {
     ///
     /// # Errors
     /// If no topic could be created with the result.
-    pub fn changed(&self, set: &SetTopicDefaults, replicas: u32) -> Result<TopicDefaults, Rejection> {
+    pub fn changed(
+        &self,
+        set: &SetTopicDefaults,
+        replicas: u32,
+    ) -> Result<TopicDefaults, Rejection> {
         set.settings.validate().map_err(refuse_setting)?;
-        let changes =
-            SettingChanges { settings: set.settings.clone(), defaults: set.removed.clone(), inherited: Vec::new() };
+        let changes = SettingChanges {
+            settings: set.settings.clone(),
+            defaults: set.removed.clone(),
+            inherited: Vec::new(),
+        };
         let changed = TopicDefaults {
-            expirations: self.expirations.unwrap_or_default().changed(set.expirations.unwrap_or_default()),
+            expirations: self
+                .expirations
+                .unwrap_or_default()
+                .changed(set.expirations.unwrap_or_default()),
             replication: self
                 .replication
                 .clone()
@@ -55,20 +67,31 @@ impl TopicDefaults {
                 .changed(set.replication.clone().unwrap_or_default()),
             partitions: set.partitions.unwrap_or(self.partitions),
             replicas: set.replicas.unwrap_or(self.replicas),
-            settings: self.settings.altered(&changes).map_err(refuse_setting)?.activated(&set.settings, crate::LEVEL),
+            settings: self
+                .settings
+                .altered(&changes)
+                .map_err(refuse_setting)?
+                .activated(&set.settings, crate::LEVEL),
         };
         changed.check()?;
-        changed.settings.check_guarantees(given_or(changed.replicas, replicas)).map_err(refuse_setting)?;
+        changed
+            .settings
+            .check_guarantees(given_or(changed.replicas, replicas))
+            .map_err(refuse_setting)?;
         Ok(changed)
     }
 
     pub(super) fn check(&self) -> Result<(), Rejection> {
         self.settings.validate().map_err(refuse_setting)?;
-        if let Some((setting, _)) = self.settings.all_own().find(|(setting, _)| setting.marks_kind()) {
-            let message = format!("{} can't have a default: set it for single topics", setting.name);
+        if let Some((setting, _)) =
+            self.settings.all_own().find(|(setting, _)| setting.marks_kind())
+        {
+            let message =
+                format!("{} can't have a default: set it for single topics", setting.name);
             return Err(Rejection::new(RejectionCode::InvalidSetting, message));
         }
-        if self.partitions > PARTITIONS_PER_TOPIC_MAX || self.replicas > REPLICAS_PER_PARTITION_MAX {
+        if self.partitions > PARTITIONS_PER_TOPIC_MAX || self.replicas > REPLICAS_PER_PARTITION_MAX
+        {
             return Err(Rejection::new(
                 RejectionCode::InvalidSetting,
                 "no topic can have so many partitions or replicas",
@@ -81,7 +104,9 @@ impl TopicDefaults {
     pub fn listed(&self) -> BTreeMap<String, String> {
         let counts = [("partitions", self.partitions), ("replicas", self.replicas)].into_iter();
         let counts = counts.chain(self.expirations.unwrap_or_default().listed());
-        let counts = counts.filter(|(_, count)| *count > 0).map(|(name, count)| (name.to_owned(), count.to_string()));
+        let counts = counts
+            .filter(|(_, count)| *count > 0)
+            .map(|(name, count)| (name.to_owned(), count.to_string()));
         let texts = self.settings.all_own().map(|(setting, value)| (setting.name, value));
         let texts = texts.chain(self.replication.iter().flat_map(ReplicationSettings::listed));
         counts.chain(texts.map(|(name, value)| (name.to_owned(), value))).collect()
@@ -112,7 +137,8 @@ impl Catalogue {
         changes: &mut Changes,
     ) -> Result<CommandOutcome, Rejection> {
         if !set.only_first || self.defaults.is_none() {
-            let defaults = self.defaults.clone().unwrap_or_default().changed(set, self.replicas_default())?;
+            let defaults =
+                self.defaults.clone().unwrap_or_default().changed(set, self.replicas_default())?;
             changes.put(Key::Defaults, &defaults);
             self.defaults = Some(defaults);
         }
@@ -178,7 +204,10 @@ mod tests {
     #[test]
     fn a_topic_takes_the_defaults_that_fit_it() {
         let mut catalogue = cluster(&["", "", ""]);
-        apply(&mut catalogue, CommandBody::RaiseLevel(crate::RaiseLevel { level: LEVEL_OF_INHERITANCE }));
+        apply(
+            &mut catalogue,
+            CommandBody::RaiseLevel(crate::RaiseLevel { level: LEVEL_OF_INHERITANCE }),
+        );
         let all = "num.partitions=4 replicas=2 log.retention.hours=3 log.retention.bytes=1MiB retention.discard=new";
         set(&mut catalogue, all).expect("valid");
         for (name, own, gained) in [
@@ -191,10 +220,15 @@ mod tests {
             ("restored", "min.compaction.lag.ms=36500d", ""),
             ("_schemas", "", ""),
         ] {
-            let create = CreateTopic { name: name.into(), settings: Some(settings(own)), ..CreateTopic::default() };
+            let create = CreateTopic {
+                name: name.into(),
+                settings: Some(settings(own)),
+                ..CreateTopic::default()
+            };
             apply(&mut catalogue, CommandBody::CreateTopic(create));
             let info = catalogue.topic_by_name(name).expect(name);
-            let inherited = info.settings.all_own().filter(|(setting, _)| info.settings.is_inherited(setting));
+            let inherited =
+                info.settings.all_own().filter(|(setting, _)| info.settings.is_inherited(setting));
             assert!(
                 inherited
                     .map(|(it, value)| (it.name, value))
@@ -205,15 +239,30 @@ mod tests {
                 defaults: dlog_core::inherited::SETTINGS.map(String::from).into(),
                 ..Default::default()
             };
-            assert_eq!(info.settings.altered(&notes), Ok(settings(&format!("{own} {gained}"))), "{name}");
-            assert_eq!((info.partitions, info.replicas), if gained.is_empty() { (1, 3) } else { (4, 2) }, "{name}");
+            assert_eq!(
+                info.settings.altered(&notes),
+                Ok(settings(&format!("{own} {gained}"))),
+                "{name}"
+            );
+            assert_eq!(
+                (info.partitions, info.replicas),
+                if gained.is_empty() { (1, 3) } else { (4, 2) },
+                "{name}"
+            );
         }
         let before = Vec::from_iter(catalogue.topics().cloned());
-        set(&mut catalogue, "retention.ms=1 log.retention.hours=5 partitions= replicas=default retention.discard=")
-            .expect("valid");
+        set(
+            &mut catalogue,
+            "retention.ms=1 log.retention.hours=5 partitions= replicas=default retention.discard=",
+        )
+        .expect("valid");
         assert_eq!(Vec::from_iter(catalogue.topics().cloned()), before);
-        let loaded = Catalogue::load(catalogue.applied(), catalogue.entries()).expect("its own entries");
-        let left = TopicDefaults { settings: settings("retention.ms=1 retention.bytes=1MiB"), ..Default::default() };
+        let loaded =
+            Catalogue::load(catalogue.applied(), catalogue.entries()).expect("its own entries");
+        let left = TopicDefaults {
+            settings: settings("retention.ms=1 retention.bytes=1MiB"),
+            ..Default::default()
+        };
         assert_eq!(loaded.topic_defaults(), Some(&left));
     }
 
@@ -227,8 +276,14 @@ mod tests {
             ("offsets.retention.minutes=5 producer.id.expiration.ms=", [5, 1440]),
         ] {
             set(&mut catalogue, pairs).expect(pairs);
-            let all = Catalogue::load(catalogue.applied(), catalogue.entries()).expect("its own entries").expirations();
-            assert_eq!([all.of_offsets(), all.of_producers()].map(|time| time.as_secs() / 60), minutes, "{pairs}");
+            let all = Catalogue::load(catalogue.applied(), catalogue.entries())
+                .expect("its own entries")
+                .expirations();
+            assert_eq!(
+                [all.of_offsets(), all.of_producers()].map(|time| time.as_secs() / 60),
+                minutes,
+                "{pairs}"
+            );
         }
     }
 
@@ -237,18 +292,27 @@ mod tests {
         let mut catalogue = cluster(&["", "", ""]);
         for (pairs, left) in [
             ("leader.racks=b,a,b", "leader.racks=b,a"),
-            ("replication.throttled.rate=1MiB", "leader.racks=b,a replication.throttled.rate=1048576"),
+            (
+                "replication.throttled.rate=1MiB",
+                "leader.racks=b,a replication.throttled.rate=1048576",
+            ),
             ("leader.racks=default", "replication.throttled.rate=1048576"),
             ("leader.racks=c replication.throttled.rate=unlimited", "leader.racks=c"),
         ] {
             set(&mut catalogue, pairs).expect(pairs);
-            let loaded = Catalogue::load(catalogue.applied(), catalogue.entries()).expect("its own entries");
+            let loaded =
+                Catalogue::load(catalogue.applied(), catalogue.entries()).expect("its own entries");
             let listed = loaded.topic_defaults().expect("set").listed();
-            assert_eq!(Vec::from_iter(listed.iter().map(|(key, value)| format!("{key}={value}"))).join(" "), left);
+            assert_eq!(
+                Vec::from_iter(listed.iter().map(|(key, value)| format!("{key}={value}")))
+                    .join(" "),
+                left
+            );
             let again = SetTopicDefaults::requested(&listed).expect("as listed");
             assert_eq!(CommandBody::SetTopicDefaults(again).level(), 9);
         }
-        let create = catalogue.with_defaults(&CreateTopic { name: "t".into(), ..CreateTopic::default() });
+        let create =
+            catalogue.with_defaults(&CreateTopic { name: "t".into(), ..CreateTopic::default() });
         assert_eq!(create.settings.expect("with defaults").leader_racks(), None);
     }
 

@@ -33,7 +33,8 @@ struct Run {
 
 impl DeletedLogs {
     pub(crate) fn load(&mut self, first: LogId, value: DeletedValue) -> Result<(), String> {
-        self.runs.insert(first, Run { end: LogId(value.end), deleted_at: LogIndex(value.deleted_at) });
+        self.runs
+            .insert(first, Run { end: LogId(value.end), deleted_at: LogIndex(value.deleted_at) });
         Ok(())
     }
 
@@ -69,11 +70,23 @@ impl DeletedLogs {
         put(first, run, changes);
     }
 
-    pub(crate) fn check(&self, topics: &Topics, ids: &Ids, applied: LogIndex) -> Result<(), String> {
+    pub(crate) fn check(
+        &self,
+        topics: &Topics,
+        ids: &Ids,
+        applied: LogIndex,
+    ) -> Result<(), String> {
         let mut previous_end = LogId(0);
         for (&first, run) in &self.runs {
-            if first <= previous_end || run.end <= first || run.end > ids.next_log() || run.deleted_at > applied {
-                return Err(format!("the run of deleted logs {first} to {} is not possible", run.end));
+            if first <= previous_end
+                || run.end <= first
+                || run.end > ids.next_log()
+                || run.deleted_at > applied
+            {
+                return Err(format!(
+                    "the run of deleted logs {first} to {} is not possible",
+                    run.end
+                ));
             }
             if let Some(log) = topics.first_log_in(first..run.end) {
                 return Err(format!("log {log} is deleted and in use"));
@@ -85,7 +98,8 @@ impl DeletedLogs {
 }
 
 fn put(first: LogId, run: Run, changes: &mut Changes) {
-    changes.put(Key::Deleted(first), &DeletedValue { end: run.end.0, deleted_at: run.deleted_at.0 });
+    changes
+        .put(Key::Deleted(first), &DeletedValue { end: run.end.0, deleted_at: run.deleted_at.0 });
 }
 
 #[cfg(test)]

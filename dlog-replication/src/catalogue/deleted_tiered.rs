@@ -37,7 +37,13 @@ impl DeletedTiered {
         Arc::make_mut(&mut self.topics).insert(index, topic);
     }
 
-    pub(super) fn insert(&mut self, index: LogIndex, info: &TopicInfo, logs: &[Range<LogId>], changes: &mut Changes) {
+    pub(super) fn insert(
+        &mut self,
+        index: LogIndex,
+        info: &TopicInfo,
+        logs: &[Range<LogId>],
+        changes: &mut Changes,
+    ) {
         let logs = logs.iter().flat_map(|run| [run.start.0, run.end.0]).collect();
         let topic = DeletedTopic { topic: info.topic.0, name: info.name.to_string(), logs };
         changes.put(Key::DeletedTopic(index), &topic);
@@ -58,7 +64,9 @@ impl Catalogue {
     /// `None` if the log exists, or if its topic never had objects.
     pub fn deleted_objects(&self, log: LogId) -> Option<DeletedObjects<'_>> {
         self.deleted_at(log)?;
-        let has_log = |topic: &&DeletedTopic| topic.logs.chunks_exact(2).any(|run| (run[0]..run[1]).contains(&log.0));
+        let has_log = |topic: &&DeletedTopic| {
+            topic.logs.chunks_exact(2).any(|run| (run[0]..run[1]).contains(&log.0))
+        };
         match self.deleted_tiered.topics.values().rev().find(has_log) {
             Some(topic) => Some(DeletedObjects::Of(TopicId(topic.topic), &topic.name)),
             None if self.level < LEVEL_OF_DELETED_TOPICS || log < self.deleted_tiered.first_log => {

@@ -36,7 +36,12 @@ pub(crate) struct Ids {
 
 impl Default for Ids {
     fn default() -> Ids {
-        Ids { next_topic: TopicId(1), next_log: LogId(1), next_producer: ProducerId(0), first_term: Term::ZERO }
+        Ids {
+            next_topic: TopicId(1),
+            next_log: LogId(1),
+            next_producer: ProducerId(0),
+            first_term: Term::ZERO,
+        }
     }
 }
 
@@ -96,7 +101,10 @@ impl Ids {
         let log = self.next_log.0.checked_add(u64::from(partitions));
         match (topic, log) {
             (Some(_), Some(_)) => Ok(()),
-            _ => Err(Rejection::new(RejectionCode::LimitReached, "the topic or log ids of this cluster are used up")),
+            _ => Err(Rejection::new(
+                RejectionCode::LimitReached,
+                "the topic or log ids of this cluster are used up",
+            )),
         }
     }
 
@@ -111,7 +119,11 @@ impl Ids {
 
     /// Takes a topic id and `partitions` consecutive log ids. Returns the topic id and the first
     /// log id. Call [`check_topic`](Self::check_topic) before.
-    pub(crate) fn take_topic(&mut self, partitions: u32, changes: &mut Changes) -> (TopicId, LogId) {
+    pub(crate) fn take_topic(
+        &mut self,
+        partitions: u32,
+        changes: &mut Changes,
+    ) -> (TopicId, LogId) {
         let topic = self.next_topic;
         self.next_topic.0 += 1;
         (topic, self.take_logs(partitions, changes))
@@ -136,12 +148,16 @@ impl Ids {
     ) -> Result<CommandOutcome, Rejection> {
         let count = allocate.count;
         if !(1..=PRODUCER_IDS_MAX).contains(&count) {
-            let message = format!("{count} producer ids were asked for; allowed are 1 to {PRODUCER_IDS_MAX}");
+            let message =
+                format!("{count} producer ids were asked for; allowed are 1 to {PRODUCER_IDS_MAX}");
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
         }
         let first = self.first_producer(cluster);
         let Some(next) = first.0.checked_add(i64::from(count)) else {
-            return Err(Rejection::new(RejectionCode::LimitReached, "the producer ids of this cluster are used up"));
+            return Err(Rejection::new(
+                RejectionCode::LimitReached,
+                "the producer ids of this cluster are used up",
+            ));
         };
         self.next_producer = ProducerId(next);
         self.save(changes);

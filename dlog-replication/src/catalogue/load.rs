@@ -81,6 +81,9 @@ mod tests {
         assert!((1..=4).all(|node| load.leaderships(NodeId(node)) == 1));
         load.exchange(NodeId(1), NodeId(4));
         load.hand_over(NodeId(1), NodeId(4));
-        assert_eq!((sum(&load), load.leaderships(NodeId(4)), load.leaderships(NodeId(1))), (12, 2, 0));
+        assert_eq!(
+            (sum(&load), load.leaderships(NodeId(4)), load.leaderships(NodeId(1))),
+            (12, 2, 0)
+        );
     }
 }

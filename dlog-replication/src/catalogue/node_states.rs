@@ -33,13 +33,15 @@ impl Catalogue {
         }
         let name = self.node_name(node);
         if set.from.is_some_and(|from| from != now.number()) {
-            let message = format!("node {name} is {now} by now; look at `dlog node list` and decide anew");
+            let message =
+                format!("node {name} is {now} by now; look at `dlog node list` and decide anew");
             return Err(Rejection::new(RejectionCode::StaleIntent, message));
         }
         match (now, wanted) {
             (NodeState::Removed, _) => {
-                let message =
-                    format!("node {name} doesn't come back: start it as a new one, with an empty data directory");
+                let message = format!(
+                    "node {name} doesn't come back: start it as a new one, with an empty data directory"
+                );
                 return Err(Rejection::new(RejectionCode::NodeConflict, message));
             }
             (_, NodeState::Active) => {}
@@ -65,7 +67,9 @@ impl Catalogue {
         if self.nodes.iter().any(|info| info.node != node && info.may_lead()) {
             Ok(())
         } else {
-            let message = format!("without node {name} no node could lead anything; undrain another one first");
+            let message = format!(
+                "without node {name} no node could lead anything; undrain another one first"
+            );
             Err(Rejection::new(RejectionCode::Unsafe, message))
         }
     }
@@ -75,7 +79,9 @@ impl Catalogue {
         let stay = self.nodes.takers() - usize::from(now.takes_replicas());
         let refuse = |message| Err(Rejection::new(RejectionCode::Unsafe, message));
         if stay == 0 {
-            return refuse(format!("node {name} is the last one that holds replicas; start another one first"));
+            return refuse(format!(
+                "node {name} is the last one that holds replicas; start another one first"
+            ));
         }
         // The number of replicas of the coordinators' logs follows the number of nodes, so they
         // needn't be checked.
@@ -94,11 +100,19 @@ impl Catalogue {
     fn check_remove(&self, node: NodeId, name: &str, lost: bool) -> Result<(), Rejection> {
         let refuse = |message| Err(Rejection::new(RejectionCode::Unsafe, message));
         if self.nodes.iter().len() == 1 || self.metadata.intended == [node] {
-            return refuse(format!("the cluster would be lost with node {name}: nobody else keeps its metadata"));
+            return refuse(format!(
+                "the cluster would be lost with node {name}: nobody else keeps its metadata"
+            ));
         }
-        let holds = self.topics.partitions().filter(|partition| partition.holder_on(node).is_some()).count();
+        let holds = self
+            .topics
+            .partitions()
+            .filter(|partition| partition.holder_on(node).is_some())
+            .count();
         if !lost && (holds > 0 || self.metadata.intended.contains(&node)) {
-            return refuse(format!("node {name} still holds {holds} replicas, or votes in the metadata group"));
+            return refuse(format!(
+                "node {name} still holds {holds} replicas, or votes in the metadata group"
+            ));
         }
         Ok(())
     }

@@ -14,7 +14,10 @@ fn set(catalogue: &mut Catalogue, node: u32, state: NodeState) -> CommandOutcome
 
 fn lose(catalogue: &mut Catalogue, node: u32) -> CommandOutcome {
     let state = NodeState::Removed.number();
-    apply(catalogue, CommandBody::SetNodeState(SetNodeState { node, state, from: None, lost: true }))
+    apply(
+        catalogue,
+        CommandBody::SetNodeState(SetNodeState { node, state, from: None, lost: true }),
+    )
 }
 
 fn code(outcome: &CommandOutcome) -> RejectionCode {
@@ -37,12 +40,31 @@ fn a_node_is_drained_and_comes_back() {
     let mut catalogue = cluster(&["", ""]);
     let done = |state| CommandOutcome::NodeStateSet { node: NodeId(1), state };
     assert_eq!(set(&mut catalogue, 1, NodeState::Draining), done(NodeState::Draining));
-    assert_eq!(set(&mut catalogue, 1, NodeState::Draining), done(NodeState::Draining), "once is as good as twice");
-    assert_eq!(code(&set(&mut catalogue, 2, NodeState::Draining)), RejectionCode::Unsafe, "nobody could lead");
-    let late = SetNodeState { node: 1, from: Some(NodeState::Decommissioning.number()), ..SetNodeState::default() };
-    assert_eq!(code(&apply(&mut catalogue, CommandBody::SetNodeState(late))), RejectionCode::StaleIntent);
+    assert_eq!(
+        set(&mut catalogue, 1, NodeState::Draining),
+        done(NodeState::Draining),
+        "once is as good as twice"
+    );
+    assert_eq!(
+        code(&set(&mut catalogue, 2, NodeState::Draining)),
+        RejectionCode::Unsafe,
+        "nobody could lead"
+    );
+    let late = SetNodeState {
+        node: 1,
+        from: Some(NodeState::Decommissioning.number()),
+        ..SetNodeState::default()
+    };
+    assert_eq!(
+        code(&apply(&mut catalogue, CommandBody::SetNodeState(late))),
+        RejectionCode::StaleIntent
+    );
     apply(&mut catalogue, CommandBody::RegisterNode(RegisterNode { boot: 2, ..register(1, "") }));
-    assert_eq!(catalogue.node_state(NodeId(1)), NodeState::Draining, "a restart changes nothing of it");
+    assert_eq!(
+        catalogue.node_state(NodeId(1)),
+        NodeState::Draining,
+        "a restart changes nothing of it"
+    );
     create_topic(&mut catalogue, "a", 4, 2);
     assert!(catalogue.partitions().all(|partition| partition.preferred.node() == NodeId(2)));
     set(&mut catalogue, 1, NodeState::Active);
@@ -65,10 +87,15 @@ fn too_few_nodes_are_not_left() {
     set(&mut catalogue, 1, NodeState::Active);
     set(&mut catalogue, 2, NodeState::Decommissioning);
     let partition = catalogue.partitions().next().expect("one").clone();
-    let gone: Vec<u32> = (1..=4).filter(|node| partition.replica_on(NodeId(*node)).is_none()).collect();
+    let gone: Vec<u32> =
+        (1..=4).filter(|node| partition.replica_on(NodeId(*node)).is_none()).collect();
     if gone == [2] {
-        let set = SetReplicas { topic: partition.topic.0, partition: 0, nodes: vec![1, 2, 3], intent: 0 };
-        assert_eq!(code(&apply(&mut catalogue, CommandBody::SetReplicas(set))), RejectionCode::Unsafe);
+        let set =
+            SetReplicas { topic: partition.topic.0, partition: 0, nodes: vec![1, 2, 3], intent: 0 };
+        assert_eq!(
+            code(&apply(&mut catalogue, CommandBody::SetReplicas(set))),
+            RejectionCode::Unsafe
+        );
     }
 }
 
@@ -77,7 +104,11 @@ fn a_lost_node_is_forgotten_but_never_comes_back() {
     let mut catalogue = founded(4);
     create_topic(&mut catalogue, "a", 4, 3);
     let before = Intent::of(&catalogue, LogId::GROUP_ZERO).expect("founded");
-    assert_eq!(code(&set(&mut catalogue, 2, NodeState::Removed)), RejectionCode::Unsafe, "it holds replicas");
+    assert_eq!(
+        code(&set(&mut catalogue, 2, NodeState::Removed)),
+        RejectionCode::Unsafe,
+        "it holds replicas"
+    );
     lose(&mut catalogue, 2);
     let after = Intent::of(&catalogue, LogId::GROUP_ZERO).expect("founded");
     let members = after.voters.iter().chain(&after.learners).map(|replica| replica.node().0);
@@ -87,11 +118,15 @@ fn a_lost_node_is_forgotten_but_never_comes_back() {
     assert!(catalogue.node_by_name("n2").is_none() && catalogue.node(NodeId(2)).is_none());
     assert!(catalogue.was_removed(NodeId(2)) && catalogue.node_name(NodeId(2)) == "n2 (removed)");
     assert!(catalogue.replicas_on(NodeId(2)).count() > 0, "they are still to be rebuilt");
-    assert_eq!(lose(&mut catalogue, 2), CommandOutcome::NodeStateSet { node: NodeId(2), state: NodeState::Removed });
+    assert_eq!(
+        lose(&mut catalogue, 2),
+        CommandOutcome::NodeStateSet { node: NodeId(2), state: NodeState::Removed }
+    );
     assert_eq!(code(&set(&mut catalogue, 2, NodeState::Active)), RejectionCode::NodeConflict);
     let back = apply(&mut catalogue, CommandBody::RegisterNode(register(2, "")));
     assert_eq!(code(&back), RejectionCode::NodeConflict);
-    let loaded = Catalogue::load(catalogue.applied(), catalogue.entries()).expect("its own entries");
+    let loaded =
+        Catalogue::load(catalogue.applied(), catalogue.entries()).expect("its own entries");
     assert_eq!(loaded, catalogue);
 }
 
@@ -102,5 +137,8 @@ fn the_last_who_keep_the_metadata_stay() {
     let mut catalogue = founded(2);
     assert_eq!(catalogue.metadata_voters().intended, [NodeId(1)]);
     assert_eq!(code(&lose(&mut catalogue, 1)), RejectionCode::Unsafe);
-    assert_eq!(lose(&mut catalogue, 2), CommandOutcome::NodeStateSet { node: NodeId(2), state: NodeState::Removed });
+    assert_eq!(
+        lose(&mut catalogue, 2),
+        CommandOutcome::NodeStateSet { node: NodeId(2), state: NodeState::Removed }
+    );
 }

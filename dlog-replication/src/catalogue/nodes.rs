@@ -99,7 +99,8 @@ impl NodeInfo {
     /// The node's address for clients that use the listener with this number, from 0. If the node
     /// has fewer listeners, this is its first address.
     pub fn client_address_at(&self, listener: usize) -> &str {
-        let further = listener.checked_sub(1).and_then(|after| self.further_client_addresses.get(after));
+        let further =
+            listener.checked_sub(1).and_then(|after| self.further_client_addresses.get(after));
         further.unwrap_or(&self.client_address)
     }
 
@@ -224,9 +225,16 @@ impl Nodes {
     }
 
     /// Adds the nodes of the bootstrap set. Nodes that registered before must be among them.
-    pub(crate) fn found(&mut self, members: &[FoundingMember], changes: &mut Changes) -> Result<(), Rejection> {
+    pub(crate) fn found(
+        &mut self,
+        members: &[FoundingMember],
+        changes: &mut Changes,
+    ) -> Result<(), Rejection> {
         if members.is_empty() || members.len() > NODES_MAX {
-            let message = format!("a bootstrap set has 1 to {NODES_MAX} nodes, this one has {}", members.len());
+            let message = format!(
+                "a bootstrap set has 1 to {NODES_MAX} nodes, this one has {}",
+                members.len()
+            );
             return Err(Rejection::new(RejectionCode::InvalidNode, message));
         }
         let mut ids = BTreeSet::new();
@@ -235,20 +243,30 @@ impl Nodes {
         for member in members {
             let node = NodeId(member.node);
             check_name(node, &member.name)?;
-            let Ok(directory) = <[u8; DIRECTORY_ID_BYTES]>::try_from(member.directory.as_slice()) else {
-                return Err(Rejection::new(RejectionCode::InvalidNode, "a directory id has 16 bytes"));
+            let Ok(directory) = <[u8; DIRECTORY_ID_BYTES]>::try_from(member.directory.as_slice())
+            else {
+                return Err(Rejection::new(
+                    RejectionCode::InvalidNode,
+                    "a directory id has 16 bytes",
+                ));
             };
             if !ids.insert(node) || !names.insert(member.name.as_str()) {
-                let message = format!("node {} ({}) stands twice in the bootstrap set", node, shown(&member.name));
+                let message = format!(
+                    "node {} ({}) stands twice in the bootstrap set",
+                    node,
+                    shown(&member.name)
+                );
                 return Err(Rejection::new(RejectionCode::NodeConflict, message));
             }
             self.check_known(node, &member.name, Some(directory))?;
-            let mut info = self.get(node).cloned().unwrap_or_else(|| NodeInfo::new(node, &member.name));
+            let mut info =
+                self.get(node).cloned().unwrap_or_else(|| NodeInfo::new(node, &member.name));
             info.directory = Some(directory);
             infos.push(info);
         }
         if let Some(stranger) = self.by_id.values().find(|info| !ids.contains(&info.node)) {
-            let message = format!("node {} is registered but not in the bootstrap set", stranger.name);
+            let message =
+                format!("node {} is registered but not in the bootstrap set", stranger.name);
             return Err(Rejection::new(RejectionCode::NodeConflict, message));
         }
         infos.into_iter().for_each(|info| self.insert(info, changes));
@@ -270,7 +288,8 @@ impl Nodes {
         self.check_known(node, &register.name, directory)?;
         let known = self.get(node);
         if known.is_none() && founded {
-            let message = format!("node {} ({}) is not a node of this cluster", node, shown(&register.name));
+            let message =
+                format!("node {} ({}) is not a node of this cluster", node, shown(&register.name));
             return Err(Rejection::new(RejectionCode::NodeConflict, message));
         }
         if known.is_none() && self.by_id.len() >= NODES_MAX {
@@ -304,7 +323,9 @@ impl Nodes {
         node: NodeId,
         directory: Option<[u8; DIRECTORY_ID_BYTES]>,
     ) -> Result<(), Rejection> {
-        let is_it = |info: &&NodeInfo| info.node == node || (directory.is_some() && info.directory == directory);
+        let is_it = |info: &&NodeInfo| {
+            info.node == node || (directory.is_some() && info.directory == directory)
+        };
         let Some(gone) = self.removed().find(is_it) else { return Ok(()) };
         let message = format!(
             "node {} (id {}) was removed from this cluster, and its data directory with it; start with an empty one",
@@ -323,11 +344,19 @@ impl Nodes {
         let conflict = |message: String| Err(Rejection::new(RejectionCode::NodeConflict, message));
         self.check_gone(node, directory)?;
         if let Some(other) = self.by_name(name).filter(|other| other.node != node) {
-            return conflict(format!("the name {} belongs to node {}; choose another --name", shown(name), other.node));
+            return conflict(format!(
+                "the name {} belongs to node {}; choose another --name",
+                shown(name),
+                other.node
+            ));
         }
         let Some(known) = self.get(node) else { return Ok(()) };
         if known.name != name {
-            return conflict(format!("node {node} is named {}, not {}", shown(&known.name), shown(name)));
+            return conflict(format!(
+                "node {node} is named {}, not {}",
+                shown(&known.name),
+                shown(name)
+            ));
         }
         match (known.directory, directory) {
             (Some(one), Some(other)) if one != other => conflict(format!(
@@ -352,14 +381,19 @@ impl Nodes {
 
     /// Assigns a replica id to every member of every set. Call
     /// [`check_replicas`](Self::check_replicas) before.
-    pub(crate) fn take_replicas(&mut self, sets: &[Vec<NodeId>], changes: &mut Changes) -> Vec<Vec<ReplicaId>> {
+    pub(crate) fn take_replicas(
+        &mut self,
+        sets: &[Vec<NodeId>],
+        changes: &mut Changes,
+    ) -> Vec<Vec<ReplicaId>> {
         let mut take = |node: NodeId| {
             let info = self.by_id.get_mut(&node).expect("check_replicas found every node");
             let replica = ReplicaId::new(node, info.next_replica);
             info.next_replica += 1;
             replica
         };
-        let replicas = sets.iter().map(|set| set.iter().map(|&node| take(node)).collect()).collect();
+        let replicas =
+            sets.iter().map(|set| set.iter().map(|&node| take(node)).collect()).collect();
         let touched: BTreeSet<NodeId> = sets.iter().flatten().copied().collect();
         touched.iter().filter_map(|&node| self.get(node)).for_each(|info| put(info, changes));
         replicas
@@ -370,8 +404,13 @@ impl Nodes {
             return Err("two nodes have one name".to_owned());
         }
         for info in self.by_id.values() {
-            if check_name(info.node, &info.name).is_err() || info.next_replica < FIRST_REPLICA_NUMBER {
-                return Err(format!("node {} has a name or a replica number that is not possible", info.node));
+            if check_name(info.node, &info.name).is_err()
+                || info.next_replica < FIRST_REPLICA_NUMBER
+            {
+                return Err(format!(
+                    "node {} has a name or a replica number that is not possible",
+                    info.node
+                ));
             }
         }
         Ok(())
@@ -400,7 +439,8 @@ fn check_name(node: NodeId, name: &str) -> Result<(), Rejection> {
     if node.0 == 0 {
         return Err(Rejection::new(RejectionCode::InvalidNode, "node ids begin at 1"));
     }
-    check_node_name(name).map_err(|error| Rejection::new(RejectionCode::InvalidNode, error.to_string()))
+    check_node_name(name)
+        .map_err(|error| Rejection::new(RejectionCode::InvalidNode, error.to_string()))
 }
 
 fn is_printable(text: &str) -> bool {
@@ -423,7 +463,8 @@ fn check_register(register: &RegisterNode) -> Result<(), Rejection> {
     if register.further_client_addresses.len() >= CLIENT_LISTENERS_MAX {
         return invalid(format!("a node has at most {CLIENT_LISTENERS_MAX} addresses for clients"));
     }
-    for address in [&register.client_address].into_iter().chain(&register.further_client_addresses) {
+    for address in [&register.client_address].into_iter().chain(&register.further_client_addresses)
+    {
         check_address("client", address)?;
     }
     check_address("peer", &register.peer_address)?;
@@ -437,7 +478,10 @@ fn check_register(register: &RegisterNode) -> Result<(), Rejection> {
         return invalid(format!("the version {} is not possible", shown(&register.version)));
     }
     if !(1..=u32::from(SHARDS_MAX)).contains(&register.shards) {
-        return invalid(format!("{} shards are not possible; allowed are 1 to {SHARDS_MAX}", register.shards));
+        return invalid(format!(
+            "{} shards are not possible; allowed are 1 to {SHARDS_MAX}",
+            register.shards
+        ));
     }
     if register.boot == 0 {
         return invalid("boot numbers begin at 1".to_owned());

@@ -66,7 +66,8 @@ pub fn place(
         let first = partition / leaders.len();
         let rotated = (0..sets.len()).map(|at| sets[(first + at) % sets.len()]);
         let avoided = |set: &&[NodeId]| set.iter().filter(|node| avoid.contains(node)).count();
-        let set = rotated.min_by_key(|set| (avoided(set), replicas_of(&load, set))).unwrap_or_default();
+        let set =
+            rotated.min_by_key(|set| (avoided(set), replicas_of(&load, set))).unwrap_or_default();
         placed.push(take(&mut load, leader, set));
     }
     Ok(placed)
@@ -77,13 +78,21 @@ pub fn copysets(catalogue: &Catalogue, replicas: u32) -> Copysets {
     let takers = catalogue.nodes().filter(|info| info.takes_replicas());
     let candidates: Vec<Candidate> =
         takers.map(|info| Candidate { node: info.node, rack: info.rack.clone() }).collect();
-    let generate = if catalogue.level() >= LEVEL_OF_RACKS { Copysets::generate } else { Copysets::generate_capped };
+    let generate = if catalogue.level() >= LEVEL_OF_RACKS {
+        Copysets::generate
+    } else {
+        Copysets::generate_capped
+    };
     generate(&candidates, replicas as usize, SCATTER_WIDTH_DEFAULT)
 }
 
 /// All nodes that may lead, sorted by the number of partitions that they should lead. The order of
 /// nodes with equal numbers differs from topic to topic.
-fn nodes_by_leaderships(catalogue: &Catalogue, load: &Load, avoid: &BTreeSet<NodeId>) -> Vec<NodeId> {
+fn nodes_by_leaderships(
+    catalogue: &Catalogue,
+    load: &Load,
+    avoid: &BTreeSet<NodeId>,
+) -> Vec<NodeId> {
     let named = |allowed: fn(&NodeInfo) -> bool| -> Vec<NodeId> {
         catalogue.nodes().filter(|info| allowed(info)).map(|info| info.node).collect()
     };

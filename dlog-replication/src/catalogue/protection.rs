@@ -12,8 +12,12 @@ impl TopicInfo {
         if !self.settings.is_protected() {
             return Ok(());
         }
-        let lift = text::command("dlog topic alter", &[self.name.as_str()], "--config protected=false");
-        let message = format!("topic {} is protected, so {consequence}; if you mean it, first run: {lift}", self.name);
+        let lift =
+            text::command("dlog topic alter", &[self.name.as_str()], "--config protected=false");
+        let message = format!(
+            "topic {} is protected, so {consequence}; if you mean it, first run: {lift}",
+            self.name
+        );
         Err(Rejection::new(RejectionCode::Unsafe, message))
     }
 
@@ -34,7 +38,8 @@ mod tests {
 
     #[test]
     fn only_changes_that_delete_more_are_refused() {
-        let settings = |pairs: &str| Some(TopicSettings::parse(pairs.split_whitespace()).expect("valid"));
+        let settings =
+            |pairs: &str| Some(TopicSettings::parse(pairs.split_whitespace()).expect("valid"));
         for (before, change, is_refused) in [
             ("", "retention.ms=30d", true),
             ("retention.ms=30d", "retention.ms=30", true),
@@ -58,12 +63,17 @@ mod tests {
                 ..Default::default()
             };
             apply(&mut catalogue, CommandBody::CreateTopic(create));
-            let alter = AlterTopic { name: name(), settings: settings(change), ..Default::default() };
+            let alter =
+                AlterTopic { name: name(), settings: settings(change), ..Default::default() };
             let code = match apply(&mut catalogue, CommandBody::AlterTopic(alter)) {
                 CommandOutcome::Rejected(why) => Some(why.code),
                 _ => None,
             };
-            assert_eq!(code, is_refused.then_some(RejectionCode::Unsafe), "{before}, then {change}");
+            assert_eq!(
+                code,
+                is_refused.then_some(RejectionCode::Unsafe),
+                "{before}, then {change}"
+            );
         }
     }
 }

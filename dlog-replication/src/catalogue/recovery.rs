@@ -45,7 +45,8 @@ pub enum Remaining {
 
 impl Remaining {
     pub fn replicas(&self) -> &[ReplicaId] {
-        let (Remaining::Kept(replicas) | Remaining::Forced(replicas) | Remaining::New(replicas)) = self;
+        let (Remaining::Kept(replicas) | Remaining::Forced(replicas) | Remaining::New(replicas)) =
+            self;
         replicas
     }
 }
@@ -96,7 +97,9 @@ impl Catalogue {
         for (key, value) in &mut entries {
             match Key::decode(key) {
                 Some(Key::Node(node)) => edit(value, |value| recovery.edit_node(node, value)),
-                Some(Key::Partition(..)) => edit(value, |value| recovery.edit_partition(value, self.level())),
+                Some(Key::Partition(..)) => {
+                    edit(value, |value| recovery.edit_partition(value, self.level()))
+                }
                 Some(Key::Metadata) => edit(value, |value| recovery.edit_voters(value)),
                 _ => {}
             }
@@ -113,8 +116,14 @@ fn edit<M: Message + Default>(bytes: &mut Vec<u8>, change: impl FnOnce(&mut M)) 
 
 impl Recovery {
     fn edit_node(&self, node: NodeId, value: &mut NodeValue) {
-        let own = self.logs.values().flat_map(Remaining::replicas).filter(|replica| replica.node() == node);
-        value.next_replica = own.map(|replica| replica.number() + 1).fold(value.next_replica + SKIPPED_IDS, u32::max);
+        let own = self
+            .logs
+            .values()
+            .flat_map(Remaining::replicas)
+            .filter(|replica| replica.node() == node);
+        value.next_replica = own
+            .map(|replica| replica.number() + 1)
+            .fold(value.next_replica + SKIPPED_IDS, u32::max);
         value.state = NodeState::Removed.number();
         if let Some(boot) = self.survivors.get(&node) {
             // A directory that was rolled back must be able to register its next start.
@@ -123,7 +132,12 @@ impl Recovery {
     }
 
     fn edit_voters(&self, value: &mut MetadataValue) {
-        value.intended = self.survivors.keys().take(voter_count(self.survivors.len())).map(|node| node.0).collect();
+        value.intended = self
+            .survivors
+            .keys()
+            .take(voter_count(self.survivors.len()))
+            .map(|node| node.0)
+            .collect();
         (value.intent, value.confirmed_membership) = (self.index.0, 0);
     }
 
@@ -146,9 +160,12 @@ impl Recovery {
             Remaining::Kept(_) => {}
             // By this term a later recovery knows a replica that lacks this one's gap.
             Remaining::Forced(_) => value.first_term = self.term.0,
-            Remaining::New(_) => (value.first_term, value.creation) = (self.term.0, replicas.clone()),
+            Remaining::New(_) => {
+                (value.first_term, value.creation) = (self.term.0, replicas.clone())
+            }
         }
-        (value.intended, value.confirmed, value.holders) = (replicas.clone(), replicas.clone(), replicas);
+        (value.intended, value.confirmed, value.holders) =
+            (replicas.clone(), replicas.clone(), replicas);
         (value.intent, value.confirmed_membership) = (self.index.0, 0);
     }
 }

@@ -29,12 +29,16 @@ impl Catalogue {
     /// Checks that a topic may have this many replicas from now on.
     pub(super) fn check_replicas(&self, topic: &TopicInfo, replicas: u32) -> Result<(), Rejection> {
         if topic.first_log.kind() == LogKind::Coordinator {
-            let message =
-                format!("the topic {} keeps consumer groups: its replicas follow the number of nodes", topic.name);
+            let message = format!(
+                "the topic {} keeps consumer groups: its replicas follow the number of nodes",
+                topic.name
+            );
             return Err(Rejection::new(RejectionCode::InvalidTopicName, message));
         }
         if replicas > REPLICAS_PER_PARTITION_MAX {
-            let message = format!("{replicas} replicas are too many; allowed are 1 to {REPLICAS_PER_PARTITION_MAX}");
+            let message = format!(
+                "{replicas} replicas are too many; allowed are 1 to {REPLICAS_PER_PARTITION_MAX}"
+            );
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
         }
         // A cluster that has lost nodes may have too few even for a lower number.
@@ -64,9 +68,13 @@ mod tests {
         apply(&mut catalogue, change_replicas("a", 3));
         let add = AddPartitions { name: "a".into(), partitions: 2, ..AddPartitions::default() };
         apply(&mut catalogue, CommandBody::AddPartitions(add));
-        let sizes = Vec::from_iter(catalogue.partitions_of(TopicId(1)).map(|info| info.intended.len()));
+        let sizes =
+            Vec::from_iter(catalogue.partitions_of(TopicId(1)).map(|info| info.intended.len()));
         assert_eq!(sizes, [1, 3], "the first is left to the planner");
-        assert_eq!(Catalogue::load(catalogue.applied(), catalogue.entries()), Ok(catalogue.clone()));
+        assert_eq!(
+            Catalogue::load(catalogue.applied(), catalogue.entries()),
+            Ok(catalogue.clone())
+        );
     }
 
     #[test]
@@ -81,9 +89,14 @@ mod tests {
             (COORDINATOR_TOPIC, 1, RejectionCode::InvalidTopicName),
         ] {
             let outcome = apply(&mut catalogue, change_replicas(name, replicas));
-            assert!(matches!(&outcome, CommandOutcome::Rejected(why) if why.code == code), "{outcome:?}");
+            assert!(
+                matches!(&outcome, CommandOutcome::Rejected(why) if why.code == code),
+                "{outcome:?}"
+            );
         }
-        let wanted = |known: &Catalogue| Vec::from_iter(known.topics().map(|info| known.replicas_wanted(info)));
+        let wanted = |known: &Catalogue| {
+            Vec::from_iter(known.topics().map(|info| known.replicas_wanted(info)))
+        };
         assert_eq!(wanted(&catalogue), [1, 2]);
         apply(&mut catalogue, CommandBody::RegisterNode(register(3, "")));
         assert_eq!(wanted(&catalogue), [1, 3], "only the coordinators follow the nodes");

@@ -28,7 +28,10 @@ pub(crate) struct Requests {
 impl Requests {
     pub(crate) fn load(&mut self, index: LogIndex, value: RequestValue) -> Result<(), String> {
         let id = CommandId((u128::from(value.id_high) << 64) | u128::from(value.id_low));
-        let outcome = value.outcome.and_then(OutcomeValue::into_outcome).ok_or("the outcome is of no known kind")?;
+        let outcome = value
+            .outcome
+            .and_then(OutcomeValue::into_outcome)
+            .ok_or("the outcome is of no known kind")?;
         self.by_index.insert(index, (id, outcome));
         match self.by_id.insert(id, index) {
             None => Ok(()),
@@ -47,7 +50,13 @@ impl Requests {
     }
 
     /// Adds a new command, and removes the oldest one if there are too many.
-    pub(crate) fn insert(&mut self, index: LogIndex, id: CommandId, outcome: CommandOutcome, changes: &mut Changes) {
+    pub(crate) fn insert(
+        &mut self,
+        index: LogIndex,
+        id: CommandId,
+        outcome: CommandOutcome,
+        changes: &mut Changes,
+    ) {
         put(index, id, &outcome, changes);
         self.by_index.insert(index, (id, outcome));
         self.by_id.insert(id, index);
@@ -60,7 +69,11 @@ impl Requests {
 
     pub(crate) fn check(&self, applied: LogIndex) -> Result<(), String> {
         if self.by_index.len() > REQUESTS_MAX || self.by_id.len() != self.by_index.len() {
-            return Err(format!("{} recent commands, {} ids", self.by_index.len(), self.by_id.len()));
+            return Err(format!(
+                "{} recent commands, {} ids",
+                self.by_index.len(),
+                self.by_id.len()
+            ));
         }
         match self.by_index.last_key_value() {
             Some((&last, _)) if last > applied => {
@@ -74,5 +87,6 @@ impl Requests {
 fn put(index: LogIndex, id: CommandId, outcome: &CommandOutcome, changes: &mut Changes) {
     let id_high = (id.0 >> 64) as u64;
     let id_low = id.0 as u64;
-    changes.put(Key::Request(index), &RequestValue { id_high, id_low, outcome: Some(outcome.into()) });
+    changes
+        .put(Key::Request(index), &RequestValue { id_high, id_low, outcome: Some(outcome.into()) });
 }

@@ -27,12 +27,18 @@ impl Catalogue {
             }
         }
         // Only a topic's own value can be removed. So a repeated reset never shortens a retention.
-        resets.retain(|setting| topic.settings.own(setting).is_some() && !topic.settings.is_inherited(setting));
+        resets.retain(|setting| {
+            topic.settings.own(setting).is_some() && !topic.settings.is_inherited(setting)
+        });
         changes.extend(resets.iter().map(|setting| (setting.name.to_owned(), String::new())));
 
         let defaults = self.fitting_defaults(topic, &changes, &resets);
         if defaults != TopicSettings::default() {
-            changes.extend(defaults.all_own().map(|(setting, _)| (setting.name.to_owned(), INHERIT.to_owned())));
+            changes.extend(
+                defaults
+                    .all_own()
+                    .map(|(setting, _)| (setting.name.to_owned(), INHERIT.to_owned())),
+            );
             changes.insert(VALUES.to_owned(), topic.settings.inherited_values_with(&defaults));
         }
         changes
@@ -40,7 +46,11 @@ impl Catalogue {
 
     /// The value from the cluster that a topic has after Kafka's protocol has reset this setting alone.
     /// `None` stands for the built-in default.
-    pub fn default_after_reset(&self, topic: &TopicInfo, setting: &'static Setting) -> Option<String> {
+    pub fn default_after_reset(
+        &self,
+        topic: &TopicInfo,
+        setting: &'static Setting,
+    ) -> Option<String> {
         topic.settings.own(setting)?;
         if topic.settings.is_inherited(setting) || !self.resets_to_defaults(topic) {
             return topic.settings.inherited(setting);
@@ -57,14 +67,20 @@ impl Catalogue {
     }
 
     /// The defaults of the `resets`, without those that contradict the topic after the `changes`.
-    fn fitting_defaults(&self, topic: &TopicInfo, changes: &Config, resets: &[&'static Setting]) -> TopicSettings {
+    fn fitting_defaults(
+        &self,
+        topic: &TopicInfo,
+        changes: &Config,
+        resets: &[&'static Setting],
+    ) -> TopicSettings {
         let mut taken = TopicSettings::default();
         let Some(defaults) = &self.defaults else { return taken };
         for setting in resets {
             taken.put(setting, defaults.settings.own(setting));
         }
-        let leave_out =
-            |taken: &mut TopicSettings, name| taken.put(Setting::named(name).expect("it is in the table"), None);
+        let leave_out = |taken: &mut TopicSettings, name| {
+            taken.put(Setting::named(name).expect("it is in the table"), None)
+        };
         if taken.check_guarantees(topic.replicas).is_err() {
             leave_out(&mut taken, MIN_IN_SYNC);
         }
@@ -90,7 +106,9 @@ mod tests {
     use super::*;
     use crate::command::SetTopicDefaults;
     use crate::support_tests::{apply, cluster};
-    use crate::{AlterTopic, CommandBody, CommandOutcome, CreateTopic, LEVEL, RaiseLevel, SettingChanges};
+    use crate::{
+        AlterTopic, CommandBody, CommandOutcome, CreateTopic, LEVEL, RaiseLevel, SettingChanges,
+    };
 
     fn config(pairs: &str) -> Config {
         let pairs = pairs.split_whitespace().filter_map(|pair| pair.split_once('='));
@@ -99,15 +117,23 @@ mod tests {
 
     fn set_defaults(catalogue: &mut Catalogue, pairs: &str) {
         let set = SetTopicDefaults::requested(&config(pairs)).expect("valid");
-        assert_eq!(apply(catalogue, CommandBody::SetTopicDefaults(set)), CommandOutcome::TopicDefaultsSet);
+        assert_eq!(
+            apply(catalogue, CommandBody::SetTopicDefaults(set)),
+            CommandOutcome::TopicDefaultsSet
+        );
     }
 
     fn alter(catalogue: &mut Catalogue, name: &str, config: &Config) {
         let topic = catalogue.topic_by_name(name).expect("it exists");
         let SettingChanges { settings, defaults, inherited } =
             topic.settings.changes(config, topic.replicas, LEVEL).expect("valid");
-        let alter =
-            AlterTopic { name: name.into(), settings: Some(settings), defaults, inherited, ..Default::default() };
+        let alter = AlterTopic {
+            name: name.into(),
+            settings: Some(settings),
+            defaults,
+            inherited,
+            ..Default::default()
+        };
         let outcome = apply(catalogue, CommandBody::AlterTopic(alter));
         assert!(matches!(outcome, CommandOutcome::TopicAltered { .. }), "{outcome:?}");
     }
@@ -118,14 +144,18 @@ mod tests {
         apply(&mut catalogue, CommandBody::RaiseLevel(RaiseLevel { level: LEVEL }));
         set_defaults(&mut catalogue, "retention.ms=3");
         let settings = Some(TopicSettings::parse(own.split_whitespace()).expect("valid"));
-        let create = CreateTopic { name: name.into(), replicas: 2, settings, ..CreateTopic::default() };
+        let create =
+            CreateTopic { name: name.into(), replicas: 2, settings, ..CreateTopic::default() };
         apply(&mut catalogue, CommandBody::CreateTopic(create));
         catalogue
     }
 
     /// Resets a setting, and returns its value if it has one from the cluster.
     fn reset(catalogue: &mut Catalogue, name: &str, key: &str) -> Option<String> {
-        let (topic, setting) = (catalogue.topic_by_name(name).expect("it exists"), Setting::named(key).expect("known"));
+        let (topic, setting) = (
+            catalogue.topic_by_name(name).expect("it exists"),
+            Setting::named(key).expect("known"),
+        );
         let announced = catalogue.default_after_reset(topic, setting);
         let changes = catalogue.with_present_defaults(topic, config(&format!("{key}=inherit")));
         if !changes.is_empty() {
@@ -142,7 +172,13 @@ mod tests {
         for (name, own, defaults, key, wanted) in [
             ("t", "retention.ms=90", "retention.ms=30", "retention.ms", Some("30")),
             ("t", "retention.ms=90", "retention.ms=", "retention.ms", None),
-            ("t", "max.batch.bytes=9000", "max.batch.bytes=8000", "max.message.bytes", Some("8000")),
+            (
+                "t",
+                "max.batch.bytes=9000",
+                "max.batch.bytes=8000",
+                "max.message.bytes",
+                Some("8000"),
+            ),
             // These have no value of their own.
             ("t", "", "retention.ms=1", "retention.ms", Some("3")),
             ("t", "", "retention.bytes=2048", "retention.bytes", None),
@@ -157,12 +193,28 @@ mod tests {
             ),
             // These topics take no defaults.
             ("_schemas", "retention.ms=90", "", "retention.ms", None),
-            ("t", "retention.ms=90 cleanup.policy=compact kv.partitioner=murmur2", "", "retention.ms", None),
-            ("t", "retention.ms=90 mirror.source=a/b inherited.values=retention.ms=7", "", "retention.ms", Some("7")),
+            (
+                "t",
+                "retention.ms=90 cleanup.policy=compact kv.partitioner=murmur2",
+                "",
+                "retention.ms",
+                None,
+            ),
+            (
+                "t",
+                "retention.ms=90 mirror.source=a/b inherited.values=retention.ms=7",
+                "",
+                "retention.ms",
+                Some("7"),
+            ),
         ] {
             let mut catalogue = with_topic(name, own);
             set_defaults(&mut catalogue, defaults);
-            assert_eq!(reset(&mut catalogue, name, key).as_deref(), wanted, "{own} under {defaults}");
+            assert_eq!(
+                reset(&mut catalogue, name, key).as_deref(),
+                wanted,
+                "{own} under {defaults}"
+            );
         }
     }
 

@@ -36,7 +36,9 @@ impl Catalogue {
             Arc::make_mut(&mut self.sessions).insert(set.group.clone(), set.session_ms);
             changes.put(key, &set.session_ms);
         } else {
-            let message = format!("{SESSIONS_MAX} groups have a session timeout of their own; delete one first");
+            let message = format!(
+                "{SESSIONS_MAX} groups have a session timeout of their own; delete one first"
+            );
             return Err(Rejection::new(RejectionCode::LimitReached, message));
         }
         Ok(CommandOutcome::GroupSessionSet)
@@ -53,8 +55,12 @@ mod tests {
     fn a_timeout_is_stored_until_it_is_deleted() {
         let mut catalogue = cluster(&[""]);
         for (session_ms, wanted) in [(90_000, Some(Duration::from_secs(90))), (0, None)] {
-            apply(&mut catalogue, CommandBody::SetGroupSession(SetGroupSession { group: "a/b".into(), session_ms }));
-            let loaded = Catalogue::load(catalogue.applied(), catalogue.entries()).expect("its own entries");
+            apply(
+                &mut catalogue,
+                CommandBody::SetGroupSession(SetGroupSession { group: "a/b".into(), session_ms }),
+            );
+            let loaded =
+                Catalogue::load(catalogue.applied(), catalogue.entries()).expect("its own entries");
             assert_eq!((loaded.group_session("a/b"), loaded.group_session("a")), (wanted, None));
         }
     }

@@ -80,7 +80,9 @@ impl StateKey for Key {
             Key::Tier => b"object-store".to_vec(),
             Key::Node(node) => [NODE, &node.0.to_be_bytes()].concat(),
             Key::Topic(topic) => [TOPIC, &topic.0.to_be_bytes()].concat(),
-            Key::Partition(topic, index) => [PARTITION, &topic.0.to_be_bytes(), &index.0.to_be_bytes()].concat(),
+            Key::Partition(topic, index) => {
+                [PARTITION, &topic.0.to_be_bytes(), &index.0.to_be_bytes()].concat()
+            }
             Key::Deleted(log) => [DELETED, &log.0.to_be_bytes()].concat(),
             Key::DeletedTopic(index) => [DELETED_TOPIC, &index.0.to_be_bytes()].concat(),
             Key::Copy(name) => [COPY, name.as_bytes()].concat(),

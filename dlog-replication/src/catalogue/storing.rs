@@ -12,7 +12,9 @@ use std::sync::Arc;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoadError {
     /// A key that this version doesn't know.
-    #[error("the state store holds the key {key}, which this version doesn't know; start the version that wrote it")]
+    #[error(
+        "the state store holds the key {key}, which this version doesn't know; start the version that wrote it"
+    )]
     Key {
         /// The key, escaped.
         key: String,
@@ -51,7 +53,9 @@ impl Catalogue {
             let value = value.as_ref();
             let shown = || key.escape_ascii().to_string();
             let parsed = Key::decode(key).ok_or_else(|| LoadError::Key { key: shown() })?;
-            catalogue.load_entry(parsed, value).map_err(|reason| LoadError::Value { key: shown(), reason })?;
+            catalogue
+                .load_entry(parsed, value)
+                .map_err(|reason| LoadError::Value { key: shown(), reason })?;
         }
         catalogue.topics.index();
         catalogue.check().map_err(|reason| LoadError::Inconsistent { reason })?;
@@ -62,12 +66,15 @@ impl Catalogue {
         match key {
             Key::Cluster => {
                 let value: ClusterValue = decode(value)?;
-                self.cluster = Some(value.cluster.try_into().map_err(|_| "a cluster id has 16 bytes".to_owned())?);
+                self.cluster = Some(
+                    value.cluster.try_into().map_err(|_| "a cluster id has 16 bytes".to_owned())?,
+                );
                 Ok(())
             }
             Key::Level => {
                 let value: LevelValue = decode(value)?;
-                (self.level, self.deleted_tiered.first_log) = (value.level, LogId(value.first_recorded_log));
+                (self.level, self.deleted_tiered.first_log) =
+                    (value.level, LogId(value.first_recorded_log));
                 Ok(())
             }
             Key::Metadata => {
@@ -78,12 +85,22 @@ impl Catalogue {
             Key::Ids => self.ids.load(decode(value)?),
             Key::Node(node) => self.nodes.load(node, decode(value)?),
             Key::Topic(topic) => self.topics.load_topic(topic, decode(value)?),
-            Key::Partition(topic, index) => self.topics.load_partition(topic, index, decode(value)?),
+            Key::Partition(topic, index) => {
+                self.topics.load_partition(topic, index, decode(value)?)
+            }
             Key::Deleted(first) => self.deleted.load(first, decode(value)?),
-            Key::DeletedTopic(index) => decode(value).map(|topic| self.deleted_tiered.load(index, topic)),
-            Key::Copy(name) => decode(value).map(|info| _ = self.copies.insert(name, Arc::new(info))),
-            Key::Session(group) => decode(value).map(|ms| _ = Arc::make_mut(&mut self.sessions).insert(group, ms)),
-            Key::Defaults => self.defaults.insert(decode(value)?).check().map_err(|why| why.message),
+            Key::DeletedTopic(index) => {
+                decode(value).map(|topic| self.deleted_tiered.load(index, topic))
+            }
+            Key::Copy(name) => {
+                decode(value).map(|info| _ = self.copies.insert(name, Arc::new(info)))
+            }
+            Key::Session(group) => {
+                decode(value).map(|ms| _ = Arc::make_mut(&mut self.sessions).insert(group, ms))
+            }
+            Key::Defaults => {
+                self.defaults.insert(decode(value)?).check().map_err(|why| why.message)
+            }
             Key::Request(index) => self.requests.load(index, decode(value)?),
             Key::Audit(index) => decode(value).map(|entry| self.audit.load(index, entry)),
             Key::Access(key) => Arc::make_mut(&mut self.access).load(key, value),
@@ -100,7 +117,10 @@ impl Catalogue {
         if self.level > 0 {
             changes.put(
                 Key::Level,
-                &LevelValue { level: self.level, first_recorded_log: self.deleted_tiered.first_log.0 },
+                &LevelValue {
+                    level: self.level,
+                    first_recorded_log: self.deleted_tiered.first_log.0,
+                },
             );
         }
         if let Some(id) = self.tier_store {
@@ -118,6 +138,10 @@ impl Catalogue {
         self.requests.save_all(&mut changes);
         self.access.save_all(&mut changes);
         self.audit.save_all(&mut changes);
-        changes.finish().into_iter().filter_map(|change| Some((change.key, change.value?))).collect()
+        changes
+            .finish()
+            .into_iter()
+            .filter_map(|change| Some((change.key, change.value?)))
+            .collect()
     }
 }

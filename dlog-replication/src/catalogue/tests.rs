@@ -9,8 +9,9 @@ mod topics;
 use super::*;
 use crate::bootstrap::BootstrapSet;
 use crate::command::{
-    AllocateProducerIds, AlterTopic, CommandId, ConfirmReplicas, CreateTopic, DeleteTopic, PreferLeader, RaiseLevel,
-    Rearrange, RegisterNode, SetMetadataVoters, SetNodeState, SetReplicas, SetTierStore,
+    AllocateProducerIds, AlterTopic, CommandId, ConfirmReplicas, CreateTopic, DeleteTopic,
+    PreferLeader, RaiseLevel, Rearrange, RegisterNode, SetMetadataVoters, SetNodeState,
+    SetReplicas, SetTierStore,
 };
 use crate::settings::TopicSettings;
 use crate::support_tests::{admit, apply, cluster, create, create_topic, delete, register};
@@ -40,9 +41,11 @@ fn code(outcome: CommandOutcome) -> RejectionCode {
 }
 
 fn rejection(catalogue: &mut Catalogue, body: CommandBody) -> RejectionCode {
-    let before = Catalogue { applied: LogIndex::ZERO, requests: Requests::default(), ..catalogue.clone() };
+    let before =
+        Catalogue { applied: LogIndex::ZERO, requests: Requests::default(), ..catalogue.clone() };
     let code = code(apply(catalogue, body));
-    let after = Catalogue { applied: LogIndex::ZERO, requests: Requests::default(), ..catalogue.clone() };
+    let after =
+        Catalogue { applied: LogIndex::ZERO, requests: Requests::default(), ..catalogue.clone() };
     assert_eq!(before, after, "a rejected command changes nothing");
     code
 }
@@ -53,7 +56,8 @@ fn boots(node: u32, boot: u64) -> CommandBody {
 
 /// A cluster of `nodes` nodes that was founded, and whose nodes have registered.
 fn founded(nodes: u8) -> Catalogue {
-    let set = BootstrapSet::new((1..=nodes).map(|node| (format!("n{node}"), [node; 16]))).expect("valid");
+    let set =
+        BootstrapSet::new((1..=nodes).map(|node| (format!("n{node}"), [node; 16]))).expect("valid");
     let mut catalogue = Catalogue::new();
     apply(&mut catalogue, CommandBody::FoundCluster(set.found_command()));
     (1..=u32::from(nodes)).for_each(|node| drop(apply(&mut catalogue, boots(node, 1))));
@@ -63,7 +67,9 @@ fn founded(nodes: u8) -> Catalogue {
 #[test]
 fn producer_ids_come_in_blocks() {
     let mut catalogue = Catalogue::new();
-    let mut allocate = |count| apply(&mut catalogue, CommandBody::AllocateProducerIds(AllocateProducerIds { count }));
+    let mut allocate = |count| {
+        apply(&mut catalogue, CommandBody::AllocateProducerIds(AllocateProducerIds { count }))
+    };
     assert_eq!(allocate(10), CommandOutcome::ProducerIds { first: ProducerId(0), count: 10 });
     assert_eq!(allocate(1), CommandOutcome::ProducerIds { first: ProducerId(10), count: 1 });
     assert_eq!(code(allocate(0)), RejectionCode::InvalidArgument);
@@ -87,7 +93,11 @@ fn a_retry_is_told_what_the_first_was() {
     let refused = Command::new(CommandId(78), CommandBody::DeleteTopic(delete("later"))).encode();
     let first = catalogue.apply(LogIndex(12), &refused);
     create_topic(&mut catalogue, "later", 1, 1);
-    assert_eq!(catalogue.apply(LogIndex(14), &refused).outcome, first.outcome, "a late retry does no harm");
+    assert_eq!(
+        catalogue.apply(LogIndex(14), &refused).outcome,
+        first.outcome,
+        "a late retry does no harm"
+    );
     assert!(catalogue.topic_by_name("later").is_some());
 }
 
@@ -130,9 +140,12 @@ fn damaged_stores_are_refused() {
     let applied = catalogue.applied();
     let store: Store = catalogue.entries().into_iter().collect();
     assert_eq!(Catalogue::load(applied, &store), Ok(catalogue));
-    for lost in
-        [&b"ids"[..], b"node/\0\0\0\x01", b"topic/\0\0\0\0\0\0\0\x01", b"partition/\0\0\0\0\0\0\0\x01\0\0\0\x01"]
-    {
+    for lost in [
+        &b"ids"[..],
+        b"node/\0\0\0\x01",
+        b"topic/\0\0\0\0\0\0\0\x01",
+        b"partition/\0\0\0\0\0\0\0\x01\0\0\0\x01",
+    ] {
         let mut store = store.clone();
         assert!(store.remove(lost).is_some(), "{}", lost.escape_ascii());
         let error = Catalogue::load(applied, &store).expect_err("something is missing");
@@ -146,8 +159,14 @@ fn damaged_stores_are_refused() {
     assert!(matches!(with(b"later/thing", b""), LoadError::Key { .. }));
     assert!(matches!(with(b"ids", b"\xff"), LoadError::Value { .. }));
     assert!(matches!(with(b"cluster", b""), LoadError::Value { .. }));
-    assert!(matches!(with(b"deleted/\0\0\0\0\0\0\0\x01", b"\x08\x02"), LoadError::Inconsistent { .. }));
-    assert!(matches!(Catalogue::load(LogIndex(1), &store), Err(LoadError::Inconsistent { .. })), "too early");
+    assert!(matches!(
+        with(b"deleted/\0\0\0\0\0\0\0\x01", b"\x08\x02"),
+        LoadError::Inconsistent { .. }
+    ));
+    assert!(
+        matches!(Catalogue::load(LogIndex(1), &store), Err(LoadError::Inconsistent { .. })),
+        "too early"
+    );
 }
 
 /// The values of version 1 (their keys: see `state`): a change here makes every state store
@@ -163,8 +182,11 @@ fn golden_state() {
     create_topic(&mut catalogue, "u", 1, 1);
     apply(&mut catalogue, CommandBody::DeleteTopic(delete("u")));
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-    let lines: Vec<String> =
-        catalogue.entries().iter().map(|(key, value)| format!("{} = {}", key.escape_ascii(), hex(value))).collect();
+    let lines: Vec<String> = catalogue
+        .entries()
+        .iter()
+        .map(|(key, value)| format!("{} = {}", key.escape_ascii(), hex(value)))
+        .collect();
     assert_eq!(lines.join("\n"), include_str!("golden_state.txt").trim_end());
 }
 

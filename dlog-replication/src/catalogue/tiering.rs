@@ -46,7 +46,9 @@ impl Catalogue {
     /// for commands that pass all others.
     pub(super) fn check_store(&self, settings: &TopicSettings) -> Result<(), Rejection> {
         if settings.remote_storage() && self.tier_store.is_none() {
-            let message = format!("{REMOTE_STORAGE} can't be true: no object store was chosen; see `dlog tier check`");
+            let message = format!(
+                "{REMOTE_STORAGE} can't be true: no object store was chosen; see `dlog tier check`"
+            );
             return Err(Rejection::new(RejectionCode::Unsafe, message));
         }
         Ok(())
@@ -55,7 +57,9 @@ impl Catalogue {
     pub(super) fn check_tiering(&self) -> Result<(), String> {
         let is_possible = |info: &&TopicInfo| {
             if info.was_tiered {
-                self.tier_store.is_some() && !info.left_compaction && !info.settings.cleanup_policy().compacts()
+                self.tier_store.is_some()
+                    && !info.left_compaction
+                    && !info.settings.cleanup_policy().compacts()
             } else {
                 !info.settings.remote_storage()
             }
@@ -69,11 +73,16 @@ impl Catalogue {
 
 impl TopicInfo {
     /// The topic with new settings, in a catalogue of this level.
-    pub(super) fn with_settings(&self, settings: TopicSettings, level: u32) -> Result<TopicInfo, Rejection> {
+    pub(super) fn with_settings(
+        &self,
+        settings: TopicSettings,
+        level: u32,
+    ) -> Result<TopicInfo, Rejection> {
         let name = &self.name;
         let compacts = settings.cleanup_policy().compacts();
         // Below that level the policy has no effect, and older versions don't store the flag.
-        let has_compacted = self.settings.cleanup_policy().compacts() && level >= LEVEL_OF_COMPACTION;
+        let has_compacted =
+            self.settings.cleanup_policy().compacts() && level >= LEVEL_OF_COMPACTION;
         let left_compaction = self.left_compaction || (has_compacted && !compacts);
         if self.was_tiered && compacts {
             return refuse(format!(
@@ -88,7 +97,9 @@ impl TopicInfo {
             ));
         }
         if settings.remote_storage() && self.first_log.kind() == LogKind::Coordinator {
-            return refuse(format!("{REMOTE_STORAGE} can't be true: topic {name} keeps consumer groups"));
+            return refuse(format!(
+                "{REMOTE_STORAGE} can't be true: topic {name} keeps consumer groups"
+            ));
         }
         if settings.partitioner().is_some() && self.first_log.kind() == LogKind::Coordinator {
             return refuse(format!("topic {name} keeps consumer groups, and can't be a table"));

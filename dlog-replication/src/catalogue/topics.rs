@@ -12,10 +12,14 @@ use crate::changes::Changes;
 use crate::command::{AlterTopic, CreateTopic, DeleteTopic, PreferLeader};
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode, shown};
 use crate::settings::{SettingChanges, SettingError, TopicSettings};
-use dlog_core::limits::{COORDINATOR_SEGMENT_BYTES, COORDINATOR_TOPIC, COORDINATORS, REPLICAS_PER_PARTITION_MAX};
+use dlog_core::limits::{
+    COORDINATOR_SEGMENT_BYTES, COORDINATOR_TOPIC, COORDINATORS, REPLICAS_PER_PARTITION_MAX,
+};
 use dlog_core::recovery_gaps::RecoveryGaps;
 use dlog_core::topic_name::{RESERVED_PREFIX, TopicName};
-use dlog_core::{LogId, LogIndex, LogKind, NodeId, PartitionIndex, ReplicaId, Term, TimestampMs, TopicId};
+use dlog_core::{
+    LogId, LogIndex, LogKind, NodeId, PartitionIndex, ReplicaId, Term, TimestampMs, TopicId,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use stored::{put_partition, put_topic};
@@ -128,7 +132,9 @@ impl CreatePlan {
     /// The topic `__coordinator`, in a cluster where `takers` nodes accept replicas.
     pub(crate) fn of_coordinators(takers: u32) -> CreatePlan {
         let mut settings = TopicSettings::default();
-        settings.set("segment.bytes", &COORDINATOR_SEGMENT_BYTES.to_string()).expect("it is in its range");
+        settings
+            .set("segment.bytes", &COORDINATOR_SEGMENT_BYTES.to_string())
+            .expect("it is in its range");
         CreatePlan {
             name: TopicName::new(COORDINATOR_TOPIC).expect("it is a name"),
             partitions: COORDINATORS,
@@ -167,7 +173,10 @@ pub(crate) fn check_create(
         Err(error) => return reject(RejectionCode::InvalidTopicName, error.to_string()),
     };
     if name.is_reserved() {
-        return reject(RejectionCode::InvalidTopicName, format!("the name {name} is dlog's own; choose another"));
+        return reject(
+            RejectionCode::InvalidTopicName,
+            format!("the name {name} is dlog's own; choose another"),
+        );
     }
     if level < 3 && name.as_str().starts_with(RESERVED_PREFIX) {
         let message = format!(
@@ -189,7 +198,9 @@ pub(crate) fn check_create(
     let replicas = match create.replicas {
         0 => node_count.clamp(1, REPLICAS_DEFAULT),
         replicas if replicas > REPLICAS_PER_PARTITION_MAX => {
-            let message = format!("{replicas} replicas are too many; allowed are 1 to {REPLICAS_PER_PARTITION_MAX}");
+            let message = format!(
+                "{replicas} replicas are too many; allowed are 1 to {REPLICAS_PER_PARTITION_MAX}"
+            );
             return reject(RejectionCode::InvalidArgument, message);
         }
         replicas => replicas,
@@ -199,7 +210,14 @@ pub(crate) fn check_create(
     tiering::check_policy(&settings)?;
     let settings = settings.clone().activated(&settings, level);
     let requested_at = TimestampMs(create.requested_at_ms);
-    Ok(Some(CreatePlan { name, partitions, replicas, settings, requested_at, chosen: !create.assignment.is_empty() }))
+    Ok(Some(CreatePlan {
+        name,
+        partitions,
+        replicas,
+        settings,
+        requested_at,
+        chosen: !create.assignment.is_empty(),
+    }))
 }
 
 impl Topics {
@@ -215,7 +233,11 @@ impl Topics {
         self.by_name.get(name).and_then(|topic| self.topics.get(topic))
     }
 
-    pub(crate) fn partition(&self, topic: TopicId, index: PartitionIndex) -> Option<&PartitionInfo> {
+    pub(crate) fn partition(
+        &self,
+        topic: TopicId,
+        index: PartitionIndex,
+    ) -> Option<&PartitionInfo> {
         self.partitions.get(&(topic, index))
     }
 
@@ -224,14 +246,19 @@ impl Topics {
     }
 
     pub(crate) fn partitions_of(&self, topic: TopicId) -> impl Iterator<Item = &PartitionInfo> {
-        self.partitions.range((topic, PartitionIndex(0))..=(topic, PartitionIndex(u32::MAX))).map(|(_, info)| info)
+        self.partitions
+            .range((topic, PartitionIndex(0))..=(topic, PartitionIndex(u32::MAX)))
+            .map(|(_, info)| info)
     }
 
     pub(crate) fn partitions(&self) -> impl ExactSizeIterator<Item = &PartitionInfo> {
         self.partitions.values()
     }
 
-    pub(crate) fn replicas_on(&self, node: NodeId) -> impl Iterator<Item = (ReplicaId, &PartitionInfo)> {
+    pub(crate) fn replicas_on(
+        &self,
+        node: NodeId,
+    ) -> impl Iterator<Item = (ReplicaId, &PartitionInfo)> {
         let places = self.by_node.get(&node).into_iter().flatten();
         places.filter_map(|(&replica, place)| Some((replica, self.partitions.get(place)?)))
     }
@@ -273,7 +300,14 @@ impl Topics {
         put_topic(&info, changes);
         self.by_name.insert(info.name.clone(), topic);
         self.topics.insert(topic, info);
-        self.place(index, (topic, PartitionIndex(0)), (first_log, first_term), replicas, plan.chosen, changes);
+        self.place(
+            index,
+            (topic, PartitionIndex(0)),
+            (first_log, first_term),
+            replicas,
+            plan.chosen,
+            changes,
+        );
     }
 
     /// Creates partitions of a topic. They are numbered from `first` and have logs from
@@ -317,7 +351,8 @@ impl Topics {
     pub(crate) fn check_delete(&self, delete: &DeleteTopic) -> Result<TopicId, Rejection> {
         let info = self.find(&delete.namespace, &delete.name, delete.topic)?;
         if info.first_log.kind() == LogKind::Coordinator {
-            let message = format!("the topic {} keeps consumer groups and can't be deleted", info.name);
+            let message =
+                format!("the topic {} keeps consumer groups and can't be deleted", info.name);
             return Err(Rejection::new(RejectionCode::InvalidTopicName, message));
         }
         Ok(info.topic)
@@ -344,16 +379,30 @@ impl Topics {
     }
 
     /// Checks an `AlterTopic` command. Returns the topic, and its settings after the change.
-    pub(crate) fn check_alter(&self, alter: &AlterTopic, level: u32) -> Result<(&TopicInfo, TopicSettings), Rejection> {
+    pub(crate) fn check_alter(
+        &self,
+        alter: &AlterTopic,
+        level: u32,
+    ) -> Result<(&TopicInfo, TopicSettings), Rejection> {
         let info = self.find(&alter.namespace, &alter.name, alter.topic)?;
         let settings = alter.settings.clone().unwrap_or_default();
         check_settings(&settings)?;
-        let wanted = SettingChanges { settings, defaults: alter.defaults.clone(), inherited: alter.inherited.clone() };
+        let wanted = SettingChanges {
+            settings,
+            defaults: alter.defaults.clone(),
+            inherited: alter.inherited.clone(),
+        };
         if wanted.is_empty() && alter.replicas == 0 {
             let message = "no setting to change was given; write --config key=value";
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
         }
-        Ok((info, info.settings.altered(&wanted).map_err(refuse_setting)?.activated(&wanted.settings, level)))
+        Ok((
+            info,
+            info.settings
+                .altered(&wanted)
+                .map_err(refuse_setting)?
+                .activated(&wanted.settings, level),
+        ))
     }
 
     /// Replaces an existing topic, whose name and partitions stay the same.
@@ -363,16 +412,23 @@ impl Topics {
     }
 
     /// Sets the preferred leader of a partition. It may be the preferred one already.
-    pub(crate) fn prefer(&mut self, prefer: &PreferLeader, changes: &mut Changes) -> Result<CommandOutcome, Rejection> {
+    pub(crate) fn prefer(
+        &mut self,
+        prefer: &PreferLeader,
+        changes: &mut Changes,
+    ) -> Result<CommandOutcome, Rejection> {
         let topic = TopicId(prefer.topic);
         let index = PartitionIndex(prefer.partition);
         let node = NodeId(prefer.node);
         let Some(partition) = self.partitions.get_mut(&(topic, index)) else {
-            let message = format!("there is no partition {index} of a topic with id {topic}; was it deleted?");
+            let message = format!(
+                "there is no partition {index} of a topic with id {topic}; was it deleted?"
+            );
             return Err(Rejection::new(RejectionCode::UnknownTopic, message));
         };
         let Some(replica) = partition.replica_on(node) else {
-            let message = format!("node {node} holds no replica of the partition; see `dlog partition list`");
+            let message =
+                format!("node {node} holds no replica of the partition; see `dlog partition list`");
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
         };
         if partition.preferred != replica || !partition.chosen {
@@ -383,21 +439,34 @@ impl Topics {
     }
 
     /// Finds a topic by name. `topic` must be its id, or 0.
-    pub(crate) fn find(&self, namespace: &str, name: &str, topic: u64) -> Result<&TopicInfo, Rejection> {
+    pub(crate) fn find(
+        &self,
+        namespace: &str,
+        name: &str,
+        topic: u64,
+    ) -> Result<&TopicInfo, Rejection> {
         check_namespace(namespace)?;
         let info = self.by_name(name).ok_or_else(|| {
             let message = format!("there is no topic {}; see `dlog topic list`", shown(name));
             Rejection::new(RejectionCode::UnknownTopic, message)
         })?;
         if topic != 0 && topic != info.topic.0 {
-            let message = format!("the topic {} is another one now: it was deleted and made again", info.name);
+            let message = format!(
+                "the topic {} is another one now: it was deleted and made again",
+                info.name
+            );
             return Err(Rejection::new(RejectionCode::UnknownTopic, message));
         }
         Ok(info)
     }
 
     /// Sets the number of partitions of an existing topic.
-    pub(crate) fn set_partitions(&mut self, topic: TopicId, partitions: u32, changes: &mut Changes) {
+    pub(crate) fn set_partitions(
+        &mut self,
+        topic: TopicId,
+        partitions: u32,
+        changes: &mut Changes,
+    ) {
         let info = self.topics.get_mut(&topic).expect("it was found");
         info.partitions = partitions;
         put_topic(info, changes);
@@ -439,7 +508,10 @@ impl Topics {
             }
             let count = self.partitions_of(info.topic).count() as u64;
             if count != u64::from(info.partitions) {
-                return Err(format!("topic {} has {count} of {} partitions", info.topic, info.partitions));
+                return Err(format!(
+                    "topic {} has {count} of {} partitions",
+                    info.topic, info.partitions
+                ));
             }
         }
         if partitions != self.partitions.len() as u64 || partitions != self.by_log.len() as u64 {
@@ -451,8 +523,9 @@ impl Topics {
         let mut replicas = 0;
         for partition in self.partitions.values() {
             replicas += partition.needed().len();
-            self.check_partition(partition, nodes, ids, applied)
-                .map_err(|reason| format!("partition {}/{}: {reason}", partition.topic, partition.index))?;
+            self.check_partition(partition, nodes, ids, applied).map_err(|reason| {
+                format!("partition {}/{}: {reason}", partition.topic, partition.index)
+            })?;
         }
         if self.by_node.values().map(BTreeMap::len).sum::<usize>() == replicas {
             Ok(())
@@ -468,7 +541,8 @@ impl Topics {
         ids: &Ids,
         applied: LogIndex,
     ) -> Result<(), &'static str> {
-        let first_log = self.get(partition.topic).map(|info| info.first_log).ok_or("it has no topic")?;
+        let first_log =
+            self.get(partition.topic).map(|info| info.first_log).ok_or("it has no topic")?;
         let before = partition.index.0.checked_sub(1).map(PartitionIndex);
         let follows = match before.and_then(|before| self.partition(partition.topic, before)) {
             Some(before) => partition.log > before.log,
@@ -482,13 +556,17 @@ impl Topics {
         if !follows || !was_given {
             return Err("its log is not possible");
         }
-        for set in [&partition.creation, &partition.intended, &partition.confirmed, &partition.holders] {
+        for set in
+            [&partition.creation, &partition.intended, &partition.confirmed, &partition.holders]
+        {
             let distinct: BTreeSet<NodeId> = set.iter().map(|replica| replica.node()).collect();
             if set.is_empty() || distinct.len() != set.len() {
                 return Err("a replica set is empty or has a node twice");
             }
             let given = |replica: &ReplicaId| {
-                nodes.ever(replica.node()).is_some_and(|info| replica.number() < info.next_replica())
+                nodes
+                    .ever(replica.node())
+                    .is_some_and(|info| replica.number() < info.next_replica())
             };
             if !set.iter().all(given) {
                 return Err("a replica was never given");
@@ -519,7 +597,10 @@ fn check_namespace(namespace: &str) -> Result<(), Rejection> {
     match namespace {
         "" | NAMESPACE_DEFAULT => Ok(()),
         other => {
-            let message = format!("there is no namespace {}; the only one is {NAMESPACE_DEFAULT}", shown(other));
+            let message = format!(
+                "there is no namespace {}; the only one is {NAMESPACE_DEFAULT}",
+                shown(other)
+            );
             Err(Rejection::new(RejectionCode::InvalidArgument, message))
         }
     }

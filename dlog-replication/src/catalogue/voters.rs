@@ -57,12 +57,18 @@ impl MetadataVoters {
         changes: &mut Changes,
     ) -> Result<CommandOutcome, Rejection> {
         if set.intent != 0 && set.intent != self.intent.0 {
-            let message = format!("the voters were changed meanwhile (intent {}); decide anew", self.intent);
+            let message =
+                format!("the voters were changed meanwhile (intent {}); decide anew", self.intent);
             return Err(Rejection::new(RejectionCode::StaleIntent, message));
         }
         let wanted: BTreeSet<NodeId> = set.nodes.iter().copied().map(NodeId).collect();
-        if wanted.is_empty() || wanted.len() != set.nodes.len() || wanted.len() > GROUP_ZERO_VOTERS_MAX {
-            let message = format!("name 1 to {GROUP_ZERO_VOTERS_MAX} nodes, each once, to vote in the metadata group");
+        if wanted.is_empty()
+            || wanted.len() != set.nodes.len()
+            || wanted.len() > GROUP_ZERO_VOTERS_MAX
+        {
+            let message = format!(
+                "name 1 to {GROUP_ZERO_VOTERS_MAX} nodes, each once, to vote in the metadata group"
+            );
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
         }
         if let Some(stranger) = wanted.iter().find(|node| nodes.get(**node).is_none()) {
@@ -134,7 +140,9 @@ impl MetadataVoters {
 
     pub(crate) fn check(&self, nodes: &Nodes, applied: LogIndex) -> Result<(), String> {
         let distinct: BTreeSet<&NodeId> = self.intended.iter().collect();
-        if distinct.len() != self.intended.len() || self.intended.iter().any(|node| nodes.get(*node).is_none()) {
+        if distinct.len() != self.intended.len()
+            || self.intended.iter().any(|node| nodes.get(*node).is_none())
+        {
             return Err("a voter of the metadata group is not known, or stands twice".to_owned());
         }
         if self.intent > applied || self.confirmed_intent > self.intent {

@@ -45,8 +45,15 @@ impl SetTopicDefaults {
             OFFSETS_RETENTION => Some(OFFSETS_RETENTION),
             PRODUCER_EXPIRATION => Some(PRODUCER_EXPIRATION),
             THROTTLED_RATE => Some(THROTTLED_RATE),
-            _ if let Some((_, name, _)) = IN_OTHER_UNITS.iter().find(|(other, ..)| *other == key) => Some(name),
-            _ => Setting::named(key).ok().or_else(|| Setting::of_broker(key)).map(|setting| setting.name),
+            _ if let Some((_, name, _)) =
+                IN_OTHER_UNITS.iter().find(|(other, ..)| *other == key) =>
+            {
+                Some(name)
+            }
+            _ => Setting::named(key)
+                .ok()
+                .or_else(|| Setting::of_broker(key))
+                .map(|setting| setting.name),
         }
     }
 
@@ -56,10 +63,16 @@ impl SetTopicDefaults {
     /// [`SettingError`] for the first one that is refused.
     pub fn requested(config: &BTreeMap<String, String>) -> Result<SetTopicDefaults, SettingError> {
         let mut normal = BTreeMap::new();
-        let value_of = |key: &str| config.get(key).map(|value| if value == "default" { "" } else { value });
-        for key in config.keys().filter(|key| IN_OTHER_UNITS.iter().all(|(other, ..)| other != key)) {
-            let name = SetTopicDefaults::name_of(key).ok_or_else(|| SettingError::Unknown { key: key.clone() })?;
-            if normal.insert(name.to_owned(), value_of(key).unwrap_or_default().to_owned()).is_some() {
+        let value_of =
+            |key: &str| config.get(key).map(|value| if value == "default" { "" } else { value });
+        for key in config.keys().filter(|key| IN_OTHER_UNITS.iter().all(|(other, ..)| other != key))
+        {
+            let name = SetTopicDefaults::name_of(key)
+                .ok_or_else(|| SettingError::Unknown { key: key.clone() })?;
+            if normal
+                .insert(name.to_owned(), value_of(key).unwrap_or_default().to_owned())
+                .is_some()
+            {
                 return Err(SettingError::Twice { key: name.to_owned() });
             }
         }
@@ -69,7 +82,11 @@ impl SetTopicDefaults {
             let ms = normal.entry(name.to_owned()).or_default();
             if ms.is_empty() && !value.is_empty() {
                 let count = value.parse::<i32>().map_err(|_| refused(key, value, "an integer"))?;
-                *ms = if count < 0 { "unlimited".to_owned() } else { (i64::from(count) * unit).to_string() };
+                *ms = if count < 0 {
+                    "unlimited".to_owned()
+                } else {
+                    (i64::from(count) * unit).to_string()
+                };
             }
         }
         let mut count = |key: &str, most: u32| match normal.remove(key) {
@@ -85,13 +102,26 @@ impl SetTopicDefaults {
         let expirations = Expirations::requested(&mut normal)?;
         let replication = ReplicationSettings::requested(&mut normal)?;
         // One replica meets every guarantee. The catalogue checks them against the real number.
-        let SettingChanges { settings, defaults, .. } = SettingChanges::requested(&normal, 1, crate::LEVEL)?;
+        let SettingChanges { settings, defaults, .. } =
+            SettingChanges::requested(&normal, 1, crate::LEVEL)?;
         let removed = defaults;
         let only_first = false;
-        Ok(SetTopicDefaults { partitions, replicas, settings, removed, only_first, expirations, replication })
+        Ok(SetTopicDefaults {
+            partitions,
+            replicas,
+            settings,
+            removed,
+            only_first,
+            expirations,
+            replication,
+        })
     }
 }
 
 fn refused(key: &str, value: &str, allowed: &str) -> SettingError {
-    SettingError::Value { key: key.to_owned(), value: value.to_owned(), allowed: allowed.to_owned() }
+    SettingError::Value {
+        key: key.to_owned(),
+        value: value.to_owned(),
+        allowed: allowed.to_owned(),
+    }
 }

@@ -67,13 +67,24 @@ fn commands() -> Vec<(CommandBody, &'static str)> {
         id_seed: 0,
     };
     vec![
-        (CommandBody::CreateTopic(create), "62220a066576656e74731004180322021802280130e8073a0764656661756c7442020204"),
         (
-            CommandBody::DeleteTopic(DeleteTopic { name: text("events"), topic: 5, ..DeleteTopic::default() }),
+            CommandBody::CreateTopic(create),
+            "62220a066576656e74731004180322021802280130e8073a0764656661756c7442020204",
+        ),
+        (
+            CommandBody::DeleteTopic(DeleteTopic {
+                name: text("events"),
+                topic: 5,
+                ..DeleteTopic::default()
+            }),
             "6a0a0a066576656e74731005",
         ),
         (
-            CommandBody::DeleteTopic(DeleteTopic { name: text("events"), greatest_term: 7, ..DeleteTopic::default() }),
+            CommandBody::DeleteTopic(DeleteTopic {
+                name: text("events"),
+                greatest_term: 7,
+                ..DeleteTopic::default()
+            }),
             "6a0a0a066576656e74732007",
         ),
         (
@@ -95,34 +106,66 @@ fn commands() -> Vec<(CommandBody, &'static str)> {
         ),
         (CommandBody::AlterTopic(AlterTopic { replicas: 3, ..AlterTopic::default() }), "72023003"),
         (CommandBody::AllocateProducerIds(AllocateProducerIds { count: 1000 }), "7a0308e807"),
-        (CommandBody::PreferLeader(PreferLeader { topic: 5, partition: 1, node: 2 }), "820106080510011802"),
         (
-            CommandBody::AdmitNode(AdmitNode { name: text("n4"), directory: vec![8; 16], peer_address: text("h:2") }),
+            CommandBody::PreferLeader(PreferLeader { topic: 5, partition: 1, node: 2 }),
+            "820106080510011802",
+        ),
+        (
+            CommandBody::AdmitNode(AdmitNode {
+                name: text("n4"),
+                directory: vec![8; 16],
+                peer_address: text("h:2"),
+            }),
             "a2011b0a026e341210080808080808080808080808080808081a03683a32",
         ),
         (
-            CommandBody::SetNodeState(SetNodeState { node: 3, state: 3, from: Some(2), lost: true }),
+            CommandBody::SetNodeState(SetNodeState {
+                node: 3,
+                state: 3,
+                from: Some(2),
+                lost: true,
+            }),
             "aa01080803100318022001",
         ),
         (
-            CommandBody::Rearrange(Rearrange { topic: 5, partition: 1, nodes: vec![1, 2, 3], intent: 9 }),
+            CommandBody::Rearrange(Rearrange {
+                topic: 5,
+                partition: 1,
+                nodes: vec![1, 2, 3],
+                intent: 9,
+            }),
             "b2010b080510011a030102032009",
         ),
         (CommandBody::RaiseLevel(RaiseLevel { level: 2 }), "ba01020802"),
         (CommandBody::CreateCoordinators(CreateCoordinators {}), "d20100"),
         (CommandBody::NoteChange(NoteChange {}), "8a0200"),
-        (CommandBody::SetTierStore(SetTierStore::new((1 << 64) + 2)), "ea0112090100000000000000110200000000000000"),
+        (
+            CommandBody::SetTierStore(SetTierStore::new((1 << 64) + 2)),
+            "ea0112090100000000000000110200000000000000",
+        ),
     ]
 }
 
 fn commands_of_partitions() -> [(CommandBody, &'static str); 3] {
-    let add = AddPartitions { name: text("events"), topic: 5, partitions: 6, avoid: vec![2], ..Default::default() };
+    let add = AddPartitions {
+        name: text("events"),
+        topic: 5,
+        partitions: 6,
+        avoid: vec![2],
+        ..Default::default()
+    };
     let assigned = || vec![NodeSet { nodes: vec![3, 1] }];
     [
         (CommandBody::AddPartitions(add), "da010f0a066576656e7473100520062a0102"),
-        (CommandBody::CreateTopic(CreateTopic { assignment: assigned(), ..Default::default() }), "62064a040a020301"),
         (
-            CommandBody::AddPartitions(AddPartitions { assignment: assigned(), ..Default::default() }),
+            CommandBody::CreateTopic(CreateTopic { assignment: assigned(), ..Default::default() }),
+            "62064a040a020301",
+        ),
+        (
+            CommandBody::AddPartitions(AddPartitions {
+                assignment: assigned(),
+                ..Default::default()
+            }),
             "da010632040a020301",
         ),
     ]
@@ -131,7 +174,9 @@ fn commands_of_partitions() -> [(CommandBody, &'static str); 3] {
 /// The bytes of version 1: a change here makes every group 0 log unreadable.
 #[test]
 fn golden_bytes() {
-    for (body, expected) in commands().into_iter().chain(commands_of_nodes()).chain(commands_of_partitions()) {
+    for (body, expected) in
+        commands().into_iter().chain(commands_of_nodes()).chain(commands_of_partitions())
+    {
         let command = Command::new(CommandId(0x0102_0304_0506_0708_090a_0b0c_0d0e_0f10), body);
         let bytes = command.encode();
         let id = "090807060504030201".to_owned() + "11100f0e0d0c0b0a09";
@@ -147,7 +192,11 @@ fn what_is_no_command_is_refused_with_its_reason() {
     assert_eq!(code(&[0xff]), RejectionCode::Malformed);
     assert_eq!(code(&vec![0; COMMAND_BYTES_MAX + 1]), RejectionCode::Malformed);
     let body = CommandBody::AllocateProducerIds(AllocateProducerIds { count: 1 });
-    assert_eq!(code(&Command::new(CommandId(0), body).encode()), RejectionCode::Malformed, "the id is 0");
+    assert_eq!(
+        code(&Command::new(CommandId(0), body).encode()),
+        RejectionCode::Malformed,
+        "the id is 0"
+    );
 }
 
 #[test]

@@ -5,13 +5,16 @@ use proptest::prelude::*;
 use std::collections::BTreeSet;
 
 fn candidates(racks: &[Option<u32>]) -> Vec<Candidate> {
-    let candidate =
-        |(node, rack): (u32, &Option<u32>)| Candidate { node: NodeId(node), rack: rack.map(|rack| format!("r{rack}")) };
+    let candidate = |(node, rack): (u32, &Option<u32>)| Candidate {
+        node: NodeId(node),
+        rack: rack.map(|rack| format!("r{rack}")),
+    };
     (1u32..).zip(racks).map(candidate).collect()
 }
 
 fn uses(copysets: &Copysets, nodes: usize) -> Vec<usize> {
-    let count = |node: u32| copysets.sets().iter().filter(|set| set.contains(&NodeId(node))).count();
+    let count =
+        |node: u32| copysets.sets().iter().filter(|set| set.contains(&NodeId(node))).count();
     (1..=nodes as u32).map(count).collect()
 }
 
@@ -21,10 +24,17 @@ fn uses(copysets: &Copysets, nodes: usize) -> Vec<usize> {
 fn golden_sets() {
     let sets = |racks: &[Option<u32>], replicas| {
         let copysets = Copysets::generate(&candidates(racks), replicas, 4);
-        copysets.sets().iter().map(|set| set.iter().map(|node| node.0).collect()).collect::<Vec<Vec<u32>>>()
+        copysets
+            .sets()
+            .iter()
+            .map(|set| set.iter().map(|node| node.0).collect())
+            .collect::<Vec<Vec<u32>>>()
     };
     assert_eq!(sets(&[None; 3], 3), [[1, 2, 3]]);
-    assert_eq!(format!("{:?}", sets(&[None; 6], 3)), "[[1, 4, 6], [2, 3, 5], [4, 5, 6], [1, 2, 3]]");
+    assert_eq!(
+        format!("{:?}", sets(&[None; 6], 3)),
+        "[[1, 4, 6], [2, 3, 5], [4, 5, 6], [1, 2, 3]]"
+    );
     assert_eq!(
         format!("{:?}", sets(&[Some(1), Some(1), Some(2), Some(2), Some(3), None], 3)),
         "[[2, 3, 6], [1, 4, 5], [1, 4, 5], [2, 3, 6]]"

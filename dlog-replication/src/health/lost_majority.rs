@@ -30,7 +30,8 @@ impl<'a> LostMajority<'a> {
         reports: &'a BTreeMap<NodeId, NodeReport>,
         metadata_has_leader: bool,
     ) -> LostMajority<'a> {
-        let (has_metadata_group, has_coordinators, partitions, topics, down, survivors) = Default::default();
+        let (has_metadata_group, has_coordinators, partitions, topics, down, survivors) =
+            Default::default();
         let mut lost = LostMajority {
             catalogue,
             reports,
@@ -68,8 +69,10 @@ impl<'a> LostMajority<'a> {
         if self.down.is_empty() {
             return;
         }
-        let down = Vec::from_iter(self.down.iter().map(|node| self.catalogue.node_name(*node))).join(", ");
-        let detail = format!("without {down}, there is no majority for {}", self.logs().join(", nor for "));
+        let down =
+            Vec::from_iter(self.down.iter().map(|node| self.catalogue.node_name(*node))).join(", ");
+        let detail =
+            format!("without {down}, there is no majority for {}", self.logs().join(", nor for "));
         let mut next = format!("start {down} again, or repair the network");
         // A node that doesn't vote has the catalogue too.
         let mut answering = self.reports.keys().filter(|node| self.answers(**node));
@@ -89,7 +92,8 @@ impl<'a> LostMajority<'a> {
 
     /// Notes the nodes of a log if too few of them answer, and returns whether that is so.
     fn note(&mut self, nodes: Vec<NodeId>) -> bool {
-        let (up, down): (Vec<NodeId>, Vec<NodeId>) = nodes.iter().partition(|node| self.answers(**node));
+        let (up, down): (Vec<NodeId>, Vec<NodeId>) =
+            nodes.iter().partition(|node| self.answers(**node));
         let is_lost = !down.is_empty() && up.len() < majority(nodes.len());
         if is_lost {
             self.survivors.extend(up);
@@ -102,7 +106,9 @@ impl<'a> LostMajority<'a> {
     fn logs(&self) -> Vec<String> {
         let mut logs = Vec::new();
         if self.partitions > 0 {
-            let named = Vec::from_iter(self.topics.iter().take(TOPICS_NAMED_MAX).map(String::as_str)).join(", ");
+            let named =
+                Vec::from_iter(self.topics.iter().take(TOPICS_NAMED_MAX).map(String::as_str))
+                    .join(", ");
             let more = if self.topics.len() > TOPICS_NAMED_MAX { " and more topics" } else { "" };
             let noun = if self.partitions == 1 { "partition" } else { "partitions" };
             logs.push(format!("{} {noun} of {named}{more}", self.partitions));

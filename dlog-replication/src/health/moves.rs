@@ -21,12 +21,23 @@ pub(super) fn reason(
 ) -> Reason {
     let waits_for: BTreeSet<ReplicaId> = report.waits_for.iter().copied().collect();
     if waits_for.is_empty() {
-        return Reason::new("move_under_way", subject, detail, "wait until it is done (dlog cluster health --wait)");
+        return Reason::new(
+            "move_under_way",
+            subject,
+            detail,
+            "wait until it is done (dlog cluster health --wait)",
+        );
     }
-    let stuck = waits_for.iter().find_map(|replica| Some((*replica, hindrance(reports, replica.node())?)));
+    let stuck =
+        waits_for.iter().find_map(|replica| Some((*replica, hindrance(reports, replica.node())?)));
     let Some((replica, why)) = stuck else {
         let detail = format!("{detail}; it waits for {}", names(catalogue, &waits_for));
-        return Reason::new("move_under_way", subject, detail, "wait until it is done (dlog cluster health --wait)");
+        return Reason::new(
+            "move_under_way",
+            subject,
+            detail,
+            "wait until it is done (dlog cluster health --wait)",
+        );
     };
     let node = catalogue.node_name(replica.node());
     let next = format!(

@@ -26,8 +26,13 @@ pub(super) fn check(
             continue;
         };
         let voters: BTreeSet<ReplicaId> = leadership.report.voters.iter().copied().collect();
-        let in_sync: BTreeSet<ReplicaId> =
-            leadership.report.in_sync.iter().copied().filter(|replica| voters.contains(replica)).collect();
+        let in_sync: BTreeSet<ReplicaId> = leadership
+            .report
+            .in_sync
+            .iter()
+            .copied()
+            .filter(|replica| voters.contains(replica))
+            .collect();
         let wanted = catalogue.replicas_wanted(topic);
         if in_sync.len() < wanted as usize {
             counts.under_replicated += 1;
@@ -52,11 +57,15 @@ fn without_leader(
     reports: &BTreeMap<NodeId, NodeReport>,
     subject: String,
 ) -> Reason {
-    let is_up = |replica: &&ReplicaId| reports.get(&replica.node()).is_some_and(|report| report.alive);
+    let is_up =
+        |replica: &&ReplicaId| reports.get(&replica.node()).is_some_and(|report| report.alive);
     let up = partition.intended.iter().filter(is_up).count();
-    let down: BTreeSet<ReplicaId> = partition.intended.iter().copied().filter(|replica| !is_up(&replica)).collect();
-    let detail =
-        format!("it has no leader; {up} of its {} replicas are on nodes that answer", partition.intended.len());
+    let down: BTreeSet<ReplicaId> =
+        partition.intended.iter().copied().filter(|replica| !is_up(&replica)).collect();
+    let detail = format!(
+        "it has no leader; {up} of its {} replicas are on nodes that answer",
+        partition.intended.len()
+    );
     let next = if down.is_empty() {
         "wait for an election (dlog cluster health --wait); if it persists, check the logs of its nodes".to_owned()
     } else {
@@ -77,7 +86,11 @@ fn under_replicated(
     let detail = if behind.is_empty() {
         format!("{} of {wanted} replicas are in sync", in_sync.len())
     } else {
-        format!("{} of {wanted} replicas are in sync; missing: {}", in_sync.len(), names(catalogue, &behind))
+        format!(
+            "{} of {wanted} replicas are in sync; missing: {}",
+            in_sync.len(),
+            names(catalogue, &behind)
+        )
     };
     let next = if behind.is_empty() {
         format!(
@@ -92,6 +105,7 @@ fn under_replicated(
 
 /// The names of the nodes that hold these replicas.
 pub(super) fn names(catalogue: &Catalogue, replicas: &BTreeSet<ReplicaId>) -> String {
-    let names: Vec<String> = replicas.iter().map(|replica| catalogue.node_name(replica.node())).collect();
+    let names: Vec<String> =
+        replicas.iter().map(|replica| catalogue.node_name(replica.node())).collect();
     names.join(", ")
 }

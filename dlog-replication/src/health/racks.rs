@@ -15,7 +15,10 @@ pub(super) fn crowded(catalogue: &Catalogue) -> Vec<Reason> {
     let mut warnings = Reasons::default();
     let voters = &catalogue.metadata_voters().intended;
     if best.improves_on(voters) {
-        let detail = format!("the metadata group's voters share racks{}", effect(best.racks.stopping(voters), "it"));
+        let detail = format!(
+            "the metadata group's voters share racks{}",
+            effect(best.racks.stopping(voters), "it")
+        );
         warnings.add(Reason::new(CODE, "group 0", detail, by_itself(catalogue)));
     }
     for topic in catalogue.topics() {
@@ -28,18 +31,23 @@ pub(super) fn crowded(catalogue: &Catalogue) -> Vec<Reason> {
 
 fn of_topic(catalogue: &Catalogue, best: &BestSpread, topic: &TopicInfo) -> Option<Reason> {
     // Until a move is confirmed, the old replicas decide.
-    let confirmed =
-        |partition: &PartitionInfo| -> Vec<NodeId> { partition.confirmed.iter().map(|it| it.node()).collect() };
+    let confirmed = |partition: &PartitionInfo| -> Vec<NodeId> {
+        partition.confirmed.iter().map(|it| it.node()).collect()
+    };
     let mut crowded = Vec::from_iter(catalogue.partitions_of(topic.topic));
     let all = crowded.len();
     crowded.retain(|partition| best.improves_on(&confirmed(partition)));
     if crowded.is_empty() {
         return None;
     }
-    let stopping = BTreeSet::from_iter(crowded.iter().flat_map(|partition| best.racks.stopping(&confirmed(partition))));
+    let stopping = BTreeSet::from_iter(
+        crowded.iter().flat_map(|partition| best.racks.stopping(&confirmed(partition))),
+    );
     let effect = effect(stopping.into_iter().collect(), "writes");
-    let detail = format!("the replicas of {} of its {all} partitions share racks{effect}", crowded.len());
-    let placed = crowded.iter().find(|partition| partition.chosen && best.improves_on(&partition.nodes()));
+    let detail =
+        format!("the replicas of {} of its {all} partitions share racks{effect}", crowded.len());
+    let placed =
+        crowded.iter().find(|partition| partition.chosen && best.improves_on(&partition.nodes()));
     let next = placed.map_or_else(
         || by_itself(catalogue).to_owned(),
         |partition| {

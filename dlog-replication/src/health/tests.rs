@@ -12,22 +12,45 @@ use crate::support_tests::{admit, apply, cluster, create_topic};
 fn well(catalogue: &Catalogue) -> BTreeMap<NodeId, NodeReport> {
     let nodes: Vec<NodeId> = catalogue.nodes().map(|info| info.node).collect();
     let report = |node: NodeId| {
-        let voters = nodes.iter().take(voter_count(nodes.len())).map(|&node| group_zero_replica(node)).collect();
-        let learners = nodes.iter().skip(voter_count(nodes.len())).map(|&node| group_zero_replica(node)).collect();
-        let mut zero = replica(group_zero_replica(node), LogId::GROUP_ZERO, group_zero_replica(nodes[0]), voters);
+        let voters = nodes
+            .iter()
+            .take(voter_count(nodes.len()))
+            .map(|&node| group_zero_replica(node))
+            .collect();
+        let learners = nodes
+            .iter()
+            .skip(voter_count(nodes.len()))
+            .map(|&node| group_zero_replica(node))
+            .collect();
+        let mut zero = replica(
+            group_zero_replica(node),
+            LogId::GROUP_ZERO,
+            group_zero_replica(nodes[0]),
+            voters,
+        );
         if node == nodes[0] {
             zero.learners = learners;
         }
         let mut replicas = vec![zero];
         for (id, partition) in catalogue.replicas_on(node) {
-            replicas.push(replica(id, partition.log, partition.preferred, partition.intended.clone()));
+            replicas.push(replica(
+                id,
+                partition.log,
+                partition.preferred,
+                partition.intended.clone(),
+            ));
         }
         NodeReport { alive: true, version: "0.1.0".to_owned(), replicas, ..NodeReport::default() }
     };
     nodes.iter().map(|&node| (node, report(node))).collect()
 }
 
-fn replica(replica: ReplicaId, log: LogId, leader: ReplicaId, voters: Vec<ReplicaId>) -> ReplicaReport {
+fn replica(
+    replica: ReplicaId,
+    log: LogId,
+    leader: ReplicaId,
+    voters: Vec<ReplicaId>,
+) -> ReplicaReport {
     let voters = if leader == replica { voters } else { Vec::new() };
     ReplicaReport {
         replica,
@@ -49,7 +72,9 @@ fn codes(health: &Health) -> Vec<(&str, &str)> {
 
 fn leading(reports: &mut BTreeMap<NodeId, NodeReport>, log: LogId) -> &mut ReplicaReport {
     let mut replicas = reports.values_mut().flat_map(|report| &mut report.replicas);
-    replicas.find(|replica| replica.log == log && replica.leader == Some(replica.replica)).expect("it has a leader")
+    replicas
+        .find(|replica| replica.log == log && replica.leader == Some(replica.replica))
+        .expect("it has a leader")
 }
 
 #[test]
@@ -58,11 +83,17 @@ fn a_cluster_without_a_reason_is_healthy() {
     create_topic(&mut catalogue, "events", 4, 3);
     let health = health(&catalogue, &well(&catalogue));
     assert!(health.is_healthy(), "{:?}", health.reasons);
-    assert_eq!(health.partitions, PartitionCounts { total: 4, without_leader: 0, under_replicated: 0 });
+    assert_eq!(
+        health.partitions,
+        PartitionCounts { total: 4, without_leader: 0, under_replicated: 0 }
+    );
     let roles: Vec<&str> = health.nodes.iter().map(|node| node.role.name()).collect();
     assert_eq!(roles, ["leader", "voter", "voter", "learner"]);
     let last = &health.nodes[3];
-    assert_eq!((last.name.as_str(), last.address.as_str(), last.rack.as_deref()), ("n4", "n4:7411", Some("b")));
+    assert_eq!(
+        (last.name.as_str(), last.address.as_str(), last.rack.as_deref()),
+        ("n4", "n4:7411", Some("b"))
+    );
     assert!(health.warnings.is_empty());
 }
 
@@ -80,16 +111,24 @@ fn topics_that_should_be_compacted_are_a_warning_until_the_upgrade_is_finished()
     let mut catalogue = cluster(&["", "", ""]);
     for (name, policy) in [("deleted", "delete"), ("kept", "compact"), ("both", "compact,delete")] {
         let settings = TopicSettings::parse([format!("cleanup.policy={policy}")]).expect("valid");
-        let create = CreateTopic { name: name.to_owned(), settings: Some(settings), ..CreateTopic::default() };
+        let create = CreateTopic {
+            name: name.to_owned(),
+            settings: Some(settings),
+            ..CreateTopic::default()
+        };
         apply(&mut catalogue, CommandBody::CreateTopic(create));
     }
     let health = health(&catalogue, &well(&catalogue));
     assert!(health.is_healthy(), "{:?}", health.reasons);
-    let told: Vec<(&str, &str)> = health.warnings.iter().map(|w| (w.code.as_str(), w.subject.as_str())).collect();
+    let told: Vec<(&str, &str)> =
+        health.warnings.iter().map(|w| (w.code.as_str(), w.subject.as_str())).collect();
     assert_eq!(told, [("topic_not_compacted", "kept"), ("topic_not_compacted", "both")]);
     assert!(health.warnings[0].detail.contains("every record is kept"));
     assert!(health.warnings[1].detail.contains("retention alone"));
-    apply(&mut catalogue, CommandBody::RaiseLevel(crate::RaiseLevel { level: crate::level::LEVEL_OF_COMPACTION }));
+    apply(
+        &mut catalogue,
+        CommandBody::RaiseLevel(crate::RaiseLevel { level: crate::level::LEVEL_OF_COMPACTION }),
+    );
     assert_eq!(super::health(&catalogue, &well(&catalogue)).warnings, []);
 }
 
@@ -106,9 +145,13 @@ fn a_node_that_is_down_is_named_and_missed() {
     let name = catalogue.node_name(gone.node());
     assert!(codes(&health).contains(&("node_down", name.as_str())));
     assert!(codes(&health).contains(&("under_replicated", "events/0")));
-    let reason = health.reasons.iter().find(|reason| reason.code == "under_replicated").expect("just seen");
+    let reason =
+        health.reasons.iter().find(|reason| reason.code == "under_replicated").expect("just seen");
     assert_eq!(reason.detail, format!("2 of 3 replicas are in sync; missing: {name}"));
-    assert_eq!(health.partitions, PartitionCounts { total: 1, without_leader: 0, under_replicated: 1 });
+    assert_eq!(
+        health.partitions,
+        PartitionCounts { total: 1, without_leader: 0, under_replicated: 1 }
+    );
     assert!(!health.nodes.iter().find(|node| node.name == name).expect("listed").alive);
 }
 
@@ -125,7 +168,8 @@ fn a_learner_does_not_count_as_in_sync() {
 #[test]
 fn a_lost_majority_is_one_reason_that_says_how_to_save_the_rest() {
     let mut catalogue = cluster(&["", "", ""]);
-    let set = BootstrapSet::new((1u8..=3).map(|node| (format!("n{node}"), [node; 16]))).expect("valid");
+    let set =
+        BootstrapSet::new((1u8..=3).map(|node| (format!("n{node}"), [node; 16]))).expect("valid");
     apply(&mut catalogue, CommandBody::FoundCluster(set.found_command()));
     create_topic(&mut catalogue, "events", 30, 3);
     create_topic(&mut catalogue, "single", 3, 1);
@@ -140,9 +184,19 @@ fn a_lost_majority_is_one_reason_that_says_how_to_save_the_rest() {
     let (reason, None) = (lost.next().expect("one"), lost.next()) else { panic!("{health:?}") };
     assert!(reason.detail.starts_with("without n2, n3, there is no majority for "), "{reason:?}");
     assert!(reason.detail.contains("partitions of events, single"), "{reason:?}");
-    assert!(reason.next.starts_with("start n2, n3 again") && reason.next.ends_with("backup DIR --node n1"));
-    assert!(!codes(&health).iter().any(|(code, subject)| *code == "no_leader" && subject.starts_with("events")));
-    assert_eq!(health.partitions, PartitionCounts { total: 33, without_leader: 33, under_replicated: 33 });
+    assert!(
+        reason.next.starts_with("start n2, n3 again")
+            && reason.next.ends_with("backup DIR --node n1")
+    );
+    assert!(
+        !codes(&health)
+            .iter()
+            .any(|(code, subject)| *code == "no_leader" && subject.starts_with("events"))
+    );
+    assert_eq!(
+        health.partitions,
+        PartitionCounts { total: 33, without_leader: 33, under_replicated: 33 }
+    );
     assert_eq!(health.nodes[0].role, NodeRole::Unknown);
 }
 
@@ -196,20 +250,28 @@ fn group_zero_is_watched_too() {
 #[test]
 fn a_metadata_group_without_a_quorum_says_whom_it_misses() {
     let mut catalogue = cluster(&["", "", ""]);
-    let set = BootstrapSet::new((1u8..=3).map(|node| (format!("n{node}"), [node; 16]))).expect("valid");
+    let set =
+        BootstrapSet::new((1u8..=3).map(|node| (format!("n{node}"), [node; 16]))).expect("valid");
     apply(&mut catalogue, CommandBody::FoundCluster(set.found_command()));
     let mut reports = well(&catalogue);
     reports.values_mut().for_each(|report| report.replicas.clear());
     let reason = |reports: &BTreeMap<NodeId, NodeReport>| {
         let health = health(&catalogue, reports);
-        health.reasons.into_iter().find(|reason| reason.code == "metadata_without_leader").expect("nobody leads")
+        health
+            .reasons
+            .into_iter()
+            .find(|reason| reason.code == "metadata_without_leader")
+            .expect("nobody leads")
     };
     assert!(reason(&reports).next.starts_with("wait for an election"));
     reports.remove(&NodeId(1));
     reports.remove(&NodeId(3));
     let told = reason(&reports);
     assert!(told.detail.ends_with("1 of its 3 voters answer"), "{told:?}");
-    assert_eq!(told.next, "start n1, n3 again, or repair the network: a majority of the voters must be up");
+    assert_eq!(
+        told.next,
+        "start n1, n3 again, or repair the network: a majority of the voters must be up"
+    );
 }
 
 #[test]
@@ -221,14 +283,19 @@ fn a_node_that_is_joining_is_awaited() {
     apply(&mut catalogue, CommandBody::AdmitNode(admit(2)));
     apply(&mut catalogue, CommandBody::AdmitNode(admit(3)));
     let health = health(&catalogue, &reports);
-    assert_eq!(codes(&health), [("node_joining", "n2"), ("node_joining", "n3")], "and one voter is enough");
+    assert_eq!(
+        codes(&health),
+        [("node_joining", "n2"), ("node_joining", "n3")],
+        "and one voter is enough"
+    );
     assert!(health.reasons[0].next.contains("dlog node remove n2 --force"));
 }
 
 #[test]
 fn nodes_that_never_registered_are_missed() {
     let mut catalogue = cluster(&["", ""]);
-    let set = BootstrapSet::new((1u8..=3).map(|node| (format!("n{node}"), [node; 16]))).expect("valid");
+    let set =
+        BootstrapSet::new((1u8..=3).map(|node| (format!("n{node}"), [node; 16]))).expect("valid");
     apply(&mut catalogue, CommandBody::FoundCluster(set.found_command()));
     let mut reports = well(&catalogue);
     assert_eq!(codes(&health(&catalogue, &reports)), [("node_not_registered", "n3")]);
@@ -247,7 +314,8 @@ fn problems_of_nodes_are_reasons_and_risks_are_warnings() {
     (report.version, report.level) = ("0.2.0".to_owned(), catalogue.level() + 1);
     let health_with_warnings = health(&catalogue, &reports);
     assert!(health_with_warnings.is_healthy());
-    let warned: Vec<&str> = health_with_warnings.warnings.iter().map(|warning| warning.code.as_str()).collect();
+    let warned: Vec<&str> =
+        health_with_warnings.warnings.iter().map(|warning| warning.code.as_str()).collect();
     assert_eq!(warned, ["versions_differ", "upgrade_unfinished", "disk_slow"]);
     let full = Reason::new("disk_full", "n2", "the disk is full", "make room");
     reports.get_mut(&NodeId(2)).expect("it reports").problems.push(full.clone());
@@ -263,7 +331,10 @@ fn many_reasons_of_one_code_are_summed_up() {
     let health = health(&catalogue, &reports);
     assert_eq!(health.reasons.len(), REASONS_PER_CODE_MAX + 1);
     let last = health.reasons.last().expect("many");
-    assert_eq!((last.code.as_str(), last.detail.as_str()), ("no_leader", "30 more of these are not shown"));
+    assert_eq!(
+        (last.code.as_str(), last.detail.as_str()),
+        ("no_leader", "30 more of these are not shown")
+    );
     assert_eq!(health.partitions.without_leader, 50);
 }
 
@@ -280,15 +351,26 @@ fn a_move_that_waits_for_a_dead_node_is_stuck() {
     let newcomer = catalogue.partition_of_log(LogId(1)).expect("made").intended[2];
     leading(&mut reports, LogId(1)).waits_for = vec![newcomer];
     let name = catalogue.node_name(NodeId(new));
-    let moving = |health: &Health| health.reasons.iter().find(|reason| reason.subject == "events/0").cloned();
+    let moving = |health: &Health| {
+        health.reasons.iter().find(|reason| reason.subject == "events/0").cloned()
+    };
     let reason = moving(&health(&catalogue, &reports)).expect("it moves");
-    assert!(reason.code == "move_under_way" && reason.detail.ends_with(&format!("it waits for {name}")), "{reason:?}");
+    assert!(
+        reason.code == "move_under_way" && reason.detail.ends_with(&format!("it waits for {name}")),
+        "{reason:?}"
+    );
     reports.insert(NodeId(new), NodeReport::default());
     let reason = moving(&health(&catalogue, &reports)).expect("it should move");
     assert_eq!(reason.code, "move_stuck");
-    assert!(reason.detail.ends_with(&format!("it waits for {name}, which does not answer")), "{reason:?}");
+    assert!(
+        reason.detail.ends_with(&format!("it waits for {name}, which does not answer")),
+        "{reason:?}"
+    );
     let full = Reason::new("disk_full", name.as_str(), "the disk is full", "make room");
-    reports.insert(NodeId(new), NodeReport { alive: true, problems: vec![full], ..NodeReport::default() });
+    reports.insert(
+        NodeId(new),
+        NodeReport { alive: true, problems: vec![full], ..NodeReport::default() },
+    );
     assert_eq!(moving(&health(&catalogue, &reports)).expect("it should move").code, "move_stuck");
 }
 
@@ -302,7 +384,10 @@ fn nodes_that_leave_or_are_drained_are_told() {
     };
     apply(&mut catalogue, set(1, NodeState::Draining));
     let drained = health(&catalogue, &well(&catalogue));
-    assert!(drained.is_healthy() && drained.warnings.iter().any(|warning| warning.code == "node_drained"));
+    assert!(
+        drained.is_healthy()
+            && drained.warnings.iter().any(|warning| warning.code == "node_drained")
+    );
     apply(&mut catalogue, set(1, NodeState::Decommissioning));
     let leaving = health(&catalogue, &well(&catalogue));
     assert_eq!(codes(&leaving), [("node_decommissioning", "n1")]);

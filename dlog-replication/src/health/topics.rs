@@ -11,12 +11,14 @@ pub(super) fn single_replica(catalogue: &Catalogue) -> Vec<Reason> {
     if catalogue.replicas_default() < REPLICAS_DEFAULT {
         return Vec::new();
     }
-    let first = if catalogue.level() < LEVEL_OF_RESIZING { "finish the upgrade, then: " } else { "" };
+    let first =
+        if catalogue.level() < LEVEL_OF_RESIZING { "finish the upgrade, then: " } else { "" };
     let flags = format!("--replicas {REPLICAS_DEFAULT} --wait");
     let mut warnings = Reasons::default();
     for info in catalogue.topics().filter(|info| catalogue.replicas_wanted(info) == 1) {
         let detail = "it has one replica: a partition stops with its node, and is lost with that node's disk";
-        let next = format!("{first}{}", text::command("dlog topic alter", &[info.name.as_str()], &flags));
+        let next =
+            format!("{first}{}", text::command("dlog topic alter", &[info.name.as_str()], &flags));
         warnings.add(Reason::new("topic_single_replica", info.name.as_str(), detail, next));
     }
     warnings.finish()
@@ -24,12 +26,19 @@ pub(super) fn single_replica(catalogue: &Catalogue) -> Vec<Reason> {
 
 /// Warnings for settings that were stored before they had an effect.
 pub(super) fn inactive_settings(catalogue: &Catalogue) -> Vec<Reason> {
-    let first = if catalogue.level() < LEVEL_OF_BATCH_SETTINGS { "finish the upgrade, then " } else { "" };
+    let first =
+        if catalogue.level() < LEVEL_OF_BATCH_SETTINGS { "finish the upgrade, then " } else { "" };
     let mut warnings = Reasons::default();
     for info in catalogue.topics() {
         for (name, value) in info.settings.inactive() {
-            let detail = format!("{name}={value} isn't applied, because it was set before the upgrade to 0.6");
-            let again = text::command("dlog topic alter", &[info.name.as_str()], &format!("--config {name}={value}"));
+            let detail = format!(
+                "{name}={value} isn't applied, because it was set before the upgrade to 0.6"
+            );
+            let again = text::command(
+                "dlog topic alter",
+                &[info.name.as_str()],
+                &format!("--config {name}={value}"),
+            );
             let next = format!("{first}set it again if its readers can take such batches: {again}");
             warnings.add(Reason::new("topic_setting_inactive", info.name.as_str(), detail, next));
         }
@@ -47,8 +56,13 @@ pub(super) fn not_compacted(catalogue: &Catalogue) -> Vec<Reason> {
     let compacted = |info: &&TopicInfo| info.settings.cleanup_policy().compacts();
     for info in catalogue.topics().filter(compacted) {
         let policy = info.settings.cleanup_policy();
-        let effect = if policy.deletes() { "records are deleted by retention alone" } else { "every record is kept" };
-        let detail = format!("cleanup.policy is {policy}, but until the upgrade is finished {effect}");
+        let effect = if policy.deletes() {
+            "records are deleted by retention alone"
+        } else {
+            "every record is kept"
+        };
+        let detail =
+            format!("cleanup.policy is {policy}, but until the upgrade is finished {effect}");
         let next = "see which topics will lose records: dlog cluster finish-upgrade --dry-run";
         warnings.add(Reason::new("topic_not_compacted", info.name.as_str(), detail, next));
     }
@@ -66,12 +80,17 @@ mod tests {
         let mut catalogue = cluster(&[""]);
         create_topic(&mut catalogue, "a", 2, 0);
         apply(&mut catalogue, CommandBody::CreateCoordinators(CreateCoordinators {}));
-        let told = |catalogue: &Catalogue| Vec::from_iter(single_replica(catalogue).into_iter().map(|one| one.next));
+        let told = |catalogue: &Catalogue| {
+            Vec::from_iter(single_replica(catalogue).into_iter().map(|one| one.next))
+        };
         for node in 2..=3 {
             assert!(told(&catalogue).is_empty(), "no more replicas would help");
             apply(&mut catalogue, CommandBody::RegisterNode(register(node, "")));
         }
-        assert_eq!(told(&catalogue), ["finish the upgrade, then: dlog topic alter a --replicas 3 --wait"]);
+        assert_eq!(
+            told(&catalogue),
+            ["finish the upgrade, then: dlog topic alter a --replicas 3 --wait"]
+        );
         apply(&mut catalogue, CommandBody::RaiseLevel(RaiseLevel { level: LEVEL_OF_RESIZING }));
         assert_eq!(told(&catalogue), ["dlog topic alter a --replicas 3 --wait"]);
         apply(&mut catalogue, change_replicas("a", 3));

@@ -20,7 +20,8 @@ pub(super) struct Destinations<'a> {
 
 impl<'a> Destinations<'a> {
     pub(super) fn new(catalogue: &'a Catalogue, alive: &BTreeSet<NodeId>) -> Destinations<'a> {
-        let takers = catalogue.nodes().filter(|info| info.takes_replicas() && alive.contains(&info.node));
+        let takers =
+            catalogue.nodes().filter(|info| info.takes_replicas() && alive.contains(&info.node));
         let nodes = takers.map(|info| info.node).collect();
         Destinations { catalogue, nodes, racks: catalogue.racks(), copysets: RefCell::default() }
     }
@@ -32,14 +33,28 @@ impl<'a> Destinations<'a> {
     /// The best node for a new replica of a partition, which replaces `leaver` if that is given.
     /// The criteria are, in this order: a rack without another replica, few replicas on the node,
     /// and a set of nodes that is a copyset.
-    pub(super) fn best(&self, partition: &PartitionInfo, leaver: Option<ReplicaId>, load: &Load) -> Option<NodeId> {
-        let stay: Vec<NodeId> =
-            partition.intended.iter().filter(|other| Some(**other) != leaver).map(|other| other.node()).collect();
+    pub(super) fn best(
+        &self,
+        partition: &PartitionInfo,
+        leaver: Option<ReplicaId>,
+        load: &Load,
+    ) -> Option<NodeId> {
+        let stay: Vec<NodeId> = partition
+            .intended
+            .iter()
+            .filter(|other| Some(**other) != leaver)
+            .map(|other| other.node())
+            .collect();
         let free = self.nodes.iter().copied().filter(|node| partition.replica_on(*node).is_none());
         self.best_beside(&stay, free, load)
     }
 
-    fn best_beside(&self, stay: &[NodeId], free: impl Iterator<Item = NodeId>, load: &Load) -> Option<NodeId> {
+    fn best_beside(
+        &self,
+        stay: &[NodeId],
+        free: impl Iterator<Item = NodeId>,
+        load: &Load,
+    ) -> Option<NodeId> {
         free.min_by_key(|node| {
             let set: Vec<NodeId> = stay.iter().copied().chain([*node]).collect();
             (self.racks.shared(&set), load.replicas(*node), !self.is_copyset(set), *node)
@@ -48,7 +63,12 @@ impl<'a> Destinations<'a> {
 
     /// The nodes of a partition and further ones, `count` in all; `None` if there are too few. It
     /// is a copyset if one has the partition's nodes, unless other nodes share fewer racks.
-    pub(super) fn extended(&self, partition: &PartitionInfo, count: usize, load: &Load) -> Option<Vec<NodeId>> {
+    pub(super) fn extended(
+        &self,
+        partition: &PartitionInfo,
+        count: usize,
+        load: &Load,
+    ) -> Option<Vec<NodeId>> {
         let stay: Vec<NodeId> = partition.intended.iter().map(|replica| replica.node()).collect();
         let mut picked = stay.clone();
         while picked.len() < count {

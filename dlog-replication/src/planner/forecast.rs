@@ -64,7 +64,8 @@ fn play_all(catalogue: &mut Catalogue, seen: &Seen) -> Vec<Move> {
     for place in under_way.map(|partition| (partition.topic, partition.index)).collect::<Vec<_>>() {
         arrive(catalogue, &mut seen, place);
     }
-    let newest_intent = |catalogue: &Catalogue| catalogue.partitions().map(|partition| partition.intent).max();
+    let newest_intent =
+        |catalogue: &Catalogue| catalogue.partitions().map(|partition| partition.intent).max();
     loop {
         let before = newest_intent(catalogue);
         let mut planner = Planner::new(catalogue, &seen, usize::MAX);
@@ -99,11 +100,21 @@ fn play(catalogue: &mut Catalogue, seen: &mut Seen, step: Rearrange) -> Option<M
     let after = arrive(catalogue, seen, place)?;
     let from = before.intended.iter().find(|replica| !after.intended.contains(replica))?.node();
     let to = after.intended.iter().find(|replica| !before.intended.contains(replica))?.node();
-    Some(Move { topic: place.0, partition: place.1, from, to: Some(to), bytes: bytes_of(seen, after.log) })
+    Some(Move {
+        topic: place.0,
+        partition: place.1,
+        from,
+        to: Some(to),
+        bytes: bytes_of(seen, after.log),
+    })
 }
 
 /// Completes the move of a partition: its log gets the intended members, all in sync.
-fn arrive(catalogue: &mut Catalogue, seen: &mut Seen, place: (TopicId, PartitionIndex)) -> Option<PartitionInfo> {
+fn arrive(
+    catalogue: &mut Catalogue,
+    seen: &mut Seen,
+    place: (TopicId, PartitionIndex),
+) -> Option<PartitionInfo> {
     let after = catalogue.partition(place.0, place.1)?.clone();
     let voters = after.intended.iter().map(|replica| replica.0).collect();
     let membership = after.confirmed_membership.0 + 1;

@@ -38,7 +38,8 @@ impl Planner<'_> {
         for partition in self.catalogue.partitions() {
             let wanted = self.wanted(partition);
             let is_idle = partition.is_confirmed() && !self.touched.contains(&partition.log);
-            let is_small = partition.intended.len() < wanted && self.seen.led.contains_key(&partition.log);
+            let is_small =
+                partition.intended.len() < wanted && self.seen.led.contains_key(&partition.log);
             if is_idle
                 && is_small
                 && !self.must_wait(partition)
@@ -51,25 +52,37 @@ impl Planner<'_> {
 
     fn wanted(&self, partition: &PartitionInfo) -> usize {
         let topic = self.catalogue.topic(partition.topic);
-        topic.map_or(partition.intended.len(), |topic| self.catalogue.replicas_wanted(topic) as usize)
+        topic.map_or(partition.intended.len(), |topic| {
+            self.catalogue.replicas_wanted(topic) as usize
+        })
     }
 
     /// Whether a partition was to lose replicas, but too few of the remaining ones still answer.
     /// Its leader doesn't enter such a membership, so others must be chosen.
     fn is_stranded(&self, partition: &PartitionInfo) -> bool {
-        let alive = partition.intended.iter().filter(|replica| self.seen.alive.contains(&replica.node()));
-        partition.intended.len() < partition.confirmed.len() && alive.count() < majority(partition.intended.len())
+        let alive =
+            partition.intended.iter().filter(|replica| self.seen.alive.contains(&replica.node()));
+        partition.intended.len() < partition.confirmed.len()
+            && alive.count() < majority(partition.intended.len())
     }
 
     /// The best `wanted` of these replicas. Those that may lack records go first, then those on
     /// nodes that leave or are drained. The preferred leader goes last. Among the others, racks
     /// and then the nodes' load decide.
-    fn keep(&self, partition: &PartitionInfo, led: &Led, candidates: &[ReplicaId], wanted: usize) -> Vec<ReplicaId> {
+    fn keep(
+        &self,
+        partition: &PartitionInfo,
+        led: &Led,
+        candidates: &[ReplicaId],
+        wanted: usize,
+    ) -> Vec<ReplicaId> {
         let mut kept = candidates.to_vec();
         while kept.len() > wanted {
             let worth = |replica: &ReplicaId| {
                 let node = replica.node();
-                let others = Vec::from_iter(kept.iter().map(|other| other.node()).filter(|other| *other != node));
+                let others = Vec::from_iter(
+                    kept.iter().map(|other| other.node()).filter(|other| *other != node),
+                );
                 (
                     (self.seen.alive.contains(&node), led.in_sync.contains(replica)),
                     (self.catalogue.takes_replicas(node), self.catalogue.may_lead(node)),
@@ -93,7 +106,9 @@ impl Planner<'_> {
         before.iter().for_each(|node| self.load.give_up(*node));
         nodes.iter().for_each(|node| self.load.take(*node));
         let preferred = partition.preferred.node();
-        let rank = |node: &NodeId| (*node != preferred, !self.catalogue.may_lead(*node), self.load.leaderships(*node));
+        let rank = |node: &NodeId| {
+            (*node != preferred, !self.catalogue.may_lead(*node), self.load.leaderships(*node))
+        };
         let leader = nodes.iter().copied().min_by_key(rank).unwrap_or(preferred);
         self.under_way += usize::from(partition.is_confirmed());
         self.arrange(partition, nodes, leader);

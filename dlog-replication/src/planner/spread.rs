@@ -45,15 +45,22 @@ impl Planner<'_> {
     /// since they are small, and all groups and transactions need them.
     fn spread_over_racks(&mut self) {
         let best = BestSpread::of(self.catalogue);
-        let mut crowded = Vec::from_iter(self.catalogue.partitions().filter(|it| best.improves_on(&it.nodes())));
+        let mut crowded =
+            Vec::from_iter(self.catalogue.partitions().filter(|it| best.improves_on(&it.nodes())));
         crowded.retain(|partition| self.is_free(partition));
-        crowded.sort_by_key(|partition| (!partition.log.has_state(), self.seen.led[&partition.log].bytes));
+        crowded.sort_by_key(|partition| {
+            (!partition.log.has_state(), self.seen.led[&partition.log].bytes)
+        });
         for partition in crowded.into_iter().take(self.at_once.saturating_sub(self.under_way)) {
             let nodes = partition.nodes();
             let racks = &self.destinations.racks;
             let leaver = partition.intended.iter().copied().max_by_key(|replica| {
                 let node = replica.node();
-                (racks.beside(node, &nodes), self.load.replicas(node), Reverse(*replica == partition.preferred))
+                (
+                    racks.beside(node, &nodes),
+                    self.load.replicas(node),
+                    Reverse(*replica == partition.preferred),
+                )
             });
             let leaver = leaver.expect("a partition has a replica");
             // All nodes answer, so the best of them is in a rack with fewer replicas.
@@ -73,8 +80,9 @@ impl Planner<'_> {
 
     /// Whether a partition may be moved only to balance the load.
     fn is_free(&self, partition: &PartitionInfo) -> bool {
-        let in_sync =
-            |replica: &ReplicaId| self.seen.led.get(&partition.log).is_some_and(|led| led.in_sync.contains(replica));
+        let in_sync = |replica: &ReplicaId| {
+            self.seen.led.get(&partition.log).is_some_and(|led| led.in_sync.contains(replica))
+        };
         let is_idle = partition.is_confirmed() && !self.touched.contains(&partition.log);
         !partition.chosen && is_idle && partition.intended.iter().all(in_sync)
     }
@@ -85,11 +93,13 @@ impl Planner<'_> {
         let loads = self.loads(|node| self.load.replicas(node));
         let slack = slack(&loads);
         for (most, from) in loads.iter().rev() {
-            let few: Vec<&(u64, NodeId)> = loads.iter().take_while(|(least, _)| least + slack < *most).collect();
+            let few: Vec<&(u64, NodeId)> =
+                loads.iter().take_while(|(least, _)| least + slack < *most).collect();
             if few.is_empty() {
                 return false;
             }
-            let free = self.catalogue.replicas_on(*from).filter(|(_, partition)| self.is_free(partition));
+            let free =
+                self.catalogue.replicas_on(*from).filter(|(_, partition)| self.is_free(partition));
             let best = free.flat_map(|(leaver, partition)| {
                 let bytes = self.seen.led.get(&partition.log).map_or(0, |led| led.bytes);
                 let to_any = few.iter().filter_map(|(least, to)| {
@@ -113,7 +123,8 @@ impl Planner<'_> {
             return None;
         }
         let before: Vec<NodeId> = partition.intended.iter().map(|replica| replica.node()).collect();
-        let after: Vec<NodeId> = before.iter().map(|node| if *node == leaver.node() { to } else { *node }).collect();
+        let after: Vec<NodeId> =
+            before.iter().map(|node| if *node == leaver.node() { to } else { *node }).collect();
         (self.destinations.racks.shared(&after) <= self.destinations.racks.shared(&before))
             .then(|| self.destinations.is_copyset(after))
     }
@@ -123,11 +134,17 @@ impl Planner<'_> {
         let loads = self.loads(|node| self.load.leaderships(node));
         let slack = slack(&loads);
         for (most, from) in loads.iter().rev() {
-            let few = || loads.iter().take_while(|(least, _)| least + slack < *most).map(|(_, node)| *node);
-            let mut led =
-                self.catalogue.replicas_on(*from).filter(|(replica, partition)| partition.preferred == *replica);
+            let few = || {
+                loads.iter().take_while(|(least, _)| least + slack < *most).map(|(_, node)| *node)
+            };
+            let mut led = self
+                .catalogue
+                .replicas_on(*from)
+                .filter(|(replica, partition)| partition.preferred == *replica);
             let found = led.find_map(|(_, partition)| {
-                let to = few().find(|node| partition.replica_on(*node).is_some() && self.catalogue.may_lead(*node))?;
+                let to = few().find(|node| {
+                    partition.replica_on(*node).is_some() && self.catalogue.may_lead(*node)
+                })?;
                 self.is_free(partition).then_some((partition, to))
             });
             if let Some((partition, to)) = found {

@@ -45,7 +45,8 @@ fn seen(catalogue: &Catalogue, down: &[u32]) -> Seen {
         let in_sync: BTreeSet<ReplicaId> =
             partition.confirmed.iter().copied().filter(|replica| is_up(replica.node())).collect();
         let quorum = crate::quorum::majority(partition.confirmed.len());
-        (in_sync.len() >= quorum).then_some((partition.log, Led { in_sync, bytes: partition.log.0 }))
+        (in_sync.len() >= quorum)
+            .then_some((partition.log, Led { in_sync, bytes: partition.log.0 }))
     });
     Seen {
         alive: catalogue.nodes().map(|info| info.node).filter(|node| is_up(*node)).collect(),
@@ -56,21 +57,27 @@ fn seen(catalogue: &Catalogue, down: &[u32]) -> Seen {
 }
 
 fn confirm_all(catalogue: &mut Catalogue, arrives: impl Fn(NodeId) -> bool) {
-    let open: Vec<PartitionInfo> = catalogue.partitions().filter(|info| !info.is_confirmed()).cloned().collect();
-    for info in open
-        .iter()
-        .filter(|info| info.intended.iter().all(|replica| info.confirmed.contains(replica) || arrives(replica.node())))
-    {
+    let open: Vec<PartitionInfo> =
+        catalogue.partitions().filter(|info| !info.is_confirmed()).cloned().collect();
+    for info in open.iter().filter(|info| {
+        info.intended
+            .iter()
+            .all(|replica| info.confirmed.contains(replica) || arrives(replica.node()))
+    }) {
         let voters = info.intended.iter().map(|replica| replica.0).collect();
         let membership = info.confirmed_membership.0 + 1;
-        let confirm = ConfirmReplicas { log: info.log.0, intent: info.intent.0, membership, voters };
+        let confirm =
+            ConfirmReplicas { log: info.log.0, intent: info.intent.0, membership, voters };
         apply(catalogue, CommandBody::ConfirmReplicas(confirm));
     }
     let voters = catalogue.metadata_voters().clone();
     if !voters.is_confirmed() {
         let (intent, membership) = (voters.intent.0, voters.confirmed_membership.0 + 1);
         let voters = voters.replicas().iter().map(|replica| replica.0).collect();
-        apply(catalogue, CommandBody::ConfirmReplicas(ConfirmReplicas { log: 0, intent, membership, voters }));
+        apply(
+            catalogue,
+            CommandBody::ConfirmReplicas(ConfirmReplicas { log: 0, intent, membership, voters }),
+        );
     }
 }
 
@@ -91,7 +98,9 @@ fn settle(catalogue: &mut Catalogue, down: &[u32]) -> usize {
             let outcome = apply(catalogue, step);
             assert!(!matches!(outcome, CommandOutcome::Rejected(_)), "{outcome:?}");
         }
-        assert!(catalogue.partitions().filter(|info| !info.is_confirmed()).count() <= MOVES_AT_ONCE);
+        assert!(
+            catalogue.partitions().filter(|info| !info.is_confirmed()).count() <= MOVES_AT_ONCE
+        );
         if let Some(voters) = crate::voters::improve(
             catalogue,
             &crate::voters::Observed { fit: seen.alive.clone(), lost: seen.away.clone() },
@@ -106,12 +115,16 @@ fn settle(catalogue: &mut Catalogue, down: &[u32]) -> usize {
 /// replicas are on nodes that answer and take them.
 fn check(catalogue: &Catalogue, seen: &Seen, step: &CommandBody) {
     let CommandBody::Rearrange(step) = step else { return };
-    let info =
-        catalogue.partition(dlog_core::TopicId(step.topic), dlog_core::PartitionIndex(step.partition)).expect("known");
+    let info = catalogue
+        .partition(dlog_core::TopicId(step.topic), dlog_core::PartitionIndex(step.partition))
+        .expect("known");
     let before: BTreeSet<NodeId> = info.intended.iter().map(|replica| replica.node()).collect();
     let after: BTreeSet<NodeId> = step.nodes.iter().copied().map(NodeId).collect();
     let comes: Vec<&NodeId> = after.difference(&before).collect();
-    assert!(comes.iter().all(|node| seen.alive.contains(node) && catalogue.takes_replicas(**node)), "{after:?}");
+    assert!(
+        comes.iter().all(|node| seen.alive.contains(node) && catalogue.takes_replicas(**node)),
+        "{after:?}"
+    );
     if before.len() != after.len() {
         let wanted = catalogue.replicas_wanted(catalogue.topic(info.topic).expect("known"));
         assert!(after.len() == wanted as usize || info.log.has_state(), "{before:?} to {after:?}");
@@ -119,12 +132,19 @@ fn check(catalogue: &Catalogue, seen: &Seen, step: &CommandBody) {
         return;
     }
     assert!(comes.len() <= 1, "{before:?} to {after:?}");
-    let leaves = before.difference(&after).find(|node| catalogue.takes_replicas(**node) && !seen.away.contains(node));
+    let leaves = before
+        .difference(&after)
+        .find(|node| catalogue.takes_replicas(**node) && !seen.away.contains(node));
     if leaves.is_some() {
-        assert!(info.intended.iter().all(|replica| seen.led[&info.log].in_sync.contains(replica)), "it wasn't needed");
+        assert!(
+            info.intended.iter().all(|replica| seen.led[&info.log].in_sync.contains(replica)),
+            "it wasn't needed"
+        );
     }
     if leaves.is_some_and(|node| info.confirmed.iter().any(|replica| replica.node() == *node)) {
-        let survived = |set: &BTreeSet<NodeId>| racks::survived(catalogue, &Vec::from_iter(set.iter().copied()));
+        let survived = |set: &BTreeSet<NodeId>| {
+            racks::survived(catalogue, &Vec::from_iter(set.iter().copied()))
+        };
         assert!(survived(&after) >= survived(&before), "{before:?} to {after:?}");
     }
 }
@@ -141,7 +161,10 @@ fn a_node_that_is_decommissioned_is_let_go_when_it_is_empty() {
     assert!(set(&mut catalogue, 1, NodeState::Decommissioning));
     let held = catalogue.replicas_on(NodeId(1)).count();
     let planned = forecast(catalogue.clone(), &seen(&catalogue, &[]));
-    assert!(is_complete(&planned) && planned.moves.len() == held && planned.bytes() > 0, "{planned:?}");
+    assert!(
+        is_complete(&planned) && planned.moves.len() == held && planned.bytes() > 0,
+        "{planned:?}"
+    );
     assert_eq!(settle(&mut catalogue, &[]), held + 1, "each replica moves once, and the node goes");
     assert!(catalogue.was_removed(NodeId(1)) && replicas(&catalogue) == [12, 12, 12]);
     assert!(!catalogue.metadata_voters().intended.contains(&NodeId(1)));
@@ -170,7 +193,10 @@ fn a_move_goes_elsewhere_when_its_newcomer_is_away() {
     let home: Vec<u32> = info.intended.iter().map(|replica| replica.node().0).collect();
     let others: Vec<u32> = (1..=5).filter(|node| !home.contains(node)).collect();
     let nodes = vec![home[0], home[1], others[0]];
-    apply(&mut catalogue, CommandBody::SetReplicas(SetReplicas { topic: 1, partition: 0, nodes, intent: 0 }));
+    apply(
+        &mut catalogue,
+        CommandBody::SetReplicas(SetReplicas { topic: 1, partition: 0, nodes, intent: 0 }),
+    );
     assert_eq!(next_steps(&catalogue, &seen(&catalogue, &[])), [], "it is on its way");
     let steps = next_steps(&catalogue, &seen(&catalogue, &[others[0]]));
     let [CommandBody::Rearrange(step)] = &steps[..] else { panic!("{steps:?}") };
@@ -189,10 +215,16 @@ fn a_new_node_gets_its_share_and_what_an_operator_placed_stays() {
     apply(&mut catalogue, CommandBody::PreferLeader(prefer));
     settle(&mut catalogue, &[]);
     let counts = replicas(&catalogue);
-    assert!(counts.iter().max().expect("four") - counts.iter().min().expect("four") <= 2, "{counts:?}");
+    assert!(
+        counts.iter().max().expect("four") - counts.iter().min().expect("four") <= 2,
+        "{counts:?}"
+    );
     let load = Load::of(&catalogue);
     let leads: Vec<u64> = (1..=4).map(|node| load.leaderships(NodeId(node))).collect();
-    assert!(leads.iter().max().expect("four") - leads.iter().min().expect("four") <= 2, "{leads:?}");
+    assert!(
+        leads.iter().max().expect("four") - leads.iter().min().expect("four") <= 2,
+        "{leads:?}"
+    );
     assert_eq!(catalogue.partition_of_log(placed.log).expect("there").intended, placed.intended);
 }
 
@@ -246,14 +278,21 @@ fn coordinators_have_replicas_as_nodes_come_and_go() {
         steps.into_iter().for_each(|step| drop(apply(&mut catalogue, step)));
         confirm_all(&mut catalogue, |_| true);
     }
-    let replicas = |has_state| catalogue.partitions().filter(move |info| info.log.has_state() == has_state);
+    let replicas =
+        |has_state| catalogue.partitions().filter(move |info| info.log.has_state() == has_state);
     assert!(replicas(true).all(|info| info.intended.len() == 3 && info.is_confirmed()));
-    assert!(replicas(false).all(|info| info.intended.len() == 1), "a topic has what its maker asked for");
+    assert!(
+        replicas(false).all(|info| info.intended.len() == 1),
+        "a topic has what its maker asked for"
+    );
     for (node, left) in [(4, 3), (2, 2), (3, 1)] {
         assert!(set(&mut catalogue, node, NodeState::Decommissioning));
         assert!(is_complete(&forecast(catalogue.clone(), &seen(&catalogue, &[]))));
         settle(&mut catalogue, &[]);
         let logs: Vec<_> = catalogue.partitions().filter(|info| info.log.has_state()).collect();
-        assert!(catalogue.was_removed(NodeId(node)) && logs.iter().all(|info| info.intended.len() == left));
+        assert!(
+            catalogue.was_removed(NodeId(node))
+                && logs.iter().all(|info| info.intended.len() == left)
+        );
     }
 }

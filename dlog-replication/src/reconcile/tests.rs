@@ -18,7 +18,10 @@ fn started(actions: &[LocalAction]) -> Vec<LocalReplica> {
         match action {
             LocalAction::Start(start) => local.push(LocalReplica::started(start)),
             LocalAction::Intend { replica, intent } => {
-                let told = local.iter_mut().find(|local| local.replica == *replica).expect("it was started before");
+                let told = local
+                    .iter_mut()
+                    .find(|local| local.replica == *replica)
+                    .expect("it was started before");
                 told.told = Some((intent.version, intent.confirmed));
             }
             other => panic!("{other:?} starts nothing"),
@@ -64,7 +67,11 @@ fn replicas_of_deleted_topics_go() {
     create_topic(&mut catalogue, "a", 1, 1);
     let local = started(&plan(&catalogue, NODE, &[], &none()));
     apply(&mut catalogue, CommandBody::DeleteTopic(delete("a")));
-    let deleted = LocalAction::Delete { replica: local[0].replica, log: local[0].log, ended: catalogue.applied() };
+    let deleted = LocalAction::Delete {
+        replica: local[0].replica,
+        log: local[0].log,
+        ended: catalogue.applied(),
+    };
     assert_eq!(plan(&catalogue, NODE, &local, &none()), [deleted]);
     // Intended above the deletion: this catalogue can't speak of it.
     let later = LocalReplica { intent: catalogue.applied(), ..local[0].clone() };
@@ -76,7 +83,11 @@ fn what_the_catalogue_does_not_know_is_left_alone() {
     let mut catalogue = cluster(&[""]);
     create_topic(&mut catalogue, "a", 1, 1);
     let local = started(&plan(&catalogue, NODE, &[], &none()));
-    assert_eq!(plan(&Catalogue::new(), NODE, &local, &none()), [], "an empty catalogue deletes nothing");
+    assert_eq!(
+        plan(&Catalogue::new(), NODE, &local, &none()),
+        [],
+        "an empty catalogue deletes nothing"
+    );
     let group_zero = LocalReplica {
         replica: ReplicaId::new(NODE, 1),
         log: LogId::GROUP_ZERO,
@@ -84,7 +95,11 @@ fn what_the_catalogue_does_not_know_is_left_alone() {
         settings: None,
         told: None,
     };
-    assert_eq!(plan(&catalogue, NODE, &[local[0].clone(), group_zero], &none()), [], "no cluster was founded");
+    assert_eq!(
+        plan(&catalogue, NODE, &[local[0].clone(), group_zero], &none()),
+        [],
+        "no cluster was founded"
+    );
 }
 
 #[test]
@@ -93,17 +108,30 @@ fn new_settings_reach_running_replicas() {
     create_topic(&mut catalogue, "a", 1, 1);
     let mut local = started(&plan(&catalogue, NODE, &[], &none()));
     let settings = TopicSettings::parse(["segment.bytes=1MiB"]).expect("valid");
-    let alter = AlterTopic { name: "a".to_owned(), settings: Some(settings.clone()), ..AlterTopic::default() };
+    let alter = AlterTopic {
+        name: "a".to_owned(),
+        settings: Some(settings.clone()),
+        ..AlterTopic::default()
+    };
     apply(&mut catalogue, CommandBody::AlterTopic(alter));
     let configure = LocalAction::Configure { replica: local[0].replica, settings };
     assert_eq!(plan(&catalogue, NODE, &local, &none()), std::slice::from_ref(&configure));
     local[0].settings = None;
-    assert_eq!(plan(&catalogue, NODE, &local, &none()), [configure], "after a restart they are told again");
+    assert_eq!(
+        plan(&catalogue, NODE, &local, &none()),
+        [configure],
+        "after a restart they are told again"
+    );
 }
 
 fn set(partition: &PartitionInfo, nodes: &[u32]) -> CommandBody {
     let (topic, index) = (partition.topic.0, partition.index.0);
-    CommandBody::SetReplicas(SetReplicas { topic, partition: index, nodes: nodes.to_vec(), intent: 0 })
+    CommandBody::SetReplicas(SetReplicas {
+        topic,
+        partition: index,
+        nodes: nodes.to_vec(),
+        intent: 0,
+    })
 }
 
 fn confirm(partition: &PartitionInfo, membership: u64) -> CommandBody {
@@ -119,23 +147,38 @@ fn a_replica_goes_only_when_a_set_without_it_is_confirmed() {
     let partition = |catalogue: &Catalogue| catalogue.partitions().next().expect("one").clone();
     let made = partition(&catalogue);
     let (stays, leaves) = (made.intended[0].node(), made.intended[1].node());
-    let comes = [1, 2, 3].map(NodeId).into_iter().find(|node| made.holder_on(*node).is_none()).expect("one of three");
+    let comes = [1, 2, 3]
+        .map(NodeId)
+        .into_iter()
+        .find(|node| made.holder_on(*node).is_none())
+        .expect("one of three");
     let there = started(&plan(&catalogue, leaves, &[], &none()));
     apply(&mut catalogue, set(&made, &[stays.0, comes.0]));
     let moved = partition(&catalogue);
     assert_eq!(
         plan(&catalogue, leaves, &there, &none()),
-        [LocalAction::Intend { replica: there[0].replica, intent: Intent::of(&catalogue, made.log).expect("known") }]
+        [LocalAction::Intend {
+            replica: there[0].replica,
+            intent: Intent::of(&catalogue, made.log).expect("known")
+        }]
     );
     let new = started(&plan(&catalogue, comes, &[], &none()));
     assert_eq!((new.len(), new[0].replica), (1, moved.intended[1]));
     let start = plan(&catalogue, comes, &[], &none()).remove(0);
     assert!(matches!(start, LocalAction::Start(start) if start.voters == made.creation));
     apply(&mut catalogue, confirm(&moved, 5));
-    let delete = LocalAction::Delete { replica: there[0].replica, log: made.log, ended: catalogue.applied() };
+    let delete = LocalAction::Delete {
+        replica: there[0].replica,
+        log: made.log,
+        ended: catalogue.applied(),
+    };
     assert_eq!(plan(&catalogue, leaves, &there, &none()), [delete]);
     let later = LocalReplica { intent: catalogue.applied(), ..there[0].clone() };
-    assert_eq!(plan(&catalogue, leaves, &[later], &none()), [], "intended above what this catalogue knows");
+    assert_eq!(
+        plan(&catalogue, leaves, &[later], &none()),
+        [],
+        "intended above what this catalogue knows"
+    );
 }
 
 /// A node was down when a topic was made, and comes back when its replica is no longer intended:
@@ -146,7 +189,8 @@ fn a_replica_that_is_not_confirmed_away_is_started_too() {
     let mut catalogue = cluster(&["", ""]);
     create_topic(&mut catalogue, "a", 1, 1);
     let made = catalogue.partitions().next().expect("one").clone();
-    let (home, other) = (made.intended[0], if made.intended[0].node() == NODE { NodeId(2) } else { NODE });
+    let (home, other) =
+        (made.intended[0], if made.intended[0].node() == NODE { NodeId(2) } else { NODE });
     apply(&mut catalogue, set(&made, &[other.0]));
     let here = started(&plan(&catalogue, home.node(), &[], &none()));
     assert_eq!(here.iter().map(|local| local.replica).collect::<Vec<_>>(), [home]);
@@ -182,9 +226,9 @@ fn take(catalogue: &mut Catalogue, step: &Step, number: u64) {
         (!partitions.is_empty()).then(|| partitions[at % partitions.len()].clone())
     };
     let body = match step {
-        Step::Create(topic, partitions) => {
-            Some(CommandBody::CreateTopic(crate::support_tests::create(&format!("t{topic}"), *partitions, 2)))
-        }
+        Step::Create(topic, partitions) => Some(CommandBody::CreateTopic(
+            crate::support_tests::create(&format!("t{topic}"), *partitions, 2),
+        )),
         Step::Delete(topic) => Some(CommandBody::DeleteTopic(delete(&format!("t{topic}")))),
         Step::Move(at, without) => pick(at).map(|partition| {
             let nodes: Vec<u32> = (1..=3).filter(|node| node != without).collect();
@@ -243,13 +287,20 @@ fn follow(
         match action {
             LocalAction::Start(_) => {
                 let replica = started(&[action]).remove(0);
-                assert!(!tombstones.contains(&replica.replica), "a replica id is started empty once");
-                assert!(standing.values().all(|other| other.log != replica.log), "one replica of a log on a node");
+                assert!(
+                    !tombstones.contains(&replica.replica),
+                    "a replica id is started empty once"
+                );
+                assert!(
+                    standing.values().all(|other| other.log != replica.log),
+                    "one replica of a log on a node"
+                );
                 standing.insert(replica.replica, replica);
             }
             LocalAction::Configure { .. } => panic!("nothing was altered"),
             LocalAction::Intend { replica, intent } => {
-                standing.get_mut(&replica).expect("it stands").told = Some((intent.version, intent.confirmed));
+                standing.get_mut(&replica).expect("it stands").told =
+                    Some((intent.version, intent.confirmed));
             }
             LocalAction::Delete { replica, .. } => {
                 standing.remove(&replica);

@@ -15,7 +15,9 @@ pub const COMPRESSION: &str = "compression.type";
 impl TopicSettings {
     /// The size of the largest accepted batch in bytes, as it is sent.
     pub fn max_batch_bytes(&self) -> u64 {
-        self.limit(MAX_BATCH_BYTES).unwrap_or(u64::MAX).min(self.size_class().batch_bytes_max() as u64)
+        self.limit(MAX_BATCH_BYTES)
+            .unwrap_or(u64::MAX)
+            .min(self.size_class().batch_bytes_max() as u64)
     }
 
     pub fn size_class(&self) -> SizeClass {
@@ -29,12 +31,18 @@ impl TopicSettings {
 
     /// How the leader compresses uncompressed batches.
     pub fn compression(&self) -> Codec {
-        if self.is_activated(COMPRESSION) { self.given_codec().unwrap_or(Codec::None) } else { Codec::None }
+        if self.is_activated(COMPRESSION) {
+            self.given_codec().unwrap_or(Codec::None)
+        } else {
+            Codec::None
+        }
     }
 
     /// The inactive settings, with their values.
     pub fn inactive(&self) -> impl Iterator<Item = (&'static str, String)> {
-        self.needing_activation().filter(|name| !self.is_activated(name)).map(|name| (name, self.value_of(name)))
+        self.needing_activation()
+            .filter(|name| !self.is_activated(name))
+            .map(|name| (name, self.value_of(name)))
     }
 
     /// These settings after a cluster of this level has set `changed`. The catalogue calls it, since the
@@ -42,7 +50,8 @@ impl TopicSettings {
     #[must_use]
     pub fn activated(mut self, changed: &TopicSettings, level: u32) -> TopicSettings {
         let is_active = |name: &&str| {
-            level >= LEVEL_OF_BATCH_SETTINGS && (self.is_activated(name) || changed.text(name) == self.text(name))
+            level >= LEVEL_OF_BATCH_SETTINGS
+                && (self.is_activated(name) || changed.text(name) == self.text(name))
         };
         self.activated = self.needing_activation().filter(is_active).map(str::to_owned).collect();
         self
@@ -53,7 +62,9 @@ impl TopicSettings {
         let is_inactive = self.inactive().any(|(name, _)| name == setting.name);
         let until = "until it is set again after the upgrade to 0.6";
         match setting.name {
-            MAX_BATCH_BYTES if is_inactive => Some(format!("acts as {STANDARD_BATCH_BYTES_MAX} {until}")),
+            MAX_BATCH_BYTES if is_inactive => {
+                Some(format!("acts as {STANDARD_BATCH_BYTES_MAX} {until}"))
+            }
             COMPRESSION if is_inactive => Some(format!("no effect: it is inactive {until}")),
             COMPRESSION if value == "uncompressed" => Some("acts as producer".to_owned()),
             _ => None,
@@ -65,11 +76,17 @@ impl TopicSettings {
     }
 
     fn needing_activation(&self) -> impl Iterator<Item = &'static str> + use<> {
-        self.given_codec().map(|_| COMPRESSION).into_iter().chain(self.large_batch_bytes().map(|_| MAX_BATCH_BYTES))
+        self.given_codec()
+            .map(|_| COMPRESSION)
+            .into_iter()
+            .chain(self.large_batch_bytes().map(|_| MAX_BATCH_BYTES))
     }
 
     fn large_batch_bytes(&self) -> Option<u64> {
-        self.text(MAX_BATCH_BYTES)?.parse().ok().filter(|bytes| *bytes > STANDARD_BATCH_BYTES_MAX as u64)
+        self.text(MAX_BATCH_BYTES)?
+            .parse()
+            .ok()
+            .filter(|bytes| *bytes > STANDARD_BATCH_BYTES_MAX as u64)
     }
 
     fn given_codec(&self) -> Option<Codec> {
@@ -84,7 +101,8 @@ mod tests {
     use crate::settings::SettingChanges;
 
     fn alter(settings: &TopicSettings, level: u32, key: &str, value: &str) -> TopicSettings {
-        let changes = SettingChanges::requested(&[(key.into(), value.into())].into(), 1, level).expect("valid");
+        let changes = SettingChanges::requested(&[(key.into(), value.into())].into(), 1, level)
+            .expect("valid");
         settings.altered(&changes).expect("valid").activated(&changes.settings, level)
     }
 
@@ -102,9 +120,16 @@ mod tests {
             (7, MAX_BATCH_BYTES, "2MiB", 2, Codec::None, 0),
         ] {
             settings = alter(&settings, level, key, value);
-            let found = (settings.max_batch_bytes() >> 20, settings.compression(), settings.inactive().count());
+            let found = (
+                settings.max_batch_bytes() >> 20,
+                settings.compression(),
+                settings.inactive().count(),
+            );
             assert_eq!(found, (mib, codec, inactive), "{key}={value} at level {level}");
-            assert_eq!((settings.validate(), settings.size_class() == SizeClass::Large), (Ok(()), mib > 8));
+            assert_eq!(
+                (settings.validate(), settings.size_class() == SizeClass::Large),
+                (Ok(()), mib > 8)
+            );
         }
     }
 }

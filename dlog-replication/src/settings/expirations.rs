@@ -33,30 +33,46 @@ impl Expirations {
 
     /// How long a partition remembers a producer after its last batch.
     pub fn of_producers(self) -> Duration {
-        Duration::from_millis(PRODUCERS_MS_MIN.max(self.producers_ms.unwrap_or(PRODUCERS_MS_DEFAULT).into()))
+        Duration::from_millis(
+            PRODUCERS_MS_MIN.max(self.producers_ms.unwrap_or(PRODUCERS_MS_DEFAULT).into()),
+        )
     }
 
     /// Those that are set, by name.
     pub fn listed(self) -> impl Iterator<Item = (&'static str, u32)> {
-        let all = [(OFFSETS_RETENTION, self.offsets_minutes), (PRODUCER_EXPIRATION, self.producers_ms)];
+        let all =
+            [(OFFSETS_RETENTION, self.offsets_minutes), (PRODUCER_EXPIRATION, self.producers_ms)];
         all.into_iter().filter_map(|(name, value)| Some((name, value?)))
     }
 
     /// Takes its keys out of a request. `None` if it has none.
-    pub(crate) fn requested(config: &mut BTreeMap<String, String>) -> Result<Option<Expirations>, SettingError> {
+    pub(crate) fn requested(
+        config: &mut BTreeMap<String, String>,
+    ) -> Result<Option<Expirations>, SettingError> {
         let mut take = |key: &str, unit_ms, least, allowed: &str| {
             let Some(value) = config.remove(key) else { return Ok(None) };
             let count = parse(&value, unit_ms, least);
-            count.map(Some).ok_or_else(|| SettingError::Value { key: key.into(), value, allowed: allowed.into() })
+            count.map(Some).ok_or_else(|| SettingError::Value {
+                key: key.into(),
+                value,
+                allowed: allowed.into(),
+            })
         };
-        let offsets_minutes = take(OFFSETS_RETENTION, MINUTE_MS, 1, "1 to 2147483647 minutes, or a time such as 90d")?;
-        let producers_ms = take(PRODUCER_EXPIRATION, 1, PRODUCERS_MS_MIN, "a time from 15m to 24d")?;
+        let offsets_minutes = take(
+            OFFSETS_RETENTION,
+            MINUTE_MS,
+            1,
+            "1 to 2147483647 minutes, or a time such as 90d",
+        )?;
+        let producers_ms =
+            take(PRODUCER_EXPIRATION, 1, PRODUCERS_MS_MIN, "a time from 15m to 24d")?;
         Ok(Expirations { offsets_minutes, producers_ms }.if_any())
     }
 
     /// `None` if none is set afterwards.
     pub(crate) fn changed(self, change: Expirations) -> Option<Expirations> {
-        let offsets_minutes = change.offsets_minutes.or(self.offsets_minutes).filter(|minutes| *minutes > 0);
+        let offsets_minutes =
+            change.offsets_minutes.or(self.offsets_minutes).filter(|minutes| *minutes > 0);
         let producers_ms = change.producers_ms.or(self.producers_ms).filter(|ms| *ms > 0);
         Expirations { offsets_minutes, producers_ms }.if_any()
     }

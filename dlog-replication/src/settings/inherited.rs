@@ -31,11 +31,17 @@ impl TopicSettings {
     /// Notes that these settings of a new topic were made from the `defaults` and its creator's `own`.
     pub(crate) fn note_defaults(&mut self, defaults: &TopicSettings, own: &TopicSettings) {
         // A default that contradicts the topic was left out, and a reset must not bring it back.
-        let kept = Vec::from_iter(defaults.all_own().filter(|(setting, _)| self.own(setting).is_some()));
-        let mut values = BTreeMap::from_iter(kept.iter().map(|(setting, value)| (setting.name, value.as_str())));
+        let kept =
+            Vec::from_iter(defaults.all_own().filter(|(setting, _)| self.own(setting).is_some()));
+        let mut values =
+            BTreeMap::from_iter(kept.iter().map(|(setting, value)| (setting.name, value.as_str())));
         let mut keys = own.inherited_keys();
         values.extend(inherited::values(own.text(VALUES).unwrap_or_default()));
-        keys.extend(kept.iter().filter(|(setting, _)| own.own(setting).is_none()).map(|(setting, _)| setting.name));
+        keys.extend(
+            kept.iter()
+                .filter(|(setting, _)| own.own(setting).is_none())
+                .map(|(setting, _)| setting.name),
+        );
         self.put_text(VALUES, &inherited::values_text(&values));
         self.put_text(KEYS, &inherited::keys_text(&keys));
     }
@@ -95,8 +101,10 @@ mod tests {
     fn a_value_is_inherited_until_it_is_chosen_and_again_after_inherit() {
         let parse = |pairs: &str| TopicSettings::parse(pairs.split(' ')).expect("valid");
         let mut settings = parse("retention.ms=5 segment.ms=9");
-        settings
-            .note_defaults(&parse("retention.ms=5 segment.ms=7 remote.storage.enable=true"), &parse("segment.ms=9"));
+        settings.note_defaults(
+            &parse("retention.ms=5 segment.ms=7 remote.storage.enable=true"),
+            &parse("segment.ms=9"),
+        );
         for (key, change, value, is_inherited) in [
             ("retention.ms", None, "5", true),
             ("segment.ms", None, "9", false),
@@ -107,8 +115,11 @@ mod tests {
             ("segment.ms", None, "7", true),
             ("remote.storage.enable", Some("inherit"), "false", false),
         ] {
-            let config = change.map(|value| (key.to_owned(), value.to_owned())).into_iter().collect();
-            settings = settings.altered(&settings.changes(&config, 1, crate::LEVEL).expect("valid")).expect("valid");
+            let config =
+                change.map(|value| (key.to_owned(), value.to_owned())).into_iter().collect();
+            settings = settings
+                .altered(&settings.changes(&config, 1, crate::LEVEL).expect("valid"))
+                .expect("valid");
             let setting = Setting::named(key).expect("known");
             assert_eq!(
                 (&*settings.value(setting), settings.is_inherited(setting)),

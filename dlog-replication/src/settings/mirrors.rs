@@ -31,8 +31,14 @@ impl TopicSettings {
 
     /// Gives a mirror that has just been promoted the protection of its source.
     pub(super) fn protect_if_promoted(&mut self, before: &TopicSettings) {
-        if before.mirrors().is_some() && self.promoted_from().is_some() && self.text(copy::PROTECTED) == Some("true") {
-            self.put(Setting::named(super::PROTECTED).expect("it is in the table"), Some("true".to_owned()));
+        if before.mirrors().is_some()
+            && self.promoted_from().is_some()
+            && self.text(copy::PROTECTED) == Some("true")
+        {
+            self.put(
+                Setting::named(super::PROTECTED).expect("it is in the table"),
+                Some("true".to_owned()),
+            );
         }
     }
 
@@ -49,7 +55,10 @@ impl TopicSettings {
         let reset = changes.defaults.iter().filter_map(|name| Setting::named(name).ok());
         match changes.settings.own_of_mirror() {
             Some(listed) if changes.settings.text(SOURCE).is_some() => {
-                for setting in changed.chain(reset).filter(|it| own.contains(it.name) && !listed.contains(it.name)) {
+                for setting in changed
+                    .chain(reset)
+                    .filter(|it| own.contains(it.name) && !listed.contains(it.name))
+                {
                     self.put(setting, before.own(setting));
                 }
                 own.extend(listed);
@@ -58,7 +67,8 @@ impl TopicSettings {
             None if changes.defaults.iter().any(|name| name == OWN) => own.clear(),
             None => {
                 // Kafka's tools write back all that they have read.
-                let chosen = changed.filter(|it| !it.is_of_mirror() && self.value(it) != before.value(it));
+                let chosen =
+                    changed.filter(|it| !it.is_of_mirror() && self.value(it) != before.value(it));
                 own.extend(chosen.map(|setting| setting.name));
                 reset.for_each(|setting| _ = own.remove(setting.name));
                 own.retain(|name| changes.inherited.iter().all(|inherited| inherited != name));
@@ -77,24 +87,38 @@ mod tests {
     fn alter(settings: &TopicSettings, pairs: &str) -> TopicSettings {
         let pairs = pairs.split(' ').filter_map(|pair| pair.split_once('='));
         let config = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-        settings.altered(&SettingChanges::requested(&config, 1, LEVEL).expect("valid")).expect("valid")
+        settings
+            .altered(&SettingChanges::requested(&config, 1, LEVEL).expect("valid"))
+            .expect("valid")
     }
 
     #[test]
     fn copied_retention_is_suspended_until_the_promotion() {
-        let old = alter(&TopicSettings::default(), "mirror.source=a/b retention.ms=5 retention.bytes=1MiB");
-        assert_eq!(old.retention_ms(), Some(5), "a mirror of version 0.4 doesn't say what is copied");
+        let old = alter(
+            &TopicSettings::default(),
+            "mirror.source=a/b retention.ms=5 retention.bytes=1MiB",
+        );
+        assert_eq!(
+            old.retention_ms(),
+            Some(5),
+            "a mirror of version 0.4 doesn't say what is copied"
+        );
         let copy = alter(&old, "mirror.source=a/b mirror.own=none retention.discard=new");
-        assert_eq!((copy.retention_ms(), copy.retention_bytes(), copy.bound_bytes()), (None, None, None));
+        assert_eq!(
+            (copy.retention_ms(), copy.retention_bytes(), copy.bound_bytes()),
+            (None, None, None)
+        );
         let promoted = alter(&copy, "mirror.promoted=true");
         assert_eq!((promoted.retention_ms(), promoted.bound_bytes()), (Some(5), Some(1 << 20)));
     }
 
     #[test]
     fn what_an_operator_sets_holds_until_it_is_reset() {
-        let copy = alter(&TopicSettings::default(), "mirror.source=a/b mirror.own=none retention.ms=5");
+        let copy =
+            alter(&TopicSettings::default(), "mirror.source=a/b mirror.own=none retention.ms=5");
         let chosen = alter(&copy, "retention.ms=9");
-        let followed = alter(&chosen, "mirror.source=a/b mirror.own=none retention.ms=6 segment.ms=7");
+        let followed =
+            alter(&chosen, "mirror.source=a/b mirror.own=none retention.ms=6 segment.ms=7");
         assert_eq!((followed.retention_ms(), followed.segment_ms()), (Some(9), Some(7)));
         assert_eq!(followed.own_of_mirror(), Some(["retention.ms"].into()));
         let by_flag = alter(&followed, "mirror.source=a/b mirror.own=retention.ms retention.ms=8");

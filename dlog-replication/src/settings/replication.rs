@@ -21,23 +21,32 @@ pub struct ReplicationSettings {
 impl ReplicationSettings {
     /// Those that are set or changed, by name. A removed one has the value `default`.
     pub fn listed(&self) -> impl Iterator<Item = (&'static str, String)> + use<> {
-        let racks = self.leader_racks.as_ref().map(|racks| (LEADER_RACKS, (!racks.is_empty()).then(|| racks.clone())));
-        let rate = self.throttled_rate.map(|rate| (THROTTLED_RATE, (rate > 0).then(|| rate.to_string())));
-        racks.into_iter().chain(rate).map(|(name, value)| (name, value.unwrap_or_else(|| "default".to_owned())))
+        let racks = self
+            .leader_racks
+            .as_ref()
+            .map(|racks| (LEADER_RACKS, (!racks.is_empty()).then(|| racks.clone())));
+        let rate =
+            self.throttled_rate.map(|rate| (THROTTLED_RATE, (rate > 0).then(|| rate.to_string())));
+        racks
+            .into_iter()
+            .chain(rate)
+            .map(|(name, value)| (name, value.unwrap_or_else(|| "default".to_owned())))
     }
 
     /// Takes its keys out of a request. `None` if it has none.
     pub(crate) fn requested(
         config: &mut BTreeMap<String, String>,
     ) -> Result<Option<ReplicationSettings>, SettingError> {
-        let leader_racks = config.remove(LEADER_RACKS).map(|value| parse_racks(&value)).transpose()?;
+        let leader_racks =
+            config.remove(LEADER_RACKS).map(|value| parse_racks(&value)).transpose()?;
         let throttled_rate = config.remove(THROTTLED_RATE).map(parse_rate).transpose()?;
         Ok(ReplicationSettings { leader_racks, throttled_rate }.if_any())
     }
 
     /// `None` if none is set afterwards.
     pub(crate) fn changed(self, change: ReplicationSettings) -> Option<ReplicationSettings> {
-        let leader_racks = change.leader_racks.or(self.leader_racks).filter(|racks| !racks.is_empty());
+        let leader_racks =
+            change.leader_racks.or(self.leader_racks).filter(|racks| !racks.is_empty());
         let throttled_rate = change.throttled_rate.or(self.throttled_rate).filter(|rate| *rate > 0);
         ReplicationSettings { leader_racks, throttled_rate }.if_any()
     }

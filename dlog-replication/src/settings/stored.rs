@@ -74,13 +74,16 @@ impl Setting {
     /// The number for a value in the setting's own field, if that can hold it.
     fn encode(&self, value: &str) -> Option<u64> {
         let from_1 = |at: usize| at as u64 + 1;
-        if self.name == MAX_BATCH_BYTES && value.parse().map(SizeClass::of) == Ok(SizeClass::Large) {
+        if self.name == MAX_BATCH_BYTES && value.parse().map(SizeClass::of) == Ok(SizeClass::Large)
+        {
             return None;
         }
         match self.values {
             Values::Number(_) if value == UNLIMITED => Some(SPECIAL),
             Values::Number(_) if self.values.beyond_limit(value).is_some() => None,
-            Values::Number(_) => value.parse().ok().map(|number| if number == 0 { SPECIAL } else { number }),
+            Values::Number(_) => {
+                value.parse().ok().map(|number| if number == 0 { SPECIAL } else { number })
+            }
             Values::Word(words) => words.iter().position(|(ours, _)| *ours == value).map(from_1),
             Values::Policy => POLICIES.iter().position(|policy| *policy == value).map(from_1),
             _ => None,
@@ -91,7 +94,9 @@ impl Setting {
     fn decode(&self, number: u64) -> String {
         let at = usize::try_from(number - 1).unwrap_or(usize::MAX);
         let word = match self.values {
-            Values::Number(Number { unlimited: Some(_), .. }) if number == SPECIAL => Some(UNLIMITED),
+            Values::Number(Number { unlimited: Some(_), .. }) if number == SPECIAL => {
+                Some(UNLIMITED)
+            }
             Values::Number(_) if number == SPECIAL => Some("0"),
             Values::Word(words) => words.get(at).map(|(ours, _)| *ours),
             Values::Policy => POLICIES.get(at).copied(),
@@ -186,14 +191,20 @@ impl TopicSettings {
     /// # Errors
     /// [`SettingError`] for the first setting that breaks the invariant.
     pub fn validate(&self) -> Result<(), SettingError> {
-        if let Some(key) = self.further.keys().find(|key| SETTINGS.iter().all(|setting| setting.name != *key)) {
+        if let Some(key) =
+            self.further.keys().find(|key| SETTINGS.iter().all(|setting| setting.name != *key))
+        {
             return Err(SettingError::Unknown { key: key.clone() });
         }
         for (setting, value) in self.all_own() {
             let mut again = self.clone();
             again.put(setting, setting.values.parse(&value));
             if again != *self {
-                return Err(SettingError::Value { key: setting.name.into(), value, allowed: setting.values.allowed() });
+                return Err(SettingError::Value {
+                    key: setting.name.into(),
+                    value,
+                    allowed: setting.values.allowed(),
+                });
             }
         }
         Ok(())
@@ -203,7 +214,11 @@ impl TopicSettings {
         if setting.name == PARTITIONER && self.partitioner() == Some(Partitioner::Fnv1a) {
             return LEVEL_OF_FNV;
         }
-        if self.further.contains_key(setting.name) { LEVEL_OF_TEXTS.max(setting.level()) } else { setting.level() }
+        if self.further.contains_key(setting.name) {
+            LEVEL_OF_TEXTS.max(setting.level())
+        } else {
+            setting.level()
+        }
     }
 
     /// Replaces a value that a cluster of this level can't store with one that means the same, or
@@ -216,7 +231,11 @@ impl TopicSettings {
         let value = self.value(setting);
         let same = match setting.values {
             Values::Policy => CleanupPolicy::of(&value).to_string(),
-            _ => setting.values.beyond_limit(&value).filter(|limit| limit == UNLIMITED).unwrap_or(value),
+            _ => setting
+                .values
+                .beyond_limit(&value)
+                .filter(|limit| limit == UNLIMITED)
+                .unwrap_or(value),
         };
         // Without the notes on inherited values, a restored topic has those as its own.
         let is_met_anyway = setting.ignored == Some(SYNCED)
@@ -234,10 +253,14 @@ impl TopicSettings {
 /// The level that a command with these settings needs. `defaults` has the names of the settings
 /// that get their defaults again.
 pub(crate) fn level_of(settings: Option<&TopicSettings>, defaults: &[String]) -> u32 {
-    let set = settings.into_iter().flat_map(|all| all.all_own().map(|(setting, _)| all.level_needed(setting)));
+    let set = settings
+        .into_iter()
+        .flat_map(|all| all.all_own().map(|(setting, _)| all.level_needed(setting)));
     // Older versions know a setting only by dlog's name.
     let level = |name: &String| {
-        Setting::named(name).map_or(0, |setting| if setting.name == name { setting.level() } else { LEVEL_OF_TEXTS })
+        Setting::named(name).map_or(0, |setting| {
+            if setting.name == name { setting.level() } else { LEVEL_OF_TEXTS }
+        })
     };
     set.chain(defaults.iter().map(level)).max().unwrap_or(0)
 }

@@ -3,9 +3,12 @@
 //! unless dlog behaves differently.
 
 use super::values::{Number, Unit, Values};
-use super::{COMPRESSION, DISCARD, LEADER_RACKS, MIN_IN_SYNC, PROTECTED, REMOTE_STORAGE, SettingError};
+use super::{
+    COMPRESSION, DISCARD, LEADER_RACKS, MIN_IN_SYNC, PROTECTED, REMOTE_STORAGE, SettingError,
+};
 use dlog_core::limits::{
-    BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX, BATCH_BYTES_MIN, SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
+    BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX, BATCH_BYTES_MIN, SEGMENT_BYTES_DEFAULT,
+    SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
 };
 use dlog_core::table::PARTITIONER;
 use dlog_core::{copy, inherited};
@@ -73,7 +76,11 @@ pub static SETTINGS: [Setting; 51] = [
         .field(4)
         .broker("log.retention.bytes"),
     new(DISCARD, Values::Word(&[("old", "old"), ("new", "new")])),
-    time("retention.ms", -1, LONG, -1).unlimited(-1).limits(1, CENTURY).field(5).broker("log.retention.ms"),
+    time("retention.ms", -1, LONG, -1)
+        .unlimited(-1)
+        .limits(1, CENTURY)
+        .field(5)
+        .broker("log.retention.ms"),
     size("segment.bytes", SEGMENT_BYTES_MIN as i64, INT, SEGMENT_BYTES_DEFAULT as i64)
         .limits(SEGMENT_BYTES_MIN as i64, SEGMENT_BYTES_MAX as i64)
         .field(1)
@@ -84,13 +91,20 @@ pub static SETTINGS: [Setting; 51] = [
         .kafka("message.timestamp.type")
         .broker("log.message.timestamp.type"),
     // Compaction.
-    time("delete.retention.ms", 0, LONG, DAY).limits(0, CENTURY).field(7).broker("log.cleaner.delete.retention.ms"),
+    time("delete.retention.ms", 0, LONG, DAY)
+        .limits(0, CENTURY)
+        .field(7)
+        .broker("log.cleaner.delete.retention.ms"),
     time("max.compaction.lag.ms", 1, LONG, LONG)
         .unlimited(LONG)
         .limits(1, CENTURY)
         .broker("log.cleaner.max.compaction.lag.ms"),
-    new("min.cleanable.dirty.ratio", Values::Ratio("0.5")).broker("log.cleaner.min.cleanable.ratio"),
-    time("min.compaction.lag.ms", 0, LONG, 0).limits(0, CENTURY).field(8).broker("log.cleaner.min.compaction.lag.ms"),
+    new("min.cleanable.dirty.ratio", Values::Ratio("0.5"))
+        .broker("log.cleaner.min.cleanable.ratio"),
+    time("min.compaction.lag.ms", 0, LONG, 0)
+        .limits(0, CENTURY)
+        .field(8)
+        .broker("log.cleaner.min.compaction.lag.ms"),
     new(PARTITIONER, Values::Word(&PARTITIONERS)),
     // Mirroring.
     new(copy::SOURCE, Values::Text(copy::NO_SOURCE)),
@@ -106,17 +120,28 @@ pub static SETTINGS: [Setting; 51] = [
         .unlimited(-1)
         .limits(1 << 10, 1 << 50)
         .broker("log.local.retention.bytes"),
-    time("local.retention.ms", -2, LONG, DAY).unlimited(-1).limits(1, CENTURY).broker("log.local.retention.ms"),
+    time("local.retention.ms", -2, LONG, DAY)
+        .unlimited(-1)
+        .limits(1, CENTURY)
+        .broker("log.local.retention.ms"),
     switch("remote.log.copy.disable", false).ignored(ONE_SWITCH),
     switch("remote.log.delete.on.disable", false).ignored(ONE_SWITCH),
-    size("remote.copy.lag.bytes", -1, LONG, -1).broker("log.remote.copy.lag.bytes").ignored(NO_LAG).of_kafka_4_4(),
-    time("remote.copy.lag.ms", -1, LONG, 0).broker("log.remote.copy.lag.ms").ignored(NO_LAG).of_kafka_4_4(),
+    size("remote.copy.lag.bytes", -1, LONG, -1)
+        .broker("log.remote.copy.lag.bytes")
+        .ignored(NO_LAG)
+        .of_kafka_4_4(),
+    time("remote.copy.lag.ms", -1, LONG, 0)
+        .broker("log.remote.copy.lag.ms")
+        .ignored(NO_LAG)
+        .of_kafka_4_4(),
     // Queues.
     switch("errors.deadletterqueue.group.enable", false)
         .ignored("whoever may write to a topic may make it a dead-letter topic")
         .of_kafka_4_4(),
     // Replication and durability.
-    count(MIN_IN_SYNC, 1, INT, 1).broker(MIN_IN_SYNC).ignored("a majority of the replicas acknowledges each record"),
+    count(MIN_IN_SYNC, 1, INT, 1)
+        .broker(MIN_IN_SYNC)
+        .ignored("a majority of the replicas acknowledges each record"),
     switch("unclean.leader.election.enable", false)
         .broker("unclean.leader.election.enable")
         .ignored("a replica that lacks committed records never leads"),
@@ -127,7 +152,9 @@ pub static SETTINGS: [Setting; 51] = [
     // Records.
     count("compression.gzip.level", -1, 9, -1).broker("compression.gzip.level").ignored(ONE_LEVEL),
     count("compression.lz4.level", 1, 17, 9).broker("compression.lz4.level").ignored(ONE_LEVEL),
-    count("compression.zstd.level", -131_072, 22, 3).broker("compression.zstd.level").ignored(ONE_LEVEL),
+    count("compression.zstd.level", -131_072, 22, 3)
+        .broker("compression.zstd.level")
+        .ignored(ONE_LEVEL),
     size("max.decompressed.message.bytes", 1, INT - 8, INT - 8)
         .broker("max.decompressed.message.bytes")
         .ignored("dlog has fixed limits on the size of decompressed records")
@@ -139,11 +166,17 @@ pub static SETTINGS: [Setting; 51] = [
         .broker("log.message.timestamp.before.max.ms")
         .ignored(ANY_TIME),
     // Files.
-    time("file.delete.delay.ms", 0, LONG, 60_000).broker("log.segment.delete.delay.ms").ignored(OWN_FILES),
-    size("index.interval.bytes", 0, INT, 4096).broker("log.index.interval.bytes").ignored(OWN_FILES),
+    time("file.delete.delay.ms", 0, LONG, 60_000)
+        .broker("log.segment.delete.delay.ms")
+        .ignored(OWN_FILES),
+    size("index.interval.bytes", 0, INT, 4096)
+        .broker("log.index.interval.bytes")
+        .ignored(OWN_FILES),
     size("internal.segment.bytes", i32::MIN as i64, INT, 0).ignored(OWN_FILES).hidden(),
     switch("preallocate", false).broker("log.preallocate").ignored(OWN_FILES),
-    size("segment.index.bytes", 4, INT, 10 << 20).broker("log.index.size.max.bytes").ignored(OWN_FILES),
+    size("segment.index.bytes", 4, INT, 10 << 20)
+        .broker("log.index.size.max.bytes")
+        .ignored(OWN_FILES),
     time("segment.jitter.ms", 0, LONG, 0).broker("log.roll.jitter.ms").ignored(OWN_FILES),
     // Only Kafka 3 has these.
     switch("message.downconversion.enable", true).ignored(ONE_FORMAT).hidden(),
@@ -196,7 +229,8 @@ impl Setting {
     /// # Errors
     /// [`SettingError::Unknown`].
     pub fn named(key: &str) -> Result<&'static Setting, SettingError> {
-        let known = SETTINGS.iter().find(|setting| setting.name == key || setting.kafka_name == key);
+        let known =
+            SETTINGS.iter().find(|setting| setting.name == key || setting.kafka_name == key);
         known.ok_or_else(|| SettingError::Unknown { key: key.to_owned() })
     }
 

@@ -23,12 +23,18 @@ fn changes(pairs: &[&str]) -> Result<SettingChanges, SettingError> {
 fn defaults_hold_where_nothing_is_set() {
     let settings = TopicSettings::default();
     assert_eq!((settings.segment_bytes(), settings.max_batch_bytes()), (64 << 20, 1_048_588));
-    assert_eq!((settings.timestamp_type(), settings.cleanup_policy()), (TimestampType::Create, CleanupPolicy::Delete));
+    assert_eq!(
+        (settings.timestamp_type(), settings.cleanup_policy()),
+        (TimestampType::Create, CleanupPolicy::Delete)
+    );
     assert_eq!((settings.retention_bytes(), settings.retention_ms()), (None, None));
     assert_eq!((settings.segment_ms(), settings.max_compaction_lag_ms()), (None, None));
     assert_eq!((settings.delete_retention_ms(), settings.min_compaction_lag_ms()), (86_400_000, 0));
     assert_eq!((settings.min_cleanable_dirty_ratio(), settings.remote_storage()), (0.5, false));
-    assert_eq!((settings.local_retention_bytes(), settings.local_retention_ms()), (None, Some(86_400_000)));
+    assert_eq!(
+        (settings.local_retention_bytes(), settings.local_retention_ms()),
+        (None, Some(86_400_000))
+    );
     let mut listed = config(&[
         "cleanup.policy=delete",
         "delete.retention.ms=86400000",
@@ -67,15 +73,30 @@ fn a_size_either_deletes_or_refuses() {
 
 #[test]
 fn values_are_read_with_their_units_and_by_either_name() {
-    let settings = parsed(&["segment.bytes=1 GiB", "max.message.bytes=2048", "message.timestamp.type=LogAppendTime"]);
-    assert_eq!(settings, parsed(&["segment.bytes=1073741824", "max.batch.bytes=2KiB", "timestamp.type=append"]));
+    let settings = parsed(&[
+        "segment.bytes=1 GiB",
+        "max.message.bytes=2048",
+        "message.timestamp.type=LogAppendTime",
+    ]);
+    assert_eq!(
+        settings,
+        parsed(&["segment.bytes=1073741824", "max.batch.bytes=2KiB", "timestamp.type=append"])
+    );
     assert_eq!((settings.segment_bytes(), settings.max_batch_bytes()), (1 << 30, 2048));
     assert_eq!(settings.timestamp_type(), TimestampType::Append);
     for week in ["7d", "168h", "10080m", "604800s", "604800000", "604800000ms", "+604800000"] {
-        assert_eq!(parsed(&[&format!("retention.ms={week}")]).retention_ms(), Some(604_800_000), "{week}");
+        assert_eq!(
+            parsed(&[&format!("retention.ms={week}")]).retention_ms(),
+            Some(604_800_000),
+            "{week}"
+        );
     }
-    let settings = parsed(&["segment.ms=10m", "max.compaction.lag.ms=1d", "min.cleanable.dirty.ratio=.1"]);
-    assert_eq!((settings.segment_ms(), settings.max_compaction_lag_ms()), (Some(600_000), Some(86_400_000)));
+    let settings =
+        parsed(&["segment.ms=10m", "max.compaction.lag.ms=1d", "min.cleanable.dirty.ratio=.1"]);
+    assert_eq!(
+        (settings.segment_ms(), settings.max_compaction_lag_ms()),
+        (Some(600_000), Some(86_400_000))
+    );
     assert_eq!(settings.min_cleanable_dirty_ratio(), 0.1);
     let zero = parsed(&["delete.retention.ms=0", "min.compaction.lag.ms=0s"]);
     assert_eq!((zero.delete_retention_ms(), zero.all_own().count()), (0, 2));
@@ -105,7 +126,12 @@ fn equal_values_have_one_text() {
 
 #[test]
 fn a_value_beyond_a_limit_reads_back_and_acts_as_the_limit() {
-    let given = ["max.batch.bytes=10485760", "retention.bytes=0", "retention.ms=0", "segment.bytes=2147483647"];
+    let given = [
+        "max.batch.bytes=10485760",
+        "retention.bytes=0",
+        "retention.ms=0",
+        "segment.bytes=2147483647",
+    ];
     let settings = parsed(&given);
     assert_eq!((settings.max_batch_bytes(), settings.segment_bytes()), (8 << 20, 1 << 30));
     assert_eq!((settings.retention_bytes(), settings.retention_ms()), (Some(1024), Some(1)));
@@ -113,7 +139,10 @@ fn a_value_beyond_a_limit_reads_back_and_acts_as_the_limit() {
     assert!(settings.notes()["max.batch.bytes"].starts_with("acts as 8388608 until"));
     let endless = parsed(&["retention.bytes=-7", "retention.ms=9223372036854775807"]);
     assert_eq!((endless.retention_bytes(), endless.retention_ms()), (None, None));
-    assert_eq!(endless.notes(), config(&["retention.bytes=acts as unlimited", "retention.ms=acts as unlimited"]));
+    assert_eq!(
+        endless.notes(),
+        config(&["retention.bytes=acts as unlimited", "retention.ms=acts as unlimited"])
+    );
 }
 
 #[test]
@@ -121,16 +150,26 @@ fn only_what_does_not_act_as_given_has_a_note() {
     let notes = parsed(&["compression.type=lz4", "retention.ms=7d", "segment.ms=1h"]).notes();
     assert_eq!(
         notes,
-        config(&["compression.type=no effect: it is inactive until it is set again after the upgrade to 0.6"])
+        config(&[
+            "compression.type=no effect: it is inactive until it is set again after the upgrade to 0.6"
+        ])
     );
 }
 
 #[test]
 fn retention_needs_a_policy_that_deletes() {
     let limits = |policy: &str| {
-        let settings = parsed(&[&format!("cleanup.policy={policy}"), "retention.ms=7d", "retention.bytes=1GiB"]);
+        let settings = parsed(&[
+            &format!("cleanup.policy={policy}"),
+            "retention.ms=7d",
+            "retention.bytes=1GiB",
+        ]);
         assert_eq!(settings.listed(LEVEL)["retention.ms"], "604800000", "shown as it was set");
-        (settings.cleanup_policy(), settings.retention_ms().is_some(), settings.retention_bytes().is_some())
+        (
+            settings.cleanup_policy(),
+            settings.retention_ms().is_some(),
+            settings.retention_bytes().is_some(),
+        )
     };
     assert_eq!(limits("delete"), (CleanupPolicy::Delete, true, true));
     assert_eq!(limits("compact"), (CleanupPolicy::Compact, false, false));
@@ -144,16 +183,30 @@ fn retention_needs_a_policy_that_deletes() {
 fn guarantees_that_dlog_does_not_give_are_refused() {
     let asks = |pair: &str, replicas| TopicSettings::requested(&config(&[pair]), replicas, LEVEL);
     let accepted = |replicas| {
-        Vec::from_iter((1..=5).filter(|wanted| asks(&format!("min.insync.replicas={wanted}"), replicas).is_ok()))
+        Vec::from_iter(
+            (1..=5)
+                .filter(|wanted| asks(&format!("min.insync.replicas={wanted}"), replicas).is_ok()),
+        )
     };
-    assert_eq!([1, 2, 3, 5].map(accepted), [vec![1, 2, 3, 4, 5], vec![2, 3, 4, 5], vec![1, 2], vec![1, 2, 3]]);
-    assert!(asks("min.insync.replicas=1", 2).expect_err("refused").to_string().contains("use 3 replicas"));
+    assert_eq!(
+        [1, 2, 3, 5].map(accepted),
+        [vec![1, 2, 3, 4, 5], vec![2, 3, 4, 5], vec![1, 2], vec![1, 2, 3]]
+    );
+    assert!(
+        asks("min.insync.replicas=1", 2)
+            .expect_err("refused")
+            .to_string()
+            .contains("use 3 replicas")
+    );
 }
 
 #[test]
 fn local_retention_takes_the_values_of_retention_and_minus_two() {
     let local = |bytes: &str, ms: &str| {
-        let settings = parsed(&[&format!("local.retention.bytes={bytes}"), &format!("local.retention.ms={ms}")]);
+        let settings = parsed(&[
+            &format!("local.retention.bytes={bytes}"),
+            &format!("local.retention.ms={ms}"),
+        ]);
         (settings.local_retention_bytes(), settings.local_retention_ms())
     };
     assert_eq!(local("1GiB", "1h"), (Some(1 << 30), Some(3_600_000)));
@@ -167,9 +220,12 @@ fn local_retention_takes_the_values_of_retention_and_minus_two() {
 #[test]
 fn older_nodes_get_no_setting_of_tiering() {
     let at_level_3 = |pairs: &[&str]| TopicSettings::requested(&config(pairs), 3, 3);
-    let defaults = ["remote.storage.enable=false", "local.retention.bytes=-2", "local.retention.ms=1d"];
+    let defaults =
+        ["remote.storage.enable=false", "local.retention.bytes=-2", "local.retention.ms=1d"];
     assert_eq!(at_level_3(&defaults), Ok(TopicSettings::default()));
-    for pair in ["remote.storage.enable=true", "local.retention.bytes=1GiB", "local.retention.ms=1h"] {
+    for pair in
+        ["remote.storage.enable=true", "local.retention.bytes=1GiB", "local.retention.ms=1h"]
+    {
         assert!(matches!(at_level_3(&[pair]), Err(SettingError::Level { .. })), "{pair}");
     }
 }
@@ -177,24 +233,52 @@ fn older_nodes_get_no_setting_of_tiering() {
 #[test]
 fn older_nodes_get_only_what_they_know() {
     let at = |level, pairs: &[&str]| TopicSettings::requested(&config(pairs), 3, level);
-    let defaults = ["cleanup.policy=delete", "min.compaction.lag.ms=0", "segment.ms=unlimited", "retention.ms=7d"];
+    let defaults = [
+        "cleanup.policy=delete",
+        "min.compaction.lag.ms=0",
+        "segment.ms=unlimited",
+        "retention.ms=7d",
+    ];
     assert_eq!(at(2, &defaults), Ok(parsed(&["retention.ms=7d"])));
-    assert_eq!(at(3, &defaults), Ok(parsed(&["cleanup.policy=delete", "min.compaction.lag.ms=0", "retention.ms=7d"])));
+    assert_eq!(
+        at(3, &defaults),
+        Ok(parsed(&["cleanup.policy=delete", "min.compaction.lag.ms=0", "retention.ms=7d"]))
+    );
     assert_eq!(at(4, &defaults), Ok(parsed(&defaults)));
-    let as_before =
-        ["cleanup.policy=delete,compact", "retention.ms=9223372036854775807", "flush.ms=9", "preallocate=false"];
-    assert_eq!(at(3, &as_before), Ok(parsed(&["cleanup.policy=compact,delete", "retention.ms=unlimited"])));
+    let as_before = [
+        "cleanup.policy=delete,compact",
+        "retention.ms=9223372036854775807",
+        "flush.ms=9",
+        "preallocate=false",
+    ];
+    assert_eq!(
+        at(3, &as_before),
+        Ok(parsed(&["cleanup.policy=compact,delete", "retention.ms=unlimited"]))
+    );
     assert_eq!(at(3, &["min.insync.replicas=2"]), Ok(TopicSettings::default()));
-    for pair in ["segment.ms=5", "compression.type=lz4", "retention.ms=0", "max.message.bytes=5", "cleanup.policy=none"]
-    {
+    for pair in [
+        "segment.ms=5",
+        "compression.type=lz4",
+        "retention.ms=0",
+        "max.message.bytes=5",
+        "cleanup.policy=none",
+    ] {
         let said = at(3, &[pair]).expect_err(pair).to_string();
-        assert!(said.starts_with(pair.split('=').next().expect("a key")) && said.contains("finish-upgrade"), "{said}");
+        assert!(
+            said.starts_with(pair.split('=').next().expect("a key"))
+                && said.contains("finish-upgrade"),
+            "{said}"
+        );
         assert_eq!(level_of(Some(&parsed(&[pair])), &[]), 4);
     }
     assert!(at(2, &["cleanup.policy=compact"]).is_err());
     let reset = |name: &str| level_of(None, &[name.to_owned()]);
-    assert_eq!(["retention.ms", "cleanup.policy", "segment.ms", "max.message.bytes"].map(reset), [0, 3, 4, 4]);
-    let resets = SettingChanges::requested(&config(&["segment.ms=", "max.message.bytes="]), 3, 3).expect("valid");
+    assert_eq!(
+        ["retention.ms", "cleanup.policy", "segment.ms", "max.message.bytes"].map(reset),
+        [0, 3, 4, 4]
+    );
+    let resets = SettingChanges::requested(&config(&["segment.ms=", "max.message.bytes="]), 3, 3)
+        .expect("valid");
     assert_eq!(resets.defaults, ["max.batch.bytes"]);
 }
 
@@ -205,17 +289,31 @@ fn an_error_names_the_key_as_given_and_the_range() {
         said("max.message.bytes=-1"),
         "max.message.bytes is \"-1\"; allowed is a size from 0 to 2147483647; it takes effect from 1KiB to 16MiB"
     );
-    assert!(said("segment.bytes=1").contains("a size from 64KiB") && said("segment.bytes=2GiB").contains("1GiB"));
-    assert_eq!(said("timestamp.type=now"), "timestamp.type is \"now\"; allowed is create or append");
+    assert!(
+        said("segment.bytes=1").contains("a size from 64KiB")
+            && said("segment.bytes=2GiB").contains("1GiB")
+    );
+    assert_eq!(
+        said("timestamp.type=now"),
+        "timestamp.type is \"now\"; allowed is create or append"
+    );
     for value in ["", "Delete", "delete,", "none,delete"] {
-        assert!(said(&format!("cleanup.policy={value}")).ends_with("delete, compact, compact,delete or none"));
+        assert!(
+            said(&format!("cleanup.policy={value}"))
+                .ends_with("delete, compact, compact,delete or none")
+        );
     }
     for value in ["-2", "18446744073709551615", "1w", "1GiB", "1.5h", "forever"] {
         let said = said(&format!("retention.ms={value}"));
         assert!(said.contains("ms, s, m, h or d"), "{said}");
         assert!(said.ends_with("or unlimited; it takes effect from 1ms to 36500d"), "{said}");
     }
-    for pair in ["delete.retention.ms=unlimited", "segment.ms=0", "min.cleanable.dirty.ratio=NaN", "preallocate=1"] {
+    for pair in [
+        "delete.retention.ms=unlimited",
+        "segment.ms=0",
+        "min.cleanable.dirty.ratio=NaN",
+        "preallocate=1",
+    ] {
         assert!(said(pair).contains("allowed is"));
     }
     assert!(said(&format!("message.format.version={}", "x".repeat(40_000))).len() < 200);
@@ -227,16 +325,29 @@ fn an_error_names_the_key_as_given_and_the_range() {
 
 #[test]
 fn an_alteration_sets_and_resets_and_leaves_the_rest() {
-    let before =
-        parsed(&["segment.bytes=1MiB", "retention.ms=0", "retention.bytes=1GiB", "flush.ms=5", "segment.ms=5"]);
-    let change = changes(&["retention.bytes=0", "retention.ms=unlimited", "segment.bytes=default", "flush.ms="]);
+    let before = parsed(&[
+        "segment.bytes=1MiB",
+        "retention.ms=0",
+        "retention.bytes=1GiB",
+        "flush.ms=5",
+        "segment.ms=5",
+    ]);
+    let change = changes(&[
+        "retention.bytes=0",
+        "retention.ms=unlimited",
+        "segment.bytes=default",
+        "flush.ms=",
+    ]);
     let after = before.altered(&change.expect("valid")).expect("possible");
     assert_eq!(after, parsed(&["retention.bytes=0", "retention.ms=unlimited", "segment.ms=5"]));
 }
 
 #[test]
 fn an_alteration_that_contradicts_itself_is_refused() {
-    assert!(matches!(changes(&["max.batch.bytes=1MiB", "max.message.bytes="]), Err(SettingError::Twice { .. })));
+    assert!(matches!(
+        changes(&["max.batch.bytes=1MiB", "max.message.bytes="]),
+        Err(SettingError::Twice { .. })
+    ));
     assert!(matches!(changes(&["retention="]), Err(SettingError::Unknown { .. })));
     // What came as bytes is checked again.
     let both = SettingChanges {
@@ -246,7 +357,10 @@ fn an_alteration_that_contradicts_itself_is_refused() {
     };
     assert!(matches!(TopicSettings::default().altered(&both), Err(SettingError::Twice { .. })));
     let unknown = SettingChanges { defaults: vec!["x".into()], ..SettingChanges::default() };
-    assert!(matches!(TopicSettings::default().altered(&unknown), Err(SettingError::Unknown { .. })));
+    assert!(matches!(
+        TopicSettings::default().altered(&unknown),
+        Err(SettingError::Unknown { .. })
+    ));
 }
 
 /// One entry of the field for texts.
@@ -262,8 +376,12 @@ fn golden_bytes() {
     let sizes = ["segment.bytes=65536", "max.batch.bytes=1024", "timestamp.type=append"];
     assert_eq!(bytes(&sizes), [0x08, 0x80, 0x80, 0x04, 0x10, 0x80, 0x08, 0x18, 0x02]);
     let special = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01];
-    assert_eq!(bytes(&["retention.bytes=1024", "retention.ms=-1"]), [&[0x20, 0x80, 0x08, 0x28][..], &special].concat());
-    let compacted = ["cleanup.policy=compact,delete", "delete.retention.ms=5", "min.compaction.lag.ms=0"];
+    assert_eq!(
+        bytes(&["retention.bytes=1024", "retention.ms=-1"]),
+        [&[0x20, 0x80, 0x08, 0x28][..], &special].concat()
+    );
+    let compacted =
+        ["cleanup.policy=compact,delete", "delete.retention.ms=5", "min.compaction.lag.ms=0"];
     assert_eq!(bytes(&compacted), [&[0x30, 0x03, 0x38, 0x05, 0x40][..], &special].concat());
     let texts = [text_entry("retention.ms", "0"), text_entry("segment.ms", "1000")].concat();
     assert_eq!(bytes(&["segment.ms=1s", "retention.ms=0"]), texts);
@@ -282,7 +400,10 @@ fn bytes_that_no_request_gives_are_invalid() {
         text_entry("retention.ms", "5"),
         [vec![0x28, 0x05], text_entry("retention.ms", "0")].concat(),
     ] {
-        assert!(TopicSettings::decode(&bytes[..]).expect("the form is right").validate().is_err(), "{bytes:?}");
+        assert!(
+            TopicSettings::decode(&bytes[..]).expect("the form is right").validate().is_err(),
+            "{bytes:?}"
+        );
     }
 }
 
@@ -323,13 +444,17 @@ proptest! {
 
 #[test]
 fn a_table_needs_level_5_and_is_listed_only_if_it_is_set() {
-    let requested =
-        |value: &str, level| TopicSettings::requested(&[("kv.partitioner".into(), value.into())].into(), 3, level);
+    let requested = |value: &str, level| {
+        TopicSettings::requested(&[("kv.partitioner".into(), value.into())].into(), 3, level)
+    };
     assert!(matches!(requested("crc32", 4), Err(SettingError::Level { .. })));
     assert_eq!(requested("none", 4), Ok(TopicSettings::default()));
     assert!(matches!(requested("fnv1a", 5), Err(SettingError::Level { .. })));
     assert_eq!(level_of(Some(&requested("fnv1a", 6).expect("allowed")), &[]), 6);
     let table = requested("crc32", 5).expect("allowed");
     assert_eq!((level_of(Some(&table), &[]), level_of(None, &["kv.partitioner".into()])), (5, 5));
-    assert_eq!([table, TopicSettings::default()].map(|it| it.listed(5).contains_key("kv.partitioner")), [true, false]);
+    assert_eq!(
+        [table, TopicSettings::default()].map(|it| it.listed(5).contains_key("kv.partitioner")),
+        [true, false]
+    );
 }

@@ -81,18 +81,29 @@ impl Number {
 
     fn allowed(&self) -> String {
         let (kind, bare, units): (_, _, &[(i64, &str)]) = match self.unit {
-            Unit::Bytes => ("a size", "", &[(1 << 50, "PiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")]),
-            Unit::Milliseconds => {
-                ("a time", " (a whole number with ms, s, m, h or d, such as 7d)", &[(86_400_000, "d"), (1, "ms")])
-            }
+            Unit::Bytes => (
+                "a size",
+                "",
+                &[(1 << 50, "PiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")],
+            ),
+            Unit::Milliseconds => (
+                "a time",
+                " (a whole number with ms, s, m, h or d, such as 7d)",
+                &[(86_400_000, "d"), (1, "ms")],
+            ),
             Unit::None => ("an integer", "", &[]),
         };
-        let show = |number: i64| match units.iter().find(|(size, _)| number > 0 && number % size == 0) {
-            Some((size, unit)) => format!("{}{unit}", number / size),
-            None => number.to_string(),
-        };
+        let show =
+            |number: i64| match units.iter().find(|(size, _)| number > 0 && number % size == 0) {
+                Some((size, unit)) => format!("{}{unit}", number / size),
+                None => number.to_string(),
+            };
         let least = if self.unlimited.is_some() { self.range.0.max(0) } else { self.range.0 };
-        let to = if self.range.1 == i64::MAX { String::new() } else { format!(" to {}", show(self.range.1)) };
+        let to = if self.range.1 == i64::MAX {
+            String::new()
+        } else {
+            format!(" to {}", show(self.range.1))
+        };
         let or = if self.unlimited.is_some() { ", or unlimited" } else { "" };
         let limits = if self.limits == self.range {
             String::new()
@@ -109,8 +120,12 @@ impl Values {
         match (self, text.trim()) {
             (_, "") => None,
             (Values::Number(number), text) => number.parse(text),
-            (Values::Policy | Values::Replicas | Values::Racks, EMPTY_LIST) => Some(EMPTY_LIST.to_owned()),
-            (Values::Word(words), text) if words.iter().any(|(ours, _)| *ours == text) => Some(text.to_owned()),
+            (Values::Policy | Values::Replicas | Values::Racks, EMPTY_LIST) => {
+                Some(EMPTY_LIST.to_owned())
+            }
+            (Values::Word(words), text) if words.iter().any(|(ours, _)| *ours == text) => {
+                Some(text.to_owned())
+            }
             (_, text) => self.parse_kafka(text),
         }
     }
@@ -120,14 +135,24 @@ impl Values {
         let text = Some(text.trim()).filter(|text| text.len() <= VALUE_BYTES_MAX)?;
         match self {
             Values::Number(number) => number.checked(text.parse().ok()?),
-            Values::Ratio(_) => text.parse().ok().filter(|ratio| (0.0..=1.0).contains(ratio)).map(ratio_text),
-            Values::Switch(_) => Some(text.to_ascii_lowercase()).filter(|text| text == "true" || text == "false"),
-            Values::Word(words) => words.iter().find(|(_, kafka)| *kafka == text).map(|(ours, _)| (*ours).to_owned()),
+            Values::Ratio(_) => {
+                text.parse().ok().filter(|ratio| (0.0..=1.0).contains(ratio)).map(ratio_text)
+            }
+            Values::Switch(_) => {
+                Some(text.to_ascii_lowercase()).filter(|text| text == "true" || text == "false")
+            }
+            Values::Word(words) => {
+                words.iter().find(|(_, kafka)| *kafka == text).map(|(ours, _)| (*ours).to_owned())
+            }
             Values::Policy => list(text, |word| matches!(word, "compact" | "delete")),
             Values::Replicas if text == "*" => Some(text.to_owned()),
             Values::Replicas => {
-                let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-                list(text, |pair| pair.split_once(':').is_some_and(|(left, right)| is_number(left) && is_number(right)))
+                let is_number =
+                    |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+                list(text, |pair| {
+                    pair.split_once(':')
+                        .is_some_and(|(left, right)| is_number(left) && is_number(right))
+                })
             }
             Values::Racks => list(text, is_rack).filter(|racks| racks != "default"),
             // The other two texts restore the default in dlog's own protocol.
@@ -138,11 +163,15 @@ impl Values {
     /// Kafka's spelling of a normal text.
     pub fn to_kafka(&self, value: &str) -> String {
         match (self, value) {
-            (Values::Number(Number { unlimited: Some(number), .. }), UNLIMITED) => number.to_string(),
-            (Values::Policy | Values::Replicas | Values::Racks, EMPTY_LIST) => String::new(),
-            (Values::Word(words), _) => {
-                words.iter().find(|(ours, _)| *ours == value).map_or(value, |(_, kafka)| kafka).to_owned()
+            (Values::Number(Number { unlimited: Some(number), .. }), UNLIMITED) => {
+                number.to_string()
             }
+            (Values::Policy | Values::Replicas | Values::Racks, EMPTY_LIST) => String::new(),
+            (Values::Word(words), _) => words
+                .iter()
+                .find(|(ours, _)| *ours == value)
+                .map_or(value, |(_, kafka)| kafka)
+                .to_owned(),
             _ => value.to_owned(),
         }
     }
@@ -166,7 +195,9 @@ impl Values {
         if unlimited.is_some() && (given < 0 || given == i64::MAX) {
             return Some(UNLIMITED.to_owned());
         }
-        Some(given.clamp(limits.0, limits.1)).filter(|limit| *limit != given).map(|limit| limit.to_string())
+        Some(given.clamp(limits.0, limits.1))
+            .filter(|limit| *limit != given)
+            .map(|limit| limit.to_string())
     }
 
     /// What [`parse`](Self::parse) allows, in words.
@@ -183,13 +214,21 @@ impl Values {
     pub fn allowed_in_kafka(&self) -> String {
         match self {
             Values::Number(Number { range: (i64::MIN, _), .. }) => "an integer".to_owned(),
-            Values::Number(Number { range: (least, i64::MAX), .. }) => format!("an integer from {least}"),
-            Values::Number(Number { range: (least, most), .. }) => format!("an integer from {least} to {most}"),
+            Values::Number(Number { range: (least, i64::MAX), .. }) => {
+                format!("an integer from {least}")
+            }
+            Values::Number(Number { range: (least, most), .. }) => {
+                format!("an integer from {least} to {most}")
+            }
             Values::Ratio(_) => "a number from 0 to 1".to_owned(),
             Values::Switch(_) => "true or false".to_owned(),
-            Values::Word(words) => Vec::from_iter(words.iter().map(|(_, kafka)| *kafka)).join(" or "),
+            Values::Word(words) => {
+                Vec::from_iter(words.iter().map(|(_, kafka)| *kafka)).join(" or ")
+            }
             Values::Policy => "a list of compact and delete".to_owned(),
-            Values::Replicas => format!("* or a list of PARTITION:NODE, of at most {VALUE_BYTES_MAX} bytes"),
+            Values::Replicas => {
+                format!("* or a list of PARTITION:NODE, of at most {VALUE_BYTES_MAX} bytes")
+            }
             Values::Racks => "a list of racks such as a,b, or none".to_owned(),
             Values::Text(default) => format!("a text such as {default}"),
         }
@@ -206,7 +245,8 @@ fn list(text: &str, is_element: impl Fn(&str) -> bool) -> Option<String> {
         return Some(EMPTY_LIST.to_owned());
     }
     let mut seen = BTreeSet::new();
-    let elements = Vec::from_iter(text.split(',').map(str::trim).filter(|element| seen.insert(*element)));
+    let elements =
+        Vec::from_iter(text.split(',').map(str::trim).filter(|element| seen.insert(*element)));
     elements.iter().all(|element| is_element(element)).then(|| elements.join(","))
 }
 

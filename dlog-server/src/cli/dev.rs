@@ -54,7 +54,11 @@ impl DevArgs {
     }
 
     fn configs(&self, data_dir: &Path) -> anyhow::Result<Vec<NodeConfig>> {
-        let tier = self.tier.clone().into_config().map_err(|error| ExitError::usage(format!("{error:#}")))?;
+        let tier = self
+            .tier
+            .clone()
+            .into_config()
+            .map_err(|error| ExitError::usage(format!("{error:#}")))?;
         let initial_cluster: BTreeMap<String, String> =
             (1..=self.nodes).map(|i| (format!("n{i}"), self.address(i, 2).to_string())).collect();
         let node = |i: u16| NodeConfig {
@@ -86,7 +90,9 @@ impl DevArgs {
             disk_direct_trial: true,
             transaction_timeout_max: dlog_node::base::config::TRANSACTION_TIMEOUT_MAX,
             expiry_check_interval: dlog_node::base::config::EXPIRY_CHECK_INTERVAL,
-            memory: dlog_memory::Budget::new(dlog_node::base::limits::memory_of_process() / u64::from(self.nodes)),
+            memory: dlog_memory::Budget::new(
+                dlog_node::base::limits::memory_of_process() / u64::from(self.nodes),
+            ),
             kafka_members: dlog_node::base::config::KAFKA_MEMBERS,
             file_handles: process::max_fds().unwrap_or(u64::MAX) / u64::from(self.nodes),
             tier: tier.clone(),
@@ -110,7 +116,9 @@ pub fn run(args: DevArgs) -> anyhow::Result<Exit> {
     name_ignored_variables();
     let last_port = u32::from(args.port_base) + 10 * u32::from(args.nodes - 1) + 3;
     if last_port > u32::from(u16::MAX) {
-        return Err(ExitError::usage("--port-base is too high for this number of nodes: the highest port is 65535"));
+        return Err(ExitError::usage(
+            "--port-base is too high for this number of nodes: the highest port is 65535",
+        ));
     }
     let (data_dir, scratch) = match &args.data_dir {
         Some(dir) => (dir.clone(), false),
@@ -160,9 +168,14 @@ fn check_nodes(data_dir: &Path, wanted: u16) -> anyhow::Result<()> {
     }
 }
 
-async fn run_cluster(args: &DevArgs, data_dir: &Path, mut configs: Vec<NodeConfig>) -> anyhow::Result<Exit> {
+async fn run_cluster(
+    args: &DevArgs,
+    data_dir: &Path,
+    mut configs: Vec<NodeConfig>,
+) -> anyhow::Result<Exit> {
     let mut signals = StopSignals::listen()?;
-    let http = HttpConfig { registry: args.registry.read(dlog_http::TIMEOUT)?, ..HttpConfig::default() };
+    let http =
+        HttpConfig { registry: args.registry.read(dlog_http::TIMEOUT)?, ..HttpConfig::default() };
     let login = args.secure.then(|| secure(&data_dir.join("certs"), &mut configs)).transpose()?;
     let work = async {
         let mut starting = tokio::task::JoinSet::new();
@@ -221,7 +234,9 @@ fn secure(dir: &Path, configs: &mut [NodeConfig]) -> anyhow::Result<PathBuf> {
 /// Adds a hint about `--port-base`, because `dlog dev` doesn't have the `--listen` flags.
 fn other_ports(error: anyhow::Error) -> anyhow::Error {
     let taken = |cause: &(dyn std::error::Error + 'static)| {
-        cause.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == std::io::ErrorKind::AddrInUse)
+        cause
+            .downcast_ref::<std::io::Error>()
+            .is_some_and(|error| error.kind() == std::io::ErrorKind::AddrInUse)
     };
     if error.chain().any(taken) {
         error.context("a port is taken; `dlog dev --port-base 17410` uses others")
@@ -232,10 +247,17 @@ fn other_ports(error: anyhow::Error) -> anyhow::Error {
 
 fn print_welcome(args: &DevArgs, data_dir: &Path, login: Option<&Path>) {
     match login {
-        Some(login) => note(format!("Web console: dlog console {}", text::flag("--login", &login.to_string_lossy()))),
+        Some(login) => note(format!(
+            "Web console: dlog console {}",
+            text::flag("--login", &login.to_string_lossy())
+        )),
         None => note(format!("Web console: http://{}/", args.address(1, 1))),
     }
-    note(format!("A {}-node cluster is running in this process. Its data is in {}.", args.nodes, data_dir.display()));
+    note(format!(
+        "A {}-node cluster is running in this process. Its data is in {}.",
+        args.nodes,
+        data_dir.display()
+    ));
     for i in 1..=args.nodes {
         let [client, peer, ops] = [1, 2, 3].map(|port| args.address(i, port));
         note(format!("  n{i}  clients {client}  peers {peer}  http {ops}"));

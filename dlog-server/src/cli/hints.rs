@@ -8,7 +8,10 @@ use std::ffi::OsString;
 /// What the user typed, and the hint. A flag without a command applies to every command that
 /// doesn't have that flag.
 const HINTS: &[(&[&str], &str)] = &[
-    (&["status", "info", "overview", "endpoint", "cluster info", "cluster metadata", "-L"], "`dlog cluster status`"),
+    (
+        &["status", "info", "overview", "endpoint", "cluster info", "cluster metadata", "-L"],
+        "`dlog cluster status`",
+    ),
     (&["health", "check"], "`dlog cluster health`"),
     (&["list", "ls", "topics", "stream", "streams"], "`dlog topic list`"),
     (&["create", "add", "topic add", "topic new"], "`dlog topic create NAME`"),
@@ -27,8 +30,14 @@ const HINTS: &[(&[&str], &str)] = &[
         "`dlog user list`; the other commands for users change their ACLs and quotas",
     ),
     (&["tail", "watch"], "`dlog consume TOPIC --from -10 --follow`"),
-    (&["start", "run", "up", "server"], "`dlog dev` for a local test cluster, or `dlog serve` for one node"),
-    (&["-b", "--broker", "--brokers", "--bootstrap-server", "--endpoints", "--host", "--url"], "-s HOST:PORT"),
+    (
+        &["start", "run", "up", "server"],
+        "`dlog dev` for a local test cluster, or `dlog serve` for one node",
+    ),
+    (
+        &["-b", "--broker", "--brokers", "--bootstrap-server", "--endpoints", "--host", "--url"],
+        "-s HOST:PORT",
+    ),
     (&["-t", "--topic"], "the topic's name without a flag"),
     (&["--json", "-j"], "-o json"),
     (&["topic delete --force", "topic delete -f"], "--yes"),
@@ -37,7 +46,10 @@ const HINTS: &[(&[&str], &str)] = &[
     (&["topic create -c", "topic alter -c", "topic alter --set"], "--config KEY=VALUE"),
     (&["consume --format"], "-F to follow, as `tail -f` does; -f sets the output format"),
     (&["consume --tail", "consume --last"], "--from -N for the last N records of each partition"),
-    (&["consume --output", "consume --offset", "consume --from-beginning"], "--from earliest|latest|N|-N|@TIME"),
+    (
+        &["consume --output", "consume --offset", "consume --from-beginning"],
+        "--from earliest|latest|N|-N|@TIME",
+    ),
     (&["consume -c", "consume --limit", "consume --num", "consume --max-messages"], "--count N"),
     (&["consume --filter", "consume --grep"], "--where CONDITION, like --where 'value*=TEXT'"),
     (&["consume --since"], "--from @-1h"),
@@ -56,8 +68,11 @@ pub fn explain(mut error: Error, tree: &Command, args: &[OsString]) -> Error {
         command = deeper;
         typed = format!("{typed}{} ", deeper.get_name());
     }
-    let matches_typed = |row: &str| row == format!("{typed}{word}") || (word.starts_with('-') && row == word);
-    if let Some((_, hint)) = HINTS.iter().find(|(rows, _)| rows.iter().any(|row| matches_typed(row))) {
+    let matches_typed =
+        |row: &str| row == format!("{typed}{word}") || (word.starts_with('-') && row == word);
+    if let Some((_, hint)) =
+        HINTS.iter().find(|(rows, _)| rows.iter().any(|row| matches_typed(row)))
+    {
         error.remove(ContextKind::SuggestedSubcommand);
         error.remove(ContextKind::SuggestedArg);
         let tip = StyledStr::from(format!("you may mean {hint}"));
@@ -93,8 +108,11 @@ mod tests {
     #[test]
     fn each_command_that_is_named_works() {
         for (_, hint) in HINTS {
-            for command in hint.split('`').skip(1).step_by(2).filter(|quoted| quoted.starts_with("dlog ")) {
-                let line = command.replace("NAME", "t").replace("TOPIC", "t").replace("KEY=VALUE", "a=b");
+            for command in
+                hint.split('`').skip(1).step_by(2).filter(|quoted| quoted.starts_with("dlog "))
+            {
+                let line =
+                    command.replace("NAME", "t").replace("TOPIC", "t").replace("KEY=VALUE", "a=b");
                 let needs_more = line == "dlog serve";
                 assert!(read(&line).is_ok() || needs_more, "{line}");
             }

@@ -63,7 +63,9 @@ fn print_and_check(command: &InspectCommand) -> anyhow::Result<Exit> {
     let (result, path) = match command {
         InspectCommand::Segment(args) => (segment(args), &args.path),
         InspectCommand::Journal(args) => (journal(args), &args.path),
-        InspectCommand::Log { args, journal_dir } => (log(args, journal_dir.as_slice()), &args.path),
+        InspectCommand::Log { args, journal_dir } => {
+            (log(args, journal_dir.as_slice()), &args.path)
+        }
         InspectCommand::Ids { path, output } => (ids(path, *output), path),
     };
     result.with_context(|| format!("can't inspect {}", path.display()))
@@ -85,7 +87,8 @@ impl Printer {
         if !self.silent && self.result.is_ok() {
             let buffer = self.sink.buffer();
             self.result = buffer.write_fmt(text).and_then(|()| buffer.write_all(b"\n"));
-            self.result = std::mem::replace(&mut self.result, Ok(())).and_then(|()| self.sink.settle());
+            self.result =
+                std::mem::replace(&mut self.result, Ok(())).and_then(|()| self.sink.settle());
         }
     }
 
@@ -95,7 +98,11 @@ impl Printer {
         let term = frame.term;
         let offset = frame.base_offset;
         let count = frame.record_count;
-        let place = if at.position > 0 { format!("{}:{}", at.path, at.position) } else { at.path.to_string() };
+        let place = if at.position > 0 {
+            format!("{}:{}", at.path, at.position)
+        } else {
+            at.path.to_string()
+        };
         self.line(format_args!(
             "index {index}  term {term}  {:?}  offset {offset}  records {count}  bytes {}  {place}",
             frame.kind,
@@ -138,7 +145,8 @@ fn segment(args: &InspectArgs) -> anyhow::Result<Exit> {
     let (disk, name) = place::file(&args.path)?;
     let json = args.output.is_json();
     let mut printer = Printer::new(json);
-    let report = inspect::segment(&disk, &name, &mut |at| printer.frame(&at)).map_err(place::plain)?;
+    let report =
+        inspect::segment(&disk, &name, &mut |at| printer.frame(&at)).map_err(place::plain)?;
     let first = report.header.map(|header| header.start.index.next().0);
     let summary = if json {
         json!({
@@ -176,7 +184,10 @@ fn journal(args: &InspectArgs) -> anyhow::Result<Exit> {
         let number = group.number;
         let position = group.position;
         let bytes = group.bytes;
-        printer.line(format_args!("group {number}  at {position}  bytes {bytes}  writes {}", writes.len()));
+        printer.line(format_args!(
+            "group {number}  at {position}  bytes {bytes}  writes {}",
+            writes.len()
+        ));
         for write in writes {
             print_write(&mut printer, write);
         }
@@ -240,29 +251,47 @@ fn print_write(printer: &mut Printer, write: &ReplicaWrite) {
     printer.line(format_args!("  log {log}  replica {replica}  commit {commit}"));
     for op in &write.ops {
         match op {
-            WriteOp::Append(frames) => frames.iter().for_each(|frame| print_frame(printer, &frame.header(), "")),
-            WriteOp::Direct { frames, .. } => {
-                frames.iter().for_each(|frame| print_frame(printer, &frame.header, "  in its segment"));
+            WriteOp::Append(frames) => {
+                frames.iter().for_each(|frame| print_frame(printer, &frame.header(), ""))
             }
-            WriteOp::Create(create) => printer.line(format_args!("    create, intent {}", create.intent)),
+            WriteOp::Direct { frames, .. } => {
+                frames
+                    .iter()
+                    .for_each(|frame| print_frame(printer, &frame.header, "  in its segment"));
+            }
+            WriteOp::Create(create) => {
+                printer.line(format_args!("    create, intent {}", create.intent))
+            }
             WriteOp::HardState { term, vote: Some(vote) } => {
                 printer.line(format_args!("    term {term}, vote for replica {vote}"));
             }
-            WriteOp::HardState { term, vote: None } => printer.line(format_args!("    term {term}, no vote")),
-            WriteOp::Configuration { index, .. } => printer.line(format_args!("    configuration of index {index}")),
-            WriteOp::Truncate { from } => printer.line(format_args!("    truncate from index {from}")),
+            WriteOp::HardState { term, vote: None } => {
+                printer.line(format_args!("    term {term}, no vote"))
+            }
+            WriteOp::Configuration { index, .. } => {
+                printer.line(format_args!("    configuration of index {index}"))
+            }
+            WriteOp::Truncate { from } => {
+                printer.line(format_args!("    truncate from index {from}"))
+            }
             WriteOp::LogStart(offset) => printer.line(format_args!("    log start {offset}")),
-            WriteOp::Reset(point) => printer.line(format_args!("    reset to after index {}", point.index)),
-            WriteOp::Producers { index, .. } => printer.line(format_args!("    producers as of index {index}")),
-            WriteOp::Delete { ended } => printer.line(format_args!("    delete, unused since metadata index {ended}")),
+            WriteOp::Reset(point) => {
+                printer.line(format_args!("    reset to after index {}", point.index))
+            }
+            WriteOp::Producers { index, .. } => {
+                printer.line(format_args!("    producers as of index {index}"))
+            }
+            WriteOp::Delete { ended } => {
+                printer.line(format_args!("    delete, unused since metadata index {ended}"))
+            }
         }
     }
 }
 
 fn log(args: &InspectArgs, journal_dirs: &[PathBuf]) -> anyhow::Result<Exit> {
     let (root, log_place) = place::replica(&args.path)?;
-    let (disk, wrong_journal) =
-        super::stopped_node::open_disk(&root, journal_dirs).context("can't open the data directory")?;
+    let (disk, wrong_journal) = super::stopped_node::open_disk(&root, journal_dirs)
+        .context("can't open the data directory")?;
     if let Some(error) = wrong_journal {
         out::note(format!("warning: {error}"));
     }
@@ -272,8 +301,10 @@ fn log(args: &InspectArgs, journal_dirs: &[PathBuf]) -> anyhow::Result<Exit> {
     let json = args.output.is_json();
     let mut printer = Printer::new(json);
     let place = LogPlace { root: String::new(), ..log_place };
-    let report = inspect::log(&disk, &place, identity.cluster, &mut |at| printer.frame(&at)).map_err(place::plain)?;
-    let tier = tiered(&report).map(|(end, floor)| format!("tiered end at offset {end}, floor at offset {floor}\n"));
+    let report = inspect::log(&disk, &place, identity.cluster, &mut |at| printer.frame(&at))
+        .map_err(place::plain)?;
+    let tier = tiered(&report)
+        .map(|(end, floor)| format!("tiered end at offset {end}, floor at offset {floor}\n"));
     let summary = if json {
         log_json(&report).to_string()
     } else {
@@ -369,7 +400,10 @@ mod tests {
             offset: Some(Offset(5)),
             detail: "bad checksum".into(),
         };
-        assert_eq!(place_text(&damage), "x.segment at byte 128 (7 bytes), index 3, offset 5: bad checksum");
+        assert_eq!(
+            place_text(&damage),
+            "x.segment at byte 128 (7 bytes), index 3, offset 5: bad checksum"
+        );
         assert_eq!((report_damage(&[damage]), report_damage(&[])), (Exit::Failed, Exit::Done));
     }
 }

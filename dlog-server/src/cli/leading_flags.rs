@@ -34,7 +34,9 @@ pub fn reorder(root: &Command, args: impl IntoIterator<Item = OsString>) -> Vec<
 fn flag_values(arg: &OsStr) -> Option<usize> {
     match arg.to_str()? {
         "-s" | "--server" | "--login" | "--timeout" => Some(1),
-        arg if ["--server=", "--login=", "--timeout="].iter().any(|flag| arg.starts_with(flag)) => Some(0),
+        arg if ["--server=", "--login=", "--timeout="].iter().any(|flag| arg.starts_with(flag)) => {
+            Some(0)
+        }
         arg if arg.starts_with("-s") && !arg.starts_with("--") => Some(0),
         _ => None,
     }
@@ -55,8 +57,14 @@ mod tests {
     fn flags_before_the_command_go_behind_it() {
         for (line, expected) in [
             ("dlog -s a:1 topic list -o json", "dlog topic list -s a:1 -o json"),
-            ("dlog --server=a:1,b:2 --timeout 3s consume t -n 1", "dlog consume --server=a:1,b:2 --timeout 3s t -n 1"),
-            ("dlog -sa:1 topic --timeout=1s describe t", "dlog topic describe -sa:1 --timeout=1s t"),
+            (
+                "dlog --server=a:1,b:2 --timeout 3s consume t -n 1",
+                "dlog consume --server=a:1,b:2 --timeout 3s t -n 1",
+            ),
+            (
+                "dlog -sa:1 topic --timeout=1s describe t",
+                "dlog topic describe -sa:1 --timeout=1s t",
+            ),
             ("dlog topic list -s a:1", "dlog topic list -s a:1"),
             ("dlog produce t -s a:1 -k topic", "dlog produce t -s a:1 -k topic"),
             ("dlog -s a:1 --version", "dlog --version"),
@@ -69,9 +77,15 @@ mod tests {
 
     #[test]
     fn a_command_without_a_cluster_refuses_them_there_too() {
-        for line in ["dlog -s a:1 verify --data-dir d", "dlog --timeout 1s dev", "dlog -s a:1 completions bash"] {
+        for line in [
+            "dlog -s a:1 verify --data-dir d",
+            "dlog --timeout 1s dev",
+            "dlog -s a:1 completions bash",
+        ] {
             assert!(Cli::try_parse_from(reordered(line).split_whitespace()).is_err(), "{line}");
         }
-        assert!(Cli::try_parse_from(reordered("dlog -s a:1 cluster health").split_whitespace()).is_ok());
+        assert!(
+            Cli::try_parse_from(reordered("dlog -s a:1 cluster health").split_whitespace()).is_ok()
+        );
     }
 }

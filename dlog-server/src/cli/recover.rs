@@ -67,7 +67,11 @@ pub fn run(args: RecoverArgs) -> anyhow::Result<Exit> {
     runtime::run(async {
         let directory = Directory::open(&args.data_dir, args.journal_dir.as_slice())
             .with_context(|| format!("can't recover {}", args.data_dir.display()))?;
-        let outcome = if args.cancel { cancel(&args, &directory)? } else { recover(&args, &directory).await? };
+        let outcome = if args.cancel {
+            cancel(&args, &directory)?
+        } else {
+            recover(&args, &directory).await?
+        };
         show::outcome(&args, &directory.identity.name, &outcome).map(|()| Exit::Done)
     })
 }
@@ -78,15 +82,21 @@ fn refuse(why: impl ToString) -> anyhow::Error {
 
 fn cancel(args: &RecoverArgs, directory: &Directory) -> anyhow::Result<Outcome> {
     if directory.planned()?.is_some() {
-        return Err(refuse("the recovery has changed this directory already; run the command again without --cancel"));
+        return Err(refuse(
+            "the recovery has changed this directory already; run the command again without --cancel",
+        ));
     }
     if !directory.is_frozen() {
-        return Err(refuse("no recovery is under way in this directory, and a finished one can't be undone"));
+        return Err(refuse(
+            "no recovery is under way in this directory, and a finished one can't be undone",
+        ));
     }
     if let Some(folder) = &args.reports {
         reports::withdraw(folder, &directory.identity.name)?;
     } else if directory.has_published() {
-        return Err(ExitError::usage("add --cancel to the same command, so that it takes the report out of --reports"));
+        return Err(ExitError::usage(
+            "add --cancel to the same command, so that it takes the report out of --reports",
+        ));
     }
     directory.unfreeze()?;
     Ok(Outcome::Cancelled)
@@ -94,7 +104,9 @@ fn cancel(args: &RecoverArgs, directory: &Directory) -> anyhow::Result<Outcome> 
 
 async fn recover(args: &RecoverArgs, directory: &Directory) -> anyhow::Result<Outcome> {
     let choices = choices(args, &directory.identity.name)?;
-    if let Some(reports) = directory.planned()?.filter(|reports| directory.is_frozen() || reports[0].choices == choices)
+    if let Some(reports) = directory
+        .planned()?
+        .filter(|reports| directory.is_frozen() || reports[0].choices == choices)
     {
         if reports[0].choices != choices {
             return Err(refuse(format!(
@@ -128,7 +140,11 @@ async fn recover(args: &RecoverArgs, directory: &Directory) -> anyhow::Result<Ou
 }
 
 /// `reports` begins with this node's own.
-async fn carry_out(args: &RecoverArgs, directory: &Directory, reports: &[Report]) -> anyhow::Result<Outcome> {
+async fn carry_out(
+    args: &RecoverArgs,
+    directory: &Directory,
+    reports: &[Report],
+) -> anyhow::Result<Outcome> {
     let plan = Box::new(Plan::of(reports).map_err(refuse)?);
     if !plan.is_needed {
         if !args.dry_run {
@@ -148,13 +164,17 @@ async fn carry_out(args: &RecoverArgs, directory: &Directory, reports: &[Report]
     }
     directory.freeze(&reports[0])?;
     directory.store_plan(reports)?;
-    directory.apply(&plan).context("the recovery isn't finished; remove the cause, and run the same command again")?;
+    directory
+        .apply(&plan)
+        .context("the recovery isn't finished; remove the cause, and run the same command again")?;
     Ok(Outcome::Recovered(plan))
 }
 
 fn choices(args: &RecoverArgs, own: &str) -> anyhow::Result<Choices> {
     if !args.survivors.is_empty() && !args.survivors.iter().any(|name| name == own) {
-        return Err(ExitError::usage(format!("this is the directory of {own}, which isn't in --survivors")));
+        return Err(ExitError::usage(format!(
+            "this is the directory of {own}, which isn't in --survivors"
+        )));
     }
     Ok(Choices {
         survivors: args.survivors.iter().cloned().chain([own.to_owned()]).collect(),
@@ -166,8 +186,14 @@ fn choices(args: &RecoverArgs, own: &str) -> anyhow::Result<Choices> {
 
 /// Fails if a node that counts as lost seems to run.
 async fn probe(plan: &Plan) -> anyhow::Result<()> {
-    for lost in plan.lost.iter().filter(|lost| plan.catalogue.nodes().all(|it| it.peer_address != lost.peer_address)) {
-        if let Ok(Ok(_)) = tokio::time::timeout(PROBE_TIMEOUT, TcpStream::connect(&lost.peer_address)).await {
+    for lost in plan
+        .lost
+        .iter()
+        .filter(|lost| plan.catalogue.nodes().all(|it| it.peer_address != lost.peer_address))
+    {
+        if let Ok(Ok(_)) =
+            tokio::time::timeout(PROBE_TIMEOUT, TcpStream::connect(&lost.peer_address)).await
+        {
             return Err(refuse(format!(
                 "{} would count as lost, but its address {} answers. If it has survived, stop it, and name it in \
                  --survivors. If something else listens there, add --no-probe",

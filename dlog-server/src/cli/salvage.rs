@@ -33,12 +33,16 @@ fn salvage(args: &BackupArgs) -> anyhow::Result<Exit> {
             let file = backup.partition(&TopicName::new(&topic.name)?, partition)?;
             let subject = format!("{}/{partition}", topic.name);
             let log = remains.merged(log)?;
-            let log = log.map_err(|fork| anyhow!("in {subject}, {fork}; {EACH_SIDE}, into an empty folder"))?;
+            let log = log.map_err(|fork| {
+                anyhow!("in {subject}, {fork}; {EACH_SIDE}, into an empty folder")
+            })?;
             copying::copy(&log, file, &mut topic)?;
             missing.extend(log.forked_aside.iter().map(|node| Missing {
                 subject: subject.clone(),
                 why: Why::NotHeld,
-                detail: format!("the replica in aside/ of {node} has another history, and is left out"),
+                detail: format!(
+                    "the replica in aside/ of {node} has another history, and is left out"
+                ),
             }));
         }
         missing.extend(backup.finish_topic(topic.clone())?);
@@ -49,15 +53,23 @@ fn salvage(args: &BackupArgs) -> anyhow::Result<Exit> {
         "next: in a new cluster, {}",
         text::command("dlog cluster restore", &[args.dir.to_string_lossy()], "--keep-offsets")
     );
-    ensure!(missing.is_empty(), "some records may be missing, as the warnings say; all others are saved\n{next}");
+    ensure!(
+        missing.is_empty(),
+        "some records may be missing, as the warnings say; all others are saved\n{next}"
+    );
     out::note(next);
     Ok(Exit::Done)
 }
 
-fn report(args: &BackupArgs, saved: &[TopicFile], missing: &[Missing], left_out: &[String]) -> anyhow::Result<()> {
-    let tails = saved
-        .iter()
-        .flat_map(|topic| topic.unconfirmed.iter().map(|(number, it)| (format!("{}/{number}", topic.name), it.from)));
+fn report(
+    args: &BackupArgs,
+    saved: &[TopicFile],
+    missing: &[Missing],
+    left_out: &[String],
+) -> anyhow::Result<()> {
+    let tails = saved.iter().flat_map(|topic| {
+        topic.unconfirmed.iter().map(|(number, it)| (format!("{}/{number}", topic.name), it.from))
+    });
     if args.output.is_json() {
         let topics = saved.iter().map(|it| json!({ "name": it.name, "partitions": it.partitions.len(), "records": it.records(), "bytes": it.bytes() }));
         out::json(&json!({
@@ -73,13 +85,22 @@ fn report(args: &BackupArgs, saved: &[TopicFile], missing: &[Missing], left_out:
                 units::show_bytes(it.bytes()),
             ]
         };
-        table::print(&["TOPIC", "PARTITIONS", "RECORDS", "BYTES"], &Vec::from_iter(saved.iter().map(row)))?;
+        table::print(
+            &["TOPIC", "PARTITIONS", "RECORDS", "BYTES"],
+            &Vec::from_iter(saved.iter().map(row)),
+        )?;
     }
     missing::warn(missing);
-    let tails = Vec::from_iter(tails.map(|(partition, from)| format!("{partition} from offset {from}")));
+    let tails =
+        Vec::from_iter(tails.map(|(partition, from)| format!("{partition} from offset {from}")));
     if !tails.is_empty() {
-        out::note(format!("saved, but not known to have been acknowledged: {}", selection::list(&tails)));
+        out::note(format!(
+            "saved, but not known to have been acknowledged: {}",
+            selection::list(&tails)
+        ));
     }
-    out::note("warning: groups, queues, users, topic defaults and records in the object store are not saved");
+    out::note(
+        "warning: groups, queues, users, topic defaults and records in the object store are not saved",
+    );
     Ok(())
 }

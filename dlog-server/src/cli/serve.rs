@@ -21,14 +21,15 @@ pub fn run(args: ServeArgs) -> anyhow::Result<Exit> {
     for warning in variables::misplaced(&variables::present(), &variables::read_by::<ServeArgs>()) {
         tracing::warn!("{warning}");
     }
-    let (args, places) = args.with_file().map_err(|error| ExitError::usage(format!("{error:#}")))?;
+    let (args, places) =
+        args.with_file().map_err(|error| ExitError::usage(format!("{error:#}")))?;
     serve(args).map_err(|error| places.name(with_exit_code(error)))
 }
 
 fn serve(args: ServeArgs) -> anyhow::Result<Exit> {
-    let config = args
-        .into_config()
-        .map_err(|error| if error.is::<StartError>() { error } else { ExitError::usage(format!("{error:#}")) })?;
+    let config = args.into_config().map_err(|error| {
+        if error.is::<StartError>() { error } else { ExitError::usage(format!("{error:#}")) }
+    })?;
     let threads = socket_threads().min(config.node.memory.socket_threads_max());
     dlog_node::base::limits::check_threads(config.node.shards, threads)?;
     check_writable(&config.node.data_dir)?;

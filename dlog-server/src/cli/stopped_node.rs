@@ -49,7 +49,10 @@ impl StoppedNode {
             return Ok(StoredStates::new());
         };
         database.check()?;
-        let mut all = StoredStates::from([(group_zero_replica(node), StoredState::read(&database.of_group_zero()?)?)]);
+        let mut all = StoredStates::from([(
+            group_zero_replica(node),
+            StoredState::read(&database.of_group_zero()?)?,
+        )]);
         for replica in database.replicas()? {
             all.insert(replica, StoredState::read(&database.of(replica)?)?);
         }
@@ -69,12 +72,19 @@ impl StoppedNode {
 ///
 /// # Errors
 /// If one of the folders is missing.
-pub fn open_disk(path: &Path, journal_dirs: &[PathBuf]) -> anyhow::Result<(OsDisk, Option<StorageError>)> {
+pub fn open_disk(
+    path: &Path,
+    journal_dirs: &[PathBuf],
+) -> anyhow::Result<(OsDisk, Option<StorageError>)> {
     let disk = OsDisk::bounded(path, OPEN_FILES_MAX)?;
-    let given = journal_dirs.iter().map(|dir| place(path, Some(dir))).collect::<anyhow::Result<Vec<_>>>()?;
+    let given = journal_dirs
+        .iter()
+        .map(|dir| place(path, Some(dir)))
+        .collect::<anyhow::Result<Vec<_>>>()?;
     // The stamps name their directory themselves, so this works without an identity.
     let found = with_dirs(path, &Identity::new("", 1, DirectoryId::default()), |dirs| {
-        let matching = given.iter().find(|place| dirs.find(place).is_ok_and(|found| found == **place));
+        let matching =
+            given.iter().find(|place| dirs.find(place).is_ok_and(|found| found == **place));
         dirs.find(matching.unwrap_or(&Place::DataDir))
     });
     Ok((disk.with_journals(found.as_ref().unwrap_or(&Place::DataDir)), found.err()))

@@ -214,8 +214,10 @@ fn only_commands_that_wait_take_a_timeout_of_days() {
 /// No other test runs these commands, since they need Kubernetes.
 #[test]
 fn the_manuals_commands_in_pods_parse() {
-    let pages =
-        [include_str!("../../../docs/operating/kubernetes.md"), include_str!("../../../docs/operating/disasters.md")];
+    let pages = [
+        include_str!("../../../docs/operating/kubernetes.md"),
+        include_str!("../../../docs/operating/disasters.md"),
+    ];
     let text = pages.concat().replace("\\\n", " ");
     let mut parsed = 0;
     for line in text.lines().filter(|line| line.contains("kubectl exec")) {
@@ -234,9 +236,13 @@ fn every_command_that_an_error_names_is_there() {
     let mut named = 0;
     for code in ErrorCode::ALL {
         let next = problem::next_command(*code).unwrap_or_default();
-        for command in next.split('`').skip(1).step_by(2).filter(|quoted| quoted.starts_with("dlog ")) {
+        for command in
+            next.split('`').skip(1).step_by(2).filter(|quoted| quoted.starts_with("dlog "))
+        {
             let placed = [("NAME", "t"), ("TOPIC", "t"), ("HOST:PORT", "h:1"), ("DIR", "d")];
-            let line = placed.iter().fold(command.to_owned(), |line, (word, value)| line.replace(word, value));
+            let line = placed
+                .iter()
+                .fold(command.to_owned(), |line, (word, value)| line.replace(word, value));
             assert!(parses(&line), "{code} sends its reader to `{command}`");
             named += 1;
         }

@@ -56,14 +56,18 @@ fn declared(command: &Command, words: &[OsString], flag: &str) -> Option<String>
     if let Some(deeper) = words.first().and_then(|word| command.find_subcommand(word)) {
         return declared(deeper, &words[1..], flag);
     }
-    let arg = command.get_arguments().find(|arg| arg.get_long().is_some_and(|long| of_flag(long) == of_flag(flag)))?;
+    let arg = command
+        .get_arguments()
+        .find(|arg| arg.get_long().is_some_and(|long| of_flag(long) == of_flag(flag)))?;
     Some(arg.get_env()?.to_string_lossy().into_owned())
 }
 
 /// The tree of commands without these variables.
 fn without(command: Command, unwanted: &dyn Fn(&OsStr) -> bool) -> Command {
     command
-        .mut_args(|arg| if arg.get_env().is_some_and(unwanted) { arg.env(None::<&'static str>) } else { arg })
+        .mut_args(|arg| {
+            if arg.get_env().is_some_and(unwanted) { arg.env(None::<&'static str>) } else { arg }
+        })
         .mut_subcommands(|subcommand| without(subcommand, unwanted))
 }
 
@@ -90,27 +94,39 @@ pub fn read_by<A: Args>() -> Vec<String> {
 
 /// The names of the variables that this process has, and that aren't empty.
 pub fn present() -> BTreeSet<String> {
-    std::env::vars_os().filter(|(_, value)| !value.is_empty()).filter_map(|(name, _)| name.into_string().ok()).collect()
+    std::env::vars_os()
+        .filter(|(_, value)| !value.is_empty())
+        .filter_map(|(name, _)| name.into_string().ok())
+        .collect()
 }
 
 /// Warnings for variables that look like settings of a node and aren't `known`. Values may be secrets,
 /// and are left out.
 pub fn misplaced(present: &BTreeSet<String>, known: &[String]) -> Vec<String> {
-    let short_names = Vec::from_iter(known.iter().map(|name| name.trim_start_matches("DLOG_").to_owned()));
+    let short_names =
+        Vec::from_iter(known.iter().map(|name| name.trim_start_matches("DLOG_").to_owned()));
     // Kubernetes sets these for each service.
     let is_of_service = |name: &str| name.contains("_PORT") || name.contains("_SERVICE");
     let mut warnings = Vec::new();
     let mut of_kafka = Vec::new();
     for name in present.iter().filter(|name| !known.contains(name) && !is_of_service(name)) {
-        if let Some(near) = name.strip_prefix("DLOG_").and_then(|short| spelling::closest(short, &short_names)) {
-            warnings.push(format!("{} is no setting, and is ignored; did you mean DLOG_{near}?", escape(name)));
+        if let Some(near) =
+            name.strip_prefix("DLOG_").and_then(|short| spelling::closest(short, &short_names))
+        {
+            warnings.push(format!(
+                "{} is no setting, and is ignored; did you mean DLOG_{near}?",
+                escape(name)
+            ));
         } else if let Some(short) = name.strip_prefix("KAFKA_") {
             let short = short.trim_start_matches("CFG_");
             let own = match SetTopicDefaults::name_of(&short.to_lowercase().replace('_', ".")) {
                 Some(_) => Some("TOPIC_DEFAULTS"),
                 None => FOR_KAFKAS.iter().find(|(kafkas, _)| *kafkas == short).map(|(_, own)| *own),
             };
-            of_kafka.push(own.map_or_else(|| escape(name).into_owned(), |own| format!("{name} (use DLOG_{own})")));
+            of_kafka.push(own.map_or_else(
+                || escape(name).into_owned(),
+                |own| format!("{name} (use DLOG_{own})"),
+            ));
         }
     }
     if !of_kafka.is_empty() {
@@ -126,8 +142,7 @@ mod tests {
     #[test]
     fn only_variables_that_look_like_settings_get_a_warning() {
         let known = read_by::<crate::startup::serve_args::ServeArgs>();
-        let present =
-            "DLOG_AUTO_CREATE_TOPIC DLOG_NAME DLOG_SERVER DLOG_LOGIN KAFKA_PORT KAFKA_CFG_LISTENERS KAFKA_OPTS";
+        let present = "DLOG_AUTO_CREATE_TOPIC DLOG_NAME DLOG_SERVER DLOG_LOGIN KAFKA_PORT KAFKA_CFG_LISTENERS KAFKA_OPTS";
         assert_eq!(
             misplaced(&present.split(' ').map(str::to_owned).collect(), &known),
             [
@@ -145,7 +160,11 @@ mod tests {
                 // The SQL server may run beside a node, and must not take its certificates.
                 assert_eq!(of_flag(flag), variable.to_string_lossy().replace("DLOG_SQL_", "DLOG_"));
                 // Kubernetes sets those for a service called dlog.
-                assert!(!["DLOG_PORT", "DLOG_SERVICE"].iter().any(|theirs| of_flag(flag).starts_with(theirs)));
+                assert!(
+                    !["DLOG_PORT", "DLOG_SERVICE"]
+                        .iter()
+                        .any(|theirs| of_flag(flag).starts_with(theirs))
+                );
             }
         }
         command.get_subcommands().for_each(check);
@@ -160,7 +179,10 @@ mod tests {
     #[test]
     fn unwanted_variables_are_gone_below_every_command() {
         let tree = without(Cli::command(), &|_| true);
-        let list = tree.find_subcommand("topic").and_then(|topic| topic.find_subcommand("list")).expect("a command");
+        let list = tree
+            .find_subcommand("topic")
+            .and_then(|topic| topic.find_subcommand("list"))
+            .expect("a command");
         assert!(list.get_arguments().all(|arg| arg.get_env().is_none()));
     }
 }

@@ -41,7 +41,8 @@ pub fn run(args: VerifyArgs) -> anyhow::Result<Exit> {
 fn verify(args: &VerifyArgs) -> anyhow::Result<Exit> {
     let shown = args.data_dir.display();
     let cannot = || format!("can't verify {shown}");
-    let node = StoppedNode::lock(&args.data_dir, args.journal_dir.as_slice()).with_context(cannot)?;
+    let node =
+        StoppedNode::lock(&args.data_dir, args.journal_dir.as_slice()).with_context(cannot)?;
     let mut progress = Progress::new(segment_bytes(&args.data_dir));
     let mut done = 0;
     let report = data_directory(&node.disk, "", &mut |bytes| {
@@ -51,7 +52,9 @@ fn verify(args: &VerifyArgs) -> anyhow::Result<Exit> {
     progress.finish();
     let mut report = report.map_err(|error| anyhow::anyhow!("{error}")).with_context(cannot)?;
     let identity = identity::load(&node.disk, "").ok().flatten();
-    report.damage.extend(identity.as_ref().map(|identity| check_state(&node, identity, &report)).unwrap_or_default());
+    report.damage.extend(
+        identity.as_ref().map(|identity| check_state(&node, identity, &report)).unwrap_or_default(),
+    );
     drop(node);
     if args.output.is_json() {
         out::json(&to_json(&report))?;
@@ -72,7 +75,8 @@ fn verify(args: &VerifyArgs) -> anyhow::Result<Exit> {
     }
     if !report.damage.is_empty() {
         out::line(&report.damage.iter().map(place_text).collect::<Vec<_>>().join("\n"))?;
-        let ways = ways_back(&args.data_dir, identity.as_ref().map_or("NAME", |identity| &identity.name));
+        let ways =
+            ways_back(&args.data_dir, identity.as_ref().map_or("NAME", |identity| &identity.name));
         out::note(format!(
             "next: start the node, which repairs what it can, and see `dlog cluster health`. If it doesn't start, {ways}"
         ));
@@ -87,19 +91,25 @@ fn check_state(node: &StoppedNode, identity: &Identity, report: &VerifyReport) -
         Ok(states) => (states, Vec::new()),
         Err(error) => (StoredStates::new(), vec![error]),
     };
-    let applied = |replica| states.get(&replica).map_or(LogIndex::ZERO, |state| state.found.applied);
-    if errors.is_empty() && report.state_starts.iter().any(|(replica, start)| applied(*replica) < *start) {
+    let applied =
+        |replica| states.get(&replica).map_or(LogIndex::ZERO, |state| state.found.applied);
+    if errors.is_empty()
+        && report.state_starts.iter().any(|(replica, start)| applied(*replica) < *start)
+    {
         errors.push(StorageError::corrupt(
             "state",
             0,
             "files are missing or cut short, and the logs no longer have their changes",
         ));
     }
-    errors.extend(check_shards(&node.disk, identity, applied(group_zero_replica(identity.node))).err());
+    errors.extend(
+        check_shards(&node.disk, identity, applied(group_zero_replica(identity.node))).err(),
+    );
     errors.extend(node.wrong_journal.clone());
     let damage = |error| {
         let (path, detail) = match error {
-            StorageError::Corrupt { path, detail, .. } | StorageError::NeedsOperator { path, detail } => (path, detail),
+            StorageError::Corrupt { path, detail, .. }
+            | StorageError::NeedsOperator { path, detail } => (path, detail),
             error => ("state".to_owned(), error.to_string()),
         };
         Damage { path, position: 0, bytes: 0, index: None, offset: None, detail }
@@ -113,7 +123,11 @@ fn segment_bytes(dir: &Path) -> u64 {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let bytes = entries.map(|entry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() => segment_bytes(&entry.path()),
-        Ok(metadata) if entry.path().extension().is_some_and(|extension| extension == "segment") => metadata.len(),
+        Ok(metadata)
+            if entry.path().extension().is_some_and(|extension| extension == "segment") =>
+        {
+            metadata.len()
+        }
         _ => 0,
     });
     bytes.sum()
@@ -155,13 +169,18 @@ mod tests {
             detail: "d".into(),
         };
         let json = to_json(&VerifyReport { damage: vec![bad], ..VerifyReport::default() });
-        assert_eq!((&json["damaged"][0]["file"], &json["damaged"][0]["offset"]), (&json!("a"), &json!(3)));
+        assert_eq!(
+            (&json["damaged"][0]["file"], &json["damaged"][0]["offset"]),
+            (&json!("a"), &json!(3))
+        );
     }
 
     #[test]
     fn nothing_is_made_where_nothing_is() {
-        let missing = std::env::temp_dir().join(format!("dlog-verify-missing-{}", std::process::id()));
-        let args = VerifyArgs { data_dir: missing.clone(), journal_dir: None, output: Output::default() };
+        let missing =
+            std::env::temp_dir().join(format!("dlog-verify-missing-{}", std::process::id()));
+        let args =
+            VerifyArgs { data_dir: missing.clone(), journal_dir: None, output: Output::default() };
         assert_eq!(Exit::of_error(&verify(&args).expect_err("not a directory")), Exit::Failed);
         assert!(!missing.exists());
     }

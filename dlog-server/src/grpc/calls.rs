@@ -86,16 +86,26 @@ fn only_reads(head: &Parts) -> bool {
 }
 
 impl Services {
-    pub(crate) fn new(log: LogService, metadata: Arc<Metadata>, diagnostics: Arc<Diagnostics>) -> Services {
+    pub(crate) fn new(
+        log: LogService,
+        metadata: Arc<Metadata>,
+        diagnostics: Arc<Diagnostics>,
+    ) -> Services {
         let context = || Arc::clone(&log.context);
         let groups = GroupApi::for_clients(context(), Arc::clone(&metadata), log.closing.clone());
         Services {
             admin: services::admin_server(AdminService::new(context())),
-            cluster: services::cluster_server(ClusterService::new(context(), metadata, diagnostics)),
+            cluster: services::cluster_server(ClusterService::new(
+                context(),
+                metadata,
+                diagnostics,
+            )),
             groups: services::groups_server(GroupsService(groups.clone())),
             members: services::members_server(GroupsService(groups.clone())),
             queues: QueueApi::new(groups.clone()),
-            transactions: services::transactions_server(TransactionsService(TransactionApi::new(groups))),
+            transactions: services::transactions_server(TransactionsService(TransactionApi::new(
+                groups,
+            ))),
             ids: services::ids_server(IdsService(context())),
             security: services::security_server(SecurityService::new(context())),
             log,
@@ -116,7 +126,12 @@ impl Services {
         let method = method_of(&head);
         let mut messages = Messages::new(Arc::clone(self.context()), body);
         if method == "Produce" {
-            let answers = produce::start(self.log.clone(), ConnectionInfo::of(&head.extensions), caller, messages);
+            let answers = produce::start(
+                self.log.clone(),
+                ConnectionInfo::of(&head.extensions),
+                caller,
+                messages,
+            );
             return Ok(responses::of_channel(answers));
         }
         let bytes_max = if method == "JoinGroup" { JOIN_BYTES_MAX } else { GRPC_MESSAGE_BYTES_MAX };
@@ -136,15 +151,16 @@ impl Services {
         // Decoding copies the texts in a message.
         let bytes = decoded + 2 * message.len();
         if bytes > RESERVATION_BYTES_MAX {
-            return Err(
-                self.status(invalid_argument("the request has too many list elements; split it into several requests"))
-            );
+            return Err(self.status(invalid_argument(
+                "the request has too many list elements; split it into several requests",
+            )));
         }
         memory.resize(bytes).await.map_err(|_| self.status(no_memory()))?;
         if let Some(rest) = rest {
             // The end of the request stream tells the service that the reader leaves.
             let frames = frames(message).chain(rest);
-            let Ok(response) = self.groups.clone().call(Request::from_parts(head, StreamBody::new(frames))).await;
+            let Ok(response) =
+                self.groups.clone().call(Request::from_parts(head, StreamBody::new(frames))).await;
             return Ok(responses::counted(self.context(), response));
         }
         if method == "Consume" {
@@ -156,15 +172,20 @@ impl Services {
             let (jobs, memory) = taken.map_err(|error| self.status(error))?;
             return Ok(Unary::of(&jobs).send(self.context(), memory));
         }
-        let is_heavy = heavy::is_heavy(decoded + self.described_partitions(method, &message) * ELEMENT_BYTES);
-        heavy::run_if(is_heavy, async move { self.unary(&caller, &head, message, memory).await }).await
+        let is_heavy =
+            heavy::is_heavy(decoded + self.described_partitions(method, &message) * ELEMENT_BYTES);
+        heavy::run_if(is_heavy, async move { self.unary(&caller, &head, message, memory).await })
+            .await
     }
 
     /// The number of partitions that a small request may ask about.
     fn described_partitions(&self, method: &str, message: &[u8]) -> usize {
         let may_describe_all = match method {
-            "Metadata" => metadata::may_describe_all(fields(message).filter(|field| field.number == 1).count()),
-            method => ["DescribeTier", "ListPartitions", "ListTopics", "LocalTopics", "Placement"].contains(&method),
+            "Metadata" => metadata::may_describe_all(
+                fields(message).filter(|field| field.number == 1).count(),
+            ),
+            method => ["DescribeTier", "ListPartitions", "ListTopics", "LocalTopics", "Placement"]
+                .contains(&method),
         };
         if may_describe_all { self.context().catalogue().partitions().len() } else { 0 }
     }
@@ -209,43 +230,74 @@ impl Services {
     async fn run(&self, caller: &Caller, head: &Parts, message: Bytes) -> Result<Unary, Status> {
         let request = |message| Request::from_parts(head.clone(), StreamBody::new(frames(message)));
         let Ok(response) = match (service_of(head.uri.path()), method_of(head)) {
-            (<AdminServer<AdminService> as NamedService>::NAME, _) => self.admin.clone().call(request(message)),
-            (QUEUES, _) => services::queues_server(QueuesService(Arc::clone(&self.queues))).call(request(message)),
-            (JOBS, _) => services::jobs_server(QueuesService(Arc::clone(&self.queues))).call(request(message)),
-            (DEAD_JOBS, _) => {
-                services::dead_jobs_server(QueuesService(Arc::clone(&self.queues))).call(request(message))
+            (<AdminServer<AdminService> as NamedService>::NAME, _) => {
+                self.admin.clone().call(request(message))
             }
+            (QUEUES, _) => services::queues_server(QueuesService(Arc::clone(&self.queues)))
+                .call(request(message)),
+            (JOBS, _) => services::jobs_server(QueuesService(Arc::clone(&self.queues)))
+                .call(request(message)),
+            (DEAD_JOBS, _) => services::dead_jobs_server(QueuesService(Arc::clone(&self.queues)))
+                .call(request(message)),
             (DELAYED_JOBS, _) => {
-                services::delayed_jobs_server(QueuesService(Arc::clone(&self.queues))).call(request(message))
+                services::delayed_jobs_server(QueuesService(Arc::clone(&self.queues)))
+                    .call(request(message))
             }
             (MEMBERS, _) => self.members.clone().call(request(message)),
-            (<GroupsServer<GroupsService> as NamedService>::NAME, _) => self.groups.clone().call(request(message)),
+            (<GroupsServer<GroupsService> as NamedService>::NAME, _) => {
+                self.groups.clone().call(request(message))
+            }
             (<TransactionsServer<TransactionsService> as NamedService>::NAME, _) => {
                 self.transactions.clone().call(request(message))
             }
-            (<IdsServer<IdsService> as NamedService>::NAME, _) => self.ids.clone().call(request(message)),
+            (<IdsServer<IdsService> as NamedService>::NAME, _) => {
+                self.ids.clone().call(request(message))
+            }
             (<SecurityServer<SecurityService> as NamedService>::NAME, _) => {
                 self.security.clone().call(request(message))
             }
             (_, "ProduceOnce") => {
                 let connection = ConnectionInfo::of(&head.extensions);
-                return Ok(Unary::of(&produce::once(&self.log, &connection, caller, decode(message)?).await?));
+                return Ok(Unary::of(
+                    &produce::once(&self.log, &connection, caller, decode(message)?).await?,
+                ));
             }
-            (_, "ListOffsets") => return self.encode(offsets::list(self.context(), caller, decode(message)?).await),
-            (_, "Copy") => return self.encode(copy::append(self.context(), caller, decode(message)?).await),
-            (_, "NoteCopies") => return self.encode(copy::notes::note(self.context(), caller, decode(message)?).await),
-            (_, "DescribeCopies") => return self.encode(copy::notes::describe(self.context(), caller).await),
-            (_, "DescribeDefaults") => return self.encode(defaults::describe(self.context(), decode(message)?).await),
+            (_, "ListOffsets") => {
+                return self.encode(offsets::list(self.context(), caller, decode(message)?).await);
+            }
+            (_, "Copy") => {
+                return self.encode(copy::append(self.context(), caller, decode(message)?).await);
+            }
+            (_, "NoteCopies") => {
+                return self
+                    .encode(copy::notes::note(self.context(), caller, decode(message)?).await);
+            }
+            (_, "DescribeCopies") => {
+                return self.encode(copy::notes::describe(self.context(), caller).await);
+            }
+            (_, "DescribeDefaults") => {
+                return self.encode(defaults::describe(self.context(), decode(message)?).await);
+            }
             (_, "AlterDefaults") => {
-                return self.encode(defaults::alter(self.context(), caller, decode(message)?).await);
+                return self
+                    .encode(defaults::alter(self.context(), caller, decode(message)?).await);
             }
-            (_, "Salvage") => return self.encode(salvage::read(self.context(), caller, decode(message)?).await),
+            (_, "Salvage") => {
+                return self.encode(salvage::read(self.context(), caller, decode(message)?).await);
+            }
             (_, "DescribeDeletion") => {
-                return self.encode(deletion::describe(self.context(), caller, decode(message)?).await);
+                return self
+                    .encode(deletion::describe(self.context(), caller, decode(message)?).await);
             }
-            (KV, "Get") => return self.encode(kv::get(self.context(), caller, decode(message)?).await),
-            (KV, "List") => return self.encode(kv::list(self.context(), caller, decode(message)?).await),
-            (KV, "AppendIf") => return self.encode(produce::append_if(&self.log, caller, decode(message)?).await),
+            (KV, "Get") => {
+                return self.encode(kv::get(self.context(), caller, decode(message)?).await);
+            }
+            (KV, "List") => {
+                return self.encode(kv::list(self.context(), caller, decode(message)?).await);
+            }
+            (KV, "AppendIf") => {
+                return self.encode(produce::append_if(&self.log, caller, decode(message)?).await);
+            }
             _ => self.cluster.clone().call(request(message)),
         }
         .await;

@@ -18,33 +18,58 @@ pub struct ClusterService {
 }
 
 impl ClusterService {
-    pub fn new(context: Arc<NodeContext>, metadata: Arc<Metadata>, diagnostics: Arc<Diagnostics>) -> ClusterService {
+    pub fn new(
+        context: Arc<NodeContext>,
+        metadata: Arc<Metadata>,
+        diagnostics: Arc<Diagnostics>,
+    ) -> ClusterService {
         ClusterService { context, metadata, diagnostics }
     }
 }
 
 #[tonic::async_trait]
 impl Cluster for ClusterService {
-    async fn metadata(&self, request: Request<v1::MetadataRequest>) -> Result<Response<v1::MetadataResponse>, Status> {
+    async fn metadata(
+        &self,
+        request: Request<v1::MetadataRequest>,
+    ) -> Result<Response<v1::MetadataResponse>, Status> {
         respond(&self.context, self.metadata.answer(&caller(&request), request.into_inner()).await)
     }
 
-    async fn health(&self, request: Request<v1::HealthRequest>) -> Result<Response<v1::HealthResponse>, Status> {
-        respond(&self.context, Ok(cluster::health(&self.context, request.get_ref().max_age_ms).await))
+    async fn health(
+        &self,
+        request: Request<v1::HealthRequest>,
+    ) -> Result<Response<v1::HealthResponse>, Status> {
+        respond(
+            &self.context,
+            Ok(cluster::health(&self.context, request.get_ref().max_age_ms).await),
+        )
     }
 
-    async fn status(&self, request: Request<v1::StatusRequest>) -> Result<Response<v1::StatusResponse>, Status> {
-        respond(&self.context, Ok(cluster::status(&self.context, request.get_ref().max_age_ms).await))
+    async fn status(
+        &self,
+        request: Request<v1::StatusRequest>,
+    ) -> Result<Response<v1::StatusResponse>, Status> {
+        respond(
+            &self.context,
+            Ok(cluster::status(&self.context, request.get_ref().max_age_ms).await),
+        )
     }
 
     async fn list_nodes(
         &self,
         request: Request<v1::ListNodesRequest>,
     ) -> Result<Response<v1::ListNodesResponse>, Status> {
-        respond(&self.context, Ok(cluster::list_nodes(&self.context, request.get_ref().max_age_ms).await))
+        respond(
+            &self.context,
+            Ok(cluster::list_nodes(&self.context, request.get_ref().max_age_ms).await),
+        )
     }
 
-    async fn placement(&self, _: Request<v1::PlacementRequest>) -> Result<Response<v1::PlacementResponse>, Status> {
+    async fn placement(
+        &self,
+        _: Request<v1::PlacementRequest>,
+    ) -> Result<Response<v1::PlacementResponse>, Status> {
         respond(&self.context, Ok(cluster::placement(&self.context.catalogue())))
     }
 
@@ -55,7 +80,10 @@ impl Cluster for ClusterService {
         respond(&self.context, Ok(cluster::node_stats(&self.context, request.get_ref())))
     }
 
-    async fn diagnose(&self, _: Request<v1::DiagnoseRequest>) -> Result<Response<v1::DiagnoseResponse>, Status> {
+    async fn diagnose(
+        &self,
+        _: Request<v1::DiagnoseRequest>,
+    ) -> Result<Response<v1::DiagnoseResponse>, Status> {
         respond(&self.context, Ok(self.diagnostics.answer(&self.context)))
     }
 
@@ -63,13 +91,19 @@ impl Cluster for ClusterService {
         &self,
         request: Request<v1::LocalTopicsRequest>,
     ) -> Result<Response<v1::LocalTopicsResponse>, Status> {
-        respond(&self.context, cluster::local::topics(&self.context, &caller(&request), request.into_inner()).await)
+        respond(
+            &self.context,
+            cluster::local::topics(&self.context, &caller(&request), request.into_inner()).await,
+        )
     }
 
     async fn local_positions(
         &self,
         request: Request<v1::LocalPositionsRequest>,
     ) -> Result<Response<v1::LocalPositionsResponse>, Status> {
-        respond(&self.context, cluster::local::positions(&self.context, &caller(&request), request.into_inner()).await)
+        respond(
+            &self.context,
+            cluster::local::positions(&self.context, &caller(&request), request.into_inner()).await,
+        )
     }
 }

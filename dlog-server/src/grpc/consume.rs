@@ -85,17 +85,23 @@ pub fn start(
     request: ConsumeRequest,
 ) -> Result<Response<Body>, Status> {
     let context = &service.context;
-    let consumer = open(context, caller, headers, request).map_err(|error| to_status(context, error))?;
+    let consumer =
+        open(context, caller, headers, request).map_err(|error| to_status(context, error))?;
     let permit = Arc::clone(&service.consumers).try_acquire_owned().map_err(|_| {
-        let text =
-            format!("{} consume streams are open on this node; try another replica", limits::CONSUME_STREAMS_MAX);
+        let text = format!(
+            "{} consume streams are open on this node; try another replica",
+            limits::CONSUME_STREAMS_MAX
+        );
         to_status(context, ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Service, text))
     })?;
     let (answers, mut response) = Sender::new(context, STREAM_PATIENCE, permit);
-    if let Some(partition) =
-        context.catalogue().partition_of_log(consumer.reader.replica.log).filter(|it| !it.gaps.is_empty())
+    if let Some(partition) = context
+        .catalogue()
+        .partition_of_log(consumer.reader.replica.log)
+        .filter(|it| !it.gaps.is_empty())
     {
-        let gaps = partition.gaps.to_string().parse().expect("it has only digits, commas and hyphens");
+        let gaps =
+            partition.gaps.to_string().parse().expect("it has only digits, commas and hyphens");
         response.headers_mut().insert(recovery_gaps::HEADER, gaps);
     }
     let closing = service.closing.clone();
@@ -130,11 +136,19 @@ fn open(
     // Every released `dlog-client` sends this header. Other clients follow `next_offset`, and their
     // Kafka libraries would fail on a filler.
     let filtering = Filtering::of(&input, catalogue.level());
-    let needs_fillers = !input.accepts_gaps && filtering.is_none() && headers.contains_key(CLUSTER_ID_HEADER);
+    let needs_fillers =
+        !input.accepts_gaps && filtering.is_none() && headers.contains_key(CLUSTER_ID_HEADER);
     let context = Arc::clone(context);
     let topic = topic.name.clone();
     let options = RecordOptions { bytes_max: input.max_bytes, needs_fillers, filtering };
-    Ok(Consumer { context, reader: PartitionReader::new(&handle, input.isolation), input, caller, topic, options })
+    Ok(Consumer {
+        context,
+        reader: PartitionReader::new(&handle, input.isolation),
+        input,
+        caller,
+        topic,
+        options,
+    })
 }
 
 fn next_step(next: Offset, until: Option<Offset>, read_bound: Offset) -> Step {
@@ -156,7 +170,12 @@ impl Consumer {
             && let Some(times) = self.context.warns(&error.message)
         {
             let partition = self.context.name_of_log(self.reader.replica.log);
-            tracing::error!(partition, error = error.message, times, "refused to serve damaged data");
+            tracing::error!(
+                partition,
+                error = error.message,
+                times,
+                "refused to serve damaged data"
+            );
         }
         to_status(&self.context, error)
     }
@@ -192,13 +211,17 @@ impl Consumer {
                     self.reader.count_sent(&read.batches, next, &self.context.metrics().consumed);
                     (next, is_cached) = (read.next, read.from_cache);
                     outgoing.note_scan(scanned_bytes, scanned_timestamp);
-                    let answer = ConsumeResponse { filtered: is_filtered, ..self.answer(read.batches, next) };
+                    let answer = ConsumeResponse {
+                        filtered: is_filtered,
+                        ..self.answer(read.batches, next)
+                    };
                     if reads_to_the_end {
                         // A record that was missing may have been replaced by one after the end.
                         until = until.max(Some(Offset(answer.compacted_to)));
                     }
                     let goes_on = until.is_none_or(|until| next < until);
-                    if scanned_bytes > 0 && answer.batches.is_empty() && goes_on && outgoing.hold() {
+                    if scanned_bytes > 0 && answer.batches.is_empty() && goes_on && outgoing.hold()
+                    {
                         continue;
                     }
                     answers
@@ -207,33 +230,53 @@ impl Consumer {
                         .map_err(Ended::Unsent)?;
                     outgoing.sent();
                 }
-                Step::Wait => match tokio::time::timeout_at(outgoing.due(), watch.changed()).await {
-                    Ok(Ok(())) => {}
-                    Ok(Err(_)) => return Err(self.gone().into()),
-                    Err(_) if self.input.follow || outgoing.is_holding() => {
-                        self.send_marks(outgoing.complete(self.answer(Vec::new(), next)), answers).await?;
-                        outgoing.sent();
+                Step::Wait => {
+                    match tokio::time::timeout_at(outgoing.due(), watch.changed()).await {
+                        Ok(Ok(())) => {}
+                        Ok(Err(_)) => return Err(self.gone().into()),
+                        Err(_) if self.input.follow || outgoing.is_holding() => {
+                            self.send_marks(
+                                outgoing.complete(self.answer(Vec::new(), next)),
+                                answers,
+                            )
+                            .await?;
+                            outgoing.sent();
+                        }
+                        Err(_) if bound < progress.durable_bound => {
+                            return Err(held_back(bound).into());
+                        }
+                        Err(_) => return Err(self.not_yet(next, progress.durable_bound).into()),
                     }
-                    Err(_) if bound < progress.durable_bound => return Err(held_back(bound).into()),
-                    Err(_) => return Err(self.not_yet(next, progress.durable_bound).into()),
-                },
+                }
             }
         }
     }
 
     /// The offset at which the stream's reads must stop.
     fn bound(&self, progress: &ReplicaProgress) -> Offset {
-        if self.input.past_open_transactions { progress.durable_bound } else { self.reader.bound(progress) }
+        if self.input.past_open_transactions {
+            progress.durable_bound
+        } else {
+            self.reader.bound(progress)
+        }
     }
 
     /// Sends an answer without batches, which tells the client that the stream is alive.
     async fn send_marks(&self, answer: ConsumeResponse, answers: &Sender) -> Result<(), Ended> {
         let pieces = encoding::pieces(answer);
-        answers.send(pieces, &mut self.context.memory().answers.reservation()).await.map_err(Ended::Unsent)
+        answers
+            .send(pieces, &mut self.context.memory().answers.reservation())
+            .await
+            .map_err(Ended::Unsent)
     }
 
     /// Waits for `work`, and keeps the stream alive meanwhile. All before `next` was sent.
-    async fn alive<T>(&self, work: impl Future<Output = T>, next: Offset, answers: &Sender) -> Result<T, Ended> {
+    async fn alive<T>(
+        &self,
+        work: impl Future<Output = T>,
+        next: Offset,
+        answers: &Sender,
+    ) -> Result<T, Ended> {
         let mut work = std::pin::pin!(work);
         loop {
             match tokio::time::timeout(SILENCE_MAX, &mut work).await {
@@ -312,7 +355,11 @@ impl Consumer {
             return shutting_down();
         }
         if self.context.catalogue().was_deleted(self.reader.replica.log) {
-            return ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, "the topic was deleted");
+            return ErrorDetail::rejected(
+                ErrorCode::UnknownTopic,
+                Stage::Service,
+                "the topic was deleted",
+            );
         }
         let text = "the replica has moved off this node; continue at another node";
         ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text)

@@ -88,26 +88,37 @@ mod tests {
 
     #[test]
     fn elements_count_at_any_depth_and_in_packed_lists() {
-        let cost = |method, message: Vec<u8>| count(method, &message, RESERVATION_BYTES_MAX) - REQUEST_BYTES;
-        let record = v1::Record { headers: vec![v1::Header::default(); 12], ..v1::Record::default() };
+        let cost = |method, message: Vec<u8>| {
+            count(method, &message, RESERVATION_BYTES_MAX) - REQUEST_BYTES
+        };
+        let record =
+            v1::Record { headers: vec![v1::Header::default(); 12], ..v1::Record::default() };
         let once = v1::ProduceOnceRequest { records: vec![record; 10], ..Default::default() };
         assert_eq!(cost("ProduceOnce", once.encode_to_vec()), 100 * RECORD_BYTES);
         let offsets = v1::ListOffsetsRequest { partitions: vec![0; 100], ..Default::default() };
         assert_eq!(cost("ListOffsets", offsets.encode_to_vec()), 100 * ELEMENT_BYTES);
-        let metadata = v1::MetadataRequest { topics: vec![v1::TopicSelector::default(); 100], ..Default::default() };
+        let metadata = v1::MetadataRequest {
+            topics: vec![v1::TopicSelector::default(); 100],
+            ..Default::default()
+        };
         assert_eq!(cost("Metadata", metadata.encode_to_vec()), 100 * ELEMENT_BYTES);
     }
 
     /// The paths of the lists in a message whose elements aren't fields of the request itself.
     fn hidden_lists(all: &[&DescriptorProto], name: &str, path: &str, depth: usize) -> Vec<String> {
-        let Some(message) = all.iter().find(|message| name.ends_with(&format!(".{}", message.name()))) else {
+        let Some(message) =
+            all.iter().find(|message| name.ends_with(&format!(".{}", message.name())))
+        else {
             return Vec::new();
         };
         let mut found = Vec::new();
         for field in &message.field {
             let path = format!("{path}.{}", field.number());
             let is_packed = ![Type::Message, Type::String, Type::Bytes].contains(&field.r#type());
-            found.extend((field.label() == Label::Repeated && (depth > 0 || is_packed)).then(|| path.clone()));
+            found.extend(
+                (field.label() == Label::Repeated && (depth > 0 || is_packed))
+                    .then(|| path.clone()),
+            );
             found.extend(hidden_lists(all, field.type_name(), &path, depth + 1));
         }
         found
@@ -117,10 +128,15 @@ mod tests {
     fn every_nested_or_packed_list_has_its_case() {
         let set = FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).expect("valid");
         let all: Vec<_> = set.file.iter().flat_map(|file| &file.message_type).collect();
-        let services =
-            set.file.iter().flat_map(|file| &file.service).filter(|service| !service.name().ends_with("Peer"));
+        let services = set
+            .file
+            .iter()
+            .flat_map(|file| &file.service)
+            .filter(|service| !service.name().ends_with("Peer"));
         let methods = services.flat_map(|service| &service.method);
-        let found: Vec<_> = methods.flat_map(|call| hidden_lists(&all, call.input_type(), call.name(), 0)).collect();
+        let found: Vec<_> = methods
+            .flat_map(|call| hidden_lists(&all, call.input_type(), call.name(), 0))
+            .collect();
         assert_eq!(
             found,
             [

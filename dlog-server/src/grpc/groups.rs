@@ -31,7 +31,9 @@ impl Groups for GroupsService {
         };
         let context = Arc::clone(self.0.context());
         let answers = joined.map_err(|error| to_status(&context, error))?;
-        Ok(Response::new(Box::pin(answers.map(move |answer| answer.map_err(|error| to_status(&context, error))))))
+        Ok(Response::new(Box::pin(
+            answers.map(move |answer| answer.map_err(|error| to_status(&context, error))),
+        )))
     }
 
     async fn commit_positions(
@@ -45,14 +47,20 @@ impl Groups for GroupsService {
         &self,
         request: Request<v1::CommitPositionsRequest>,
     ) -> Result<Response<v1::CommitPositionsResponse>, Status> {
-        respond(self.0.context(), self.0.commit_copied(&caller(&request), request.into_inner()).await)
+        respond(
+            self.0.context(),
+            self.0.commit_copied(&caller(&request), request.into_inner()).await,
+        )
     }
 
     async fn describe_copied(
         &self,
         request: Request<v1::DescribeGroupRequest>,
     ) -> Result<Response<v1::DescribeCopiedResponse>, Status> {
-        respond(self.0.context(), self.0.describe_copied(&caller(&request), request.into_inner()).await)
+        respond(
+            self.0.context(),
+            self.0.describe_copied(&caller(&request), request.into_inner()).await,
+        )
     }
 
     async fn list_groups(
@@ -90,6 +98,9 @@ impl Members for GroupsService {
         &self,
         request: Request<v1::FetchPositionsRequest>,
     ) -> Result<Response<v1::FetchPositionsResponse>, Status> {
-        respond(self.0.context(), self.0.fetch_positions(&caller(&request), request.into_inner()).await)
+        respond(
+            self.0.context(),
+            self.0.fetch_positions(&caller(&request), request.into_inner()).await,
+        )
     }
 }

@@ -38,7 +38,9 @@ fn is_known(service: &str) -> bool {
 
 fn status(readiness: &Readiness, service: &str) -> ServingStatus {
     let is_serving = match service {
-        ids_server::SERVICE_NAME => readiness.context().is_some_and(|context| !context.is_stopping()),
+        ids_server::SERVICE_NAME => {
+            readiness.context().is_some_and(|context| !context.is_stopping())
+        }
         _ => readiness.check().is_ok(),
     };
     if is_serving { ServingStatus::Serving } else { ServingStatus::NotServing }
@@ -46,16 +48,24 @@ fn status(readiness: &Readiness, service: &str) -> ServingStatus {
 
 #[tonic::async_trait]
 impl Health for HealthService {
-    async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
+    async fn check(
+        &self,
+        request: Request<HealthCheckRequest>,
+    ) -> Result<Response<HealthCheckResponse>, Status> {
         if !is_known(&request.get_ref().service) {
             return Err(Status::not_found("no such service here"));
         }
-        Ok(Response::new(HealthCheckResponse { status: status(&self.readiness, &request.get_ref().service).into() }))
+        Ok(Response::new(HealthCheckResponse {
+            status: status(&self.readiness, &request.get_ref().service).into(),
+        }))
     }
 
     type WatchStream = ReceiverStream<Result<HealthCheckResponse, Status>>;
 
-    async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Self::WatchStream>, Status> {
+    async fn watch(
+        &self,
+        request: Request<HealthCheckRequest>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
         let service = request.into_inner().service;
         let known = is_known(&service);
         let readiness = Arc::clone(&self.readiness);
@@ -72,7 +82,9 @@ impl Health for HealthService {
                     status(&readiness, &service)
                 };
                 let changed = last_sent.replace(status) != Some(status);
-                if changed && sender.send(Ok(HealthCheckResponse { status: status.into() })).await.is_err() {
+                if changed
+                    && sender.send(Ok(HealthCheckResponse { status: status.into() })).await.is_err()
+                {
                     return;
                 }
                 if closing.is_cancelled() {

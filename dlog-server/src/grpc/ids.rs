@@ -13,7 +13,10 @@ pub struct IdsService(pub Arc<NodeContext>);
 
 #[tonic::async_trait]
 impl Ids for IdsService {
-    async fn next(&self, request: Request<NextIdsRequest>) -> Result<Response<NextIdsResponse>, Status> {
+    async fn next(
+        &self,
+        request: Request<NextIdsRequest>,
+    ) -> Result<Response<NextIdsResponse>, Status> {
         let ids = ids::next(&self.0, &caller(&request), request.get_ref().count).await;
         respond(&self.0, ids.map(|ids| NextIdsResponse { ids }))
     }

@@ -65,7 +65,9 @@ impl Messages {
         if !self.fill().await? {
             return Ok(None);
         }
-        self.receive(GRPC_MESSAGE_BYTES_MAX, self.context.memory().requests.reservation()).await.map(Some)
+        self.receive(GRPC_MESSAGE_BYTES_MAX, self.context.memory().requests.reservation())
+            .await
+            .map(Some)
     }
 
     /// Skips all further messages, until the client ends the stream.
@@ -74,13 +76,18 @@ impl Messages {
         while let Some(Ok(_)) = self.body.frame().await {}
     }
 
-    async fn receive(&mut self, bytes_max: usize, mut memory: Reservation) -> Result<Received, Status> {
+    async fn receive(
+        &mut self,
+        bytes_max: usize,
+        mut memory: Reservation,
+    ) -> Result<Received, Status> {
         let length = self.length(bytes_max, &mut memory).await?;
         let mut message = Arriving::new(length, memory);
         while message.missing() > 0 {
             let part = self.take(message.missing(), &mut message.memory).await?;
             if message.try_push(&part).is_err() {
-                let beginning = message.bytes().iter().chain(&part).take(BEGINNING_BYTES).copied().collect();
+                let beginning =
+                    message.bytes().iter().chain(&part).take(BEGINNING_BYTES).copied().collect();
                 let missing = message.missing() - part.len();
                 drop((message, part));
                 return self.skip(beginning, missing).await.map(Received::Refused);
@@ -91,7 +98,11 @@ impl Messages {
     }
 
     /// Reads the prefix of a message, and returns the length in it.
-    async fn length(&mut self, bytes_max: usize, memory: &mut Reservation) -> Result<usize, Status> {
+    async fn length(
+        &mut self,
+        bytes_max: usize,
+        memory: &mut Reservation,
+    ) -> Result<usize, Status> {
         let mut prefix = [0; PREFIX_BYTES];
         let mut has = 0;
         while has < PREFIX_BYTES {
@@ -101,7 +112,9 @@ impl Messages {
         }
         let [is_compressed, length @ ..] = prefix;
         match u32::from_be_bytes(length) as usize {
-            _ if is_compressed != 0 => Err(Status::unimplemented("messages can't be compressed; compress the batches")),
+            _ if is_compressed != 0 => {
+                Err(Status::unimplemented("messages can't be compressed; compress the batches"))
+            }
             length if length > bytes_max => Err(Status::out_of_range(format!(
                 "the message is too large: {length} bytes, and the limit is {bytes_max}"
             ))),

@@ -22,27 +22,43 @@ pub(crate) enum Entry {
 pub(crate) fn entry(path: &str) -> Option<Entry> {
     Some(match path.strip_prefix('/')?.split_once('/')? {
         ("dlog.v1.Log", "Produce" | "ProduceOnce" | "Consume" | "ListOffsets") => Entry::Login,
-        ("dlog.v1.Admin", "CreateTopic" | "DeleteTopic" | "AlterTopic" | "ChangeReplicas") => Entry::Login,
-        ("dlog.v1.Admin", "AddPartitions" | "TrimPartition" | "CompactPartition" | "AllocateProducerId") => {
+        ("dlog.v1.Admin", "CreateTopic" | "DeleteTopic" | "AlterTopic" | "ChangeReplicas") => {
             Entry::Login
         }
-        ("dlog.v1.Admin", "ListTopics" | "DescribeTopic" | "ListPartitions" | "DescribeTier") => Entry::Login,
-        ("dlog.v1.Admin", "TransferLeadership" | "MovePartition") => Entry::Role(Permission::OPERATOR),
-        ("dlog.v1.Admin", "ChangeNode" | "FinishUpgrade" | "CheckTier") => Entry::Role(Permission::OPERATOR),
+        (
+            "dlog.v1.Admin",
+            "AddPartitions" | "TrimPartition" | "CompactPartition" | "AllocateProducerId",
+        ) => Entry::Login,
+        ("dlog.v1.Admin", "ListTopics" | "DescribeTopic" | "ListPartitions" | "DescribeTier") => {
+            Entry::Login
+        }
+        ("dlog.v1.Admin", "TransferLeadership" | "MovePartition") => {
+            Entry::Role(Permission::OPERATOR)
+        }
+        ("dlog.v1.Admin", "ChangeNode" | "FinishUpgrade" | "CheckTier") => {
+            Entry::Role(Permission::OPERATOR)
+        }
         ("dlog.v1.Cluster", "Metadata" | "LocalTopics" | "LocalPositions") => Entry::Login,
         ("dlog.v1.Cluster", "Health" | "Status" | "ListNodes") => Entry::Role(Permission::VIEWER),
-        ("dlog.v1.Cluster", "Placement" | "NodeStats" | "Diagnose") => Entry::Role(Permission::VIEWER),
+        ("dlog.v1.Cluster", "Placement" | "NodeStats" | "Diagnose") => {
+            Entry::Role(Permission::VIEWER)
+        }
         ("dlog.v1.Groups", "JoinGroup" | "CommitPositions") => Entry::Login,
         ("dlog.v1.Groups", "ListGroups" | "DescribeGroup" | "DeleteGroup") => Entry::Login,
         ("dlog.v1.Groups", "CommitCopied" | "DescribeCopied") => Entry::Login,
         ("dlog.v1.Members", "Heartbeat" | "FetchPositions") => Entry::Login,
-        ("dlog.v1.Transactions", "Init" | "AddPositions" | "End" | "List" | "Describe" | "Abort") => Entry::Login,
+        (
+            "dlog.v1.Transactions",
+            "Init" | "AddPositions" | "End" | "List" | "Describe" | "Abort",
+        ) => Entry::Login,
         ("dlog.v1.Kv", "Get" | "List" | "AppendIf") => Entry::Login,
         ("dlog.v1.Replicas", "Salvage" | "DescribeDeletion") => Entry::Login,
         ("dlog.v1.Defaults", "DescribeDefaults") => Entry::Role(Permission::VIEWER),
         ("dlog.v1.Defaults", "AlterDefaults") => Entry::Role(Permission::OPERATOR),
         ("dlog.v1.Copies", "Copy" | "NoteCopies" | "DescribeCopies") => Entry::Login,
-        ("dlog.v1.Queues", "Configure" | "Describe" | "Take" | "Settle" | "ListLocal") => Entry::Login,
+        ("dlog.v1.Queues", "Configure" | "Describe" | "Take" | "Settle" | "ListLocal") => {
+            Entry::Login
+        }
         ("dlog.v1.Jobs", "ListJobs" | "ChangeDeadJobs" | "Preset") => Entry::Login,
         ("dlog.v1.DeadJobs", "Describe" | "ListLetters" | "ChangeLetters") => Entry::Login,
         ("dlog.v1.DelayedJobs", "Discard" | "ListReady") => Entry::Login,

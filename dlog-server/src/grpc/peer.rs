@@ -31,27 +31,45 @@ impl Peer for PeerService {
         respond(Ok(self.0.bootstrap(request.get_ref())))
     }
 
-    async fn join(&self, request: Request<v1::JoinRequest>) -> Result<Response<v1::JoinResponse>, Status> {
+    async fn join(
+        &self,
+        request: Request<v1::JoinRequest>,
+    ) -> Result<Response<v1::JoinResponse>, Status> {
         respond(self.0.join(&transport(&request), request.into_inner()).await)
     }
 
-    async fn forward(&self, request: Request<v1::ForwardRequest>) -> Result<Response<v1::ForwardResponse>, Status> {
+    async fn forward(
+        &self,
+        request: Request<v1::ForwardRequest>,
+    ) -> Result<Response<v1::ForwardResponse>, Status> {
         respond(self.0.forward(&transport(&request), request.into_inner()).await)
     }
 
-    async fn digests(&self, request: Request<v1::DigestsRequest>) -> Result<Response<v1::DigestsResponse>, Status> {
+    async fn digests(
+        &self,
+        request: Request<v1::DigestsRequest>,
+    ) -> Result<Response<v1::DigestsResponse>, Status> {
         respond(self.0.digests(request.into_inner()).await)
     }
 
-    async fn unread(&self, request: Request<v1::UnreadRequest>) -> Result<Response<v1::UnreadResponse>, Status> {
+    async fn unread(
+        &self,
+        request: Request<v1::UnreadRequest>,
+    ) -> Result<Response<v1::UnreadResponse>, Status> {
         respond(self.0.unread(request.into_inner()).await)
     }
 
-    async fn ages(&self, request: Request<v1::AgesRequest>) -> Result<Response<v1::AgesResponse>, Status> {
+    async fn ages(
+        &self,
+        request: Request<v1::AgesRequest>,
+    ) -> Result<Response<v1::AgesResponse>, Status> {
         respond(self.0.ages(request.get_ref()))
     }
 
-    async fn echo(&self, request: Request<v1::EchoRequest>) -> Result<Response<v1::EchoResponse>, Status> {
+    async fn echo(
+        &self,
+        request: Request<v1::EchoRequest>,
+    ) -> Result<Response<v1::EchoResponse>, Status> {
         respond(self.0.echo(request.into_inner()))
     }
 
@@ -100,7 +118,10 @@ impl Peer for PeerService {
 
 #[tonic::async_trait]
 impl RecoveryPeer for PeerService {
-    async fn probe(&self, request: Request<v1::NodeHistory>) -> Result<Response<v1::NodeHistory>, Status> {
+    async fn probe(
+        &self,
+        request: Request<v1::NodeHistory>,
+    ) -> Result<Response<v1::NodeHistory>, Status> {
         respond(self.0.probe_history(request.get_ref()))
     }
 }

@@ -14,8 +14,9 @@ use dlog_node::auth::Caller;
 use dlog_protocol::services;
 use dlog_protocol::v1::peer_server::PeerServer;
 use dlog_protocol::v1::{
-    dead_jobs_server, delayed_jobs_server, groups_server, jobs_server, letter_peer_server, members_server,
-    queue_peer_server, queues_server, recovery_peer_server, relay_peer_server, transactions_server,
+    dead_jobs_server, delayed_jobs_server, groups_server, jobs_server, letter_peer_server,
+    members_server, queue_peer_server, queues_server, recovery_peer_server, relay_peer_server,
+    transactions_server,
 };
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -38,33 +39,42 @@ impl PeerRoutes {
 
     fn route(&mut self, request: Request<Body>) -> BoxFuture<Response<Body>, Infallible> {
         let forwarded = match service_of(request.uri().path()) {
-            members_server::SERVICE_NAME => {
-                self.api.groups().map(|groups| services::members_server(GroupsService(groups)).call(request))
-            }
-            groups_server::SERVICE_NAME => {
-                self.api.groups().map(|groups| services::groups_server(GroupsService(groups)).call(request))
-            }
+            members_server::SERVICE_NAME => self
+                .api
+                .groups()
+                .map(|groups| services::members_server(GroupsService(groups)).call(request)),
+            groups_server::SERVICE_NAME => self
+                .api
+                .groups()
+                .map(|groups| services::groups_server(GroupsService(groups)).call(request)),
             transactions_server::SERVICE_NAME => self.api.groups().map(|groups| {
-                services::transactions_server(TransactionsService(TransactionApi::new(groups))).call(request)
+                services::transactions_server(TransactionsService(TransactionApi::new(groups)))
+                    .call(request)
             }),
-            queues_server::SERVICE_NAME => {
-                self.api.queues().map(|queues| services::queues_server(QueuesService(queues)).call(request))
-            }
-            jobs_server::SERVICE_NAME => {
-                self.api.queues().map(|queues| services::jobs_server(QueuesService(queues)).call(request))
-            }
-            dead_jobs_server::SERVICE_NAME => {
-                self.api.queues().map(|queues| services::dead_jobs_server(QueuesService(queues)).call(request))
-            }
-            delayed_jobs_server::SERVICE_NAME => {
-                self.api.queues().map(|queues| services::delayed_jobs_server(QueuesService(queues)).call(request))
-            }
-            queue_peer_server::SERVICE_NAME => {
-                self.api.queues().map(|queues| services::queue_peer_server(QueuesService(queues)).call(request))
-            }
-            letter_peer_server::SERVICE_NAME => {
-                self.api.queues().map(|queues| services::letter_peer_server(QueuesService(queues)).call(request))
-            }
+            queues_server::SERVICE_NAME => self
+                .api
+                .queues()
+                .map(|queues| services::queues_server(QueuesService(queues)).call(request)),
+            jobs_server::SERVICE_NAME => self
+                .api
+                .queues()
+                .map(|queues| services::jobs_server(QueuesService(queues)).call(request)),
+            dead_jobs_server::SERVICE_NAME => self
+                .api
+                .queues()
+                .map(|queues| services::dead_jobs_server(QueuesService(queues)).call(request)),
+            delayed_jobs_server::SERVICE_NAME => self
+                .api
+                .queues()
+                .map(|queues| services::delayed_jobs_server(QueuesService(queues)).call(request)),
+            queue_peer_server::SERVICE_NAME => self
+                .api
+                .queues()
+                .map(|queues| services::queue_peer_server(QueuesService(queues)).call(request)),
+            letter_peer_server::SERVICE_NAME => self
+                .api
+                .queues()
+                .map(|queues| services::letter_peer_server(QueuesService(queues)).call(request)),
             recovery_peer_server::SERVICE_NAME => {
                 return services::recovery_peer_server(PeerService(self.api.clone())).call(request);
             }

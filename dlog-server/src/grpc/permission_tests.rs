@@ -1,7 +1,9 @@
 //! The table of permissions against the published `.proto` files, on a real closed node. With
 //! `--nocapture` it prints what each method said.
 
-use crate::testing::closed::{ADMIN, ClosedNode, OPERATOR, Right, VIEWER, group, near_misses, topic};
+use crate::testing::closed::{
+    ADMIN, ClosedNode, OPERATOR, Right, VIEWER, group, near_misses, topic,
+};
 use bytes::Bytes;
 use dlog_client::{ErrorCode, Token, v1};
 use dlog_core::TopicId;
@@ -26,7 +28,12 @@ fn named(name: &str) -> Option<v1::TopicSelector> {
 }
 
 fn produce(name: &str) -> v1::ProduceRequest {
-    v1::ProduceRequest { topic: named(name), batch: batch_of(1, 1), timeout_ms: 60_000, ..Default::default() }
+    v1::ProduceRequest {
+        topic: named(name),
+        batch: batch_of(1, 1),
+        timeout_ms: 60_000,
+        ..Default::default()
+    }
 }
 
 /// Makes a row: a method, the permissions that it needs, and a request with these fields.
@@ -167,23 +174,29 @@ async fn call_with(
     messages: mpsc::Receiver<Vec<u8>>,
 ) -> Result<Bytes, dlog_core::ErrorDetail> {
     let frame = |message: Vec<u8>| {
-        Ok::<_, Status>(Frame::data(Bytes::from([&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat())))
+        Ok::<_, Status>(Frame::data(Bytes::from(
+            [&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat(),
+        )))
     };
     // Only `authorization` may count.
-    let mut request =
-        http::Request::post(&path).header("content-type", "application/grpc").header("x-forwarded-user", "admin");
+    let mut request = http::Request::post(&path)
+        .header("content-type", "application/grpc")
+        .header("x-forwarded-user", "admin");
     if let Some(token) = token {
         request = request.header("authorization", format!("Bearer {}", token.reveal()));
     }
-    let request = request.body(tonic::body::Body::new(StreamBody::new(ReceiverStream::new(messages).map(frame))));
+    let request = request
+        .body(tonic::body::Body::new(StreamBody::new(ReceiverStream::new(messages).map(frame))));
     std::future::poll_fn(|context| channel.poll_ready(context)).await.expect("ready");
-    let (head, body) = channel.call(request.expect("a request")).await.expect("an answer").into_parts();
+    let (head, body) =
+        channel.call(request.expect("a request")).await.expect("an answer").into_parts();
     if let Some(refused) = Status::from_header_map(&head.headers) {
         return Err(status::from_status(&refused));
     }
     let answers = body.collect().await.expect("a body").to_bytes();
-    let inside =
-        path.ends_with("/Produce").then(|| v1::ProduceResponse::decode(&answers[5..]).expect("an answer").error);
+    let inside = path
+        .ends_with("/Produce")
+        .then(|| v1::ProduceResponse::decode(&answers[5..]).expect("an answer").error);
     inside.flatten().map(status::from_message).map_or(Ok(answers), Err)
 }
 
@@ -201,11 +214,19 @@ async fn call(
 
 #[test]
 fn the_table_has_every_published_method() {
-    let files = prost_types::FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).expect("descriptors").file;
-    let services = files.iter().flat_map(|file| &file.service).filter(|service| !service.name().ends_with("Peer"));
-    let published = services
-        .flat_map(|service| service.method.iter().map(|method| format!("{}/{}", service.name(), method.name())));
-    assert_eq!(BTreeSet::from_iter(published), table(0).iter().map(|row| row.0.to_owned()).collect());
+    let files =
+        prost_types::FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).expect("descriptors").file;
+    let services = files
+        .iter()
+        .flat_map(|file| &file.service)
+        .filter(|service| !service.name().ends_with("Peer"));
+    let published = services.flat_map(|service| {
+        service.method.iter().map(|method| format!("{}/{}", service.name(), method.name()))
+    });
+    assert_eq!(
+        BTreeSet::from_iter(published),
+        table(0).iter().map(|row| row.0.to_owned()).collect()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -226,7 +247,9 @@ async fn every_method_needs_a_login_and_exactly_its_rights() {
         for mut rights in near_misses(&needed) {
             // Operators may abort every transaction.
             rights.retain(|right| method != "Transactions/Abort" || *right != OPERATOR);
-            let error = call(&encrypted, &path, Some(&node.user(&rights).await), &message).await.expect_err(method);
+            let error = call(&encrypted, &path, Some(&node.user(&rights).await), &message)
+                .await
+                .expect_err(method);
             assert_eq!(error.code, ErrorCode::PermissionDenied, "{method}: {error}");
             said.push(error.message);
         }
@@ -238,7 +261,10 @@ async fn every_method_needs_a_login_and_exactly_its_rights() {
             "{method}: {answer:?}"
         );
         let has_role = needed.iter().any(|right| [VIEWER, OPERATOR, ADMIN].contains(right));
-        assert!(has_role || !format!("{answer:?}").contains("hidden"), "{method} shows another topic");
+        assert!(
+            has_role || !format!("{answer:?}").contains("hidden"),
+            "{method} shows another topic"
+        );
         eprintln!(
             "{method}: no login: unauthenticated; no right: {said:?}; with it: {}",
             code.map_or("ok", ErrorCode::name)
@@ -252,8 +278,14 @@ async fn every_method_needs_a_login_and_exactly_its_rights() {
         "//dlog.v1.Cluster/Health",
         "/dlog.v1.Cluster/%48ealth",
     ] {
-        assert_eq!(call(&encrypted, odd, None, &[]).await.expect_err(odd).code, ErrorCode::Unauthenticated);
-        assert_eq!(call(&encrypted, odd, Some(&nobody), &[]).await.expect_err(odd).code, ErrorCode::Unsupported);
+        assert_eq!(
+            call(&encrypted, odd, None, &[]).await.expect_err(odd).code,
+            ErrorCode::Unauthenticated
+        );
+        assert_eq!(
+            call(&encrypted, odd, Some(&nobody), &[]).await.expect_err(odd).code,
+            ErrorCode::Unsupported
+        );
     }
     call(&plain, "/grpc.health.v1.Health/Check", None, &[]).await.expect("probes need no login");
     call(&encrypted, "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", None, &[])
@@ -265,20 +297,31 @@ async fn every_method_needs_a_login_and_exactly_its_rights() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_way_leads_around_a_right() {
     let node = ClosedNode::start().await;
-    let (channel, token) = (channel(&node, true), node.user(&[topic(dlog_node::auth::Operation::All)]).await);
+    let (channel, token) =
+        (channel(&node, true), node.user(&[topic(dlog_node::auth::Operation::All)]).await);
 
     // Each request of a stream is judged, and a name doesn't tell whether its topic exists.
-    let mut request = tonic::Request::new(tokio_stream::iter([produce("hidden"), produce("none"), produce("a")]));
+    let mut request =
+        tonic::Request::new(tokio_stream::iter([produce("hidden"), produce("none"), produce("a")]));
     token.attach(request.metadata_mut());
-    let answers = services::log_client(channel.clone()).produce(request).await.expect("a stream").into_inner();
-    let codes: Vec<_> =
-        answers.map(|answer| answer.expect("it goes on").error.unwrap_or_default().code_name).collect().await;
+    let answers = services::log_client(channel.clone())
+        .produce(request)
+        .await
+        .expect("a stream")
+        .into_inner();
+    let codes: Vec<_> = answers
+        .map(|answer| answer.expect("it goes on").error.unwrap_or_default().code_name)
+        .collect()
+        .await;
     assert_eq!(codes, ["permission_denied", "permission_denied", ""]);
 
-    let by_id =
-        v1::DeleteTopicRequest { topic: Some((&TopicRef::Id(node.id_of("hidden"))).into()), ..Default::default() };
-    let error =
-        call(&channel, "/dlog.v1.Admin/DeleteTopic", Some(&token), &by_id.encode_to_vec()).await.expect_err("foreign");
+    let by_id = v1::DeleteTopicRequest {
+        topic: Some((&TopicRef::Id(node.id_of("hidden"))).into()),
+        ..Default::default()
+    };
+    let error = call(&channel, "/dlog.v1.Admin/DeleteTopic", Some(&token), &by_id.encode_to_vec())
+        .await
+        .expect_err("foreign");
     assert!(error.code == ErrorCode::UnknownTopic && !error.message.contains("hidden"), "{error}");
 
     // An admin's connection lends nothing to a token that it carries.
@@ -288,25 +331,41 @@ async fn no_way_leads_around_a_right() {
 
     // A token with a known id and another secret.
     let (forged, user) = (Token::draw(), node.user(&[]).await.id().to_owned());
-    let other = v1::NewToken { id: forged.id().to_owned(), user, hash: vec![0; 32].into(), ..Default::default() };
+    let other = v1::NewToken {
+        id: forged.id().to_owned(),
+        user,
+        hash: vec![0; 32].into(),
+        ..Default::default()
+    };
     node.change(v1::ChangeAccessRequest { create_tokens: vec![other], ..Default::default() }).await;
-    let error = call(&channel, "/dlog.v1.Security/WhoAmI", Some(&forged), &[]).await.expect_err("forged");
+    let error =
+        call(&channel, "/dlog.v1.Security/WhoAmI", Some(&forged), &[]).await.expect_err("forged");
     assert_eq!(error.code, ErrorCode::Unauthenticated);
 
     // The headers come before a revocation, the request after it.
     for method in ["Admin/FinishUpgrade", "Security/ChangeAccess"] {
-        let (token, logins, (sender, messages)) =
-            (node.user(&[ADMIN]).await, &node.node.node().context().auth().logins_accepted, mpsc::channel(1));
+        let (token, logins, (sender, messages)) = (
+            node.user(&[ADMIN]).await,
+            &node.node.node().context().auth().logins_accepted,
+            mpsc::channel(1),
+        );
         let before = logins.get();
-        let late =
-            tokio::spawn(call_with(channel.clone(), format!("/dlog.v1.{method}"), Some(token.clone()), messages));
+        let late = tokio::spawn(call_with(
+            channel.clone(),
+            format!("/dlog.v1.{method}"),
+            Some(token.clone()),
+            messages,
+        ));
         while logins.get() == before {
             tokio::task::yield_now().await;
         }
         node.delete_user(&token).await;
         let _ = sender.send(Vec::new()).await;
         drop(sender);
-        assert_eq!(late.await.expect("no panic").expect_err(method).code, ErrorCode::Unauthenticated);
+        assert_eq!(
+            late.await.expect("no panic").expect_err(method).code,
+            ErrorCode::Unauthenticated
+        );
     }
     node.stop().await;
 }

@@ -72,7 +72,9 @@ async fn run(
             next = reading => next,
         };
         match next {
-            Ok(Some(request)) => take(&service, &connection, &caller, &mut answer_order, &answers, request).await,
+            Ok(Some(request)) => {
+                take(&service, &connection, &caller, &mut answer_order, &answers, request).await
+            }
             Ok(None) => break None,
             Err(status) => break Some(status),
         }
@@ -108,27 +110,42 @@ async fn take(
             let answer = async move {
                 match submitted.acked().await {
                     Ok(acked) => acked_response(id, &acked),
-                    Err(error) => refusal(&context, id, successor::named(&context, log, error).await),
+                    Err(error) => {
+                        refusal(&context, id, successor::named(&context, log, error).await)
+                    }
                 }
             };
             answer_order.push(log, Box::pin(answer));
         }
         // The refusal waits in its partition's queue, so that it doesn't delay other partitions of
         // the stream.
-        Err(AppendError { log: Some(log), error }) if answer_order.is_busy(log) || successor::is_leaderless(&error) => {
+        Err(AppendError { log: Some(log), error })
+            if answer_order.is_busy(log) || successor::is_leaderless(&error) =>
+        {
             let context = Arc::clone(&service.context);
-            let answer = async move { refusal(&context, id, successor::named(&context, log, error).await) };
+            let answer =
+                async move { refusal(&context, id, successor::named(&context, log, error).await) };
             answer_order.push(log, Box::pin(answer));
         }
-        Err(AppendError { error, .. }) => drop(answers.send(Ok(refusal(&service.context, id, error))).await),
+        Err(AppendError { error, .. }) => {
+            drop(answers.send(Ok(refusal(&service.context, id, error))).await)
+        }
     }
 }
 
 fn submission(mut request: ProduceRequest) -> Result<Submission, ErrorDetail> {
     let transactional_id = std::mem::take(&mut request.transactional_id);
-    let ProduceInput { topic, partition, batch, acks, timeout, .. } = ProduceInput::try_from(request)?;
+    let ProduceInput { topic, partition, batch, acks, timeout, .. } =
+        ProduceInput::try_from(request)?;
     let transaction = transaction(&transactional_id, &batch)?;
-    Ok(Submission { topic, partition, batch, acks, transaction, deadline: Instant::now() + timeout })
+    Ok(Submission {
+        topic,
+        partition,
+        batch,
+        acks,
+        transaction,
+        deadline: Instant::now() + timeout,
+    })
 }
 
 /// The transaction that a request names, if any.
@@ -140,16 +157,23 @@ fn transaction(id: &str, batch: &[u8]) -> Result<Option<InTransaction>, ErrorDet
         return Ok(None);
     }
     if id.len() > TRANSACTIONAL_ID_BYTES_MAX {
-        return Err(invalid_argument(format!("`transactional_id` has more than {TRANSACTIONAL_ID_BYTES_MAX} bytes")));
+        return Err(invalid_argument(format!(
+            "`transactional_id` has more than {TRANSACTIONAL_ID_BYTES_MAX} bytes"
+        )));
     }
     if BatchHeader::decode(batch).is_ok_and(|header| !header.is_transactional()) {
-        return Err(invalid_argument("`transactional_id` needs a `batch` with the transactional flag"));
+        return Err(invalid_argument(
+            "`transactional_id` needs a `batch` with the transactional flag",
+        ));
     }
     Ok(Some(InTransaction { id: id.into(), registers: true }))
 }
 
 /// The log of a malformed request, if it named one. Its refusal is sent in that log's order.
-fn log_of(context: &NodeContext, (topic, partition): (Option<TopicSelector>, u32)) -> Option<LogId> {
+fn log_of(
+    context: &NodeContext,
+    (topic, partition): (Option<TopicSelector>, u32),
+) -> Option<LogId> {
     let catalogue = context.catalogue();
     let topic = lookup::topic(&catalogue, &TopicRef::try_from(topic).ok()?).ok()?;
     Some(lookup::partition(&catalogue, topic, PartitionIndex(partition)).ok()?.log)

@@ -38,11 +38,17 @@ impl QueuesService {
 
 #[tonic::async_trait]
 impl Queues for QueuesService {
-    async fn configure(&self, request: Request<v1::ConfigureQueueRequest>) -> Answer<v1::QueueDefinition> {
+    async fn configure(
+        &self,
+        request: Request<v1::ConfigureQueueRequest>,
+    ) -> Answer<v1::QueueDefinition> {
         respond(self.0.context(), self.0.configure(&caller(&request), request.into_inner()).await)
     }
 
-    async fn describe(&self, request: Request<v1::DescribeQueueRequest>) -> Answer<v1::DescribeQueueResponse> {
+    async fn describe(
+        &self,
+        request: Request<v1::DescribeQueueRequest>,
+    ) -> Answer<v1::DescribeQueueResponse> {
         respond(self.0.context(), self.0.describe(&caller(&request), request.into_inner()).await)
     }
 
@@ -55,18 +61,27 @@ impl Queues for QueuesService {
         respond(self.0.context(), self.0.settle(&caller(&request), request.into_inner()).await)
     }
 
-    async fn list_local(&self, request: Request<v1::ListLocalQueuesRequest>) -> Answer<v1::ListLocalQueuesResponse> {
+    async fn list_local(
+        &self,
+        request: Request<v1::ListLocalQueuesRequest>,
+    ) -> Answer<v1::ListLocalQueuesResponse> {
         respond(self.0.context(), self.0.list_local(&caller(&request), request.into_inner()).await)
     }
 }
 
 #[tonic::async_trait]
 impl Jobs for QueuesService {
-    async fn list_jobs(&self, request: Request<v1::ListJobsRequest>) -> Answer<v1::ListJobsResponse> {
+    async fn list_jobs(
+        &self,
+        request: Request<v1::ListJobsRequest>,
+    ) -> Answer<v1::ListJobsResponse> {
         respond(self.0.context(), self.0.list_jobs(&caller(&request), request.into_inner()).await)
     }
 
-    async fn preset(&self, request: Request<v1::ConfigureQueueRequest>) -> Answer<v1::QueueDefinition> {
+    async fn preset(
+        &self,
+        request: Request<v1::ConfigureQueueRequest>,
+    ) -> Answer<v1::QueueDefinition> {
         respond(self.0.context(), self.0.preset(&caller(&request), request.into_inner()).await)
     }
 
@@ -74,33 +89,63 @@ impl Jobs for QueuesService {
         &self,
         request: Request<v1::ChangeDeadJobsRequest>,
     ) -> Answer<v1::ChangeDeadJobsResponse> {
-        respond(self.0.context(), self.0.change_dead_jobs(&caller(&request), request.into_inner()).await)
+        respond(
+            self.0.context(),
+            self.0.change_dead_jobs(&caller(&request), request.into_inner()).await,
+        )
     }
 }
 
 #[tonic::async_trait]
 impl DelayedJobs for QueuesService {
-    async fn discard(&self, request: Request<v1::DiscardDelayedRequest>) -> Answer<v1::DiscardDelayedResponse> {
-        respond(self.0.context(), self.0.discard_delayed(&caller(&request), request.into_inner()).await)
+    async fn discard(
+        &self,
+        request: Request<v1::DiscardDelayedRequest>,
+    ) -> Answer<v1::DiscardDelayedResponse> {
+        respond(
+            self.0.context(),
+            self.0.discard_delayed(&caller(&request), request.into_inner()).await,
+        )
     }
 
-    async fn list_ready(&self, request: Request<v1::ListJobsRequest>) -> Answer<v1::ListJobsResponse> {
+    async fn list_ready(
+        &self,
+        request: Request<v1::ListJobsRequest>,
+    ) -> Answer<v1::ListJobsResponse> {
         respond(self.0.context(), self.0.list_ready(&caller(&request), request.into_inner()).await)
     }
 }
 
 #[tonic::async_trait]
 impl DeadJobs for QueuesService {
-    async fn describe(&self, request: Request<v1::DescribeQueueRequest>) -> Answer<v1::QueueDetails> {
-        respond(self.0.context(), self.0.describe_details(&caller(&request), request.into_inner()).await)
+    async fn describe(
+        &self,
+        request: Request<v1::DescribeQueueRequest>,
+    ) -> Answer<v1::QueueDetails> {
+        respond(
+            self.0.context(),
+            self.0.describe_details(&caller(&request), request.into_inner()).await,
+        )
     }
 
-    async fn list_letters(&self, request: Request<v1::ListLettersRequest>) -> Answer<v1::ListLettersResponse> {
-        respond(self.0.context(), self.0.list_letters(&caller(&request), request.into_inner()).await)
+    async fn list_letters(
+        &self,
+        request: Request<v1::ListLettersRequest>,
+    ) -> Answer<v1::ListLettersResponse> {
+        respond(
+            self.0.context(),
+            self.0.list_letters(&caller(&request), request.into_inner()).await,
+        )
     }
 
-    async fn change_letters(&self, request: Request<v1::ChangeLettersRequest>) -> Answer<v1::ChangeLettersResponse> {
-        respond(self.0.context(), self.0.change_letters(&caller(&request), request.into_inner()).await)
+    async fn change_letters(
+        &self,
+        request: Request<v1::ChangeLettersRequest>,
+    ) -> Answer<v1::ChangeLettersResponse> {
+        respond(
+            self.0.context(),
+            self.0.change_letters(&caller(&request), request.into_inner()).await,
+        )
     }
 }
 
@@ -114,8 +159,14 @@ impl QueuePeer for QueuesService {
         self.for_peer(request, async |message| self.0.answer_burial(&message).await).await
     }
 
-    async fn append(&self, request: Request<v1::AppendLettersRequest>) -> Answer<v1::AppendLettersResponse> {
-        let first = self.for_peer(request, async |letters| self.0.append(letters).await).await?.into_inner();
+    async fn append(
+        &self,
+        request: Request<v1::AppendLettersRequest>,
+    ) -> Answer<v1::AppendLettersResponse> {
+        let first = self
+            .for_peer(request, async |letters| self.0.append(letters).await)
+            .await?
+            .into_inner();
         let mut response = Response::new(v1::AppendLettersResponse {});
         response.metadata_mut().insert(BASE_OFFSET_HEADER, first.0.into());
         Ok(response)

@@ -41,7 +41,9 @@ impl<F: FnMut(&mut Context<'_>) -> Polled + Unpin> futures_core::Stream for Fram
 }
 
 /// A response whose body ends with its trailers.
-fn response(mut poll: impl FnMut(&mut Context<'_>) -> Poll<Frame<Bytes>> + Unpin + Send + 'static) -> Response<Body> {
+fn response(
+    mut poll: impl FnMut(&mut Context<'_>) -> Poll<Frame<Bytes>> + Unpin + Send + 'static,
+) -> Response<Body> {
     let mut has_ended = false;
     let frames = Frames(move |context: &mut Context<'_>| {
         if has_ended {
@@ -52,7 +54,9 @@ fn response(mut poll: impl FnMut(&mut Context<'_>) -> Poll<Frame<Bytes>> + Unpin
         Poll::Ready(Some(Ok(frame)))
     });
     let mut response = Response::new(Body::new(StreamBody::new(frames)));
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     response
 }
 
@@ -107,7 +111,9 @@ impl Unary {
     /// The response. `memory` counts the answer unless it is small.
     pub fn send(mut self, context: &Arc<NodeContext>, mut memory: Reservation) -> Response<Body> {
         if self.is_small() {
-            return response(move |_| Poll::Ready(self.0.pop_front().map_or_else(|| trailers(Ok(())), Frame::data)));
+            return response(move |_| {
+                Poll::Ready(self.0.pop_front().map_or_else(|| trailers(Ok(())), Frame::data))
+            });
         }
         let (sender, response) = Sender::new(context, UNARY_PATIENCE, ());
         tokio::spawn(async move {
@@ -119,7 +125,9 @@ impl Unary {
 }
 
 fn check_status(headers: &HeaderMap) -> Result<(), Status> {
-    Status::from_header_map(headers).filter(|status| status.code() != tonic::Code::Ok).map_or(Ok(()), Err)
+    Status::from_header_map(headers)
+        .filter(|status| status.code() != tonic::Code::Ok)
+        .map_or(Ok(()), Err)
 }
 
 /// The next bytes of a response of tonic; `None` at its end.
@@ -153,7 +161,9 @@ impl Sender {
                 return Poll::Ready(Frame::data(part));
             }
             let end = ready!(std::pin::Pin::new(&mut ended).poll(context));
-            Poll::Ready(trailers(end.unwrap_or_else(|_| Err(Status::unavailable("the node has stopped")))))
+            Poll::Ready(trailers(
+                end.unwrap_or_else(|_| Err(Status::unavailable("the node has stopped"))),
+            ))
         });
         (Sender { context: Arc::clone(context), parts, end }, response)
     }
@@ -163,7 +173,11 @@ impl Sender {
     ///
     /// # Errors
     /// If the client is gone or doesn't read.
-    pub async fn send(&self, pieces: VecDeque<Bytes>, memory: &mut Reservation) -> Result<(), Status> {
+    pub async fn send(
+        &self,
+        pieces: VecDeque<Bytes>,
+        memory: &mut Reservation,
+    ) -> Result<(), Status> {
         self.parts.send(pieces, memory).await.map_err(|why| match why {
             Unsent::Gone => Status::cancelled("the client is gone"),
             Unsent::TooSlow => to_status(&self.context, too_slow()),
@@ -212,7 +226,9 @@ pub fn counted(context: &Arc<NodeContext>, response: Response<Body>) -> Response
 }
 
 /// A response of small messages from a bounded channel. Those that are ready are sent together.
-pub fn of_channel<T: Message + 'static>(mut messages: mpsc::Receiver<Result<T, Status>>) -> Response<Body> {
+pub fn of_channel<T: Message + 'static>(
+    mut messages: mpsc::Receiver<Result<T, Status>>,
+) -> Response<Body> {
     let mut end = None;
     response(move |context| {
         let mut bytes = Vec::new();

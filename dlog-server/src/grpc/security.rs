@@ -21,7 +21,10 @@ impl SecurityService {
 
 #[tonic::async_trait]
 impl Security for SecurityService {
-    async fn who_am_i(&self, request: Request<v1::WhoAmIRequest>) -> Result<Response<v1::WhoAmIResponse>, Status> {
+    async fn who_am_i(
+        &self,
+        request: Request<v1::WhoAmIRequest>,
+    ) -> Result<Response<v1::WhoAmIResponse>, Status> {
         respond(&self.context, Ok(security::who_am_i(&self.context, &caller(&request))))
     }
 
@@ -36,10 +39,19 @@ impl Security for SecurityService {
         &self,
         request: Request<v1::ChangeAccessRequest>,
     ) -> Result<Response<v1::ChangeAccessResponse>, Status> {
-        respond(&self.context, security::change::change(&self.context, &caller(&request), request.into_inner()).await)
+        respond(
+            &self.context,
+            security::change::change(&self.context, &caller(&request), request.into_inner()).await,
+        )
     }
 
-    async fn audit(&self, request: Request<v1::AuditRequest>) -> Result<Response<v1::AuditResponse>, Status> {
-        respond(&self.context, Ok(security::audit(&self.context, request.get_ref().user.as_deref())))
+    async fn audit(
+        &self,
+        request: Request<v1::AuditRequest>,
+    ) -> Result<Response<v1::AuditResponse>, Status> {
+        respond(
+            &self.context,
+            Ok(security::audit(&self.context, request.get_ref().user.as_deref())),
+        )
     }
 }

@@ -19,7 +19,10 @@ pub fn to_status(context: &NodeContext, error: ErrorDetail) -> Status {
 }
 
 /// Converts the result of a unary call.
-pub fn respond<T>(context: &NodeContext, result: Result<T, ErrorDetail>) -> Result<tonic::Response<T>, Status> {
+pub fn respond<T>(
+    context: &NodeContext,
+    result: Result<T, ErrorDetail>,
+) -> Result<tonic::Response<T>, Status> {
     result.map(tonic::Response::new).map_err(|error| to_status(context, error))
 }
 

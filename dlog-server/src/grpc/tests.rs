@@ -7,8 +7,8 @@ use dlog_core::{NodeId, Offset, ReplicaId};
 use dlog_node::testing::{self, CLUSTER, apply, batch_of};
 use dlog_protocol::v1::topic_selector::By;
 use dlog_protocol::v1::{
-    ConsumeRequest, ListOffsetsRequest, MetadataRequest, ProduceOnceRequest, ProduceRequest, ProduceResponse, Record,
-    TopicSelector,
+    ConsumeRequest, ListOffsetsRequest, MetadataRequest, ProduceOnceRequest, ProduceRequest,
+    ProduceResponse, Record, TopicSelector,
 };
 use dlog_protocol::{ClusterId, services, status};
 use dlog_replication::{CommandBody, RegisterNode};
@@ -27,7 +27,13 @@ fn named(name: &str) -> Option<TopicSelector> {
 }
 
 fn request(request_id: u64, batch: Bytes) -> ProduceRequest {
-    ProduceRequest { request_id, topic: named("a"), batch, timeout_ms: 60_000, ..ProduceRequest::default() }
+    ProduceRequest {
+        request_id,
+        topic: named("a"),
+        batch,
+        timeout_ms: 60_000,
+        ..ProduceRequest::default()
+    }
 }
 
 async fn stream(node: &TestNode) -> (mpsc::Sender<ProduceRequest>, Streaming<ProduceResponse>) {
@@ -36,7 +42,9 @@ async fn stream(node: &TestNode) -> (mpsc::Sender<ProduceRequest>, Streaming<Pro
     (requests, answers.into_inner())
 }
 
-async fn answer(answers: &mut Streaming<ProduceResponse>) -> (ProduceResponse, Option<ErrorDetail>) {
+async fn answer(
+    answers: &mut Streaming<ProduceResponse>,
+) -> (ProduceResponse, Option<ErrorDetail>) {
     let mut answer = answers.message().await.expect("the stream goes on").expect("an answer comes");
     let error = answer.error.take().map(status::from_message);
     (answer, error)
@@ -45,7 +53,12 @@ async fn answer(answers: &mut Streaming<ProduceResponse>) -> (ProduceResponse, O
 /// Appends through the unary call; returns the base offset.
 async fn append(node: &TestNode, records: u32, time: i64) -> u64 {
     let batch = Some(batch_of(records, time));
-    let request = ProduceOnceRequest { topic: named("a"), partition: Some(0), batch, ..ProduceOnceRequest::default() };
+    let request = ProduceOnceRequest {
+        topic: named("a"),
+        partition: Some(0),
+        batch,
+        ..ProduceOnceRequest::default()
+    };
     node.log().await.produce_once(request).await.expect("appended").into_inner().base_offset
 }
 
@@ -98,11 +111,17 @@ async fn each_request_is_answered_in_its_partitions_order() {
     assert_eq!((good.request_id, good.base_offset, good.last_offset, error), (1, 0, 2, None));
     let (bad, error) = answer(&mut answers).await;
     let error = error.expect("refused");
-    assert_eq!((bad.request_id, error.code, error.stage), (2, ErrorCode::InvalidBatch, Stage::Admission));
+    assert_eq!(
+        (bad.request_id, error.code, error.stage),
+        (2, ErrorCode::InvalidBatch, Stage::Admission)
+    );
     assert_eq!(answer(&mut answers).await.0.request_id, 3, "an empty batch, in its place");
     drop(requests);
     let (last, error) = answer(&mut answers).await;
-    assert_eq!((last.request_id, last.base_offset, last.high_watermark, error), (6, 3, Some(5), None));
+    assert_eq!(
+        (last.request_id, last.base_offset, last.high_watermark, error),
+        (6, 3, Some(5), None)
+    );
     assert!(answers.message().await.expect("a good end").is_none(), "the client closed its side");
 }
 
@@ -113,13 +132,19 @@ async fn whoever_does_not_lead_says_who_does() {
     let (requests, mut answers) = stream(&node).await;
     requests.send(request(1, batch_of(1, 1))).await.expect("open");
     let error = answer(&mut answers).await.1.expect("refused");
-    assert_eq!((error.code, error.outcome, error.leader), (ErrorCode::NotLeader, Outcome::Rejected, Some(NodeId(2))));
+    assert_eq!(
+        (error.code, error.outcome, error.leader),
+        (ErrorCode::NotLeader, Outcome::Rejected, Some(NodeId(2)))
+    );
     assert_eq!(error.leader_address.as_deref(), Some("127.0.0.1:7002"));
     assert_eq!(error.node.as_deref(), Some("n1"));
     let elsewhere = ProduceRequest { partition: 1, ..request(2, batch_of(1, 1)) };
     requests.send(elsewhere).await.expect("open");
     let error = answer(&mut answers).await.1.expect("refused");
-    assert!(error.is_retryable() && error.code == ErrorCode::NotLeader, "no replica of partition 1 runs here: {error}");
+    assert!(
+        error.is_retryable() && error.code == ErrorCode::NotLeader,
+        "no replica of partition 1 runs here: {error}"
+    );
 }
 
 #[tokio::test]
@@ -130,10 +155,17 @@ async fn a_deadline_that_passes_leaves_the_outcome_open() {
     let hasty = ProduceRequest { timeout_ms: 20, ..request(1, batch_of(1, 1)) };
     requests.send(hasty).await.expect("open");
     let error = answer(&mut answers).await.1.expect("late");
-    assert_eq!((error.code, error.outcome, error.stage), (ErrorCode::Timeout, Outcome::Unknown, Stage::Replication));
+    assert_eq!(
+        (error.code, error.outcome, error.stage),
+        (ErrorCode::Timeout, Outcome::Unknown, Stage::Replication)
+    );
     node.release();
     requests.send(request(2, batch_of(1, 1))).await.expect("open");
-    assert_eq!(answer(&mut answers).await.0.base_offset, 1, "the late one was appended all the same");
+    assert_eq!(
+        answer(&mut answers).await.0.base_offset,
+        1,
+        "the late one was appended all the same"
+    );
 }
 
 #[tokio::test]
@@ -158,7 +190,11 @@ async fn a_stream_ends_where_it_was_asked_to() {
     assert_eq!(consume(&node, from(0)).await, (6, None));
     assert_eq!(consume(&node, from(3)).await, (6, None), "the batch that holds 3 is whole");
     assert_eq!(consume(&node, ConsumeRequest { until: Some(3), ..from(0) }).await, (4, None));
-    assert_eq!(consume(&node, ConsumeRequest { max_bytes: 1, ..from(0) }).await, (6, None), "a batch at a time");
+    assert_eq!(
+        consume(&node, ConsumeRequest { max_bytes: 1, ..from(0) }).await,
+        (6, None),
+        "a batch at a time"
+    );
     assert_eq!(consume(&node, from(6)).await, (6, None), "at the end there is nothing");
 }
 
@@ -175,7 +211,9 @@ async fn a_stream_at_the_tail_goes_on() {
     let mut next = marks.next_offset;
     for _ in 0..50 {
         append(&node, 3, 1).await;
-        while next < node.context.all_replicas().last().expect("the partition").progress().high_watermark.0 {
+        while next
+            < node.context.all_replicas().last().expect("the partition").progress().high_watermark.0
+        {
             let answer = answers.message().await.expect("goes on").expect("goes on");
             let mut expected = next;
             for batch in &answer.batches {
@@ -259,7 +297,11 @@ async fn a_node_that_stops_ends_its_streams() {
     assert!(error.code == ErrorCode::ShuttingDown && error.is_retryable(), "{error}");
     node.release();
     let (acked, error) = answer(&mut answers).await;
-    assert_eq!((acked.request_id, acked.base_offset, error), (1, 1, None), "what is in flight is finished");
+    assert_eq!(
+        (acked.request_id, acked.base_offset, error),
+        (1, 1, None),
+        "what is in flight is finished"
+    );
     let error = status::from_status(&answers.message().await.expect_err("the node stops"));
     assert_eq!(error.code, ErrorCode::ShuttingDown);
     drop((consumed, answers, requests));
@@ -273,14 +315,18 @@ async fn new_records_are_refused_while_leadership_is_handed_over() {
     node.begin_stop();
     requests.send(request(1, batch_of(1, 1))).await.expect("open");
     let error = answer(&mut answers).await.1.expect("refused");
-    assert_eq!((error.code, error.outcome, error.leader), (ErrorCode::NotLeader, Outcome::Rejected, None));
+    assert_eq!(
+        (error.code, error.outcome, error.leader),
+        (ErrorCode::NotLeader, Outcome::Rejected, None)
+    );
     // Whoever is refused before the next leader is known hears its name, in a stream and in a
     // single call.
     let watching = node.watching();
     requests.send(request(2, batch_of(1, 1))).await.expect("open");
     let mut client = node.log().await;
     let batch = Some(batch_of(1, 1));
-    let once = ProduceOnceRequest { topic: named("a"), partition: Some(0), batch, ..Default::default() };
+    let once =
+        ProduceOnceRequest { topic: named("a"), partition: Some(0), batch, ..Default::default() };
     let once = tokio::spawn(async move { client.produce_once(once).await });
     while node.watching() < watching + 2 {
         tokio::task::yield_now().await;
@@ -304,7 +350,14 @@ async fn offsets_come_from_the_leader_unless_asked_otherwise() {
         last_records: Some(3),
         ..ListOffsetsRequest::default()
     };
-    let told = node.log().await.list_offsets(request.clone()).await.expect("known topic").into_inner().partitions;
+    let told = node
+        .log()
+        .await
+        .list_offsets(request.clone())
+        .await
+        .expect("known topic")
+        .into_inner()
+        .partitions;
     assert_eq!(told.len(), 2);
     let first = &told[0];
     assert_eq!(
@@ -316,10 +369,12 @@ async fn offsets_come_from_the_leader_unless_asked_otherwise() {
 
     node.follow();
     let local = ListOffsetsRequest { local: true, at_timestamp_ms: Some(31), ..request.clone() };
-    let told = node.log().await.list_offsets(local).await.expect("known topic").into_inner().partitions;
+    let told =
+        node.log().await.list_offsets(local).await.expect("known topic").into_inner().partitions;
     assert_eq!(told.len(), 1, "only what is here");
     assert_eq!((told[0].high_watermark, told[0].at_offset, told[0].error.clone()), (6, None, None));
-    let told = node.log().await.list_offsets(request).await.expect("known topic").into_inner().partitions;
+    let told =
+        node.log().await.list_offsets(request).await.expect("known topic").into_inner().partitions;
     assert!(told.iter().all(|partition| partition.error.is_some()));
 }
 
@@ -328,12 +383,21 @@ async fn metadata_names_leaders_and_what_is_unknown() {
     let node = TestNode::start().await;
     let mut client = services::cluster_client(node.channel().await);
     let topics = ["a", "nothing"].into_iter().filter_map(named).collect();
-    let answer = client.metadata(MetadataRequest { topics, ..MetadataRequest::default() }).await.expect("answers");
+    let answer = client
+        .metadata(MetadataRequest { topics, ..MetadataRequest::default() })
+        .await
+        .expect("answers");
     let answer = answer.into_inner();
-    assert_eq!((&answer.cluster_id[..], answer.answered_by, answer.nodes.len()), (&CLUSTER.0[..], 1, 3));
+    assert_eq!(
+        (&answer.cluster_id[..], answer.answered_by, answer.nodes.len()),
+        (&CLUSTER.0[..], 1, 3)
+    );
     assert_eq!(answer.topics.len(), 1);
     let partitions = &answer.topics[0].partitions;
-    assert_eq!((partitions[0].leader, partitions[0].term, partitions[0].replicas.len()), (Some(1), 3, 3));
+    assert_eq!(
+        (partitions[0].leader, partitions[0].term, partitions[0].replicas.len()),
+        (Some(1), 3, 3)
+    );
     assert_eq!(partitions[1].leader, None, "the others don't answer");
     assert_eq!(answer.unknown_topics, [named("nothing").expect("named")]);
     assert_eq!(answer.topics[0].max_batch_bytes, 1_048_588);
@@ -360,19 +424,28 @@ async fn a_client_is_told_the_addresses_of_its_listener() {
     });
     for (listener, leader) in [(0, "127.0.0.1:7002"), (1, "localhost:2")] {
         let channel = node.channel_at(listener).await;
-        let answer = services::cluster_client(channel.clone()).metadata(MetadataRequest::default()).await;
+        let answer =
+            services::cluster_client(channel.clone()).metadata(MetadataRequest::default()).await;
         let nodes = answer.expect("answers").into_inner().nodes;
         let told: Vec<&str> = nodes.iter().map(|node| node.client_address.as_str()).collect();
-        assert_eq!(told, ["127.0.0.1:7001", leader, "127.0.0.1:7003"], "who has one address gives that");
+        assert_eq!(
+            told,
+            ["127.0.0.1:7001", leader, "127.0.0.1:7003"],
+            "who has one address gives that"
+        );
 
         let requests = tokio_stream::iter([request(1, batch_of(1, 1))]);
-        let mut answers = services::log_client(channel).produce(requests).await.expect("a stream").into_inner();
+        let mut answers =
+            services::log_client(channel).produce(requests).await.expect("a stream").into_inner();
         let error = self::answer(&mut answers).await.1.expect("refused");
         assert_eq!(error.leader_address.as_deref(), Some(leader));
 
         // Kafka's Metadata in its first version, for all topics.
         let mut kafka = TcpStream::connect(node.address(listener)).await.expect("it listens");
-        kafka.write_all(&[0, 0, 0, 14, 0, 3, 0, 0, 0, 0, 0, 1, 0xff, 0xff, 0, 0, 0, 0]).await.expect("sent");
+        kafka
+            .write_all(&[0, 0, 0, 14, 0, 3, 0, 0, 0, 0, 0, 1, 0xff, 0xff, 0, 0, 0, 0])
+            .await
+            .expect("sent");
         let mut answer = vec![0; kafka.read_u32().await.expect("an answer") as usize];
         kafka.read_exact(&mut answer).await.expect("as long as it says");
         let is_told = answer.windows(9).any(|bytes| bytes == b"localhost");
@@ -384,7 +457,10 @@ async fn a_client_is_told_the_addresses_of_its_listener() {
 async fn health_of(node: &TestNode, service: &str) -> (Result<ServingStatus, Code>, bool) {
     let mut health = HealthClient::new(node.channel().await);
     let answer = health.check(HealthCheckRequest { service: service.into() }).await;
-    (answer.map(|answer| answer.into_inner().status()).map_err(|status| status.code()), node.readiness.check().is_ok())
+    (
+        answer.map(|answer| answer.into_inner().status()).map_err(|status| status.code()),
+        node.readiness.check().is_ok(),
+    )
 }
 
 #[tokio::test]
@@ -395,7 +471,11 @@ async fn health_says_what_readyz_says() {
     let mut watch = watch.into_inner();
     let mut changes = async || watch.message().await.expect("goes on").expect("an answer").status();
     for service in ["", "dlog.v1.Log"] {
-        assert_eq!(health_of(&node, service).await, (Ok(ServingStatus::NotServing), false), "no metadata leader");
+        assert_eq!(
+            health_of(&node, service).await,
+            (Ok(ServingStatus::NotServing), false),
+            "no metadata leader"
+        );
     }
     assert_eq!(changes().await, ServingStatus::NotServing);
     let replica = ReplicaId::new(NodeId(1), 7);
@@ -407,7 +487,11 @@ async fn health_says_what_readyz_says() {
     assert_eq!(changes().await, ServingStatus::Serving);
     assert_eq!(health_of(&node, "nothing").await.0, Err(Code::NotFound));
     node.begin_stop();
-    assert_eq!(health_of(&node, "").await, (Ok(ServingStatus::NotServing), false), "it is going down");
+    assert_eq!(
+        health_of(&node, "").await,
+        (Ok(ServingStatus::NotServing), false),
+        "it is going down"
+    );
     assert_eq!(changes().await, ServingStatus::NotServing);
 }
 
@@ -438,16 +522,30 @@ async fn a_linearizable_read_has_all_that_was_acked_before() {
     // This replica lags: the third record is acked and not known here.
     node.follow();
     node.change(|p| (p.high_watermark, p.durable_bound) = (Offset(2), Offset(2)));
-    let linearizable =
-        |from_offset, max_wait_ms| ConsumeRequest { linearizable: true, max_wait_ms, ..from(from_offset) };
-    assert_eq!(consume(&node, from(0)).await, (2, None), "a committed read ends at what this replica has");
+    let linearizable = |from_offset, max_wait_ms| ConsumeRequest {
+        linearizable: true,
+        max_wait_ms,
+        ..from(from_offset)
+    };
+    assert_eq!(
+        consume(&node, from(0)).await,
+        (2, None),
+        "a committed read ends at what this replica has"
+    );
     let (next, error) = consume(&node, linearizable(0, 1_000)).await;
     let error = error.expect("never less than was acked");
-    assert_eq!((next, error.code, error.outcome), (0, ErrorCode::NotYetAvailable, Outcome::Rejected));
+    assert_eq!(
+        (next, error.code, error.outcome),
+        (0, ErrorCode::NotYetAvailable, Outcome::Rejected)
+    );
     assert!(error.is_retryable() && error.message.contains("ends at 3"), "{error}");
 
-    let offsets =
-        ListOffsetsRequest { topic: named("a"), partitions: vec![0], local: true, ..ListOffsetsRequest::default() };
+    let offsets = ListOffsetsRequest {
+        topic: named("a"),
+        partitions: vec![0],
+        local: true,
+        ..ListOffsetsRequest::default()
+    };
     let stale = node.log().await.list_offsets(offsets.clone()).await.expect("answers").into_inner();
     assert_eq!(stale.partitions[0].high_watermark, 2);
     let mut log = node.log().await;

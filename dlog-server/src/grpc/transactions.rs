@@ -23,7 +23,10 @@ impl Transactions for TransactionsService {
         &self,
         request: Request<v1::AddPositionsRequest>,
     ) -> Result<Response<v1::AddPositionsResponse>, Status> {
-        respond(self.0.context(), self.0.add_positions(&caller(&request), request.into_inner()).await)
+        respond(
+            self.0.context(),
+            self.0.add_positions(&caller(&request), request.into_inner()).await,
+        )
     }
 
     async fn end(

@@ -8,7 +8,9 @@ use crate::testing::closed::{ADMIN, ClosedNode, OPERATOR, VIEWER, topic};
 use bytes::Bytes;
 use dlog_node::auth::Operation::Read;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
-use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
 use kafka_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsTopics;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -16,30 +18,45 @@ use kafka_protocol::messages::*;
 
 fn reassignment(partition: i32, nodes: Option<&[i32]>) -> AlterPartitionReassignmentsRequest {
     let replicas = nodes.map(|nodes| nodes.iter().copied().map(BrokerId).collect());
-    let partition = ReassignablePartition::default().with_partition_index(partition).with_replicas(replicas);
+    let partition =
+        ReassignablePartition::default().with_partition_index(partition).with_replicas(replicas);
     let topic = ReassignableTopic::default().with_name(topic_a()).with_partitions(vec![partition]);
     AlterPartitionReassignmentsRequest::default().with_topics(vec![topic])
 }
 
 fn election(partitions: Vec<i32>) -> ElectLeadersRequest {
-    let topic = elect_leaders_request::TopicPartitions::default().with_topic(topic_a()).with_partitions(partitions);
+    let topic = elect_leaders_request::TopicPartitions::default()
+        .with_topic(topic_a())
+        .with_partitions(partitions);
     ElectLeadersRequest::default().with_topic_partitions(Some(vec![topic]))
 }
 
 fn quorum_of(name: &str) -> DescribeQuorumRequest {
     let topic = describe_quorum_request::TopicData::default().with_topic_name(text(name).into());
-    DescribeQuorumRequest::default().with_topics(vec![topic.with_partitions(vec![Default::default()])])
+    DescribeQuorumRequest::default()
+        .with_topics(vec![topic.with_partitions(vec![Default::default()])])
 }
 
 fn quotas_of(kind: &str, match_type: i8, name: Option<&str>) -> DescribeClientQuotasRequest {
-    let component = ComponentData::default().with_entity_type(text(kind)).with_match_type(match_type);
-    DescribeClientQuotasRequest::default().with_components(vec![component.with_match(name.map(text))])
+    let component =
+        ComponentData::default().with_entity_type(text(kind)).with_match_type(match_type);
+    DescribeClientQuotasRequest::default()
+        .with_components(vec![component.with_match(name.map(text))])
 }
 
 /// Sets a quota, or without a value removes it.
-fn quota(kind: &str, name: Option<&str>, key: &str, value: Option<f64>) -> AlterClientQuotasRequest {
-    let entity = EntityData::default().with_entity_type(text(kind)).with_entity_name(name.map(text));
-    let operation = OpData::default().with_key(text(key)).with_value(value.unwrap_or(0.0)).with_remove(value.is_none());
+fn quota(
+    kind: &str,
+    name: Option<&str>,
+    key: &str,
+    value: Option<f64>,
+) -> AlterClientQuotasRequest {
+    let entity =
+        EntityData::default().with_entity_type(text(kind)).with_entity_name(name.map(text));
+    let operation = OpData::default()
+        .with_key(text(key))
+        .with_value(value.unwrap_or(0.0))
+        .with_remove(value.is_none());
     let entry = EntryData::default().with_entity(vec![entity]).with_ops(vec![operation]);
     AlterClientQuotasRequest::default().with_entries(vec![entry])
 }
@@ -56,12 +73,17 @@ pub(super) fn sample(key: ApiKey, version: i16) -> Option<Bytes> {
         ApiKey::ElectLeaders => encode(&election(vec![0]), version),
         ApiKey::DescribeQuorum => encode(&quorum_of("__cluster_metadata"), version),
         ApiKey::DescribeClientQuotas => encode(&quotas_of("user", 0, Some("u")), version),
-        ApiKey::AlterClientQuotas => encode(&quota("user", None, "producer_byte_rate", None), version),
-        ApiKey::DescribeUserScramCredentials => {
-            encode(&DescribeUserScramCredentialsRequest::default().with_users(Some(vec![Default::default()])), version)
+        ApiKey::AlterClientQuotas => {
+            encode(&quota("user", None, "producer_byte_rate", None), version)
         }
+        ApiKey::DescribeUserScramCredentials => encode(
+            &DescribeUserScramCredentialsRequest::default()
+                .with_users(Some(vec![Default::default()])),
+            version,
+        ),
         ApiKey::AlterUserScramCredentials => {
-            let request = AlterUserScramCredentialsRequest::default().with_deletions(vec![Default::default()]);
+            let request = AlterUserScramCredentialsRequest::default()
+                .with_deletions(vec![Default::default()]);
             encode(&request.with_upsertions(vec![Default::default()]), version)
         }
         _ => return None,
@@ -79,16 +101,24 @@ async fn replicas_on_silent_nodes_are_offline_and_not_in_sync() {
     let node = TestNode::start().await;
     let mut client = Client::of(&node).await;
     // Java's client sends an empty name with the id.
-    let by_id = MetadataRequestTopic::default().with_name(Some(text("").into())).with_topic_id(id_of_a());
+    let by_id =
+        MetadataRequestTopic::default().with_name(Some(text("").into())).with_topic_id(id_of_a());
     let request = MetadataRequest::default().with_topics(Some(vec![by_id]));
     let answer: MetadataResponse = client.ask(ApiKey::Metadata, 12, &request).await;
     assert_eq!((answer.topics[0].error_code, answer.topics[0].name.clone()), (0, Some(topic_a())));
-    let lists = answer.topics[0].partitions.iter().map(|one| (ids(&one.isr_nodes), ids(&one.offline_replicas)));
+    let lists = answer.topics[0]
+        .partitions
+        .iter()
+        .map(|one| (ids(&one.isr_nodes), ids(&one.offline_replicas)));
     let expected = [(vec![1], vec![2, 3]), (vec![], vec![2, 3])];
     assert_eq!(Vec::from_iter(lists), expected, "partition 1 has no leader");
     let request = DescribeTopicPartitionsRequest::default();
-    let answer: DescribeTopicPartitionsResponse = client.ask(ApiKey::DescribeTopicPartitions, 0, &request).await;
-    let lists = answer.topics[0].partitions.iter().map(|one| (ids(&one.isr_nodes), ids(&one.offline_replicas)));
+    let answer: DescribeTopicPartitionsResponse =
+        client.ask(ApiKey::DescribeTopicPartitions, 0, &request).await;
+    let lists = answer.topics[0]
+        .partitions
+        .iter()
+        .map(|one| (ids(&one.isr_nodes), ids(&one.offline_replicas)));
     assert_eq!(Vec::from_iter(lists), expected);
     let answer: DescribeTopicPartitionsResponse =
         client.ask(ApiKey::DescribeTopicPartitions, 0, &super::partitions_of_a(-1)).await;
@@ -104,9 +134,11 @@ async fn an_open_cluster_allows_everything_and_has_no_quotas() {
         client.ask(ApiKey::DescribeClientQuotas, 1, &DescribeClientQuotasRequest::default()).await;
     assert_eq!((answer.error_code, answer.entries), (0, Some(vec![])));
     let request = quota("user", None, "producer_byte_rate", Some(1.0));
-    let answer: AlterClientQuotasResponse = client.ask(ApiKey::AlterClientQuotas, 1, &request).await;
+    let answer: AlterClientQuotasResponse =
+        client.ask(ApiKey::AlterClientQuotas, 1, &request).await;
     assert_eq!(answer.entries[0].error_code, 31, "only admins change users");
-    let answer: DescribeQuorumResponse = client.ask(ApiKey::DescribeQuorum, 2, &quorum_of("__cluster_metadata")).await;
+    let answer: DescribeQuorumResponse =
+        client.ask(ApiKey::DescribeQuorum, 2, &quorum_of("__cluster_metadata")).await;
     assert_eq!(answer.topics[0].partitions[0].error_code, 6, "the metadata group has no leader");
 }
 
@@ -117,12 +149,17 @@ async fn authorized(client: &mut Client) -> [i32; 2] {
         .with_include_topic_authorized_operations(true)
         .with_include_cluster_authorized_operations(true);
     let metadata: MetadataResponse = client.ask(ApiKey::Metadata, 10, &request).await;
-    let request = DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
+    let request =
+        DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
     let cluster: DescribeClusterResponse = client.ask(ApiKey::DescribeCluster, 1, &request).await;
     let pages: DescribeTopicPartitionsResponse =
         client.ask(ApiKey::DescribeTopicPartitions, 0, &super::partitions_of_a(0)).await;
-    let found = [metadata.topics[0].topic_authorized_operations, metadata.cluster_authorized_operations];
-    assert_eq!(found, [pages.topics[0].topic_authorized_operations, cluster.cluster_authorized_operations]);
+    let found =
+        [metadata.topics[0].topic_authorized_operations, metadata.cluster_authorized_operations];
+    assert_eq!(
+        found,
+        [pages.topics[0].topic_authorized_operations, cluster.cluster_authorized_operations]
+    );
     found
 }
 
@@ -140,12 +177,21 @@ async fn tools_manage_a_cluster_with_authentication() {
     check_quotas(&mut logged_in(&node, &[ADMIN]).await, user.id()).await;
 
     let catalogue = node.node.node().context().catalogue();
-    for what in ["move a/0 to n1".to_owned(), format!("let {} produce 1000 bytes a second", user.id())] {
-        assert!(catalogue.audit().any(|(_, entry)| entry.what == what && !entry.user.is_empty()), "{what}");
+    for what in
+        ["move a/0 to n1".to_owned(), format!("let {} produce 1000 bytes a second", user.id())]
+    {
+        assert!(
+            catalogue.audit().any(|(_, entry)| entry.what == what && !entry.user.is_empty()),
+            "{what}"
+        );
     }
-    let answer: ApiVersionsResponse = operator.ask(ApiKey::ApiVersions, 3, &ApiVersionsRequest::default()).await;
+    let answer: ApiVersionsResponse =
+        operator.ask(ApiKey::ApiVersions, 3, &ApiVersionsRequest::default()).await;
     let feature = &answer.finalized_features[0];
-    assert_eq!((feature.name.as_str(), feature.max_version_level as u32), ("dlog.level", catalogue.level()));
+    assert_eq!(
+        (feature.name.as_str(), feature.max_version_level as u32),
+        ("dlog.level", catalogue.level())
+    );
     drop(operator);
     node.stop().await;
 }
@@ -164,14 +210,22 @@ async fn check_reassignments(client: &mut Client) {
             request.topics.extend_from_within(..);
             let answer: AlterPartitionReassignmentsResponse =
                 client.ask(ApiKey::AlterPartitionReassignments, version, &request).await;
-            let errors = answer.responses.iter().flat_map(|topic| &topic.partitions).map(|one| one.error_code);
+            let errors = answer
+                .responses
+                .iter()
+                .flat_map(|topic| &topic.partitions)
+                .map(|one| one.error_code);
             assert_eq!(Vec::from_iter(errors), [error], "{nodes:?}");
         }
     }
     for version in versions(ApiKey::ElectLeaders) {
-        let answer: ElectLeadersResponse = client.ask(ApiKey::ElectLeaders, version, &election(vec![0, -1, 0])).await;
+        let answer: ElectLeadersResponse =
+            client.ask(ApiKey::ElectLeaders, version, &election(vec![0, -1, 0])).await;
         let results = answer.replica_election_results[0].partition_result.iter();
-        assert_eq!(Vec::from_iter(results.map(|one| (one.partition_id, one.error_code))), [(0, 84), (-1, 3)]);
+        assert_eq!(
+            Vec::from_iter(results.map(|one| (one.partition_id, one.error_code))),
+            [(0, 84), (-1, 3)]
+        );
     }
     let answer: ElectLeadersResponse =
         client.ask(ApiKey::ElectLeaders, 2, &election(vec![]).with_election_type(7)).await;
@@ -183,10 +237,15 @@ async fn check_quorum(client: &mut Client) {
         let answer: DescribeQuorumResponse =
             client.ask(ApiKey::DescribeQuorum, version, &quorum_of("__cluster_metadata")).await;
         let quorum = &answer.topics[0].partitions[0];
-        let voters = quorum.current_voters.iter().map(|voter| (voter.replica_id.0, voter.log_end_offset));
-        assert_eq!((quorum.leader_id.0, Vec::from_iter(voters)), (1, vec![(1, quorum.high_watermark)]));
+        let voters =
+            quorum.current_voters.iter().map(|voter| (voter.replica_id.0, voter.log_end_offset));
+        assert_eq!(
+            (quorum.leader_id.0, Vec::from_iter(voters)),
+            (1, vec![(1, quorum.high_watermark)])
+        );
         assert_eq!(answer.nodes.len(), usize::from(version >= 2));
-        let answer: DescribeQuorumResponse = client.ask(ApiKey::DescribeQuorum, version, &quorum_of("a")).await;
+        let answer: DescribeQuorumResponse =
+            client.ask(ApiKey::DescribeQuorum, version, &quorum_of("a")).await;
         assert_eq!(answer.topics[0].partitions[0].error_code, 3);
     }
 }
@@ -197,7 +256,9 @@ async fn check_quotas(client: &mut Client, user: &str) {
     // Strimzi sends all of a user's quotas in one entry.
     let mut strimzis = quota("user", Some(user), produce, Some(1000.0));
     for key in ["request_percentage", "controller_mutation_rate"] {
-        strimzis.entries[0].ops.append(&mut quota("user", Some(user), key, Some(55.5)).entries[0].ops);
+        strimzis.entries[0]
+            .ops
+            .append(&mut quota("user", Some(user), key, Some(55.5)).entries[0].ops);
     }
     for (request, error) in [
         (strimzis, 0),
@@ -218,7 +279,8 @@ async fn check_quotas(client: &mut Client, user: &str) {
         (quota("user", Some("*"), produce, Some(1.0)), 42),
         (quota("client-id", Some(user), produce, Some(1.0)), 42),
     ] {
-        let answer: AlterClientQuotasResponse = client.ask(ApiKey::AlterClientQuotas, 1, &request).await;
+        let answer: AlterClientQuotasResponse =
+            client.ask(ApiKey::AlterClientQuotas, 1, &request).await;
         assert_eq!(answer.entries[0].error_code, error, "{request:?}: {answer:?}");
     }
     let own = (Some(user), produce, 1000.0);
@@ -233,9 +295,13 @@ async fn check_quotas(client: &mut Client, user: &str) {
         (quotas_of("user", 0, None), 42, vec![]),
         (quotas_of("planet", 2, None), 35, vec![]),
     ] {
-        let answer: DescribeClientQuotasResponse = client.ask(ApiKey::DescribeClientQuotas, 0, &request).await;
+        let answer: DescribeClientQuotasResponse =
+            client.ask(ApiKey::DescribeClientQuotas, 0, &request).await;
         let found = answer.entries.iter().flatten().flat_map(|entry| {
-            entry.values.iter().map(|one| (entry.entity[0].entity_name.as_deref(), one.key.as_str(), one.value))
+            entry
+                .values
+                .iter()
+                .map(|one| (entry.entity[0].entity_name.as_deref(), one.key.as_str(), one.value))
         });
         assert_eq!((answer.error_code, Vec::from_iter(found)), (error, expected), "{request:?}");
     }

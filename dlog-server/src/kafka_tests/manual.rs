@@ -16,11 +16,19 @@ fn the_manual_lists_every_request_with_its_versions() {
         let first = *api.versions.start();
         let last = api.newest();
         let versions = if first == last { first.to_string() } else { format!("{first} to {last}") };
-        writeln!(wanted, "| {} | {:?} | {versions} | {} |", api.key as i16, api.key, api.announced_from).expect("text");
+        writeln!(
+            wanted,
+            "| {} | {:?} | {versions} | {} |",
+            api.key as i16, api.key, api.announced_from
+        )
+        .expect("text");
     }
     if std::env::var_os("DLOG_PAGE_UPDATE").is_some() {
         std::fs::write(PAGE, &wanted).expect("the page can be written");
     } else {
-        assert_eq!(page, wanted, "run: DLOG_PAGE_UPDATE=1 make check CRATE=dlog-server TEST=manual");
+        assert_eq!(
+            page, wanted,
+            "run: DLOG_PAGE_UPDATE=1 make check CRATE=dlog-server TEST=manual"
+        );
     }
 }

@@ -7,16 +7,23 @@ use dlog_kafka::request::{EncodedResponse, Parsed, Request};
 use dlog_memory::ELEMENT_BYTES;
 use dlog_node::testing::{large_batch, until};
 use kafka_protocol::messages::OffsetFetchRequest;
-use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use kafka_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopics,
+};
 
 #[test]
 fn tagged_fields_count_as_elements_and_those_of_the_header_are_not_kept() {
     let parse = |in_header: i32, in_body: i32| {
         let tags = |count| (0..count).map(|tag| (tag, Bytes::new())).collect();
-        let header = RequestHeader::default().with_request_api_version(9).with_unknown_tagged_fields(tags(in_header));
+        let header = RequestHeader::default()
+            .with_request_api_version(9)
+            .with_unknown_tagged_fields(tags(in_header));
         let mut bytes = BytesMut::new();
         header.encode(&mut bytes, 2).expect("a header");
-        ProduceRequest::default().with_unknown_tagged_fields(tags(in_body)).encode(&mut bytes, 9).expect("a body");
+        ProduceRequest::default()
+            .with_unknown_tagged_fields(tags(in_body))
+            .encode(&mut bytes, 9)
+            .expect("a body");
         let Ok(Parsed::Known(request)) = Request::parse(bytes.freeze()) else { return None };
         Some(request.decoded_bytes() / ELEMENT_BYTES)
     };
@@ -39,13 +46,17 @@ async fn what_is_named_twice_is_answered_once() {
     let node = TestNode::start().await;
     let mut client = Client::of(&node).await;
     let by_name = MetadataRequestTopic::default().with_name(Some(topic_a()));
-    let topics = (0..3000).map(|number| by_name.clone().with_topic_id(Uuid::from_u128(number))).collect();
-    let answer: MetadataResponse =
-        client.ask(ApiKey::Metadata, 12, &MetadataRequest::default().with_topics(Some(topics))).await;
+    let topics =
+        (0..3000).map(|number| by_name.clone().with_topic_id(Uuid::from_u128(number))).collect();
+    let answer: MetadataResponse = client
+        .ask(ApiKey::Metadata, 12, &MetadataRequest::default().with_topics(Some(topics)))
+        .await;
     assert_eq!(answer.topics.len(), 1);
 
     let mut configs = configs_of_a();
-    configs.resources.push(configs.resources[0].clone().with_configuration_keys(Some(vec![text("segment.bytes")])));
+    configs.resources.push(
+        configs.resources[0].clone().with_configuration_keys(Some(vec![text("segment.bytes")])),
+    );
     let answer: DescribeConfigsResponse = client.ask(ApiKey::DescribeConfigs, 4, &configs).await;
     assert_eq!(answer.results.iter().map(|result| result.configs.len()).collect::<Vec<_>>(), [3]);
 
@@ -63,12 +74,21 @@ async fn what_is_named_twice_is_answered_once() {
 #[test]
 fn the_committed_offsets_of_a_group_are_asked_for_once() {
     let group = |partitions: Option<Vec<i32>>| {
-        let topic = |indexes| OffsetFetchRequestTopics::default().with_name(topic_a()).with_partition_indexes(indexes);
-        OffsetFetchRequestGroup::default().with_topics(partitions.map(|indexes| vec![topic(indexes)]))
+        let topic = |indexes| {
+            OffsetFetchRequestTopics::default().with_name(topic_a()).with_partition_indexes(indexes)
+        };
+        OffsetFetchRequestGroup::default()
+            .with_topics(partitions.map(|indexes| vec![topic(indexes)]))
     };
     let distinct = |groups| OffsetFetchRequest::default().with_groups(groups).distinct().groups;
-    assert_eq!(distinct(vec![group(Some(vec![1, 1, 0])), group(Some(vec![2, 0]))]), [group(Some(vec![1, 0, 2]))]);
-    assert_eq!(distinct(vec![group(Some(vec![1])), group(None), group(Some(vec![2]))]), [group(None)]);
+    assert_eq!(
+        distinct(vec![group(Some(vec![1, 1, 0])), group(Some(vec![2, 0]))]),
+        [group(Some(vec![1, 0, 2]))]
+    );
+    assert_eq!(
+        distinct(vec![group(Some(vec![1])), group(None), group(Some(vec![2]))]),
+        [group(None)]
+    );
 }
 
 #[tokio::test]
@@ -83,7 +103,8 @@ async fn announced_requests_take_little_memory_and_stop_nobody() {
         silent.push(client);
     }
     until(|| requests.used() == 10 * 16 * KIB).await;
-    let answer: ProduceResponse = Client::of(&node).await.ask(ApiKey::Produce, 9, &produce(9, large_batch())).await;
+    let answer: ProduceResponse =
+        Client::of(&node).await.ask(ApiKey::Produce, 9, &produce(9, large_batch())).await;
     assert_eq!(answer.responses[0].partition_responses[0].error_code, 0);
     drop(silent);
     until(|| requests.used() == 0).await;
@@ -98,12 +119,16 @@ async fn while_memory_is_short_small_batches_are_fetched_and_large_ones_wait() {
     for batch in [&large, &small, &large] {
         let _: ProduceResponse = client.ask(ApiKey::Produce, 9, &produce(9, batch.clone())).await;
     }
-    let bytes = |answer: FetchResponse| answer.responses[0].partitions[0].records.as_ref().map(Bytes::len);
+    let bytes =
+        |answer: FetchResponse| answer.responses[0].partitions[0].records.as_ref().map(Bytes::len);
     let answers = &node.context.memory().answers;
     let held = dlog_node::testing::PlayedNode::fill(answers);
     let waiting = tokio::spawn(async move { client.ask(ApiKey::Fetch, 12, &fetch(12, 0)).await });
     until(|| answers.waiting() == 1).await;
-    assert_eq!(bytes(Client::of(&node).await.ask(ApiKey::Fetch, 12, &fetch(12, 1)).await), Some(small.len()));
+    assert_eq!(
+        bytes(Client::of(&node).await.ask(ApiKey::Fetch, 12, &fetch(12, 1)).await),
+        Some(small.len())
+    );
     drop(held);
     assert!(bytes(waiting.await.expect("answered")) >= Some(large.len()));
 }

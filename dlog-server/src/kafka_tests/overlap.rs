@@ -51,7 +51,9 @@ impl Client {
         for _ in 0..count {
             let answer: ProduceResponse = self.answer(VERSION, 1).await.expect("an answer");
             let answer = &answer.responses[0].partition_responses[0];
-            results.push(ResponseError::try_from_code(answer.error_code).map_or(Ok(answer.base_offset), Err));
+            results.push(
+                ResponseError::try_from_code(answer.error_code).map_or(Ok(answer.base_offset), Err),
+            );
         }
         results
     }
@@ -68,18 +70,24 @@ impl Client {
 
 /// Waits until the node has refused a batch with this error.
 async fn refusal(node: &TestNode, code: ErrorCode) {
-    until(|| node.context.metrics().errors().any(|(counted, times)| counted == code && times > 0)).await;
+    until(|| node.context.metrics().errors().any(|(counted, times)| counted == code && times > 0))
+        .await;
 }
 
 #[tokio::test]
 async fn requests_are_admitted_before_earlier_ones_are_acked_and_answered_in_order() {
     let (node, mut client) = holding().await;
-    client.post_all([records(1), records(2), produce(VERSION, Bytes::new()), records(4), records(8)]).await;
+    client
+        .post_all([records(1), records(2), produce(VERSION, Bytes::new()), records(4), records(8)])
+        .await;
     until(|| node.held() == 4).await;
     let requests = &node.context.memory().requests;
     assert!(requests.used() > 5 * dlog_memory::REQUEST_BYTES);
     node.release();
-    assert_eq!(client.results(5).await, [Ok(0), Ok(1), Err(ResponseError::InvalidRecord), Ok(3), Ok(7)]);
+    assert_eq!(
+        client.results(5).await,
+        [Ok(0), Ok(1), Err(ResponseError::InvalidRecord), Ok(3), Ok(7)]
+    );
     until(|| requests.used() == 0).await;
 }
 
@@ -105,7 +113,10 @@ async fn the_requests_in_flight_are_bounded() {
     assert_eq!(Client::of(&node).await.end().await, 0);
     assert_eq!(node.held(), REQUESTS_MAX);
     node.release();
-    assert_eq!(client.results(REQUESTS_MAX + 10).await, Vec::from_iter((0..).map(Ok).take(REQUESTS_MAX + 10)));
+    assert_eq!(
+        client.results(REQUESTS_MAX + 10).await,
+        Vec::from_iter((0..).map(Ok).take(REQUESTS_MAX + 10))
+    );
 }
 
 #[tokio::test]
@@ -184,7 +195,10 @@ async fn no_batch_is_sent_again_behind_one_that_has_failed() {
     client.post_all([1, 2].map(records)).await;
     until(|| node.held() == 2).await;
     node.release();
-    assert_eq!(client.results(2).await, [Err(ResponseError::KafkaStorageError), Err(ResponseError::RequestTimedOut)]);
+    assert_eq!(
+        client.results(2).await,
+        [Err(ResponseError::KafkaStorageError), Err(ResponseError::RequestTimedOut)]
+    );
     assert_eq!(client.end().await, 0);
 }
 
@@ -213,14 +227,17 @@ async fn only_the_wait_for_other_replicas_has_the_timeout_of_the_request() {
 
 #[tokio::test]
 async fn requests_in_flight_are_answered_before_the_connection_ends() {
-    for end in ["a stop", "a malformed request", "a failure with acks=0", "the end of the requests"] {
+    for end in ["a stop", "a malformed request", "a failure with acks=0", "the end of the requests"]
+    {
         let (mut node, mut client) = holding().await;
         client.post_all([1, 2].map(records)).await;
         until(|| node.held() == 2).await;
         match end {
             "a stop" => node.stop(),
             "a malformed request" => client.send(ApiKey::Produce as i16, VERSION, &[0xff]).await,
-            "a failure with acks=0" => client.post_all([produce(VERSION, Bytes::new()).with_acks(0)]).await,
+            "a failure with acks=0" => {
+                client.post_all([produce(VERSION, Bytes::new()).with_acks(0)]).await
+            }
             _ => client.stream.shutdown().await.expect("open"),
         }
         // The node sees the end before the acks.
@@ -248,11 +265,12 @@ async fn a_connection_that_only_produces_ends_with_its_login() {
     let mut client = Client { stream: node.tls.connect(&node.address).await.expect("a handshake") };
     let handshake = SaslHandshakeRequest::default().with_mechanism(text("PLAIN"));
     let _: SaslHandshakeResponse = client.ask(ApiKey::SaslHandshake, 1, &handshake).await;
-    let login =
-        SaslAuthenticateRequest::default().with_auth_bytes(format!("\0{}\0{}", token.id(), token.reveal()).into());
+    let login = SaslAuthenticateRequest::default()
+        .with_auth_bytes(format!("\0{}\0{}", token.id(), token.reveal()).into());
     let _: SaslAuthenticateResponse = client.ask(ApiKey::SaslAuthenticate, 2, &login).await;
     client.post_all([1, 2, 4].map(records)).await;
-    let offsets = Vec::from_iter(client.results(3).await.into_iter().map(|result| result.expect("appended")));
+    let offsets =
+        Vec::from_iter(client.results(3).await.into_iter().map(|result| result.expect("appended")));
     assert_eq!([offsets[1] - offsets[0], offsets[2] - offsets[1]], [1, 2]);
     node.delete_user(&token).await;
     assert!(client.is_closed().await);

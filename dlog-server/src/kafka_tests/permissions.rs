@@ -4,10 +4,14 @@
 mod anonymous;
 
 use super::{APIS, Client, fetch, text, topic_a, versions};
-use crate::testing::closed::{ADMIN, ClosedNode, OPERATOR, Right, VIEWER, group, near_misses, topic};
+use crate::testing::closed::{
+    ADMIN, ClosedNode, OPERATOR, Right, VIEWER, group, near_misses, topic,
+};
 use bytes::{Bytes, BytesMut};
 use dlog_client::Token;
-use dlog_node::auth::Operation::{Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write};
+use dlog_node::auth::Operation::{
+    Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write,
+};
 use dlog_replication::access::{Operation, Resource};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Encodable;
@@ -42,8 +46,12 @@ pub(super) fn sample(key: ApiKey, version: i16) -> Option<Bytes> {
             encode(&SaslAuthenticateRequest::default().with_auth_bytes("\0a\0b".into()), version)
         }
         ApiKey::DescribeAcls => encode(&DescribeAclsRequest::default(), version),
-        ApiKey::CreateAcls => encode(&CreateAclsRequest::default().with_creations(vec![Default::default()]), version),
-        ApiKey::DeleteAcls => encode(&DeleteAclsRequest::default().with_filters(vec![Default::default()]), version),
+        ApiKey::CreateAcls => {
+            encode(&CreateAclsRequest::default().with_creations(vec![Default::default()]), version)
+        }
+        ApiKey::DeleteAcls => {
+            encode(&DeleteAclsRequest::default().with_filters(vec![Default::default()]), version)
+        }
         _ => {
             return super::transactions::sample(key, version)
                 .or_else(|| super::cluster::sample(key, version))
@@ -56,7 +64,9 @@ pub(super) fn sample(key: ApiKey, version: i16) -> Option<Bytes> {
 fn request(key: ApiKey, version: i16) -> Bytes {
     match key {
         ApiKey::Fetch => encode(&fetch(version, 0), version),
-        ApiKey::InitProducerId => encode(&InitProducerIdRequest::default().with_transactional_id(None), version),
+        ApiKey::InitProducerId => {
+            encode(&InitProducerIdRequest::default().with_transactional_id(None), version)
+        }
         ApiKey::CreateTopics => {
             let topic = create_topics_request::CreatableTopic::default().with_name(topic_a());
             encode(
@@ -66,8 +76,12 @@ fn request(key: ApiKey, version: i16) -> Bytes {
             )
         }
         ApiKey::CreatePartitions => {
-            let topic = create_partitions_request::CreatePartitionsTopic::default().with_name(topic_a());
-            encode(&CreatePartitionsRequest::default().with_topics(vec![topic.with_count(2)]), version)
+            let topic =
+                create_partitions_request::CreatePartitionsTopic::default().with_name(topic_a());
+            encode(
+                &CreatePartitionsRequest::default().with_topics(vec![topic.with_count(2)]),
+                version,
+            )
         }
         _ => super::sample(key, version),
     }
@@ -150,7 +164,10 @@ table! {
 }
 
 fn errors(answer: &str) -> Vec<i16> {
-    let codes = answer.split("error_code: ").skip(1).filter_map(|rest| rest.split([',', ' ']).next()?.parse().ok());
+    let codes = answer
+        .split("error_code: ")
+        .skip(1)
+        .filter_map(|rest| rest.split([',', ' ']).next()?.parse().ok());
     codes.filter(|code| *code != 0).collect()
 }
 
@@ -162,7 +179,11 @@ async fn authenticate(node: &ClosedNode, message: String) -> (Client, SaslAuthen
     let mut client = connect(node).await;
     let _: SaslHandshakeResponse = client.ask(ApiKey::SaslHandshake, 1, &handshake()).await;
     let answer = client
-        .ask(ApiKey::SaslAuthenticate, 2, &SaslAuthenticateRequest::default().with_auth_bytes(message.into()))
+        .ask(
+            ApiKey::SaslAuthenticate,
+            2,
+            &SaslAuthenticateRequest::default().with_auth_bytes(message.into()),
+        )
         .await;
     (client, answer)
 }
@@ -179,27 +200,46 @@ pub(super) async fn logged_in(node: &ClosedNode, rights: &[Right]) -> Client {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_request_needs_a_login_and_exactly_its_rights() {
-    let unlisted = APIS.iter().map(|api| api.key).filter(|key| table().iter().all(|row| row.0 != *key));
-    assert_eq!(Vec::from_iter(unlisted), [ApiKey::ApiVersions, ApiKey::SaslHandshake, ApiKey::SaslAuthenticate]);
+    let unlisted =
+        APIS.iter().map(|api| api.key).filter(|key| table().iter().all(|row| row.0 != *key));
+    assert_eq!(
+        Vec::from_iter(unlisted),
+        [ApiKey::ApiVersions, ApiKey::SaslHandshake, ApiKey::SaslAuthenticate]
+    );
     let node = ClosedNode::start().await;
     for (key, needed) in table() {
         let version = WITH_NAMES.min(*versions(key).end());
-        assert_eq!(told(&mut connect(&node).await, key, version, &request(key, version)).await, None, "{key:?}");
+        assert_eq!(
+            told(&mut connect(&node).await, key, version, &request(key, version)).await,
+            None,
+            "{key:?}"
+        );
         let mut refusals = std::collections::BTreeSet::new();
         for rights in near_misses(&needed) {
             let mut client = logged_in(&node, &rights).await;
             for version in *versions(key).start()..=version {
-                let answer = told(&mut client, key, version, &request(key, version)).await.expect("an answer");
+                let answer = told(&mut client, key, version, &request(key, version))
+                    .await
+                    .expect("an answer");
                 // These versions have no field for the error.
-                let is_empty = key == ApiKey::DescribeLogDirs && version < 3 && answer.contains("results: []");
-                assert!(is_empty || errors(&answer).iter().any(|code| DENIED.contains(code)), "{version}: {answer}");
+                let is_empty =
+                    key == ApiKey::DescribeLogDirs && version < 3 && answer.contains("results: []");
+                assert!(
+                    is_empty || errors(&answer).iter().any(|code| DENIED.contains(code)),
+                    "{version}: {answer}"
+                );
                 refusals.extend(errors(&answer).into_iter().filter(|code| DENIED.contains(code)));
             }
         }
         let answer =
-            told(&mut logged_in(&node, &needed).await, key, version, &request(key, version)).await.expect("an answer");
+            told(&mut logged_in(&node, &needed).await, key, version, &request(key, version))
+                .await
+                .expect("an answer");
         assert!(!errors(&answer).iter().any(|code| DENIED.contains(code)), "{answer}");
-        eprintln!("{key:?}: no login: cut off; no right: {refusals:?}; with it: {:?}", errors(&answer));
+        eprintln!(
+            "{key:?}: no login: cut off; no right: {refusals:?}; with it: {:?}",
+            errors(&answer)
+        );
     }
     node.stop().await;
 }
@@ -209,8 +249,12 @@ async fn a_transactional_id_needs_a_right_of_its_own() {
     let node = ClosedNode::start().await;
     for (key, version, body) in super::transactions::with_id() {
         let needed = any_id(if key == ApiKey::FindCoordinator { Describe } else { Write });
-        for (rights, is_denied) in [([topic(Write), group(Read)], true), ([topic(Write), needed], false)] {
-            let answer = told(&mut logged_in(&node, &rights).await, key, version, &body).await.expect("an answer");
+        for (rights, is_denied) in
+            [([topic(Write), group(Read)], true), ([topic(Write), needed], false)]
+        {
+            let answer = told(&mut logged_in(&node, &rights).await, key, version, &body)
+                .await
+                .expect("an answer");
             assert_eq!(errors(&answer).contains(&53), is_denied, "{answer}");
         }
     }
@@ -225,19 +269,28 @@ async fn no_way_leads_around_a_login_or_a_right() {
     let user = token.id();
     let other = admin.id();
     let secret = token.reveal();
-    for wrong in
-        [format!("{other}\0{user}\0{secret}"), format!("\0{other}\0{secret}"), format!("\0{user}\0"), secret.to_owned()]
-    {
+    for wrong in [
+        format!("{other}\0{user}\0{secret}"),
+        format!("\0{other}\0{secret}"),
+        format!("\0{user}\0"),
+        secret.to_owned(),
+    ] {
         let (mut client, answer) = authenticate(&node, wrong).await;
         assert!(answer.error_code == 58 && !format!("{answer:?}").contains(secret), "{answer:?}");
         assert!(client.stream.read_u8().await.is_err(), "one try for each connection");
     }
 
-    let mut plain = Client { stream: TcpStream::connect(&node.address).await.expect("it listens").into() };
+    let mut plain =
+        Client { stream: TcpStream::connect(&node.address).await.expect("it listens").into() };
     let answer: SaslHandshakeResponse = plain.ask(ApiKey::SaslHandshake, 1, &handshake()).await;
     let advice = text("none without TLS: use SASL_SSL");
-    assert_eq!((answer.error_code, answer.mechanisms), (33, vec![advice.clone()]), "no token is sent in plain text");
-    let answer: SaslHandshakeResponse = plain.ask(ApiKey::SaslHandshake, 1, &handshake().with_mechanism(advice)).await;
+    assert_eq!(
+        (answer.error_code, answer.mechanisms),
+        (33, vec![advice.clone()]),
+        "no token is sent in plain text"
+    );
+    let answer: SaslHandshakeResponse =
+        plain.ask(ApiKey::SaslHandshake, 1, &handshake().with_mechanism(advice)).await;
     assert_eq!(answer.error_code, 33, "the advice is no mechanism");
     plain.stream.write_all(&[0, 1, 0, 0, 0, 0]).await.expect("open");
     assert!(plain.stream.read_u8().await.is_err(), "a stranger gets no room for 64 KiB");
@@ -249,7 +302,10 @@ async fn no_way_leads_around_a_login_or_a_right() {
     client.stream.write_all(plain_message(&token).as_bytes()).await.expect("open");
     assert_eq!(client.stream.read_u32().await.expect("an answer"), 0);
 
-    let id = dlog_kafka::topic_ids::uuid_of(node.node.node().context().cluster_id(), node.id_of("hidden"));
+    let id = dlog_kafka::topic_ids::uuid_of(
+        node.node.node().context().cluster_id(),
+        node.id_of("hidden"),
+    );
     let by_id = metadata_request::MetadataRequestTopic::default().with_name(None).with_topic_id(id);
     let mut fetch_by_id = fetch(13, 0);
     fetch_by_id.topics[0].topic_id = id;
@@ -262,11 +318,19 @@ async fn no_way_leads_around_a_login_or_a_right() {
             "error_code: 100",
         ),
         (ApiKey::Fetch, 13, encode(&fetch_by_id, 13), "error_code: 100"),
-        (ApiKey::DescribeTopicPartitions, 0, encode(&DescribeTopicPartitionsRequest::default(), 0), "\"a\""),
+        (
+            ApiKey::DescribeTopicPartitions,
+            0,
+            encode(&DescribeTopicPartitionsRequest::default(), 0),
+            "\"a\"",
+        ),
         (
             ApiKey::OffsetFetch,
             7,
-            encode(&OffsetFetchRequest::default().with_group_id(text("g").into()).with_topics(None), 7),
+            encode(
+                &OffsetFetchRequest::default().with_group_id(text("g").into()).with_topics(None),
+                7,
+            ),
             "\"a\"",
         ),
     ] {
@@ -278,7 +342,9 @@ async fn no_way_leads_around_a_login_or_a_right() {
     assert_eq!(listed.groups, []);
 
     // A request that waits for records ends with its login.
-    client.send(ApiKey::Fetch as i16, 12, &encode(&fetch(12, 0).with_max_wait_ms(300_000), 12)).await;
+    client
+        .send(ApiKey::Fetch as i16, 12, &encode(&fetch(12, 0).with_max_wait_ms(300_000), 12))
+        .await;
     node.delete_user(&token).await;
     let mut rest = Vec::new();
     tokio::time::timeout(std::time::Duration::from_secs(90), client.stream.read_to_end(&mut rest))

@@ -24,7 +24,15 @@ async fn follower() -> (TestNode, Client) {
     let rack = "east".into();
     let client_address = "127.0.0.1:7001".into();
     let peer_address = "127.0.0.1:8001".into();
-    let register = RegisterNode { node: 1, name, version, rack, client_address, peer_address, ..Default::default() };
+    let register = RegisterNode {
+        node: 1,
+        name,
+        version,
+        rack,
+        client_address,
+        peer_address,
+        ..Default::default()
+    };
     apply(&mut known, CommandBody::RegisterNode(RegisterNode { shards: 1, boot: 2, ..register }));
     node.catalogue.send_replace(known.into());
     node.follow();
@@ -35,7 +43,11 @@ async fn fetched(client: &mut Client, rack: &str, from: i64) -> (i16, i32, bool)
     let answer: FetchResponse =
         client.ask(ApiKey::Fetch, VERSION, &fetch(VERSION, from).with_rack_id(text(rack))).await;
     let answer = &answer.responses[0].partitions[0];
-    (answer.error_code, answer.preferred_read_replica.0, answer.records.as_ref().is_some_and(|bytes| !bytes.is_empty()))
+    (
+        answer.error_code,
+        answer.preferred_read_replica.0,
+        answer.records.as_ref().is_some_and(|bytes| !bytes.is_empty()),
+    )
 }
 
 #[tokio::test]
@@ -51,7 +63,10 @@ async fn a_follower_serves_only_its_rack_and_resets_no_offset() {
     node.change(|progress| progress.leader = None);
     for _ in ["without a leader", "without a replica"] {
         assert_eq!(fetched(&mut client, "east", 4).await, NOT_LEADER);
-        assert!(matches!(fetched(&mut client, "east", 4).await, (0, 2 | 3, false)), "a client that stays is sent on");
+        assert!(
+            matches!(fetched(&mut client, "east", 4).await, (0, 2 | 3, false)),
+            "a client that stays is sent on"
+        );
         node.remove_replica();
     }
 }
@@ -59,6 +74,8 @@ async fn a_follower_serves_only_its_rack_and_resets_no_offset() {
 #[tokio::test]
 async fn a_follower_that_falls_behind_sends_a_waiting_consumer_back() {
     let (node, mut client) = follower().await;
-    node.change(|progress| (progress.high_watermark, progress.durable_bound) = (Offset(1), Offset(1)));
+    node.change(|progress| {
+        (progress.high_watermark, progress.durable_bound) = (Offset(1), Offset(1))
+    });
     assert_eq!(fetched(&mut client, "east", 2).await, TO_THE_LEADER);
 }

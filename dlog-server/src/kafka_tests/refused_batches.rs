@@ -20,7 +20,11 @@ async fn batches_are_refused_with_kafkas_errors() {
     misnamed.topic_data[0].name = text("a b").into();
     for (version, request, error) in [
         (9, produce(9, control.into()), Some(ResponseError::InvalidRecord)),
-        (9, produce(9, stamp(&batch_of(1, 1), Offset(5), Term(0), None)), Some(ResponseError::InvalidRecord)),
+        (
+            9,
+            produce(9, stamp(&batch_of(1, 1), Offset(5), Term(0), None)),
+            Some(ResponseError::InvalidRecord),
+        ),
         (9, misnamed, Some(ResponseError::UnknownTopicOrPartition)),
         (9, produce(9, batch(Codec::None, 2 << 20)), Some(ResponseError::MessageTooLarge)),
         (6, produce(6, batch(Codec::Zstd, 1000)), Some(ResponseError::UnsupportedCompressionType)),

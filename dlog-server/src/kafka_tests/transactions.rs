@@ -33,7 +33,9 @@ fn id() -> TransactionalId {
 }
 
 fn init() -> InitProducerIdRequest {
-    InitProducerIdRequest::default().with_transactional_id(Some(id())).with_transaction_timeout_ms(600_000)
+    InitProducerIdRequest::default()
+        .with_transactional_id(Some(id()))
+        .with_transaction_timeout_ms(600_000)
 }
 
 fn find() -> FindCoordinatorRequest {
@@ -42,7 +44,8 @@ fn find() -> FindCoordinatorRequest {
 
 impl Producer {
     fn add(self) -> AddPartitionsToTxnRequest {
-        let topic = add_partitions_to_txn_request::AddPartitionsToTxnTopic::default().with_name(topic_a());
+        let topic =
+            add_partitions_to_txn_request::AddPartitionsToTxnTopic::default().with_name(topic_a());
         AddPartitionsToTxnRequest::default()
             .with_v3_and_below_transactional_id(id())
             .with_v3_and_below_producer_id(self.id)
@@ -51,7 +54,9 @@ impl Producer {
     }
 
     fn add_group(self) -> AddOffsetsToTxnRequest {
-        let request = AddOffsetsToTxnRequest::default().with_transactional_id(id()).with_group_id(text("g").into());
+        let request = AddOffsetsToTxnRequest::default()
+            .with_transactional_id(id())
+            .with_group_id(text("g").into());
         request.with_producer_id(self.id).with_producer_epoch(self.epoch)
     }
 
@@ -65,9 +70,12 @@ impl Producer {
 
     fn stage(self, offset: i64) -> TxnOffsetCommitRequest {
         let partition = txn_offset_commit_request::TxnOffsetCommitRequestPartition::default();
-        let topic = txn_offset_commit_request::TxnOffsetCommitRequestTopic::default().with_name(topic_a());
+        let topic =
+            txn_offset_commit_request::TxnOffsetCommitRequestTopic::default().with_name(topic_a());
         let topics = vec![topic.with_partitions(vec![partition.with_committed_offset(offset)])];
-        let request = TxnOffsetCommitRequest::default().with_transactional_id(id()).with_group_id(text("g").into());
+        let request = TxnOffsetCommitRequest::default()
+            .with_transactional_id(id())
+            .with_group_id(text("g").into());
         request.with_producer_id(self.id).with_producer_epoch(self.epoch).with_topics(topics)
     }
 
@@ -86,12 +94,18 @@ impl Producer {
     /// Opens a transaction with one record and one offset.
     async fn write(&mut self, client: &mut Client, versions: Versions, offset: i64) {
         if versions == OLD {
-            let added: AddPartitionsToTxnResponse = client.ask(ApiKey::AddPartitionsToTxn, 3, &self.add()).await;
-            assert_eq!(added.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code, 0);
-            let added: AddOffsetsToTxnResponse = client.ask(ApiKey::AddOffsetsToTxn, 4, &self.add_group()).await;
+            let added: AddPartitionsToTxnResponse =
+                client.ask(ApiKey::AddPartitionsToTxn, 3, &self.add()).await;
+            assert_eq!(
+                added.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code,
+                0
+            );
+            let added: AddOffsetsToTxnResponse =
+                client.ask(ApiKey::AddOffsetsToTxn, 4, &self.add_group()).await;
             assert_eq!(added.error_code, 0);
         }
-        let written: ProduceResponse = client.ask(ApiKey::Produce, versions.0, &self.produce()).await;
+        let written: ProduceResponse =
+            client.ask(ApiKey::Produce, versions.0, &self.produce()).await;
         assert_eq!(written.responses[0].partition_responses[0].error_code, 0, "{written:?}");
         self.sequence += 1;
         let staged: TxnOffsetCommitResponse =
@@ -101,7 +115,8 @@ impl Producer {
 
     /// Ends the transaction, and waits for its markers.
     async fn finish(&mut self, client: &mut Client, versions: Versions, commits: bool) {
-        let ended: EndTxnResponse = client.ask(ApiKey::EndTxn, versions.2, &self.end(commits)).await;
+        let ended: EndTxnResponse =
+            client.ask(ApiKey::EndTxn, versions.2, &self.end(commits)).await;
         assert_eq!(ended.error_code, 0);
         if versions == NEW {
             assert_eq!(ended.producer_epoch, self.epoch + 1);
@@ -136,7 +151,9 @@ pub(super) fn sample(key: ApiKey, version: i16) -> Option<Bytes> {
         ApiKey::EndTxn => encode(&producer.end(true), version),
         ApiKey::DescribeProducers => encode(&producers(), version),
         ApiKey::DescribeTransactions => encode(&describe(), version),
-        ApiKey::ListTransactions => encode(&list_open().with_producer_id_filters(vec![producer.id]), version),
+        ApiKey::ListTransactions => {
+            encode(&list_open().with_producer_id_filters(vec![producer.id]), version)
+        }
         _ => return None,
     })
 }
@@ -151,7 +168,8 @@ pub(super) fn with_id() -> [(ApiKey, i16, Bytes); 3] {
 }
 
 async fn state(client: &mut Client) -> String {
-    let answer: DescribeTransactionsResponse = client.ask(ApiKey::DescribeTransactions, 0, &describe()).await;
+    let answer: DescribeTransactionsResponse =
+        client.ask(ApiKey::DescribeTransactions, 0, &describe()).await;
     assert_eq!(answer.transaction_states[0].error_code, 0);
     answer.transaction_states[0].transaction_state.to_string()
 }
@@ -159,7 +177,8 @@ async fn state(client: &mut Client) -> String {
 /// The error code and the committed offset of a reader that wants no pending one.
 async fn stable_offset(client: &mut Client) -> (i16, i64) {
     let topic = offset_fetch_request::OffsetFetchRequestTopic::default().with_name(topic_a());
-    let request = OffsetFetchRequest::default().with_group_id(text("g").into()).with_require_stable(true);
+    let request =
+        OffsetFetchRequest::default().with_group_id(text("g").into()).with_require_stable(true);
     let request = request.with_topics(Some(vec![topic.with_partition_indexes(vec![0])]));
     let answer: OffsetFetchResponse = client.ask(ApiKey::OffsetFetch, 7, &request).await;
     (answer.topics[0].partitions[0].error_code, answer.topics[0].partitions[0].committed_offset)
@@ -188,22 +207,31 @@ async fn readers_get_what_their_isolation_level_allows() {
                 let mut answer: FetchResponse = client.ask(ApiKey::Fetch, version, &request).await;
                 let read = answer.responses.remove(0).partitions.remove(0);
                 assert_eq!((read.last_stable_offset, read.high_watermark), (4, 5));
-                let listed = read
-                    .aborted_transactions
-                    .map(|all| Vec::from_iter(all.iter().map(|abort| (abort.producer_id, abort.first_offset))));
+                let listed = read.aborted_transactions.map(|all| {
+                    Vec::from_iter(all.iter().map(|abort| (abort.producer_id, abort.first_offset)))
+                });
                 assert_eq!(listed, aborts);
                 sizes.push(read.records.expect("batches").len());
             }
         }
-        let open = producer.produce().topic_data[0].partition_data[0].records.as_ref().expect("a batch").len();
+        let open = producer.produce().topic_data[0].partition_data[0]
+            .records
+            .as_ref()
+            .expect("a batch")
+            .len();
         assert_eq!(sizes, [0, 0, open, open].map(|more| sizes[0] + more));
 
-        let answer: DescribeProducersResponse = client.ask(ApiKey::DescribeProducers, 0, &producers()).await;
+        let answer: DescribeProducersResponse =
+            client.ask(ApiKey::DescribeProducers, 0, &producers()).await;
         let active = &answer.topics[0].partitions[0].active_producers[0];
-        assert_eq!((active.producer_id, active.current_txn_start_offset, active.last_timestamp), (producer.id, 4, 7));
+        assert_eq!(
+            (active.producer_id, active.current_txn_start_offset, active.last_timestamp),
+            (producer.id, 4, 7)
+        );
         for (rights, count) in [(&[ADMIN][..], 1), (&[], 0)] {
             let mut lister = logged_in(&node, rights).await;
-            let answer: ListTransactionsResponse = lister.ask(ApiKey::ListTransactions, 1, &list_open()).await;
+            let answer: ListTransactionsResponse =
+                lister.ask(ApiKey::ListTransactions, 1, &list_open()).await;
             assert_eq!((answer.error_code, answer.transaction_states.len()), (0, count));
         }
         node.stop().await;
@@ -250,7 +278,8 @@ async fn a_transaction_goes_on_in_a_topic_that_is_created_again() {
 #[tokio::test]
 async fn transactions_wait_for_the_end_of_an_upgrade() {
     async fn is_announced(client: &mut Client) -> bool {
-        let answer: ApiVersionsResponse = client.ask(ApiKey::ApiVersions, 3, &ApiVersionsRequest::default()).await;
+        let answer: ApiVersionsResponse =
+            client.ask(ApiKey::ApiVersions, 3, &ApiVersionsRequest::default()).await;
         answer
             .finalized_features
             .iter()
@@ -264,8 +293,17 @@ async fn transactions_wait_for_the_end_of_an_upgrade() {
     let name = "n1".into();
     let client_address = "127.0.0.1:7001".into();
     let peer_address = "127.0.0.1:8001".into();
-    let register = RegisterNode { node: 1, name, client_address, peer_address, ..RegisterNode::default() };
-    apply(&mut old, CommandBody::RegisterNode(RegisterNode { version: "0".into(), shards: 1, boot: 1, ..register }));
+    let register =
+        RegisterNode { node: 1, name, client_address, peer_address, ..RegisterNode::default() };
+    apply(
+        &mut old,
+        CommandBody::RegisterNode(RegisterNode {
+            version: "0".into(),
+            shards: 1,
+            boot: 1,
+            ..register
+        }),
+    );
     node.catalogue.send_replace(old.into());
     // The node asks group 0 before it refuses.
     let _world = Coordinating::start(node, "t");
@@ -273,7 +311,12 @@ async fn transactions_wait_for_the_end_of_an_upgrade() {
     let found: FindCoordinatorResponse = client.ask(ApiKey::FindCoordinator, 3, &find()).await;
     assert!(found.error_message.is_some_and(|text| text.contains("finish-upgrade")));
     let started: InitProducerIdResponse = client.ask(ApiKey::InitProducerId, 5, &init()).await;
-    let written: ProduceResponse = client.ask(ApiKey::Produce, NEW.0, &Producer::default().produce()).await;
-    let errors = [found.error_code, started.error_code, written.responses[0].partition_responses[0].error_code];
+    let written: ProduceResponse =
+        client.ask(ApiKey::Produce, NEW.0, &Producer::default().produce()).await;
+    let errors = [
+        found.error_code,
+        started.error_code,
+        written.responses[0].partition_responses[0].error_code,
+    ];
     assert_eq!(errors, [ResponseError::InvalidRequest.code(); 3]);
 }

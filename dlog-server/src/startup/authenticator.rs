@@ -15,13 +15,22 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 /// The gateway of a running node. Its streams end once `closing` is cancelled.
-pub fn gateway(context: &Arc<NodeContext>, http: &HttpConfig, closing: CancellationToken) -> Gateway {
+pub fn gateway(
+    context: &Arc<NodeContext>,
+    http: &HttpConfig,
+    closing: CancellationToken,
+) -> Gateway {
     let node = Arc::clone(context);
     let routes = DirectRoutes::new(Arc::clone(context));
     let host = Host {
         address: context.config().clients[0].advertise.clone(),
         router: Router::new(move |advertised| Arc::clone(&routes).find(advertised)),
-        advertised: context.config().clients.iter().map(|listener| listener.advertise.clone()).collect(),
+        advertised: context
+            .config()
+            .clients
+            .iter()
+            .map(|listener| listener.advertise.clone())
+            .collect(),
         cluster: ClusterId(context.cluster_id().0),
         cluster_name: context.config().cluster_name.clone(),
         level: Box::new(move || node.catalogue().level()),
@@ -49,17 +58,21 @@ impl NodeAuthenticator {
         Credentials { token, user }: Credentials,
     ) -> Result<Identity, ErrorDetail> {
         match (admitted, token) {
-            (Ok(caller), Some(Ok(Bearer::Token(_)))) if user.as_deref().is_some_and(|user| user != caller.name()) => {
+            (Ok(caller), Some(Ok(Bearer::Token(_))))
+                if user.as_deref().is_some_and(|user| user != caller.name()) =>
+            {
                 Err(caller.refuse_other_name())
             }
-            (Ok(caller), Some(Ok(token))) if !caller.is_anonymous() => match self.auth.certificates() {
-                Some(certificates) => Ok(Identity::User { token, ca: certificates.ca.clone() }),
-                None => Err(unauthenticated("this node has no certificates")),
-            },
-            (Ok(_), _) if self.auth.is_open() => Ok(Identity::Gateway),
-            (Ok(_), _) => {
-                Err(unauthenticated("over HTTP a certificate is no login: send a token, or use `dlog console`"))
+            (Ok(caller), Some(Ok(token))) if !caller.is_anonymous() => {
+                match self.auth.certificates() {
+                    Some(certificates) => Ok(Identity::User { token, ca: certificates.ca.clone() }),
+                    None => Err(unauthenticated("this node has no certificates")),
+                }
             }
+            (Ok(_), _) if self.auth.is_open() => Ok(Identity::Gateway),
+            (Ok(_), _) => Err(unauthenticated(
+                "over HTTP a certificate is no login: send a token, or use `dlog console`",
+            )),
             (Err(error), None) if error.code == ErrorCode::Unauthenticated => {
                 Err(unauthenticated(if self.connection.transport.is_plain() {
                     "this cluster requires TLS and authentication: use `https://` at this port, or `dlog \
@@ -70,7 +83,8 @@ impl NodeAuthenticator {
                 }))
             }
             (Err(error), Some(Ok(_))) if self.connection.transport.is_plain() => {
-                let message = format!("use `https://` at this port, also from a proxy; {}", error.message);
+                let message =
+                    format!("use `https://` at this port, also from a proxy; {}", error.message);
                 Err(ErrorDetail { message, ..error })
             }
             (Err(error), _) => Err(error),
@@ -81,18 +95,29 @@ impl NodeAuthenticator {
 impl Authenticator for NodeAuthenticator {
     fn authenticate(&self, credentials: Credentials) -> Result<Identity, ErrorDetail> {
         let token = credentials.token.clone();
-        self.identity(self.auth.log_in(&self.connection.transport, self.connection.address(), token), credentials)
+        self.identity(
+            self.auth.log_in(&self.connection.transport, self.connection.address(), token),
+            credentials,
+        )
     }
 
     fn authenticate_for_ids(&self, credentials: Credentials) -> Result<Identity, ErrorDetail> {
         let token = credentials.token.clone();
-        let admitted = self.auth.log_in_for_ids(&self.connection.transport, self.connection.address(), token);
+        let admitted =
+            self.auth.log_in_for_ids(&self.connection.transport, self.connection.address(), token);
         self.identity(admitted, credentials)
     }
 
-    fn authenticate_reader(&self, credentials: Credentials, topic: &str) -> Result<Identity, ErrorDetail> {
-        let admitted =
-            self.auth.log_in(&self.connection.transport, self.connection.address(), credentials.token.clone());
+    fn authenticate_reader(
+        &self,
+        credentials: Credentials,
+        topic: &str,
+    ) -> Result<Identity, ErrorDetail> {
+        let admitted = self.auth.log_in(
+            &self.connection.transport,
+            self.connection.address(),
+            credentials.token.clone(),
+        );
         let caller = admitted.as_ref().ok().cloned();
         let identity = self.identity(admitted, credentials)?;
         caller.map_or(Ok(()), |caller| caller.may(Permission::topic(Operation::Read, topic)))?;

@@ -32,7 +32,9 @@ pub fn check(dir: &Path, has_users: bool) -> anyhow::Result<()> {
     } else {
         return Ok(());
     };
-    Err(StartError::needs_operator(format!("the data directory {shown} {why}, or give --data-dir an empty directory")))
+    Err(StartError::needs_operator(format!(
+        "the data directory {shown} {why}, or give --data-dir an empty directory"
+    )))
 }
 
 /// Returns the folder for `--certs`. The CA stays, so that clients with TLS keep their `ca.crt`.
@@ -53,7 +55,8 @@ pub fn mark(config: &NodeConfig) -> anyhow::Result<()> {
     };
     settle_logins(config, &node.address)?;
     let path = config.data_dir.join(DEV_FILE);
-    let created = File::create(&path).and_then(|file| File::open(&config.data_dir)?.sync_all().map(|()| file));
+    let created = File::create(&path)
+        .and_then(|file| File::open(&config.data_dir)?.sync_all().map(|()| file));
     let mut file = created.with_context(|| format!("can't create {}", path.display()))?;
     // Only commands read the content, and a full disk must not stop the start.
     if let Err(error) = file.write_all(&serde_json::to_vec(&node)?) {

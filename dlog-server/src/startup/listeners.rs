@@ -95,8 +95,12 @@ pub async fn serve(
         let names = methods::SERVICES.into_iter().chain([routes::HEALTH]);
         names.fold(builder, tonic_reflection::server::Builder::with_service_name)
     };
-    let client_services =
-        Arc::new(ClientServices::new(Arc::clone(&readiness), Arc::clone(&auth), http, closing.clone()));
+    let client_services = Arc::new(ClientServices::new(
+        Arc::clone(&readiness),
+        Arc::clone(&auth),
+        http,
+        closing.clone(),
+    ));
     let routes = Routes {
         health: HealthServer::new(HealthService::new(readiness, closing.clone()))
             .max_decoding_message_size(NAME_BYTES_MAX),
@@ -107,22 +111,23 @@ pub async fn serve(
     // Each connection that tonic doesn't serve has a clone, so that the channel closes when the
     // last one ends.
     let (alive, mut all_ended) = mpsc::channel::<()>(1);
-    let incoming = incoming::accept(listeners, limiter, Some((auth, Callers::Clients))).filter_map({
-        let closing = closing.clone();
-        move |accepted| match accepted {
-            Ok(connection) if is_short_start(connection.first_bytes()) => {
-                let client_services = Arc::clone(&client_services);
-                let closing = closing.clone();
-                let alive = alive.clone();
-                tokio::spawn(async move {
-                    serve_without_tonic(connection, &client_services, closing).await;
-                    drop(alive);
-                });
-                None
+    let incoming =
+        incoming::accept(listeners, limiter, Some((auth, Callers::Clients))).filter_map({
+            let closing = closing.clone();
+            move |accepted| match accepted {
+                Ok(connection) if is_short_start(connection.first_bytes()) => {
+                    let client_services = Arc::clone(&client_services);
+                    let closing = closing.clone();
+                    let alive = alive.clone();
+                    tokio::spawn(async move {
+                        serve_without_tonic(connection, &client_services, closing).await;
+                        drop(alive);
+                    });
+                    None
+                }
+                http2 => Some(http2),
             }
-            http2 => Some(http2),
-        }
-    });
+        });
     let signal = {
         let closing = closing.clone();
         async move {
@@ -130,7 +135,8 @@ pub async fn serve(
             closing.cancel();
         }
     };
-    let serving = server(limits::STREAMS_PER_CONNECTION_MAX).serve_with_incoming_shutdown(routes, incoming, signal);
+    let serving = server(limits::STREAMS_PER_CONNECTION_MAX)
+        .serve_with_incoming_shutdown(routes, incoming, signal);
     let all_served = async {
         let served = serving.await;
         all_ended.recv().await;
@@ -145,7 +151,11 @@ fn is_short_start(first: &[u8]) -> bool {
 }
 
 /// Serves a connection for which [`is_short_start`] holds.
-async fn serve_without_tonic(mut connection: Connection, client_services: &ClientServices, closing: CancellationToken) {
+async fn serve_without_tonic(
+    mut connection: Connection,
+    client_services: &ClientServices,
+    closing: CancellationToken,
+) {
     match connection.first_bytes().try_into() {
         Ok(length) if !dlog_http::begins_request(connection.first_bytes()) => {
             let (stream, info, slot) = connection.into_bare();
@@ -159,7 +169,14 @@ async fn serve_without_tonic(mut connection: Connection, client_services: &Clien
             // In HTTP/1.0, which nginx speaks by default, a stream ends with its connection. Only a
             // reset tells that it was cut. It is set first so that it also follows a crash.
             connection.reset_on_close(true);
-            if dlog_http::serve(authenticator, &mut connection, || client_services.gateway(), closing).await {
+            if dlog_http::serve(
+                authenticator,
+                &mut connection,
+                || client_services.gateway(),
+                closing,
+            )
+            .await
+            {
                 connection.reset_on_close(false);
             }
         }
@@ -170,7 +187,10 @@ async fn serve_without_tonic(mut connection: Connection, client_services: &Clien
 ///
 /// # Errors
 /// If the limit on file handles is too low for a node.
-pub fn limiter_for_clients(config: &NodeConfig, stats: Arc<ConnectionStats>) -> anyhow::Result<Arc<ConnectionLimiter>> {
+pub fn limiter_for_clients(
+    config: &NodeConfig,
+    stats: Arc<ConnectionStats>,
+) -> anyhow::Result<Arc<ConnectionLimiter>> {
     let dlog_node::base::handles::Handles { clients: connections, kafka, .. } = config.handles()?;
     let few_handles = (connections < limits::CONNECTIONS_MAX).then_some(config.file_handles);
     Ok(ConnectionLimiter::new(
@@ -187,7 +207,10 @@ pub fn limiter_for_clients(config: &NodeConfig, stats: Arc<ConnectionStats>) -> 
 }
 
 /// The limiter for up to `connections` connections of other nodes.
-pub fn limiter_for_peers(connections: usize, stats: Arc<ConnectionStats>) -> Arc<ConnectionLimiter> {
+pub fn limiter_for_peers(
+    connections: usize,
+    stats: Arc<ConnectionStats>,
+) -> Arc<ConnectionLimiter> {
     let per_address = PEER_CONNECTIONS_PER_ADDRESS_MAX;
     let silence_max = incoming::HANDSHAKE_TIMEOUT;
     ConnectionLimiter::new(
@@ -213,18 +236,20 @@ pub async fn serve_peers(
     let _end = served.clone().drop_guard();
     let tls = Some((Arc::clone(api.auth()), Callers::Nodes));
     let service = PeerRoutes::new(api.clone());
-    let incoming = incoming::accept([listeners], limiter, tls).filter_map(move |accepted| match accepted {
-        Ok(connection) if connection.first_bytes() == peer_stream::PREFACE => {
-            let (stream, info, slot) = connection.into_bare();
-            let peer = PeerConnection { transport: info.transport.clone(), address: info.address() };
-            let serving = api.clone().receive(stream, peer, move || info.settle());
-            tokio::spawn(served.clone().run_until_cancelled_owned(async move {
-                slot.leave().run_until_cancelled(serving).await;
-            }));
-            None
-        }
-        http => Some(http),
-    });
+    let incoming =
+        incoming::accept([listeners], limiter, tls).filter_map(move |accepted| match accepted {
+            Ok(connection) if connection.first_bytes() == peer_stream::PREFACE => {
+                let (stream, info, slot) = connection.into_bare();
+                let peer =
+                    PeerConnection { transport: info.transport.clone(), address: info.address() };
+                let serving = api.clone().receive(stream, peer, move || info.settle());
+                tokio::spawn(served.clone().run_until_cancelled_owned(async move {
+                    slot.leave().run_until_cancelled(serving).await;
+                }));
+                None
+            }
+            http => Some(http),
+        });
     let signal = {
         let closing = closing.clone();
         async move {

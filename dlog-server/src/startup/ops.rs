@@ -40,7 +40,8 @@ pub async fn serve(
     connections: usize,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> anyhow::Result<()> {
-    let limiter = ConnectionLimiter::new(limits(connections), Arc::clone(&page.metrics.connections.ops));
+    let limiter =
+        ConnectionLimiter::new(limits(connections), Arc::clone(&page.metrics.connections.ops));
     let readiness = Arc::clone(&page.readiness);
     let pages = Pages {
         ready: Arc::new(move || readiness.check()),
@@ -61,7 +62,11 @@ pub async fn serve(
         .accept_http1(true)
         .max_connection_age(CONNECTION_AGE_MAX)
         .max_connection_age_grace(DRAIN_TIMEOUT)
-        .serve_with_incoming_shutdown(Settling(pages), incoming::accept([listeners], limiter, None), signal);
+        .serve_with_incoming_shutdown(
+            Settling(pages),
+            incoming::accept([listeners], limiter, None),
+            signal,
+        );
     tokio::select! {
         served = serving => Ok(served?),
         () = too_long => Ok(()),
@@ -99,7 +104,9 @@ impl Pages {
             "/livez" => plain(StatusCode::OK, "ok"),
             "/readyz" => match (self.ready)() {
                 Ok(()) => plain(StatusCode::OK, "ready"),
-                Err(reason) => plain(StatusCode::SERVICE_UNAVAILABLE, &format!("not ready: {reason}")),
+                Err(reason) => {
+                    plain(StatusCode::SERVICE_UNAVAILABLE, &format!("not ready: {reason}"))
+                }
             },
             "/metrics" => {
                 let format = Format::wanted(accept);
@@ -107,9 +114,14 @@ impl Pages {
             }
             "/" if let Some(console) = &self.console => plain(
                 StatusCode::OK,
-                &format!("the console is at {console}; this port serves /livez, /readyz and /metrics"),
+                &format!(
+                    "the console is at {console}; this port serves /livez, /readyz and /metrics"
+                ),
             ),
-            _ => plain(StatusCode::NOT_FOUND, "not found; this port serves /livez, /readyz and /metrics"),
+            _ => plain(
+                StatusCode::NOT_FOUND,
+                "not found; this port serves /livez, /readyz and /metrics",
+            ),
         }
     }
 }
@@ -124,12 +136,18 @@ impl Service<Request<Body>> for Pages {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let accept = request.headers().get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let accept = request
+            .headers()
+            .get(header::ACCEPT)
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default();
         let (status, kind, text) = self.answer(request.method(), request.uri().path(), accept);
         let mut response = Response::new(Body::new(text));
         *response.status_mut() = status;
         response.headers_mut().insert(header::CONTENT_TYPE, header::HeaderValue::from_static(kind));
-        response.headers_mut().insert(header::CACHE_CONTROL, header::HeaderValue::from_static("no-store"));
+        response
+            .headers_mut()
+            .insert(header::CACHE_CONTROL, header::HeaderValue::from_static("no-store"));
         ready(Ok(response))
     }
 }
@@ -157,7 +175,8 @@ mod tests {
         let (status, _, text) = down.answer(&Method::HEAD, "/readyz", "");
         assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
         assert!(text.contains("no leader"), "{text}");
-        let (status, kind, text) = down.answer(&Method::GET, "/metrics", "application/openmetrics-text");
+        let (status, kind, text) =
+            down.answer(&Method::GET, "/metrics", "application/openmetrics-text");
         assert_eq!((status, kind), (StatusCode::OK, Format::OpenMetrics.content_type()));
         assert_eq!(text, "OpenMetrics");
     }
@@ -165,9 +184,15 @@ mod tests {
     async fn ask(request: &[u8]) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback");
         let address = listener.local_addr().expect("bound");
-        let incoming = incoming::accept([vec![listener]], ConnectionLimiter::new(limits(9), Arc::default()), None);
+        let incoming = incoming::accept(
+            [vec![listener]],
+            ConnectionLimiter::new(limits(9), Arc::default()),
+            None,
+        );
         let server = tokio::spawn(
-            Server::builder().accept_http1(true).serve_with_incoming(pages(Err("no leader".into())), incoming),
+            Server::builder()
+                .accept_http1(true)
+                .serve_with_incoming(pages(Err("no leader".into())), incoming),
         );
         let mut client = TcpStream::connect(address).await.expect("it listens");
         client.write_all(request).await.expect("open");
@@ -183,7 +208,10 @@ mod tests {
         assert!(answer.starts_with("HTTP/1.1 503"), "{answer}");
         assert!(answer.ends_with("not ready: no leader\n"), "{answer}");
         let short = ask(b"GET / HTTP/1.0\r\n\r\n").await;
-        assert!(short.contains("404"), "a request that is shorter than HTTP/2's first bytes: {short}");
+        assert!(
+            short.contains("404"),
+            "a request that is shorter than HTTP/2's first bytes: {short}"
+        );
         let page = ask(b"GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").await;
         assert!(page.contains("content-type: text/plain; version=0.0.4; charset=utf-8"), "{page}");
     }

@@ -68,7 +68,14 @@ impl ClientServices {
         http: HttpConfig,
         closing: CancellationToken,
     ) -> ClientServices {
-        ClientServices { readiness, auth, http, closing, listeners: OnceLock::new(), gateway: OnceLock::new() }
+        ClientServices {
+            readiness,
+            auth,
+            http,
+            closing,
+            listeners: OnceLock::new(),
+            gateway: OnceLock::new(),
+        }
     }
 
     /// The services of a listener, once the node runs.
@@ -76,13 +83,17 @@ impl ClientServices {
         let context = self.readiness.context()?;
         let all = self.listeners.get_or_init(|| {
             let node = LogService::new(Arc::clone(context), self.closing.clone());
-            let diagnostics = Arc::new(Diagnostics::new(Arc::clone(&self.readiness), self.http.listed()));
+            let diagnostics =
+                Arc::new(Diagnostics::new(Arc::clone(&self.readiness), self.http.listed()));
             let of_listener = |listener| {
                 let context = Arc::new(context.at_listener(listener));
                 let log = LogService { context: Arc::clone(&context), ..node.clone() };
                 let metadata = Arc::new(Metadata::new(Arc::clone(&context)));
                 let broker = Broker::new(context, Arc::clone(&metadata), self.closing.clone());
-                Listener { broker, services: Arc::new(Services::new(log, metadata, Arc::clone(&diagnostics))) }
+                Listener {
+                    broker,
+                    services: Arc::new(Services::new(log, metadata, Arc::clone(&diagnostics))),
+                }
             };
             (0..context.config().clients.len()).map(of_listener).collect()
         });
@@ -96,7 +107,9 @@ impl ClientServices {
 
     /// What answers HTTP requests now.
     pub(super) fn gateway(&self) -> dlog_http::Phase {
-        let Some(context) = self.readiness.context() else { return dlog_http::Phase::Starting(self.http.clone()) };
+        let Some(context) = self.readiness.context() else {
+            return dlog_http::Phase::Starting(self.http.clone());
+        };
         let new = || Arc::new(authenticator::gateway(context, &self.http, self.closing.clone()));
         dlog_http::Phase::Running(Arc::clone(self.gateway.get_or_init(new)))
     }
@@ -108,7 +121,10 @@ impl ClientServices {
 
     /// The services for a call, if the node runs and the cluster id is right.
     fn services(&self, request: &Request<Body>) -> Result<&Arc<Services>, ErrorDetail> {
-        let listener = request.extensions().get::<ConnectionInfo>().map_or(0, |connection| connection.listener);
+        let listener = request
+            .extensions()
+            .get::<ConnectionInfo>()
+            .map_or(0, |connection| connection.listener);
         let Some(Listener { services, .. }) = self.running(listener) else {
             let why = self.readiness.check().err().unwrap_or_default();
             let text = format!("this node can't answer yet: {why}");
@@ -116,7 +132,8 @@ impl ClientServices {
         };
         let headers = request.headers();
         if headers.contains_key(CLUSTER_ID_HEADER) {
-            ClusterId(services.context().cluster_id().0).check(&MetadataMap::from_headers(headers.clone()))?;
+            ClusterId(services.context().cluster_id().0)
+                .check(&MetadataMap::from_headers(headers.clone()))?;
         }
         Ok(services)
     }
@@ -126,7 +143,10 @@ pub(super) const HEALTH: &str = <HealthServer<HealthService> as NamedService>::N
 
 /// Whether a request is for the services. All others over HTTP/2 are for the gateway.
 fn is_grpc(request: &Request<Body>) -> bool {
-    request.headers().get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
+    request
+        .headers()
+        .get(header::CONTENT_TYPE)
+        .is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }
 
 /// Checks a call by its headers. Returns the caller, and what the method needs if there is one.
@@ -135,7 +155,10 @@ fn admit(
     connection: &ConnectionInfo,
     request: &Request<Body>,
 ) -> Result<(Caller, Option<Entry>), ErrorDetail> {
-    let token = request.headers().get(header::AUTHORIZATION).map(|value| Bearer::from_call(value.as_bytes()));
+    let token = request
+        .headers()
+        .get(header::AUTHORIZATION)
+        .map(|value| Bearer::from_call(value.as_bytes()));
     let entry = methods::entry(request.uri().path());
     let log_in = if entry == Some(Entry::KnownLogin) { Auth::log_in_for_ids } else { Auth::log_in };
     let caller = log_in(auth, &connection.transport, connection.address(), token)?;
@@ -189,7 +212,8 @@ impl<R: Reflection, A: Reflection> Service<Request<Body>> for Routes<R, A> {
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         // The gateway's requests are held too, since it makes calls of its own.
-        let uninformed = self.client_services.readiness.context().filter(|context| !context.may_answer());
+        let uninformed =
+            self.client_services.readiness.context().filter(|context| !context.may_answer());
         let Some(context) = uninformed else { return self.route(request) };
         if !methods::needs_present(request.uri().path()) {
             return self.route(request);
@@ -251,6 +275,8 @@ impl<R: Reflection, A: Reflection> Routes<R, A> {
         };
         // Reflection is also available before the node runs and has memory to count in.
         let Ok(services) = services else { return reflected };
-        Box::pin(async move { reflected.await.map(|response| responses::counted(services.context(), response)) })
+        Box::pin(async move {
+            reflected.await.map(|response| responses::counted(services.context(), response))
+        })
     }
 }

@@ -25,7 +25,9 @@ use dlog_format::units;
 use dlog_http::settings::{HttpConfig, HttpMode, Origins};
 use dlog_metrics::process;
 use dlog_node::base::certificates::Certificates;
-use dlog_node::base::config::{DISK_STALL, EXPIRY_CHECK_INTERVAL, KAFKA_MEMBERS, MemberTimes, NodeConfig, SHARDS_MAX};
+use dlog_node::base::config::{
+    DISK_STALL, EXPIRY_CHECK_INTERVAL, KAFKA_MEMBERS, MemberTimes, NodeConfig, SHARDS_MAX,
+};
 use dlog_node::base::user_rules::UserRules;
 use dlog_replication::command::SetTopicDefaults;
 use dlog_storage::StallBounds;
@@ -193,10 +195,14 @@ impl ServeArgs {
             self.add_dev_defaults()?;
         }
         let create_users = self.users_to_create()?;
-        let name =
-            self.name.clone().context("--name is missing: each node needs a name that is unique in the cluster")?;
-        let data_dir =
-            self.data_dir.clone().context("--data-dir is missing: specify the directory for this node's data")?;
+        let name = self
+            .name
+            .clone()
+            .context("--name is missing: each node needs a name that is unique in the cluster")?;
+        let data_dir = self
+            .data_dir
+            .clone()
+            .context("--data-dir is missing: specify the directory for this node's data")?;
         let certificates = self.certificates(&data_dir, &name)?;
         let Network { clients, peer_listen, peer_advertise, ops_listen, initial_cluster, join } =
             Network::of(&self, certificates.as_ref())?;
@@ -232,8 +238,12 @@ impl ServeArgs {
                 units::duration,
             )?
             .unwrap_or(dlog_node::base::config::TRANSACTION_TIMEOUT_MAX),
-            expiry_check_interval: parsed("--expiry-check-interval", self.expiry_check_interval, units::duration)?
-                .unwrap_or(EXPIRY_CHECK_INTERVAL),
+            expiry_check_interval: parsed(
+                "--expiry-check-interval",
+                self.expiry_check_interval,
+                units::duration,
+            )?
+            .unwrap_or(EXPIRY_CHECK_INTERVAL),
             kafka_members: member_times(self.kafka_heartbeat_interval, self.kafka_session_timeout)?,
             disk_stall: stall_bounds(self.disk_stuck_after, self.disk_exit_after)?,
             disk_direct_trial: self.disk_direct_trial.unwrap_or(true),
@@ -252,7 +262,9 @@ impl ServeArgs {
     /// Those of `--certs`, or those that `--dev-users` makes.
     fn certificates(&self, data_dir: &Path, name: &str) -> anyhow::Result<Option<Certificates>> {
         let dir = match self.dev_users {
-            Some(_) => Some(dev_directory::make_certificates(data_dir, name, &self.advertised_hosts())?),
+            Some(_) => {
+                Some(dev_directory::make_certificates(data_dir, name, &self.advertised_hosts())?)
+            }
             None => self.certs.clone(),
         };
         dir.map(|dir| Certificates::read(&dir, name)).transpose()
@@ -272,15 +284,22 @@ fn parse_shards(text: &str) -> Result<u16, String> {
 }
 
 /// Parses an optional value with a unit, and adds the flag to the error.
-fn parsed<T>(flag: &str, text: Option<String>, parse: fn(&str) -> Result<T, String>) -> anyhow::Result<Option<T>> {
-    let value = text.map(|text| parse(&text).map_err(|allowed| anyhow::anyhow!("{flag}: {allowed}")));
+fn parsed<T>(
+    flag: &str,
+    text: Option<String>,
+    parse: fn(&str) -> Result<T, String>,
+) -> anyhow::Result<Option<T>> {
+    let value =
+        text.map(|text| parse(&text).map_err(|allowed| anyhow::anyhow!("{flag}: {allowed}")));
     value.transpose()
 }
 
 fn stall_bounds(stuck: Option<String>, exit: Option<String>) -> anyhow::Result<StallBounds> {
     Ok(StallBounds {
-        stuck_after: parsed("--disk-stuck-after", stuck, units::duration)?.unwrap_or(DISK_STALL.stuck_after),
-        hopeless_after: parsed("--disk-exit-after", exit, units::duration)?.unwrap_or(DISK_STALL.hopeless_after),
+        stuck_after: parsed("--disk-stuck-after", stuck, units::duration)?
+            .unwrap_or(DISK_STALL.stuck_after),
+        hopeless_after: parsed("--disk-exit-after", exit, units::duration)?
+            .unwrap_or(DISK_STALL.hopeless_after),
     })
 }
 
@@ -299,7 +318,12 @@ mod tests {
     use dlog_format::addresses::parse_initial_cluster;
 
     fn args() -> ServeArgs {
-        ServeArgs { name: Some("n1".into()), data_dir: Some("d".into()), shards: Some(1), ..ServeArgs::default() }
+        ServeArgs {
+            name: Some("n1".into()),
+            data_dir: Some("d".into()),
+            shards: Some(1),
+            ..ServeArgs::default()
+        }
     }
 
     fn one(address: &str) -> Option<Vec<String>> {
@@ -321,14 +345,19 @@ mod tests {
     #[test]
     fn topics_are_created_on_first_use_only_if_asked_for() {
         let partitions = |auto_create_topics| {
-            ServeArgs { auto_create_topics, ..args() }.into_config().expect("valid").node.auto_create_topics
+            ServeArgs { auto_create_topics, ..args() }
+                .into_config()
+                .expect("valid")
+                .node
+                .auto_create_topics
         };
         assert_eq!([None, Some(false), Some(true)].map(partitions), [None, None, Some(0)]);
     }
 
     #[test]
     fn beyond_loopback_needs_insecure() {
-        let open = || ServeArgs { listen: one("0.0.0.0:7411"), advertise: one("db1:7411"), ..args() };
+        let open =
+            || ServeArgs { listen: one("0.0.0.0:7411"), advertise: one("db1:7411"), ..args() };
         let error = open().into_config().expect_err("refused").to_string();
         assert!(error.contains("--insecure"), "{error}");
         assert!(ServeArgs { insecure: Some(true), ..open() }.into_config().is_ok());
@@ -343,7 +372,13 @@ mod tests {
     #[test]
     fn the_list_names_this_node() {
         let other = ServeArgs { initial_cluster: Some("x=h:1".into()), ..args() };
-        assert!(other.into_config().expect_err("refused").to_string().contains("doesn't list this node"));
+        assert!(
+            other
+                .into_config()
+                .expect_err("refused")
+                .to_string()
+                .contains("doesn't list this node")
+        );
     }
 
     #[test]
@@ -364,7 +399,10 @@ mod tests {
         for (args, says) in [
             (join("a"), "--join"),
             (join(","), "--join is empty"),
-            (ServeArgs { initial_cluster: Some("n1=h:1".into()), ..join("a:1") }, "only one of them"),
+            (
+                ServeArgs { initial_cluster: Some("n1=h:1".into()), ..join("a:1") },
+                "only one of them",
+            ),
         ] {
             let error = args.into_config().expect_err(says).to_string();
             assert!(error.contains(says), "{error}");
@@ -382,8 +420,14 @@ mod tests {
             (ServeArgs { disk_reserve: Some("much".into()), ..args() }, "--disk-reserve"),
             (ServeArgs { disk_stuck_after: Some("1ms".into()), ..args() }, "--disk-stuck-after"),
             (ServeArgs { disk_exit_after: Some("5s".into()), ..args() }, "--disk-exit-after"),
-            (ServeArgs { transaction_timeout_max: Some("8d".into()), ..args() }, "--transaction-timeout-max"),
-            (ServeArgs { kafka_session_timeout: Some("10s".into()), ..args() }, "--kafka-session-timeout"),
+            (
+                ServeArgs { transaction_timeout_max: Some("8d".into()), ..args() },
+                "--transaction-timeout-max",
+            ),
+            (
+                ServeArgs { kafka_session_timeout: Some("10s".into()), ..args() },
+                "--kafka-session-timeout",
+            ),
         ] {
             let error = format!("{:#}", bad.into_config().expect_err(flag));
             assert!(error.contains(flag), "{error}");
@@ -397,7 +441,11 @@ mod tests {
         for argument in command.get_arguments() {
             let flag = argument.get_long().expect("every setting has a long flag");
             let key = flag.replace('-', "_");
-            let variable = argument.get_env().expect("every flag has a variable").to_string_lossy().into_owned();
+            let variable = argument
+                .get_env()
+                .expect("every flag has a variable")
+                .to_string_lossy()
+                .into_owned();
             assert_eq!(variable, format!("DLOG_{}", key.to_uppercase()));
             assert!(
                 !variable.starts_with("DLOG_PORT") && !variable.starts_with("DLOG_SERVICE"),

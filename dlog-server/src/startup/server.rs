@@ -42,7 +42,10 @@ impl Server {
     pub async fn start(Settings { node, http, is_dev }: Settings) -> anyhow::Result<Server> {
         let mut starting = Starting::new(node, Metrics::new(dlog_kafka::stats::new()))?;
         if is_dev {
-            dev_directory::check(&starting.config.data_dir, starting.config.create_users.is_some())?;
+            dev_directory::check(
+                &starting.config.data_dir,
+                starting.config.create_users.is_some(),
+            )?;
         }
         let (shutdown, closing) = watch::channel(false);
         let (mut listeners, peers) = open_ports(&mut starting, http, &closing).await?;
@@ -51,8 +54,14 @@ impl Server {
         }
         let stats = Arc::clone(&starting.metrics.connections.peer);
         let limiter = listeners::limiter_for_peers(starting.config.handles()?.peers, stats);
-        let serve_peers =
-            |api| listeners.push(tokio::spawn(listeners::serve_peers(peers, api, limiter, until(closing))));
+        let serve_peers = |api| {
+            listeners.push(tokio::spawn(listeners::serve_peers(
+                peers,
+                api,
+                limiter,
+                until(closing),
+            )))
+        };
         let node = starting.run(serve_peers).await?;
         if !is_dev {
             dev_directory::unmark(&node.context().config().data_dir);
@@ -110,7 +119,9 @@ async fn open_ports(
         Some(listen) => Some(listen.bind("--ops-listen").await?),
         None => None,
     };
-    for (ClientListener { listen, advertise, .. }, sockets) in config.clients.iter().zip(&mut clients) {
+    for (ClientListener { listen, advertise, .. }, sockets) in
+        config.clients.iter().zip(&mut clients)
+    {
         sockets.extend(listen.bind_other_loopback().await);
         tracing::info!(%listen, %advertise, "listening for clients");
     }
@@ -120,20 +131,32 @@ async fn open_ports(
     }
     let Starting { config, metrics, readiness, auth, .. } = &*starting;
     let scheme = if config.certificates.is_some() { "https" } else { "http" };
-    let console = (http.mode == HttpMode::On).then(|| format!("{scheme}://{}/", config.clients[0].advertise));
+    let console =
+        (http.mode == HttpMode::On).then(|| format!("{scheme}://{}/", config.clients[0].advertise));
     let limiter = listeners::limiter_for_clients(config, Arc::clone(&metrics.connections.client))?;
     let readiness = Arc::clone(readiness);
     let auth = Arc::clone(auth);
     let closing = || until(shutdown.clone());
-    let mut listeners = vec![tokio::spawn(listeners::serve(clients, readiness, http, limiter, auth, closing()))];
+    let mut listeners =
+        vec![tokio::spawn(listeners::serve(clients, readiness, http, limiter, auth, closing()))];
     if let Some(ops) = ops {
         let connections = config.handles()?.operators;
-        listeners.push(tokio::spawn(ops::serve(ops, starting.metrics_page(), console, connections, closing())));
+        listeners.push(tokio::spawn(ops::serve(
+            ops,
+            starting.metrics_page(),
+            console,
+            connections,
+            closing(),
+        )));
     }
     Ok((listeners, peers))
 }
 
-async fn bind(flag: &str, listen: &mut ListenOn, advertise: &mut String) -> anyhow::Result<Vec<TcpListener>> {
+async fn bind(
+    flag: &str,
+    listen: &mut ListenOn,
+    advertise: &mut String,
+) -> anyhow::Result<Vec<TcpListener>> {
     let by_default = *advertise == listen.advertised();
     let listeners = listen.bind(flag).await?;
     if by_default {

@@ -30,14 +30,17 @@ pub(crate) fn near_misses(needed: &[Right]) -> Vec<Vec<Right>> {
         ADMIN => vec![OPERATOR],
         OPERATOR => vec![VIEWER],
         VIEWER => vec![(Operation::All, Resource::Topic, "*")],
-        (Operation::Describe | Operation::DescribeConfigs, resource, _) => vec![(Operation::All, resource, "other*")],
+        (Operation::Describe | Operation::DescribeConfigs, resource, _) => {
+            vec![(Operation::All, resource, "other*")]
+        }
         (wanted, resource, name) => {
             let others = Operation::all().filter(|held| ![wanted, Operation::All].contains(held));
             others.map(|held| (held, resource, name)).chain([OPERATOR]).collect()
         }
     };
-    let without =
-        |missing: &Right| needed.iter().copied().filter(|right| right != missing).chain(nearly(*missing)).collect();
+    let without = |missing: &Right| {
+        needed.iter().copied().filter(|right| right != missing).chain(nearly(*missing)).collect()
+    };
     needed.iter().map(without).collect()
 }
 
@@ -53,7 +56,11 @@ pub(crate) struct ClosedNode {
 impl ClosedNode {
     /// Starts the node, with the topics `hidden` and `a` and the group `g`.
     pub(crate) async fn start() -> ClosedNode {
-        ClosedNode::start_with(ServeArgs { listen: Some(vec!["127.0.0.1:0".into()]), ..ServeArgs::default() }).await
+        ClosedNode::start_with(ServeArgs {
+            listen: Some(vec!["127.0.0.1:0".into()]),
+            ..ServeArgs::default()
+        })
+        .await
     }
 
     /// The same with other listeners, of which the first is for the admin.
@@ -61,7 +68,8 @@ impl ClosedNode {
         let dir = tempfile::tempdir().expect("a folder");
         let any = || Some("127.0.0.1:0".to_owned());
         let folder =
-            Folder::create(dir.path(), &[("n1".to_owned(), "127.0.0.1:2".to_owned())].into(), &[]).expect("a CA");
+            Folder::create(dir.path(), &[("n1".to_owned(), "127.0.0.1:2".to_owned())].into(), &[])
+                .expect("a CA");
         let args = ServeArgs {
             name: Some("n1".into()),
             data_dir: Some(dir.path().join("data")),
@@ -76,12 +84,18 @@ impl ClosedNode {
         let address = node.node().context().config().clients[0].advertise.clone();
         let login = Login::read(folder.login_path(FIRST_ADMIN)).expect("a login");
         let tls = TlsClient::new(login.ca().as_bytes(), None).expect("a CA");
-        let options = ClientOptions::new([&address]).with_timeout(std::time::Duration::from_secs(90));
+        let options =
+            ClientOptions::new([&address]).with_timeout(std::time::Duration::from_secs(90));
         let admin = Client::connect_with(options, login).await.expect("admins get in");
         for name in ["hidden", "a"] {
-            admin.admin().create_topic(NewTopic { name: name.into(), ..NewTopic::default() }).await.expect("made");
+            admin
+                .admin()
+                .create_topic(NewTopic { name: name.into(), ..NewTopic::default() })
+                .await
+                .expect("made");
         }
-        let positions = ["hidden", "a"].map(|name| v1::GroupPosition { topic: name.into(), ..Default::default() });
+        let positions = ["hidden", "a"]
+            .map(|name| v1::GroupPosition { topic: name.into(), ..Default::default() });
         admin.admin().set_positions("g", positions.into()).await.expect("a group");
         ClosedNode { node, admin, tls, address, _dir: dir }
     }
@@ -95,11 +109,17 @@ impl ClosedNode {
         let token = Token::draw();
         let user = token.id().to_owned();
         let hash = token.hash().to_vec().into();
-        let grant =
-            |&(operation, resource, pattern): &Right| v1::Grant::from(Grant::new(&user, operation, resource, pattern));
+        let grant = |&(operation, resource, pattern): &Right| {
+            v1::Grant::from(Grant::new(&user, operation, resource, pattern))
+        };
         self.change(v1::ChangeAccessRequest {
             create_grants: rights.iter().map(grant).collect(),
-            create_tokens: vec![v1::NewToken { id: user.clone(), user: user.clone(), hash, ..Default::default() }],
+            create_tokens: vec![v1::NewToken {
+                id: user.clone(),
+                user: user.clone(),
+                hash,
+                ..Default::default()
+            }],
             create_users: vec![user],
             ..Default::default()
         })
@@ -112,7 +132,11 @@ impl ClosedNode {
     }
 
     pub(crate) async fn delete_user(&self, token: &Token) {
-        self.change(v1::ChangeAccessRequest { delete_users: vec![token.id().to_owned()], ..Default::default() }).await;
+        self.change(v1::ChangeAccessRequest {
+            delete_users: vec![token.id().to_owned()],
+            ..Default::default()
+        })
+        .await;
     }
 
     pub(crate) async fn stop(self) {

@@ -35,7 +35,8 @@ pub struct Manifest {
 }
 
 fn encode(manifest: &Manifest) -> Vec<u8> {
-    let body = bincode::encode_to_vec(manifest, bincode::config::standard()).expect("two numbers can be encoded");
+    let body = bincode::encode_to_vec(manifest, bincode::config::standard())
+        .expect("two numbers can be encoded");
     let mut out = vec![0u8; HEADER_BYTES];
     out[0..8].copy_from_slice(&MAGIC);
     out[8..10].copy_from_slice(&VERSION.to_le_bytes());
@@ -94,7 +95,10 @@ mod tests {
     /// The bytes of version 1: a change here breaks every data directory.
     #[test]
     fn golden_bytes() {
-        let hex: String = encode(&Manifest { sequence: 7, group: 300 }).iter().map(|b| format!("{b:02x}")).collect();
+        let hex: String = encode(&Manifest { sequence: 7, group: 300 })
+            .iter()
+            .map(|b| format!("{b:02x}"))
+            .collect();
         assert_eq!(&hex[..32], "444c4f4753544f500100000004000000");
         assert_eq!(&hex[40..], "07fb2c01");
     }

@@ -127,7 +127,8 @@ pub fn load<D: Disk>(
 /// # Errors
 /// The disk's errors.
 pub fn remove_before<D: Disk>(disk: &D, dir: &str, keep: LogIndex) -> Result<bool, StorageError> {
-    let (gone, left): (Vec<LogIndex>, Vec<LogIndex>) = indexes(disk, dir)?.into_iter().partition(|index| *index < keep);
+    let (gone, left): (Vec<LogIndex>, Vec<LogIndex>) =
+        indexes(disk, dir)?.into_iter().partition(|index| *index < keep);
     for index in gone {
         remove_if_there(disk, &format!("{dir}/{}", file_name(index)))?;
     }

@@ -25,12 +25,15 @@ fn checkpoint(sequence: u64) -> Checkpoint {
         table: Some(Bytes::from_static(b"table")),
         log_state: LogState::empty(point),
     };
-    let tombstones = [(ReplicaId(9), TombstoneKind::Deleted), (ReplicaId(10), TombstoneKind::Retired)];
+    let tombstones =
+        [(ReplicaId(9), TombstoneKind::Deleted), (ReplicaId(10), TombstoneKind::Retired)];
     Checkpoint {
         sequence,
         position: JournalPosition { generation: 1, position: 4096, number: 2, crc: 3 },
         replicas: vec![replica],
-        tombstones: tombstones.map(|(replica, kind)| (replica, Tombstone { until: LogIndex(1), kind })).into(),
+        tombstones: tombstones
+            .map(|(replica, kind)| (replica, Tombstone { until: LogIndex(1), kind }))
+            .into(),
     }
 }
 
@@ -91,7 +94,8 @@ fn replicas_out_of_order_or_twice_are_refused() {
     };
     let decoded = |replicas: &[ReplicaCheckpoint]| {
         let checkpoint = Checkpoint { replicas: replicas.to_vec(), ..good.clone() };
-        Checkpoint::decode(&checkpoint.encode(CLUSTER, SHARD), CLUSTER, SHARD).map(|found| found.replicas.len())
+        Checkpoint::decode(&checkpoint.encode(CLUSTER, SHARD), CLUSTER, SHARD)
+            .map(|found| found.replicas.len())
     };
     assert_eq!(decoded(&[other(3), other(4)]), Ok(2));
     decoded(&[other(4), other(3)]).expect_err("out of order");
@@ -148,7 +152,8 @@ fn a_crash_leaves_the_old_or_the_new_one() {
         disk.cut_power_after(seed % 6 + 1);
         drop(write_slot(&disk, "", Slot::A, &checkpoint(2).encode(CLUSTER, SHARD)));
         disk.crash();
-        let SlotState::Good(found) = read_slot(&disk, "", Slot::A, (CLUSTER, SHARD)).expect("read") else {
+        let SlotState::Good(found) = read_slot(&disk, "", Slot::A, (CLUSTER, SHARD)).expect("read")
+        else {
             panic!("seed {seed}: half a checkpoint")
         };
         seen[found.sequence as usize - 1] = true;

@@ -29,7 +29,8 @@ const STALLED_AFTER: Duration = Duration::from_secs(600);
 const SURVIVING_BYTES_MAX: u64 = 256 << 30;
 const BUSY: &str = "the node is busy with the passes of other partitions";
 const TOO_WIDE: &str = "more than 2^40 offsets of the partition were never compacted; trim it";
-const TOO_LARGE: &str = "more than 256 GiB would survive in the partition; spread the keys over more partitions";
+const TOO_LARGE: &str =
+    "more than 256 GiB would survive in the partition; spread the keys over more partitions";
 
 /// What a node can spare for a pass.
 pub trait Resources {
@@ -100,7 +101,12 @@ pub struct Cleaner<D: Disk> {
 
 impl<D: Disk> Cleaner<D> {
     /// `salt` should be random, and unknown to producers.
-    pub fn new(reader: LogReader<D>, settings: CompactionSettings, options: CleanerOptions, salt: u64) -> Cleaner<D> {
+    pub fn new(
+        reader: LogReader<D>,
+        settings: CompactionSettings,
+        options: CleanerOptions,
+        salt: u64,
+    ) -> Cleaner<D> {
         Cleaner {
             reader,
             settings,
@@ -151,7 +157,10 @@ impl<D: Disk> Cleaner<D> {
 
     /// Why a due pass has made no progress for ten minutes.
     pub fn stalled(&self, now: MonotonicTime) -> Option<&str> {
-        self.obstacle.as_ref().filter(|(_, since)| now.since(*since) >= STALLED_AFTER).map(|(reason, _)| &**reason)
+        self.obstacle
+            .as_ref()
+            .filter(|(_, since)| now.since(*since) >= STALLED_AFTER)
+            .map(|(reason, _)| &**reason)
     }
 
     /// Takes the result of the oldest proposal: the index at which it is committed, or why it was
@@ -181,7 +190,11 @@ impl<D: Disk> Cleaner<D> {
     ///
     /// # Errors
     /// If the log can't be read. The pass is given up, and a later one continues it.
-    pub fn step(&mut self, leader: &Leader, resources: &impl Resources) -> Result<Step, StorageError> {
+    pub fn step(
+        &mut self,
+        leader: &Leader,
+        resources: &impl Resources,
+    ) -> Result<Step, StorageError> {
         if self.retry_at.is_some_and(|at| leader.now < at) {
             return Ok(if self.pass_bytes().is_some() { Step::Waits } else { Step::Idle });
         }
@@ -196,7 +209,8 @@ impl<D: Disk> Cleaner<D> {
         };
         let is_given_up = !is_final && !matches!(&result, Ok((stage, _)) if stage.job().is_some());
         self.requested |= was_requested && is_given_up;
-        let (stage, step) = result.inspect_err(|error| self.hinder(leader.now, error.to_string()))?;
+        let (stage, step) =
+            result.inspect_err(|error| self.hinder(leader.now, error.to_string()))?;
         self.stage = stage;
         self.unanswered += usize::from(matches!(step, Step::Propose(_)));
         Ok(step)
@@ -210,9 +224,13 @@ impl<D: Disk> Cleaner<D> {
     ) -> Result<(Stage<D>, Step), StorageError> {
         Ok(match stage {
             // Until the segments have an entry of this term, they may hold truncated frames.
-            Stage::Idle if self.unanswered > 0 || self.reader.last().term != leader.term => (Stage::Idle, Step::Idle),
+            Stage::Idle if self.unanswered > 0 || self.reader.last().term != leader.term => {
+                (Stage::Idle, Step::Idle)
+            }
             Stage::Idle => self.plan(leader, resources, false)?,
-            Stage::Rolling(Some(index)) if self.has_in_segments(index, leader) => self.plan(leader, resources, true)?,
+            Stage::Rolling(Some(index)) if self.has_in_segments(index, leader) => {
+                self.plan(leader, resources, true)?
+            }
             Stage::Collecting(job, mut collecting, spans) => match collecting.step(&job.source)? {
                 Some(bytes) => (Stage::Collecting(job, collecting, spans), Step::Read(bytes)),
                 None => (self.begin_marking(job, Some(collecting), spans), Step::Read(0)),
@@ -236,7 +254,9 @@ impl<D: Disk> Cleaner<D> {
                     (Stage::Finishing(job, copying, None), Step::Propose(finish))
                 }
             },
-            Stage::Finishing(job, _, Some(_)) if !self.reader.compaction().accepts(&job.source.pass) => {
+            Stage::Finishing(job, _, Some(_))
+                if !self.reader.compaction().accepts(&job.source.pass) =>
+            {
                 (self.obstacle, self.dirty_bytes_min, self.passes) = (None, 0, self.passes + 1);
                 // Retention waits for the new directory.
                 self.reader.load_clean_part()?;
@@ -256,14 +276,18 @@ impl<D: Disk> Cleaner<D> {
                 self.hinder(leader.now, NOT_STABLE.to_owned());
                 (Stage::Held(index), Step::Waits)
             }
-            stage @ (Stage::Rolling(_) | Stage::Held(_) | Stage::Finishing(..)) => (stage, Step::Waits),
+            stage @ (Stage::Rolling(_) | Stage::Held(_) | Stage::Finishing(..)) => {
+                (stage, Step::Waits)
+            }
         })
     }
 
     /// Whether the segments have a committed entry, and readers may read all records before it.
     fn has_in_segments(&self, index: LogIndex, leader: &Leader) -> bool {
-        let is_readable = |start: &LogPoint| start.index >= index || start.next_offset <= leader.bound;
-        self.reader.last().index.min(leader.commit) >= index && self.reader.segment_starts().iter().all(is_readable)
+        let is_readable =
+            |start: &LogPoint| start.index >= index || start.next_offset <= leader.bound;
+        self.reader.last().index.min(leader.commit) >= index
+            && self.reader.segment_starts().iter().all(is_readable)
     }
 
     fn plan(
@@ -297,7 +321,8 @@ impl<D: Disk> Cleaner<D> {
         log.dirty_ms = leader.ages.seen.age_of_first(first, leader.now);
         self.log_bytes = log.clean_bytes() + log.dirty_bytes();
 
-        let plan = plan(&log, &self.settings, leader, Occasion { requested: self.requested, rolled });
+        let plan =
+            plan(&log, &self.settings, leader, Occasion { requested: self.requested, rolled });
         self.lacked.take_if(|(_, at)| leader.now.since(*at) >= STALLED_AFTER);
         let idle = (Stage::Idle, Step::Idle);
         let late = std::mem::take(&mut self.requested_late) && rolled;
@@ -310,7 +335,11 @@ impl<D: Disk> Cleaner<D> {
                 self.hinder(leader.now, reason.to_owned());
                 idle
             }
-            _ if !rolled && self.lacked.is_some_and(|(bytes, _)| bytes == u64::MAX || !resources.has_room(bytes)) => {
+            _ if !rolled
+                && self
+                    .lacked
+                    .is_some_and(|(bytes, _)| bytes == u64::MAX || !resources.has_room(bytes)) =>
+            {
                 idle
             }
             _ if !rolled && !resources.has_turn(self.log_bytes) => {
@@ -338,19 +367,31 @@ impl<D: Disk> Cleaner<D> {
         (pass, by_ratio): (Pass, bool),
         leader: &Leader,
     ) -> (Box<Job<D>>, Spans) {
-        let spans = Spans::new(clean.as_ref().map_or(&[], |clean| &clean.finish.spans), log.dirty(), pass.to);
+        let spans = Spans::new(
+            clean.as_ref().map_or(&[], |clean| &clean.finish.spans),
+            log.dirty(),
+            pass.to,
+        );
         // The first segment of a copied log may begin far below the batch that holds the log start.
         let earliest = Offset(log.log_start.0.saturating_sub(RECORDS_PER_BATCH_MAX.into()));
-        let dirty_from = log.dirty().next().map_or(pass.to, |first| first.start.max(earliest).min(pass.to));
+        let dirty_from =
+            log.dirty().next().map_or(pass.to, |first| first.start.max(earliest).min(pass.to));
         let reader = self.reader.clone();
         let step_bytes = self.options.step_bytes;
         let aborts = Arc::clone(&leader.aborts);
-        let source = Source { reader, pass, clean, aborts, from: log.log_start, dirty_from, step_bytes };
-        let optional_at = (by_ratio && self.log_bytes > self.options.large_log_bytes).then(|| log.dirty_bytes());
+        let source =
+            Source { reader, pass, clean, aborts, from: log.log_start, dirty_from, step_bytes };
+        let optional_at =
+            (by_ratio && self.log_bytes > self.options.large_log_bytes).then(|| log.dirty_bytes());
         (Box::new(Job { source, optional_at, is_requested: false }), spans)
     }
 
-    fn begin_marking(&self, job: Box<Job<D>>, collected: Option<Collecting>, spans: Spans) -> Stage<D> {
+    fn begin_marking(
+        &self,
+        job: Box<Job<D>>,
+        collected: Option<Collecting>,
+        spans: Spans,
+    ) -> Stage<D> {
         // Several small logs are compacted at once, so their maps are small too.
         let map_bytes = self.options.map_bytes.min(MIB.max(self.log_bytes as usize / 2));
         let marking = Marking::new(&job.source, spans, map_bytes, self.salt);
@@ -365,7 +406,8 @@ impl<D: Disk> Cleaner<D> {
         leader: &Leader,
         resources: &impl Resources,
     ) -> (Stage<D>, Step) {
-        let removes_little = (marks.gone_bytes as f64) < self.settings.dirty_ratio / 2.0 * marks.bytes as f64;
+        let removes_little =
+            (marks.gone_bytes as f64) < self.settings.dirty_ratio / 2.0 * marks.bytes as f64;
         if let Some(dirty_bytes) = job.optional_at
             && removes_little
         {
@@ -375,12 +417,15 @@ impl<D: Disk> Cleaner<D> {
         if marks.bytes.saturating_sub(marks.gone_bytes) > SURVIVING_BYTES_MAX {
             return self.give_up(leader, u64::MAX, TOO_LARGE.to_owned());
         }
-        let directory = collected.map_or_else(Vec::new, |collected| collected.directory(job.source.from));
+        let directory =
+            collected.map_or_else(Vec::new, |collected| collected.directory(job.source.from));
         let copying = Copying::new(marks, directory, self.options);
         let needed = 2 * copying.bytes_left();
         if !resources.has_room(needed) {
             let needed_text = units::show_bytes(needed);
-            let reason = format!("the pass needs {needed_text} of free space above the reserve on each replica's disk");
+            let reason = format!(
+                "the pass needs {needed_text} of free space above the reserve on each replica's disk"
+            );
             return self.give_up(leader, needed, reason);
         }
         self.lacked = None;

@@ -52,7 +52,11 @@ impl Collecting {
 
     /// The chunks that cover the offsets from `log_start` on, up to the first one that is missing.
     pub fn directory(&self, log_start: Offset) -> Vec<ChunkRef> {
-        let first = self.found.range(..=log_start).map(|(_, chunk)| chunk).rfind(|chunk| chunk.end > log_start);
+        let first = self
+            .found
+            .range(..=log_start)
+            .map(|(_, chunk)| chunk)
+            .rfind(|chunk| chunk.end > log_start);
         std::iter::successors(first, |chunk| self.found.get(&chunk.end)).copied().collect()
     }
 }
@@ -113,7 +117,9 @@ impl Copying {
     }
 
     pub fn step<D: Disk>(&mut self, source: &Source<D>) -> Result<Copied, StorageError> {
-        if self.in_flight.iter().map(|chunk| chunk.payload.len()).sum::<usize>() >= self.options.in_flight_bytes {
+        if self.in_flight.iter().map(|chunk| chunk.payload.len()).sum::<usize>()
+            >= self.options.in_flight_bytes
+        {
             return Ok(Copied::Waits);
         }
         if let Some(chunk) = self.unsent.pop_front() {
@@ -124,7 +130,8 @@ impl Copying {
         if self.at >= source.pass.to && self.batches.is_empty() {
             return Ok(if self.in_flight.is_empty() { Copied::All } else { Copied::Waits });
         }
-        let batches = if self.at < source.pass.to { source.read(&mut self.at)? } else { Vec::new() };
+        let batches =
+            if self.at < source.pass.to { source.read(&mut self.at)? } else { Vec::new() };
         for batch in &batches {
             for (header, bytes) in self.survivors(batch) {
                 if self.bytes + bytes.len() > self.chunk_bytes() {
@@ -143,7 +150,8 @@ impl Copying {
     }
 
     fn survivors(&self, batch: &Numbered) -> Vec<(BatchHeader, Bytes)> {
-        let stays = |offset: Offset| offset >= self.from && !self.marks.is_gone(batch.number_of(offset));
+        let stays =
+            |offset: Offset| offset >= self.from && !self.marks.is_gone(batch.number_of(offset));
         let offsets = (batch.header.base_offset.0..batch.header.next_offset().0).map(Offset);
         let whole = || vec![(batch.header, batch.bytes.clone())];
         match offsets.filter(|offset| stays(*offset)).count() {
@@ -184,6 +192,13 @@ impl Copying {
         let records = self.directory.iter().map(|chunk| u64::from(chunk.records)).sum();
         let outcome = Outcome { records, ..self.marks.outcome };
         let directory = self.directory.clone();
-        Entry::Finish(Finish { pass: source.pass, outcome, at, directory, spans: self.marks.spans.finish(at) }).encode()
+        Entry::Finish(Finish {
+            pass: source.pass,
+            outcome,
+            at,
+            directory,
+            spans: self.marks.spans.finish(at),
+        })
+        .encode()
     }
 }

@@ -18,7 +18,8 @@ impl KeyHash {
     /// The salt keeps a producer from choosing keys that all land in one place.
     pub fn of(salt: u64, key: &[u8]) -> KeyHash {
         let digest = Sha256::new().chain_update(salt.to_le_bytes()).chain_update(key).finalize();
-        let word = |at: usize| u64::from_le_bytes(digest[at..at + 8].try_into().expect("eight bytes"));
+        let word =
+            |at: usize| u64::from_le_bytes(digest[at..at + 8].try_into().expect("eight bytes"));
         KeyHash { high: word(0), low: word(8) }
     }
 }

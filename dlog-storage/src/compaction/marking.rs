@@ -97,7 +97,10 @@ impl Marking {
         let bytes = batches.iter().map(|batch| batch.bytes.len()).sum();
         // A log start that has just moved makes the clean part's scan run into the dirty part.
         let in_dirty_part = self.in_dirty_part;
-        for batch in batches.iter().filter(|batch| in_dirty_part || batch.header.base_offset < source.dirty_from) {
+        for batch in batches
+            .iter()
+            .filter(|batch| in_dirty_part || batch.header.base_offset < source.dirty_from)
+        {
             if let Err(offset) = self.take(source, batch) {
                 let done = offset.since(source.dirty_from) as f64 / source.dirty_records() as f64;
                 self.begin_round(source, *self.hashes.start(), PLANNED_LOAD * done);
@@ -128,7 +131,8 @@ impl Marking {
             if !self.hashes.contains(&key.high) {
                 continue;
             }
-            let this = Newest { number: batch.number_of(record.offset), bytes: batch.record_bytes() };
+            let this =
+                Newest { number: batch.number_of(record.offset), bytes: batch.record_bytes() };
             let replaced = if self.in_dirty_part {
                 self.map.insert(key, this).map_err(|Full| record.offset)?
             } else {
@@ -149,7 +153,10 @@ impl Marking {
         self.count_bytes(batch);
         if batch.header.next_offset() < source.pass.to {
             for offset in (batch.header.base_offset.0..batch.header.next_offset().0).map(Offset) {
-                self.marks.remove(Newest { number: batch.number_of(offset), bytes: batch.record_bytes() });
+                self.marks.remove(Newest {
+                    number: batch.number_of(offset),
+                    bytes: batch.record_bytes(),
+                });
             }
         }
     }
@@ -188,7 +195,8 @@ impl Marking {
         let marks = &mut self.marks;
         match split {
             Some(split) => {
-                marks.outcome.keyless += split.records().filter(|record| record.key.is_none()).count() as u64
+                marks.outcome.keyless +=
+                    split.records().filter(|record| record.key.is_none()).count() as u64
             }
             None => {
                 marks.outcome.unreadable += u64::from(batch.header.record_count);

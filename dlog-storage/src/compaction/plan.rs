@@ -58,49 +58,75 @@ pub(super) enum Plan {
     Resume(Pass),
 }
 
-pub(super) fn plan(log: &LogFacts<'_>, settings: &CompactionSettings, leader: &Leader, occasion: Occasion) -> Plan {
+pub(super) fn plan(
+    log: &LogFacts<'_>,
+    settings: &CompactionSettings,
+    leader: &Leader,
+    occasion: Occasion,
+) -> Plan {
     let is_old = |segment: &SegmentFacts| {
         settings.min_lag_ms == 0
             || !log.is_dirty(segment)
             || is_older(segment.written, settings.min_lag_ms, leader.wall)
     };
     // The segments before which all records are old enough.
-    let boundaries = &log.segments[..log.segments.len().min(1 + log.facts().take_while(|s| is_old(s)).count())];
+    let boundaries =
+        &log.segments[..log.segments.len().min(1 + log.facts().take_while(|s| is_old(s)).count())];
     if let Some(open) = log.state.open
         && log.facts().take_while(|segment| segment.start < open.pass.to).all(is_old)
     {
-        return if open.pass.to <= leader.bound { Plan::Resume(open.pass) } else { Plan::Waits(NOT_STABLE) };
+        return if open.pass.to <= leader.bound {
+            Plan::Resume(open.pass)
+        } else {
+            Plan::Waits(NOT_STABLE)
+        };
     }
     let last = log.facts().last().filter(|segment| log.is_dirty(segment));
-    let last_is_ready = last.is_some_and(|last| occasion.requested || log.is_ready(last, settings, leader));
-    let has_ready = last_is_ready || log.facts().any(|segment| segment.ended && log.is_dirty(segment));
+    let last_is_ready =
+        last.is_some_and(|last| occasion.requested || log.is_ready(last, settings, leader));
+    let has_ready =
+        last_is_ready || log.facts().any(|segment| segment.ended && log.is_dirty(segment));
     let dirty = log.dirty_bytes();
     let clean = log.clean_bytes();
-    let by_ratio =
-        has_ready && dirty >= log.dirty_bytes_min && dirty as f64 >= settings.dirty_ratio * (dirty + clean) as f64;
-    let is_urgent = log.facts().any(|s| log.is_dirty(s)) && (occasion.requested || log.is_overdue(settings, leader));
+    let by_ratio = has_ready
+        && dirty >= log.dirty_bytes_min
+        && dirty as f64 >= settings.dirty_ratio * (dirty + clean) as f64;
+    let is_urgent = log.facts().any(|s| log.is_dirty(s))
+        && (occasion.requested || log.is_overdue(settings, leader));
     let tombstone_limit = log.tombstone_limit(settings, leader);
-    let tidies = log.has_trimmed(occasion) || log.tombstones_are_due(tombstone_limit, settings, leader, occasion);
+    let tidies = log.has_trimmed(occasion)
+        || log.tombstones_are_due(tombstone_limit, settings, leader, occasion);
     if !by_ratio && !is_urgent && !tidies {
         return Plan::Nothing;
     }
     if settings.min_lag_ms > 0 && leader.wall.is_none() && !tidies {
-        return Plan::Waits("min.compaction.lag.ms is set, and the leader's clock can't be trusted");
+        return Plan::Waits(
+            "min.compaction.lag.ms is set, and the leader's clock can't be trusted",
+        );
     }
     let pass_at = |(keep_from, segment): &(LogIndex, SegmentFacts)| Pass {
         to: segment.start,
         keep_from: *keep_from,
-        tombstone_limit: if mutants::is(Mutant::TombstoneInFirstPass) { segment.start } else { tombstone_limit },
+        tombstone_limit: if mutants::is(Mutant::TombstoneInFirstPass) {
+            segment.start
+        } else {
+            tombstone_limit
+        },
     };
-    let needs_roll = last_is_ready || !log.segments.last().is_some_and(|last| log.state.accepts(&pass_at(last)));
+    let needs_roll =
+        last_is_ready || !log.segments.last().is_some_and(|last| log.state.accepts(&pass_at(last)));
     if needs_roll && !occasion.rolled && leader.lagging.is_none() {
         return Plan::Roll;
     }
     let is_held = |pass: &Pass| pass.keep_from <= leader.commit && pass.to <= leader.bound;
-    let is_replicated = |pass: &Pass| leader.lagging.is_none_or(|last| pass.keep_from <= last && !occasion.requested);
+    let is_replicated = |pass: &Pass| {
+        leader.lagging.is_none_or(|last| pass.keep_from <= last && !occasion.requested)
+    };
     let gains = |pass: &Pass| pass.to > log.state.to().max(log.log_start) || tidies;
     let mut passes = boundaries.iter().map(pass_at);
-    match passes.rfind(|pass| log.state.accepts(pass) && is_held(pass) && is_replicated(pass) && gains(pass)) {
+    match passes.rfind(|pass| {
+        log.state.accepts(pass) && is_held(pass) && is_replicated(pass) && gains(pass)
+    }) {
         Some(pass) => Plan::Pass { pass, by_ratio: !is_urgent && !tidies },
         None if leader.lagging.is_some() => Plan::Waits("a replica is catching up"),
         None => Plan::Nothing,
@@ -131,20 +157,32 @@ impl LogFacts<'_> {
 
     /// Whether the last segment may be ended for a pass. A long minimum lag would otherwise leave
     /// thousands of small segments.
-    fn is_ready(&self, last: &SegmentFacts, settings: &CompactionSettings, leader: &Leader) -> bool {
-        let ms = settings.segment_ms.unwrap_or(READY_MS_DEFAULT).min(settings.max_lag_ms.unwrap_or(u64::MAX));
+    fn is_ready(
+        &self,
+        last: &SegmentFacts,
+        settings: &CompactionSettings,
+        leader: &Leader,
+    ) -> bool {
+        let ms = settings
+            .segment_ms
+            .unwrap_or(READY_MS_DEFAULT)
+            .min(settings.max_lag_ms.unwrap_or(u64::MAX));
         let ms = ms.max(settings.min_lag_ms / 100);
         last.ended || self.active_ms >= ms || is_older(last.written, ms, leader.wall)
     }
 
     fn is_overdue(&self, settings: &CompactionSettings, leader: &Leader) -> bool {
-        let first_is_older = |ms| self.dirty().next().is_some_and(|first| is_older(first.written, ms, leader.wall));
+        let first_is_older =
+            |ms| self.dirty().next().is_some_and(|first| is_older(first.written, ms, leader.wall));
         settings.max_lag_ms.is_some_and(|ms| self.dirty_ms >= ms || first_is_older(ms))
     }
 
     /// Whether enough of the clean part lies below the log start. Only a pass frees that space.
     fn has_trimmed(&self, occasion: Occasion) -> bool {
-        let Some(finished) = self.state.finished.filter(|finished| finished.outcome.records > 0) else { return false };
+        let Some(finished) = self.state.finished.filter(|finished| finished.outcome.records > 0)
+        else {
+            return false;
+        };
         match self.clean {
             Some(_) if occasion.requested => self.log_start > finished.outcome.from,
             Some(clean) => 3 * clean.bytes(Offset::ZERO, self.log_start) >= self.clean_bytes(),
@@ -159,7 +197,9 @@ impl LogFacts<'_> {
             Some(clean) if leader.all_in_sync => &clean.finish.spans[..],
             _ => &[],
         };
-        let old = spans.iter().take_while(|span| is_older(span.compacted, settings.delete_retention_ms, leader.wall));
+        let old = spans
+            .iter()
+            .take_while(|span| is_older(span.compacted, settings.delete_retention_ms, leader.wall));
         old.last().map_or(Offset::ZERO, |span| span.end)
     }
 
@@ -181,7 +221,8 @@ impl LogFacts<'_> {
         let has_rested = occasion.requested
             || finish.at == TIME_UNTRUSTED
             || is_older(finish.at, settings.delete_retention_ms, leader.wall);
-        let mut spans = finish.spans.iter().filter(|span| span.has_tombstones && span.end > self.log_start);
+        let mut spans =
+            finish.spans.iter().filter(|span| span.has_tombstones && span.end > self.log_start);
         spans.any(|span| span.compacted == TIME_UNTRUSTED || (span.end <= limit && has_rested))
     }
 }

@@ -61,18 +61,30 @@ impl<D: Disk> Source<D> {
         *at = self.reader.log_start().clamp(*at, self.pass.to);
         let from = *at;
         let mut next = *at;
-        let read = if from < self.dirty_from { self.read_clean(&mut next) } else { self.read_dirty(&mut next) };
+        let read = if from < self.dirty_from {
+            self.read_clean(&mut next)
+        } else {
+            self.read_dirty(&mut next)
+        };
         match read.and_then(|batches| self.find_hidden(batches, from..next)) {
             Err(_) if self.reader.log_start() > from => Ok(Vec::new()),
             read => read.inspect(|_| *at = next),
         }
     }
 
-    fn find_hidden(&self, mut batches: Vec<Numbered>, range: Range<Offset>) -> Result<Vec<Numbered>, StorageError> {
+    fn find_hidden(
+        &self,
+        mut batches: Vec<Numbered>,
+        range: Range<Offset>,
+    ) -> Result<Vec<Numbered>, StorageError> {
         if batches.iter().any(|batch| batch.header.is_transactional()) {
             // Of the aborted batches, an earlier pass has left at most its last one.
-            let start = range.start.max(self.clean.as_ref().map_or(Offset::ZERO, |clean| clean.to()));
-            let aborts = self.reader.aborts_of(&self.aborts, &(start..range.end))?.ok_or(StorageError::Incomplete)?;
+            let start =
+                range.start.max(self.clean.as_ref().map_or(Offset::ZERO, |clean| clean.to()));
+            let aborts = self
+                .reader
+                .aborts_of(&self.aborts, &(start..range.end))?
+                .ok_or(StorageError::Incomplete)?;
             for Numbered { header, is_hidden, .. } in &mut batches {
                 *is_hidden = header.is_control() || aborts.iter().any(|abort| abort.covers(header));
             }
@@ -81,14 +93,22 @@ impl<D: Disk> Source<D> {
     }
 
     fn read_clean(&self, at: &mut Offset) -> Result<Vec<Numbered>, StorageError> {
-        let Some((chunk, mut next)) = self.clean.as_ref().and_then(|clean| clean.chunk_at(*at)) else {
+        let Some((chunk, mut next)) = self.clean.as_ref().and_then(|clean| clean.chunk_at(*at))
+        else {
             *at = self.dirty_from;
             return Ok(Vec::new());
         };
-        let numbered = self.reader.read_chunk(chunk)?.into_iter().map(|(header, bytes): (BatchHeader, Bytes)| {
-            next += u64::from(header.record_count);
-            Numbered { header, bytes, is_hidden: false, first: next - u64::from(header.record_count) }
-        });
+        let numbered = self.reader.read_chunk(chunk)?.into_iter().map(
+            |(header, bytes): (BatchHeader, Bytes)| {
+                next += u64::from(header.record_count);
+                Numbered {
+                    header,
+                    bytes,
+                    is_hidden: false,
+                    first: next - u64::from(header.record_count),
+                }
+            },
+        );
         let batches = numbered.filter(|batch| batch.header.next_offset() > *at).collect();
         *at = chunk.end;
         Ok(batches)
@@ -98,7 +118,9 @@ impl<D: Disk> Source<D> {
         let read = self.reader.read_batches(*at, self.pass.to, self.step_bytes)?;
         let clean_records = self.records() - self.dirty_records();
         let numbered = read.batches.into_iter().map(|bytes| {
-            let header = BatchHeader::decode(&bytes).ok().filter(|header| header.base_offset >= self.dirty_from)?;
+            let header = BatchHeader::decode(&bytes)
+                .ok()
+                .filter(|header| header.base_offset >= self.dirty_from)?;
             let first = clean_records + header.base_offset.since(self.dirty_from);
             Some(Numbered { header, bytes, is_hidden: false, first })
         });

@@ -11,7 +11,11 @@ pub(super) struct Spans(Vec<(Span, bool)>);
 
 impl Spans {
     /// The spans of the clean part, and one for each dirty segment below `to`.
-    pub fn new<'a>(clean: &[Span], dirty: impl Iterator<Item = &'a SegmentFacts>, to: Offset) -> Spans {
+    pub fn new<'a>(
+        clean: &[Span],
+        dirty: impl Iterator<Item = &'a SegmentFacts>,
+        to: Offset,
+    ) -> Spans {
         let new = dirty.filter(|segment| segment.start < to).map(|segment| Span {
             end: segment.end.min(to),
             arrived: segment.written,
@@ -51,8 +55,12 @@ impl Spans {
             arrived: span.arrived.min(at),
             ..*span
         };
-        let mut spans: Vec<Span> =
-            self.0.iter().filter(|(_, survives)| *survives).map(|(span, _)| stamped(span)).collect();
+        let mut spans: Vec<Span> = self
+            .0
+            .iter()
+            .filter(|(_, survives)| *survives)
+            .map(|(span, _)| stamped(span))
+            .collect();
         while spans.len() > COMPACTION_SPANS_MAX {
             merge_two(&mut spans);
         }
@@ -66,9 +74,13 @@ impl Spans {
 fn merge_two(spans: &mut Vec<Span>) {
     let time = |at: usize| spans[at].arrived.0 as f64;
     let newest = time(spans.len() - 1);
-    let cost = |first: usize| (time(first + 1) - time(first - 1)).abs() / ((newest - time(first + 1)).abs() + 1.0);
+    let cost = |first: usize| {
+        (time(first + 1) - time(first - 1)).abs() / ((newest - time(first + 1)).abs() + 1.0)
+    };
     // Nothing tells how old the first span's records are, so it stays as it is.
-    let first = (1..spans.len() - 1).min_by(|one, other| cost(*one).total_cmp(&cost(*other))).expect("there are two");
+    let first = (1..spans.len() - 1)
+        .min_by(|one, other| cost(*one).total_cmp(&cost(*other)))
+        .expect("there are two");
     let earlier = spans.remove(first);
     let later = &mut spans[first];
     later.arrived = later.arrived.max(earlier.arrived);
@@ -85,8 +97,10 @@ mod tests {
         const PASSES: u64 = 3_000;
         let mut clean = Vec::new();
         for pass in 1..=PASSES {
-            let (start, end, written) = (Offset(pass - 1), Offset(pass), TimestampMs(pass as i64 * 300_000));
-            let segment = SegmentFacts { start, end, bytes: 1, written, ended: true, generation: pass };
+            let (start, end, written) =
+                (Offset(pass - 1), Offset(pass), TimestampMs(pass as i64 * 300_000));
+            let segment =
+                SegmentFacts { start, end, bytes: 1, written, ended: true, generation: pass };
             let mut spans = Spans::new(&clean, [&segment].into_iter(), end);
             spans.note_survivors(Offset::ZERO, end);
             clean = spans.finish(written);
@@ -95,7 +109,10 @@ mod tests {
         for pass in 1..=PASSES {
             let span = clean.iter().find(|span| span.end >= Offset(pass)).expect("covered");
             let later_by = span.compacted.0 as u64 / 300_000 - pass;
-            assert!(later_by * 10 <= PASSES - pass, "the records of pass {pass} count as {later_by} passes younger");
+            assert!(
+                later_by * 10 <= PASSES - pass,
+                "the records of pass {pass} count as {later_by} passes younger"
+            );
         }
     }
 }

@@ -88,7 +88,8 @@ impl Bench {
 
     fn with(settings: CompactionSettings, options: CleanerOptions) -> Bench {
         let start = LogPoint::default();
-        let log = Log::create(disk(1), DIR, IDENTITY, start, OPTIONS, TailCache::new(2_000)).expect("created");
+        let log = Log::create(disk(1), DIR, IDENTITY, start, OPTIONS, TailCache::new(2_000))
+            .expect("created");
         Bench {
             cleaner: Cleaner::new(log.reader(), settings, options, 1),
             log,
@@ -124,8 +125,15 @@ impl Bench {
     fn append(&mut self, codec: Codec, records: &[Record]) {
         let mut builder = BatchBuilder::new(codec);
         records.iter().for_each(|record| builder.push(record).expect("it fits"));
-        let batch = batch::stamp(&builder.build().expect("built"), self.maker.at.next_offset, self.maker.term, None);
-        self.all.extend(batch::decode_records(&batch).expect("a batch").map(|record| record.expect("a record")));
+        let batch = batch::stamp(
+            &builder.build().expect("built"),
+            self.maker.at.next_offset,
+            self.maker.term,
+            None,
+        );
+        self.all.extend(
+            batch::decode_records(&batch).expect("a batch").map(|record| record.expect("a record")),
+        );
         self.append_frame(FrameKind::Records, records.len() as u32, batch);
     }
 
@@ -143,7 +151,12 @@ impl Bench {
     fn new_leader(&mut self) {
         self.maker.term = Term(self.maker.term.0 + 1);
         self.append_frame(FrameKind::NoOp, 0, Bytes::new());
-        self.cleaner = Cleaner::new(self.log.reader(), self.cleaner.settings(), self.options, self.maker.term.0);
+        self.cleaner = Cleaner::new(
+            self.log.reader(),
+            self.cleaner.settings(),
+            self.options,
+            self.maker.term.0,
+        );
     }
 
     fn now(&self) -> MonotonicTime {
@@ -153,7 +166,9 @@ impl Bench {
     /// One step. A proposal is committed, or refused.
     fn step(&mut self, refuses: bool) -> Step {
         let (last, wall) = (self.log.last(), TimestampMs(self.ms as i64));
-        let segments = Vec::from_iter(self.log.reader().dirty_segments().into_iter().map(|(_, segment)| segment));
+        let segments = Vec::from_iter(
+            self.log.reader().dirty_segments().into_iter().map(|(_, segment)| segment),
+        );
         let mut ages = crate::Ages::of_one(&segments, self.now(), wall);
         self.seen.note_segments(self.now(), &self.log.reader(), last.next_offset);
         ages.seen = self.seen.clone();
@@ -170,7 +185,9 @@ impl Bench {
         };
         let step = self.cleaner.step(&leader, &Room(self.room)).expect("readable");
         match &step {
-            Step::Propose(_) if refuses => self.cleaner.answered(leader.now, Err("overloaded".to_owned())),
+            Step::Propose(_) if refuses => {
+                self.cleaner.answered(leader.now, Err("overloaded".to_owned()))
+            }
             Step::Propose(payload) => {
                 let entry = Entry::decode(payload).expect("an entry");
                 entry.check_place(last.index.next(), last.next_offset).expect("in its place");
@@ -205,8 +222,11 @@ impl Bench {
     fn read(&self) -> Vec<OffsetRecord> {
         let start = self.log.log_start();
         let batches = read_all(&self.log.reader(), start, 200).expect("readable");
-        batches.iter().for_each(|batch| _ = batch::validate(batch, batch::BatchLimits::HARD).expect("valid"));
-        let records = batches.iter().flat_map(|batch| batch::decode_records(batch).expect("a batch"));
+        batches
+            .iter()
+            .for_each(|batch| _ = batch::validate(batch, batch::BatchLimits::HARD).expect("valid"));
+        let records =
+            batches.iter().flat_map(|batch| batch::decode_records(batch).expect("a batch"));
         records.map_while(Result::ok).filter(|record| record.offset >= start).collect()
     }
 

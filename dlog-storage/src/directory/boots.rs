@@ -44,7 +44,11 @@ pub fn load<D: Disk>(disk: &D, root: &str) -> Result<BTreeMap<NodeId, PeerStarts
 ///
 /// # Errors
 /// The same as for [`crate::directory::identity::save`].
-pub fn save<D: Disk>(disk: &D, root: &str, peers: &BTreeMap<NodeId, PeerStarts>) -> Result<(), StorageError> {
+pub fn save<D: Disk>(
+    disk: &D,
+    root: &str,
+    peers: &BTreeMap<NodeId, PeerStarts>,
+) -> Result<(), StorageError> {
     whole_file::replace(disk, root, FILE, &encode(peers))
 }
 

@@ -18,7 +18,11 @@ fn groups(of: &[(u16, u64)]) -> BTreeMap<ShardId, GroupNumber> {
 #[test]
 fn golden_bytes() {
     let boot = |number, random| Boot { number, random };
-    let one = PeerStarts { boot: boot(1, 2), synced: groups(&[(0, 5), (3, 6)]), barred: Some(boot(1, 9)) };
+    let one = PeerStarts {
+        boot: boot(1, 2),
+        synced: groups(&[(0, 5), (3, 6)]),
+        barred: Some(boot(1, 9)),
+    };
     let other = PeerStarts { boot: boot(3, 4), ..PeerStarts::default() };
     let bytes = encode(&BTreeMap::from([(NODE, one), (NodeId(8), other)]));
     let expected = concat!(
@@ -58,7 +62,8 @@ fn another_version_is_not_read() {
 fn what_is_remembered_survives_power_loss_once_saved() {
     let disk = SimDisk::with_seed(3);
     assert_eq!(load(&disk, "").expect("none yet"), BTreeMap::new());
-    let peers = BTreeMap::from([(NODE, PeerStarts { synced: groups(&[(0, 7)]), ..PeerStarts::default() })]);
+    let peers =
+        BTreeMap::from([(NODE, PeerStarts { synced: groups(&[(0, 7)]), ..PeerStarts::default() })]);
     save(&disk, "", &peers).expect("saved");
     disk.crash();
     assert_eq!(load(&disk, "").expect("readable"), peers);
@@ -67,13 +72,15 @@ fn what_is_remembered_survives_power_loss_once_saved() {
 }
 
 fn any_peers() -> impl Strategy<Value = BTreeMap<NodeId, PeerStarts>> {
-    let boot = |from| (from..5u64, any::<u64>()).prop_map(|(number, random)| Boot { number, random });
-    let synced = proptest::collection::btree_map((0u16..3).prop_map(ShardId), (0u64..9).prop_map(GroupNumber), 0..4);
-    let starts = (boot(0), synced, proptest::option::of(boot(1))).prop_map(|(boot, synced, barred)| PeerStarts {
-        boot,
-        synced,
-        barred,
-    });
+    let boot =
+        |from| (from..5u64, any::<u64>()).prop_map(|(number, random)| Boot { number, random });
+    let synced = proptest::collection::btree_map(
+        (0u16..3).prop_map(ShardId),
+        (0u64..9).prop_map(GroupNumber),
+        0..4,
+    );
+    let starts = (boot(0), synced, proptest::option::of(boot(1)))
+        .prop_map(|(boot, synced, barred)| PeerStarts { boot, synced, barred });
     proptest::collection::btree_map((0u32..9).prop_map(NodeId), starts, 0..5)
 }
 

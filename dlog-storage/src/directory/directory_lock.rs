@@ -26,7 +26,9 @@ impl DirectoryLock {
             .map_err(|e| StorageError::io("open", &shown, e.into()))?;
         match rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => Ok(DirectoryLock { _file: file }),
-            Err(Errno::WOULDBLOCK) => Err(StorageError::Locked { path: root.display().to_string() }),
+            Err(Errno::WOULDBLOCK) => {
+                Err(StorageError::Locked { path: root.display().to_string() })
+            }
             Err(e) => Err(StorageError::io("lock", &shown, e.into())),
         }
     }
@@ -49,6 +51,9 @@ mod tests {
     fn a_missing_folder_is_told() {
         let dir = tempfile::tempdir().expect("a folder");
         let missing = dir.path().join("no");
-        assert!(matches!(DirectoryLock::acquire(&missing), Err(StorageError::Io { op: "open", .. })));
+        assert!(matches!(
+            DirectoryLock::acquire(&missing),
+            Err(StorageError::Io { op: "open", .. })
+        ));
     }
 }

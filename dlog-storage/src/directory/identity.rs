@@ -49,7 +49,10 @@ pub fn load<D: Disk>(disk: &D, root: &str) -> Result<Option<Identity>, StorageEr
     if load_file(disk, root, FROZEN_FILE)?.is_some() {
         let detail =
             "a recovery is under way: finish it with the same `dlog recover`, or give that --cancel".to_owned();
-        return Err(StorageError::NeedsOperator { path: whole_file::join(root, FROZEN_FILE), detail });
+        return Err(StorageError::NeedsOperator {
+            path: whole_file::join(root, FROZEN_FILE),
+            detail,
+        });
     }
     load_file(disk, root, SPARE_FILE).ok().flatten().map_or(first, |spare| Ok(Some(spare)))
 }
@@ -58,7 +61,11 @@ pub fn load<D: Disk>(disk: &D, root: &str) -> Result<Option<Identity>, StorageEr
 ///
 /// # Errors
 /// As [`load`].
-pub fn load_file<D: Disk>(disk: &D, root: &str, name: &str) -> Result<Option<Identity>, StorageError> {
+pub fn load_file<D: Disk>(
+    disk: &D,
+    root: &str,
+    name: &str,
+) -> Result<Option<Identity>, StorageError> {
     let path = whole_file::join(root, name);
     let Some(bytes) = whole_file::read(disk, &path)? else { return Ok(None) };
     decode(&bytes).map(Some).map_err(|what| StorageError::NeedsOperator {
@@ -87,9 +94,15 @@ pub fn is_unfinished(name: &str) -> bool {
 ///
 /// # Errors
 /// The disk's errors.
-pub fn restore<D: Disk>(disk: &D, root: &str, identity: &Identity) -> Result<Option<&'static str>, StorageError> {
-    let is_gone =
-        |name| disk.modified(&whole_file::join(root, name)).is_err_and(|e| e.kind() == std::io::ErrorKind::NotFound);
+pub fn restore<D: Disk>(
+    disk: &D,
+    root: &str,
+    identity: &Identity,
+) -> Result<Option<&'static str>, StorageError> {
+    let is_gone = |name| {
+        disk.modified(&whole_file::join(root, name))
+            .is_err_and(|e| e.kind() == std::io::ErrorKind::NotFound)
+    };
     // If all is being removed, an identity alone would claim data that is gone.
     if is_gone(IDENTITY_FILE) && !is_gone("shard-0") {
         save(disk, root, identity).map(|()| Some(IDENTITY_FILE))
@@ -109,7 +122,9 @@ pub fn save<D: Disk>(disk: &D, root: &str, identity: &Identity) -> Result<(), St
         || identity.bootstrap.iter().any(|member| long(&member.name))
         || identity.bootstrap.len() > 0xffff
     {
-        return Err(StorageError::Invalid { detail: "a name or the bootstrap set is too long".to_string() });
+        return Err(StorageError::Invalid {
+            detail: "a name or the bootstrap set is too long".to_string(),
+        });
     }
     whole_file::replace(disk, root, IDENTITY_FILE, &encode(identity))
 }

@@ -11,7 +11,10 @@ fn sample() -> Identity {
         node: NodeId(3),
         name: "n1".to_string(),
         shards: 4,
-        bootstrap: vec![BootstrapMember { name: "n1".to_string(), directory: DirectoryId([2; 16]) }],
+        bootstrap: vec![BootstrapMember {
+            name: "n1".to_string(),
+            directory: DirectoryId([2; 16]),
+        }],
         boot: Boot { number: 5, random: 6 },
         earlier: EarlierBoots::new(vec![7, 8]),
     }
@@ -76,21 +79,32 @@ fn any_boots() -> impl Strategy<Value = (u64, u64, Vec<u64>)> {
 fn any_identity() -> impl Strategy<Value = Identity> {
     let member = ("[a-z]{0,5}", any::<[u8; 16]>());
     let members = proptest::collection::vec(member, 0..4);
-    (any::<[u8; 16]>(), any::<[u8; 16]>(), any::<u32>(), "\\PC{0,9}", any::<u16>(), members, any_boots()).prop_map(
-        |(cluster, directory, node, name, shards, members, (number, random, earlier))| Identity {
-            cluster: ClusterId(cluster),
-            directory: DirectoryId(directory),
-            node: NodeId(node),
-            name,
-            shards,
-            bootstrap: members
-                .into_iter()
-                .map(|(name, id)| BootstrapMember { name, directory: DirectoryId(id) })
-                .collect(),
-            boot: Boot { number, random },
-            earlier: EarlierBoots::new(earlier),
-        },
+    (
+        any::<[u8; 16]>(),
+        any::<[u8; 16]>(),
+        any::<u32>(),
+        "\\PC{0,9}",
+        any::<u16>(),
+        members,
+        any_boots(),
     )
+        .prop_map(
+            |(cluster, directory, node, name, shards, members, (number, random, earlier))| {
+                Identity {
+                    cluster: ClusterId(cluster),
+                    directory: DirectoryId(directory),
+                    node: NodeId(node),
+                    name,
+                    shards,
+                    bootstrap: members
+                        .into_iter()
+                        .map(|(name, id)| BootstrapMember { name, directory: DirectoryId(id) })
+                        .collect(),
+                    boot: Boot { number, random },
+                    earlier: EarlierBoots::new(earlier),
+                }
+            },
+        )
 }
 
 proptest! {

@@ -106,7 +106,8 @@ mod tests {
         assert_eq!([1 << 31, 5].map(|target| counter.advance_to(target).ok()), [Some(1 << 31); 2]);
         counter.advance_to(u64::MAX).expect_err("no file is that long");
         assert_eq!(ObeliskSequencer::open(&disk, "below/counter").expect("opened").get(), 1 << 31);
-        let blocks = std::fs::metadata(folder.path().join("below/counter")).expect("a file").blocks();
+        let blocks =
+            std::fs::metadata(folder.path().join("below/counter")).expect("a file").blocks();
         assert!(blocks < 100, "{blocks}");
     }
 

@@ -72,11 +72,16 @@ impl Timers {
     /// Takes the time of a majority. Returns whether it is the first since the start.
     pub fn note_wall_clock(&mut self, now: MonotonicTime, wall: TimestampMs) -> bool {
         let at_ms = milliseconds(now);
-        let Some(last) = self.agreed.replace(Agreed { at_ms, wall_ms: wall.0, is_before_start: false }) else {
+        let Some(last) =
+            self.agreed.replace(Agreed { at_ms, wall_ms: wall.0, is_before_start: false })
+        else {
             return true;
         };
         if last.is_before_start {
-            let down_ms = wall.0.saturating_sub(last.wall_ms).saturating_sub(at_ms.saturating_sub(last.at_ms));
+            let down_ms = wall
+                .0
+                .saturating_sub(last.wall_ms)
+                .saturating_sub(at_ms.saturating_sub(last.at_ms));
             // Later notes may be from after the downtime.
             self.move_back(last.at_ms, down_ms.max(0));
         }
@@ -84,17 +89,28 @@ impl Timers {
     }
 
     fn move_back(&mut self, through_ms: i64, by_ms: i64) {
-        let of_replicas = self.replicas.values_mut().flat_map(|ReplicaTimers { offsets, retries, producers }| {
-            [&mut offsets.arrivals, &mut offsets.log_starts, retries, producers]
-        });
-        of_replicas.chain(self.waits.values_mut()).for_each(|timeline| timeline.move_back(through_ms, by_ms));
+        let of_replicas =
+            self.replicas.values_mut().flat_map(|ReplicaTimers { offsets, retries, producers }| {
+                [&mut offsets.arrivals, &mut offsets.log_starts, retries, producers]
+            });
+        of_replicas
+            .chain(self.waits.values_mut())
+            .for_each(|timeline| timeline.move_back(through_ms, by_ms));
     }
 
     /// The bytes for [`save`].
     pub fn encode(&self, cluster: ClusterId, now: MonotonicTime) -> Vec<u8> {
-        let body = bincode::encode_to_vec(self, bincode::config::standard()).expect("numbers can be encoded");
+        let body = bincode::encode_to_vec(self, bincode::config::standard())
+            .expect("numbers can be encoded");
         whole_file::seal(
-            [MAGIC, &VERSION.to_le_bytes()[..], &cluster.0, &milliseconds(now).to_le_bytes(), &body].concat(),
+            [
+                MAGIC,
+                &VERSION.to_le_bytes()[..],
+                &cluster.0,
+                &milliseconds(now).to_le_bytes(),
+                &body,
+            ]
+            .concat(),
         )
     }
 
@@ -179,12 +195,19 @@ mod tests {
         let mut timers = Timers::default();
         begin(&mut timers, 3, 0);
         let bytes = timers.encode(CLUSTER, at(1));
-        assert_eq!(bytes[36..bytes.len() - 4], [0, 1, 1, 3, 1, 0, 1, 0, 0, 0], "the body of version 1");
+        assert_eq!(
+            bytes[36..bytes.len() - 4],
+            [0, 1, 1, 3, 1, 0, 1, 0, 0, 0],
+            "the body of version 1"
+        );
         assert!(Timers::decode(&bytes, ClusterId([8; 16])).is_err());
         for position in 0..bytes.len() {
             let mut damaged = bytes.clone();
             damaged[position] ^= 1;
-            assert!(Timers::decode(&damaged, CLUSTER).is_err() && Timers::decode(&bytes[..position], CLUSTER).is_err());
+            assert!(
+                Timers::decode(&damaged, CLUSTER).is_err()
+                    && Timers::decode(&bytes[..position], CLUSTER).is_err()
+            );
         }
     }
 }

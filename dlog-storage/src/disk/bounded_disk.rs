@@ -87,7 +87,15 @@ impl<D: Disk> BoundedDisk<D> {
     pub fn over(disk: D, open_max: usize) -> BoundedDisk<D> {
         let files = Files { next: 0, named: BTreeMap::new(), open: BTreeMap::new(), asked: 0 };
         let (removals, rescued) = Default::default();
-        BoundedDisk { shared: Arc::new(Shared { disk, open_max, files: Mutex::new(files), removals, rescued }) }
+        BoundedDisk {
+            shared: Arc::new(Shared {
+                disk,
+                open_max,
+                files: Mutex::new(files),
+                removals,
+                rescued,
+            }),
+        }
     }
 
     /// The most files that this disk keeps open.
@@ -103,17 +111,30 @@ impl<D: Disk> BoundedDisk<D> {
     /// Whether a user holds a file that was opened by this name, even if it has another by now.
     pub fn is_held(&self, path: &str) -> bool {
         let path: Arc<str> = Arc::from(path);
-        lock(&self.shared.files).named.range((Arc::clone(&path), 0)..=(path, u64::MAX)).next().is_some()
+        lock(&self.shared.files)
+            .named
+            .range((Arc::clone(&path), 0)..=(path, u64::MAX))
+            .next()
+            .is_some()
     }
 
     /// Registers a file and opens it with `open`.
-    fn hold(&self, path: &str, open: impl Fn(&D) -> io::Result<D::File>) -> io::Result<BoundedFile<D>> {
+    fn hold(
+        &self,
+        path: &str,
+        open: impl Fn(&D) -> io::Result<D::File>,
+    ) -> io::Result<BoundedFile<D>> {
         let path: Arc<str> = Arc::from(path);
-        let state = State { file: None, used: false, unsynced: false, nameless: false, failed: None };
+        let state =
+            State { file: None, used: false, unsynced: false, nameless: false, failed: None };
         let slot = {
             let mut files = lock(&self.shared.files);
             files.next += 1;
-            let slot = Arc::new(Slot { number: files.next, path: Arc::clone(&path), state: Mutex::new(state) });
+            let slot = Arc::new(Slot {
+                number: files.next,
+                path: Arc::clone(&path),
+                state: Mutex::new(state),
+            });
             files.named.insert((path, slot.number), Arc::clone(&slot));
             slot
         };
@@ -193,7 +214,9 @@ impl<D: Disk> Shared<D> {
 
     /// The files with this name, or below this folder.
     fn slots_at(&self, path: &str) -> Vec<Arc<Slot<D>>> {
-        let is_it = |other: &str| other.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        let is_it = |other: &str| {
+            other.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
         let files = lock(&self.files);
         let from = files.named.range((Bound::Included((Arc::from(path), 0)), Bound::Unbounded));
         let begin_so = from.take_while(|((other, _), _)| other.starts_with(path));
@@ -201,12 +224,19 @@ impl<D: Disk> Shared<D> {
     }
 
     /// Runs an operation that takes these names from their files.
-    fn take_names(&self, paths: &[&str], take: impl FnOnce(&D) -> io::Result<()>) -> io::Result<()> {
+    fn take_names(
+        &self,
+        paths: &[&str],
+        take: impl FnOnce(&D) -> io::Result<()>,
+    ) -> io::Result<()> {
         let _no_rescue = self.removals.read().unwrap_or_else(PoisonError::into_inner);
         paths.iter().try_for_each(|path| self.keep_open(path))?;
         take(&self.disk)?;
         // A file may have been opened in between, and must not look as if another program removed it.
-        paths.iter().flat_map(|path| self.slots_at(path)).for_each(|slot| lock(&slot.state).nameless = true);
+        paths
+            .iter()
+            .flat_map(|path| self.slots_at(path))
+            .for_each(|slot| lock(&slot.state).nameless = true);
         Ok(())
     }
 
@@ -276,7 +306,11 @@ impl<D: Disk> Disk for BoundedDisk<D> {
         self.shared.with_handle(|disk| disk.sync_dir(path))
     }
 
-    fn sync_each<T: Sync, E: Send>(&self, items: &[T], sync: impl Fn(&T) -> Result<(), E> + Sync) -> Result<(), E> {
+    fn sync_each<T: Sync, E: Send>(
+        &self,
+        items: &[T],
+        sync: impl Fn(&T) -> Result<(), E> + Sync,
+    ) -> Result<(), E> {
         self.shared.disk.sync_each(items, sync)
     }
 

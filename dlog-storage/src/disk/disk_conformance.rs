@@ -33,7 +33,11 @@ fn times<D: Disk>(disk: &D) {
     let file = disk.create("time").expect("created");
     disk.set_modified("time", TimestampMs(1_000_000_007)).expect("given");
     disk.rename("time", "renamed").expect("renamed");
-    assert_eq!(disk.modified("renamed").expect("there"), TimestampMs(1_000_000_007), "the file's, not the name's");
+    assert_eq!(
+        disk.modified("renamed").expect("there"),
+        TimestampMs(1_000_000_007),
+        "the file's, not the name's"
+    );
     file.write_at(&[b"x"], 0).expect("written");
     disk.create("of-now").expect("created");
     let written = disk.modified("renamed").expect("there");
@@ -46,17 +50,29 @@ fn positions_and_lengths<D: Disk>(disk: &D) {
     let file = disk.create("holes").expect("created");
     file.write_at(&[b"x"], 5000).expect("written");
     assert_eq!(file.len().expect("length"), 5001);
-    assert_eq!(read(&file, 4998, 10), [0, 0, b'x'], "a hole reads as zeros, a read ends at the end");
+    assert_eq!(
+        read(&file, 4998, 10),
+        [0, 0, b'x'],
+        "a hole reads as zeros, a read ends at the end"
+    );
     assert_eq!(read(&file, 6000, 4), [], "nothing behind the end");
     for (bytes, position, found) in [(0, 0, 0), (2, 4999, 2), (10, 4998, 3), (4, 6000, 0)] {
-        assert_eq!(file.read_vec(bytes, position).expect("read"), read(&file, position, found), "into its own buffer");
+        assert_eq!(
+            file.read_vec(bytes, position).expect("read"),
+            read(&file, position, found),
+            "into its own buffer"
+        );
     }
     file.write_at(&[b"yy"], 4999).expect("overwritten");
     [0..0, 0..8192].into_iter().for_each(|bytes| file.evict(bytes));
     assert_eq!(read(&file, 4998, 10), [0, b'y', b'y']);
     file.set_len(5000).expect("cut");
     file.set_len(5002).expect("grown");
-    assert_eq!(read(&file, 4999, 10), [b'y', 0, 0], "growing gives zeros, not what stood there before");
+    assert_eq!(
+        read(&file, 4999, 10),
+        [b'y', 0, 0],
+        "growing gives zeros, not what stood there before"
+    );
 }
 
 fn names<D: Disk>(disk: &D) {

@@ -72,7 +72,8 @@ impl OsDisk {
 
     /// The same disk with its journals in this place. No file may be open yet.
     pub fn with_journals(self, place: &Place) -> OsDisk {
-        let journals = if let Place::Folder(path) = place { Some(Arc::new(path.into())) } else { None };
+        let journals =
+            if let Place::Folder(path) = place { Some(Arc::new(path.into())) } else { None };
         BoundedDisk::over(OsFolder { journals, ..self.inner().clone() }, self.open_max())
     }
 
@@ -97,9 +98,13 @@ impl OsFolder {
     /// leave the root.
     fn path(&self, relative: &str) -> io::Result<PathBuf> {
         if relative.starts_with('/') || relative.split('/').any(|part| part == "..") {
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("path {relative} leaves the folder")));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidInput,
+                format!("path {relative} leaves the folder"),
+            ));
         }
-        let is_journal = || relative.starts_with("shard-") && relative.split('/').nth(1) == Some("journal");
+        let is_journal =
+            || relative.starts_with("shard-") && relative.split('/').nth(1) == Some("journal");
         match &self.journals {
             Some(journals) if is_journal() => Ok(journals.join(relative)),
             _ => Ok(self.root.join(relative)),
@@ -113,14 +118,17 @@ impl Disk for OsFolder {
     fn open(&self, path: &str) -> io::Result<OsFile> {
         let file = match OpenOptions::new().read(true).write(true).open(self.path(path)?) {
             // A file system turns read-only after an error, and its records must still be saved.
-            Err(error) if error.kind() == io::ErrorKind::ReadOnlyFilesystem => File::open(self.path(path)?),
+            Err(error) if error.kind() == io::ErrorKind::ReadOnlyFilesystem => {
+                File::open(self.path(path)?)
+            }
             opened => opened,
         }?;
         Ok(OsFile { file })
     }
 
     fn create(&self, path: &str) -> io::Result<OsFile> {
-        let file = OpenOptions::new().read(true).write(true).create_new(true).open(self.path(path)?)?;
+        let file =
+            OpenOptions::new().read(true).write(true).create_new(true).open(self.path(path)?)?;
         Ok(OsFile { file })
     }
 
@@ -133,7 +141,10 @@ impl Disk for OsFolder {
         for entry in fs::read_dir(self.path(path)?)? {
             let name = entry?.file_name().into_string();
             names.push(name.map_err(|name| {
-                let what = format!("the name {} is not UTF-8, so it is not ours: move it away", name.display());
+                let what = format!(
+                    "the name {} is not UTF-8, so it is not ours: move it away",
+                    name.display()
+                );
                 io::Error::new(io::ErrorKind::InvalidData, what)
             })?);
         }
@@ -154,7 +165,8 @@ impl Disk for OsFolder {
         let to = self.root.join(TRASH).join(path.replace('/', TRASH_SEPARATOR));
         let found = fs::symlink_metadata(&from)?;
         // The move fails without a trash, across file systems, and on a full disk.
-        let moved = found.is_file() && found.len() > TRASH_ABOVE_BYTES && fs::rename(&from, to).is_ok();
+        let moved =
+            found.is_file() && found.len() > TRASH_ABOVE_BYTES && fs::rename(&from, to).is_ok();
         if moved { Ok(()) } else { fs::remove_file(from) }
     }
 
@@ -166,9 +178,16 @@ impl Disk for OsFolder {
         File::open(self.path(path)?)?.sync_all()
     }
 
-    fn sync_each<T: Sync, E: Send>(&self, items: &[T], sync: impl Fn(&T) -> Result<(), E> + Sync) -> Result<(), E> {
+    fn sync_each<T: Sync, E: Send>(
+        &self,
+        items: &[T],
+        sync: impl Fn(&T) -> Result<(), E> + Sync,
+    ) -> Result<(), E> {
         let next = AtomicUsize::new(0);
-        let work = || std::iter::from_fn(|| items.get(next.fetch_add(1, Ordering::Relaxed))).try_for_each(&sync);
+        let work = || {
+            std::iter::from_fn(|| items.get(next.fetch_add(1, Ordering::Relaxed)))
+                .try_for_each(&sync)
+        };
         std::thread::scope(|scope| {
             // If the system has no threads left, this one does more of the work.
             let spawn = |_| std::thread::Builder::new().spawn_scoped(scope, work).ok();
@@ -254,7 +273,8 @@ impl DiskFile for OsFile {
     fn write_at(&self, parts: &[&[u8]], position: u64) -> io::Result<()> {
         let mut position = position;
         for chunk in parts.chunks(PARTS_PER_CALL_MAX) {
-            let mut slices: SmallVec<[IoSlice<'_>; 8]> = chunk.iter().map(|part| IoSlice::new(part)).collect();
+            let mut slices: SmallVec<[IoSlice<'_>; 8]> =
+                chunk.iter().map(|part| IoSlice::new(part)).collect();
             let mut rest = slices.as_mut_slice();
             IoSlice::advance_slices(&mut rest, 0);
             while !rest.is_empty() {
@@ -281,7 +301,8 @@ impl DiskFile for OsFile {
         // To the system, a length of 0 means the rest of the file.
         if let length @ Some(_) = std::num::NonZero::new(bytes.end.saturating_sub(bytes.start)) {
             // It is only advice, which a file system may refuse.
-            let _ = rustix::fs::fadvise(&self.file, bytes.start, length, rustix::fs::Advice::DontNeed);
+            let _ =
+                rustix::fs::fadvise(&self.file, bytes.start, length, rustix::fs::Advice::DontNeed);
         }
     }
 
@@ -310,13 +331,16 @@ mod tests {
     #[test]
     fn keeps_the_promises_of_a_disk() {
         let folder = tempfile::tempdir().expect("a folder for the test");
-        crate::disk::disk_conformance::check(&OsDisk::new(folder.path()).expect("the folder is there"));
+        crate::disk::disk_conformance::check(
+            &OsDisk::new(folder.path()).expect("the folder is there"),
+        );
     }
 
     #[test]
     fn syncs_run_at_the_same_time_and_each_failure_counts() {
         let folder = tempfile::tempdir().expect("a folder for the test");
-        let (disk, all) = (OsDisk::new(folder.path()).expect("the folder is there"), std::sync::Barrier::new(4));
+        let (disk, all) =
+            (OsDisk::new(folder.path()).expect("the folder is there"), std::sync::Barrier::new(4));
         for failing in 0..4 {
             let synced = disk.sync_each(&[0, 1, 2, 3], |number| {
                 all.wait();
@@ -331,7 +355,10 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder for the test");
         let disk = OsDisk::new(folder.path()).expect("the folder is there");
         for path in ["/etc/x", "../x", "a/../../x"] {
-            assert_eq!(disk.create(path).err().expect("leaves the root").kind(), io::ErrorKind::InvalidInput);
+            assert_eq!(
+                disk.create(path).err().expect("leaves the root").kind(),
+                io::ErrorKind::InvalidInput
+            );
         }
     }
 

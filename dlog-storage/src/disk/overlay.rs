@@ -64,7 +64,9 @@ impl<D: Disk> Overlay<D> {
         if let Some(entry) = entries.get(path) {
             return entry.clone();
         }
-        let nearest = path.rmatch_indices('/').find_map(|(at, _)| Some((entries.get(&path[..at])?, &path[at..])));
+        let nearest = path
+            .rmatch_indices('/')
+            .find_map(|(at, _)| Some((entries.get(&path[..at])?, &path[at..])));
         match nearest {
             None => Entry::Base(path.to_owned()),
             Some((Entry::Base(folder), rest)) => Entry::Base(format!("{folder}{rest}")),
@@ -76,7 +78,12 @@ impl<D: Disk> Overlay<D> {
         !self.list(path).is_err_and(|error| error.kind() == ErrorKind::NotFound)
     }
 
-    fn add_file(&self, path: &str, base: Option<D::File>, modified: TimestampMs) -> io::Result<OverlayFile<D>> {
+    fn add_file(
+        &self,
+        path: &str,
+        base: Option<D::File>,
+        modified: TimestampMs,
+    ) -> io::Result<OverlayFile<D>> {
         let bytes = base.as_ref().map_or(Ok(0), DiskFile::len)?;
         let content = Content { base, base_bytes: bytes, bytes, pages: BTreeMap::new(), modified };
         let file = OverlayFile { clock: self.base.clone(), content: Arc::new(Mutex::new(content)) };
@@ -95,7 +102,11 @@ impl<D: Disk> Overlay<D> {
 
 /// The sign after `/` is `0`.
 fn paths_below(folder: &str) -> std::ops::Range<String> {
-    if folder.is_empty() { String::new()..char::MAX.to_string() } else { format!("{folder}/")..format!("{folder}0") }
+    if folder.is_empty() {
+        String::new()..char::MAX.to_string()
+    } else {
+        format!("{folder}/")..format!("{folder}0")
+    }
 }
 
 impl<D: Disk> Disk for Overlay<D> {
@@ -106,7 +117,9 @@ impl<D: Disk> Disk for Overlay<D> {
             Entry::Missing => Err(ErrorKind::NotFound.into()),
             Entry::NewFolder => Err(ErrorKind::IsADirectory.into()),
             Entry::File(file) => Ok(file),
-            Entry::Base(base) => self.add_file(path, Some(self.base.open(&base)?), self.base.modified(&base)?),
+            Entry::Base(base) => {
+                self.add_file(path, Some(self.base.open(&base)?), self.base.modified(&base)?)
+            }
         }
     }
 
@@ -232,7 +245,8 @@ impl<F: DiskFile> Content<F> {
                 self.read_base(&mut page, start)?;
                 self.pages.insert(start, page);
             }
-            self.pages.get_mut(&start).expect("it was just added")[within..][..part.len()].copy_from_slice(part);
+            self.pages.get_mut(&start).expect("it was just added")[within..][..part.len()]
+                .copy_from_slice(part);
             (bytes, position) = (rest, position + part.len() as u64);
             self.bytes = self.bytes.max(position);
         }
@@ -245,7 +259,8 @@ impl<D: Disk> DiskFile for OverlayFile<D> {
         let content = self.content();
         let count = content.bytes.saturating_sub(position).min(into.len() as u64);
         content.read_base(&mut into[..count as usize], position)?;
-        for (start, page) in content.pages.range(position - position % PAGE_BYTES..position + count) {
+        for (start, page) in content.pages.range(position - position % PAGE_BYTES..position + count)
+        {
             let from = position.max(*start);
             let end = (position + count).min(start + PAGE_BYTES);
             let changed = &page[(from - start) as usize..(end - start) as usize];
@@ -314,6 +329,9 @@ mod tests {
         assert_eq!(read("b/same"), old);
         assert_eq!(overlay.list("b").expect("listed"), ["changed", "same"]);
         assert_eq!(overlay.list("").expect("listed"), ["b"]);
-        assert_eq!(base.open("a/changed").and_then(|file| file.read_vec(20_000, 0)).expect("there"), old);
+        assert_eq!(
+            base.open("a/changed").and_then(|file| file.read_vec(20_000, 0)).expect("there"),
+            old
+        );
     }
 }

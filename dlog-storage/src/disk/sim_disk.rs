@@ -296,8 +296,13 @@ impl Disk for SimDisk {
         state.check_handles()?;
         state.dir(path)?;
         let prefix = if path.is_empty() { String::new() } else { format!("{path}/") };
-        let below = state.names.range(prefix.clone()..).take_while(|(name, _)| name.starts_with(&prefix));
-        Ok(below.map(|(name, _)| &name[prefix.len()..]).filter(|name| !name.contains('/')).map(str::to_owned).collect())
+        let below =
+            state.names.range(prefix.clone()..).take_while(|(name, _)| name.starts_with(&prefix));
+        Ok(below
+            .map(|(name, _)| &name[prefix.len()..])
+            .filter(|name| !name.contains('/'))
+            .map(str::to_owned)
+            .collect())
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -436,11 +441,15 @@ impl DiskFile for SimFile {
         let have = inode(&mut state, self.inode).bytes.len() as u64;
         let grown = (position + total).saturating_sub(have);
         let mut error = injected_write_error(&mut state);
-        if grown > 0 && error.is_none() && state.used_bytes() + grown > state.options.capacity_bytes {
+        if grown > 0 && error.is_none() && state.used_bytes() + grown > state.options.capacity_bytes
+        {
             error = Some(ErrorKind::StorageFull);
         }
-        let mut allowed =
-            if error.is_some() { state.random.u64(0..=total).min(total - grown.min(total)) } else { total };
+        let mut allowed = if error.is_some() {
+            state.random.u64(0..=total).min(total - grown.min(total))
+        } else {
+            total
+        };
         let now = state.now;
         let inode = inode(&mut state, self.inode);
         inode.modified = now;

@@ -46,9 +46,15 @@ fn sectors_tear_one_by_one() {
         disk.crash();
         let bytes = content(&disk, "a");
         assert_eq!(bytes.len(), 2048);
-        assert!(bytes[..512].iter().chain(&bytes[1536..]).all(|byte| *byte == 1), "untouched sectors stay");
+        assert!(
+            bytes[..512].iter().chain(&bytes[1536..]).all(|byte| *byte == 1),
+            "untouched sectors stay"
+        );
         for sector in bytes.chunks(SECTOR_BYTES) {
-            assert!(sector.iter().all(|byte| *byte == sector[0]), "a sector is old or new, never mixed");
+            assert!(
+                sector.iter().all(|byte| *byte == sector[0]),
+                "a sector is old or new, never mixed"
+            );
         }
         old |= bytes[512] == 1 && bytes[1024] == 2;
         new |= bytes[512] == 2 && bytes[1024] == 1;
@@ -71,7 +77,10 @@ fn a_rename_is_whole() {
         disk.crash();
         match disk.list("").expect("listed").len() {
             1 => assert_eq!(content(&disk, "a"), b"2"),
-            _ => assert_eq!((content(&disk, "a"), content(&disk, "b")), (b"1".to_vec(), b"2".to_vec())),
+            _ => assert_eq!(
+                (content(&disk, "a"), content(&disk, "b")),
+                (b"1".to_vec(), b"2".to_vec())
+            ),
         }
         seen_new |= disk.list("").expect("listed").len() == 1;
         seen_old |= disk.list("").expect("listed").len() == 2;
@@ -93,7 +102,11 @@ fn after_a_failed_sync_the_cache_lies() {
     file.write_at(&[&[3u8; 512]], 0).expect("written again");
     file.sync_data().expect("says it is synced");
     disk.crash();
-    assert_eq!(content(&disk, "a"), [[3u8; 512], [1u8; 512]].concat(), "only what was written again");
+    assert_eq!(
+        content(&disk, "a"),
+        [[3u8; 512], [1u8; 512]].concat(),
+        "only what was written again"
+    );
 }
 
 #[test]
@@ -109,7 +122,10 @@ fn a_write_that_went_astray_is_there_before_and_after_a_crash() {
     assert!(file.sync_data().is_err());
     file.write_at(&[&[2u8; 512]], 512).expect("written again");
     assert!(disk.is_synced("a", 0, 512) && disk.is_synced("a", 1536, 512));
-    assert!(!disk.is_synced("a", 1000, 8) && !disk.is_synced("a", 1024, 1), "one isn't synced, one never will be");
+    assert!(
+        !disk.is_synced("a", 1000, 8) && !disk.is_synced("a", 1024, 1),
+        "one isn't synced, one never will be"
+    );
     assert!(!disk.is_synced("a", 2040, 10), "behind the end");
     disk.overwrite("a", 500, &[9; 600]);
     assert_eq!(content(&disk, "a"), [&[1u8; 500][..], &[9; 600], &[3; 436], &[1; 512]].concat());
@@ -126,13 +142,21 @@ fn a_process_that_dies_leaves_the_cache_as_it_is() {
     assert_eq!(content(&disk, "a"), b"x");
     disk.set_lose_unsynced(LoseUnsynced::All);
     disk.crash();
-    assert_eq!(disk.list("").expect("listed"), Vec::<String>::new(), "the power loss after it takes it all the same");
+    assert_eq!(
+        disk.list("").expect("listed"),
+        Vec::<String>::new(),
+        "the power loss after it takes it all the same"
+    );
 }
 
 #[test]
 fn ignored_syncs_lose_data() {
     let lose_unsynced = LoseUnsynced::All;
-    let disk = SimDisk::new(SimDiskOptions { lose_unsynced, ignore_sync: true, ..SimDiskOptions::default() });
+    let disk = SimDisk::new(SimDiskOptions {
+        lose_unsynced,
+        ignore_sync: true,
+        ..SimDiskOptions::default()
+    });
     let file = disk.create("a").expect("created");
     file.write_at(&[b"x"], 0).expect("written");
     file.sync_data().expect("says so");
@@ -146,7 +170,10 @@ fn a_full_disk_says_so_and_takes_overwrites() {
     let disk = SimDisk::new(SimDiskOptions { capacity_bytes: 1000, ..SimDiskOptions::default() });
     let file = disk.create("a").expect("created");
     file.write_at(&[&[1u8; 900]], 0).expect("fits");
-    assert_eq!(file.write_at(&[&[1u8; 200]], 900).expect_err("full").kind(), ErrorKind::StorageFull);
+    assert_eq!(
+        file.write_at(&[&[1u8; 200]], 900).expect_err("full").kind(),
+        ErrorKind::StorageFull
+    );
     file.write_at(&[&[2u8; 900]], 0).expect("takes no room");
     disk.set_capacity(2000);
     file.write_at(&[&[1u8; 200]], 900).expect("fits now");
@@ -205,12 +232,17 @@ fn a_crash_keeps_exactly_what_it_is_told_to() {
     assert_eq!(disk.unsynced(), all, "a sector that holds what it held is no matter");
     let mut seen = std::collections::BTreeSet::new();
     for chosen in 0..1usize << all.len() {
-        let kept: Vec<Unsynced> =
-            all.iter().enumerate().filter(|(at, _)| chosen & (1 << at) != 0).map(|(_, one)| one.clone()).collect();
+        let kept: Vec<Unsynced> = all
+            .iter()
+            .enumerate()
+            .filter(|(at, _)| chosen & (1 << at) != 0)
+            .map(|(_, one)| one.clone())
+            .collect();
         let forked = disk.fork(1);
         forked.crash_keeping(&kept);
         let is_kept = |one: &Unsynced| kept.contains(one);
-        let sectors = [1, if is_kept(&sector(1)) { 2 } else { 1 }, if is_kept(&sector(2)) { 2 } else { 0 }];
+        let sectors =
+            [1, if is_kept(&sector(1)) { 2 } else { 1 }, if is_kept(&sector(2)) { 2 } else { 0 }];
         let expected: Vec<u8> = sectors.into_iter().flat_map(|byte| [byte; 512]).collect();
         let len = if is_kept(&length) { 1536 } else { 1024 };
         assert_eq!(content(&forked, "a"), expected[..len], "{kept:?}");

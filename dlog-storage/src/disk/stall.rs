@@ -85,8 +85,10 @@ impl StallWatch {
 mod tests {
     use super::*;
 
-    const BOUNDS: StallBounds =
-        StallBounds { stuck_after: Duration::from_secs(5), hopeless_after: Duration::from_secs(60) };
+    const BOUNDS: StallBounds = StallBounds {
+        stuck_after: Duration::from_secs(5),
+        hopeless_after: Duration::from_secs(60),
+    };
 
     /// Checks every tenth of a second for `seconds` seconds, and returns the last result.
     fn look(watch: &mut StallWatch, from: &mut u64, seconds: u64, operation: Option<u64>) -> Stall {
@@ -101,10 +103,20 @@ mod tests {
     #[test]
     fn one_operation_that_hangs_is_stuck_and_then_hopeless() {
         let (mut watch, mut now) = (StallWatch::new(BOUNDS), 0);
-        assert_eq!(look(&mut watch, &mut now, 5, Some(1)), Stall::Well, "the first look begins the count");
-        assert_eq!(look(&mut watch, &mut now, 1, Some(1)), Stall::Stuck(Duration::from_millis(5900)));
+        assert_eq!(
+            look(&mut watch, &mut now, 5, Some(1)),
+            Stall::Well,
+            "the first look begins the count"
+        );
+        assert_eq!(
+            look(&mut watch, &mut now, 1, Some(1)),
+            Stall::Stuck(Duration::from_millis(5900))
+        );
         assert!(matches!(look(&mut watch, &mut now, 54, Some(1)), Stall::Stuck(_)));
-        assert_eq!(look(&mut watch, &mut now, 1, Some(1)), Stall::Hopeless(Duration::from_millis(60_900)));
+        assert_eq!(
+            look(&mut watch, &mut now, 1, Some(1)),
+            Stall::Hopeless(Duration::from_millis(60_900))
+        );
     }
 
     #[test]
@@ -124,7 +136,10 @@ mod tests {
             let between = look(&mut watch, &mut now, 3, Some(2 * operation));
             assert_eq!(matches!(between, Stall::Stuck(_)), operation > 0);
             assert!(matches!(look(&mut watch, &mut now, 3, Some(2 * operation)), Stall::Stuck(_)));
-            assert!(matches!(look(&mut watch, &mut now, 1, Some(2 * operation + 1)), Stall::Stuck(_)));
+            assert!(matches!(
+                look(&mut watch, &mut now, 1, Some(2 * operation + 1)),
+                Stall::Stuck(_)
+            ));
         }
         assert!(matches!(look(&mut watch, &mut now, 8, None), Stall::Stuck(_)));
         assert_eq!(look(&mut watch, &mut now, 2, None), Stall::Well);
@@ -135,7 +150,15 @@ mod tests {
         let (mut watch, mut now) = (StallWatch::new(BOUNDS), 0);
         look(&mut watch, &mut now, 1, Some(1));
         now += 3_600_000_000_000;
-        assert_eq!(watch.look(MonotonicTime(now), Some(1)), Stall::Well, "an hour counts as a second");
-        assert_eq!(watch.look(MonotonicTime(now - 1), Some(1)), Stall::Well, "and a clock that goes back as nothing");
+        assert_eq!(
+            watch.look(MonotonicTime(now), Some(1)),
+            Stall::Well,
+            "an hour counts as a second"
+        );
+        assert_eq!(
+            watch.look(MonotonicTime(now - 1), Some(1)),
+            Stall::Well,
+            "and a clock that goes back as nothing"
+        );
     }
 }

@@ -29,11 +29,18 @@ pub(crate) fn unfinished(name: &str) -> String {
 }
 
 /// Replaces a file durably and atomically.
-pub(crate) fn replace<D: Disk>(disk: &D, root: &str, name: &str, bytes: &[u8]) -> Result<(), StorageError> {
+pub(crate) fn replace<D: Disk>(
+    disk: &D,
+    root: &str,
+    name: &str,
+    bytes: &[u8],
+) -> Result<(), StorageError> {
     let path = join(root, name);
     let temporary = join(root, &unfinished(name));
     match disk.remove(&temporary) {
-        Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(StorageError::io("remove", &temporary, e)),
+        Err(e) if e.kind() != io::ErrorKind::NotFound => {
+            return Err(StorageError::io("remove", &temporary, e));
+        }
         _ => {}
     }
     let file = disk.create(&temporary).map_err(|e| StorageError::io("create", &temporary, e))?;

@@ -45,20 +45,35 @@ pub fn journal<D: Disk>(
 ) -> Result<JournalReport, StorageError> {
     let name = path.rsplit('/').next().unwrap_or(path);
     let Some(generation) = generation_of(name) else {
-        return Err(StorageError::Invalid { detail: format!("{path} is not named like a journal file") });
+        return Err(StorageError::Invalid {
+            detail: format!("{path} is not named like a journal file"),
+        });
     };
     let bytes = read_whole(disk, path)?;
     let groups = 0;
     let numbers = None;
     let frames = 0;
     let end = FIRST_GROUP_AT;
-    let mut report = JournalReport { generation, groups, numbers, frames, end, sealed: false, damage: Vec::new() };
+    let mut report = JournalReport {
+        generation,
+        groups,
+        numbers,
+        frames,
+        end,
+        sealed: false,
+        damage: Vec::new(),
+    };
     let in_header = match read_header(&bytes) {
         HeaderRead::Good(header) => Some(header.cluster),
         HeaderRead::OtherVersion(_) | HeaderRead::Bad => None,
     };
     let Some(cluster) = cluster.or(in_header) else {
-        report.damage.push(damage(path, 0, FIRST_GROUP_AT, "the header is not that of a journal file".to_string()));
+        report.damage.push(damage(
+            path,
+            0,
+            FIRST_GROUP_AT,
+            "the header is not that of a journal file".to_string(),
+        ));
         return Ok(report);
     };
     let context = GroupContext { cluster, shard, generation };
@@ -86,16 +101,22 @@ impl JournalReport {
         let header = copy.header;
         // Groups are contiguous, so a gap before this one is a damaged group that was synced.
         if header.position > self.end {
-            let detail = format!("there is no intact group here, but group {} follows", header.number);
+            let detail =
+                format!("there is no intact group here, but group {} follows", header.number);
             self.damage.push(damage(path, self.end, header.position - self.end, detail));
         }
         (self.end, self.sealed) = (copy.end(), false);
         let writes = match copy.writes(bytes) {
             Ok(writes) => writes,
-            Err(detail) => return self.damage.push(damage(path, header.position, header.bytes, detail)),
+            Err(detail) => {
+                return self.damage.push(damage(path, header.position, header.bytes, detail));
+            }
         };
         if let Some(bad) = damaged_payload(&writes) {
-            let detail = format!("a frame of replica {} (log {}) does not match its checksum", bad.replica, bad.log);
+            let detail = format!(
+                "a frame of replica {} (log {}) does not match its checksum",
+                bad.replica, bad.log
+            );
             let place = damage(path, header.position, header.bytes, detail);
             return self.damage.push(Damage { index: Some(bad.index), ..place });
         }
@@ -104,12 +125,16 @@ impl JournalReport {
             GroupCopy::at_tail(context, bytes, header.position + header.bytes),
         ];
         if copies.iter().any(Option::is_none) {
-            let detail = format!("one of the two tables of group {} is damaged; the other is good", header.number);
+            let detail = format!(
+                "one of the two tables of group {} is damaged; the other is good",
+                header.number
+            );
             self.damage.push(damage(path, header.position, header.bytes, detail));
         }
         self.groups += 1;
         self.frames += frame_indexes(&writes).count() as u64;
-        self.numbers = Some((self.numbers.map_or(header.number, |(first, _)| first), header.number));
+        self.numbers =
+            Some((self.numbers.map_or(header.number, |(first, _)| first), header.number));
         visit(
             GroupAt {
                 generation: header.generation,

@@ -115,8 +115,9 @@ pub(crate) struct ReplicaPicture {
 /// All replicas of a shard except deleted ones.
 pub(crate) fn replica_pictures(shard: &ShardPicture) -> BTreeMap<ReplicaId, ReplicaPicture> {
     let known = shard.checkpoint.iter().flat_map(|checkpoint| &checkpoint.replicas);
-    let mut pictures: BTreeMap<ReplicaId, ReplicaPicture> =
-        known.map(|replica| (replica.state.replica, ReplicaPicture::of_checkpoint(replica))).collect();
+    let mut pictures: BTreeMap<ReplicaId, ReplicaPicture> = known
+        .map(|replica| (replica.state.replica, ReplicaPicture::of_checkpoint(replica)))
+        .collect();
     for write in &shard.writes {
         let empty = || ReplicaPicture::empty(write.log);
         pictures.entry(write.replica).or_insert_with(empty).take(write);
@@ -131,7 +132,16 @@ impl ReplicaPicture {
         let base_last = LogIndex::ZERO;
         let base_end = Offset::ZERO;
         let commit = LogIndex::ZERO;
-        ReplicaPicture { log, state, base_last, base_end, commit, journal: Vec::new(), segment: None, deleted: false }
+        ReplicaPicture {
+            log,
+            state,
+            base_last,
+            base_end,
+            commit,
+            journal: Vec::new(),
+            segment: None,
+            deleted: false,
+        }
     }
 
     pub(super) fn of_checkpoint(replica: &ReplicaCheckpoint) -> ReplicaPicture {
@@ -152,17 +162,28 @@ impl ReplicaPicture {
             match op {
                 WriteOp::Create(create) => self.start_at(LogState::empty(create.start)),
                 WriteOp::Reset(point) => {
-                    self.start_at(LogState { log_start: self.state.log_start, ..LogState::empty(*point) });
+                    self.start_at(LogState {
+                        log_start: self.state.log_start,
+                        ..LogState::empty(*point)
+                    });
                 }
-                WriteOp::Append(frames) => self.journal.extend(frames.iter().cloned().map(Behind::Journaled)),
-                WriteOp::Direct { generation, position, frames } => self.place(*generation, *position, frames),
+                WriteOp::Append(frames) => {
+                    self.journal.extend(frames.iter().cloned().map(Behind::Journaled))
+                }
+                WriteOp::Direct { generation, position, frames } => {
+                    self.place(*generation, *position, frames)
+                }
                 WriteOp::Truncate { from } => {
                     self.journal.retain(|frame| frame.point().index < *from);
                     self.base_last = self.base_last.min(LogIndex(from.0.saturating_sub(1)));
                 }
-                WriteOp::LogStart(offset) => self.state.log_start = self.state.log_start.max(*offset),
+                WriteOp::LogStart(offset) => {
+                    self.state.log_start = self.state.log_start.max(*offset)
+                }
                 WriteOp::Delete { .. } => self.deleted = true,
-                WriteOp::HardState { .. } | WriteOp::Configuration { .. } | WriteOp::Producers { .. } => {}
+                WriteOp::HardState { .. }
+                | WriteOp::Configuration { .. }
+                | WriteOp::Producers { .. } => {}
             }
         }
     }
@@ -170,8 +191,9 @@ impl ReplicaPicture {
     fn place(&mut self, generation: u64, mut position: u64, frames: &[DirectFrame]) {
         for DirectFrame { header, .. } in frames {
             let begun = SegmentName { first_index: header.index, generation };
-            let segment =
-                *self.segment.insert(self.segment.filter(|name| name.generation == generation).unwrap_or(begun));
+            let segment = *self
+                .segment
+                .insert(self.segment.filter(|name| name.generation == generation).unwrap_or(begun));
             self.journal.push(Behind::Placed(segment, position, *header));
             position += header.encoded_bytes() as u64;
         }
@@ -185,7 +207,8 @@ impl ReplicaPicture {
 
     pub(super) fn ends(&self) -> super::LogEnds {
         // A truncation in the journal names the index, but not the offset.
-        let base_end = if self.base_last < self.state.last.index { Offset::ZERO } else { self.base_end };
+        let base_end =
+            if self.base_last < self.state.last.index { Offset::ZERO } else { self.base_end };
         let log_end = self.journal.last().map_or(base_end, |frame| frame.point().next_offset);
         super::LogEnds {
             log_start: self.state.log_start,
@@ -220,28 +243,35 @@ pub fn log<D: Disk>(
         tries += 1;
         let shard = inspect_shard(disk, &shard_dir, (cluster, place.shard))?;
         let pictures = replica_pictures(&shard);
-        let Some(picture) = pictures.get(&place.replica).filter(|picture| picture.log == place.log) else {
+        let Some(picture) = pictures.get(&place.replica).filter(|picture| picture.log == place.log)
+        else {
             let replica = place.replica;
             let log = place.log;
             // The unreadable part may have created the replica.
             if let Some(damage) = shard.damage.into_iter().next() {
                 return Err(damage);
             }
-            return Err(StorageError::Invalid { detail: format!("{shard_dir} has no replica {replica} of log {log}") });
+            return Err(StorageError::Invalid {
+                detail: format!("{shard_dir} has no replica {replica} of log {log}"),
+            });
         };
         let identity = LogIdentity { cluster, log: place.log, replica: place.replica };
         let mut digest_from = LogIndex::ZERO;
         let mut tier = TierState::default();
-        let report = inspect_replica(disk, &shard_dir, &identity, picture, LogIndex::MAX, &mut |at| {
-            digest_from = digest_from.max(kept_after(at.frame, picture.commit).unwrap_or_default());
-            if at.frame.kind == FrameKind::Tier && at.frame.index <= picture.commit {
-                // The entry before may be gone from this disk, so any beginning is accepted. An
-                // entry that can't be decoded changes nothing.
-                _ = tier.apply(at.frame, Offset::MAX);
-            }
-        })?;
-        let changed =
-            || sequence(disk, &shard_dir, (cluster, place.shard)) != shard.checkpoint.as_ref().map(|c| c.sequence);
+        let report =
+            inspect_replica(disk, &shard_dir, &identity, picture, LogIndex::MAX, &mut |at| {
+                digest_from =
+                    digest_from.max(kept_after(at.frame, picture.commit).unwrap_or_default());
+                if at.frame.kind == FrameKind::Tier && at.frame.index <= picture.commit {
+                    // The entry before may be gone from this disk, so any beginning is accepted. An
+                    // entry that can't be decoded changes nothing.
+                    _ = tier.apply(at.frame, Offset::MAX);
+                }
+            })?;
+        let changed = || {
+            sequence(disk, &shard_dir, (cluster, place.shard))
+                != shard.checkpoint.as_ref().map(|c| c.sequence)
+        };
         if !report.damage.is_empty() && tries < TRIES && changed() {
             continue; // a running node moved on between the two looks
         }
@@ -257,7 +287,8 @@ pub fn log<D: Disk>(
 
 /// The first frame that is kept after this one, if it is a committed end of a pass of compaction.
 fn kept_after(frame: &Frame, commit: LogIndex) -> Option<LogIndex> {
-    let entry = (frame.kind == FrameKind::Compaction && frame.index <= commit).then(|| Entry::decode(&frame.payload));
+    let entry = (frame.kind == FrameKind::Compaction && frame.index <= commit)
+        .then(|| Entry::decode(&frame.payload));
     if let Ok(Entry::Finish(finish)) = entry? { Some(finish.pass.keep_from) } else { None }
 }
 
@@ -356,7 +387,9 @@ fn read_direct<D: Disk>(
     let read = file.read_vec(bytes, position).map_err(|e| StorageError::io("read", path, e))?;
     let frame = match Frame::decode(log, &Bytes::from(read)) {
         Err(error) => Err(error.to_string()),
-        Ok(frame) if frame.header() != *header => Err("a different frame is stored here".to_string()),
+        Ok(frame) if frame.header() != *header => {
+            Err("a different frame is stored here".to_string())
+        }
         Ok(frame) => check_batch(&frame).map(|()| frame),
     };
     Ok(frame.map_err(damaged))
@@ -387,7 +420,8 @@ fn scan_named<D: Disk>(
             return Ok(());
         }
     };
-    let expected = SegmentHeader { identity: *identity, generation: segment.generation, start: segment.start };
+    let expected =
+        SegmentHeader { identity: *identity, generation: segment.generation, start: segment.start };
     match read_header(&file, path)? {
         Err(bad) => damage.push(bad),
         Ok(header) if header != expected => {
@@ -399,7 +433,11 @@ fn scan_named<D: Disk>(
     let have = file.len().map_err(|e| StorageError::io("read the length of", path, e))?;
     if have < segment.bytes {
         let detail = format!("the file ends {} bytes early", segment.bytes - have);
-        damage.push(Damage { index: None, offset: None, ..whole(have, segment.bytes - have, detail) });
+        damage.push(Damage {
+            index: None,
+            offset: None,
+            ..whole(have, segment.bytes - have, detail)
+        });
     }
     let span = Span { log: identity.log, start: segment.start, end: segment.bytes.min(have), last };
     span.scan(&file, path, damage, visit)

@@ -14,10 +14,15 @@ pub(super) struct Readable<F> {
 
 impl<F> Readable<F> {
     /// The inner error says why the file is lost. The outer one is of a kind that the operator can mend.
-    pub(super) fn open(disk: &impl Disk<File = F>, path: &str) -> Result<Result<Self, String>, StorageError> {
+    pub(super) fn open(
+        disk: &impl Disk<File = F>,
+        path: &str,
+    ) -> Result<Result<Self, String>, StorageError> {
         match disk.open(path) {
             Ok(file) => Ok(Ok(Readable { file, path: path.to_owned() })),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Err("the file is missing".to_owned())),
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                Ok(Err("the file is missing".to_owned()))
+            }
             Err(error) if error.kind() == ErrorKind::PermissionDenied || lacks_handles(&error) => {
                 Err(StorageError::io("open", path, error))
             }
@@ -30,7 +35,9 @@ impl<F: DiskFile> DiskFile for Readable<F> {
     fn read_at(&self, into: &mut [u8], position: u64) -> io::Result<usize> {
         match self.file.read_at(into, position) {
             Ok(count) => return Ok(count),
-            Err(error) => tracing::warn!(path = self.path, position, %error, "a read failed; trying block by block"),
+            Err(error) => {
+                tracing::warn!(path = self.path, position, %error, "a read failed; trying block by block")
+            }
         }
         let mut at = position;
         let end = self.len()?.min(position + into.len() as u64);

@@ -40,21 +40,36 @@ impl<D: Disk> ShardRemains<D> {
     ///
     /// # Errors
     /// The disk's errors. Damage is not an error.
-    pub fn open(disk: &D, shard: ShardId, cluster: Option<ClusterId>) -> Result<Option<Self>, StorageError> {
+    pub fn open(
+        disk: &D,
+        shard: ShardId,
+        cluster: Option<ClusterId>,
+    ) -> Result<Option<Self>, StorageError> {
         let paths = ShardPaths::new("", shard);
         let mut replicas = BTreeSet::new();
-        let numbers = |dir: &str| list(disk, dir).map(|names| Vec::from_iter(names.iter().flat_map(|it| it.parse())));
+        let numbers = |dir: &str| {
+            list(disk, dir).map(|names| Vec::from_iter(names.iter().flat_map(|it| it.parse())))
+        };
         for log in numbers(&paths.logs)?.into_iter().map(LogId) {
-            replicas.extend(numbers(&paths.log(log))?.into_iter().map(|replica| (log, ReplicaId(replica))));
+            replicas.extend(
+                numbers(&paths.log(log))?.into_iter().map(|replica| (log, ReplicaId(replica))),
+            );
         }
-        let mut files =
-            replicas.iter().flat_map(|(log, replica)| files(disk, &paths.replica(*log, *replica))).flatten();
-        let Some(cluster) = cluster.or_else(|| files.find_map(|it| Some(it.header?.identity.cluster))) else {
+        let mut files = replicas
+            .iter()
+            .flat_map(|(log, replica)| files(disk, &paths.replica(*log, *replica)))
+            .flatten();
+        let Some(cluster) =
+            cluster.or_else(|| files.find_map(|it| Some(it.header?.identity.cluster)))
+        else {
             return Ok(None);
         };
-        let picture = inspect_shard(disk, &paths.dir, (cluster, shard)).ok().filter(|it| it.checkpoint.is_some());
+        let picture = inspect_shard(disk, &paths.dir, (cluster, shard))
+            .ok()
+            .filter(|it| it.checkpoint.is_some());
         let is_in_journal = |error: &StorageError| matches!(error, StorageError::Corrupt { path, .. } if path.starts_with(&paths.journal));
-        let is_whole = picture.as_ref().is_some_and(|picture| !picture.damage.iter().any(is_in_journal));
+        let is_whole =
+            picture.as_ref().is_some_and(|picture| !picture.damage.iter().any(is_in_journal));
         let pictures = picture.as_ref().map(replica_pictures).unwrap_or_default();
         replicas.retain(|_| !is_whole);
         replicas.extend(pictures.iter().map(|(replica, picture)| (picture.log, *replica)));
@@ -85,7 +100,9 @@ impl<D: Disk> ShardRemains<D> {
         let known = self.journaled.entry(write.replica).or_default();
         for op in &write.ops {
             match op {
-                WriteOp::Append(frames) => known.extend(frames.iter().map(|frame| (frame.index, frame.clone()))),
+                WriteOp::Append(frames) => {
+                    known.extend(frames.iter().map(|frame| (frame.index, frame.clone())))
+                }
                 WriteOp::Truncate { from } => drop(known.split_off(from)),
                 WriteOp::Reset(_) | WriteOp::Delete { .. } => known.clear(),
                 _ => {}
@@ -94,7 +111,9 @@ impl<D: Disk> ShardRemains<D> {
     }
 
     pub fn replicas_of(&self, log: LogId) -> impl Iterator<Item = ReplicaId> {
-        self.replicas.range((log, ReplicaId(0))..=(log, ReplicaId(u64::MAX))).map(|(_, replica)| *replica)
+        self.replicas
+            .range((log, ReplicaId(0))..=(log, ReplicaId(u64::MAX)))
+            .map(|(_, replica)| *replica)
     }
 
     pub fn ends(&self, replica: ReplicaId) -> LogEnds {
@@ -105,14 +124,28 @@ impl<D: Disk> ShardRemains<D> {
     ///
     /// # Errors
     /// The disk's errors.
-    pub fn scan(&self, log: LogId, replica: ReplicaId, visit: &mut dyn FnMut(FrameAt<'_>)) -> Result<(), StorageError> {
+    pub fn scan(
+        &self,
+        log: LogId,
+        replica: ReplicaId,
+        visit: &mut dyn FnMut(FrameAt<'_>),
+    ) -> Result<(), StorageError> {
         if let Some(picture) = self.pictures.get(&replica)
             && self.is_whole
         {
             let identity = LogIdentity { cluster: self.cluster, log, replica };
-            return inspect_replica(&self.disk, &self.paths.dir, &identity, picture, LogIndex::MAX, visit).map(drop);
+            return inspect_replica(
+                &self.disk,
+                &self.paths.dir,
+                &identity,
+                picture,
+                LogIndex::MAX,
+                visit,
+            )
+            .map(drop);
         }
-        let mut journaled = self.journaled.get(&replica).into_iter().flat_map(BTreeMap::values).peekable();
+        let mut journaled =
+            self.journaled.get(&replica).into_iter().flat_map(BTreeMap::values).peekable();
         let of_journal = |frame| FrameAt { path: &self.paths.journal, position: 0, frame };
         scan_folder(&self.disk, &self.paths.replica(log, replica), log, Offset::ZERO, &mut |at| {
             while let Some(frame) = journaled.next_if(|frame| frame.index < at.frame.index) {
@@ -131,14 +164,21 @@ impl<D: Disk> ShardRemains<D> {
 
 impl AsideReplica {
     pub fn ends(&self) -> LogEnds {
-        self.checkpoint.as_ref().map(|it| ReplicaPicture::of_checkpoint(it).ends()).unwrap_or_default()
+        self.checkpoint
+            .as_ref()
+            .map(|it| ReplicaPicture::of_checkpoint(it).ends())
+            .unwrap_or_default()
     }
 
     /// Shows its intact frames in order.
     ///
     /// # Errors
     /// The disk's errors.
-    pub fn scan<D: Disk>(&self, disk: &D, visit: &mut dyn FnMut(FrameAt<'_>)) -> Result<(), StorageError> {
+    pub fn scan<D: Disk>(
+        &self,
+        disk: &D,
+        visit: &mut dyn FnMut(FrameAt<'_>),
+    ) -> Result<(), StorageError> {
         let last = self.checkpoint.as_ref().map_or(LogIndex::MAX, |it| it.log_state.last.index);
         scan_folder(disk, &self.dir, self.log, Offset::ZERO, &mut |at| {
             if at.frame.index <= last {

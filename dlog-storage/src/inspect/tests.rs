@@ -17,7 +17,12 @@ const SHARD: ShardId = ShardId(0);
 fn options(segment_bytes: u64) -> StoreOptions {
     let (first_file_bytes, file_bytes) = (64 << 10, 64 << 10);
     StoreOptions {
-        journal: JournalOptions { first_file_bytes, file_bytes, files_max: 4, reserve_bytes: 8 << 10 },
+        journal: JournalOptions {
+            first_file_bytes,
+            file_bytes,
+            files_max: 4,
+            reserve_bytes: 8 << 10,
+        },
         log: LogOptions { segment_bytes, ..OPTIONS },
         tail_cache_bytes: 1 << 10,
         ..StoreOptions::default()
@@ -30,17 +35,23 @@ fn open(disk: &SimDisk, segment_bytes: u64) -> ShardStore<SimDisk> {
 }
 
 fn disk(seed: u64) -> SimDisk {
-    SimDisk::new(SimDiskOptions { seed, lose_unsynced: LoseUnsynced::Nothing, ..SimDiskOptions::default() })
+    SimDisk::new(SimDiskOptions {
+        seed,
+        lose_unsynced: LoseUnsynced::Nothing,
+        ..SimDiskOptions::default()
+    })
 }
 
 fn put(store: &mut ShardStore<SimDisk>, commit: LogIndex, op: WriteOp) {
-    let write = ReplicaWrite { replica: IDENTITY.replica, log: IDENTITY.log, commit, ops: vec![op] };
+    let write =
+        ReplicaWrite { replica: IDENTITY.replica, log: IDENTITY.log, commit, ops: vec![op] };
     store.commit(vec![write]).expect("committed");
     store.write_out().expect("written out");
 }
 
 fn create(store: &mut ShardStore<SimDisk>) {
-    let create = Create { intent: LogIndex(1), membership: Bytes::new(), start: LogPoint::default() };
+    let create =
+        Create { intent: LogIndex(1), membership: Bytes::new(), start: LogPoint::default() };
     put(store, LogIndex::ZERO, WriteOp::Create(create));
 }
 
@@ -103,7 +114,10 @@ fn places_are_read_from_paths() {
 fn replicas_that_hold_the_same_have_the_same_digest() {
     let (closed_disk, frames) = closed(1);
     let report = inspect(&closed_disk);
-    assert_eq!((report.frames, report.first_index, report.last_index), (40, LogIndex(1), LogIndex(40)));
+    assert_eq!(
+        (report.frames, report.first_index, report.last_index),
+        (40, LogIndex(1), LogIndex(40))
+    );
     assert_eq!((report.log_start, report.log_end), (Offset(0), frames[39].next_offset()));
     assert_eq!((report.damage.len(), report.high_watermark), (0, LogIndex(40)));
     assert_eq!(report.digest, digest_of(&frames));
@@ -120,12 +134,19 @@ fn replicas_that_hold_the_same_have_the_same_digest() {
     put(&mut store, LogIndex(20), WriteOp::Truncate { from: LogIndex(21) });
     let truncate = inspect(&other);
     assert_eq!((truncate.last_index, truncate.log_end), (LogIndex(20), frames[19].next_offset()));
-    assert_eq!((truncate.high_watermark, truncate.digest), (LogIndex(20), digest_of(&frames[..20])));
+    assert_eq!(
+        (truncate.high_watermark, truncate.digest),
+        (LogIndex(20), digest_of(&frames[..20]))
+    );
     // The term of these frames is lower than that of those cut: no leader would do that, but the
     // bytes shall be equal.
     put(&mut store, LogIndex(20), WriteOp::Append(frames[20..].to_vec()));
     let running = inspect(&other);
-    assert_eq!((running.frames, running.log_end), (40, report.log_end), "read beside the open store");
+    assert_eq!(
+        (running.frames, running.log_end),
+        (40, report.log_end),
+        "read beside the open store"
+    );
     store.note_commit(IDENTITY.replica, LogIndex(40)).expect("noted");
     store.close(Vec::new()).expect("closed");
     assert_eq!(inspect(&other).digest, report.digest);
@@ -137,7 +158,8 @@ fn replicas_of_a_tiered_log_have_the_same_digest_wherever_they_begin() {
     let mut frames = frames();
     let mut maker = FrameMaker::new(frames[39].point());
     let [first, floor, end] = [9, 19, 29].map(|at| Point::from(frames[at].point()));
-    let entry = Entry { from: first, to: end, floor, greatest_time: TimestampMs(30), floor_time: None };
+    let entry =
+        Entry { from: first, to: end, floor, greatest_time: TimestampMs(30), floor_time: None };
     frames.push(maker.frame(FrameKind::Tier, 0, entry.encode()));
     let uncommitted = maker.frame(FrameKind::Tier, 0, Entry { floor: end, ..entry }.encode());
     for dropped in [0, 5, 20] {
@@ -150,8 +172,15 @@ fn replicas_of_a_tiered_log_have_the_same_digest_wherever_they_begin() {
         put(&mut store, LogIndex(41), WriteOp::Append(frames[dropped..].to_vec()));
         put(&mut store, LogIndex(41), WriteOp::Append(vec![uncommitted.clone()]));
         let report = inspect(&disk);
-        assert_eq!((report.tier.end, report.tier.floor, report.log_start), (end, floor, Offset::ZERO));
-        assert_eq!((report.digest, report.damage), (digest_of(&frames[20..]), Vec::new()), "without {dropped}");
+        assert_eq!(
+            (report.tier.end, report.tier.floor, report.log_start),
+            (end, floor, Offset::ZERO)
+        );
+        assert_eq!(
+            (report.digest, report.damage),
+            (digest_of(&frames[20..]), Vec::new()),
+            "without {dropped}"
+        );
     }
 }
 
@@ -199,7 +228,8 @@ fn a_segment_alone_is_read_to_its_end() {
     let tree = disk.tree();
     let (path, bytes) = tree.iter().find(|(path, _)| path.ends_with(".segment")).expect("one");
     let mut seen = Vec::new();
-    let report = segment(&disk, path, &mut |at| seen.push((at.position, at.frame.clone()))).expect("readable");
+    let report = segment(&disk, path, &mut |at| seen.push((at.position, at.frame.clone())))
+        .expect("readable");
     assert_eq!((report.damage.len(), Some(report.bytes)), (0, *bytes));
     assert_eq!((seen.len() as u64, seen[0].0), (report.frames, SEGMENT_HEADER_BYTES as u64));
     assert!(seen.iter().map(|(_, frame)| frame).eq(&frames[..seen.len()]));
@@ -225,7 +255,8 @@ fn a_missing_or_short_segment_is_damage() {
     let file = disk.open(&paths[1]).expect("there");
     file.set_len(file.len().expect("known") - 3).expect("shortened");
     let report = inspect(&disk);
-    let found: Vec<(&str, &str)> = report.damage.iter().map(|d| (d.path.as_str(), d.detail.as_str())).collect();
+    let found: Vec<(&str, &str)> =
+        report.damage.iter().map(|d| (d.path.as_str(), d.detail.as_str())).collect();
     assert_eq!(found[0], (paths[0].as_str(), "the file is missing"));
     assert_eq!(found[1], (paths[1].as_str(), "the file ends 3 bytes early"));
     assert!(report.frames > 20 && report.frames < 40);
@@ -244,7 +275,8 @@ fn a_journal_file_is_read_and_its_damage_found() {
         disk.tree().into_iter().map(|(path, _)| path).filter(|p| p.ends_with(".journal")).collect();
     let read = |path: &str| {
         let mut groups = Vec::new();
-        let report = journal(&disk, path, SHARD, None, &mut |at, _| groups.push(at)).expect("readable");
+        let report =
+            journal(&disk, path, SHARD, None, &mut |at, _| groups.push(at)).expect("readable");
         assert_eq!(report.groups, groups.len() as u64);
         (report, groups)
     };
@@ -258,19 +290,38 @@ fn a_journal_file_is_read_and_its_damage_found() {
     let second = groups[1];
     disk.flip(path, second.position + 70, 4);
     let (report, _) = read(path);
-    assert_eq!((report.groups, report.damage.len()), (groups.len() as u64, 1), "one table is bad, the group is good");
+    assert_eq!(
+        (report.groups, report.damage.len()),
+        (groups.len() as u64, 1),
+        "one table is bad, the group is good"
+    );
     disk.flip(path, second.position + second.bytes - 70, 4);
     let (report, _) = read(path);
-    assert_eq!((report.groups, report.damage.len()), (groups.len() as u64 - 1, 1), "{:?}", report.damage);
-    assert_eq!((report.damage[0].position, report.damage[0].bytes), (second.position, second.bytes));
+    assert_eq!(
+        (report.groups, report.damage.len()),
+        (groups.len() as u64 - 1, 1),
+        "{:?}",
+        report.damage
+    );
+    assert_eq!(
+        (report.damage[0].position, report.damage[0].bytes),
+        (second.position, second.bytes)
+    );
 
     let last = *groups.last().expect("some");
     disk.flip(path, last.position + 70, 4);
     disk.flip(path, last.position + last.bytes - 70, 4);
     assert!(used.len() > 1, "no seal stands in this file");
     let report = read(path).0;
-    assert_eq!((report.groups, report.damage.len()), (groups.len() as u64 - 2, 1), "its end may be torn");
-    assert!(matches!(journal(&disk, "identity", SHARD, None, &mut |_, _| {}), Err(StorageError::Invalid { .. })));
+    assert_eq!(
+        (report.groups, report.damage.len()),
+        (groups.len() as u64 - 2, 1),
+        "its end may be torn"
+    );
+    assert!(matches!(
+        journal(&disk, "identity", SHARD, None, &mut |_, _| {}),
+        Err(StorageError::Invalid { .. })
+    ));
 }
 
 proptest! {
@@ -311,7 +362,8 @@ fn behind_damage_offsets_go_on_too() {
     let (forged, good) = (back.records(&[4], 20), maker.records(&[4], 20));
     let segment = |second: &Frame| {
         let disk = disk(1);
-        let mut bytes = SegmentHeader { identity: IDENTITY, generation: 1, start }.encode().to_vec();
+        let mut bytes =
+            SegmentHeader { identity: IDENTITY, generation: 1, start }.encode().to_vec();
         first.encode_into(&mut bytes);
         second.encode_into(&mut bytes);
         disk.create("a.segment").and_then(|file| file.write_at(&[&bytes], 0)).expect("written");

@@ -38,7 +38,11 @@ pub struct VerifyReport {
 /// # Errors
 /// [`StorageError::NeedsOperator`] if `root` isn't a data directory; [`StorageError::Io`]. Damage
 /// is not an error.
-pub fn data_directory<D: Disk>(disk: &D, root: &str, good: &mut dyn FnMut(u64)) -> Result<VerifyReport, StorageError> {
+pub fn data_directory<D: Disk>(
+    disk: &D,
+    root: &str,
+    good: &mut dyn FnMut(u64),
+) -> Result<VerifyReport, StorageError> {
     let mut report = VerifyReport::default();
     let identity = match identity::load(disk, root) {
         Ok(Some(identity)) => identity,
@@ -56,7 +60,9 @@ pub fn data_directory<D: Disk>(disk: &D, root: &str, good: &mut dyn FnMut(u64)) 
     };
     for name in [identity::IDENTITY_FILE, identity::SPARE_FILE] {
         if let Err(error) = identity::load_file(disk, root, name) {
-            let detail = "the file is damaged (nothing is lost: a start writes it again from its copy)".to_owned();
+            let detail =
+                "the file is damaged (nothing is lost: a start writes it again from its copy)"
+                    .to_owned();
             report.damage.push(Damage { detail, ..told(error)? });
         }
     }
@@ -95,36 +101,63 @@ impl VerifyReport {
         }
         for (replica, of_replica) in replica_pictures(&picture) {
             let whose = LogIdentity { cluster: identity.cluster, log: of_replica.log, replica };
-            let report = inspect_replica(disk, dir, &whose, &of_replica, dlog_core::LogIndex::MAX, &mut |at| {
-                good(at.frame.encoded_bytes() as u64)
-            })?;
+            let report = inspect_replica(
+                disk,
+                dir,
+                &whose,
+                &of_replica,
+                dlog_core::LogIndex::MAX,
+                &mut |at| good(at.frame.encoded_bytes() as u64),
+            )?;
             self.logs += 1;
-            self.state_starts.extend(whose.log.has_state().then(|| (replica, report.first_index.previous())));
+            self.state_starts
+                .extend(whose.log.has_state().then(|| (replica, report.first_index.previous())));
             self.frames += report.frames;
             self.damage.extend(report.damage);
             let folder = format!("{dir}/logs/{}/{replica}", whose.log);
             self.check_beside(disk, &folder, replica)?;
-            let named = picture.checkpoint.iter().flat_map(|it| &it.replicas).find(|it| it.state.replica == replica);
-            if let Some(name) =
-                named.filter(|it| it.table.is_none()).and_then(|it| it.producers).map(producers::file_name)
+            let named = picture
+                .checkpoint
+                .iter()
+                .flat_map(|it| &it.replicas)
+                .find(|it| it.state.replica == replica);
+            if let Some(name) = named
+                .filter(|it| it.table.is_none())
+                .and_then(|it| it.producers)
+                .map(producers::file_name)
                 && !list(disk, &folder)?.contains(&name)
             {
-                self.damage.push(told(StorageError::corrupt(&format!("{folder}/{name}"), 0, "the file is missing"))?);
+                self.damage.push(told(StorageError::corrupt(
+                    &format!("{folder}/{name}"),
+                    0,
+                    "the file is missing",
+                ))?);
             }
         }
         Ok(())
     }
 
     /// Checks the indexes and producer files of one replica, and the files in quarantine.
-    fn check_beside<D: Disk>(&mut self, disk: &D, folder: &str, replica: ReplicaId) -> Result<(), StorageError> {
+    fn check_beside<D: Disk>(
+        &mut self,
+        disk: &D,
+        folder: &str,
+        replica: ReplicaId,
+    ) -> Result<(), StorageError> {
         let names = list(disk, folder)?;
-        for name in names.iter().filter(|name| name.ends_with(".index") && SegmentName::parse(name).is_some()) {
+        for name in names
+            .iter()
+            .filter(|name| name.ends_with(".index") && SegmentName::parse(name).is_some())
+        {
             let path = format!("{folder}/{name}");
             if let Some(bytes) = whole_file::read(disk, &path)?
                 && let Err(error) = SparseIndex::decode(&bytes, 1)
             {
                 let damage = told(error)?;
-                let detail = format!("{} (nothing is lost: an index is rebuilt when it is needed)", damage.detail);
+                let detail = format!(
+                    "{} (nothing is lost: an index is rebuilt when it is needed)",
+                    damage.detail
+                );
                 self.damage.push(Damage { path, bytes: bytes.len() as u64, detail, ..damage });
             }
         }
@@ -133,7 +166,11 @@ impl VerifyReport {
                 let found = producers::load(disk, folder, replica, &[index])?;
                 if found.map(|(found, _)| found) != Some(index) {
                     let path = format!("{folder}/{}", producers::file_name(index));
-                    self.damage.push(told(StorageError::corrupt(&path, 0, "the producer file is damaged"))?);
+                    self.damage.push(told(StorageError::corrupt(
+                        &path,
+                        0,
+                        "the producer file is damaged",
+                    ))?);
                 }
             }
         }

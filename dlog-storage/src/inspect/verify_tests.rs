@@ -22,27 +22,38 @@ fn directory() -> SimDisk {
     let options = StoreOptions { log: OPTIONS, ..StoreOptions::default() };
     let mut store = ShardStore::open(disk.clone(), "", shard, options).expect("opens").0;
     let mut maker = FrameMaker::new(LogPoint::default());
-    let create = Create { intent: LogIndex(1), membership: Bytes::new(), start: LogPoint::default() };
+    let create =
+        Create { intent: LogIndex(1), membership: Bytes::new(), start: LogPoint::default() };
     let frames = (0..30).map(|n| maker.records(&[n], 80)).collect();
     let ops = vec![WriteOp::Create(create), WriteOp::Append(frames)];
-    let write = ReplicaWrite { replica: IDENTITY.replica, log: IDENTITY.log, commit: LogIndex::ZERO, ops };
+    let write =
+        ReplicaWrite { replica: IDENTITY.replica, log: IDENTITY.log, commit: LogIndex::ZERO, ops };
     store.commit(vec![write]).expect("committed");
     store.write_out().expect("written out");
-    store.close(vec![(IDENTITY.replica, LogIndex(30), Bytes::from_static(b"producers"))]).expect("closed");
+    store
+        .close(vec![(IDENTITY.replica, LogIndex(30), Bytes::from_static(b"producers"))])
+        .expect("closed");
     disk
 }
 
 #[test]
 fn a_good_directory_is_good() {
     let report = data_directory(&directory(), "", &mut |_| {}).expect("readable");
-    let expected =
-        VerifyReport { shards: 1, logs: 1, frames: 30, set_aside: 0, damage: Vec::new(), state_starts: Vec::new() };
+    let expected = VerifyReport {
+        shards: 1,
+        logs: 1,
+        frames: 30,
+        set_aside: 0,
+        damage: Vec::new(),
+        state_starts: Vec::new(),
+    };
     assert_eq!(report, expected);
 }
 
 #[test]
 fn each_kind_of_file_is_checked() {
-    let names = ["identity", "boots", "checkpoint-a", "checkpoint-b", ".segment", ".index", ".producers"];
+    let names =
+        ["identity", "boots", "checkpoint-a", "checkpoint-b", ".segment", ".index", ".producers"];
     let mut met = 0;
     for name in names {
         let disk = directory();
@@ -69,5 +80,8 @@ fn nothing_is_written() {
 #[test]
 fn another_folder_is_refused() {
     let disk = SimDisk::with_seed(1);
-    assert!(matches!(data_directory(&disk, "", &mut |_| {}), Err(StorageError::NeedsOperator { .. })));
+    assert!(matches!(
+        data_directory(&disk, "", &mut |_| {}),
+        Err(StorageError::NeedsOperator { .. })
+    ));
 }

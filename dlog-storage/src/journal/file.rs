@@ -47,7 +47,12 @@ pub fn generation_of(name: &str) -> Option<u64> {
 ///       36     8  bytes of the file
 ///       44     4  CRC32C of bytes 0..44
 /// ```
-pub fn encode_header(cluster: ClusterId, shard: ShardId, generation: u64, bytes: u64) -> [u8; HEADER_BYTES] {
+pub fn encode_header(
+    cluster: ClusterId,
+    shard: ShardId,
+    generation: u64,
+    bytes: u64,
+) -> [u8; HEADER_BYTES] {
     let mut header = [0u8; HEADER_BYTES];
     header[0..8].copy_from_slice(&MAGIC);
     header[8..10].copy_from_slice(&VERSION.to_le_bytes());
@@ -88,7 +93,8 @@ pub struct FileHeader {
 /// version.
 pub fn read_header(bytes: &[u8]) -> HeaderRead {
     let Some(header) = bytes.first_chunk::<HEADER_BYTES>() else { return HeaderRead::Bad };
-    let u64_at = |at: usize| u64::from_le_bytes(header[at..at + 8].try_into().expect("eight bytes"));
+    let u64_at =
+        |at: usize| u64::from_le_bytes(header[at..at + 8].try_into().expect("eight bytes"));
     if header[0..8] != MAGIC || header[44..] != crc32c::crc32c(&header[..44]).to_le_bytes() {
         return HeaderRead::Bad;
     }
@@ -169,8 +175,15 @@ pub fn read_whole<D: Disk>(disk: &D, path: &str) -> Result<Bytes, StorageError> 
 ///
 /// # Errors
 /// The disk's errors, or [`StorageError::Corrupt`] if the file ends before the range does.
-pub fn read_range(file: &impl DiskFile, path: &str, from: u64, bytes: u64) -> Result<Bytes, StorageError> {
-    let found = file.read_vec(bytes as usize, from).map_err(|error| StorageError::io("read", path, error))?;
+pub fn read_range(
+    file: &impl DiskFile,
+    path: &str,
+    from: u64,
+    bytes: u64,
+) -> Result<Bytes, StorageError> {
+    let found = file
+        .read_vec(bytes as usize, from)
+        .map_err(|error| StorageError::io("read", path, error))?;
     if (found.len() as u64) < bytes {
         return Err(StorageError::corrupt(path, from + found.len() as u64, "the file ends early"));
     }
@@ -187,9 +200,13 @@ mod tests {
         assert!(file_name(9) < file_name(10));
         assert_eq!(generation_of(&file_name(GENERATION_MAX)), Some(GENERATION_MAX));
         let none_follows = file_name(u64::MAX);
-        for other in
-            [&none_follows, "7.journal", "x", "00000000000000000007.journal.tmp", "0000000000000000000x.journal"]
-        {
+        for other in [
+            &none_follows,
+            "7.journal",
+            "x",
+            "00000000000000000007.journal.tmp",
+            "0000000000000000000x.journal",
+        ] {
             assert_eq!(generation_of(other), None, "{other}");
         }
     }
@@ -202,7 +219,12 @@ mod tests {
         let fields = "444c4f474a524e4c01000200abababababababababababababababab03000000000000000010000000000000";
         assert_eq!(&hex[..88], fields);
         assert_eq!(hex[88..], format!("{:08x}", crc32c::crc32c(&header[..44]).swap_bytes()));
-        let read = FileHeader { cluster: ClusterId([0xab; 16]), shard: ShardId(2), generation: 3, bytes: 4096 };
+        let read = FileHeader {
+            cluster: ClusterId([0xab; 16]),
+            shard: ShardId(2),
+            generation: 3,
+            bytes: 4096,
+        };
         assert_eq!(read_header(&header), HeaderRead::Good(read));
         let mut damaged = header;
         damaged[30] ^= 1;

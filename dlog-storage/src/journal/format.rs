@@ -125,8 +125,10 @@ impl GroupHeader {
     /// or its sizes contradict each other.
     pub fn decode(bytes: &[u8; GROUP_HEADER_BYTES]) -> Option<GroupHeader> {
         let u16_at = |at: usize| u16::from_le_bytes([bytes[at], bytes[at + 1]]);
-        let u32_at = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"));
-        let u64_at = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"));
+        let u32_at =
+            |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"));
+        let u64_at =
+            |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"));
         let kind = match bytes[52] {
             1 => GroupKind::Group,
             2 => GroupKind::Seal,
@@ -259,7 +261,10 @@ pub fn decode_table(table: &[u8], payloads: &Bytes) -> Result<Vec<ReplicaWrite>,
         writes.push(ReplicaWrite { replica, log, commit, ops });
     }
     if from.payload_at != payloads.len() {
-        return Err(format!("{} bytes of payload belong to no frame", payloads.len() - from.payload_at));
+        return Err(format!(
+            "{} bytes of payload belong to no frame",
+            payloads.len() - from.payload_at
+        ));
     }
     Ok(writes)
 }
@@ -272,7 +277,8 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn take(&mut self, bytes: usize) -> Result<&[u8], String> {
-        let (taken, rest) = self.table.split_at_checked(bytes).ok_or("the table ends in the middle of a record")?;
+        let (taken, rest) =
+            self.table.split_at_checked(bytes).ok_or("the table ends in the middle of a record")?;
         self.table = rest;
         Ok(taken)
     }
@@ -298,7 +304,11 @@ impl Reader<'_> {
         let index = LogIndex(self.u64()?);
         let term = Term(self.u64()?);
         let point = LogPoint { index, term, next_offset: Offset(self.u64()?), crc: self.u32()? };
-        if point.can_be_followed() { Ok(point) } else { Err(format!("nothing can follow {point:?}")) }
+        if point.can_be_followed() {
+            Ok(point)
+        } else {
+            Err(format!("nothing can follow {point:?}"))
+        }
     }
 
     fn op(&mut self) -> Result<WriteOp, String> {
@@ -334,7 +344,9 @@ impl Reader<'_> {
             }
             10 => WriteOp::Producers { index: LogIndex(self.u64()?), table: Bytes::new() },
             11 => WriteOp::Delete { ended: LogIndex(self.u64()?) },
-            other => return Err(format!("operation {other} is unknown; use the dlog that wrote it")),
+            other => {
+                return Err(format!("operation {other} is unknown; use the dlog that wrote it"));
+            }
         })
     }
 

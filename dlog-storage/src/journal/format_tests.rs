@@ -41,7 +41,8 @@ fn golden_header() {
 fn golden_table() {
     let point = LogPoint { index: LogIndex(1), term: Term(2), next_offset: Offset(3), crc: 4 };
     let create = Create { intent: LogIndex(5), membership: Bytes::from_static(b"m"), start: point };
-    let frame = Frame::new(LogId(9), FrameKind::NoOp, Term(2), LogIndex(2), Offset(3), 0, 4, Bytes::new());
+    let frame =
+        Frame::new(LogId(9), FrameKind::NoOp, Term(2), LogIndex(2), Offset(3), 0, 4, Bytes::new());
     let ops = vec![
         WriteOp::Create(create),
         WriteOp::Append(vec![frame.clone()]),
@@ -116,32 +117,42 @@ fn any_op() -> impl Strategy<Value = WriteOp> {
         let (index, offset) = (LogIndex(number.into()), Offset(number.into()));
         Frame::new(LogId(1), kind, Term(1), index, offset, number, number, payload)
     });
-    let direct = (frame.clone(), any::<i64>())
-        .prop_map(|(frame, time)| DirectFrame { header: frame.header(), greatest_time: TimestampMs(time) });
+    let direct = (frame.clone(), any::<i64>()).prop_map(|(frame, time)| DirectFrame {
+        header: frame.header(),
+        greatest_time: TimestampMs(time),
+    });
     prop_oneof![
         proptest::collection::vec(frame, 1..4).prop_map(WriteOp::Append),
-        (any::<[u64; 2]>(), proptest::collection::vec(direct, 1..4))
-            .prop_map(|([generation, position], frames)| WriteOp::Direct { generation, position, frames }),
-        (any::<u64>(), any::<Option<u64>>())
-            .prop_map(|(term, vote)| WriteOp::HardState { term: Term(term), vote: vote.map(ReplicaId) }),
-        (any::<u64>(), bytes())
-            .prop_map(|(index, membership)| WriteOp::Configuration { index: LogIndex(index), membership }),
+        (any::<[u64; 2]>(), proptest::collection::vec(direct, 1..4)).prop_map(
+            |([generation, position], frames)| WriteOp::Direct { generation, position, frames }
+        ),
+        (any::<u64>(), any::<Option<u64>>()).prop_map(|(term, vote)| WriteOp::HardState {
+            term: Term(term),
+            vote: vote.map(ReplicaId)
+        }),
+        (any::<u64>(), bytes()).prop_map(|(index, membership)| WriteOp::Configuration {
+            index: LogIndex(index),
+            membership
+        }),
         (1..=u64::MAX).prop_map(|from| WriteOp::Truncate { from: LogIndex(from) }),
         any::<u64>().prop_map(|offset| WriteOp::LogStart(Offset(offset))),
         point().prop_map(WriteOp::Reset),
-        (any::<u64>(), point(), bytes()).prop_map(|(intent, start, membership)| WriteOp::Create(Create {
-            intent: LogIndex(intent),
-            start,
-            membership
-        })),
+        (any::<u64>(), point(), bytes()).prop_map(|(intent, start, membership)| WriteOp::Create(
+            Create { intent: LogIndex(intent), start, membership }
+        )),
         any::<u64>().prop_map(|ended| WriteOp::Delete { ended: LogIndex(ended) }),
     ]
 }
 
 pub(crate) fn any_writes() -> impl Strategy<Value = Vec<ReplicaWrite>> {
-    let write = (any::<[u64; 2]>(), proptest::collection::vec(any_op(), 0..5)).prop_map(|([replica, commit], ops)| {
-        ReplicaWrite { replica: ReplicaId(replica), log: LogId(1), commit: LogIndex(commit), ops }
-    });
+    let write = (any::<[u64; 2]>(), proptest::collection::vec(any_op(), 0..5)).prop_map(
+        |([replica, commit], ops)| ReplicaWrite {
+            replica: ReplicaId(replica),
+            log: LogId(1),
+            commit: LogIndex(commit),
+            ops,
+        },
+    );
     proptest::collection::vec(write, 0..5)
 }
 
@@ -150,12 +161,21 @@ pub(crate) fn any_writes() -> impl Strategy<Value = Vec<ReplicaWrite>> {
 #[test]
 fn numbers_without_a_neighbour_are_refused() {
     let decoded = |op| {
-        let write = ReplicaWrite { replica: ReplicaId(1), log: LogId(1), commit: LogIndex(0), ops: vec![op] };
+        let write = ReplicaWrite {
+            replica: ReplicaId(1),
+            log: LogId(1),
+            commit: LogIndex(0),
+            ops: vec![op],
+        };
         let mut table = Vec::new();
         encode_write(&mut table, &write, write.commit);
         decode_table(&table, &Bytes::new()).map(|writes| writes.len())
     };
-    let point = |index, offset| LogPoint { index: LogIndex(index), next_offset: Offset(offset), ..LogPoint::default() };
+    let point = |index, offset| LogPoint {
+        index: LogIndex(index),
+        next_offset: Offset(offset),
+        ..LogPoint::default()
+    };
     assert_eq!(decoded(WriteOp::Truncate { from: LogIndex(1) }), Ok(1));
     decoded(WriteOp::Truncate { from: LogIndex(0) }).expect_err("no frame has index 0");
     assert_eq!(decoded(WriteOp::Reset(point(1, 1))), Ok(1));

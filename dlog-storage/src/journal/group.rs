@@ -1,7 +1,9 @@
 //! Builds a group from writes for one vectored write. Finds a group in a file by either of its two
 //! copies of header and table.
 
-use super::format::{self, GROUP_ALIGN, GROUP_HEADER_BYTES, GroupHeader, GroupKind, group_bytes, header_crc};
+use super::format::{
+    self, GROUP_ALIGN, GROUP_HEADER_BYTES, GroupHeader, GroupKind, group_bytes, header_crc,
+};
 use bytes::Bytes;
 use dlog_core::frame::FrameHeader;
 use dlog_core::write::{DirectFrame, ReplicaWrite, WriteOp};
@@ -90,7 +92,9 @@ impl GroupBuilder {
         let (header, table) = self.head.split_at(GROUP_HEADER_BYTES);
         let mut parts = SmallVec::<[&[u8]; 8]>::with_capacity(writes.len() + 4);
         parts.push(&self.head);
-        parts.extend(frames(writes).map(|frame| &frame.payload[..]).filter(|payload| !payload.is_empty()));
+        parts.extend(
+            frames(writes).map(|frame| &frame.payload[..]).filter(|payload| !payload.is_empty()),
+        );
         let used = 2 * self.head.len() as u64 + self.payload_bytes;
         let gap = (self.bytes() - used) as usize;
         parts.extend([&ZEROS[..gap], table, header].into_iter().filter(|part| !part.is_empty()));
@@ -143,7 +147,10 @@ impl GroupCopy {
         let bytes = header_bytes(file, at as usize)?;
         let header = GroupHeader::decode(bytes)?;
         let good = header.position == at;
-        good.then(|| GroupCopy::check(context, file, header, bytes, at as usize + GROUP_HEADER_BYTES)).flatten()
+        good.then(|| {
+            GroupCopy::check(context, file, header, bytes, at as usize + GROUP_HEADER_BYTES)
+        })
+        .flatten()
     }
 
     /// The copy at the end of the group that ends at `end`, if it is intact.
@@ -164,7 +171,8 @@ impl GroupCopy {
         let (version, table_bytes) = GroupHeader::other_version(bytes)?;
         let table_at = at as usize + GROUP_HEADER_BYTES;
         let table = file.get(table_at..table_at.checked_add(table_bytes as usize)?)?;
-        (header_crc(context.cluster, bytes, table) == GroupHeader::stored_crc(bytes)).then_some(version)
+        (header_crc(context.cluster, bytes, table) == GroupHeader::stored_crc(bytes))
+            .then_some(version)
     }
 
     fn check(
@@ -205,9 +213,14 @@ impl GroupCopy {
 /// The first frame whose payload is damaged.
 pub fn damaged_payload(writes: &[ReplicaWrite]) -> Option<PayloadDamage> {
     for write in writes {
-        let damaged = frames(std::slice::from_ref(write)).find(|frame| !frame_is_whole(write.log, frame));
+        let damaged =
+            frames(std::slice::from_ref(write)).find(|frame| !frame_is_whole(write.log, frame));
         if let Some(frame) = damaged {
-            return Some(PayloadDamage { replica: write.replica, log: write.log, index: frame.index });
+            return Some(PayloadDamage {
+                replica: write.replica,
+                log: write.log,
+                index: frame.index,
+            });
         }
     }
     None

@@ -4,7 +4,8 @@ use super::super::format::tests::any_writes;
 use super::*;
 use proptest::prelude::*;
 
-const CONTEXT: GroupContext = GroupContext { cluster: ClusterId([7; 16]), shard: ShardId(2), generation: 3 };
+const CONTEXT: GroupContext =
+    GroupContext { cluster: ClusterId([7; 16]), shard: ShardId(2), generation: 3 };
 const AT: u64 = 8192;
 
 /// A file with one group at [`AT`], and the group's CRC.

@@ -93,7 +93,11 @@ impl<D: Disk> Scanner<'_, D> {
     fn run(&mut self, files: &[u64]) -> Result<(), StorageError> {
         if files.first() != Some(&self.scan.end.generation) {
             let path = self.path(self.scan.end.generation);
-            return Err(StorageError::corrupt(&path, 0, "the file is missing though the checkpoint needs it"));
+            return Err(StorageError::corrupt(
+                &path,
+                0,
+                "the file is missing though the checkpoint needs it",
+            ));
         }
         let mut stops: Vec<(u64, ChainEnd)> = Vec::new();
         for generation in files.iter().copied() {
@@ -128,7 +132,10 @@ impl<D: Disk> Scanner<'_, D> {
         let have = bytes.len() as u64;
         let header = match read_header(bytes) {
             HeaderRead::Good(header) if header.bytes != have => {
-                let what = format!("the file has {have} bytes, its header says {}: {ADVICE}", header.bytes);
+                let what = format!(
+                    "the file has {have} bytes, its header says {}: {ADVICE}",
+                    header.bytes
+                );
                 return Err(StorageError::corrupt(&path, have.min(header.bytes), what));
             }
             HeaderRead::Good(header) => Some(header),
@@ -138,8 +145,11 @@ impl<D: Disk> Scanner<'_, D> {
         let is_it = header.is_some_and(|header| header.generation == generation)
             || blocks(FIRST_GROUP_AT, bytes)
                 .any(|at| self.copies_in(generation, bytes, at).iter().any(Option::is_some));
-        if have < FIRST_GROUP_AT + GROUP_ALIGN || (named && !is_it && !mutants::is(Mutant::BadGroupDropped)) {
-            let what = format!("neither the header nor any group matches the file's name: {ADVICE}");
+        if have < FIRST_GROUP_AT + GROUP_ALIGN
+            || (named && !is_it && !mutants::is(Mutant::BadGroupDropped))
+        {
+            let what =
+                format!("neither the header nor any group matches the file's name: {ADVICE}");
             return Err(StorageError::corrupt(&path, 0, what));
         }
         Ok(())
@@ -154,24 +164,37 @@ impl<D: Disk> Scanner<'_, D> {
     }
 
     /// Reads the valid groups from `from` on.
-    fn follow(&mut self, generation: u64, bytes: &Bytes, from: u64) -> Result<ChainEnd, StorageError> {
+    fn follow(
+        &mut self,
+        generation: u64,
+        bytes: &Bytes,
+        from: u64,
+    ) -> Result<ChainEnd, StorageError> {
         let mut position = from;
         loop {
             let Some(copy) = self.expected(generation, bytes, position) else {
-                if let Some(version) = GroupCopy::other_version_at(self.context(generation), bytes, position) {
+                if let Some(version) =
+                    GroupCopy::other_version_at(self.context(generation), bytes, position)
+                {
                     let detail = format!(
                         "at byte {position} there is a group of version {version}, which this dlog doesn't know; \
                          nothing was changed: use the dlog that wrote it"
                     );
-                    return Err(StorageError::NeedsOperator { path: self.path(generation), detail });
+                    return Err(StorageError::NeedsOperator {
+                        path: self.path(generation),
+                        detail,
+                    });
                 }
                 return Ok(ChainEnd { position, bad: None, damage: None });
             };
-            let writes =
-                copy.writes(bytes).map_err(|what| StorageError::corrupt(&self.path(generation), position, what))?;
+            let writes = copy
+                .writes(bytes)
+                .map_err(|what| StorageError::corrupt(&self.path(generation), position, what))?;
             if let Some(damage) = damaged_payload(&writes) {
-                let damage =
-                    format!("frame {} of replica {} does not match its checksum", damage.index, damage.replica);
+                let damage = format!(
+                    "frame {} of replica {} does not match its checksum",
+                    damage.index, damage.replica
+                );
                 return Ok(ChainEnd { position, bad: Some(copy), damage: Some(damage) });
             }
             if mutants::is(Mutant::UnprovedGroupDropped)
@@ -216,11 +239,17 @@ impl<D: Disk> Scanner<'_, D> {
         if let Some(copy) = GroupCopy::at_head(context, bytes, position).filter(fits) {
             return Some(copy);
         }
-        blocks(position, bytes).find_map(|at| GroupCopy::at_tail(context, bytes, at + GROUP_ALIGN).filter(fits))
+        blocks(position, bytes)
+            .find_map(|at| GroupCopy::at_tail(context, bytes, at + GROUP_ALIGN).filter(fits))
     }
 
     /// Refuses a journal if the same file proves that the group at a stop was synced.
-    fn refuse_proof_behind(&self, generation: u64, bytes: &Bytes, stop: &ChainEnd) -> Result<(), StorageError> {
+    fn refuse_proof_behind(
+        &self,
+        generation: u64,
+        bytes: &Bytes,
+        stop: &ChainEnd,
+    ) -> Result<(), StorageError> {
         let expected = self.scan.end.number + 1;
         for at in blocks(stop.position, bytes) {
             let copies = self.copies_in(generation, bytes, at);
@@ -267,7 +296,10 @@ impl<D: Disk> Scanner<'_, D> {
 
     fn copies_in(&self, generation: u64, bytes: &Bytes, at: u64) -> [Option<GroupCopy>; 2] {
         let context = self.context(generation);
-        [GroupCopy::at_head(context, bytes, at), GroupCopy::at_tail(context, bytes, at + GROUP_ALIGN)]
+        [
+            GroupCopy::at_head(context, bytes, at),
+            GroupCopy::at_tail(context, bytes, at + GROUP_ALIGN),
+        ]
     }
 
     /// Refuses a journal if the bad group has a committed frame. The replica had acknowledged that
@@ -276,10 +308,13 @@ impl<D: Disk> Scanner<'_, D> {
         let Some(copy) = &stop.bad else { return Ok(()) };
         let path = self.path(generation);
         let bytes = read_whole(self.disk, &path)?;
-        let writes = copy.writes(&bytes).map_err(|what| StorageError::corrupt(&path, stop.position, what))?;
+        let writes = copy
+            .writes(&bytes)
+            .map_err(|what| StorageError::corrupt(&path, stop.position, what))?;
         for write in &writes {
             let commit = self.commits.get(&write.replica).copied().unwrap_or_default();
-            let committed = frame_indexes(std::slice::from_ref(write)).find(|index| *index <= commit);
+            let committed =
+                frame_indexes(std::slice::from_ref(write)).find(|index| *index <= commit);
             if let Some(index) = committed {
                 let damage = stop.damage.as_deref().unwrap_or("it can't be read");
                 let what = format!(

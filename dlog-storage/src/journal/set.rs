@@ -9,7 +9,9 @@ use super::format::{GROUP_ALIGN, GroupKind};
 use super::group::{GroupBuilder, GroupContext, GroupPlace};
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
-use dlog_core::limits::{JOURNAL_FILE_BYTES, JOURNAL_FILES_MAX, JOURNAL_FIRST_FILE_BYTES, JOURNAL_RESERVE_BYTES};
+use dlog_core::limits::{
+    JOURNAL_FILE_BYTES, JOURNAL_FILES_MAX, JOURNAL_FIRST_FILE_BYTES, JOURNAL_RESERVE_BYTES,
+};
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::ReplicaWrite;
 use dlog_core::{ClusterId, ShardId};
@@ -163,14 +165,25 @@ impl<D: Disk> Journal<D> {
     }
 
     fn assert_invariants(&self) {
-        assert!(self.position.is_multiple_of(GROUP_ALIGN) && self.position >= FIRST_GROUP_AT, "groups are aligned");
-        assert!(self.position + GROUP_ALIGN <= self.current.bytes, "the last block is kept for a seal");
+        assert!(
+            self.position.is_multiple_of(GROUP_ALIGN) && self.position >= FIRST_GROUP_AT,
+            "groups are aligned"
+        );
+        assert!(
+            self.position + GROUP_ALIGN <= self.current.bytes,
+            "the last block is kept for a seal"
+        );
         let next = match &self.next {
             Next::None => None,
             Next::Filling(filling) => Some(filling.generation),
             Next::Ready(file) => Some(file.generation),
         };
-        let generations = self.old.iter().map(|file| file.generation).chain([self.current.generation]).chain(next);
+        let generations = self
+            .old
+            .iter()
+            .map(|file| file.generation)
+            .chain([self.current.generation])
+            .chain(next);
         assert!(generations.is_sorted_by(|one, two| one < two), "generations rise");
     }
 
@@ -217,7 +230,8 @@ impl<D: Disk> Journal<D> {
             Next::Ready(_) | Next::Filling(_) => true,
             Next::None => !self.spare.is_empty() || self.old.len() + 1 < self.options.files_max,
         };
-        bytes + self.options.reserve_bytes <= self.room_in_current() || (further && self.fits(bytes))
+        bytes + self.options.reserve_bytes <= self.room_in_current()
+            || (further && self.fits(bytes))
     }
 
     /// Whether a group of `bytes` bytes with frames fits into an empty file. A larger group could
@@ -233,7 +247,11 @@ impl<D: Disk> Journal<D> {
     /// [`StorageError::JournalFull`], or the disk's while a file is made ready: nothing was
     /// written. After any other error the group may or may not be durable, and the caller must not
     /// write further groups ([`GroupFailure::InDoubt`]).
-    pub fn append(&mut self, writes: &[ReplicaWrite], commits: &[dlog_core::LogIndex]) -> Result<u64, GroupFailure> {
+    pub fn append(
+        &mut self,
+        writes: &[ReplicaWrite],
+        commits: &[dlog_core::LogIndex],
+    ) -> Result<u64, GroupFailure> {
         self.builder.clear();
         let mut has_frames = false;
         for (write, commit) in writes.iter().zip(commits) {
@@ -243,13 +261,22 @@ impl<D: Disk> Journal<D> {
         let bytes = self.builder.bytes();
         let reserve = if has_frames { self.options.reserve_bytes } else { 0 };
         self.make_room(bytes, reserve).map_err(GroupFailure::NotWritten)?;
-        let place = GroupPlace { position: self.position, number: self.last_number + 1, previous_crc: self.last_crc };
+        let place = GroupPlace {
+            position: self.position,
+            number: self.last_number + 1,
+            previous_crc: self.last_crc,
+        };
         let crc = self.builder.finish(self.context(), place, GroupKind::Group);
         let written = self.current.file.write_at(&self.builder.parts(writes), self.position);
-        written.map_err(|error| GroupFailure::InDoubt(StorageError::io("write", &self.current.path, error)))?;
-        let unsynced = mutants::is(Mutant::GroupUnsynced) || (mutants::is(Mutant::MustSyncIgnored) && !has_frames);
+        written.map_err(|error| {
+            GroupFailure::InDoubt(StorageError::io("write", &self.current.path, error))
+        })?;
+        let unsynced = mutants::is(Mutant::GroupUnsynced)
+            || (mutants::is(Mutant::MustSyncIgnored) && !has_frames);
         let synced = if unsynced { Ok(()) } else { self.current.file.sync_data() };
-        synced.map_err(|error| GroupFailure::InDoubt(StorageError::sync(&self.current.path, error)))?;
+        synced.map_err(|error| {
+            GroupFailure::InDoubt(StorageError::sync(&self.current.path, error))
+        })?;
         self.position += bytes;
         self.note_group(bytes);
         self.last_number = place.number;
@@ -269,7 +296,11 @@ impl<D: Disk> Journal<D> {
             return Ok(());
         }
         self.builder.clear();
-        let place = GroupPlace { position: self.position, number: self.last_number, previous_crc: self.last_crc };
+        let place = GroupPlace {
+            position: self.position,
+            number: self.last_number,
+            previous_crc: self.last_crc,
+        };
         self.builder.finish(self.context(), place, GroupKind::Seal);
         let written = self.current.file.write_at(&self.builder.parts(&[]), self.position);
         written.map_err(|error| StorageError::io("write", &self.current.path, error))?;
@@ -283,8 +314,10 @@ impl<D: Disk> Journal<D> {
     /// The disk's errors; the call may be repeated.
     pub fn recycle_before(&mut self, generation: u64) -> Result<(), StorageError> {
         let mut removed = false;
-        while let Some(file) = self.old.first().copied().filter(|file| file.generation < generation) {
-            let is_reusable = file.bytes == self.options.file_bytes && file.generation > self.erase_through;
+        while let Some(file) = self.old.first().copied().filter(|file| file.generation < generation)
+        {
+            let is_reusable =
+                file.bytes == self.options.file_bytes && file.generation > self.erase_through;
             if is_reusable && self.files() <= self.options.files_max {
                 self.spare.push(file);
             } else {
@@ -305,7 +338,11 @@ impl<D: Disk> Journal<D> {
     }
 
     fn context(&self) -> GroupContext {
-        GroupContext { cluster: self.cluster, shard: self.shard, generation: self.current.generation }
+        GroupContext {
+            cluster: self.cluster,
+            shard: self.shard,
+            generation: self.current.generation,
+        }
     }
 
     fn room_in_current(&self) -> u64 {
@@ -321,7 +358,8 @@ impl<D: Disk> Journal<D> {
         }
         match self.prepare_at_once() {
             // Checkpoints will free such a file, so a small journal disk only slows the writes down.
-            Err(StorageError::Full { .. }) if self.old.iter().any(|file| file.bytes == self.options.file_bytes) => {}
+            Err(StorageError::Full { .. })
+                if self.old.iter().any(|file| file.bytes == self.options.file_bytes) => {}
             prepared => prepared?,
         }
         if !matches!(self.next, Next::Ready(_)) {
@@ -339,7 +377,9 @@ impl<D: Disk> Journal<D> {
 
     /// Continues in the next file, which must be ready.
     fn use_next(&mut self) -> Result<(), StorageError> {
-        let Next::Ready(next) = std::mem::replace(&mut self.next, Next::None) else { unreachable!("it is ready") };
+        let Next::Ready(next) = std::mem::replace(&mut self.next, Next::None) else {
+            unreachable!("it is ready")
+        };
         let done = std::mem::replace(&mut self.current, next);
         self.old.push(IdleFile { generation: done.generation, bytes: done.bytes });
         self.position = FIRST_GROUP_AT;

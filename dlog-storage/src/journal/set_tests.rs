@@ -5,8 +5,12 @@ use crate::disk::sim_disk::SimDisk;
 use dlog_core::write::WriteOp;
 use dlog_core::{LogId, LogIndex, ReplicaId, Term};
 
-const OPTIONS: JournalOptions =
-    JournalOptions { first_file_bytes: 32 << 10, file_bytes: 1 << 20, files_max: 3, reserve_bytes: 4096 };
+const OPTIONS: JournalOptions = JournalOptions {
+    first_file_bytes: 32 << 10,
+    file_bytes: 1 << 20,
+    files_max: 3,
+    reserve_bytes: 4096,
+};
 
 fn journal(disk: &SimDisk) -> Journal<SimDisk> {
     journal_with(disk, OPTIONS)
@@ -14,8 +18,16 @@ fn journal(disk: &SimDisk) -> Journal<SimDisk> {
 
 fn journal_with(disk: &SimDisk, options: JournalOptions) -> Journal<SimDisk> {
     disk.create_dir("j").expect("made");
-    let start = JournalStart { old: vec![], spare: vec![], generation: 1, last_number: 0, last_crc: 0, first: true };
-    Journal::start(disk.clone(), "j", ClusterId([7; 16]), ShardId(0), options, start).expect("started")
+    let start = JournalStart {
+        old: vec![],
+        spare: vec![],
+        generation: 1,
+        last_number: 0,
+        last_crc: 0,
+        first: true,
+    };
+    Journal::start(disk.clone(), "j", ClusterId([7; 16]), ShardId(0), options, start)
+        .expect("started")
 }
 
 fn vote(term: u64) -> Vec<ReplicaWrite> {
@@ -30,7 +42,10 @@ fn the_next_file_is_made_ready_in_slices() {
     let mut slices = 0;
     while !journal.prepare(256 << 10).expect("prepared") {
         slices += 1;
-        assert!(disk.list("j").expect("there").iter().filter(|name| name.ends_with(".journal")).count() == 1);
+        assert!(
+            disk.list("j").expect("there").iter().filter(|name| name.ends_with(".journal")).count()
+                == 1
+        );
     }
     assert_eq!(slices, 4, "begun, three slices, and the fourth ends it");
     assert_eq!(disk.list("j").expect("there").len(), 2);
@@ -39,7 +54,11 @@ fn the_next_file_is_made_ready_in_slices() {
         journal.append(&vote(1), &[LogIndex(0)]).expect("appended");
     }
     let after = disk.stats();
-    assert_eq!(after.writes - before.writes, after.syncs - before.syncs, "going on in it costs nothing");
+    assert_eq!(
+        after.writes - before.writes,
+        after.syncs - before.syncs,
+        "going on in it costs nothing"
+    );
     assert_eq!(after.dir_syncs, before.dir_syncs);
 }
 
@@ -67,7 +86,8 @@ fn the_next_file_is_ready_before_this_one_is_full_and_not_long_before() {
         journal.keep_up().expect("prepared");
         let left = (2 << 20) - journal.position().position;
         groups += 1;
-        let (ready, written) = (matches!(journal.next, Next::Ready(_)), disk.stats().written_bytes - before);
+        let (ready, written) =
+            (matches!(journal.next, Next::Ready(_)), disk.stats().written_bytes - before);
         assert_eq!(ready, groups >= 384, "{left} bytes are left");
         assert!(written <= groups * 4096 * 4 + (256 << 10), "{written} bytes for {groups} groups");
     }
@@ -76,7 +96,10 @@ fn the_next_file_is_ready_before_this_one_is_full_and_not_long_before() {
 #[test]
 fn large_groups_cost_no_zeros_and_later_zeros_spare_them() {
     let disk = SimDisk::with_seed(1);
-    let mut journal = journal_with(&disk, JournalOptions { first_file_bytes: 2 << 20, file_bytes: 4 << 20, ..OPTIONS });
+    let mut journal = journal_with(
+        &disk,
+        JournalOptions { first_file_bytes: 2 << 20, file_bytes: 4 << 20, ..OPTIONS },
+    );
     let (start, before, mut large) = (journal.position(), disk.stats().written_bytes, vote(1));
     let mut maker = crate::testing::FrameMaker::of(large[0].log, Default::default());
     for _ in 0..30 {
@@ -87,7 +110,15 @@ fn large_groups_cost_no_zeros_and_later_zeros_spare_them() {
     assert!(disk.stats().written_bytes - before < 3_200_000 && !journal.current.is_filled());
     while !journal.prepare(1).expect("prepared") {}
     let owner = (ClusterId([7; 16]), ShardId(0));
-    let scan = crate::journal::scan_journal(&disk, "j", owner, start, &[1, 2], Default::default(), &mut |_, _| {});
+    let scan = crate::journal::scan_journal(
+        &disk,
+        "j",
+        owner,
+        start,
+        &[1, 2],
+        Default::default(),
+        &mut |_, _| {},
+    );
     assert_eq!((scan.expect("whole").end, journal.current.is_filled()), (journal.position(), true));
 }
 
@@ -102,9 +133,17 @@ fn numbers_and_chain_go_on_over_files() {
     let start = JournalPosition { generation: 1, position: FIRST_GROUP_AT, number: 0, crc: 0 };
     let mut terms = Vec::new();
     let owner = (ClusterId([7; 16]), ShardId(0));
-    let scan = crate::journal::scan_journal(&disk, "j", owner, start, &[1, 2], Default::default(), &mut |_, writes| {
-        terms.extend(writes.to_vec());
-    });
+    let scan = crate::journal::scan_journal(
+        &disk,
+        "j",
+        owner,
+        start,
+        &[1, 2],
+        Default::default(),
+        &mut |_, writes| {
+            terms.extend(writes.to_vec());
+        },
+    );
     assert_eq!(scan.expect("whole").end, journal.position());
     assert_eq!(terms, (1..=20).flat_map(vote).collect::<Vec<_>>());
 }
@@ -121,7 +160,10 @@ fn freed_files_are_used_again_and_the_small_one_goes() {
         assert!(journal.files() <= 2, "{}", journal.files());
     }
     let written = disk.stats().written_bytes;
-    assert!(written < 8 << 20, "groups took five files, and only two were ever filled: {written} bytes");
+    assert!(
+        written < 8 << 20,
+        "groups took five files, and only two were ever filled: {written} bytes"
+    );
     assert_eq!(disk.list("j").expect("there").len(), journal.files());
 }
 
@@ -130,7 +172,8 @@ fn a_full_disk_while_a_file_is_made_loses_nothing() {
     let disk = SimDisk::with_seed(1);
     let mut journal = journal(&disk);
     disk.set_capacity(40 << 10);
-    let error = journal.prepare(u64::MAX).and_then(|_| journal.prepare(u64::MAX)).expect_err("full");
+    let error =
+        journal.prepare(u64::MAX).and_then(|_| journal.prepare(u64::MAX)).expect_err("full");
     assert!(matches!(error, StorageError::Full { .. }), "{error}");
     while journal.append(&vote(1), &[LogIndex(0)]).is_ok() {}
     assert_eq!(journal.position().generation, 1);
@@ -142,7 +185,8 @@ fn a_full_disk_while_a_file_is_made_loses_nothing() {
 #[test]
 fn erasing_leaves_no_file_with_an_old_group() {
     let disk = SimDisk::with_seed(1);
-    let mut journal = journal_with(&disk, JournalOptions { file_bytes: 32 << 10, files_max: 5, ..OPTIONS });
+    let mut journal =
+        journal_with(&disk, JournalOptions { file_bytes: 32 << 10, files_max: 5, ..OPTIONS });
     while journal.position().generation < 4 {
         journal.append(&vote(1), &[LogIndex(0)]).expect("appended");
     }

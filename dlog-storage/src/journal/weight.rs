@@ -28,13 +28,19 @@ impl GroupWeight {
         write.ops.iter().fold(one, |sum, op| match op {
             WriteOp::Append(frames) => {
                 let bytes = frames.iter().map(Frame::encoded_bytes).sum::<usize>();
-                GroupWeight { bytes: sum.bytes + bytes, frames: sum.frames + frames.len() as u64, ..sum }
+                GroupWeight {
+                    bytes: sum.bytes + bytes,
+                    frames: sum.frames + frames.len() as u64,
+                    ..sum
+                }
             }
             // The table has a header and a timestamp for each frame. The timestamp counts as a
             // second header, which is larger.
-            WriteOp::Direct { frames, .. } => {
-                GroupWeight { bytes: sum.bytes + OP_BYTES, frames: sum.frames + 2 * frames.len() as u64, ..sum }
-            }
+            WriteOp::Direct { frames, .. } => GroupWeight {
+                bytes: sum.bytes + OP_BYTES,
+                frames: sum.frames + 2 * frames.len() as u64,
+                ..sum
+            },
             WriteOp::Configuration { membership, .. } => {
                 GroupWeight { bytes: sum.bytes + OP_BYTES + 2 * membership.len(), ..sum }
             }
@@ -53,7 +59,10 @@ impl GroupWeight {
 
     /// The most bytes of a group with these writes. Its table is written twice.
     pub fn journal_bytes(self) -> u64 {
-        group_bytes(self.frames * FRAME_HEADER_BYTES as u64 + self.writes * WRITE_BYTES, self.bytes as u64)
+        group_bytes(
+            self.frames * FRAME_HEADER_BYTES as u64 + self.writes * WRITE_BYTES,
+            self.bytes as u64,
+        )
     }
 }
 
@@ -109,7 +118,11 @@ mod tests {
         let fits = |weight: GroupWeight| weight.journal_bytes() <= 64 << 10;
         let (count, weight) = choose(std::iter::repeat_n(one, 1000), 1 << 20, fits);
         assert!(count < 1000 && fits(weight) && !fits(weight.plus(one)));
-        assert_eq!(choose(std::iter::repeat_n(one, 1000), 950, fits).0, 9, "the target bounds it too");
+        assert_eq!(
+            choose(std::iter::repeat_n(one, 1000), 950, fits).0,
+            9,
+            "the target bounds it too"
+        );
         let huge = GroupWeight { bytes: 1 << 20, frames: 1, writes: 1 };
         assert_eq!(choose([huge, one].into_iter(), 950, fits), (1, huge), "at least one is taken");
         assert_eq!(choose(std::iter::empty(), 950, fits).0, 0);

@@ -47,12 +47,20 @@ impl Stamp {
     }
 
     pub(super) fn remove(disk: &impl Disk, names: Names) -> Result<(), StorageError> {
-        names.iter().rev().try_for_each(|name| remove_if_there(disk, name).and_then(|()| sync_up(disk, "")))
+        names
+            .iter()
+            .rev()
+            .try_for_each(|name| remove_if_there(disk, name).and_then(|()| sync_up(disk, "")))
     }
 
     fn encode(&self) -> Vec<u8> {
         let mut bytes = [&MAGIC[..], &VERSION.to_le_bytes(), &self.directory.0].concat();
-        bytes.extend(self.boots.iter().flat_map(|boot| [boot.number, boot.random]).flat_map(u64::to_le_bytes));
+        bytes.extend(
+            self.boots
+                .iter()
+                .flat_map(|boot| [boot.number, boot.random])
+                .flat_map(u64::to_le_bytes),
+        );
         for place in [&self.other].into_iter().chain(&self.leftover) {
             if let Place::Folder(path) = place {
                 bytes.extend(path.bytes());
@@ -66,11 +74,18 @@ impl Stamp {
         let mut rest = &whole_file::open(bytes, MAGIC, VERSION)?[12..];
         let directory = DirectoryId(take(&mut rest)?);
         let mut next = || take(&mut rest).map(u64::from_le_bytes);
-        let boots = [Boot { number: next()?, random: next()? }, Boot { number: next()?, random: next()? }];
+        let boots =
+            [Boot { number: next()?, random: next()? }, Boot { number: next()?, random: next()? }];
         let paths = str::from_utf8(rest).map_err(|_| "a path is not UTF-8")?.split_terminator('\0');
-        let mut places =
-            paths.map(|path| if path.is_empty() { Place::DataDir } else { Place::Folder(path.to_owned()) });
-        Ok(Stamp { directory, boots, other: places.next().ok_or("it names no folder")?, leftover: places.next() })
+        let mut places = paths.map(|path| {
+            if path.is_empty() { Place::DataDir } else { Place::Folder(path.to_owned()) }
+        });
+        Ok(Stamp {
+            directory,
+            boots,
+            other: places.next().ok_or("it names no folder")?,
+            leftover: places.next(),
+        })
     }
 }
 
@@ -88,7 +103,9 @@ mod tests {
             leftover: Some(Place::DataDir),
         };
         let numbers = [1u64, 2, 3, 4].map(u64::to_le_bytes).concat();
-        let bytes = whole_file::seal([&b"DLOGJDR\0\x01\0\0\0dddddddddddddddd"[..], &numbers, b"/j\0\0"].concat());
+        let bytes = whole_file::seal(
+            [&b"DLOGJDR\0\x01\0\0\0dddddddddddddddd"[..], &numbers, b"/j\0\0"].concat(),
+        );
         assert_eq!((stamp.encode(), Stamp::decode(&bytes)), (bytes, Ok(stamp)));
     }
 }

@@ -23,15 +23,25 @@ impl Machine {
             whole_file::replace(&disks[0], dir, &file_name(1), b"groups").expect("written");
             sync_up(&disks[0], dir).expect("synced");
         }
-        let mut machine = Machine { disks, identity: Identity::new("n1", 2, DirectoryId([seed as u8; 16])), data: 0 };
+        let mut machine = Machine {
+            disks,
+            identity: Identity::new("n1", 2, DirectoryId([seed as u8; 16])),
+            data: 0,
+        };
         machine.start(at).expect("a first start");
         machine
     }
 
     fn start(&mut self, wanted: usize) -> Result<(), StorageError> {
         self.identity.begin_boot(7);
-        let open = &|path: &str| self.disks[PATHS.iter().position(|it| *it == path).expect("known")].clone();
-        let wanted = if wanted == self.data { Place::DataDir } else { Place::Folder(PATHS[wanted].to_owned()) };
+        let open = &|path: &str| {
+            self.disks[PATHS.iter().position(|it| *it == path).expect("known")].clone()
+        };
+        let wanted = if wanted == self.data {
+            Place::DataDir
+        } else {
+            Place::Folder(PATHS[wanted].to_owned())
+        };
         JournalDirs { identity: &self.identity, data_dir: PATHS[self.data], open }.settle(&wanted)
     }
 
@@ -47,7 +57,8 @@ impl Machine {
         self.crash(|_| LoseUnsynced::All);
         self.disks.iter().enumerate().all(|(number, disk)| {
             let files = disk.tree().into_iter().filter(|(name, _)| name.ends_with(".journal"));
-            let found = Vec::from_iter(files.map(|(name, _)| read_whole(disk, &name).expect("readable")));
+            let found =
+                Vec::from_iter(files.map(|(name, _)| read_whole(disk, &name).expect("readable")));
             found == vec![&b"groups"[..]; if number == at { 2 } else { 0 }]
         })
     }
@@ -67,8 +78,11 @@ fn a_crash_at_any_step_leaves_one_whole_journal() {
                     if machine.start(to).is_ok() {
                         break 'cuts;
                     }
-                    machine.crash(|disk| if disk == failing { lose } else { LoseUnsynced::Nothing });
-                    let case = format!("{from} to {to}, disk {failing} loses {lose:?} at {cut}, then to {then}");
+                    machine
+                        .crash(|disk| if disk == failing { lose } else { LoseUnsynced::Nothing });
+                    let case = format!(
+                        "{from} to {to}, disk {failing} loses {lose:?} at {cut}, then to {then}"
+                    );
                     for wanted in [then, from, to] {
                         machine.start(wanted).expect(&case);
                         assert!(machine.has_them_only_on(wanted), "{case}");
@@ -82,7 +96,8 @@ fn a_crash_at_any_step_leaves_one_whole_journal() {
 #[test]
 fn a_move_without_syncs_is_noticed() {
     let mut machine = Machine::new(1, 0);
-    machine.disks[1] = SimDisk::new(SimDiskOptions { ignore_sync: true, ..SimDiskOptions::default() });
+    machine.disks[1] =
+        SimDisk::new(SimDiskOptions { ignore_sync: true, ..SimDiskOptions::default() });
     assert!(machine.start(1).is_ok() && !machine.has_them_only_on(1) && machine.start(1).is_err());
 }
 
@@ -90,7 +105,8 @@ fn a_move_without_syncs_is_noticed() {
 fn a_refused_move_back_never_advises_to_empty_the_data_directory() {
     let mut machine = Machine::new(1, 1);
     machine.disks[0].create_dir("shard-0/journal").expect("created");
-    whole_file::replace(&machine.disks[0], "shard-0/journal", &file_name(1), b"older").expect("written");
+    whole_file::replace(&machine.disks[0], "shard-0/journal", &file_name(1), b"older")
+        .expect("written");
     let refusal = machine.start(0).expect_err("two journals").to_string();
     assert!(refusal.contains("the same --journal-dir") && !refusal.contains("empty"), "{refusal}");
     machine.start(1).expect("the advice works");

@@ -43,7 +43,8 @@ impl Ages {
     /// The ages by one replica's word alone.
     pub fn of_one(segments: &[SegmentFacts], now: MonotonicTime, wall: TimestampMs) -> Ages {
         let with_records = segments.iter().filter(|segment| segment.start < segment.end);
-        let confirmed = with_records.map(|segment| (segment.end, (age_of(segment, wall), now))).collect();
+        let confirmed =
+            with_records.map(|segment| (segment.end, (age_of(segment, wall), now))).collect();
         Ages { majority: 1, confirmed, seen: OffsetTimes::default() }
     }
 
@@ -59,16 +60,23 @@ impl Ages {
         if std::mem::replace(&mut self.majority, majority) < majority {
             self.confirmed.clear();
         }
-        self.confirmed.retain(|end, _| segments.binary_search_by_key(end, |segment| segment.end).is_ok());
-        let rests = |segment: &&SegmentFacts| segment.ended || age_of(segment, wall) >= RESTS_AFTER_MS;
-        let ends = segments.iter().filter(|segment| segment.start < segment.end).filter(rests).map(|it| it.end);
+        self.confirmed
+            .retain(|end, _| segments.binary_search_by_key(end, |segment| segment.end).is_ok());
+        let rests =
+            |segment: &&SegmentFacts| segment.ended || age_of(segment, wall) >= RESTS_AFTER_MS;
+        let ends = segments
+            .iter()
+            .filter(|segment| segment.start < segment.end)
+            .filter(rests)
+            .map(|it| it.end);
         ends.filter(|end| *end <= bound && !self.confirmed.contains_key(end)).collect()
     }
 
     /// Takes the voters' opinions about a question. It stays open if they are no majority.
     pub fn answer(&mut self, end: Offset, mut opinions: Vec<u64>, now: MonotonicTime) {
         opinions.sort_unstable_by(|one, other| other.cmp(one));
-        let place = if mutants::is(Mutant::OneClockDeletes) { 0 } else { self.majority.saturating_sub(1) };
+        let place =
+            if mutants::is(Mutant::OneClockDeletes) { 0 } else { self.majority.saturating_sub(1) };
         if let Some(age) = opinions.get(place) {
             self.confirmed.insert(end, (*age, now));
         }
@@ -82,10 +90,18 @@ impl Ages {
 
     /// The segment with a time that deletion may rely on. Without a confirmed age it counts as new.
     /// `wall` is `None` if the wall clock can't be trusted.
-    pub fn dated(&self, segment: SegmentFacts, now: MonotonicTime, wall: Option<TimestampMs>) -> SegmentFacts {
+    pub fn dated(
+        &self,
+        segment: SegmentFacts,
+        now: MonotonicTime,
+        wall: Option<TimestampMs>,
+    ) -> SegmentFacts {
         // Other replicas may have the last records in a later segment, which gets younger with each write.
-        let age = self.age(segment.end, now).map_or(0, |age| age.max(self.seen.age_before(segment.end, now)));
-        let written = wall.map_or(TIME_UNKNOWN, |wall| TimestampMs(wall.0.saturating_sub_unsigned(age)));
+        let age = self
+            .age(segment.end, now)
+            .map_or(0, |age| age.max(self.seen.age_before(segment.end, now)));
+        let written =
+            wall.map_or(TIME_UNKNOWN, |wall| TimestampMs(wall.0.saturating_sub_unsigned(age)));
         SegmentFacts { written, ..segment }
     }
 }
@@ -139,7 +155,11 @@ mod tests {
     #[test]
     fn a_confirmed_age_grows_without_the_wall_clock() {
         let (mut ages, own) = (Ages::default(), segments(&[MONTH as i64, MONTH as i64]));
-        assert_eq!(ages.questions(&own, Offset(15), 2, WALL), [Offset(10)], "the rest isn't committed");
+        assert_eq!(
+            ages.questions(&own, Offset(15), 2, WALL),
+            [Offset(10)],
+            "the rest isn't committed"
+        );
         ages.answer(Offset(10), vec![MONTH, 60], START);
         let later = START.plus(Duration::from_secs(1));
         let written = |number: usize, wall| ages.dated(own[number], later, wall).written;

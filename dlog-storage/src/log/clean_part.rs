@@ -16,7 +16,9 @@ pub(crate) struct CleanPart {
 
 impl CleanPart {
     pub(crate) fn new(index: LogIndex, finish: Finish) -> CleanPart {
-        let first = |next: &mut u64, chunk: &ChunkRef| Some(std::mem::replace(next, *next + u64::from(chunk.records)));
+        let first = |next: &mut u64, chunk: &ChunkRef| {
+            Some(std::mem::replace(next, *next + u64::from(chunk.records)))
+        };
         CleanPart { index, first_numbers: finish.directory.iter().scan(0, first).collect(), finish }
     }
 

@@ -60,7 +60,11 @@ impl<D: Disk> LogReader<D> {
     ///
     /// # Errors
     /// The disk's errors, except failed reads (EIO): the unreadable bytes count as damaged.
-    pub fn faults_in(&self, name: SegmentName, pace: &mut dyn FnMut(u64) -> bool) -> Result<Vec<Fault>, StorageError> {
+    pub fn faults_in(
+        &self,
+        name: SegmentName,
+        pace: &mut dyn FnMut(u64) -> bool,
+    ) -> Result<Vec<Fault>, StorageError> {
         let Some(at) = self.find(name) else { return Ok(Vec::new()) };
         let faults = self.examine(&at, pace)?;
         // A truncation or retention may have removed the file during the check.
@@ -82,7 +86,11 @@ impl<D: Disk> LogReader<D> {
         self.shared.view().segments_from(is_before).find(|at| at.segment.name() == name).cloned()
     }
 
-    fn examine(&self, at: &SegmentView<D>, pace: &mut dyn FnMut(u64) -> bool) -> Result<Vec<Fault>, StorageError> {
+    fn examine(
+        &self,
+        at: &SegmentView<D>,
+        pace: &mut dyn FnMut(u64) -> bool,
+    ) -> Result<Vec<Fault>, StorageError> {
         let start = at.segment.start;
         let open = match self.shared.open(at).and_then(|open| open.check_header().map(|()| open)) {
             Ok(open) => open,
@@ -92,7 +100,8 @@ impl<D: Disk> LogReader<D> {
             Err(error) => return Err(error),
         };
         let mut faults = Vec::new();
-        let mut walk = Walk::new(&open.file, &open.path, self.shared.identity.log, start, at.end, SCAN_BYTES);
+        let mut walk =
+            Walk::new(&open.file, &open.path, self.shared.identity.log, start, at.end, SCAN_BYTES);
         let mut good = start;
         let mut paced = 0;
         loop {
@@ -121,7 +130,9 @@ impl<D: Disk> LogReader<D> {
                     faults.push(fault(at, position, good, next, &behind));
                     let entry = entry_of(&frame, next);
                     let log = self.shared.identity.log;
-                    walk = Walk::from_entry(&open.file, &open.path, log, &entry, start, at.end, SCAN_BYTES);
+                    walk = Walk::from_entry(
+                        &open.file, &open.path, log, &entry, start, at.end, SCAN_BYTES,
+                    );
                     good = behind;
                 }
                 Err(error) => return Err(error),
@@ -135,7 +146,13 @@ impl<D: Disk> LogReader<D> {
         Ok(faults)
     }
 
-    fn resume(&self, open: &OpenSegment<D>, at: &SegmentView<D>, position: u64, index: LogIndex) -> Resume {
+    fn resume(
+        &self,
+        open: &OpenSegment<D>,
+        at: &SegmentView<D>,
+        position: u64,
+        index: LogIndex,
+    ) -> Resume {
         let frame_at = |position: u64| self.frame_at(open, position, at.end);
         let behind = header_at(open, position)
             .map(|header| position + FRAME_HEADER_BYTES as u64 + u64::from(header.payload_bytes));
@@ -185,9 +202,19 @@ fn is_unreadable(error: &StorageError) -> bool {
     }
 }
 
-fn fault<D: Disk>(at: &SegmentView<D>, position: u64, before: LogPoint, end: u64, last: &LogPoint) -> Fault {
+fn fault<D: Disk>(
+    at: &SegmentView<D>,
+    position: u64,
+    before: LogPoint,
+    end: u64,
+    last: &LogPoint,
+) -> Fault {
     let name = at.segment.name();
-    let position = if position <= SEGMENT_HEADER_BYTES as u64 && before == at.segment.start { 0 } else { position };
+    let position = if position <= SEGMENT_HEADER_BYTES as u64 && before == at.segment.start {
+        0
+    } else {
+        position
+    };
     Fault {
         segment: name.first_index,
         generation: name.generation,

@@ -59,7 +59,10 @@ fn spoil(disk: &SimDisk, log: &Log<SimDisk>, segment: Index, damage: &Damage) {
 fn all_faults(log: &Log<SimDisk>) -> Vec<Fault> {
     let reader = log.reader();
     let names = reader.segment_names();
-    names.into_iter().flat_map(|name| reader.faults_in(name, &mut |_| true).expect("examined")).collect()
+    names
+        .into_iter()
+        .flat_map(|name| reader.faults_in(name, &mut |_| true).expect("examined"))
+        .collect()
 }
 
 /// Repairs with a few frames at once.
@@ -137,7 +140,10 @@ fn one_flipped_byte_costs_one_frame() {
     assert_eq!(faults.len(), 1);
     let fault = faults[0];
     assert_eq!((fault.first(), fault.last), (name.first_index.next(), name.first_index.next()));
-    assert_eq!((fault.position, fault.end), (second, second + frames[first].encoded_bytes() as u64));
+    assert_eq!(
+        (fault.position, fault.end),
+        (second, second + frames[first].encoded_bytes() as u64)
+    );
     assert_eq!((fault.before.index, fault.crc), (name.first_index, frames[first].crc));
 }
 

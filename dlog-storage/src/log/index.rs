@@ -153,7 +153,8 @@ impl SparseIndex {
         let mut bytes = Vec::with_capacity(HEADER_BYTES + self.entries.len() * ENTRY_BYTES + 4);
         bytes.extend_from_slice(MAGIC);
         bytes.extend_from_slice(&VERSION.to_le_bytes());
-        let count = u32::try_from(self.entries.len()).expect("positions are 32 bits, so fewer entries");
+        let count =
+            u32::try_from(self.entries.len()).expect("positions are 32 bits, so fewer entries");
         bytes.extend_from_slice(&count.to_le_bytes());
         bytes.extend_from_slice(&name.log.0.to_le_bytes());
         bytes.extend_from_slice(&name.replica.0.to_le_bytes());
@@ -161,10 +162,13 @@ impl SparseIndex {
         bytes.extend_from_slice(&name.generation.to_le_bytes());
         for (number, entry) in self.entries.iter().enumerate() {
             let time = match entry.greatest_time_before {
-                TimestampMs::NONE if number == 0 => (-1i64).saturating_sub_unsigned(self.timed_bytes),
+                TimestampMs::NONE if number == 0 => {
+                    (-1i64).saturating_sub_unsigned(self.timed_bytes)
+                }
                 time => time.0,
             };
-            let index = u32::try_from(entry.index.0 - name.first_index.0).expect("fewer frames than bytes");
+            let index =
+                u32::try_from(entry.index.0 - name.first_index.0).expect("fewer frames than bytes");
             bytes.extend_from_slice(&index.to_le_bytes());
             bytes.extend_from_slice(&entry.offset.0.to_le_bytes());
             bytes.extend_from_slice(&time.to_le_bytes());
@@ -189,8 +193,10 @@ impl SparseIndex {
         if crc32c::crc32c(body).to_le_bytes() != crc {
             return Err(damaged("the checksum doesn't match"));
         }
-        let u32_at = |at: usize| u32::from_le_bytes(body[at..at + 4].try_into().expect("four bytes"));
-        let u64_at = |at: usize| u64::from_le_bytes(body[at..at + 8].try_into().expect("eight bytes"));
+        let u32_at =
+            |at: usize| u32::from_le_bytes(body[at..at + 4].try_into().expect("four bytes"));
+        let u64_at =
+            |at: usize| u64::from_le_bytes(body[at..at + 8].try_into().expect("eight bytes"));
         if u32_at(8) != VERSION {
             return Err(damaged("the version is not known"));
         }
@@ -214,11 +220,14 @@ impl SparseIndex {
                 previous_crc: u32_at(at + 24),
             });
         }
-        if let Some(first) = index.entries.first_mut().filter(|first| first.greatest_time_before.0 < -1) {
+        if let Some(first) =
+            index.entries.first_mut().filter(|first| first.greatest_time_before.0 < -1)
+        {
             index.timed_bytes = first.greatest_time_before.0.abs_diff(-1);
             first.greatest_time_before = TimestampMs::NONE;
         }
-        index.greatest_time = index.last().map_or(TimestampMs::NONE, |entry| entry.greatest_time_before);
+        index.greatest_time =
+            index.last().map_or(TimestampMs::NONE, |entry| entry.greatest_time_before);
         let rising = |two: &[IndexEntry]| {
             two[0].index < two[1].index
                 && two[0].position < two[1].position
@@ -235,8 +244,12 @@ impl SparseIndex {
 /// The frame's header and the greatest timestamp in its batch's header, without the payload. A
 /// marker counts as time 0: no search returns it, and it may be much newer than the records.
 pub(crate) fn direct(frame: &Frame) -> DirectFrame {
-    let batch = (frame.kind == FrameKind::Records).then(|| BatchHeader::decode(&frame.payload).ok()).flatten();
-    let time = |batch: BatchHeader| if batch.is_control() { Some(TimestampMs(0)) } else { batch.greatest_timestamp() };
+    let batch = (frame.kind == FrameKind::Records)
+        .then(|| BatchHeader::decode(&frame.payload).ok())
+        .flatten();
+    let time = |batch: BatchHeader| {
+        if batch.is_control() { Some(TimestampMs(0)) } else { batch.greatest_timestamp() }
+    };
     let greatest_time = batch.and_then(time).unwrap_or(TimestampMs::NONE);
     DirectFrame { header: frame.header(), greatest_time }
 }

@@ -5,7 +5,8 @@ use crate::testing::FrameMaker;
 use dlog_core::write::LogPoint;
 use proptest::prelude::*;
 
-const NAME: IndexName = IndexName { log: LogId(5), replica: ReplicaId(2), first_index: LogIndex(1), generation: 1 };
+const NAME: IndexName =
+    IndexName { log: LogId(5), replica: ReplicaId(2), first_index: LogIndex(1), generation: 1 };
 
 /// The bytes of version 2. An index can be made anew, so a change here costs a new version, not
 /// data.
@@ -61,7 +62,10 @@ fn another_version_is_not_read() {
         let crc = crc32c::crc32c(&bytes);
         [&bytes[..], &crc.to_le_bytes()].concat()
     };
-    assert_eq!([1, 2, 3].map(|version| SparseIndex::decode(&of_version(version), 1).is_ok()), [false, true, false]);
+    assert_eq!(
+        [1, 2, 3].map(|version| SparseIndex::decode(&of_version(version), 1).is_ok()),
+        [false, true, false]
+    );
 }
 
 fn any_index() -> impl Strategy<Value = SparseIndex> {

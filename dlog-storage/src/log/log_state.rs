@@ -41,7 +41,10 @@ pub struct LogOptions {
 
 impl Default for LogOptions {
     fn default() -> LogOptions {
-        LogOptions { segment_bytes: limits::SEGMENT_BYTES_DEFAULT, index_interval_bytes: limits::INDEX_INTERVAL_BYTES }
+        LogOptions {
+            segment_bytes: limits::SEGMENT_BYTES_DEFAULT,
+            index_interval_bytes: limits::INDEX_INTERVAL_BYTES,
+        }
     }
 }
 
@@ -161,9 +164,14 @@ impl LogState {
         let mut point = self.local_start;
         for (number, segment) in self.segments.iter().enumerate() {
             if segment.start != point {
-                return Err(format!("segment {number} begins after {:?}, not {point:?}", segment.start));
+                return Err(format!(
+                    "segment {number} begins after {:?}, not {point:?}",
+                    segment.start
+                ));
             }
-            if segment.last.index < segment.start.index || segment.last.next_offset < segment.start.next_offset {
+            if segment.last.index < segment.start.index
+                || segment.last.next_offset < segment.start.next_offset
+            {
                 return Err(format!("segment {number} ends before it begins"));
             }
             if (self.next_generation..DIRECT_GENERATIONS_FROM).contains(&segment.generation) {
@@ -177,15 +185,22 @@ impl LogState {
         if point != self.last {
             return Err(format!("the segments end at {point:?}, the log at {:?}", self.last));
         }
-        if !self.term_starts.windows(2).all(|two| two[0].term < two[1].term && two[0].index < two[1].index) {
+        if !self
+            .term_starts
+            .windows(2)
+            .all(|two| two[0].term < two[1].term && two[0].index < two[1].index)
+        {
             return Err("term starts do not rise".to_string());
         }
-        let inside = |start: &TermStart| start.index > self.local_start.index && start.index <= self.last.index;
+        let inside = |start: &TermStart| {
+            start.index > self.local_start.index && start.index <= self.last.index
+        };
         if !self.term_starts.iter().all(inside) {
             return Err("a term start lies outside the log".to_string());
         }
         if self.last.index > self.local_start.index
-            && self.term_starts.first().map(|start| start.index) != Some(self.local_start.index.next())
+            && self.term_starts.first().map(|start| start.index)
+                != Some(self.local_start.index.next())
         {
             return Err("the term of the first frame is not known".to_string());
         }
@@ -223,7 +238,9 @@ impl LogState {
     pub fn decode(bytes: &mut &[u8]) -> Result<LogState, String> {
         let version = u16::from_le_bytes(take(bytes)?);
         if version != VERSION {
-            return Err(format!("log state version {version} is not known; use the dlog that wrote it"));
+            return Err(format!(
+                "log state version {version} is not known; use the dlog that wrote it"
+            ));
         }
         let mut state = LogState {
             local_start: take_point(bytes)?,

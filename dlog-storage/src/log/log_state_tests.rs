@@ -14,7 +14,11 @@ fn sample() -> LogState {
         ended,
     };
     let (start, middle, last) = (point(4, 1, 10, 5), point(6, 2, 12, 6), point(9, 3, 20, 7));
-    let term = |term, index, offset| TermStart { term: Term(term), index: LogIndex(index), offset: Offset(offset) };
+    let term = |term, index, offset| TermStart {
+        term: Term(term),
+        index: LogIndex(index),
+        offset: Offset(offset),
+    };
     LogState {
         local_start: start,
         log_start: Offset(11),
@@ -28,7 +32,11 @@ fn sample() -> LogState {
 /// The bytes of version 1: a change here breaks every checkpoint.
 #[test]
 fn golden_bytes() {
-    let state = LogState { segments: sample().segments[..1].to_vec(), last: point(6, 2, 12, 6), ..sample() };
+    let state = LogState {
+        segments: sample().segments[..1].to_vec(),
+        last: point(6, 2, 12, 6),
+        ..sample()
+    };
     let state = LogState { term_starts: state.term_starts[..1].to_vec(), ..state };
     let mut bytes = Vec::new();
     state.encode_into(&mut bytes);
@@ -69,7 +77,8 @@ fn states_stand_one_behind_the_other() {
 #[test]
 fn terms_are_known_from_the_local_start_to_the_end() {
     let state = sample();
-    let terms: Vec<Option<u64>> = (3..=10).map(|index| state.term_at(LogIndex(index)).map(|term| term.0)).collect();
+    let terms: Vec<Option<u64>> =
+        (3..=10).map(|index| state.term_at(LogIndex(index)).map(|term| term.0)).collect();
     assert_eq!(terms, [None, Some(1), Some(2), Some(2), Some(3), Some(3), Some(3), None]);
 }
 

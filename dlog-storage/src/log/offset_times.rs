@@ -21,7 +21,12 @@ pub struct OffsetTimes {
 impl OffsetTimes {
     /// Notes a segment that has got its first record, or has ended. `bound` is the end of the committed
     /// records. Returns whether anything is new.
-    pub fn note_segments<D: Disk>(&mut self, now: MonotonicTime, log: &LogReader<D>, bound: Offset) -> bool {
+    pub fn note_segments<D: Disk>(
+        &mut self,
+        now: MonotonicTime,
+        log: &LogReader<D>,
+        bound: Offset,
+    ) -> bool {
         let view = log.shared.view();
         let end = view.last.next_offset;
         let first = view.active.as_ref().map_or(end, |active| active.segment.start.next_offset);
@@ -31,7 +36,12 @@ impl OffsetTimes {
     }
 
     /// Notes the committed log start for a wait of `delay`. Returns whether it is new.
-    pub fn note_log_start(&mut self, now: MonotonicTime, log_start: Offset, delay: Duration) -> bool {
+    pub fn note_log_start(
+        &mut self,
+        now: MonotonicTime,
+        log_start: Offset,
+        delay: Duration,
+    ) -> bool {
         self.log_starts.note_for(now, log_start.0, delay)
     }
 

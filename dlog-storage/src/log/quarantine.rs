@@ -34,7 +34,8 @@ pub(crate) fn set_aside<D: Disk>(
     let named: BTreeSet<SegmentName> =
         state.segments.iter().map(SegmentState::name).chain(direct.iter().copied()).collect();
     let names = disk.list(dir).map_err(|e| StorageError::io("list", dir, e))?;
-    let ours = |name: &String| [".segment", ".index", ".index.tmp"].iter().any(|end| name.ends_with(end));
+    let ours =
+        |name: &String| [".segment", ".index", ".index.tmp"].iter().any(|end| name.ends_with(end));
     let before_start = |name: &&String| {
         let segment = SegmentName::parse(name).filter(|segment| !named.contains(segment));
         segment.is_some_and(|segment| segment.first_index <= state.local_start.index)
@@ -47,8 +48,11 @@ pub(crate) fn set_aside<D: Disk>(
     if !goes.is_empty() {
         let quarantine = format!("{dir}/{QUARANTINE}");
         disk.create_dir(&quarantine).map_err(|e| StorageError::io("create", &quarantine, e))?;
-        let taken: BTreeSet<String> =
-            disk.list(&quarantine).map_err(|e| StorageError::io("list", &quarantine, e))?.into_iter().collect();
+        let taken: BTreeSet<String> = disk
+            .list(&quarantine)
+            .map_err(|e| StorageError::io("list", &quarantine, e))?
+            .into_iter()
+            .collect();
         for name in goes {
             let from = format!("{dir}/{name}");
             let free = (0u64..).map(|n| format!("{name}.{n}")).find(|to| !taken.contains(to));
@@ -90,7 +94,9 @@ pub(crate) fn remove_folder<D: Disk>(disk: &D, dir: &str) -> Result<(), StorageE
         for name in disk.list(dir).map_err(|e| StorageError::io("list", dir, e))? {
             let path = format!("{dir}/{name}");
             match remove_gently(disk, &path) {
-                Err(StorageError::Io { source, .. }) if source.kind() == io::ErrorKind::IsADirectory => {
+                Err(StorageError::Io { source, .. })
+                    if source.kind() == io::ErrorKind::IsADirectory =>
+                {
                     remove_folder(disk, &path)?;
                 }
                 done => done?,

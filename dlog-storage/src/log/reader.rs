@@ -116,7 +116,12 @@ impl<D: Disk> LogReader<D> {
     /// [`StorageError::OutOfRange`] below the log start or above the log end;
     /// [`StorageError::Corrupt`] if the first batch is damaged (later damage is reported by the
     /// read that begins there); [`StorageError::Incomplete`]; [`StorageError::Io`].
-    pub fn read_batches(&self, from: Offset, bound: Offset, bytes_max: usize) -> Result<BatchRead, StorageError> {
+    pub fn read_batches(
+        &self,
+        from: Offset,
+        bound: Offset,
+        bytes_max: usize,
+    ) -> Result<BatchRead, StorageError> {
         self.shared.was_read.store(true, Ordering::Relaxed);
         self.shared.with_view(|view| self.batches_of(view, from, bound, bytes_max))
     }
@@ -148,8 +153,9 @@ impl<D: Disk> LogReader<D> {
         let Some(at) = segments.next() else {
             return Err(StorageError::OutOfRange { log_start: view.log_start, end });
         };
-        let (batches, next) =
-            self.shared.in_segment(at, |open| self.batches_in(open, at.end, from, bound, bytes_max))?;
+        let (batches, next) = self
+            .shared
+            .in_segment(at, |open| self.batches_in(open, at.end, from, bound, bytes_max))?;
         Ok(BatchRead { batches, next, from_cache: false, aborts: Vec::new() })
     }
 
@@ -174,7 +180,10 @@ impl<D: Disk> LogReader<D> {
                 Err(_) => break,
             };
             if batches.is_empty() && frame.base_offset > from {
-                let detail = format!("offset {from} should stand before the batch at offset {}", frame.base_offset);
+                let detail = format!(
+                    "offset {from} should stand before the batch at offset {}",
+                    frame.base_offset
+                );
                 return Err(StorageError::corrupt(&open.path, position, detail));
             }
             let too_much = !batches.is_empty() && bytes + batch.len() > bytes_max;
@@ -198,7 +207,12 @@ impl<D: Disk> LogReader<D> {
     /// # Errors
     /// [`StorageError::IndexOutOfRange`] if `from` is below the first frame, or more than one above
     /// the last; [`StorageError::Corrupt`] if the first frame is damaged; [`StorageError::Io`].
-    pub fn read_frames(&self, from: LogIndex, to: LogIndex, bytes_max: usize) -> Result<Vec<Frame>, StorageError> {
+    pub fn read_frames(
+        &self,
+        from: LogIndex,
+        to: LogIndex,
+        bytes_max: usize,
+    ) -> Result<Vec<Frame>, StorageError> {
         self.shared.with_view(|view| self.frames_of(view, from, to, bytes_max))
     }
 
@@ -217,7 +231,9 @@ impl<D: Disk> LogReader<D> {
         if from >= to {
             return Ok(Vec::new());
         }
-        if let Some(frames) = self.shared.cache.frames(self.shared.identity.replica, from, to, bytes_max) {
+        if let Some(frames) =
+            self.shared.cache.frames(self.shared.identity.replica, from, to, bytes_max)
+        {
             return Ok(frames);
         }
         let mut segments = view.segments_from(|at| at.last.index < from);
@@ -256,7 +272,9 @@ impl<D: Disk> LogReader<D> {
             frames.push(frame);
         }
         if pins_too_much(&walk, bytes) {
-            frames.iter_mut().for_each(|frame| frame.payload = Bytes::copy_from_slice(&frame.payload));
+            frames
+                .iter_mut()
+                .for_each(|frame| frame.payload = Bytes::copy_from_slice(&frame.payload));
         }
         Ok(frames)
     }
@@ -266,8 +284,12 @@ impl<D: Disk> LogReader<D> {
     pub fn term_of(&self, offset: Offset) -> Option<Term> {
         let view = self.shared.view();
         let after = view.term_starts.partition_point(|start| start.offset <= offset);
-        let before_first_frame = (offset >= view.local_start.next_offset).then_some(view.local_start.term);
-        after.checked_sub(1).map(|at| view.term_starts[at].term).or(before_first_frame.filter(|term| term.0 > 0))
+        let before_first_frame =
+            (offset >= view.local_start.next_offset).then_some(view.local_start.term);
+        after
+            .checked_sub(1)
+            .map(|at| view.term_starts[at].term)
+            .or(before_first_frame.filter(|term| term.0 > 0))
     }
 
     /// The highest term up to `term` that has entries in this log, and the offset at which the next
@@ -278,11 +300,15 @@ impl<D: Disk> LogReader<D> {
     /// ends where the log does.
     pub fn term_end(&self, term: Term) -> Option<(Term, Option<Offset>)> {
         let view = self.shared.view();
-        let first = view.term_starts.partition_point(|start| start.offset <= view.log_start).saturating_sub(1);
+        let first = view
+            .term_starts
+            .partition_point(|start| start.offset <= view.log_start)
+            .saturating_sub(1);
         let kept = &view.term_starts[first..];
         let after = kept.partition_point(|start| start.term <= term);
         let found = after.checked_sub(1).map_or(term, |at| kept[at].term);
-        (!kept.is_empty()).then(|| (found, kept.get(after).map(|next| next.offset.max(view.log_start))))
+        (!kept.is_empty())
+            .then(|| (found, kept.get(after).map(|next| next.offset.max(view.log_start))))
     }
 
     /// The size of a disk read: the requested bytes, plus those that may be between an index entry

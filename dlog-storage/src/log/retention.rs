@@ -87,15 +87,25 @@ pub struct RetentionPlan {
 
 /// Decides for one log. `now` is the wall clock, or `None` if it can't be trusted. Then nothing is
 /// removed by age.
-pub fn plan(log: &LogFacts<'_>, limits: RetentionLimits, now: Option<TimestampMs>) -> RetentionPlan {
+pub fn plan(
+    log: &LogFacts<'_>,
+    limits: RetentionLimits,
+    now: Option<TimestampMs>,
+) -> RetentionPlan {
     // Segments below the log start are already removed, except for their files.
-    let below = log.segments.partition_point(|segment| segment.end <= log.log_start && segment.ended);
+    let below =
+        log.segments.partition_point(|segment| segment.end <= log.log_start && segment.ended);
     let segments = &log.segments[below..];
     // Earlier records are tiered, and a segment without records says nothing about their age.
-    let says_nothing = |segment: &&SegmentFacts| segment.start > log.log_start && segment.start == segment.end;
+    let says_nothing =
+        |segment: &&SegmentFacts| segment.start > log.log_start && segment.start == segment.end;
     let skipped = segments.iter().take_while(says_nothing).count();
-    let segments = if mutants::is(Mutant::EmptySegmentExpiresTier) { segments } else { &segments[skipped..] };
-    let ended = segments.iter().take_while(|segment| segment.ended && segment.end <= log.high_watermark).count();
+    let segments =
+        if mutants::is(Mutant::EmptySegmentExpiresTier) { segments } else { &segments[skipped..] };
+    let ended = segments
+        .iter()
+        .take_while(|segment| segment.ended && segment.end <= log.high_watermark)
+        .count();
     let total: u64 = segments.iter().map(|segment| segment.bytes).sum();
     let by_size = limits.bytes.map_or(0, |keep| {
         let mut left = total;
@@ -107,11 +117,14 @@ pub fn plan(log: &LogFacts<'_>, limits: RetentionLimits, now: Option<TimestampMs
     let age = limits.ms.zip(now);
     let by_time = age.map_or(0, |(ms, now)| {
         let cap = TIME_BYTES_PER_PASS.min(total / 4);
-        capped(&segments[..ended], cap, |segment| segment.start == segment.end || is_past(segment, ms, now))
+        capped(&segments[..ended], cap, |segment| {
+            segment.start == segment.end || is_past(segment, ms, now)
+        })
     });
     let log_start = segments[..by_size.max(by_time)].last().map(|segment| segment.end);
     let end_segment = age.is_some_and(|(ms, now)| {
-        let active = segments.last().filter(|segment| !segment.ended && segment.start < segment.end);
+        let active =
+            segments.last().filter(|segment| !segment.ended && segment.start < segment.end);
         // The lower bound keeps a log at a few hundred segments.
         let ms = limits.segment_ms.map_or(ms, |segment_ms| segment_ms.clamp(ms / 100, ms));
         active.is_some_and(|segment| is_past(segment, ms, now) || log.active_ms >= ms)
@@ -133,7 +146,11 @@ pub fn forecast(segments: &[SegmentFacts], limits: RetentionLimits, then: Timest
 
 /// How many of the first segments are removed: those for which `goes` holds, up to `bytes` bytes.
 /// The first segment may be larger.
-fn capped(segments: &[SegmentFacts], bytes: u64, mut goes: impl FnMut(&SegmentFacts) -> bool) -> usize {
+fn capped(
+    segments: &[SegmentFacts],
+    bytes: u64,
+    mut goes: impl FnMut(&SegmentFacts) -> bool,
+) -> usize {
     let mut taken = 0u64;
     let fits = |(number, segment): &(usize, &SegmentFacts)| {
         taken += segment.bytes;
@@ -196,7 +213,11 @@ impl ClockGuard {
             return ClockVerdict::Jumped(i64::try_from(moved).expect("just clamped"));
         }
         seen.offset += moved.clamp(-slew, slew);
-        if monotonic_ms < seen.suspended_until { ClockVerdict::Settling } else { ClockVerdict::Steady }
+        if monotonic_ms < seen.suspended_until {
+            ClockVerdict::Settling
+        } else {
+            ClockVerdict::Steady
+        }
     }
 }
 

@@ -60,7 +60,11 @@ fn by_size_at_least_the_wanted_bytes_stay() {
         None,
         "what is below counts no more"
     );
-    assert_eq!(target(&LogFacts { log_start: Offset(65), ..log }, bytes(350), None), None, "a segment counts whole");
+    assert_eq!(
+        target(&LogFacts { log_start: Offset(65), ..log }, bytes(350), None),
+        None,
+        "a segment counts whole"
+    );
     assert_eq!(target(&log, RetentionLimits::default(), Some(NOW)), None);
 }
 
@@ -74,7 +78,11 @@ fn by_time_the_last_write_decides() {
     assert_eq!(target(&log, ms(9 * DAY - 1), Some(NOW)), Some(10));
     assert_eq!(target(&log, ms(DAY), None), None, "the clock isn't trusted");
     assert_eq!(target(&log, ms(DAY), Some(NOW)), Some(20), "a quarter of the log a pass");
-    assert_eq!(target(&LogFacts { log_start: Offset(60), ..log }, ms(DAY), Some(NOW)), Some(70), "one at least");
+    assert_eq!(
+        target(&LogFacts { log_start: Offset(60), ..log }, ms(DAY), Some(NOW)),
+        Some(70),
+        "one at least"
+    );
     let both = RetentionLimits { bytes: Some(500), ms: Some(9 * DAY - 1), segment_ms: None };
     assert_eq!(target(&log, both, Some(NOW)), Some(50), "what either takes");
 }
@@ -106,8 +114,14 @@ fn a_quiet_or_slow_topic_ends_its_active_segment() {
     assert!(!ends(&segments, DAY - 1, ms(DAY)));
     assert!(ends(&segments, DAY, ms(DAY)), "slow: it holds records of a whole day");
     let with_segment_ms = |segment_ms| RetentionLimits { segment_ms: Some(segment_ms), ..ms(DAY) };
-    assert!(ends(&segments, DAY / 2, with_segment_ms(DAY / 2)) && !ends(&segments, DAY / 3, with_segment_ms(DAY / 2)));
-    assert!(ends(&segments, DAY / 100, with_segment_ms(1)) && !ends(&segments, DAY / 101, with_segment_ms(1)));
+    assert!(
+        ends(&segments, DAY / 2, with_segment_ms(DAY / 2))
+            && !ends(&segments, DAY / 3, with_segment_ms(DAY / 2))
+    );
+    assert!(
+        ends(&segments, DAY / 100, with_segment_ms(1))
+            && !ends(&segments, DAY / 101, with_segment_ms(1))
+    );
     segments[0].written = TimestampMs(NOW.0 - DAY as i64 - 1);
     assert!(ends(&segments, 0, ms(DAY)), "quiet: nothing came for a day");
     assert!(!ends(&segments, DAY, bytes(1)), "size has the ended ones");
@@ -164,22 +178,33 @@ fn slewing_and_pauses_are_no_jumps_but_creeping_is() {
     let mut guard = ClockGuard::default();
     guard.look(NOW, 0);
     let creep = |n: u64| TimestampMs(NOW.0 + (n * 6_000) as i64);
-    let jumped = (1..20).map(|n| guard.look(creep(n), n * 5_000)).any(|v| matches!(v, ClockVerdict::Jumped(_)));
+    let jumped = (1..20)
+        .map(|n| guard.look(creep(n), n * 5_000))
+        .any(|v| matches!(v, ClockVerdict::Jumped(_)));
     assert!(jumped);
 }
 
 fn any_segments() -> impl Strategy<Value = Vec<SegmentFacts>> {
     let one = (0u64..20, 0u64..200, NOW.0 - 2000..NOW.0 + 500);
-    (proptest::collection::vec(one, 0..20), any::<bool>(), 0u64..30).prop_map(|(parts, active, first)| {
-        let (mut at, count) = (first, parts.len());
-        let make = |(number, (records, bytes, time)): (usize, (u64, u64, i64))| {
-            let start = Offset(at);
-            at += records;
-            let ended = number + 1 < count || !active;
-            SegmentFacts { start, end: Offset(at), bytes, written: TimestampMs(time), ended, generation: number as u64 }
-        };
-        parts.into_iter().enumerate().map(make).collect()
-    })
+    (proptest::collection::vec(one, 0..20), any::<bool>(), 0u64..30).prop_map(
+        |(parts, active, first)| {
+            let (mut at, count) = (first, parts.len());
+            let make = |(number, (records, bytes, time)): (usize, (u64, u64, i64))| {
+                let start = Offset(at);
+                at += records;
+                let ended = number + 1 < count || !active;
+                SegmentFacts {
+                    start,
+                    end: Offset(at),
+                    bytes,
+                    written: TimestampMs(time),
+                    ended,
+                    generation: number as u64,
+                }
+            };
+            parts.into_iter().enumerate().map(make).collect()
+        },
+    )
 }
 
 proptest! {

@@ -77,7 +77,8 @@ impl SegmentHeader {
     /// confused.
     pub fn other_version(bytes: &[u8]) -> Option<u32> {
         let fixed = bytes.first_chunk::<SEGMENT_HEADER_BYTES>()?;
-        let whole = &fixed[0..8] == MAGIC && crc32c::crc32c(&fixed[..124]).to_le_bytes() == fixed[124..128];
+        let whole =
+            &fixed[0..8] == MAGIC && crc32c::crc32c(&fixed[..124]).to_le_bytes() == fixed[124..128];
         let version = u32::from_le_bytes(fixed[8..12].try_into().expect("four bytes"));
         (whole && version != VERSION).then_some(version)
     }
@@ -88,19 +89,33 @@ impl SegmentHeader {
     /// A text that says what is wrong: too short, no segment, damaged, another version.
     pub fn decode(bytes: &[u8]) -> Result<SegmentHeader, String> {
         let Some(fixed) = bytes.first_chunk::<SEGMENT_HEADER_BYTES>() else {
-            return Err(format!("a segment's header has {SEGMENT_HEADER_BYTES} bytes, here are {}", bytes.len()));
+            return Err(format!(
+                "a segment's header has {SEGMENT_HEADER_BYTES} bytes, here are {}",
+                bytes.len()
+            ));
         };
-        let u32_at = |at: usize| u32::from_le_bytes(fixed[at..at + 4].try_into().expect("four bytes"));
-        let u64_at = |at: usize| u64::from_le_bytes(fixed[at..at + 8].try_into().expect("eight bytes"));
+        let u32_at =
+            |at: usize| u32::from_le_bytes(fixed[at..at + 4].try_into().expect("four bytes"));
+        let u64_at =
+            |at: usize| u64::from_le_bytes(fixed[at..at + 8].try_into().expect("eight bytes"));
         if &fixed[0..8] != MAGIC {
             return Err("it does not begin with a segment's magic number".to_string());
         }
         let crc = crc32c::crc32c(&fixed[..124]);
         if crc != u32_at(124) {
-            return Err(format!("the header's checksum is {crc:#010x}, it says {:#010x}", u32_at(124)));
+            return Err(format!(
+                "the header's checksum is {crc:#010x}, it says {:#010x}",
+                u32_at(124)
+            ));
         }
-        if u32_at(8) != VERSION || u32_at(12) as usize != SEGMENT_HEADER_BYTES || fixed[84..124] != [0; 40] {
-            return Err(format!("segment version {} is not known; use the dlog that wrote it", u32_at(8)));
+        if u32_at(8) != VERSION
+            || u32_at(12) as usize != SEGMENT_HEADER_BYTES
+            || fixed[84..124] != [0; 40]
+        {
+            return Err(format!(
+                "segment version {} is not known; use the dlog that wrote it",
+                u32_at(8)
+            ));
         }
         let first = u64_at(56).checked_sub(1).ok_or("the first frame can't have index 0")?;
         let start = LogPoint {
@@ -133,7 +148,8 @@ impl SegmentHeader {
             );
             return Err(StorageError::NeedsOperator { path: path.to_string(), detail });
         }
-        let found = SegmentHeader::decode(bytes).map_err(|detail| StorageError::corrupt(path, 0, detail))?;
+        let found = SegmentHeader::decode(bytes)
+            .map_err(|detail| StorageError::corrupt(path, 0, detail))?;
         if found != *self {
             let detail = format!("the header is another segment's: {found:?}, expected {self:?}");
             return Err(StorageError::corrupt(path, 0, detail));
@@ -163,7 +179,10 @@ impl SegmentName {
     pub fn parse(file: &str) -> Option<SegmentName> {
         let stem = file.strip_suffix(".segment").or_else(|| file.strip_suffix(".index"))?;
         let (first, generation) = stem.split_once('-')?;
-        let name = SegmentName { first_index: LogIndex(first.parse().ok()?), generation: generation.parse().ok()? };
+        let name = SegmentName {
+            first_index: LogIndex(first.parse().ok()?),
+            generation: generation.parse().ok()?,
+        };
         (name.to_string() == stem).then_some(name)
     }
 }
@@ -179,8 +198,10 @@ pub(crate) fn write_frames<'a, F: DiskFile>(
 ) -> Result<(), StorageError> {
     let header = if position == 0 { &header.encode()[..] } else { &[] };
     let headers: Vec<[u8; FRAME_HEADER_BYTES]> = frames.clone().map(Frame::encode_header).collect();
-    let parts = headers.iter().zip(frames).flat_map(|(header, frame)| [&header[..], &frame.payload[..]]);
-    let parts: Vec<&[u8]> = std::iter::once(header).chain(parts).filter(|part| !part.is_empty()).collect();
+    let parts =
+        headers.iter().zip(frames).flat_map(|(header, frame)| [&header[..], &frame.payload[..]]);
+    let parts: Vec<&[u8]> =
+        std::iter::once(header).chain(parts).filter(|part| !part.is_empty()).collect();
     file.write_at(&parts, position).map_err(|error| StorageError::io("write", path, error))
 }
 
@@ -257,7 +278,8 @@ impl<D: Disk> Segment<D> {
     ) -> Result<Arc<OpenSegment<D>>, StorageError> {
         let path = self.path();
         let file = disk.create(&path).map_err(|e| StorageError::io("create", &path, e))?;
-        let header = SegmentHeader { identity: *identity, generation: self.generation, start: self.start };
+        let header =
+            SegmentHeader { identity: *identity, generation: self.generation, start: self.start };
         file.write_at(&[&header.encode()], 0).map_err(|e| StorageError::io("write", &path, e))?;
         let entries = SparseIndex::new(interval, TimestampMs::NONE);
         Ok(self.opened(file, path, identity, entries, SEGMENT_HEADER_BYTES as u64, false))
@@ -314,10 +336,20 @@ impl<D: Disk> Segment<D> {
             generation: self.generation,
         };
         let index = Mutex::new(KnownIndex { entries, known_from, rebuilt: false });
-        let header = SegmentHeader { identity: *identity, generation: self.generation, start: self.start };
+        let header =
+            SegmentHeader { identity: *identity, generation: self.generation, start: self.start };
         let index_path = self.index_path();
         let untimed = Arc::clone(&self.untimed);
-        let open = Arc::new(OpenSegment { file, path, header, index_path, index_name, ended, index, untimed });
+        let open = Arc::new(OpenSegment {
+            file,
+            path,
+            header,
+            index_path,
+            index_name,
+            ended,
+            index,
+            untimed,
+        });
         *slot = Arc::downgrade(&open);
         open
     }
@@ -402,12 +434,18 @@ impl<D: Disk> OpenSegment<D> {
         let mut prefix = loaded.unwrap_or_else(|| SparseIndex::new(interval, TimestampMs::NONE));
         let in_file = prefix.entries().len();
         let mut walk = match prefix.last() {
-            Some(entry) if known_from - u64::from(entry.position) <= interval + UNINDEXED_BYTES_MAX => None,
+            Some(entry)
+                if known_from - u64::from(entry.position) <= interval + UNINDEXED_BYTES_MAX =>
+            {
+                None
+            }
             entry => Some(self.walk(entry.as_ref(), known_from, SCAN_BYTES)),
         };
         // Damage ends the walk. A reader of later frames begins at the last entry before the
         // damage, and reports it.
-        while let Some(Ok(Some((position, frame)))) = walk.as_mut().map(|walk| walk.next_checked(|_| true)) {
+        while let Some(Ok(Some((position, frame)))) =
+            walk.as_mut().map(|walk| walk.next_checked(|_| true))
+        {
             prefix.note(&frame, position);
         }
         let is_news = prefix.entries().len() > in_file;
@@ -452,9 +490,12 @@ impl<D: Disk> OpenSegment<D> {
     /// The index entries for frames after a position, from the file and from memory. They are not
     /// checked.
     pub(crate) fn entries_behind(&self, disk: &D, position: u64, end: u64) -> Vec<IndexEntry> {
-        let mut entries = self.load(disk, end).map_or_else(Vec::new, |index| index.entries().to_vec());
+        let mut entries =
+            self.load(disk, end).map_or_else(Vec::new, |index| index.entries().to_vec());
         entries.extend_from_slice(lock(&self.index).entries.entries());
-        entries.retain(|entry| u64::from(entry.position) > position && u64::from(entry.position) < end);
+        entries.retain(|entry| {
+            u64::from(entry.position) > position && u64::from(entry.position) < end
+        });
         entries.sort_unstable_by_key(|entry| entry.position);
         entries.dedup_by_key(|entry| entry.position);
         entries
@@ -463,7 +504,8 @@ impl<D: Disk> OpenSegment<D> {
     fn load(&self, disk: &D, below: u64) -> Option<SparseIndex> {
         let file = disk.open(&self.index_path).ok()?;
         let bytes = file.read_vec(usize::try_from(file.len().ok()?).ok()?, 0).ok()?;
-        let (name, mut index) = SparseIndex::decode(&bytes, lock(&self.index).entries.interval()).ok()?;
+        let (name, mut index) =
+            SparseIndex::decode(&bytes, lock(&self.index).entries.interval()).ok()?;
         if name != self.index_name {
             return None;
         }

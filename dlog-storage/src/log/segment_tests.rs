@@ -7,7 +7,11 @@ use proptest::prelude::*;
 fn any_header() -> impl Strategy<Value = SegmentHeader> {
     (any::<[u8; 16]>(), any::<[u64; 6]>(), any::<u32>()).prop_map(
         |(cluster, [log, replica, generation, index, offset, term], crc)| SegmentHeader {
-            identity: LogIdentity { cluster: ClusterId(cluster), log: LogId(log), replica: ReplicaId(replica) },
+            identity: LogIdentity {
+                cluster: ClusterId(cluster),
+                log: LogId(log),
+                replica: ReplicaId(replica),
+            },
             generation,
             start: point(index >> 1, term, offset >> 1, crc),
         },
@@ -17,7 +21,8 @@ fn any_header() -> impl Strategy<Value = SegmentHeader> {
 /// The bytes of version 1: a change here breaks every data directory.
 #[test]
 fn golden_bytes() {
-    let header = SegmentHeader { identity: IDENTITY, generation: 3, start: point(6, 7, 8, 0x0102_0304) };
+    let header =
+        SegmentHeader { identity: IDENTITY, generation: 3, start: point(6, 7, 8, 0x0102_0304) };
     let hex: String = header.encode()[..124].iter().map(|byte| format!("{byte:02x}")).collect();
     let expected = [
         "444c4f4753454700",
@@ -53,9 +58,12 @@ fn names_are_read_back_and_others_refused() {
     assert_eq!(name.file(), "00000000000000000042-0000000007.segment");
     assert_eq!(SegmentName::parse(&name.file()), Some(name));
     assert_eq!(SegmentName::parse(&name.index_file()), Some(name));
-    for other in
-        ["42-7.segment", "00000000000000000042-0000000007.producers", "+0000000000000000042-0000000007.index", ""]
-    {
+    for other in [
+        "42-7.segment",
+        "00000000000000000042-0000000007.producers",
+        "+0000000000000000042-0000000007.index",
+        "",
+    ] {
         assert_eq!(SegmentName::parse(other), None, "{other}");
     }
 }

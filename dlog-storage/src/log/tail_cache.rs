@@ -73,7 +73,11 @@ impl TailCache {
             inner.next_number += 1;
             inner.bytes += cost(frame);
             inner.order.insert(number, replica);
-            inner.runs.entry(replica).or_default().push_back(Cached { number, frame: frame.clone() });
+            inner
+                .runs
+                .entry(replica)
+                .or_default()
+                .push_back(Cached { number, frame: frame.clone() });
         }
         inner.assert_invariants(self.bytes_max, replica);
     }
@@ -123,7 +127,13 @@ impl TailCache {
 
     /// Returns frames from `from` to before `to`: about `bytes_max` bytes, but at least one frame.
     /// `None` if `from` isn't cached.
-    pub fn frames(&self, replica: ReplicaId, from: LogIndex, to: LogIndex, bytes_max: usize) -> Option<Vec<Frame>> {
+    pub fn frames(
+        &self,
+        replica: ReplicaId,
+        from: LogIndex,
+        to: LogIndex,
+        bytes_max: usize,
+    ) -> Option<Vec<Frame>> {
         let inner = lock(&self.inner);
         let run = inner.runs.get(&replica)?;
         let at = usize::try_from(from.0.checked_sub(run.front()?.frame.index.0)?).ok()?;
@@ -178,7 +188,11 @@ impl Inner {
         if let Some(run) = self.runs.get(&replica) {
             let first = run.front().expect("never empty");
             let last = run.back().expect("never empty");
-            debug_assert_eq!(last.frame.index.0 - first.frame.index.0 + 1, run.len() as u64, "a run has no gap");
+            debug_assert_eq!(
+                last.frame.index.0 - first.frame.index.0 + 1,
+                run.len() as u64,
+                "a run has no gap"
+            );
         }
     }
 }

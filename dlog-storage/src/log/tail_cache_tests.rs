@@ -19,7 +19,10 @@ fn readers_share_the_bytes() {
     let (batches, next) = cache.batches(REPLICA, Offset(1), Offset(3), 1 << 20).expect("cached");
     assert_eq!((batches.len(), next), (2, Offset(3)));
     assert_eq!(batches[0].as_ptr(), frames[0].payload.as_ptr(), "no copy");
-    assert_eq!(cache.frames(REPLICA, LogIndex(2), LogIndex(9), 1 << 20).expect("cached"), frames[1..]);
+    assert_eq!(
+        cache.frames(REPLICA, LogIndex(2), LogIndex(9), 1 << 20).expect("cached"),
+        frames[1..]
+    );
 }
 
 #[test]
@@ -31,7 +34,11 @@ fn bounds_hold() {
         Offset(2),
         "not beyond the bound"
     );
-    assert_eq!(cache.batches(REPLICA, Offset(0), Offset(3), 1).expect("cached").0.len(), 1, "one at least");
+    assert_eq!(
+        cache.batches(REPLICA, Offset(0), Offset(3), 1).expect("cached").0.len(),
+        1,
+        "one at least"
+    );
     assert_eq!(cache.frames(REPLICA, LogIndex(1), LogIndex(3), 1).expect("cached").len(), 1);
     assert_eq!(cache.batches(REPLICA, Offset(3), Offset(9), 1), None, "not written yet");
     assert_eq!(cache.frames(REPLICA, LogIndex(4), LogIndex(9), 1), None);
@@ -46,7 +53,11 @@ fn what_is_cut_is_gone_and_a_gap_starts_anew() {
     assert_eq!(cache.batches(REPLICA, Offset(2), Offset(3), 100), None);
     assert!(cache.batches(REPLICA, Offset(0), Offset(3), 100).is_some());
     cache.push(REPLICA, &frames[2..]);
-    assert_eq!(cache.batches(REPLICA, Offset(0), Offset(3), 100), None, "frame 2 is missing between");
+    assert_eq!(
+        cache.batches(REPLICA, Offset(0), Offset(3), 100),
+        None,
+        "frame 2 is missing between"
+    );
     assert!(cache.batches(REPLICA, Offset(2), Offset(3), 100).is_some());
     cache.forget(REPLICA);
     assert_eq!(cache.bytes(), 0);

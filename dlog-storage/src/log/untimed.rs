@@ -24,7 +24,8 @@ pub(crate) struct Untimed {
 }
 
 impl Untimed {
-    pub(crate) const UNKNOWN: Untimed = Untimed { inspected: SEGMENT_HEADER_BYTES as u64, greatest: TimestampMs::NONE };
+    pub(crate) const UNKNOWN: Untimed =
+        Untimed { inspected: SEGMENT_HEADER_BYTES as u64, greatest: TimestampMs::NONE };
 
     /// Notes an appended frame. An untimed one is left to the next search, so that the writer never
     /// decompresses.
@@ -37,7 +38,10 @@ impl Untimed {
 
     /// Notes that the frames up to `position` were looked at.
     pub(crate) fn extend(&mut self, position: u64, greatest: TimestampMs) {
-        *self = Untimed { inspected: self.inspected.max(position), greatest: self.greatest.max(greatest) };
+        *self = Untimed {
+            inspected: self.inspected.max(position),
+            greatest: self.greatest.max(greatest),
+        };
     }
 
     /// The bytes at the start of the segment for which the index's timestamps are enough.
@@ -49,14 +53,19 @@ impl Untimed {
 impl<D: Disk> Shared<D> {
     /// The greatest timestamp in a segment's untimed batches. Without `inspect`, only in those that
     /// are known already.
-    pub(crate) fn greatest_untimed(&self, at: &SegmentView<D>, inspect: bool) -> Result<TimestampMs, StorageError> {
+    pub(crate) fn greatest_untimed(
+        &self,
+        at: &SegmentView<D>,
+        inspect: bool,
+    ) -> Result<TimestampMs, StorageError> {
         let known = || *lock(&at.segment.untimed);
         if inspect && known().inspected < at.end {
             match self.in_segment(at, |open| self.inspect(open, at)) {
                 // Damage must not stop searches for the times of other segments. A search that
                 // needs this one reports it, and so does the scrub.
                 Err(error) if error.is_corrupt() => {}
-                Err(StorageError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {}
+                Err(StorageError::Io { source, .. })
+                    if source.kind() == io::ErrorKind::NotFound => {}
                 done => done?,
             }
         }
@@ -69,12 +78,18 @@ impl<D: Disk> Shared<D> {
         if from >= at.end {
             return Ok(());
         }
-        let mut walk = open.walk_to(&self.disk, at.end, SCAN_BYTES, |entry| u64::from(entry.position) <= from);
+        let mut walk =
+            open.walk_to(&self.disk, at.end, SCAN_BYTES, |entry| u64::from(entry.position) <= from);
         while let Some((_, frame)) = walk.next_checked(|_| true)? {
-            let header = if frame.kind == FrameKind::Records { BatchHeader::decode(&frame.payload).ok() } else { None };
+            let header = if frame.kind == FrameKind::Records {
+                BatchHeader::decode(&frame.payload).ok()
+            } else {
+                None
+            };
             let untimed = header.filter(|header| header.greatest_timestamp().is_none());
-            let greatest =
-                untimed.map_or(TimestampMs::NONE, |header| batch::greatest_timestamp(&header, &frame.payload));
+            let greatest = untimed.map_or(TimestampMs::NONE, |header| {
+                batch::greatest_timestamp(&header, &frame.payload)
+            });
             lock(&at.segment.untimed).extend(walk.position(), greatest);
         }
         if at.ended {

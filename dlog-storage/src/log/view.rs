@@ -172,7 +172,10 @@ impl<D: Disk> Shared<D> {
 
     /// Runs `read` on the latest view. If one of the view's files was removed during the read, runs
     /// it again on a newer view.
-    pub(crate) fn with_view<T>(&self, read: impl Fn(&View<D>) -> Result<T, StorageError>) -> Result<T, StorageError> {
+    pub(crate) fn with_view<T>(
+        &self,
+        read: impl Fn(&View<D>) -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
         let mut tries = 0;
         loop {
             tries += 1;

@@ -36,7 +36,14 @@ pub(crate) struct Walk<'a, F> {
 impl<'a, F: DiskFile> Walk<'a, F> {
     /// A walk from the first frame of a segment that begins after `start`, up to `end`. Each read
     /// has about `chunk` bytes.
-    pub(crate) fn new(file: &'a F, path: &'a str, log: LogId, start: LogPoint, end: u64, chunk: usize) -> Walk<'a, F> {
+    pub(crate) fn new(
+        file: &'a F,
+        path: &'a str,
+        log: LogId,
+        start: LogPoint,
+        end: u64,
+        chunk: usize,
+    ) -> Walk<'a, F> {
         Walk {
             file,
             path,
@@ -120,7 +127,9 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     /// The next frame and its position; `None` at the end.
     pub(crate) fn next(&mut self) -> Result<Option<(u64, Frame)>, StorageError> {
         let position = self.position;
-        Ok(self.step()?.map(|(header, at)| (position, header.with_payload(self.payload(&header, at)))))
+        Ok(self
+            .step()?
+            .map(|(header, at)| (position, header.with_payload(self.payload(&header, at)))))
     }
 
     /// Does what [`Walk::next`] does, and also checks the frame's batch if `wanted` holds for the
@@ -141,7 +150,10 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     /// because a copy would cost as much as a check. It is inlined with all functions that it
     /// calls, so that the header's fields stay in registers.
     #[inline(always)]
-    pub(crate) fn next_batch(&mut self, from: Offset) -> Result<Option<(u64, FrameHeader, Bytes)>, StorageError> {
+    pub(crate) fn next_batch(
+        &mut self,
+        from: Offset,
+    ) -> Result<Option<(u64, FrameHeader, Bytes)>, StorageError> {
         loop {
             let position = self.position;
             let Some((header, at)) = self.step()? else { return Ok(None) };
@@ -151,7 +163,8 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             let batch = self.payload(&header, at);
             if !batch::is_intact(&batch, header.base_offset, header.record_count) {
                 let frame = header.with_payload(batch.clone());
-                check_batch(&frame).map_err(|detail| self.damaged_batch(position, &frame, detail))?;
+                check_batch(&frame)
+                    .map_err(|detail| self.damaged_batch(position, &frame, detail))?;
             }
             return Ok(Some((position, header, batch)));
         }
@@ -164,15 +177,22 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             return Ok(None);
         }
         let at = self.have(FRAME_HEADER_BYTES)?;
-        let header = FrameHeader::decode(&self.buffer[at..]).map_err(|e| self.damaged(e.to_string()))?;
+        let header =
+            FrameHeader::decode(&self.buffer[at..]).map_err(|e| self.damaged(e.to_string()))?;
         let payload = header.payload_bytes as usize;
         if payload > FRAME_PAYLOAD_BYTES_MAX {
-            return Err(self.damaged(format!("a frame of {payload} bytes exceeds the maximum size")));
+            return Err(
+                self.damaged(format!("a frame of {payload} bytes exceeds the maximum size"))
+            );
         }
         let bytes = header.encoded_bytes();
         let at = self.have(bytes)?;
-        header.check(self.log, &self.buffer[at..at + bytes]).map_err(|e| self.damaged(e.to_string()))?;
-        if (header.index, header.base_offset, header.previous_crc) != (self.index, self.offset, self.crc) {
+        header
+            .check(self.log, &self.buffer[at..at + bytes])
+            .map_err(|e| self.damaged(e.to_string()))?;
+        if (header.index, header.base_offset, header.previous_crc)
+            != (self.index, self.offset, self.crc)
+        {
             return Err(self.misplaced(header));
         }
         self.position += bytes as u64;
@@ -194,11 +214,14 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             return self.damaged(format!("found a frame with index {} here", found.index));
         }
         if found.base_offset != self.offset {
-            return self.damaged(format!("found a frame with base offset {} here", found.base_offset));
+            return self
+                .damaged(format!("found a frame with base offset {} here", found.base_offset));
         }
         let follows = found.previous_crc;
         let crc = self.crc;
-        self.damaged(format!("it follows a frame with CRC {follows:#010x}, the one before has {crc:#010x}"))
+        self.damaged(format!(
+            "it follows a frame with CRC {follows:#010x}, the one before has {crc:#010x}"
+        ))
     }
 
     /// Ensures that the buffer has at least `needed` bytes from the current position on. Returns
@@ -207,9 +230,10 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     fn have(&mut self, needed: usize) -> Result<usize, StorageError> {
         let left = usize::try_from(self.end - self.position).unwrap_or(usize::MAX);
         if needed > left {
-            return Err(
-                self.damaged(format!("a frame of {needed} bytes doesn't fit before the end at byte {}", self.end))
-            );
+            return Err(self.damaged(format!(
+                "a frame of {needed} bytes doesn't fit before the end at byte {}",
+                self.end
+            )));
         }
         if self.position >= self.buffer_at {
             let at = usize::try_from(self.position - self.buffer_at).unwrap_or(usize::MAX);
@@ -234,7 +258,9 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         self.read_bytes += bytes.len();
         self.chunk = self.chunk.saturating_mul(2).min(self.chunk_max);
         if bytes.len() < at + needed {
-            return Err(self.damaged(format!("the file ends {} bytes early", at + needed - bytes.len())));
+            return Err(
+                self.damaged(format!("the file ends {} bytes early", at + needed - bytes.len()))
+            );
         }
         self.buffer = Bytes::from(bytes);
         self.buffer_at = from;
@@ -271,7 +297,9 @@ pub(crate) fn check_batch(frame: &Frame) -> Result<(), String> {
     if dlog_core::copy::end_after(frame.base_offset, &header) != Some(frame.next_offset()) {
         let base = header.base_offset;
         let count = header.record_count;
-        return Err(format!("the batch says base offset {base} and {count} records, its frame says otherwise"));
+        return Err(format!(
+            "the batch says base offset {base} and {count} records, its frame says otherwise"
+        ));
     }
     Ok(())
 }

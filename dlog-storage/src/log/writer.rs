@@ -195,13 +195,15 @@ impl<D: Disk> Log<D> {
     fn check_follows(&self, frames: impl Iterator<Item = FrameHeader>) -> Result<(), StorageError> {
         let mut at = self.last;
         for frame in frames {
-            let follows =
-                frame.index == at.index.next() && frame.base_offset == at.next_offset && frame.previous_crc == at.crc;
+            let follows = frame.index == at.index.next()
+                && frame.base_offset == at.next_offset
+                && frame.previous_crc == at.crc;
             if !follows || frame.term < at.term {
                 let dir = &self.shared.dir;
                 let index = frame.index;
                 let offset = frame.base_offset;
-                let detail = format!("{dir}: the frame {index:?} at {offset:?} does not follow {at:?}");
+                let detail =
+                    format!("{dir}: the frame {index:?} at {offset:?} does not follow {at:?}");
                 return Err(StorageError::Invalid { detail });
             }
             at = frame.point();
@@ -214,7 +216,8 @@ impl<D: Disk> Log<D> {
         let first = frames[0].encoded_bytes() as u64;
         let room = self.segments.last().is_some_and(|live| {
             let empty = live.at.end == SEGMENT_HEADER_BYTES as u64;
-            !live.at.ended && (empty || (live.at.end + first <= self.segment_bytes && !is_roll(&frames[0])))
+            !live.at.ended
+                && (empty || (live.at.end + first <= self.segment_bytes && !is_roll(&frames[0])))
         });
         if !room {
             self.roll()?;
@@ -233,13 +236,18 @@ impl<D: Disk> Log<D> {
         }
         let headers: SmallVec<[[u8; FRAME_HEADER_BYTES]; 4]> =
             frames[..count].iter().map(Frame::encode_header).collect();
-        let parts: SmallVec<[&[u8]; 8]> =
-            headers.iter().zip(frames).flat_map(|(header, frame)| [&header[..], &frame.payload[..]]).collect();
+        let parts: SmallVec<[&[u8]; 8]> = headers
+            .iter()
+            .zip(frames)
+            .flat_map(|(header, frame)| [&header[..], &frame.payload[..]])
+            .collect();
         (live.unsynced, live.shared) = (true, false);
         if !mutants::is(Mutant::EqualBytesSkipped)
             || open.file.read_vec(parts.concat().len(), live.at.end).ok() != Some(parts.concat())
         {
-            open.file.write_at(&parts, live.at.end).map_err(|e| StorageError::io("write", &open.path, e))?;
+            open.file
+                .write_at(&parts, live.at.end)
+                .map_err(|e| StorageError::io("write", &open.path, e))?;
         }
         self.unsynced_bytes += parts.iter().map(|part| part.len() as u64).sum::<u64>();
         frames[..count].iter().for_each(|frame| self.advance(&direct(frame)));
@@ -277,7 +285,8 @@ impl<D: Disk> Log<D> {
         // The generation is used up even if the file can't be created, so that no name is used
         // twice.
         self.next_generation += 1;
-        let made = at.segment.create(&self.shared.disk, &self.shared.identity, self.shared.index_interval);
+        let made =
+            at.segment.create(&self.shared.disk, &self.shared.identity, self.shared.index_interval);
         let open = made.inspect_err(|_| {
             // An error is harmless: the next start moves the file to the quarantine.
             let _ = self.shared.disk.remove(&at.segment.path());
@@ -331,23 +340,33 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// [`StorageError::Io`].
     pub fn truncate_tail(&mut self) -> Result<(), StorageError> {
-        let Some(live) = self.segments.last_mut().filter(|live| !live.at.ended) else { return Ok(()) };
+        let Some(live) = self.segments.last_mut().filter(|live| !live.at.ended) else {
+            return Ok(());
+        };
         let open = live.open.as_ref().expect("an active segment is open");
-        let have = open.file.len().map_err(|e| StorageError::io("read the length of", &open.path, e))?;
+        let have =
+            open.file.len().map_err(|e| StorageError::io("read the length of", &open.path, e))?;
         if have > live.at.end {
             live.unsynced = true;
-            open.file.set_len(live.at.end).map_err(|e| StorageError::io("truncate", &open.path, e))?;
+            open.file
+                .set_len(live.at.end)
+                .map_err(|e| StorageError::io("truncate", &open.path, e))?;
         }
         Ok(())
     }
 
     /// Finds the frame at `index` in a segment. Returns its point and the position after it.
-    fn find_end(&self, at: &SegmentView<D>, index: LogIndex) -> Result<(LogPoint, u64), StorageError> {
+    fn find_end(
+        &self,
+        at: &SegmentView<D>,
+        index: LogIndex,
+    ) -> Result<(LogPoint, u64), StorageError> {
         if index == at.last.index {
             return Ok((at.last, at.end));
         }
         let found = self.shared.in_segment(at, |open| {
-            let mut walk = open.walk_to(&self.shared.disk, at.end, SCAN_BYTES, |entry| entry.index <= index);
+            let mut walk =
+                open.walk_to(&self.shared.disk, at.end, SCAN_BYTES, |entry| entry.index <= index);
             while let Some((_, frame)) = walk.next()? {
                 if frame.index == index {
                     return Ok((frame.point(), walk.position()));
@@ -373,7 +392,11 @@ impl<D: Disk> Log<D> {
         self.unsynced_bytes = 0;
         // An ended segment is closed below. If another program has removed it, its frames would be gone.
         if let Err(e) = self.shared.disk.rescue_removed(&self.shared.dir) {
-            return Err(self.poison(StorageError::io("save a removed file in", &self.shared.dir, e)));
+            return Err(self.poison(StorageError::io(
+                "save a removed file in",
+                &self.shared.dir,
+                e,
+            )));
         }
         for at in 0..self.segments.len() {
             let live = &mut self.segments[at];
@@ -460,9 +483,19 @@ impl<D: Disk> Log<D> {
     fn assert_invariants(&self) {
         if cfg!(debug_assertions) {
             let last = self.segments.last();
-            assert_eq!(last.map_or(self.local_start, |live| live.at.last), self.last, "the last segment ends the log");
-            assert!(last.is_none_or(|live| live.at.ended || live.open.is_some()), "an active segment is open");
-            assert!(self.segments.iter().rev().skip(1).all(|live| live.at.ended), "only the last may be active");
+            assert_eq!(
+                last.map_or(self.local_start, |live| live.at.last),
+                self.last,
+                "the last segment ends the log"
+            );
+            assert!(
+                last.is_none_or(|live| live.at.ended || live.open.is_some()),
+                "an active segment is open"
+            );
+            assert!(
+                self.segments.iter().rev().skip(1).all(|live| live.at.ended),
+                "only the last may be active"
+            );
         }
     }
 }

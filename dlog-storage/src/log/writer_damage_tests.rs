@@ -76,14 +76,22 @@ fn unnamed_files_are_set_aside_not_deleted() {
     let before = disk.list(DIR).expect("listed");
     log.close().expect("closed");
     let log = open(&disk, &state, 0);
-    let (quarantine, here) = (disk.list(&format!("{DIR}/aside")).expect("made"), disk.list(DIR).expect("listed"));
+    let (quarantine, here) =
+        (disk.list(&format!("{DIR}/aside")).expect("made"), disk.list(DIR).expect("listed"));
     assert_eq!(here.iter().filter(|name| name.ends_with(".segment")).count(), state.segments.len());
     assert!(here.iter().any(|name| name.ends_with(".producers")), "not ours");
-    assert!(quarantine.len() + here.len() > before.len() && quarantine.iter().all(|name| name.ends_with(".0")));
+    assert!(
+        quarantine.len() + here.len() > before.len()
+            && quarantine.iter().all(|name| name.ends_with(".0"))
+    );
     let kept = log.last().index.0 as usize;
-    assert_eq!(read_all(&log.reader(), Offset(0), 500).expect("readable"), payloads(&frames[..kept]));
+    assert_eq!(
+        read_all(&log.reader(), Offset(0), 500).expect("readable"),
+        payloads(&frames[..kept])
+    );
     let mut log =
-        Log::create(disk.clone(), DIR, IDENTITY, LogPoint::default(), OPTIONS, TailCache::new(0)).expect("created");
+        Log::create(disk.clone(), DIR, IDENTITY, LogPoint::default(), OPTIONS, TailCache::new(0))
+            .expect("created");
     assert_eq!(log.last(), LogPoint::default());
     assert!(log.remove_quarantined().expect("removed") > 3000);
     assert!(disk.list(&format!("{DIR}/aside")).is_err());
@@ -101,7 +109,10 @@ fn a_missing_or_short_segment_is_told_and_the_log_goes_on() {
         if missing {
             disk.remove(&path).expect("removed");
         } else {
-            disk.open(&path).expect("there").set_len(state.segments[at].bytes - 1).expect("shortened");
+            disk.open(&path)
+                .expect("there")
+                .set_len(state.segments[at].bytes - 1)
+                .expect("shortened");
         }
         let mut log = open(&disk, &state, 0);
         assert_eq!(log.damage().len(), 1);
@@ -139,19 +150,27 @@ fn a_segment_of_another_log_is_damage() {
     let disk = disk(1);
     let (log, _) = filled(&disk);
     let other = LogIdentity { log: dlog_core::LogId(6), ..IDENTITY };
-    let log = Log::open(disk, DIR, other, &log.state(), OPTIONS, TailCache::new(0), &[]).expect("opened");
+    let log =
+        Log::open(disk, DIR, other, &log.state(), OPTIONS, TailCache::new(0), &[]).expect("opened");
     assert!(log.damage()[0].is_corrupt());
     assert!(log.reader().read_frames(LogIndex(1), LogIndex(2), 1).is_err());
 }
 
 #[test]
 fn without_sync_nothing_is_promised_and_with_it_all_is() {
-    let options = SimDiskOptions { lose_unsynced: LoseUnsynced::All, ignore_sync: true, ..SimDiskOptions::default() };
+    let options = SimDiskOptions {
+        lose_unsynced: LoseUnsynced::All,
+        ignore_sync: true,
+        ..SimDiskOptions::default()
+    };
     let disk = SimDisk::new(options);
     disk.create_dir(DIR).expect("made");
     let (log, _) = filled(&disk);
     let state = log.state();
     disk.crash();
     let lost = Log::open(disk, DIR, IDENTITY, &state, OPTIONS, TailCache::new(0), &[]);
-    assert!(lost.is_err() || lost.is_ok_and(|log| !log.damage().is_empty()), "a disk that ignores syncs is noticed");
+    assert!(
+        lost.is_err() || lost.is_ok_and(|log| !log.damage().is_empty()),
+        "a disk that ignores syncs is noticed"
+    );
 }

@@ -16,7 +16,10 @@ fn a_reader_goes_on_while_files_are_removed() {
     log.set_log_start(Offset(30));
     assert!(log.retire_below_log_start(LogIndex(u64::MAX)).expect("retired"));
     let below = reader.read_batches(read.next, Offset(60), 100);
-    assert!(matches!(below, Err(StorageError::OutOfRange { log_start: Offset(30), .. })), "{below:?}");
+    assert!(
+        matches!(below, Err(StorageError::OutOfRange { log_start: Offset(30), .. })),
+        "{below:?}"
+    );
     assert_eq!(read_all(&reader, Offset(30), 100).expect("readable"), payloads(&frames[15..]));
     log.truncate(LogIndex(20)).expect("cut");
     assert_eq!(read_all(&reader, Offset(30), 100).expect("readable"), payloads(&frames[15..19]));
@@ -39,13 +42,20 @@ fn a_term_whose_records_are_deleted_ends_at_the_log_start() {
         log.retire_below_log_start(LogIndex(u64::MAX)).expect("retired");
         log.sync().expect("synced");
         log = open(&disk, &log.state(), 0);
-        assert_eq!(log.reader().term_end(Term(1)), Some((Term(1), Some(Offset(end)))), "after a restart");
+        assert_eq!(
+            log.reader().term_end(Term(1)),
+            Some((Term(1), Some(Offset(end)))),
+            "after a restart"
+        );
     }
 
     // A replica that begins from a snapshot.
     log.reset(crate::testing::point(90, 5, 200, 7)).expect("reset");
     log.set_log_start(Offset(200));
-    assert_eq!((log.reader().term_end(Term(1)), log.reader().term_of(Offset(200))), (None, Some(Term(5))));
+    assert_eq!(
+        (log.reader().term_end(Term(1)), log.reader().term_of(Offset(200))),
+        (None, Some(Term(5)))
+    );
     let mut maker = FrameMaker::new(log.last());
     maker.term = Term(6);
     log.append(&[maker.records(&[1], 1)]).expect("appended");
@@ -69,7 +79,10 @@ fn readers_run_beside_the_writer() {
                 let mut from = Offset(thread);
                 while writing.upgrade().is_some() {
                     match reader.read_batches(from, Offset::MAX, 700) {
-                        Ok(read) => from = if read.batches.is_empty() { reader.log_start() } else { read.next },
+                        Ok(read) => {
+                            from =
+                                if read.batches.is_empty() { reader.log_start() } else { read.next }
+                        }
                         Err(StorageError::OutOfRange { log_start, .. }) => from = log_start,
                         Err(error) => panic!("{error}"),
                     }
@@ -112,7 +125,9 @@ fn files_go_once_no_checkpoint_names_them() {
     assert!(log.retire_below_log_start(LogIndex(30)).expect("retired"));
     assert!(!log.has_below_log_start() && log.has_retired());
     let gone = all.len() - log.state().segments.len();
-    assert!(gone > 1 && log.local_start().next_offset <= Offset(30) && log.log_start() == Offset(30));
+    assert!(
+        gone > 1 && log.local_start().next_offset <= Offset(30) && log.log_start() == Offset(30)
+    );
     assert_eq!(log.bytes(), bytes, "they take space until they are removed");
     log.note_checkpoint(7);
     let newer = log.state();
@@ -132,7 +147,10 @@ fn files_go_once_no_checkpoint_names_them() {
     log.note_checkpoint(9);
     log.remove_retired(9).expect("removed");
     assert_eq!(segment_files(&disk).len(), newer.segments.len());
-    assert_eq!(read_all(&log.reader(), Offset(30), 100).expect("readable"), payloads(&frames[15..]));
+    assert_eq!(
+        read_all(&log.reader(), Offset(30), 100).expect("readable"),
+        payloads(&frames[15..])
+    );
 }
 
 #[test]
@@ -144,7 +162,10 @@ fn a_missing_segment_is_damage_below_the_log_start_too() {
     drop(log);
     disk.remove(&format!("{DIR}/{}", state.segments[0].name().file())).expect("removed");
     let log = open(&disk, &state, 0);
-    assert!(matches!(log.damage(), [StorageError::Corrupt { .. }]), "retention removes no file that a state names");
+    assert!(
+        matches!(log.damage(), [StorageError::Corrupt { .. }]),
+        "retention removes no file that a state names"
+    );
     assert_eq!(log.local_start(), LogPoint::default());
 }
 
@@ -153,11 +174,20 @@ fn only_what_is_wholly_below_goes() {
     let disk = disk(1);
     let (mut log, _) = filled(&disk);
     let first = log.state().segments[0];
-    assert!(!log.retire_below_log_start(LogIndex(30)).expect("nothing to do"), "the log start is 0");
+    assert!(
+        !log.retire_below_log_start(LogIndex(30)).expect("nothing to do"),
+        "the log start is 0"
+    );
     log.set_log_start(Offset(first.last.next_offset.0 - 1));
-    assert!(!log.retire_below_log_start(LogIndex(30)).expect("nothing to do"), "one record is above");
+    assert!(
+        !log.retire_below_log_start(LogIndex(30)).expect("nothing to do"),
+        "one record is above"
+    );
     log.set_log_start(first.last.next_offset);
-    assert!(!log.retire_below_log_start(first.last.index.previous()).expect("nothing to do"), "its state isn't kept");
+    assert!(
+        !log.retire_below_log_start(first.last.index.previous()).expect("nothing to do"),
+        "its state isn't kept"
+    );
     assert!(log.retire_below_log_start(first.last.index).expect("retired"));
     assert_eq!(log.local_start(), first.last);
     // All of it, the active segment too: the log goes on in a new one.
@@ -232,8 +262,12 @@ fn a_read_in_the_middle_of_a_segment_that_goes_is_finished() {
     }
     assert_eq!(read, frames[..first.last.index.0 as usize]);
     let late = reader.read_batches(Offset(0), Offset(60), 100).expect_err("below the log start");
-    assert!(late.to_string().contains(&format!("readable are {} up to", first.last.next_offset)), "{late}");
-    let late = reader.read_frames(LogIndex(1), LogIndex(2), 100).expect_err("below the local start");
+    assert!(
+        late.to_string().contains(&format!("readable are {} up to", first.last.next_offset)),
+        "{late}"
+    );
+    let late =
+        reader.read_frames(LogIndex(1), LogIndex(2), 100).expect_err("below the local start");
     assert!(matches!(late, StorageError::IndexOutOfRange { .. }), "{late}");
 }
 

@@ -20,12 +20,20 @@ pub(crate) fn disk(seed: u64) -> SimDisk {
 }
 
 pub(super) fn create(disk: &SimDisk, cache_bytes: usize) -> Log<SimDisk> {
-    Log::create(disk.clone(), DIR, IDENTITY, LogPoint::default(), OPTIONS, TailCache::new(cache_bytes))
-        .expect("created")
+    Log::create(
+        disk.clone(),
+        DIR,
+        IDENTITY,
+        LogPoint::default(),
+        OPTIONS,
+        TailCache::new(cache_bytes),
+    )
+    .expect("created")
 }
 
 pub(crate) fn open(disk: &SimDisk, state: &LogState, cache_bytes: usize) -> Log<SimDisk> {
-    Log::open(disk.clone(), DIR, IDENTITY, state, OPTIONS, TailCache::new(cache_bytes), &[]).expect("opened")
+    Log::open(disk.clone(), DIR, IDENTITY, state, OPTIONS, TailCache::new(cache_bytes), &[])
+        .expect("opened")
 }
 
 /// A log of 30 frames in several segments, and the frames.
@@ -56,7 +64,11 @@ pub(crate) fn read_all(
 }
 
 pub(crate) fn payloads(frames: &[Frame]) -> Vec<bytes::Bytes> {
-    frames.iter().filter(|frame| frame.kind == FrameKind::Records).map(|frame| frame.payload.clone()).collect()
+    frames
+        .iter()
+        .filter(|frame| frame.kind == FrameKind::Records)
+        .map(|frame| frame.payload.clone())
+        .collect()
 }
 
 /// What a log must be, in memory.
@@ -100,7 +112,10 @@ impl Model {
                 terms.push((frame.term, frame.index, frame.base_offset));
             }
         }
-        assert_eq!(state.term_starts.iter().map(|s| (s.term, s.index, s.offset)).collect::<Vec<_>>(), terms);
+        assert_eq!(
+            state.term_starts.iter().map(|s| (s.term, s.index, s.offset)).collect::<Vec<_>>(),
+            terms
+        );
         self.check_offsets(&reader, at);
         self.check_indexes(&reader, at);
         self.check_times(&reader, at);
@@ -114,13 +129,17 @@ impl Model {
             return;
         }
         let readable = |frame: &Frame| frame.next_offset() > start;
-        let expected: Vec<_> = payloads(&self.frames.iter().filter(|f| readable(f)).cloned().collect::<Vec<_>>());
+        let expected: Vec<_> =
+            payloads(&self.frames.iter().filter(|f| readable(f)).cloned().collect::<Vec<_>>());
         assert_eq!(read_all(reader, start, (at % 700) as usize).expect("readable"), expected);
         let from = start.plus(at % (end.since(start) + 1));
         let read = reader.read_batches(from, end, 300).expect("readable");
         if from < end {
             let first = batch::BatchHeader::decode(&read.batches[0]).expect("a batch");
-            assert!(first.base_offset <= from && from < first.base_offset.plus(u64::from(first.record_count)));
+            assert!(
+                first.base_offset <= from
+                    && from < first.base_offset.plus(u64::from(first.record_count))
+            );
         } else {
             assert_eq!((read.batches.len(), read.next), (0, from));
         }
@@ -132,7 +151,9 @@ impl Model {
         let mut next = self.start.index.next();
         let mut read = Vec::new();
         while next <= self.last().index {
-            let frames = reader.read_frames(next, LogIndex(u64::MAX), (at % 900) as usize).expect("readable");
+            let frames = reader
+                .read_frames(next, LogIndex(u64::MAX), (at % 900) as usize)
+                .expect("readable");
             next = frames.last().expect("one at least").index.next();
             read.extend(frames);
         }
@@ -148,22 +169,31 @@ impl Model {
         for bound in [end, Offset(at % (end.0 + 1))] {
             let time = TimestampMs((at % 120) as i64 - 10);
             let records = self.frames.iter().filter(|frame| frame.kind == FrameKind::Records);
-            let mut records = records.flat_map(|frame| batch::decode_records(&frame.payload).expect("a batch"));
+            let mut records =
+                records.flat_map(|frame| batch::decode_records(&frame.payload).expect("a batch"));
             let expected = records.find_map(|record| {
                 let record = record.expect("a record");
                 let in_range = record.offset >= self.log_start && record.offset < bound;
                 (in_range && record.record.timestamp >= time).then_some(record.offset)
             });
-            assert_eq!(reader.offset_for_time(time, bound).expect("readable"), expected, "{time} below {bound}");
+            assert_eq!(
+                reader.offset_for_time(time, bound).expect("readable"),
+                expected,
+                "{time} below {bound}"
+            );
 
             let records = self.frames.iter().filter(|frame| frame.kind == FrameKind::Records);
-            let records = records.flat_map(|frame| batch::decode_records(&frame.payload).expect("a batch"));
+            let records =
+                records.flat_map(|frame| batch::decode_records(&frame.payload).expect("a batch"));
             let records = records.map(|record| record.expect("a record"));
-            let readable = records.filter(|record| record.offset >= self.log_start && record.offset < bound);
+            let readable =
+                records.filter(|record| record.offset >= self.log_start && record.offset < bound);
             // Of equal times the first counts.
-            let latest = readable.max_by_key(|record| (record.record.timestamp, std::cmp::Reverse(record.offset)));
-            let latest =
-                latest.filter(|record| record.record.timestamp > TimestampMs::NONE).map(|record| record.offset);
+            let latest = readable
+                .max_by_key(|record| (record.record.timestamp, std::cmp::Reverse(record.offset)));
+            let latest = latest
+                .filter(|record| record.record.timestamp > TimestampMs::NONE)
+                .map(|record| record.offset);
             assert_eq!(
                 reader.offset_of_greatest_time(Offset::ZERO..bound).expect("readable"),
                 latest,
@@ -177,9 +207,15 @@ impl Model {
         let last = self.last().term;
         for term in (0..=last.0 + 1).map(Term) {
             let at_start = self.frames.iter().rfind(|frame| frame.base_offset <= self.log_start);
-            let kept = self.frames.iter().filter(|frame| at_start.is_none_or(|first| frame.term >= first.term));
+            let kept = self
+                .frames
+                .iter()
+                .filter(|frame| at_start.is_none_or(|first| frame.term >= first.term));
             let known = kept.clone().map(|frame| frame.term).filter(|other| *other <= term).max();
-            let next = kept.clone().find(|frame| frame.term > term).map(|frame| frame.base_offset.max(self.log_start));
+            let next = kept
+                .clone()
+                .find(|frame| frame.term > term)
+                .map(|frame| frame.base_offset.max(self.log_start));
             let expected = (!self.frames.is_empty()).then_some((known.unwrap_or(term), next));
             assert_eq!(reader.term_end(term), expected, "term {}", term.0);
         }
@@ -215,7 +251,9 @@ enum Step {
 }
 
 fn any_step() -> impl Strategy<Value = Step> {
-    let frames = || proptest::collection::vec((proptest::collection::vec(0i64..100, 0..4), 0usize..150), 1..8);
+    let frames = || {
+        proptest::collection::vec((proptest::collection::vec(0i64..100, 0..4), 0usize..150), 1..8)
+    };
     prop_oneof![
         8 => frames().prop_map(Step::Append),
         2 => (frames(), 0u64..1500).prop_map(|(frames, room)| Step::FailedAppend(frames, room)),
@@ -252,7 +290,8 @@ impl Run {
         let mut log = create(&disk, cache_bytes);
         log.sync().expect("synced");
         let term = Term(1);
-        let model = Model { start: LogPoint::default(), log_start: Offset::ZERO, frames: Vec::new(), term };
+        let model =
+            Model { start: LogPoint::default(), log_start: Offset::ZERO, frames: Vec::new(), term };
         let kept = (log.state(), model.clone());
         Run { disk, cache_bytes, log, durable: model.clone(), model, kept, checkpoints: 0 }
     }
@@ -310,11 +349,13 @@ impl Run {
             }
             Step::Reset(by) => {
                 let last = self.model.last();
-                let at = point(last.index.0 + by, self.model.term.0, last.next_offset.0 + by, by as u32);
+                let at =
+                    point(last.index.0 + by, self.model.term.0, last.next_offset.0 + by, by as u32);
                 self.log.reset(at).expect("reset");
                 self.log.set_log_start(at.next_offset);
                 let log_start = self.model.log_start.max(at.next_offset);
-                self.model = Model { start: at, log_start, frames: Vec::new(), term: self.model.term };
+                self.model =
+                    Model { start: at, log_start, frames: Vec::new(), term: self.model.term };
                 self.durable = self.model.clone();
             }
             Step::LogStart(at) => {
@@ -327,7 +368,8 @@ impl Run {
                 self.log.retire_below_log_start(through).expect("retired");
                 let start = self.log.local_start();
                 assert!(
-                    start == self.model.start || start.index <= through && start.next_offset <= self.model.log_start
+                    start == self.model.start
+                        || start.index <= through && start.next_offset <= self.model.log_start
                 );
                 self.model.shortened(start);
                 self.checkpoint();
@@ -371,7 +413,8 @@ impl Run {
         }
         assert_eq!(self.log.damage().len(), 0, "{:?}", self.log.damage());
         let known = self.log.last().index;
-        let again: Vec<Frame> = self.model.frames.iter().filter(|frame| frame.index > known).cloned().collect();
+        let again: Vec<Frame> =
+            self.model.frames.iter().filter(|frame| frame.index > known).cloned().collect();
         self.log.append(&again).expect("rewritten");
         self.log.truncate_tail().expect("truncated");
         self.checkpoint();
@@ -402,10 +445,16 @@ fn frames_that_do_not_follow_are_refused() {
     let (mut log, frames) = filled(&disk);
     let before = log.state();
     for frame in [&frames[0], &frames[29]] {
-        assert!(matches!(log.append(std::slice::from_ref(frame)), Err(StorageError::Invalid { .. })));
+        assert!(matches!(
+            log.append(std::slice::from_ref(frame)),
+            Err(StorageError::Invalid { .. })
+        ));
     }
     let mut maker = FrameMaker::new(LogPoint { crc: 1, ..log.last() });
-    assert!(matches!(log.append(&[maker.no_op()]), Err(StorageError::Invalid { .. })), "another chain");
+    assert!(
+        matches!(log.append(&[maker.no_op()]), Err(StorageError::Invalid { .. })),
+        "another chain"
+    );
     assert!(matches!(log.truncate(LogIndex(0)), Err(StorageError::Invalid { .. })));
     assert_eq!(log.state(), before);
 }
@@ -459,7 +508,10 @@ fn a_cut_overwrites_nothing() {
     assert_eq!(bytes_of(&path), whole, "not a byte has changed");
     let state = log.state();
     let [.., truncate, last] = &state.segments[..] else { panic!("two segments at least") };
-    assert_eq!((truncate.name().file(), truncate.ended, truncate.last), (name, true, frames[28].point()));
+    assert_eq!(
+        (truncate.name().file(), truncate.ended, truncate.last),
+        (name, true, frames[28].point())
+    );
     assert_eq!((last.start.index, last.ended), (LogIndex(29), false));
     assert!(last.generation >= before.next_generation, "a name that never was used");
     log.truncate(LogIndex(30)).expect("cut again");
@@ -484,14 +536,19 @@ fn a_failed_sync_poisons() {
 fn small_reads_do_not_pin_large_buffers() {
     let disk = disk(1);
     let options = LogOptions { segment_bytes: 1 << 20, index_interval_bytes: 1 << 16 };
-    let mut log = Log::create(disk, DIR, IDENTITY, LogPoint::default(), options, TailCache::new(0)).expect("created");
+    let mut log = Log::create(disk, DIR, IDENTITY, LogPoint::default(), options, TailCache::new(0))
+        .expect("created");
     let mut maker = FrameMaker::new(LogPoint::default());
     let frames: Vec<Frame> = (0..100).map(|_| maker.records(&[1], 500)).collect();
     log.append(&frames).expect("appended");
     let read = log.reader().read_batches(Offset(50), Offset(100), 1).expect("readable");
     assert_eq!(read.batches, payloads(&frames[50..51]));
     let batch = read.batches.into_iter().next().expect("one");
-    assert_eq!(batch.try_into_mut().expect("its only owner").capacity(), frames[50].payload.len(), "its own buffer");
+    assert_eq!(
+        batch.try_into_mut().expect("its only owner").capacity(),
+        frames[50].payload.len(),
+        "its own buffer"
+    );
     let read = log.reader().read_batches(Offset(0), Offset(100), 1 << 20).expect("readable");
     assert_eq!(read.batches.len(), 100);
     assert!(read.batches[0].clone().try_into_mut().is_err(), "a large read shares one buffer");
@@ -506,15 +563,18 @@ fn a_large_read_asks_the_disk_for_little_more_than_it_gives() {
         let disk = disk(1);
         let options = LogOptions { segment_bytes: 1 << 24, index_interval_bytes: 1 << 14 };
         let cache = TailCache::new(0);
-        let mut log = Log::create(disk.clone(), DIR, IDENTITY, LogPoint::default(), options, cache).expect("created");
+        let mut log = Log::create(disk.clone(), DIR, IDENTITY, LogPoint::default(), options, cache)
+            .expect("created");
         let mut maker = FrameMaker::new(LogPoint::default());
-        let frames: Vec<Frame> =
-            (0..4 * BYTES_MAX / payload_bytes).map(|_| maker.records(&[1], payload_bytes)).collect();
+        let frames: Vec<Frame> = (0..4 * BYTES_MAX / payload_bytes)
+            .map(|_| maker.records(&[1], payload_bytes))
+            .collect();
         log.append(&frames).expect("appended");
         let before = disk.stats().read_bytes;
         let read = read_all(&log.reader(), Offset(0), BYTES_MAX).expect("readable");
         assert_eq!(read, payloads(&frames));
-        let (asked, given) = (disk.stats().read_bytes - before, read.iter().map(bytes::Bytes::len).sum::<usize>());
+        let (asked, given) =
+            (disk.stats().read_bytes - before, read.iter().map(bytes::Bytes::len).sum::<usize>());
         assert!(asked <= given as u64 * 5 / 4, "{payload_bytes}: {asked} bytes read for {given}");
     }
 }
@@ -526,7 +586,8 @@ fn a_seek_reads_header_index_and_the_place_itself() {
     let disk = disk(1);
     let options = LogOptions { segment_bytes: 1 << 20, index_interval_bytes: 16 << 10 };
     let make = || TailCache::new(0);
-    let mut log = Log::create(disk.clone(), DIR, IDENTITY, LogPoint::default(), options, make()).expect("created");
+    let mut log = Log::create(disk.clone(), DIR, IDENTITY, LogPoint::default(), options, make())
+        .expect("created");
     let mut maker = FrameMaker::new(LogPoint::default());
     let frames: Vec<Frame> = (0..1000).map(|time| maker.records(&[time], 4000)).collect();
     log.append(&frames).expect("appended");
@@ -536,18 +597,27 @@ fn a_seek_reads_header_index_and_the_place_itself() {
     for target in (0..1000).step_by(7) {
         for by_time in [false, true] {
             // Nothing is open, nothing of an index in memory.
-            let log = Log::open(disk.clone(), DIR, IDENTITY, &state, options, make(), &[]).expect("opened");
+            let log = Log::open(disk.clone(), DIR, IDENTITY, &state, options, make(), &[])
+                .expect("opened");
             let (reader, before) = (log.reader(), disk.stats());
             if by_time {
-                let found = reader.offset_for_time(TimestampMs(target), reader.log_end()).expect("readable");
+                let found = reader
+                    .offset_for_time(TimestampMs(target), reader.log_end())
+                    .expect("readable");
                 assert_eq!(found, Some(Offset(target as u64)));
             } else {
-                let read = reader.read_batches(Offset(target as u64), reader.log_end(), 1).expect("readable");
+                let read = reader
+                    .read_batches(Offset(target as u64), reader.log_end(), 1)
+                    .expect("readable");
                 assert_eq!(read.batches, payloads(&frames[target as usize..=target as usize]));
             }
             let after = disk.stats();
             // The first search also reads the index of each earlier segment, for untimed batches.
-            let earlier = state.segments.iter().filter(|at| by_time && at.last.next_offset.0 <= target as u64).count();
+            let earlier = state
+                .segments
+                .iter()
+                .filter(|at| by_time && at.last.next_offset.0 <= target as u64)
+                .count();
             assert!(
                 after.reads - before.reads <= 3 + earlier as u64,
                 "{target} {by_time}: {} reads",

@@ -12,7 +12,12 @@ fn at(ms: i64) -> TimestampMs {
 
 /// When each segment was written to, from old to new.
 fn times(log: &Log<crate::SimDisk>) -> Vec<i64> {
-    log.reader().segments().expect("not compacted").iter().map(|segment| segment.written.0).collect()
+    log.reader()
+        .segments()
+        .expect("not compacted")
+        .iter()
+        .map(|segment| segment.written.0)
+        .collect()
 }
 
 /// Three segments, written to at 1000, 2000 and 3000. The records' own times are others.
@@ -114,7 +119,9 @@ fn what_was_copied_gets_the_time_that_it_has_elsewhere() {
     let state = log.state();
     assert_eq!(times(&open(&disk, &state, 0)), [500, 1500, 1800]);
     // As the other replica says it.
-    let told = |first, last| log.reader().arrivals(LogIndex(first), (LogIndex(last), term), |_, at| Some(at));
+    let told = |first, last| {
+        log.reader().arrivals(LogIndex(first), (LogIndex(last), term), |_, at| Some(at))
+    };
     assert_eq!(told(2, 5), [arrival(2, 500), arrival(4, 1500), arrival(5, 1800)]);
     assert_eq!(told(3, 4), [arrival(4, 1500)]);
     assert_eq!(told(6, 9), [arrival(6, 1800)], "the next one isn't written yet");
@@ -138,7 +145,11 @@ fn times_of_a_wrong_clock_are_put_right_with_it() {
         log.note_clock_jump(at(1500), by, at(now));
         assert_eq!(times(&log), right, "{by}");
         let state = log.state();
-        assert_eq!(times(&open(&disk, &state, 0)), [1000, 2000, 3000], "the clock may be set once more");
+        assert_eq!(
+            times(&open(&disk, &state, 0)),
+            [1000, 2000, 3000],
+            "the clock may be set once more"
+        );
         log.restore_times();
         assert_eq!(times(&open(&disk, &state, 0)), right, "{by}");
     }

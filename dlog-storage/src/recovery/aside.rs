@@ -21,7 +21,10 @@ pub struct AsideReplica {
 }
 
 /// The replicas of partitions that are aside in a shard.
-pub(crate) fn replicas<D: Disk>(disk: &D, identity: ShardIdentity) -> Result<Vec<AsideReplica>, StorageError> {
+pub(crate) fn replicas<D: Disk>(
+    disk: &D,
+    identity: ShardIdentity,
+) -> Result<Vec<AsideReplica>, StorageError> {
     let folder = format!("{}/aside", ShardPaths::new("", identity.shard).dir);
     let read = |name: &String| {
         let (log, replica) = name.split_once('.')?.0.split_once('-')?;
@@ -29,9 +32,15 @@ pub(crate) fn replicas<D: Disk>(disk: &D, identity: ShardIdentity) -> Result<Vec
         let replica = ReplicaId(replica.parse().ok()?);
         let dir = format!("{folder}/{name}");
         let bytes = read_whole(disk, &format!("{dir}/{CHECKPOINT}")).ok();
-        let checkpoint = bytes.and_then(|bytes| Checkpoint::decode(&bytes, identity.cluster, identity.shard).ok());
+        let checkpoint = bytes
+            .and_then(|bytes| Checkpoint::decode(&bytes, identity.cluster, identity.shard).ok());
         let checkpoint = checkpoint.and_then(|mut it| it.replicas.pop());
-        (!log.has_state() && disk.list(&dir).is_ok()).then_some(AsideReplica { log, replica, dir, checkpoint })
+        (!log.has_state() && disk.list(&dir).is_ok()).then_some(AsideReplica {
+            log,
+            replica,
+            dir,
+            checkpoint,
+        })
     };
     Ok(list(disk, &folder)?.iter().filter_map(read).collect())
 }
@@ -40,18 +49,26 @@ pub(crate) fn replicas<D: Disk>(disk: &D, identity: ShardIdentity) -> Result<Vec
 ///
 /// # Errors
 /// The disk's errors.
-pub fn set_aside<D: Disk>(disk: &D, identity: ShardIdentity, leaving: &[ReplicaId]) -> Result<(), StorageError> {
+pub fn set_aside<D: Disk>(
+    disk: &D,
+    identity: ShardIdentity,
+    leaving: &[ReplicaId],
+) -> Result<(), StorageError> {
     let paths = ShardPaths::new("", identity.shard);
-    let Look::Used(found) = look(disk, &paths, (identity.cluster, identity.shard))? else { return Ok(()) };
+    let Look::Used(found) = look(disk, &paths, (identity.cluster, identity.shard))? else {
+        return Ok(());
+    };
     let Checkpoint { sequence, position, replicas: all, .. } = found.checkpoint;
     // After an interrupted run, the folder that has the checkpoint has the records too.
-    let moved = Vec::from_iter(replicas(disk, identity)?.into_iter().filter(|it| it.checkpoint.is_some()));
+    let moved =
+        Vec::from_iter(replicas(disk, identity)?.into_iter().filter(|it| it.checkpoint.is_some()));
     for one in all.into_iter().filter(|it| leaving.contains(&it.state.replica)) {
         let log = one.state.log;
         let replica = one.state.replica;
         let dir = paths.replica(log, replica);
         if moved.iter().all(|it| it.replica != replica) && !list(disk, &dir)?.is_empty() {
-            let own = Checkpoint { sequence, position, replicas: vec![one], tombstones: BTreeMap::new() };
+            let own =
+                Checkpoint { sequence, position, replicas: vec![one], tombstones: BTreeMap::new() };
             replace_file(disk, &dir, CHECKPOINT, &[&own.encode(identity.cluster, identity.shard)])?;
             move_to_quarantine(
                 disk,
@@ -77,7 +94,9 @@ pub fn bring_back<D: Disk>(
     is_wanted: impl Fn(ReplicaId) -> bool,
 ) -> Result<Vec<ReplicaId>, StorageError> {
     let paths = ShardPaths::new("", identity.shard);
-    let Look::Used(found) = look(disk, &paths, (identity.cluster, identity.shard))? else { return Ok(Vec::new()) };
+    let Look::Used(found) = look(disk, &paths, (identity.cluster, identity.shard))? else {
+        return Ok(Vec::new());
+    };
     let mut checkpoint = found.checkpoint;
     let mut back = BTreeMap::new();
     for aside in replicas(disk, identity)?.into_iter().filter(|it| is_wanted(it.replica)) {
@@ -87,7 +106,8 @@ pub fn bring_back<D: Disk>(
         let dir = paths.replica(aside.log, aside.replica);
         disk.create_dir(&folder).map_err(|error| StorageError::io("create", &folder, error))?;
         sync_up(disk, &folder)?;
-        disk.rename(&aside.dir, &dir).map_err(|error| StorageError::io("rename", &aside.dir, error))?;
+        disk.rename(&aside.dir, &dir)
+            .map_err(|error| StorageError::io("rename", &aside.dir, error))?;
         sync_up(disk, &folder)?;
         sync_up(disk, &format!("{}/aside", paths.dir))?;
         checkpoint.tombstones.remove(&aside.replica);

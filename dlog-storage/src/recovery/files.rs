@@ -25,7 +25,8 @@ pub(super) fn refuse_foreign<D: Disk>(
         let path = format!("{}/{}", paths.journal, file_name(*generation));
         let file = disk.open(&path).map_err(|error| StorageError::io("open", &path, error))?;
         let mut bytes = [0u8; FIRST_GROUP_AT as usize];
-        let have = file.read_at(&mut bytes, 0).map_err(|error| StorageError::io("read", &path, error))?;
+        let have =
+            file.read_at(&mut bytes, 0).map_err(|error| StorageError::io("read", &path, error))?;
         let detail = match read_header(&bytes[..have]) {
             HeaderRead::Good(header) if (header.cluster, header.shard) != (cluster, shard) => {
                 "it is the journal of another cluster or shard; nothing was changed: put back the file that belongs here, or \
@@ -58,7 +59,8 @@ pub(super) fn sort<D: Disk>(
     for generation in files.iter().copied() {
         let path = format!("{}/{}", paths.journal, file_name(generation));
         let file = disk.open(&path).map_err(|error| StorageError::io("open", &path, error))?;
-        let bytes = file.len().map_err(|error| StorageError::io("read the length of", &path, error))?;
+        let bytes =
+            file.len().map_err(|error| StorageError::io("read the length of", &path, error))?;
         let idle = IdleFile { generation, bytes };
         if is_needed(generation) {
             needed.push(idle);
@@ -81,8 +83,11 @@ pub(super) fn quarantine_unknown<D: Disk>(
     checkpoint: &Checkpoint,
     net_effects: &NetEffects,
 ) -> Result<(), StorageError> {
-    let mut known: BTreeSet<String> =
-        checkpoint.replicas.iter().map(|replica| paths.replica(replica.state.log, replica.state.replica)).collect();
+    let mut known: BTreeSet<String> = checkpoint
+        .replicas
+        .iter()
+        .map(|replica| paths.replica(replica.state.log, replica.state.replica))
+        .collect();
     known.extend(net_effects.created().map(|(log, replica)| paths.replica(log, replica)));
     for log in list(disk, &paths.logs)? {
         let log_dir = format!("{}/{log}", paths.logs);
@@ -92,8 +97,17 @@ pub(super) fn quarantine_unknown<D: Disk>(
             }
             Err(error) => return Err(StorageError::io("list", &log_dir, error)),
             Ok(replicas) => {
-                for replica in replicas.iter().filter(|replica| !known.contains(&format!("{log_dir}/{replica}"))) {
-                    move_to_quarantine(disk, paths, &log_dir, replica, &format!("{log}-{replica}"))?;
+                for replica in replicas
+                    .iter()
+                    .filter(|replica| !known.contains(&format!("{log_dir}/{replica}")))
+                {
+                    move_to_quarantine(
+                        disk,
+                        paths,
+                        &log_dir,
+                        replica,
+                        &format!("{log}-{replica}"),
+                    )?;
                 }
             }
         }

@@ -24,7 +24,10 @@ fn row_23_a_journal_file_of_another_length() {
         drop(store(&disk, 2));
         change(&disk, FIRST, |bytes| bytes.resize(length as usize, 0));
         let error = refusal(&disk);
-        assert!(matches!(&error, StorageError::Corrupt { path, .. } if path == FIRST), "{length}: {error}");
+        assert!(
+            matches!(&error, StorageError::Corrupt { path, .. } if path == FIRST),
+            "{length}: {error}"
+        );
     }
 }
 
@@ -61,7 +64,9 @@ fn row_31_a_small_table_in_a_file_of_its_own() {
     let disk = disk();
     let (mut store, _) = store(&disk, 3);
     for index in [2, 3] {
-        store.checkpoint(vec![(REPLICA, LogIndex(index), Bytes::from(format!("as of {index}")))]).expect("made");
+        store
+            .checkpoint(vec![(REPLICA, LogIndex(index), Bytes::from(format!("as of {index}")))])
+            .expect("made");
     }
     drop(store);
     let with_room = StoreOptions { checkpoint_table_bytes: 100, ..options() };
@@ -71,7 +76,8 @@ fn row_31_a_small_table_in_a_file_of_its_own() {
     store.checkpoint(Vec::new()).expect("made");
     drop(store);
     for slot in [Slot::A, Slot::B] {
-        let state = read_slot(&disk, "shard-3", slot, (IDENTITY.cluster, IDENTITY.shard)).expect("read");
+        let state =
+            read_slot(&disk, "shard-3", slot, (IDENTITY.cluster, IDENTITY.shard)).expect("read");
         let SlotState::Good(checkpoint) = state else { panic!("{state:?}") };
         assert_eq!(checkpoint.replicas[0].table.as_deref(), Some(&b"as of 3"[..]), "{slot:?}");
     }
@@ -115,7 +121,8 @@ fn row_24_a_group_of_another_version() {
     change(&disk, FIRST, |bytes| {
         let at = group_at(4) as usize;
         bytes[at + 4] = 2;
-        let table = u32::from_le_bytes(bytes[at + 40..at + 44].try_into().expect("four bytes")) as usize;
+        let table =
+            u32::from_le_bytes(bytes[at + 40..at + 44].try_into().expect("four bytes")) as usize;
         let crc = crc32c::crc32c(&IDENTITY.cluster.0);
         let crc = crc32c::crc32c_append(crc, &bytes[at..at + 60]);
         let crc = crc32c::crc32c_append(crc, &bytes[at + 64..at + 64 + table]);
@@ -175,8 +182,12 @@ fn row_26_foreign_files() {
     let disk = disk();
     let (_, at) = store(&disk, 1);
     disk.create_dir(DIR).expect("there");
-    let beside =
-        ["shard-3/notes", "shard-3/journal/7.journal", "shard-3/journal/notes", "shard-3/logs/1/4294967297/notes"];
+    let beside = [
+        "shard-3/notes",
+        "shard-3/journal/7.journal",
+        "shard-3/journal/notes",
+        "shard-3/logs/1/4294967297/notes",
+    ];
     for path in beside {
         disk.create(path).expect("created");
     }
@@ -210,7 +221,8 @@ fn row_27_a_segment_that_is_longer_than_the_checkpoint_says() {
     assert_eq!(disk.open(&path).expect("there").len().expect("known"), length, "cut off");
     let at = append(&mut store, at, 1, 0);
     store.write_out().expect("written out");
-    let frames = store.reader(REPLICA).expect("there").read_frames(LogIndex(1), at.index.next(), usize::MAX);
+    let frames =
+        store.reader(REPLICA).expect("there").read_frames(LogIndex(1), at.index.next(), usize::MAX);
     assert_eq!(frames.expect("readable").len(), 2);
 }
 
@@ -223,15 +235,26 @@ fn row_28_damage_below_the_checkpoint() {
         store.checkpoint(Vec::new()).expect("made");
         drop(store);
         let path = format!("{DIR}/{}", names_with(&disk, ".segment")[0]);
-        change(&disk, &path, |bytes| if cut { bytes.truncate(position) } else { bytes[position] ^= 1 });
+        change(
+            &disk,
+            &path,
+            |bytes| if cut { bytes.truncate(position) } else { bytes[position] ^= 1 },
+        );
         for _ in 0..2 {
             let (store, restored) = open(&disk);
-            assert_eq!((restored[0].last, store.damage().len()), (at, 0), "a start reads no frames");
+            assert_eq!(
+                (restored[0].last, store.damage().len()),
+                (at, 0),
+                "a start reads no frames"
+            );
             let reader = store.reader(REPLICA).expect("there");
             let read = |index| reader.read_frames(LogIndex(index), LogIndex(index + 1), 1);
             assert!((1..=3).any(|index| read(index).is_err()));
             for error in (1..=6).filter_map(|index| read(index).err()) {
-                assert!(matches!(&error, StorageError::Corrupt { path: at, .. } if *at == path), "{error}");
+                assert!(
+                    matches!(&error, StorageError::Corrupt { path: at, .. } if *at == path),
+                    "{error}"
+                );
             }
             assert!((4..=6).all(|index| read(index).is_ok()), "the next segment is whole");
             disk.crash();
@@ -245,7 +268,8 @@ fn row_29_a_damaged_index_and_a_damaged_note_of_a_clean_stop() {
         let disk = disk();
         let (store, at) = store(&disk, 6);
         store.close(Vec::new()).expect("closed");
-        let indexes: Vec<String> = names_with(&disk, ".index").iter().map(|name| format!("{DIR}/{name}")).collect();
+        let indexes: Vec<String> =
+            names_with(&disk, ".index").iter().map(|name| format!("{DIR}/{name}")).collect();
         assert_eq!(indexes.len(), 2);
         for path in indexes.iter().chain([&"shard-3/clean-stop".to_string()]) {
             match damage {

@@ -52,7 +52,10 @@ pub(crate) struct NetEffects {
 impl NetEffects {
     /// Starts with the logs as of the checkpoint.
     pub fn new(checkpoint: &Checkpoint) -> NetEffects {
-        let ends = checkpoint.replicas.iter().map(|replica| (replica.state.replica, replica.log_state.last.index));
+        let ends = checkpoint
+            .replicas
+            .iter()
+            .map(|replica| (replica.state.replica, replica.log_state.last.index));
         NetEffects { net_effects: BTreeMap::new(), ends: ends.collect() }
     }
 
@@ -60,8 +63,10 @@ impl NetEffects {
     pub fn take(&mut self, writes: &[ReplicaWrite]) {
         for write in writes {
             let base_last = self.ends.get(&write.replica).copied().unwrap_or_default();
-            let net_effect =
-                self.net_effects.entry(write.replica).or_insert_with(|| NetEffect::new(write.log, base_last));
+            let net_effect = self
+                .net_effects
+                .entry(write.replica)
+                .or_insert_with(|| NetEffect::new(write.log, base_last));
             write.ops.iter().for_each(|op| net_effect.take(op));
         }
     }
@@ -89,14 +94,18 @@ impl NetEffect {
                 self.base_last = create.start.index;
             }
             WriteOp::Append(frames) => {
-                self.append(frames.first().map(|frame| frame.index), frames.last().map(|frame| frame.index));
+                self.append(
+                    frames.first().map(|frame| frame.index),
+                    frames.last().map(|frame| frame.index),
+                );
             }
             WriteOp::Direct { generation, position, frames } => {
                 let first = frames.first().map(|frame| frame.header.index);
                 if let Some(first_index) = first
                     && *position == SEGMENT_HEADER_BYTES as u64
                 {
-                    self.direct.push((self.appends, SegmentName { first_index, generation: *generation }));
+                    self.direct
+                        .push((self.appends, SegmentName { first_index, generation: *generation }));
                 }
                 self.append(first, frames.last().map(|frame| frame.header.index));
             }
@@ -107,7 +116,9 @@ impl NetEffect {
                 self.runs.clear();
             }
             WriteOp::Delete { ended } => self.deleted = Some(*ended),
-            WriteOp::HardState { .. } | WriteOp::Configuration { .. } | WriteOp::Producers { .. } => {}
+            WriteOp::HardState { .. }
+            | WriteOp::Configuration { .. }
+            | WriteOp::Producers { .. } => {}
         }
     }
 
@@ -121,7 +132,8 @@ impl NetEffect {
     /// The segments of direct writes after the checkpoint that still have frames at the end of the
     /// journal.
     pub fn direct(&self) -> Vec<SegmentName> {
-        let stays = self.direct.iter().filter(|(append, name)| self.keeps(*append, name.first_index));
+        let stays =
+            self.direct.iter().filter(|(append, name)| self.keeps(*append, name.first_index));
         stays.map(|(_, name)| *name).collect()
     }
 
@@ -139,7 +151,9 @@ impl NetEffect {
     /// replica's append that contains it, counted from 0 after the checkpoint.
     pub fn keeps(&self, append: u64, index: LogIndex) -> bool {
         let at = self.runs.partition_point(|run| run.append < append);
-        self.runs.get(at).is_some_and(|run| run.append == append && run.first <= index && index <= run.last)
+        self.runs
+            .get(at)
+            .is_some_and(|run| run.append == append && run.first <= index && index <= run.last)
     }
 }
 
@@ -167,7 +181,10 @@ mod tests {
         net_effect.take(&append(11, 15));
         net_effect.take(&WriteOp::Truncate { from: LogIndex(14) });
         net_effect.take(&append(14, 20));
-        assert_eq!((kept(&net_effect, 0), kept(&net_effect, 1)), ((11..=13).collect(), (14..=20).collect()));
+        assert_eq!(
+            (kept(&net_effect, 0), kept(&net_effect, 1)),
+            ((11..=13).collect(), (14..=20).collect())
+        );
         assert_eq!(net_effect.truncate, None, "the base is whole");
         net_effect.take(&WriteOp::Truncate { from: LogIndex(8) });
         net_effect.take(&append(8, 9));

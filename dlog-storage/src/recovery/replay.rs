@@ -94,8 +94,15 @@ pub(crate) fn replay<D: Disk>(
     make: &LogMaker,
 ) -> Result<Replayed<D>, StorageError> {
     let done = Replayed { replicas: BTreeMap::new(), tombstones: checkpoint.tombstones.clone() };
-    let mut replay =
-        Replay { disk, paths, net_effects, make, done, appends: BTreeMap::new(), written: TimestampMs::NONE };
+    let mut replay = Replay {
+        disk,
+        paths,
+        net_effects,
+        make,
+        done,
+        appends: BTreeMap::new(),
+        written: TimestampMs::NONE,
+    };
     for replica in &checkpoint.replicas {
         replay.open(replica)?;
     }
@@ -103,13 +110,18 @@ pub(crate) fn replay<D: Disk>(
         let generation = groups[0].generation;
         let path = format!("{}/{}", paths.journal, file_name(generation));
         let bytes = read_whole(disk, &path)?;
-        replay.written = disk.modified(&path).map_err(|error| StorageError::io("read the time of", &path, error))?;
+        replay.written = disk
+            .modified(&path)
+            .map_err(|error| StorageError::io("read the time of", &path, error))?;
         for group in groups {
-            let writes = read_group(GroupContext { cluster, shard, generation }, &path, &bytes, group)?;
+            let writes =
+                read_group(GroupContext { cluster, shard, generation }, &path, &bytes, group)?;
             for write in &writes {
                 let taken = replay.take(write);
                 taken.map_err(|error| match error {
-                    StorageError::Invalid { detail } => StorageError::corrupt(&path, group.position, detail),
+                    StorageError::Invalid { detail } => {
+                        StorageError::corrupt(&path, group.position, detail)
+                    }
                     other => other,
                 })?;
             }
@@ -128,7 +140,9 @@ fn read_group(
     let copy = GroupCopy::at_head(context, bytes, at.position)
         .or_else(|| GroupCopy::at_tail(context, bytes, at.position + at.bytes))
         .filter(|copy| copy.header.number == at.number);
-    let copy = copy.ok_or_else(|| StorageError::corrupt(path, at.position, "a group changed while it was read"))?;
+    let copy = copy.ok_or_else(|| {
+        StorageError::corrupt(path, at.position, "a group changed while it was read")
+    })?;
     copy.writes(bytes).map_err(|what| StorageError::corrupt(path, at.position, what))
 }
 
@@ -163,17 +177,35 @@ impl<D: Disk> Replay<'_, D> {
 
     /// Opens a log with the given state. Segments of direct writes in the journal are not moved to
     /// the quarantine.
-    fn open_log(&self, log: LogId, replica: ReplicaId, state: &LogState) -> Result<Log<D>, StorageError> {
+    fn open_log(
+        &self,
+        log: LogId,
+        replica: ReplicaId,
+        state: &LogState,
+    ) -> Result<Log<D>, StorageError> {
         let dir = self.paths.replica(log, replica);
         self.disk.create_dir(&dir).map_err(|error| StorageError::io("create", &dir, error))?;
         let identity = self.make.identity(log, replica);
         let options = self.make.options(log);
         let direct = self.net_effects.get(replica).map(NetEffect::direct).unwrap_or_default();
-        Log::open(self.disk.clone(), &dir, identity, state, options, self.make.cache.clone(), &direct)
+        Log::open(
+            self.disk.clone(),
+            &dir,
+            identity,
+            state,
+            options,
+            self.make.cache.clone(),
+            &direct,
+        )
     }
 
-    fn create(&mut self, write: &ReplicaWrite, create: &dlog_core::write::Create) -> Result<(), StorageError> {
-        let net_effect = self.net_effects.get(write.replica).expect("the net has every replica of the journal");
+    fn create(
+        &mut self,
+        write: &ReplicaWrite,
+        create: &dlog_core::write::Create,
+    ) -> Result<(), StorageError> {
+        let net_effect =
+            self.net_effects.get(write.replica).expect("the net has every replica of the journal");
         if let Some(until) = net_effect.deleted {
             return self.delete(write.replica, write.log, until);
         }
@@ -185,7 +217,12 @@ impl<D: Disk> Replay<'_, D> {
         Ok(())
     }
 
-    fn delete(&mut self, replica: ReplicaId, log: LogId, until: LogIndex) -> Result<(), StorageError> {
+    fn delete(
+        &mut self,
+        replica: ReplicaId,
+        log: LogId,
+        until: LogIndex,
+    ) -> Result<(), StorageError> {
         let log_dir = self.paths.log(log);
         if list(self.disk, &log_dir)?.contains(&replica.0.to_string()) {
             quarantine::remove_folder(self.disk, &self.paths.replica(log, replica))?;
@@ -201,20 +238,24 @@ impl<D: Disk> Replay<'_, D> {
         // A deleted replica has nothing left to replay.
         let Some(restored) = self.done.replicas.get_mut(&write.replica) else { return Ok(()) };
         restored.meta.apply(write)?;
-        let net_effect = self.net_effects.get(write.replica).expect("the net has every replica of the journal");
+        let net_effect =
+            self.net_effects.get(write.replica).expect("the net has every replica of the journal");
         let appends = self.appends.entry(write.replica).or_default();
         restored.log.set_replayed_at(Some(self.written));
         for op in &write.ops {
             match op {
                 WriteOp::Append(frames) => {
-                    let kept = frames.iter().filter(|frame| net_effect.keeps(*appends, frame.index));
+                    let kept =
+                        frames.iter().filter(|frame| net_effect.keeps(*appends, frame.index));
                     let kept: Vec<Frame> = kept.map(detached).collect();
                     if !kept.is_empty() {
                         restored.log.append(&kept)?;
                     }
                 }
                 WriteOp::Direct { generation, position, frames } => {
-                    let kept = frames.iter().filter(|frame| net_effect.keeps(*appends, frame.header.index));
+                    let kept = frames
+                        .iter()
+                        .filter(|frame| net_effect.keeps(*appends, frame.header.index));
                     let kept: Vec<DirectFrame> = kept.copied().collect();
                     if !kept.is_empty() {
                         restored.log.adopt(*generation, *position, &kept)?;
@@ -235,7 +276,8 @@ impl<D: Disk> Replay<'_, D> {
             if restored.meta.last_index != restored.log.last().index {
                 let expected = restored.meta.last_index;
                 let found = restored.log.last().index;
-                let detail = format!("replica {replica} ends at {found} after replay, not at {expected}");
+                let detail =
+                    format!("replica {replica} ends at {found} after replay, not at {expected}");
                 return Err(StorageError::Invalid { detail });
             }
             restored.meta.last = Some(restored.log.last());
@@ -244,7 +286,9 @@ impl<D: Disk> Replay<'_, D> {
             let dir = format!("{}/{log}", self.paths.logs);
             self.disk.sync_dir(&dir).map_err(|error| StorageError::sync(&dir, error))?;
         }
-        self.disk.sync_dir(&self.paths.logs).map_err(|error| StorageError::sync(&self.paths.logs, error))?;
+        self.disk
+            .sync_dir(&self.paths.logs)
+            .map_err(|error| StorageError::sync(&self.paths.logs, error))?;
         Ok(self.done)
     }
 }

@@ -73,7 +73,10 @@ impl ReplicaMeta {
             StorageError::Invalid { detail }
         };
         if write.log != self.state.log {
-            return Err(invalid(format!("a write for log {}, but it is of log {}", write.log, self.state.log)));
+            return Err(invalid(format!(
+                "a write for log {}, but it is of log {}",
+                write.log, self.state.log
+            )));
         }
         for op in &write.ops {
             if self.deleted.is_some() {
@@ -94,12 +97,17 @@ impl ReplicaMeta {
                 }
                 frames.iter().try_for_each(|frame| self.append(&frame.header()))?;
             }
-            WriteOp::Direct { frames, .. } => frames.iter().try_for_each(|frame| self.append(&frame.header))?,
+            WriteOp::Direct { frames, .. } => {
+                frames.iter().try_for_each(|frame| self.append(&frame.header))?
+            }
             WriteOp::HardState { term, vote } => {
                 let known = &mut self.state;
                 let other_vote = *term == known.term && known.vote.is_some() && *vote != known.vote;
                 if *term < known.term || other_vote {
-                    return Err(format!("hard state {term}, {vote:?} after {}, {:?}", known.term, known.vote));
+                    return Err(format!(
+                        "hard state {term}, {vote:?} after {}, {:?}",
+                        known.term, known.vote
+                    ));
                 }
                 (known.term, known.vote) = (*term, *vote);
             }
@@ -109,14 +117,17 @@ impl ReplicaMeta {
             WriteOp::Truncate { from } => self.truncate(*from)?,
             WriteOp::LogStart(_) => {}
             WriteOp::Reset(point) => {
-                (self.local_start, self.last_index, self.last) = (point.index, point.index, Some(*point));
+                (self.local_start, self.last_index, self.last) =
+                    (point.index, point.index, Some(*point));
                 self.producers = None;
             }
             WriteOp::Producers { index, .. } => {
                 if *index < self.local_start || Some(*index) < self.producers_newest {
                     let start = self.local_start;
                     let known = self.producers_newest;
-                    return Err(format!("producers as of {index}, local start {start}, known as of {known:?}"));
+                    return Err(format!(
+                        "producers as of {index}, local start {start}, known as of {known:?}"
+                    ));
                 }
                 self.label_producers(*index);
             }
@@ -141,13 +152,21 @@ impl ReplicaMeta {
             return Err(format!("frame {} behind {}", frame.index, self.last_index));
         }
         let follows = |last: LogPoint| {
-            frame.previous_crc == last.crc && frame.base_offset == last.next_offset && frame.term >= last.term
+            frame.previous_crc == last.crc
+                && frame.base_offset == last.next_offset
+                && frame.term >= last.term
         };
         if let Some(last) = self.last.filter(|last| !follows(*last)) {
-            return Err(format!("frame {} does not continue the chain behind {last:?}", frame.index));
+            return Err(format!(
+                "frame {} does not continue the chain behind {last:?}",
+                frame.index
+            ));
         }
         if frame.payload_bytes as usize > FRAME_PAYLOAD_BYTES_MAX || !is_batch_sized(frame) {
-            return Err(format!("frame {} has {} bytes of payload", frame.index, frame.payload_bytes));
+            return Err(format!(
+                "frame {} has {} bytes of payload",
+                frame.index, frame.payload_bytes
+            ));
         }
         self.last_index = frame.index;
         self.last = Some(frame.point());
@@ -159,7 +178,10 @@ impl ReplicaMeta {
             return Ok(());
         }
         if from <= self.recorded_commit() || from <= self.local_start {
-            return Err(format!("a cut at {from}, committed {}, local start {}", self.state.commit, self.local_start));
+            return Err(format!(
+                "a cut at {from}, committed {}, local start {}",
+                self.state.commit, self.local_start
+            ));
         }
         (self.last_index, self.last) = (from.previous(), None);
         Ok(())
@@ -180,16 +202,26 @@ mod tests {
     /// the file that the journal named was removed with the next checkpoint but one.
     #[test]
     fn labels_only_rise_over_a_reset_too() {
-        let at = |index| LogPoint { index: LogIndex(index), term: Term(1), next_offset: Offset(index), crc: 7 };
+        let at = |index| LogPoint {
+            index: LogIndex(index),
+            term: Term(1),
+            next_offset: Offset(index),
+            crc: 7,
+        };
         let table = |index| WriteOp::Producers { index: LogIndex(index), table: Bytes::new() };
         let start = at(0);
-        let mut meta =
-            ReplicaMeta::create(&write(Vec::new()), &Create { intent: LogIndex(1), membership: Bytes::new(), start });
+        let mut meta = ReplicaMeta::create(
+            &write(Vec::new()),
+            &Create { intent: LogIndex(1), membership: Bytes::new(), start },
+        );
         meta.apply(&write(vec![WriteOp::Reset(at(67)), table(70)])).expect("a snapshot");
         let back = meta.clone().apply(&write(vec![WriteOp::Reset(at(68)), table(69)]));
         assert!(matches!(back, Err(StorageError::Invalid { .. })), "{back:?}");
         meta.apply(&write(vec![WriteOp::Reset(at(68)), table(70)])).expect("the same state");
-        assert_eq!((meta.producers, meta.producers_newest), (Some(LogIndex(70)), Some(LogIndex(70))));
+        assert_eq!(
+            (meta.producers, meta.producers_newest),
+            (Some(LogIndex(70)), Some(LogIndex(70)))
+        );
         meta.apply(&write(vec![WriteOp::Reset(at(69))])).expect("without a table");
         assert_eq!((meta.producers, meta.producers_newest), (None, Some(LogIndex(70))));
     }

@@ -52,11 +52,25 @@ fn refusal(disk: &SimDisk) -> StorageError {
 
 fn frame(at: LogPoint) -> Frame {
     let payload = Bytes::from(vec![at.index.0 as u8; 1000]);
-    Frame::new(LOG, FrameKind::Command, Term(1), at.index.next(), at.next_offset, 0, at.crc, payload)
+    Frame::new(
+        LOG,
+        FrameKind::Command,
+        Term(1),
+        at.index.next(),
+        at.next_offset,
+        0,
+        at.crc,
+        payload,
+    )
 }
 
 fn after(frame: &Frame) -> LogPoint {
-    LogPoint { index: frame.index, term: frame.term, next_offset: frame.next_offset(), crc: frame.crc }
+    LogPoint {
+        index: frame.index,
+        term: frame.term,
+        next_offset: frame.next_offset(),
+        crc: frame.crc,
+    }
 }
 
 fn write(commit: u64, ops: Vec<WriteOp>) -> Vec<ReplicaWrite> {
@@ -67,13 +81,22 @@ fn write(commit: u64, ops: Vec<WriteOp>) -> Vec<ReplicaWrite> {
 /// called committed.
 fn store(disk: &SimDisk, frames: usize) -> (ShardStore<SimDisk>, LogPoint) {
     let (mut store, _) = open(disk);
-    let create = Create { intent: LogIndex(4), membership: Bytes::from_static(b"m"), start: LogPoint::default() };
+    let create = Create {
+        intent: LogIndex(4),
+        membership: Bytes::from_static(b"m"),
+        start: LogPoint::default(),
+    };
     store.commit(write(0, vec![WriteOp::Create(create)])).expect("committed");
     let at = append(&mut store, LogPoint::default(), frames, 0);
     (store, at)
 }
 
-fn append(store: &mut ShardStore<SimDisk>, mut at: LogPoint, frames: usize, commit: u64) -> LogPoint {
+fn append(
+    store: &mut ShardStore<SimDisk>,
+    mut at: LogPoint,
+    frames: usize,
+    commit: u64,
+) -> LogPoint {
     for _ in 0..frames {
         let frame = frame(at);
         at = after(&frame);
@@ -154,7 +177,8 @@ fn row_4_one_checkpoint_bad() {
         drop(store);
         disk.crash();
         for slot in [Slot::A, Slot::B] {
-            let state = read_slot(&disk, "shard-3", slot, (IDENTITY.cluster, IDENTITY.shard)).expect("read");
+            let state = read_slot(&disk, "shard-3", slot, (IDENTITY.cluster, IDENTITY.shard))
+                .expect("read");
             assert!(matches!(state, SlotState::Good(_)), "the bad one was replaced");
         }
     }
@@ -163,7 +187,10 @@ fn row_4_one_checkpoint_bad() {
 #[test]
 fn row_5_the_newer_is_replaced_first() {
     let slots = Slots { a: Some((5, 1)), b: Some((6, 2)) };
-    assert_eq!((slots.newest(), slots.target(true), slots.target(false)), (Slot::B, Slot::B, Slot::A));
+    assert_eq!(
+        (slots.newest(), slots.target(true), slots.target(false)),
+        (Slot::B, Slot::B, Slot::A)
+    );
     assert_eq!(slots.needed_from(), 1);
     let bad = Slots { a: Some((5, 1)), b: None };
     assert_eq!((bad.newest(), bad.target(true), bad.target(false)), (Slot::A, Slot::B, Slot::B));
@@ -194,7 +221,8 @@ fn row_7_clean_end() {
 #[test]
 fn row_8_torn() {
     type Damage = fn(&SimDisk, &str, u64);
-    for (damage, seen) in [(damage_payload as Damage, true), (damage_both_copies as Damage, false)] {
+    for (damage, seen) in [(damage_payload as Damage, true), (damage_both_copies as Damage, false)]
+    {
         let disk = disk();
         let (_, _) = store(&disk, 3);
         disk.crash();
@@ -270,7 +298,9 @@ fn row_11_a_committed_frame_proves_damage() {
     // with a later record.
     let disk = self::disk();
     let (mut store, _) = self::store(&disk, 3);
-    store.commit(write(3, vec![WriteOp::HardState { term: Term(1), vote: None }])).expect("committed");
+    store
+        .commit(write(3, vec![WriteOp::HardState { term: Term(1), vote: None }]))
+        .expect("committed");
     disk.crash();
     damage_payload(&disk, FIRST, group_at(4));
     is_corrupt_at(&refusal(&disk), FIRST, group_at(4));
@@ -350,10 +380,16 @@ fn row_15_a_deleted_replica() {
         let (store, restored) = open(&disk);
         assert!(restored.is_empty());
         assert_eq!(
-            store.known_tombstones().map(|(replica, mark)| (replica, mark.until.0)).collect::<Vec<_>>(),
+            store
+                .known_tombstones()
+                .map(|(replica, mark)| (replica, mark.until.0))
+                .collect::<Vec<_>>(),
             [(REPLICA, 9)]
         );
-        assert!(disk.list("shard-3/logs").expect("there").is_empty(), "not even the log's folder is left");
+        assert!(
+            disk.list("shard-3/logs").expect("there").is_empty(),
+            "not even the log's folder is left"
+        );
     }
 }
 
@@ -435,7 +471,9 @@ fn row_16_a_short_segment_that_goes_on() {
     assert_eq!(restored[0].last, at, "from now on it has ended: row 28");
     let reader = store.reader(REPLICA).expect("there");
     let read = |index| reader.read_frames(LogIndex(index), LogIndex(index + 1), 1);
-    assert!([1, 2, 3, 5].into_iter().all(|index| read(index).is_ok_and(|frames| frames.len() == 1)));
+    assert!(
+        [1, 2, 3, 5].into_iter().all(|index| read(index).is_ok_and(|frames| frames.len() == 1))
+    );
     assert!(read(4).is_err_and(|error| error.is_corrupt()), "never served");
 }
 
@@ -453,7 +491,8 @@ fn row_17_frames_are_written_again() {
     }
     let (store, restored) = open(&disk);
     assert_eq!(restored[0].last, at);
-    let frames = store.reader(REPLICA).expect("there").read_frames(LogIndex(1), LogIndex(10), usize::MAX);
+    let frames =
+        store.reader(REPLICA).expect("there").read_frames(LogIndex(1), LogIndex(10), usize::MAX);
     assert_eq!(frames.expect("readable").len(), 9);
     disk.set_lose_unsynced(LoseUnsynced::All);
     disk.crash();
@@ -493,7 +532,9 @@ fn row_19_a_segment_from_before_the_local_start() {
     let (mut store, restored) = open(&disk);
     assert_eq!((restored[0].local_start, store.damage().len()), (point, 0));
     store.checkpoint(Vec::new()).expect("made");
-    assert!(names_with(&disk, ".segment").is_empty() && disk.list(&format!("{DIR}/aside")).is_err());
+    assert!(
+        names_with(&disk, ".segment").is_empty() && disk.list(&format!("{DIR}/aside")).is_err()
+    );
 }
 
 fn producers(index: u64) -> WriteOp {
@@ -516,16 +557,21 @@ fn row_20_the_newest_name_for_a_producer_file() {
     disk.crash();
     let (mut store, restored) = open(&disk);
     assert_eq!((label(&restored), restored[0].last), (Some(25), point), "above the last frame");
-    store.commit(write(20, vec![WriteOp::Reset(LogPoint { index: LogIndex(30), ..at })])).expect("committed");
+    store
+        .commit(write(20, vec![WriteOp::Reset(LogPoint { index: LogIndex(30), ..at })]))
+        .expect("committed");
     disk.crash();
     assert_eq!(label(&open(&disk).1), None, "a reset without one leaves none");
 }
 
 #[test]
 fn row_21_a_producer_file_is_damaged() {
-    for (reset, lost, expected) in
-        [(false, vec![3], Some(2)), (false, vec![3, 2], None), (true, vec![25], None), (true, vec![2, 3], Some(25))]
-    {
+    for (reset, lost, expected) in [
+        (false, vec![3], Some(2)),
+        (false, vec![3, 2], None),
+        (true, vec![25], None),
+        (true, vec![2, 3], Some(25)),
+    ] {
         let disk = disk();
         let (mut store, at) = store(&disk, 3);
         for index in [2, 3] {
@@ -538,13 +584,22 @@ fn row_21_a_producer_file_is_damaged() {
         }
         disk.crash();
         for index in &lost {
-            disk.flip(&format!("{DIR}/{}", crate::checkpoint::producers::file_name(LogIndex(*index))), 50, 1);
+            disk.flip(
+                &format!("{DIR}/{}", crate::checkpoint::producers::file_name(LogIndex(*index))),
+                50,
+                1,
+            );
         }
         for _ in 0..2 {
             let (store, restored) = open(&disk);
             assert_eq!(label(&restored), expected, "{reset} {lost:?}");
             let damaged = reset && expected.is_none();
-            assert_eq!(store.damage().len(), usize::from(damaged), "{reset} {lost:?}: {:?}", store.damage());
+            assert_eq!(
+                store.damage().len(),
+                usize::from(damaged),
+                "{reset} {lost:?}: {:?}",
+                store.damage()
+            );
         }
     }
 }
@@ -555,7 +610,8 @@ fn row_22_a_producer_file_that_nothing_names() {
     let (mut store, _) = store(&disk, 3);
     store.checkpoint(vec![(REPLICA, LogIndex(1), Bytes::from_static(b"as of 1"))]).expect("made");
     drop(store);
-    crate::checkpoint::producers::store(&disk, DIR, REPLICA, LogIndex(2), b"as of 2").expect("stored");
+    crate::checkpoint::producers::store(&disk, DIR, REPLICA, LogIndex(2), b"as of 2")
+        .expect("stored");
     assert_eq!(label(&open(&disk).1), Some(1), "as of an entry that may be another one here");
 }
 

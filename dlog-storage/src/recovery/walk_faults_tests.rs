@@ -75,21 +75,27 @@ impl Stopped {
             (stopped, player)
         };
         let ((disk, player), (other, _)) = (play(IDENTITY), play(OTHER));
-        let journal =
-            |(path, bytes): (String, Option<u64>)| bytes.filter(|_| kind(&path) == Kind::Journal).map(|_| path);
+        let journal = |(path, bytes): (String, Option<u64>)| {
+            bytes.filter(|_| kind(&path) == Kind::Journal).map(|_| path)
+        };
         let holds_group = |path: &String| {
             let context = crate::journal::group::GroupContext {
                 cluster: IDENTITY.cluster,
                 shard: IDENTITY.shard,
-                generation: crate::journal::file::generation_of(path.rsplit('/').next().expect("a name"))
-                    .expect("ours"),
+                generation: crate::journal::file::generation_of(
+                    path.rsplit('/').next().expect("a name"),
+                )
+                .expect("ours"),
             };
             let bytes = read_whole(&disk, path).expect("read");
             let mut blocks = (0..bytes.len() as u64).step_by(4096);
-            blocks.any(|at| crate::journal::group::GroupCopy::at_head(context, &bytes, at).is_some())
+            blocks
+                .any(|at| crate::journal::group::GroupCopy::at_head(context, &bytes, at).is_some())
         };
-        let newest = disk.tree().into_iter().filter_map(journal).rfind(holds_group).unwrap_or_default();
-        let checkpoints = disk.tree().iter().filter(|(path, _)| kind(path) == Kind::Checkpoint).count();
+        let newest =
+            disk.tree().into_iter().filter_map(journal).rfind(holds_group).unwrap_or_default();
+        let checkpoints =
+            disk.tree().iter().filter(|(path, _)| kind(path) == Kind::Checkpoint).count();
         Stopped { disk, other, model: player.model, told: player.told, newest, checkpoints }
     }
 
@@ -103,10 +109,14 @@ impl Stopped {
         hows.extend([0, bytes / 2, bytes.saturating_sub(1)].map(How::Cut));
         hows.extend(spread(bytes, flips).map(|at| How::Flipped(at - 1, 1 << (at % 8))));
         // Where headers stand.
-        hows.extend([4, 8, 30, 60, 70].into_iter().filter(|at| *at < bytes).map(|at| How::Flipped(at, 1)));
+        hows.extend(
+            [4, 8, 30, 60, 70].into_iter().filter(|at| *at < bytes).map(|at| How::Flipped(at, 1)),
+        );
         if kind(path) == Kind::Journal {
             let blocks = (4096..bytes).step_by(4096);
-            hows.extend(blocks.flat_map(|block| [20, 300, 500, 700].map(|at| How::Flipped(block + at, 2))));
+            hows.extend(
+                blocks.flat_map(|block| [20, 300, 500, 700].map(|at| How::Flipped(block + at, 2))),
+            );
         }
         let like = |(other, _): &(String, u64)| other != path && kind(other) == kind(path);
         hows.extend(self.files().into_iter().filter(like).map(|(other, _)| How::Swapped(other)));
@@ -145,15 +155,21 @@ impl Stopped {
     fn judge(&self, path: &str, disk: &SimDisk) -> Result<bool, String> {
         let before = disk.tree();
         let is_told = |error: &StorageError| {
-            let named = matches!(error, StorageError::Corrupt { .. } | StorageError::NeedsOperator { .. });
+            let named =
+                matches!(error, StorageError::Corrupt { .. } | StorageError::NeedsOperator { .. });
             named && error.to_string().contains(path)
         };
         let (store, restored) = match open(disk, IDENTITY) {
             Ok(opened) => opened,
             Err(error) => {
-                let told = matches!(error, StorageError::Corrupt { .. } | StorageError::NeedsOperator { .. });
+                let told = matches!(
+                    error,
+                    StorageError::Corrupt { .. } | StorageError::NeedsOperator { .. }
+                );
                 return match kind(path) {
-                    Kind::Cache | Kind::Producers => Err(format!("refused for a file that isn't needed: {error}")),
+                    Kind::Cache | Kind::Producers => {
+                        Err(format!("refused for a file that isn't needed: {error}"))
+                    }
                     _ if !told => Err(format!("refused, but not told as damage: {error}")),
                     Kind::Checkpoint if self.checkpoints == 2 => {
                         Err(format!("refused for one of two checkpoints: {error}"))
@@ -175,7 +191,11 @@ impl Stopped {
             return Err(format!("damage for a file that isn't needed: {damage:?}"));
         }
         if store.last_group() < self.told {
-            return Err(format!("recovered {:?}, and {:?} was told", store.last_group(), self.told));
+            return Err(format!(
+                "recovered {:?}, and {:?} was told",
+                store.last_group(),
+                self.told
+            ));
         }
         let mut model = self.model.clone();
         for (replica, _) in damage.iter().filter(|_| kind(path) == Kind::Producers) {
@@ -187,7 +207,8 @@ impl Stopped {
         for replica in model.replicas.values_mut().filter(|replica| replica.start.index.0 == 0) {
             replica.producers = None;
         }
-        let why = model.differs(&store, &restored, &|error| is_told(error) && kind(path) == Kind::Segment);
+        let why = model
+            .differs(&store, &restored, &|error| is_told(error) && kind(path) == Kind::Segment);
         if why.is_empty() { Ok(!damage.is_empty()) } else { Err(why) }
     }
 }
@@ -198,7 +219,12 @@ impl Stopped {
 fn is_hidden(stopped: &Stopped, path: &str, how: &How) -> bool {
     let whole = matches!(how, How::Gone | How::Swapped(_));
     let named = |slot| {
-        let state = crate::checkpoint::read_slot(&stopped.disk, SHARD, slot, (IDENTITY.cluster, IDENTITY.shard));
+        let state = crate::checkpoint::read_slot(
+            &stopped.disk,
+            SHARD,
+            slot,
+            (IDENTITY.cluster, IDENTITY.shard),
+        );
         match state.expect("read") {
             crate::checkpoint::SlotState::Good(checkpoint) => {
                 Some((checkpoint.sequence, checkpoint.position.generation))
@@ -206,8 +232,13 @@ fn is_hidden(stopped: &Stopped, path: &str, how: &How) -> bool {
             _ => None,
         }
     };
-    let newest = [crate::checkpoint::Slot::A, crate::checkpoint::Slot::B].into_iter().filter_map(named).max();
-    let is_named = newest.is_some_and(|(_, generation)| path.ends_with(&crate::journal::file::file_name(generation)));
+    let newest = [crate::checkpoint::Slot::A, crate::checkpoint::Slot::B]
+        .into_iter()
+        .filter_map(named)
+        .max();
+    let is_named = newest.is_some_and(|(_, generation)| {
+        path.ends_with(&crate::journal::file::file_name(generation))
+    });
     whole && kind(path) == Kind::Journal && path == stopped.newest && !is_named
 }
 
@@ -227,7 +258,9 @@ pub(super) fn faults(name: &str, steps: &[Step], extent: Extent) -> Result<(u64,
                     disk.set_lose_unsynced(LoseUnsynced::All);
                     disk.crash();
                     let again = stopped.judge(&path, &disk);
-                    again.map(|second| first || second).map_err(|what| format!("at the next start: {what}"))
+                    again
+                        .map(|second| first || second)
+                        .map_err(|what| format!("at the next start: {what}"))
                 });
                 let what = |what| Found {
                     cuts: stop as u64 + 1,

@@ -40,12 +40,22 @@ fn is_found(mutant: Mutant, by: By, sequence: Sequence, within: u64) {
     let found = catch_unwind(AssertUnwindSafe(|| looked_at(by, sequence)));
     mutants::choose(None);
     let Found { cuts, disks, what } = match found {
-        Ok(Ok(disks)) => panic!("{} is not found by {by:?} of {} on {disks} disks", mutant.name(), sequence.0),
+        Ok(Ok(disks)) => {
+            panic!("{} is not found by {by:?} of {} on {disks} disks", mutant.name(), sequence.0)
+        }
         Ok(Err(found)) => found,
         Err(_) => panic!("{} trips over an assertion, and no start was compared", mutant.name()),
     };
-    println!("{}: {by:?} of {}, at {cuts}, disk {disks} of {within}: {what}", mutant.name(), sequence.0);
-    assert!(disks <= within, "{} is found on disk {disks}, not within {within}: {what}", mutant.name());
+    println!(
+        "{}: {by:?} of {}, at {cuts}, disk {disks} of {within}: {what}",
+        mutant.name(),
+        sequence.0
+    );
+    assert!(
+        disks <= within,
+        "{} is found on disk {disks}, not within {within}: {what}",
+        mutant.name()
+    );
     if let Err(found) = looked_at(by, sequence) {
         panic!("nothing is wrong, and yet: {}", found.what);
     }

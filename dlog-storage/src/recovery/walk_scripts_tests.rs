@@ -11,12 +11,16 @@ use crate::state_store::state_logs::{StateLogOptions, StateLogs};
 use crate::testing::FrameMaker;
 use bytes::Bytes;
 use dlog_core::write::{Create, LogPoint, ReplicaWrite, RestoredReplica, WriteOp};
-use dlog_core::{ClusterId, GroupNumber, LogId, LogIndex, NodeId, Offset, ReplicaId, ShardId, Term};
+use dlog_core::{
+    ClusterId, GroupNumber, LogId, LogIndex, NodeId, Offset, ReplicaId, ShardId, Term,
+};
 use std::collections::BTreeMap;
 
-pub(super) const IDENTITY: ShardIdentity = ShardIdentity { cluster: ClusterId([7; 16]), shard: ShardId(3) };
+pub(super) const IDENTITY: ShardIdentity =
+    ShardIdentity { cluster: ClusterId([7; 16]), shard: ShardId(3) };
 /// Another cluster's, for foreign files.
-pub(super) const OTHER: ShardIdentity = ShardIdentity { cluster: ClusterId([8; 16]), shard: ShardId(3) };
+pub(super) const OTHER: ShardIdentity =
+    ShardIdentity { cluster: ClusterId([8; 16]), shard: ShardId(3) };
 
 /// The smallest files in which everything still happens.
 pub(super) fn options() -> StoreOptions {
@@ -36,9 +40,15 @@ pub(super) fn options() -> StoreOptions {
         // "as of 9" stands in the checkpoint, "as of 10" in a file.
         checkpoint_table_bytes: 7,
         // Three frames at once are large.
-        direct_write: DirectWriteOptions { write_bytes: 900, first_bytes: 900, after_bytes: 900, ..Default::default() },
+        direct_write: DirectWriteOptions {
+            write_bytes: 900,
+            first_bytes: 900,
+            after_bytes: 900,
+            ..Default::default()
+        },
         state_logs: {
-            let options = StateLogOptions { segment_bytes: 1024, kept_entries: 2, kept_bytes: 4096 };
+            let options =
+                StateLogOptions { segment_bytes: 1024, kept_entries: 2, kept_bytes: 4096 };
             StateLogs { group_zero: options, coordinators: options }
         },
     }
@@ -100,7 +110,11 @@ impl Player {
         Ok(())
     }
 
-    fn step(&mut self, mut store: ShardStore<SimDisk>, step: &Step) -> Result<ShardStore<SimDisk>, StorageError> {
+    fn step(
+        &mut self,
+        mut store: ShardStore<SimDisk>,
+        step: &Step,
+    ) -> Result<ShardStore<SimDisk>, StorageError> {
         match step {
             Step::Commit(writes) => {
                 let mut model = self.model.clone();
@@ -136,9 +150,13 @@ impl Player {
     }
 
     /// From here on a start may find these.
-    fn noted(&mut self, tables: &[(ReplicaId, LogIndex, Bytes)]) -> Vec<(ReplicaId, LogIndex, Bytes)> {
+    fn noted(
+        &mut self,
+        tables: &[(ReplicaId, LogIndex, Bytes)],
+    ) -> Vec<(ReplicaId, LogIndex, Bytes)> {
         for (replica, index, _) in tables {
-            let replica = self.model.replicas.get_mut(replica).expect("a script knows what is there");
+            let replica =
+                self.model.replicas.get_mut(replica).expect("a script knows what is there");
             replica.producers_max = replica.producers_max.max(Some(*index));
         }
         tables.to_vec()
@@ -171,8 +189,15 @@ struct Script {
 impl Script {
     fn create(&mut self, replica: u32, log: u64) -> WriteOp {
         let (start, log) = (LogPoint::default(), LogId(log));
-        self.places.insert(replica, Place { log, maker: FrameMaker::of(log, start), points: BTreeMap::new() });
-        WriteOp::Create(Create { intent: LogIndex(1), membership: Bytes::from_static(b"first"), start })
+        self.places.insert(
+            replica,
+            Place { log, maker: FrameMaker::of(log, start), points: BTreeMap::new() },
+        );
+        WriteOp::Create(Create {
+            intent: LogIndex(1),
+            membership: Bytes::from_static(b"first"),
+            start,
+        })
     }
 
     fn append(&mut self, replica: u32, frames: usize, bytes: usize) -> WriteOp {
@@ -222,7 +247,9 @@ impl Script {
     }
 
     fn made(&mut self, replicas: &[u32]) -> &mut Script {
-        let writes = replicas.iter().map(|replica| (*replica, 0, vec![self.create(*replica, u64::from(*replica))]));
+        let writes = replicas
+            .iter()
+            .map(|replica| (*replica, 0, vec![self.create(*replica, u64::from(*replica))]));
         let writes = writes.collect();
         self.commit(writes)
     }
@@ -233,7 +260,10 @@ fn vote(term: u64, replica: u64) -> WriteOp {
 }
 
 fn configuration(index: u64) -> WriteOp {
-    WriteOp::Configuration { index: LogIndex(index), membership: Bytes::from(format!("members as of {index}")) }
+    WriteOp::Configuration {
+        index: LogIndex(index),
+        membership: Bytes::from(format!("members as of {index}")),
+    }
 }
 
 fn producers(index: u64) -> WriteOp {
@@ -241,7 +271,12 @@ fn producers(index: u64) -> WriteOp {
 }
 
 fn checkpoint(tables: &[(u32, u64)]) -> Step {
-    Step::Checkpoint(tables.iter().map(|(replica, index)| (id(*replica), LogIndex(*index), table(*index))).collect())
+    Step::Checkpoint(
+        tables
+            .iter()
+            .map(|(replica, index)| (id(*replica), LogIndex(*index), table(*index)))
+            .collect(),
+    )
 }
 
 /// Appends of several replicas in one group, votes, configurations, commits that are only noted,
@@ -269,7 +304,10 @@ pub(super) fn rolls() -> Vec<Step> {
     let mut s = Script::default();
     s.made(&[1, 2]);
     for round in 1..=9 {
-        let writes = vec![(1, round - 1, vec![s.append(1, 1, 400)]), (2, round - 1, vec![s.append(2, 2, 300)])];
+        let writes = vec![
+            (1, round - 1, vec![s.append(1, 1, 400)]),
+            (2, round - 1, vec![s.append(2, 2, 300)]),
+        ];
         s.commit(writes);
         // The checkpoint goes on while this group isn't written out.
         if let 4 | 5 | 8 = round {
@@ -295,7 +333,8 @@ pub(super) fn gathered() -> Vec<Step> {
     let mut s = Script::default();
     s.made(&[1, 2]).then([Step::WriteOut]);
     for round in 0..16 {
-        let writes = vec![(1, round, vec![s.append(1, 1, 280)]), (2, round / 2, vec![s.append(2, 1, 90)])];
+        let writes =
+            vec![(1, round, vec![s.append(1, 1, 280)]), (2, round / 2, vec![s.append(2, 1, 90)])];
         s.commit(writes);
         match round {
             5 => s.then([Step::WriteOut]),
@@ -338,7 +377,8 @@ pub(super) fn resets() -> Vec<Step> {
     s.frames(1, 3, 300, 21);
     let ops = vec![s.reset(2, 9), WriteOp::LogStart(Offset(9)), s.append(2, 2, 200)];
     s.commit(vec![(2, 9, ops)]).then([checkpoint(&[(1, 23)])]);
-    let ops = vec![s.reset(1, 40), WriteOp::LogStart(Offset(40)), producers(40), s.append(1, 1, 100)];
+    let ops =
+        vec![s.reset(1, 40), WriteOp::LogStart(Offset(40)), producers(40), s.append(1, 1, 100)];
     s.commit(vec![(1, 40, ops)]);
     s.then([Step::WriteOut, Step::Seal]);
     s.steps
@@ -352,7 +392,8 @@ pub(super) fn retention() -> Vec<Step> {
         s.frames(1, 3, 300, 3 * round);
     }
     s.then([checkpoint(&[(1, 6)])]);
-    s.commit(vec![(1, 12, vec![WriteOp::LogStart(Offset(7))])]).then([Step::WriteOut, checkpoint(&[(1, 12)])]);
+    s.commit(vec![(1, 12, vec![WriteOp::LogStart(Offset(7))])])
+        .then([Step::WriteOut, checkpoint(&[(1, 12)])]);
     s.then([checkpoint(&[])]);
     s.commit(vec![(1, 12, vec![WriteOp::LogStart(Offset(12))])]);
     s.then([Step::WriteOut, Step::EndSegment(id(1)), checkpoint(&[])]);
@@ -420,13 +461,15 @@ pub(super) fn streams() -> Vec<Step> {
     s.then([Step::WriteOut, checkpoint(&[])]);
     s.frames(1, 3, 300, 1).frames(1, 1, 300, 2);
     for round in 0..3u64 {
-        let writes = vec![(1, 4 * round, vec![s.append(1, 3, 300)]), (2, round, vec![s.append(2, 1, 100)])];
+        let writes =
+            vec![(1, 4 * round, vec![s.append(1, 3, 300)]), (2, round, vec![s.append(2, 1, 100)])];
         s.commit(writes);
     }
     let again = s.append(1, 1, 200);
     s.commit(vec![(1, 9, vec![again])]).then([Step::WriteOut, Step::Seal]);
     let large = (s.append(1, 3, 350), s.append(1, 2, 350), s.append(1, 2, 200));
-    s.commit(vec![(1, 12, vec![large.0])]).commit(vec![(1, 12, vec![vote(2, 1), large.1]), (1, 13, vec![large.2])]);
+    s.commit(vec![(1, 12, vec![large.0])])
+        .commit(vec![(1, 12, vec![vote(2, 1), large.1]), (1, 13, vec![large.2])]);
     let cut = vec![s.cut(1, 19), s.append(1, 3, 310)];
     s.commit(vec![(1, 13, cut)]).then([Step::Begin(Vec::new()), Step::Slice(2)]);
     let large = [s.append(1, 3, 320), s.append(1, 3, 330)];
@@ -435,7 +478,8 @@ pub(super) fn streams() -> Vec<Step> {
     }
     s.then([Step::Slice(100), Step::EndSegment(id(1))]);
     s.frames(1, 4, 300, 20);
-    s.commit(vec![(1, 20, vec![WriteOp::LogStart(Offset(20))])]).then([checkpoint(&[(1, 20)]), checkpoint(&[])]);
+    s.commit(vec![(1, 20, vec![WriteOp::LogStart(Offset(20))])])
+        .then([checkpoint(&[(1, 20)]), checkpoint(&[])]);
     s.frames(1, 4, 300, 24).frames(1, 1, 20, 24).then([Step::Die]);
     s.frames(1, 4, 300, 26);
     s.steps
@@ -453,7 +497,9 @@ pub(super) fn written_once() -> Vec<Step> {
             2 | 6 => s.then([checkpoint(&[])]),
             3 => s.then([Step::Seal, Step::Prepare(1), Step::Begin(Vec::new()), Step::Slice(1)]),
             4 => s.then([Step::Slice(100)]),
-            5 => s.commit(vec![(1, 6, vec![WriteOp::LogStart(Offset(6))])]).then([checkpoint(&[(1, 6)])]),
+            5 => s
+                .commit(vec![(1, 6, vec![WriteOp::LogStart(Offset(6))])])
+                .then([checkpoint(&[(1, 6)])]),
             8 => s.then([Step::WriteOnce(vec![id(3)])]),
             _ => &mut s,
         };

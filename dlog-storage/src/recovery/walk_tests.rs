@@ -41,8 +41,15 @@ struct Extent {
 }
 
 impl Extent {
-    const SHORT: Extent =
-        Extent { cuts: 60, exhaustive: 4, seeds: 2, recoveries: 12, recovery_cuts: 10, stops: 4, flips: 6 };
+    const SHORT: Extent = Extent {
+        cuts: 60,
+        exhaustive: 4,
+        seeds: 2,
+        recoveries: 12,
+        recovery_cuts: 10,
+        stops: 4,
+        flips: 6,
+    };
     const FULL: Extent = Extent {
         cuts: u64::MAX,
         exhaustive: 7,
@@ -54,7 +61,8 @@ impl Extent {
     };
 
     fn get() -> Extent {
-        if std::env::var_os("DLOG_TEST_FULL").is_some_and(|value| !value.is_empty() && value != "0") {
+        if std::env::var_os("DLOG_TEST_FULL").is_some_and(|value| !value.is_empty() && value != "0")
+        {
             Extent::FULL
         } else {
             Extent::SHORT
@@ -103,9 +111,12 @@ fn unit(of: &Unsynced) -> String {
 fn lefts(disk: &SimDisk, extent: Extent) -> Vec<Left> {
     let unsynced = disk.unsynced();
     let mut lefts = vec![Left::Kept(Vec::new()), Left::Kept(unsynced.clone()), Left::Cache];
-    let units: Vec<String> = unsynced.iter().map(unit).collect::<BTreeSet<_>>().into_iter().collect();
+    let units: Vec<String> =
+        unsynced.iter().map(unit).collect::<BTreeSet<_>>().into_iter().collect();
     let of_units = |chosen: &dyn Fn(usize) -> bool| {
-        let is_in = |one: &&Unsynced| units.iter().position(|known| *known == unit(one)).is_some_and(chosen);
+        let is_in = |one: &&Unsynced| {
+            units.iter().position(|known| *known == unit(one)).is_some_and(chosen)
+        };
         Left::Kept(unsynced.iter().filter(is_in).cloned().collect())
     };
     if unsynced.len() <= extent.exhaustive {
@@ -116,9 +127,13 @@ fn lefts(disk: &SimDisk, extent: Extent) -> Vec<Left> {
         return lefts;
     }
     if units.len() <= extent.exhaustive {
-        lefts.extend((1..(1usize << units.len()) - 1).map(|subset| of_units(&|at| subset & (1 << at) != 0)));
+        lefts.extend(
+            (1..(1usize << units.len()) - 1).map(|subset| of_units(&|at| subset & (1 << at) != 0)),
+        );
     } else {
-        lefts.extend((0..units.len()).flat_map(|one| [of_units(&|at| at == one), of_units(&|at| at != one)]));
+        lefts.extend(
+            (0..units.len()).flat_map(|one| [of_units(&|at| at == one), of_units(&|at| at != one)]),
+        );
         // The journal may have its own disk.
         let (journal, data) = unsynced.iter().cloned().partition(Unsynced::is_of_journal);
         lefts.extend([journal, data].map(Left::Kept));
@@ -143,14 +158,20 @@ impl Owed {
 
     /// A start on this disk, compared; what is owed from then on.
     fn start(&self, disk: &SimDisk) -> Result<Owed, String> {
-        let (store, restored) = open(disk, IDENTITY).map_err(|error| format!("refused: {error}"))?;
+        let (store, restored) =
+            open(disk, IDENTITY).map_err(|error| format!("refused: {error}"))?;
         if store.last_group() < self.told {
-            return Err(format!("recovered {:?}, and {:?} was told", store.last_group(), self.told));
+            return Err(format!(
+                "recovered {:?}, and {:?} was told",
+                store.last_group(),
+                self.told
+            ));
         }
         if let Some((replica, error)) = store.damage().first() {
             return Err(format!("{replica} is said to be damaged: {error}"));
         }
-        let whys = self.models.iter().map(|model| (model, model.differs(&store, &restored, &|_| false)));
+        let whys =
+            self.models.iter().map(|model| (model, model.differs(&store, &restored, &|_| false)));
         let whys: Vec<(&Model, String)> = whys.collect();
         let Some((model, _)) = whys.iter().find(|(_, why)| why.is_empty()) else {
             let whys: Vec<String> = whys.into_iter().map(|(_, why)| why).collect();
@@ -189,8 +210,12 @@ fn tables_are_right(restored: &[RestoredReplica]) -> Result<(), String> {
 
 /// Nothing half made is left where it would stay for good.
 fn tidy_is_kept(disk: &SimDisk, store: &ShardStore<SimDisk>) -> Result<(), String> {
-    let half_made: Vec<String> =
-        disk.tree().into_iter().map(|(name, _)| name).filter(|name| name.ends_with(".journal.tmp")).collect();
+    let half_made: Vec<String> = disk
+        .tree()
+        .into_iter()
+        .map(|(name, _)| name)
+        .filter(|name| name.ends_with(".journal.tmp"))
+        .collect();
     if !half_made.is_empty() {
         return Err(format!("left over: {half_made:?}"));
     }
@@ -266,7 +291,12 @@ impl Walk<'_> {
             player.disk.cut_power_after(cut);
             let done = player.play(self.steps).is_ok();
             if done && cut < changes {
-                return Err(self.found("not cut", &cut, &player, "an error was swallowed".to_string()));
+                return Err(self.found(
+                    "not cut",
+                    &cut,
+                    &player,
+                    "an error was swallowed".to_string(),
+                ));
             }
             self.walked.cuts += 1;
             let owed = Owed::by(&player);
@@ -274,7 +304,9 @@ impl Walk<'_> {
             for left in &lefts {
                 self.walked.disks += 1;
                 let started = owed.start_twice(&left.apply(&player.disk));
-                started.map_err(|what| self.found(&format!("cut after {cut} calls"), left, &player, what))?;
+                started.map_err(|what| {
+                    self.found(&format!("cut after {cut} calls"), left, &player, what)
+                })?;
             }
             if (number as u64).is_multiple_of(self.extent.recoveries) {
                 for left in [&lefts[0], &lefts[1], &lefts[2]].into_iter().chain(lefts.last()) {
@@ -290,13 +322,17 @@ impl Walk<'_> {
         let owed = Owed::by(player);
         let whole = left.apply(&player.disk);
         let opened = open(&whole, IDENTITY).map(drop);
-        opened.map_err(|error| self.found(&format!("cut after {cut} calls"), left, player, error.to_string()))?;
+        opened.map_err(|error| {
+            self.found(&format!("cut after {cut} calls"), left, player, error.to_string())
+        })?;
         for second in spread(whole.stats().changes, self.extent.recovery_cuts) {
             let first = left.apply(&player.disk);
             first.cut_power_after(second);
             drop(open(&first, IDENTITY));
             let unsynced = first.unsynced();
-            for then in [Left::Kept(Vec::new()), Left::Kept(unsynced), Left::Cache, Left::Seed(second)] {
+            for then in
+                [Left::Kept(Vec::new()), Left::Kept(unsynced), Left::Cache, Left::Seed(second)]
+            {
                 self.walked.disks += 1;
                 owed.start_twice(&then.apply(&first)).map_err(|what| {
                     let at = format!("cut after {cut} calls, the next start after {second}");
@@ -316,14 +352,21 @@ impl Walk<'_> {
             player.disk.fail_sync_after(sync - 1);
             let failed = player.play(self.steps).is_err();
             if !failed {
-                return Err(self.found("a failed sync", &sync, &player, "it was swallowed".to_string()));
+                return Err(self.found(
+                    "a failed sync",
+                    &sync,
+                    &player,
+                    "it was swallowed".to_string(),
+                ));
             }
             self.walked.cuts += 1;
             let owed = Owed::by(&player);
             for left in [Left::Cache, Left::Kept(Vec::new()), Left::Kept(player.disk.unsynced())] {
                 self.walked.disks += 1;
                 let started = owed.start_twice(&left.apply(&player.disk));
-                started.map_err(|what| self.found(&format!("sync {sync} failed"), &left, &player, what))?;
+                started.map_err(|what| {
+                    self.found(&format!("sync {sync} failed"), &left, &player, what)
+                })?;
             }
         }
         Ok(())

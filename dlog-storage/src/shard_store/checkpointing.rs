@@ -77,7 +77,9 @@ impl<D: Disk> SegmentSide<D> {
         for (replica, index, table) in tables {
             // A table that is older than the replica's current one is skipped. This happens after a
             // snapshot was installed.
-            if let Some(known) = self.replicas.get_mut(&replica).filter(|known| known.meta.takes_table(index)) {
+            if let Some(known) =
+                self.replicas.get_mut(&replica).filter(|known| known.meta.takes_table(index))
+            {
                 known.meta.label_producers(index);
                 known.table = Some((index, table));
             }
@@ -86,8 +88,15 @@ impl<D: Disk> SegmentSide<D> {
         // The journal's side has stopped writing to these segments, and all its frames are adopted.
         let released = self.replicas.iter_mut().filter(|(replica, _)| !direct.contains(replica));
         released.filter_map(|(_, known)| known.log.as_mut()).for_each(Log::release);
-        let is_large = |known: &Replica<D>| known.table.as_ref().is_some_and(|(_, t)| t.len() > self.table_bytes_max);
-        let large = self.replicas.iter().filter(|(_, known)| is_large(known)).map(|(replica, _)| *replica).collect();
+        let is_large = |known: &Replica<D>| {
+            known.table.as_ref().is_some_and(|(_, t)| t.len() > self.table_bytes_max)
+        };
+        let large = self
+            .replicas
+            .iter()
+            .filter(|(_, known)| is_large(known))
+            .map(|(replica, _)| *replica)
+            .collect();
         self.making = Some(Making { large, captured: None });
         Ok(())
     }
@@ -132,7 +141,9 @@ impl<D: Disk> SegmentSide<D> {
             return Ok(false);
         };
         if let Some(dir) = captured.dirs.pop_front() {
-            self.disk.sync_dir(&dir).map_err(|error| self.poison.set(StorageError::sync(&dir, error)))?;
+            self.disk
+                .sync_dir(&dir)
+                .map_err(|error| self.poison.set(StorageError::sync(&dir, error)))?;
             self.unsynced_dirs.remove(&dir);
             return Ok(false);
         }
@@ -150,7 +161,9 @@ impl<D: Disk> SegmentSide<D> {
     /// Writes a large table to a file of its own. No effect if the replica was deleted, or a
     /// snapshot has brought a newer table.
     fn store_large(&mut self, replica: ReplicaId) -> Result<(), StorageError> {
-        let Some(known) = self.replicas.get_mut(&replica).filter(|known| known.meta.deleted.is_none()) else {
+        let Some(known) =
+            self.replicas.get_mut(&replica).filter(|known| known.meta.deleted.is_none())
+        else {
             return Ok(());
         };
         let Some((index, table)) = &known.table else { return Ok(()) };
@@ -169,10 +182,14 @@ impl<D: Disk> SegmentSide<D> {
         let sequence = self.sequence + 1;
         self.retire(sequence)?;
         let replicas = self.replicas.values().filter_map(entry).collect();
-        let tombstones =
-            if mutants::is(Mutant::UsedIdStartedEmpty) { BTreeMap::new() } else { self.tombstones.clone() };
+        let tombstones = if mutants::is(Mutant::UsedIdStartedEmpty) {
+            BTreeMap::new()
+        } else {
+            self.tombstones.clone()
+        };
         let checkpoint = Checkpoint { sequence, position: self.position, replicas, tombstones };
-        let dirty = self.replicas.iter().filter(|(_, known)| known.log.as_ref().is_some_and(Log::is_dirty));
+        let dirty =
+            self.replicas.iter().filter(|(_, known)| known.log.as_ref().is_some_and(Log::is_dirty));
         let logs = dirty.map(|(replica, _)| *replica).collect();
         // This includes the removal of deleted folders, so that no folder can reappear after its
         // replica's tombstone is forgotten.
@@ -207,15 +224,21 @@ impl<D: Disk> SegmentSide<D> {
     fn remove_empty_dirs(&mut self) -> Result<(), StorageError> {
         let logs = &self.paths.logs;
         let mut any = false;
-        let used = BTreeSet::from_iter(self.replicas.values().map(|known| self.paths.log(known.meta.state.log)));
+        let used = BTreeSet::from_iter(
+            self.replicas.values().map(|known| self.paths.log(known.meta.state.log)),
+        );
         let Ok(names) = self.disk.list(logs) else { return Ok(()) };
-        for dir in names.iter().map(|name| format!("{logs}/{name}")).filter(|dir| !used.contains(dir)) {
+        for dir in
+            names.iter().map(|name| format!("{logs}/{name}")).filter(|dir| !used.contains(dir))
+        {
             // A folder with anything in it stays.
             any |= self.disk.remove_dir(&dir).is_ok();
         }
         self.may_have_empty_dirs = false;
         if any {
-            self.disk.sync_dir(logs).map_err(|error| self.poison.set(StorageError::sync(logs, error)))
+            self.disk
+                .sync_dir(logs)
+                .map_err(|error| self.poison.set(StorageError::sync(logs, error)))
         } else {
             Ok(())
         }

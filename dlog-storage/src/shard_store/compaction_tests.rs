@@ -25,7 +25,9 @@ fn filled(disk: &SimDisk) -> (ShardStore<SimDisk>, Vec<Frame>) {
     }
     for some in frames.chunks(50) {
         let last = some.last().expect("some").index.0;
-        store.commit(of(last.min(FRAMES - 10), vec![WriteOp::Append(some.to_vec())])).expect("committed");
+        store
+            .commit(of(last.min(FRAMES - 10), vec![WriteOp::Append(some.to_vec())]))
+            .expect("committed");
         store.write_out().expect("written out");
         if store.wants_checkpoint() {
             store.checkpoint(Vec::new()).expect("made");
@@ -42,7 +44,8 @@ fn start_of(store: &ShardStore<SimDisk>) -> LogPoint {
 fn the_log_of_group_0_follows_its_state() {
     let disk = SimDisk::with_seed(1);
     let (mut store, frames) = filled(&disk);
-    let segments = |store: &ShardStore<SimDisk>| store.log_state(id(9)).expect("there").segments.len();
+    let segments =
+        |store: &ShardStore<SimDisk>| store.log_state(id(9)).expect("there").segments.len();
     let before = segments(&store);
     for _ in 0..3 {
         store.checkpoint(Vec::new()).expect("made");

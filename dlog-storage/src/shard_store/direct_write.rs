@@ -18,7 +18,9 @@ use crate::log::segment::{SEGMENT_HEADER_BYTES, SegmentHeader, write_frames};
 use crate::recovery::ShardPaths;
 use crate::recovery::replica_meta::ReplicaMeta;
 use dlog_core::compaction::entry::is_roll;
-use dlog_core::limits::{DIRECT_AFTER_BYTES, DIRECT_CHECKPOINT_BYTES, DIRECT_FIRST_BYTES, DIRECT_WRITE_BYTES};
+use dlog_core::limits::{
+    DIRECT_AFTER_BYTES, DIRECT_CHECKPOINT_BYTES, DIRECT_FIRST_BYTES, DIRECT_WRITE_BYTES,
+};
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::{LogPoint, ReplicaWrite, WriteOp};
 use dlog_core::{Frame, LogId, Offset, ReplicaId};
@@ -142,7 +144,8 @@ impl<D: Disk> DirectWriter<D> {
         options: DirectWriteOptions,
         segment_bytes: u64,
     ) -> DirectWriter<D> {
-        let (streams, ended, young, without_folder, once, owed, segment_bytes_of) = Default::default();
+        let (streams, ended, young, without_folder, once, owed, segment_bytes_of) =
+            Default::default();
         DirectWriter {
             disk,
             paths,
@@ -175,10 +178,15 @@ impl<D: Disk> DirectWriter<D> {
         let mut placements = Vec::new();
         let mut folders = BTreeSet::new();
         let is_unused = self.streams.is_empty() && self.once.is_empty() && self.owed.is_empty();
-        if is_unused && frames(writes).map(Frame::encoded_bytes).sum::<usize>() < self.options.write_bytes {
+        if is_unused
+            && frames(writes).map(Frame::encoded_bytes).sum::<usize>() < self.options.write_bytes
+        {
             return Ok(placements);
         }
-        self.streams.values_mut().filter_map(|stream| stream.open.as_mut()).for_each(|open| open.next = open.end);
+        self.streams
+            .values_mut()
+            .filter_map(|stream| stream.open.as_mut())
+            .for_each(|open| open.next = open.end);
         for (replica, share) in shares(writes) {
             let start = metas.get(&replica).and_then(|meta| meta.last);
             if let Some(start) = start
@@ -189,10 +197,14 @@ impl<D: Disk> DirectWriter<D> {
                     direct => placements.extend(direct?),
                 }
             }
-            if let Some(open) = self.streams.get_mut(&replica).and_then(|stream| stream.open.as_mut()) {
+            if let Some(open) =
+                self.streams.get_mut(&replica).and_then(|stream| stream.open.as_mut())
+            {
                 open.log_start = open.log_start.max(share.log_start);
             }
-            if let Some(owed) = self.owed.remove(&replica).and_then(|owed| owed.checked_sub(share.bytes as u64)) {
+            if let Some(owed) =
+                self.owed.remove(&replica).and_then(|owed| owed.checked_sub(share.bytes as u64))
+            {
                 self.owed.insert(replica, owed);
             }
         }
@@ -213,20 +225,33 @@ impl<D: Disk> DirectWriter<D> {
         if written.len() > 1 {
             // This starts the writes, so that the file system commits their metadata once. For large ones
             // that gains nothing. The last page must stay in the cache for the next write.
-            let small = written.iter().filter(|open| open.next - open.end < self.options.write_bytes as u64 / 4);
+            let small = written
+                .iter()
+                .filter(|open| open.next - open.end < self.options.write_bytes as u64 / 4);
             small.for_each(|open| open.file.evict(open.end..open.next - 1));
         }
-        let unsynced = written.into_iter().map(Unsynced::Segment).chain(folders.into_iter().map(Unsynced::Folder));
+        let unsynced = written
+            .into_iter()
+            .map(Unsynced::Segment)
+            .chain(folders.into_iter().map(Unsynced::Folder));
         self.disk.sync_each(&Vec::from_iter(unsynced), |unsynced| match unsynced {
-            Unsynced::Segment(open) => open.file.sync_data().map_err(|error| StorageError::sync(&open.path, error)),
-            Unsynced::Folder(dir) => self.disk.sync_dir(dir).map_err(|error| StorageError::sync(dir, error)),
+            Unsynced::Segment(open) => {
+                open.file.sync_data().map_err(|error| StorageError::sync(&open.path, error))
+            }
+            Unsynced::Folder(dir) => {
+                self.disk.sync_dir(dir).map_err(|error| StorageError::sync(dir, error))
+            }
         })
     }
 
     /// Ends a stream that has found no room, and removes a segment that the journal doesn't name.
     fn give_up(&mut self, replica: ReplicaId) -> Result<(), StorageError> {
         self.once.remove(&replica);
-        let unnamed = self.streams.remove(&replica).and_then(|stream| stream.open).filter(|open| open.end == FIRST_AT);
+        let unnamed = self
+            .streams
+            .remove(&replica)
+            .and_then(|stream| stream.open)
+            .filter(|open| open.end == FIRST_AT);
         unnamed.map_or(Ok(()), |open| quarantine::remove_if_there(&self.disk, &open.path))
     }
 
@@ -236,7 +261,10 @@ impl<D: Disk> DirectWriter<D> {
 
     /// Short bursts of load must not leave many small files.
     pub(super) fn can_write_once(&self, replica: ReplicaId) -> bool {
-        let may_begin = self.owed.get(&replica).is_none_or(|it| it / EARLY_BEGINNINGS_MAX < self.options.after_bytes);
+        let may_begin = self
+            .owed
+            .get(&replica)
+            .is_none_or(|it| it / EARLY_BEGINNINGS_MAX < self.options.after_bytes);
         self.has_segment(replica) || (may_begin && !self.without_folder.contains_key(&replica))
     }
 
@@ -265,9 +293,13 @@ impl<D: Disk> DirectWriter<D> {
             self.ended.extend(under_way.then_some(replica));
             return false;
         }
-        let bytes_left =
-            if self.ended.contains(&replica) { self.options.after_bytes } else { self.options.first_bytes };
-        let stream = self.streams.entry(replica).or_insert(Stream { bytes_left, small_left: 0, open: None });
+        let bytes_left = if self.ended.contains(&replica) {
+            self.options.after_bytes
+        } else {
+            self.options.first_bytes
+        };
+        let stream =
+            self.streams.entry(replica).or_insert(Stream { bytes_left, small_left: 0, open: None });
         stream.bytes_left = stream.bytes_left.saturating_sub(share.bytes as u64);
         stream.small_left = SMALL_WRITES_MAX.min(stream.small_left + 1);
         under_way && !self.without_folder.contains_key(&replica)
@@ -284,7 +316,8 @@ impl<D: Disk> DirectWriter<D> {
         let dir = self.paths.replica(share.log, replica);
         let full_at = self.segment_bytes_of.get(&replica).copied().unwrap_or(self.segment_bytes);
         let stream = self.streams.get_mut(&replica).expect("it is under way");
-        let is_full = |open: &Open<D::File>| open.end > FIRST_AT && open.end + share.bytes as u64 > full_at;
+        let is_full =
+            |open: &Open<D::File>| open.end > FIRST_AT && open.end + share.bytes as u64 > full_at;
         if stream.open.as_ref().is_some_and(is_full) {
             stream.open = None;
         }
@@ -300,7 +333,9 @@ impl<D: Disk> DirectWriter<D> {
         write_frames(&open.file, &open.path, &header, frames, if is_new { 0 } else { open.end })?;
         if is_new {
             folders.insert(dir);
-            if self.young.iter().any(|young| young.contains(&replica)) && !mutants::is(Mutant::NewFolderUnsynced) {
+            if self.young.iter().any(|young| young.contains(&replica))
+                && !mutants::is(Mutant::NewFolderUnsynced)
+            {
                 folders.extend([self.paths.log(share.log), self.paths.logs.clone()]);
             }
         }
@@ -319,7 +354,10 @@ impl<D: Disk> DirectWriter<D> {
 
     /// Notes that the group with the frames' positions is durable.
     pub(super) fn settle(&mut self) {
-        self.streams.values_mut().filter_map(|stream| stream.open.as_mut()).for_each(|open| open.end = open.next);
+        self.streams
+            .values_mut()
+            .filter_map(|stream| stream.open.as_mut())
+            .for_each(|open| open.end = open.next);
     }
 
     /// Notes that a new replica's create record is durable.
@@ -338,7 +376,10 @@ impl<D: Disk> DirectWriter<D> {
 
     /// Notes that a checkpoint begins, which includes all earlier groups. Returns the replicas whose
     /// segments this side keeps: all but those that retention may remove.
-    pub(super) fn checkpoint_begins(&mut self, metas: &BTreeMap<ReplicaId, ReplicaMeta>) -> BTreeSet<ReplicaId> {
+    pub(super) fn checkpoint_begins(
+        &mut self,
+        metas: &BTreeMap<ReplicaId, ReplicaMeta>,
+    ) -> BTreeSet<ReplicaId> {
         for (replica, stream) in &mut self.streams {
             let end = metas.get(replica).and_then(|meta| meta.last).map(|last| last.next_offset);
             stream.open.take_if(|open| open.log_start >= end || open.end == FIRST_AT);
@@ -380,7 +421,12 @@ impl<D: Disk> DirectWriter<D> {
     }
 }
 
-fn begin<D: Disk>(disk: &D, dir: &str, start: LogPoint, generation: u64) -> Result<Open<D::File>, StorageError> {
+fn begin<D: Disk>(
+    disk: &D,
+    dir: &str,
+    start: LogPoint,
+    generation: u64,
+) -> Result<Open<D::File>, StorageError> {
     let name = SegmentName { first_index: start.index.next(), generation };
     let path = format!("{dir}/{}", name.file());
     // An existing file with this name belongs to a failed group with the same number.
@@ -412,12 +458,19 @@ fn shares(writes: &[ReplicaWrite]) -> BTreeMap<ReplicaId, Share<'_>> {
 }
 
 /// The writes as the journal records them.
-pub(super) fn recorded<'a>(writes: &'a [ReplicaWrite], placements: &[Placement]) -> Cow<'a, [ReplicaWrite]> {
+pub(super) fn recorded<'a>(
+    writes: &'a [ReplicaWrite],
+    placements: &[Placement],
+) -> Cow<'a, [ReplicaWrite]> {
     let mut recorded = Cow::Borrowed(writes);
     for Placement { write, generation, position } in placements.iter().copied() {
         for op in &mut recorded.to_mut()[write].ops {
             if let WriteOp::Append(frames) = op {
-                *op = WriteOp::Direct { generation, position, frames: frames.iter().map(direct).collect() };
+                *op = WriteOp::Direct {
+                    generation,
+                    position,
+                    frames: frames.iter().map(direct).collect(),
+                };
             }
         }
     }

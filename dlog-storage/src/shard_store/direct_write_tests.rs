@@ -35,10 +35,18 @@ struct Stream {
 impl Stream {
     fn new() -> Stream {
         let disk = SimDisk::with_seed(1);
-        let (mut store, _) = ShardStore::open(disk.clone(), "data", IDENTITY, options()).expect("opens");
-        store.commit(vec![write(id(1), 0, vec![create_op(LogPoint::default())])]).expect("committed");
+        let (mut store, _) =
+            ShardStore::open(disk.clone(), "data", IDENTITY, options()).expect("opens");
+        store
+            .commit(vec![write(id(1), 0, vec![create_op(LogPoint::default())])])
+            .expect("committed");
         store.checkpoint(Vec::new()).expect("made");
-        Stream { disk, store, maker: FrameMaker::of(LogId(1), LogPoint::default()), frames: Vec::new() }
+        Stream {
+            disk,
+            store,
+            maker: FrameMaker::of(LogId(1), LogPoint::default()),
+            frames: Vec::new(),
+        }
     }
 
     /// One more frame, durable and not written out.
@@ -88,7 +96,8 @@ impl Stream {
     fn has_all_after_a_power_loss(self, from: usize) {
         self.disk.set_lose_unsynced(LoseUnsynced::All);
         self.disk.crash();
-        let (store, _) = ShardStore::open(self.disk.clone(), "data", IDENTITY, options()).expect("opens");
+        let (store, _) =
+            ShardStore::open(self.disk.clone(), "data", IDENTITY, options()).expect("opens");
         assert!(store.damage().is_empty(), "{:?}", store.damage());
         self.has_all(&store, from);
     }
@@ -104,8 +113,16 @@ fn large_writes_in_a_row_are_written_once() {
     stream.store.write_out().expect("written out");
     let after = stream.disk.stats();
     let frame = stream.frames[0].encoded_bytes() as u64;
-    assert_eq!(after.written_bytes - before.written_bytes, frame + 4096, "the frame, and the journal's note");
-    assert_eq!((after.syncs - before.syncs, after.dir_syncs - before.dir_syncs), (2, 0), "one of each file");
+    assert_eq!(
+        after.written_bytes - before.written_bytes,
+        frame + 4096,
+        "the frame, and the journal's note"
+    );
+    assert_eq!(
+        (after.syncs - before.syncs, after.dir_syncs - before.dir_syncs),
+        (2, 0),
+        "one of each file"
+    );
     stream.append(100);
     stream.append(LARGE);
     stream.store.write_out().expect("written out");
@@ -203,13 +220,19 @@ fn a_segment_that_is_written_to_is_neither_cut_off_nor_removed() {
     // A checkpoint is on its way when all is below the log start, and more comes behind it in the
     // same file.
     stream.store.end_segment(id(1)).expect("ended");
-    stream.store.begin_checkpoint(vec![(id(1), LogIndex(100), bytes::Bytes::new())]).expect("begun");
+    stream
+        .store
+        .begin_checkpoint(vec![(id(1), LogIndex(100), bytes::Bytes::new())])
+        .expect("begun");
     stream.append(LARGE);
     stream.commit(WriteOp::LogStart(stream.maker.at.next_offset));
     stream.store.write_out().expect("written out");
     while !stream.store.checkpoint_slice(1).expect("made") {}
     let kept = stream.frames.len() - 1;
-    assert_eq!(stream.store.log_state(id(1)).expect("there").local_start.index, LogIndex(kept as u64));
+    assert_eq!(
+        stream.store.log_state(id(1)).expect("there").local_start.index,
+        LogIndex(kept as u64)
+    );
     stream.append(LARGE);
     (0..3).for_each(|_| stream.store.checkpoint(Vec::new()).expect("made"));
     stream.has_all_after_a_power_loss(kept);
@@ -235,35 +258,57 @@ fn row_32_frames_stand_in_a_segment() {
         stream.store.write_out().expect("written out");
         (0..2).for_each(|_| stream.append(LARGE));
         let dir = format!("data/shard-3/logs/1/{}", id(1).0);
-        let segments = stream.disk.list(&dir).expect("there").into_iter().filter(|name| name.ends_with(".segment"));
+        let segments = stream
+            .disk
+            .list(&dir)
+            .expect("there")
+            .into_iter()
+            .filter(|name| name.ends_with(".segment"));
         let path = format!("{dir}/{}", segments.max().expect("one"));
         stream.disk.set_lose_unsynced(LoseUnsynced::All);
         stream.disk.crash();
         let file = stream.disk.open(&path).expect("there");
         let length = file.len().expect("known");
         match damage {
-            "missing" => stream.disk.remove(&path).and_then(|()| stream.disk.sync_dir(&dir)).expect("removed"),
+            "missing" => stream
+                .disk
+                .remove(&path)
+                .and_then(|()| stream.disk.sync_dir(&dir))
+                .expect("removed"),
             "short" => file.set_len(length - 1).and_then(|()| file.sync_data()).expect("cut"),
-            "foreign" => file.write_at(&[&[0x5a; 64]], 0).and_then(|()| file.sync_data()).expect("written"),
+            "foreign" => {
+                file.write_at(&[&[0x5a; 64]], 0).and_then(|()| file.sync_data()).expect("written")
+            }
             _ => {}
         }
-        let (mut store, restored) = ShardStore::open(stream.disk.clone(), "data", IDENTITY, options()).expect("opens");
+        let (mut store, restored) =
+            ShardStore::open(stream.disk.clone(), "data", IDENTITY, options()).expect("opens");
         assert_eq!(restored[0].last, stream.maker.at, "{damage}: nothing is renumbered");
         if damage == "none" {
             assert!(store.damage().is_empty(), "{:?}", store.damage());
             stream.has_all(&store, 0);
             continue;
         }
-        let told: Vec<(ReplicaId, bool)> = store.damage().iter().map(|(id, error)| (*id, error.is_corrupt())).collect();
-        assert!(!told.is_empty() && told.iter().all(|whose| *whose == (id(1), true)), "{damage}: {:?}", store.damage());
+        let told: Vec<(ReplicaId, bool)> =
+            store.damage().iter().map(|(id, error)| (*id, error.is_corrupt())).collect();
+        assert!(
+            !told.is_empty() && told.iter().all(|whose| *whose == (id(1), true)),
+            "{damage}: {:?}",
+            store.damage()
+        );
         // What comes now stands elsewhere, and is whole.
         let frame = stream.maker.filled(100);
         let index = frame.header().index;
-        store.commit(vec![write(id(1), 0, vec![WriteOp::Append(vec![frame.clone()])])]).expect("committed");
+        store
+            .commit(vec![write(id(1), 0, vec![WriteOp::Append(vec![frame.clone()])])])
+            .expect("committed");
         store.write_out().expect("written out");
         let reader = store.reader(id(1)).expect("there");
         let read = |index| reader.read_frames(index, LogIndex(index.0 + 1), 1);
         assert_eq!(read(index).expect("readable"), [frame], "{damage}");
-        assert!(read(LogIndex(index.0 - 1)).is_err_and(|error| error.is_corrupt()), "{damage}: never served");
+        assert!(
+            read(LogIndex(index.0 - 1)).is_err_and(|error| error.is_corrupt()),
+            "{damage}: never served"
+        );
     }
 }

@@ -11,7 +11,9 @@ use crate::error::StorageError;
 use crate::journal::{GroupFailure, GroupWeight, Journal, JournalPosition, weight};
 use crate::recovery::replica_meta::ReplicaMeta;
 use crate::recovery::{ShardPaths, Slots};
-use dlog_core::limits::{CHECKPOINT_LOGS_PER_FILE, CHECKPOINT_SPARE_FILES, JOURNAL_GROUP_BYTES_TARGET};
+use dlog_core::limits::{
+    CHECKPOINT_LOGS_PER_FILE, CHECKPOINT_SPARE_FILES, JOURNAL_GROUP_BYTES_TARGET,
+};
 use dlog_core::write::{ReplicaState, ReplicaWrite, WriteOp};
 use dlog_core::{Frame, FrameKind, GroupNumber, LogId, LogIndex, ReplicaId};
 use smallvec::SmallVec;
@@ -37,13 +39,15 @@ impl DurableGroup {
 
     /// The replicas that get frames.
     pub fn appended(&self) -> impl Iterator<Item = ReplicaId> {
-        let appends = |write: &&ReplicaWrite| write.ops.iter().any(|op| matches!(op, WriteOp::Append(_)));
+        let appends =
+            |write: &&ReplicaWrite| write.ops.iter().any(|op| matches!(op, WriteOp::Append(_)));
         self.writes.iter().filter(appends).map(|write| write.replica)
     }
 
     /// Whether the group does nothing but add records and commands to logs.
     pub fn only_appends(&self) -> bool {
-        let is_plain = |frame: &Frame| matches!(frame.kind, FrameKind::Records | FrameKind::Command);
+        let is_plain =
+            |frame: &Frame| matches!(frame.kind, FrameKind::Records | FrameKind::Command);
         let mut ops = self.writes.iter().flat_map(|write| &write.ops);
         ops.all(|op| matches!(op, WriteOp::Append(frames) if frames.iter().all(is_plain)))
     }
@@ -57,12 +61,16 @@ impl DurableGroup {
     /// The replicas whose logs the group truncates or resets.
     pub fn shortened(&self) -> impl Iterator<Item = ReplicaId> {
         let cuts = |op: &WriteOp| matches!(op, WriteOp::Truncate { .. } | WriteOp::Reset(_));
-        self.writes.iter().filter(move |write| write.ops.iter().any(cuts)).map(|write| write.replica)
+        self.writes
+            .iter()
+            .filter(move |write| write.ops.iter().any(cuts))
+            .map(|write| write.replica)
     }
 
     /// The replicas that the group deletes.
     pub fn deleted(&self) -> impl Iterator<Item = ReplicaId> {
-        let deletes = |write: &&ReplicaWrite| write.ops.iter().any(|op| matches!(op, WriteOp::Delete { .. }));
+        let deletes =
+            |write: &&ReplicaWrite| write.ops.iter().any(|op| matches!(op, WriteOp::Delete { .. }));
         self.writes.iter().filter(deletes).map(|write| write.replica)
     }
 }
@@ -116,7 +124,18 @@ impl<D: Disk> JournalSide<D> {
         need: JournalNeed,
     ) -> JournalSide<D> {
         let (appended, unrecorded, poison) = Default::default();
-        JournalSide { disk, paths, journal, metas, tombstones, need, appended, unrecorded, direct_write, poison }
+        JournalSide {
+            disk,
+            paths,
+            journal,
+            metas,
+            tombstones,
+            need,
+            appended,
+            unrecorded,
+            direct_write,
+            poison,
+        }
     }
 
     /// Makes all of `writes` durable in one group, with one write and one sync. After an error they
@@ -128,7 +147,10 @@ impl<D: Disk> JournalSide<D> {
     /// [`StorageError::JournalFull`] and [`StorageError::Full`] mean that there is no room. In
     /// these four cases nothing was written. After any other error the group may or may not be
     /// durable, the store is unusable, and the process must end.
-    pub fn commit_from(&mut self, writes: &mut Vec<ReplicaWrite>) -> Result<DurableGroup, StorageError> {
+    pub fn commit_from(
+        &mut self,
+        writes: &mut Vec<ReplicaWrite>,
+    ) -> Result<DurableGroup, StorageError> {
         self.usable()?;
         let (metas, commits) = self.staged(writes)?;
         let mut direct = Vec::new();
@@ -139,14 +161,22 @@ impl<D: Disk> JournalSide<D> {
             direct = done.map_err(|error| self.poison.judge(error))?;
             match self.journal.append(&direct_write::recorded(writes, &direct), &commits) {
                 Ok(_) => {}
-                Err(GroupFailure::NotWritten(error @ StorageError::Invalid { .. })) => return Err(error),
+                Err(GroupFailure::NotWritten(error @ StorageError::Invalid { .. })) => {
+                    return Err(error);
+                }
                 Err(GroupFailure::NotWritten(error)) => return Err(self.poison.judge(error)),
                 Err(GroupFailure::InDoubt(error)) => return Err(self.poison.set(error)),
             }
             self.direct_write.settle();
         }
-        let group = DurableGroup { writes: std::mem::take(writes), position: self.journal.position(), direct };
-        group.created().for_each(|replica| self.direct_write.created(replica, group.position.number));
+        let group = DurableGroup {
+            writes: std::mem::take(writes),
+            position: self.journal.position(),
+            direct,
+        };
+        group
+            .created()
+            .for_each(|replica| self.direct_write.created(replica, group.position.number));
         self.appended.extend(group.appended());
         for write in &group.writes {
             if write.ops.is_empty() {
@@ -161,7 +191,8 @@ impl<D: Disk> JournalSide<D> {
                 Some(until) => {
                     self.metas.remove(&replica);
                     self.direct_write.forget(replica);
-                    self.tombstones.insert(replica, Tombstone { until, kind: TombstoneKind::Deleted });
+                    self.tombstones
+                        .insert(replica, Tombstone { until, kind: TombstoneKind::Deleted });
                 }
                 None => drop(self.metas.insert(replica, meta)),
             }
@@ -178,15 +209,24 @@ impl<D: Disk> JournalSide<D> {
         // Every record has the commit index, and a repeated hard state changes nothing else.
         let write = |replica: &ReplicaId| {
             let ReplicaState { log, commit, term, vote, .. } = self.metas.get(replica)?.state;
-            Some(ReplicaWrite { log, replica: *replica, commit, ops: vec![WriteOp::HardState { term, vote }] })
+            Some(ReplicaWrite {
+                log,
+                replica: *replica,
+                commit,
+                ops: vec![WriteOp::HardState { term, vote }],
+            })
         };
         let mut writes = Vec::from_iter(self.unrecorded.iter().filter_map(write));
         if writes.is_empty() {
             return Ok(None);
         }
-        let (count, weight) = self.next_group(writes.iter().map(GroupWeight::of), JOURNAL_GROUP_BYTES_TARGET);
+        let (count, weight) =
+            self.next_group(writes.iter().map(GroupWeight::of), JOURNAL_GROUP_BYTES_TARGET);
         writes.truncate(count);
-        self.journal.has_room(weight.journal_bytes()).then(|| self.commit_from(&mut writes)).transpose()
+        self.journal
+            .has_room(weight.journal_bytes())
+            .then(|| self.commit_from(&mut writes))
+            .transpose()
     }
 
     /// Writes producer tables durably to their files, before the group refers to them.
@@ -196,13 +236,17 @@ impl<D: Disk> JournalSide<D> {
                 let WriteOp::Producers { index, table } = op else { continue };
                 let log_dir = self.paths.log(write.log);
                 let dir = self.paths.replica(write.log, write.replica);
-                let made = self.disk.create_dir(&dir).map_err(|error| StorageError::io("create", &dir, error));
+                let made = self
+                    .disk
+                    .create_dir(&dir)
+                    .map_err(|error| StorageError::io("create", &dir, error));
                 made.map_err(|error| self.poison.judge(error))?;
                 let stored = producers::store(&self.disk, &dir, write.replica, *index, table);
                 stored.map_err(|error| self.poison.judge(error))?;
                 // This write may create the replica, so its parent folders are synced too.
                 for dir in [log_dir, self.paths.logs.clone()] {
-                    let synced = self.disk.sync_dir(&dir).map_err(|error| StorageError::sync(&dir, error));
+                    let synced =
+                        self.disk.sync_dir(&dir).map_err(|error| StorageError::sync(&dir, error));
                     synced.map_err(|error| self.poison.set(error))?;
                 }
             }
@@ -243,7 +287,9 @@ impl<D: Disk> JournalSide<D> {
         let replica = write.replica;
         let known = self.metas.get(&write.replica);
         match write.ops.first() {
-            Some(WriteOp::Create(_)) if known.is_some() || self.tombstones.contains_key(&replica) => {
+            Some(WriteOp::Create(_))
+                if known.is_some() || self.tombstones.contains_key(&replica) =>
+            {
                 Err(StorageError::ReplicaExists { replica })
             }
             Some(WriteOp::Create(create)) => Ok(ReplicaMeta::create(write, create)),
@@ -256,7 +302,8 @@ impl<D: Disk> JournalSide<D> {
     /// segments' side must get the tables after all earlier groups.
     pub fn note_tables(&mut self, tables: Vec<ProducerTable>) -> CheckpointStart {
         for (replica, index, _) in &tables {
-            if let Some(meta) = self.metas.get_mut(replica).filter(|meta| meta.takes_table(*index)) {
+            if let Some(meta) = self.metas.get_mut(replica).filter(|meta| meta.takes_table(*index))
+            {
                 meta.label_producers(*index);
             }
         }
@@ -282,7 +329,8 @@ impl<D: Disk> JournalSide<D> {
     /// new records.
     pub fn is_short_of(&self, bytes: u64) -> bool {
         let options = self.journal.options();
-        options.files_max.saturating_sub(self.journal.used_files() + 1) as u64 * options.file_bytes <= bytes
+        options.files_max.saturating_sub(self.journal.used_files() + 1) as u64 * options.file_bytes
+            <= bytes
     }
 
     /// Frees the journal files that no checkpoint needs. Call it after each checkpoint.
@@ -331,7 +379,11 @@ impl<D: Disk> JournalSide<D> {
     pub fn go_on_erasing(&mut self) -> Result<Option<DurableGroup>, StorageError> {
         self.usable()?;
         let has_left = self.journal.leave_marked_file().map_err(|error| self.poison.set(error))?;
-        Ok(has_left.then(|| DurableGroup { writes: Vec::new(), position: self.journal.position(), direct: Vec::new() }))
+        Ok(has_left.then(|| DurableGroup {
+            writes: Vec::new(),
+            position: self.journal.position(),
+            direct: Vec::new(),
+        }))
     }
 
     /// Writes a seal, which proves that the last sync returned. Call it when the shard is idle
@@ -367,7 +419,11 @@ impl<D: Disk> JournalSide<D> {
     /// How many of these queued writes, from the first on, form the next group, and the group's
     /// size. It has about `target` bytes but at least one write, and fits into an empty journal
     /// file.
-    pub fn next_group(&self, queued: impl Iterator<Item = GroupWeight>, target: usize) -> (usize, GroupWeight) {
+    pub fn next_group(
+        &self,
+        queued: impl Iterator<Item = GroupWeight>,
+        target: usize,
+    ) -> (usize, GroupWeight) {
         weight::choose(queued, target, |group| self.journal.fits(group.journal_bytes()))
     }
 

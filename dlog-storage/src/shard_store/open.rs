@@ -33,7 +33,12 @@ impl<D: Disk> ShardStore<D> {
     ) -> Result<(ShardStore<D>, Vec<RestoredReplica>), StorageError> {
         let paths = ShardPaths::new(root, identity.shard);
         let cache = TailCache::new(options.tail_cache_bytes);
-        let make = LogMaker { cluster: identity.cluster, options: options.log, state_logs: options.state_logs, cache };
+        let make = LogMaker {
+            cluster: identity.cluster,
+            options: options.log,
+            state_logs: options.state_logs,
+            cache,
+        };
         let owner = (identity.cluster, identity.shard);
         let recovered = recover(&disk, &paths, owner, options.journal, &make)?;
         let clean = manifest::take(&disk, &paths.dir)?;
@@ -42,24 +47,45 @@ impl<D: Disk> ShardStore<D> {
             manifest.sequence == recovered.checkpoint.sequence && manifest.group == position.number
         });
         let at = (position, recovered.slots);
-        let mut segments = SegmentSide::new(disk.clone(), paths.clone(), identity, make, options, at);
+        let mut segments =
+            SegmentSide::new(disk.clone(), paths.clone(), identity, make, options, at);
         let replicas = recovered.replayed.replicas.into_iter();
-        segments.replicas =
-            replicas.map(|(replica, found)| (replica, Replica::new(found.meta, Some(found.log)))).collect();
+        segments.replicas = replicas
+            .map(|(replica, found)| (replica, Replica::new(found.meta, Some(found.log))))
+            .collect();
         segments.tombstones = recovered.replayed.tombstones;
-        let tables = segments.load_tables(&[named_tables(&recovered.checkpoint), recovered.other_producers])?;
-        let metas = segments.replicas.iter().map(|(replica, known)| (*replica, known.meta.clone())).collect();
+        let tables = segments
+            .load_tables(&[named_tables(&recovered.checkpoint), recovered.other_producers])?;
+        let metas = segments
+            .replicas
+            .iter()
+            .map(|(replica, known)| (*replica, known.meta.clone()))
+            .collect();
         let tombstones = segments.tombstones.clone();
         let need = segments.need();
-        let direct_write =
-            DirectWriter::new(disk.clone(), paths.clone(), identity, options.direct_write, options.log.segment_bytes);
-        let journal = JournalSide::new(disk, paths, recovered.journal, direct_write, (metas, tombstones), need);
+        let direct_write = DirectWriter::new(
+            disk.clone(),
+            paths.clone(),
+            identity,
+            options.direct_write,
+            options.log.segment_bytes,
+        );
+        let journal = JournalSide::new(
+            disk,
+            paths,
+            recovered.journal,
+            direct_write,
+            (metas, tombstones),
+            need,
+        );
         let between = VecDeque::new();
         let found_torn = recovered.torn;
         let mut store = ShardStore { journal, segments, between, started_clean, found_torn };
         store.checkpoint(Vec::new())?;
         // After many starts in a row, the older checkpoint would keep one journal file per start.
-        if !recovered.fresh && store.journal.stats().journal_files_needed + 2 >= options.journal.files_max {
+        if !recovered.fresh
+            && store.journal.stats().journal_files_needed + 2 >= options.journal.files_max
+        {
             store.checkpoint(Vec::new())?;
         }
         // The returned replicas already include their local starts.
@@ -79,12 +105,16 @@ impl<D: Disk> SegmentSide<D> {
             let dir = self.paths.replica(known.meta.state.log, *replica);
             known.has_files = !producers::indexes(&self.disk, &dir)?.is_empty();
             let Some(newest) = known.meta.producers else { continue };
-            let before: Vec<&NamedTable> = checkpoints.iter().filter_map(|named| named.get(replica)).collect();
-            let (table, is_in_file) = find_table(&self.disk, &dir, *replica, newest, start, &before)?;
+            let before: Vec<&NamedTable> =
+                checkpoints.iter().filter_map(|named| named.get(replica)).collect();
+            let (table, is_in_file) =
+                find_table(&self.disk, &dir, *replica, newest, start, &before)?;
             known.meta.producers = table.as_ref().map(|(index, _)| *index);
             known.meta.producers_newest = known.meta.producers;
             // A large table from a checkpoint gets a file of its own with the next checkpoint.
-            known.table = table.clone().filter(|(_, bytes)| !is_in_file || bytes.len() <= self.table_bytes_max);
+            known.table = table
+                .clone()
+                .filter(|(_, bytes)| !is_in_file || bytes.len() <= self.table_bytes_max);
             match table {
                 Some(table) => drop(tables.insert(*replica, table)),
                 None if start == LogIndex::ZERO => {}
@@ -128,12 +158,15 @@ fn find_table<D: Disk>(
     start: LogIndex,
     before: &[&NamedTable],
 ) -> Result<(Option<(LogIndex, Bytes)>, bool), StorageError> {
-    let older = before.iter().map(|(index, _)| *index).filter(|index| *index < newest && *index >= start);
+    let older =
+        before.iter().map(|(index, _)| *index).filter(|index| *index < newest && *index >= start);
     let mut labels: Vec<LogIndex> = older.chain([newest]).collect();
     labels.sort_unstable();
     labels.dedup();
     for label in labels.into_iter().rev() {
-        let inside = before.iter().find_map(|(index, table)| if *index == label { table.clone() } else { None });
+        let inside = before
+            .iter()
+            .find_map(|(index, table)| if *index == label { table.clone() } else { None });
         if let Some(table) = inside {
             return Ok((Some((label, table)), false));
         }

@@ -14,7 +14,8 @@ use dlog_core::{BatchHeader, Frame, FrameKind, TimestampMs};
 /// The replica whose log is that of [`FrameMaker`].
 const REPLICA: u32 = 5;
 const RECORDS: u64 = 12;
-const PASS: Pass = Pass { to: Offset(RECORDS), keep_from: LogIndex(RECORDS + 1), tombstone_limit: Offset::ZERO };
+const PASS: Pass =
+    Pass { to: Offset(RECORDS), keep_from: LogIndex(RECORDS + 1), tombstone_limit: Offset::ZERO };
 const FINISH: LogIndex = LogIndex(RECORDS + 3);
 
 /// Records, and a pass that keeps the last of them.
@@ -22,7 +23,8 @@ fn frames() -> (Vec<Frame>, CompactionState) {
     let mut maker = FrameMaker::new(LogPoint::default());
     let mut frames: Vec<Frame> = (0..RECORDS).map(|_| maker.filled(600)).collect();
     let last = frames[frames.len() - 1].payload.clone();
-    let chunk = Chunk::new(PASS, Offset::ZERO, &[(BatchHeader::decode(&last).expect("a batch"), last)]);
+    let chunk =
+        Chunk::new(PASS, Offset::ZERO, &[(BatchHeader::decode(&last).expect("a batch"), last)]);
     let (outcome, directory) =
         (Outcome { records: 1, ..Outcome::default() }, vec![chunk.reference(FINISH.previous(), 0)]);
     let finish = Finish { pass: PASS, outcome, at: TimestampMs(1), directory, spans: Vec::new() };
@@ -36,7 +38,11 @@ fn frames() -> (Vec<Frame>, CompactionState) {
 
 fn append(store: &mut ShardStore<SimDisk>, frames: &[Frame]) -> Result<(), StorageError> {
     for frame in frames {
-        store.commit(vec![write(id(REPLICA), frame.index.0, vec![WriteOp::Append(vec![frame.clone()])])])?;
+        store.commit(vec![write(
+            id(REPLICA),
+            frame.index.0,
+            vec![WriteOp::Append(vec![frame.clone()])],
+        )])?;
         store.write_out()?;
     }
     Ok(())
@@ -47,7 +53,8 @@ fn checkpoint(store: &mut ShardStore<SimDisk>, as_of: LogIndex) -> Result<(), St
 }
 
 fn segment_files(disk: &SimDisk) -> usize {
-    let names = disk.list(&format!("data/shard-3/logs/{REPLICA}/{}", id(REPLICA).0)).expect("listed");
+    let names =
+        disk.list(&format!("data/shard-3/logs/{REPLICA}/{}", id(REPLICA).0)).expect("listed");
     names.iter().filter(|name| name.ends_with(".segment")).count()
 }
 
@@ -59,24 +66,36 @@ fn every_crash_leaves_the_old_records_or_the_clean_part() {
     for cut in 1.. {
         let disk = SimDisk::with_seed(cut);
         let (mut store, _) = open(&disk);
-        store.commit(vec![write(id(REPLICA), 0, vec![create_op(LogPoint::default())])]).expect("committed");
-        append(&mut store, records).and_then(|()| checkpoint(&mut store, LogIndex(RECORDS))).expect("filled");
+        store
+            .commit(vec![write(id(REPLICA), 0, vec![create_op(LogPoint::default())])])
+            .expect("committed");
+        append(&mut store, records)
+            .and_then(|()| checkpoint(&mut store, LogIndex(RECORDS)))
+            .expect("filled");
         disk.cut_power_after(cut);
         let is_done = append(&mut store, pass).is_ok_and(|()| {
             store.segments.note_compaction(id(REPLICA), Box::new(state));
             // The first checkpoint took its table before the pass ended.
-            [FINISH.previous(), FINISH, FINISH].into_iter().all(|as_of| checkpoint(&mut store, as_of).is_ok())
+            [FINISH.previous(), FINISH, FINISH]
+                .into_iter()
+                .all(|as_of| checkpoint(&mut store, as_of).is_ok())
         });
         if is_done {
             assert_eq!((segment_files(&disk), store.owes_removal()), (1, false));
             break;
         }
         drop(store);
-        disk.set_lose_unsynced([LoseUnsynced::All, LoseUnsynced::Random, LoseUnsynced::Nothing][cut as usize % 3]);
+        disk.set_lose_unsynced(
+            [LoseUnsynced::All, LoseUnsynced::Random, LoseUnsynced::Nothing][cut as usize % 3],
+        );
         disk.crash();
 
         let (mut store, restored) = open(&disk);
-        assert_eq!((store.damage().len(), restored[0].log_start), (0, Offset::ZERO), "cut after {cut} calls");
+        assert_eq!(
+            (store.damage().len(), restored[0].log_start),
+            (0, Offset::ZERO),
+            "cut after {cut} calls"
+        );
         let first = |store: &ShardStore<SimDisk>| {
             let reader = store.reader(id(REPLICA)).expect("there");
             reader.read_batches(Offset::ZERO, PASS.to, 1).map(|read| read.batches[0].clone())
@@ -87,9 +106,16 @@ fn every_crash_leaves_the_old_records_or_the_clean_part() {
             continue;
         }
         dropped += 1;
-        assert_eq!(restored[0].local_start.index.next(), PASS.keep_from, "the roll has begun a segment");
+        assert_eq!(
+            restored[0].local_start.index.next(),
+            PASS.keep_from,
+            "the roll has begun a segment"
+        );
         assert_eq!(restored[0].producers.as_ref().map(|(as_of, _)| *as_of), Some(FINISH));
-        assert!(matches!(first(&store), Err(StorageError::Incomplete)), "until the replica has read its table");
+        assert!(
+            matches!(first(&store), Err(StorageError::Incomplete)),
+            "until the replica has read its table"
+        );
         store.segments.note_compaction(id(REPLICA), Box::new(state));
         store.write_out().expect("written out");
         assert_eq!(first(&store).ok().as_ref(), records.last().map(|last| &last.payload));

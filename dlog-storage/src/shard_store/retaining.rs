@@ -33,7 +33,8 @@ impl<D: Disk> SegmentSide<D> {
     /// gets a snapshot.
     pub fn take_local_starts(&mut self) -> Vec<(ReplicaId, LogPoint)> {
         let moved = std::mem::take(&mut self.started_later);
-        let start = |replica| Some((replica, self.replicas.get(&replica)?.log.as_ref()?.local_start()));
+        let start =
+            |replica| Some((replica, self.replicas.get(&replica)?.log.as_ref()?.local_start()));
         moved.into_iter().filter_map(start).collect()
     }
 
@@ -72,9 +73,13 @@ impl<D: Disk> SegmentSide<D> {
     /// Applies the waiting arrival times of entries that the replica has received.
     pub(super) fn settle_arrivals(&mut self, replica: ReplicaId) {
         let Some(arrivals) = self.arrivals.get_mut(&replica) else { return };
-        let Some(log) = self.replicas.get_mut(&replica).and_then(|known| known.log.as_mut()) else { return };
+        let Some(log) = self.replicas.get_mut(&replica).and_then(|known| known.log.as_mut()) else {
+            return;
+        };
         let last = log.last().index;
-        arrivals.extract_if(.., |arrival| arrival.index <= last).for_each(|arrival| log.note_arrival(&arrival));
+        arrivals
+            .extract_if(.., |arrival| arrival.index <= last)
+            .for_each(|arrival| log.note_arrival(&arrival));
         if arrivals.is_empty() {
             self.arrivals.remove(&replica);
         }
@@ -89,7 +94,10 @@ impl<D: Disk> SegmentSide<D> {
 
     /// Writes the corrected times to the files ([`Log::restore_times`]).
     pub fn restore_times(&mut self) {
-        self.replicas.values_mut().filter_map(|known| known.log.as_mut()).for_each(Log::restore_times);
+        self.replicas
+            .values_mut()
+            .filter_map(|known| known.log.as_mut())
+            .for_each(Log::restore_times);
     }
 
     /// Whether files wait for a checkpoint before they can be removed.
@@ -101,7 +109,8 @@ impl<D: Disk> SegmentSide<D> {
     /// ([`SegmentSide::forget_tombstones`]) and allows the compaction of group 0's log.
     pub fn note_catalogue_synced(&mut self, applied: LogIndex) {
         self.forget_tombstones(applied);
-        let group_zero = self.replicas.iter().find(|(_, known)| known.meta.state.log == LogId::GROUP_ZERO);
+        let group_zero =
+            self.replicas.iter().find(|(_, known)| known.meta.state.log == LogId::GROUP_ZERO);
         if let Some(replica) = group_zero.map(|(replica, _)| *replica) {
             self.note_state_synced(replica, applied);
         }
@@ -116,7 +125,9 @@ impl<D: Disk> SegmentSide<D> {
         *synced = applied.max(*synced);
         let Some(options) = self.make.state_logs.of(known.meta.state.log) else { return };
         let through = known.compactable(*synced);
-        let goes = |log: &Log<D>| log.synced_segments(through, options.kept_entries, options.kept_bytes) > 0;
+        let goes = |log: &Log<D>| {
+            log.synced_segments(through, options.kept_entries, options.kept_bytes) > 0
+        };
         self.removal_owed |= known.log.as_ref().is_some_and(goes);
     }
 
@@ -124,15 +135,19 @@ impl<D: Disk> SegmentSide<D> {
     /// them.
     pub(super) fn retire(&mut self, sequence: u64) -> Result<(), StorageError> {
         for (replica, known) in &mut self.replicas {
-            let through = known.compactable(self.state_synced.get(replica).copied().unwrap_or_default());
+            let through =
+                known.compactable(self.state_synced.get(replica).copied().unwrap_or_default());
             let Some(log) = known.log.as_mut() else { continue };
-            let retired = match (self.make.state_logs.of(known.meta.state.log), known.meta.producers) {
-                (Some(options), _) => log.retire_synced(through, options.kept_entries, options.kept_bytes),
-                (None, Some(through)) => log
-                    .retire_replaced(through)
-                    .and_then(|replaced| Ok(log.retire_below_log_start(through)? | replaced)),
-                (None, None) => Ok(false),
-            };
+            let retired =
+                match (self.make.state_logs.of(known.meta.state.log), known.meta.producers) {
+                    (Some(options), _) => {
+                        log.retire_synced(through, options.kept_entries, options.kept_bytes)
+                    }
+                    (None, Some(through)) => log
+                        .retire_replaced(through)
+                        .and_then(|replaced| Ok(log.retire_below_log_start(through)? | replaced)),
+                    (None, None) => Ok(false),
+                };
             match retired {
                 Ok(false) => {}
                 Ok(true) => {

@@ -25,7 +25,9 @@ fn open_on<D: Disk>(disk: &D) -> (ShardStore<D>, Vec<RestoredReplica>) {
 /// A store with one replica of 40 records in several segments, all applied; and the frames.
 fn filled<D: Disk>(disk: &D) -> (ShardStore<D>, Vec<Frame>) {
     let (mut store, _) = open_on(disk);
-    store.commit(vec![write(id(REPLICA), 0, vec![create_op(LogPoint::default())])]).expect("committed");
+    store
+        .commit(vec![write(id(REPLICA), 0, vec![create_op(LogPoint::default())])])
+        .expect("committed");
     let mut maker = FrameMaker::new(LogPoint::default());
     let frames: Vec<Frame> = (0..40).map(|n| maker.records(&[n], 600)).collect();
     for frame in &frames {
@@ -41,7 +43,9 @@ fn filled<D: Disk>(disk: &D) -> (ShardStore<D>, Vec<Frame>) {
 }
 
 fn move_log_start<D: Disk>(store: &mut ShardStore<D>, to: u64) {
-    store.commit(vec![write(id(REPLICA), 40, vec![WriteOp::LogStart(Offset(to))])]).expect("committed");
+    store
+        .commit(vec![write(id(REPLICA), 40, vec![WriteOp::LogStart(Offset(to))])])
+        .expect("committed");
     store.write_out().expect("written out");
 }
 
@@ -50,7 +54,8 @@ fn checkpoint<D: Disk>(store: &mut ShardStore<D>) {
 }
 
 fn segment_files<D: Disk>(disk: &D) -> usize {
-    let names = disk.list(&format!("data/shard-3/logs/{REPLICA}/{}", id(REPLICA).0)).expect("listed");
+    let names =
+        disk.list(&format!("data/shard-3/logs/{REPLICA}/{}", id(REPLICA).0)).expect("listed");
     names.iter().filter(|name| name.ends_with(".segment")).count()
 }
 
@@ -59,13 +64,22 @@ fn segments_go_with_two_checkpoints<D: Disk>(disk: &D) {
     let (before, reader) = (segment_files(disk), store.reader(id(REPLICA)).expect("there"));
     move_log_start(&mut store, 25);
     assert!(store.owes_removal());
-    assert!(matches!(reader.read_batches(Offset(24), Offset(40), 1), Err(StorageError::OutOfRange { .. })));
+    assert!(matches!(
+        reader.read_batches(Offset(24), Offset(40), 1),
+        Err(StorageError::OutOfRange { .. })
+    ));
     store.checkpoint(Vec::new()).expect("made");
-    assert_eq!(store.take_local_starts(), [], "no table is kept that makes the frames below needless");
+    assert_eq!(
+        store.take_local_starts(),
+        [],
+        "no table is kept that makes the frames below needless"
+    );
     checkpoint(&mut store);
     let starts = store.take_local_starts();
     let [(replica, start)] = starts[..] else { panic!("{starts:?}") };
-    assert!(replica == id(REPLICA) && start.next_offset > Offset(15) && start.next_offset <= Offset(25));
+    assert!(
+        replica == id(REPLICA) && start.next_offset > Offset(15) && start.next_offset <= Offset(25)
+    );
     assert_eq!(start, after(&frames[start.index.0 as usize - 1]));
     assert_eq!((store.take_local_starts(), segment_files(disk)), (Vec::new(), before));
     assert!(store.owes_removal(), "until another checkpoint is made");
@@ -104,7 +118,10 @@ fn a_start_makes_no_records_younger() {
         disk.set_now(TimestampMs(later));
         let (store, _) = open_on(&disk);
         let segments = store.reader(id(REPLICA)).expect("there").segments().expect("not compacted");
-        assert!(segments.len() > 5 && segments.iter().all(|s| s.written == TimestampMs(1000)), "{segments:?}");
+        assert!(
+            segments.len() > 5 && segments.iter().all(|s| s.written == TimestampMs(1000)),
+            "{segments:?}"
+        );
     }
 }
 
@@ -136,7 +153,10 @@ fn retention_survives_a_crash_at_every_call() {
         drop(store);
         starts_after_cut(&disk, cut, &frames, |at| {
             let label = at.producers.as_ref().map(|(index, _)| *index);
-            assert!(label >= Some(at.local_start.index) && label >= Some(LogIndex(30)), "cut after {cut}: {label:?}");
+            assert!(
+                label >= Some(at.local_start.index) && label >= Some(LogIndex(30)),
+                "cut after {cut}: {label:?}"
+            );
         });
         if done {
             assert!(cut > 20, "the cuts met something");
@@ -151,7 +171,10 @@ fn install() -> (LogPoint, Vec<WriteOp>) {
     let ops = vec![
         WriteOp::Reset(point),
         WriteOp::LogStart(Offset(95)),
-        WriteOp::Configuration { index: LogIndex(120), membership: Bytes::from_static(b"as of 120") },
+        WriteOp::Configuration {
+            index: LogIndex(120),
+            membership: Bytes::from_static(b"as of 120"),
+        },
         WriteOp::Producers { index: LogIndex(120), table: table("as of 120") },
     ];
     (point, ops)
@@ -161,9 +184,12 @@ fn install() -> (LogPoint, Vec<WriteOp>) {
 /// and the table with it.
 #[test]
 fn a_snapshot_is_installed_as_a_whole() {
-    for (lose, seed) in
-        [(LoseUnsynced::All, 1), (LoseUnsynced::Random, 2), (LoseUnsynced::Random, 3), (LoseUnsynced::Nothing, 4)]
-    {
+    for (lose, seed) in [
+        (LoseUnsynced::All, 1),
+        (LoseUnsynced::Random, 2),
+        (LoseUnsynced::Random, 3),
+        (LoseUnsynced::Nothing, 4),
+    ] {
         let (mut cut, mut kept, mut installed) = (0, 0, 0);
         loop {
             cut += 1;
@@ -178,7 +204,8 @@ fn a_snapshot_is_installed_as_a_whole() {
             let (point, ops) = install();
             let committed = store.commit(vec![write(id(REPLICA), 100, ops)]).is_ok();
             let out = committed && store.write_out().is_ok();
-            let done = out && store.checkpoint(Vec::new()).is_ok() && store.checkpoint(Vec::new()).is_ok();
+            let done =
+                out && store.checkpoint(Vec::new()).is_ok() && store.checkpoint(Vec::new()).is_ok();
             drop(store);
             disk.crash();
             let (store, restored) = open(&disk);
@@ -186,9 +213,19 @@ fn a_snapshot_is_installed_as_a_whole() {
             let at = &restored[0];
             if at.local_start == point {
                 installed += 1;
-                assert_eq!((at.last, at.log_start, at.state.commit), (point, Offset(95), LogIndex(100)));
-                assert_eq!((at.state.membership_index, &at.state.membership[..]), (LogIndex(120), &b"as of 120"[..]));
-                assert_eq!(at.producers, Some((LogIndex(120), table("as of 120"))), "above the last frame");
+                assert_eq!(
+                    (at.last, at.log_start, at.state.commit),
+                    (point, Offset(95), LogIndex(100))
+                );
+                assert_eq!(
+                    (at.state.membership_index, &at.state.membership[..]),
+                    (LogIndex(120), &b"as of 120"[..])
+                );
+                assert_eq!(
+                    at.producers,
+                    Some((LogIndex(120), table("as of 120"))),
+                    "above the last frame"
+                );
             } else {
                 kept += 1;
                 assert!(!committed, "cut after {cut} calls");
@@ -231,7 +268,9 @@ fn an_installed_table_is_kept_until_a_newer_one_is_named_twice() {
     for _ in 0..30 {
         let frame = frame(LogId(u64::from(REPLICA)), at, 3, vec![1]);
         at = after(&frame);
-        store.commit(vec![write(id(REPLICA), 130, vec![WriteOp::Append(vec![frame])])]).expect("committed");
+        store
+            .commit(vec![write(id(REPLICA), 130, vec![WriteOp::Append(vec![frame])])])
+            .expect("committed");
     }
     store.checkpoint(vec![(id(REPLICA), LogIndex(130), table("as of 130"))]).expect("made");
     assert_eq!(labels(), [120], "the older checkpoint names it");
@@ -243,7 +282,10 @@ fn an_installed_table_is_kept_until_a_newer_one_is_named_twice() {
 
 #[test]
 fn a_snapshot_may_begin_a_replica() {
-    let disk = SimDisk::new(SimDiskOptions { lose_unsynced: LoseUnsynced::All, ..SimDiskOptions::default() });
+    let disk = SimDisk::new(SimDiskOptions {
+        lose_unsynced: LoseUnsynced::All,
+        ..SimDiskOptions::default()
+    });
     let (mut store, _) = open(&disk);
     let (point, ops) = install();
     let ops = [vec![create_op(LogPoint::default())], ops].concat();
@@ -251,7 +293,10 @@ fn a_snapshot_may_begin_a_replica() {
     drop(store);
     disk.crash();
     let (_, restored) = open(&disk);
-    assert_eq!((restored[0].last, restored[0].producers.clone()), (point, Some((LogIndex(120), table("as of 120")))));
+    assert_eq!(
+        (restored[0].last, restored[0].producers.clone()),
+        (point, Some((LogIndex(120), table("as of 120"))))
+    );
 }
 
 #[test]
@@ -279,7 +324,10 @@ fn a_full_disk_refuses_a_snapshot_and_gives_it_back() {
 /// checkpoint's position.
 #[test]
 fn commits_go_on_while_a_checkpoint_is_made() {
-    let disk = SimDisk::new(SimDiskOptions { lose_unsynced: LoseUnsynced::All, ..SimDiskOptions::default() });
+    let disk = SimDisk::new(SimDiskOptions {
+        lose_unsynced: LoseUnsynced::All,
+        ..SimDiskOptions::default()
+    });
     let (mut store, _) = open(&disk);
     for number in 1..=20 {
         let first = frame(LogId(u64::from(number)), LogPoint::default(), 1, vec![1; 100]);
@@ -296,12 +344,17 @@ fn commits_go_on_while_a_checkpoint_is_made() {
             break;
         }
         let after = disk.stats();
-        assert!(after.syncs - before.syncs <= 1 && after.dir_syncs - before.dir_syncs <= 1, "a slice is short");
+        assert!(
+            after.syncs - before.syncs <= 1 && after.dir_syncs - before.dir_syncs <= 1,
+            "a slice is short"
+        );
         slices += 1;
         // The journal of this test has room for a group every few slices.
         let ops = match slices % 8 {
             0 => vec![write(id(1), 0, vec![WriteOp::HardState { term: Term(slices), vote: None }])],
-            1 if slices == 25 => vec![write(id(20), 0, vec![WriteOp::Delete { ended: LogIndex(9) }])],
+            1 if slices == 25 => {
+                vec![write(id(20), 0, vec![WriteOp::Delete { ended: LogIndex(9) }])]
+            }
             _ => continue,
         };
         store.commit(ops).expect("committed");
@@ -314,8 +367,14 @@ fn commits_go_on_while_a_checkpoint_is_made() {
     let (store, restored) = open(&disk);
     assert_eq!((restored.len(), store.damage().len()), (19, 0));
     assert!(restored.iter().all(|replica| replica.last.index == LogIndex(1)));
-    assert_eq!(restored[0].state.term, Term(slices / 8 * 8), "the last commit that stood between two slices");
-    assert!(restored.iter().all(|replica| replica.producers == Some((LogIndex(1), table("as of 1")))));
+    assert_eq!(
+        restored[0].state.term,
+        Term(slices / 8 * 8),
+        "the last commit that stood between two slices"
+    );
+    assert!(
+        restored.iter().all(|replica| replica.producers == Some((LogIndex(1), table("as of 1"))))
+    );
     let file = disk.open("data/shard-3/checkpoint-a").expect("there");
     assert!(file.len().expect("known") > 0);
 }

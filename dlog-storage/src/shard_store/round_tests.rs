@@ -47,7 +47,9 @@ fn a_log_with_much_unsynced_is_synced_before_a_checkpoint() {
         .map(|_| {
             let frame = frame(LogId(1), at, 1, vec![5; 1000]);
             at = after(&frame);
-            store.commit(vec![write(id(1), 0, vec![WriteOp::Append(vec![frame])])]).expect("committed");
+            store
+                .commit(vec![write(id(1), 0, vec![WriteOp::Append(vec![frame])])])
+                .expect("committed");
             let before = disk.stats().syncs;
             store.write_out().expect("written out");
             disk.stats().syncs - before
@@ -71,7 +73,11 @@ fn logs_with_much_unsynced_together_are_synced_before_a_checkpoint() {
             disk.stats().syncs - before
         })
         .collect();
-    assert_eq!(syncs, [0, 0, 0, 0, 1, 1, 1, 1], "from the fifth on one is synced for each that is written to");
+    assert_eq!(
+        syncs,
+        [0, 0, 0, 0, 1, 1, 1, 1],
+        "from the fifth on one is synced for each that is written to"
+    );
 }
 
 #[test]
@@ -91,10 +97,18 @@ fn a_commit_is_one_write_and_one_sync() {
     store.commit(writes.to_vec()).expect("committed");
     let after = disk.stats();
     assert_eq!(
-        (after.writes - before.writes, after.syncs - before.syncs, after.dir_syncs - before.dir_syncs),
+        (
+            after.writes - before.writes,
+            after.syncs - before.syncs,
+            after.dir_syncs - before.dir_syncs
+        ),
         (1, 1, 0)
     );
-    assert_eq!(after.written_bytes - before.written_bytes, 4096, "two frames of 1 KiB take one block");
+    assert_eq!(
+        after.written_bytes - before.written_bytes,
+        4096,
+        "two frames of 1 KiB take one block"
+    );
     store.commit(vec![write(id(1), 1, vec![])]).expect("noted");
     assert_eq!(disk.stats(), after, "a commit index alone writes nothing");
     let out = store.write_out().expect("written out");
@@ -127,14 +141,22 @@ fn a_replica_id_is_started_once() {
     let create = || vec![write(id(1), 0, vec![create_op(LogPoint::default())])];
     store.commit(create()).expect("committed");
     assert!(matches!(store.commit(create()), Err(StorageError::ReplicaExists { .. })));
-    store.commit(vec![write(id(1), 0, vec![WriteOp::Delete { ended: LogIndex(5) }])]).expect("committed");
-    assert!(matches!(store.commit(create()), Err(StorageError::ReplicaExists { .. })), "before the write-out");
+    store
+        .commit(vec![write(id(1), 0, vec![WriteOp::Delete { ended: LogIndex(5) }])])
+        .expect("committed");
+    assert!(
+        matches!(store.commit(create()), Err(StorageError::ReplicaExists { .. })),
+        "before the write-out"
+    );
     store.write_out().expect("written out");
     assert!(matches!(store.commit(create()), Err(StorageError::ReplicaExists { .. })), "after it");
     drop(store);
     let (mut store, restored) = open(&disk);
     assert_eq!((restored.len(), store.known_tombstones().count()), (0, 1));
-    assert!(matches!(store.commit(create()), Err(StorageError::ReplicaExists { .. })), "after a start");
+    assert!(
+        matches!(store.commit(create()), Err(StorageError::ReplicaExists { .. })),
+        "after a start"
+    );
     store.forget_tombstones(LogIndex(4));
     assert_eq!(store.known_tombstones().count(), 1, "a catalogue as of 4 may still intend it");
     store.forget_tombstones(LogIndex(5));
@@ -149,7 +171,10 @@ fn what_breaks_an_invariant_is_refused_and_changes_nothing() {
     let gap = frame(LogId(1), LogPoint { index: LogIndex(5), ..after(&first) }, 1, vec![]);
     let stranger = frame(LogId(1), LogPoint { crc: 1, ..after(&first) }, 1, vec![]);
     let no_batch = Frame { kind: FrameKind::Records, ..frame(LogId(1), after(&first), 1, vec![1]) };
-    let ops = vec![create_op(LogPoint::default()), WriteOp::HardState { term: Term(2), vote: Some(id(1)) }];
+    let ops = vec![
+        create_op(LogPoint::default()),
+        WriteOp::HardState { term: Term(2), vote: Some(id(1)) },
+    ];
     store.commit(vec![write(id(1), 0, ops)]).expect("committed");
     store.commit(vec![write(id(1), 1, vec![WriteOp::Append(vec![first])])]).expect("committed");
     let group = store.last_group();
@@ -197,7 +222,9 @@ fn a_full_disk_loses_nothing() {
         let frame = frame(LogId(1), at, 1, vec![7; 500]);
         at = after(&frame);
         frames.push(frame.clone());
-        store.commit(vec![write(id(1), 0, vec![WriteOp::Append(vec![frame])])]).expect("the journal has its room");
+        store
+            .commit(vec![write(id(1), 0, vec![WriteOp::Append(vec![frame])])])
+            .expect("the journal has its room");
     }
     assert!(matches!(store.write_out(), Err(StorageError::Full { .. })));
     assert!(matches!(store.checkpoint(Vec::new()), Err(StorageError::Full { .. })));
@@ -251,7 +278,8 @@ fn a_full_journal_says_so_and_keeps_room_for_votes() {
 fn journal_files_are_recycled() {
     let disk = SimDisk::with_seed(1);
     let options = || StoreOptions { checkpoint_table_bytes: 0, ..options() };
-    let (mut store, _) = ShardStore::open(disk.clone(), "data", IDENTITY, options()).expect("opens");
+    let (mut store, _) =
+        ShardStore::open(disk.clone(), "data", IDENTITY, options()).expect("opens");
     store.commit(vec![write(id(1), 0, vec![create_op(LogPoint::default())])]).expect("committed");
     let mut at = LogPoint::default();
     for _ in 0..200 {
@@ -317,7 +345,9 @@ fn a_shard_has_more_logs_than_file_handles() {
     let mut store = open(&disk);
     let mut frames: Vec<Vec<Frame>> = vec![Vec::new(); LOGS as usize + 1];
     for number in 1..=LOGS {
-        store.commit(vec![write(id(number), 0, vec![create_op(LogPoint::default())])]).expect("created");
+        store
+            .commit(vec![write(id(number), 0, vec![create_op(LogPoint::default())])])
+            .expect("created");
     }
     for handles in [12, 10, 8] {
         for round in 0..4 {
@@ -341,7 +371,8 @@ fn a_shard_has_more_logs_than_file_handles() {
             let reader = store.reader(id(number)).expect("it is there");
             let (known, mut found) = (&frames[number as usize], Vec::new());
             while found.len() < known.len() {
-                let (from, to) = (LogIndex(found.len() as u64 + 1), LogIndex(known.len() as u64 + 1));
+                let (from, to) =
+                    (LogIndex(found.len() as u64 + 1), LogIndex(known.len() as u64 + 1));
                 found.extend(reader.read_frames(from, to, usize::MAX).expect("read"));
             }
             assert_eq!(&found, known, "log {number}");

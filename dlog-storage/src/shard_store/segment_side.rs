@@ -130,7 +130,12 @@ impl<D: Disk> SegmentSide<D> {
             make,
             position,
             slots,
-            sequence: [slots.a, slots.b].into_iter().flatten().map(|(sequence, _)| sequence).max().unwrap_or(0),
+            sequence: [slots.a, slots.b]
+                .into_iter()
+                .flatten()
+                .map(|(sequence, _)| sequence)
+                .max()
+                .unwrap_or(0),
             checkpoints_since_start: 0,
             checkpoint_bytes: 0,
             replicas: BTreeMap::new(),
@@ -170,7 +175,11 @@ impl<D: Disk> SegmentSide<D> {
         self.position = group.position;
     }
 
-    fn take(&mut self, write: ReplicaWrite, placement: Option<Placement>) -> Result<(), StorageError> {
+    fn take(
+        &mut self,
+        write: ReplicaWrite,
+        placement: Option<Placement>,
+    ) -> Result<(), StorageError> {
         let replica = write.replica;
         if let Some(WriteOp::Create(create)) = write.ops.first() {
             self.replicas.insert(replica, Replica::new(ReplicaMeta::create(&write, create), None));
@@ -220,7 +229,12 @@ impl<D: Disk> SegmentSide<D> {
     /// The same as for [`SegmentSide::write_out`].
     pub fn truncate_before_group(&mut self, writes: &[ReplicaWrite]) -> Result<(), StorageError> {
         for write in writes.iter().take(1) {
-            let cuts = write.ops.iter().filter(|op| matches!(op, WriteOp::Truncate { .. })).cloned().map(Task::Write);
+            let cuts = write
+                .ops
+                .iter()
+                .filter(|op| matches!(op, WriteOp::Truncate { .. }))
+                .cloned()
+                .map(Task::Write);
             self.pending.entry(write.replica).or_default().extend(cuts);
         }
         self.apply_pending()
@@ -295,8 +309,12 @@ impl<D: Disk> SegmentSide<D> {
         let mut lacked = None;
         for (replica, mut tasks) in std::mem::take(&mut self.pending) {
             let mut done = self.apply_tasks(replica, &mut tasks);
-            let deletion = || tasks.iter().position(|task| matches!(task, Task::Write(WriteOp::Delete { .. })));
-            if let Some(at) = done.as_ref().is_err_and(StorageError::is_full).then(deletion).flatten() {
+            let deletion = || {
+                tasks.iter().position(|task| matches!(task, Task::Write(WriteOp::Delete { .. })))
+            };
+            if let Some(at) =
+                done.as_ref().is_err_and(StorageError::is_full).then(deletion).flatten()
+            {
                 tasks.drain(..at);
                 done = self.apply_tasks(replica, &mut tasks);
             }
@@ -312,12 +330,18 @@ impl<D: Disk> SegmentSide<D> {
     }
 
     /// After an error, the task that failed is still the first.
-    fn apply_tasks(&mut self, replica: ReplicaId, tasks: &mut VecDeque<Task>) -> Result<(), StorageError> {
+    fn apply_tasks(
+        &mut self,
+        replica: ReplicaId,
+        tasks: &mut VecDeque<Task>,
+    ) -> Result<(), StorageError> {
         while let Some(task) = tasks.front() {
             match task {
                 Task::Write(op) => self.apply(replica, op)?,
                 Task::Adopt(placement, frames) => self.adopt(replica, placement, frames)?,
-                Task::Compacted(state) => self.set_state(replica, |log| log.set_compaction(**state)),
+                Task::Compacted(state) => {
+                    self.set_state(replica, |log| log.set_compaction(**state))
+                }
                 Task::Tiered(state) => self.set_state(replica, |log| log.set_tier(**state)),
             }
             if let Some(Task::Write(_) | Task::Adopt(..)) = tasks.pop_front() {
@@ -327,7 +351,12 @@ impl<D: Disk> SegmentSide<D> {
         Ok(())
     }
 
-    fn adopt(&mut self, replica: ReplicaId, placement: &Placement, frames: &[Frame]) -> Result<(), StorageError> {
+    fn adopt(
+        &mut self,
+        replica: ReplicaId,
+        placement: &Placement,
+        frames: &[Frame],
+    ) -> Result<(), StorageError> {
         let known = self.replicas.get_mut(&replica).ok_or_else(|| unknown(replica))?;
         let log = known.log.as_mut().ok_or_else(|| unknown(replica))?;
         log.adopt_frames(placement.generation, placement.position, frames)?;
@@ -352,7 +381,8 @@ impl<D: Disk> SegmentSide<D> {
             let mut options = self.make.options(known.meta.state.log);
             options.segment_bytes = known.segment_bytes.unwrap_or(options.segment_bytes);
             let cache = self.make.cache.clone();
-            known.log = Some(Log::create(self.disk.clone(), &dir, identity, create.start, options, cache)?);
+            known.log =
+                Some(Log::create(self.disk.clone(), &dir, identity, create.start, options, cache)?);
             self.unsynced_dirs.extend([log_dir(), self.paths.logs.clone()]);
             return Ok(());
         }
@@ -385,7 +415,9 @@ impl<D: Disk> SegmentSide<D> {
                 self.unsynced_dirs.insert(log_dir());
                 self.may_have_empty_dirs = true;
             }
-            WriteOp::Direct { generation, position, frames } => log.adopt(*generation, *position, frames)?,
+            WriteOp::Direct { generation, position, frames } => {
+                log.adopt(*generation, *position, frames)?
+            }
             WriteOp::Create(_)
             | WriteOp::HardState { .. }
             | WriteOp::Configuration { .. }
@@ -425,7 +457,8 @@ impl<D: Disk> SegmentSide<D> {
     /// catalogue. The next checkpoint makes the change durable.
     pub fn forget_tombstones(&mut self, applied: LogIndex) {
         let replicas = &self.replicas;
-        self.tombstones.retain(|replica, mark| mark.until > applied || replicas.contains_key(replica));
+        self.tombstones
+            .retain(|replica, mark| mark.until > applied || replicas.contains_key(replica));
     }
 
     /// Writes frames from another replica over damaged ones, beginning at `place`. When this
@@ -452,15 +485,25 @@ impl<D: Disk> SegmentSide<D> {
     /// Files that the start found missing, too short or foreign, and that aren't repaired. Empty
     /// for an intact shard.
     pub fn damage(&self) -> Vec<(ReplicaId, StorageError)> {
-        let logs = self.replicas.iter().filter_map(|(replica, known)| Some((*replica, known.log.as_ref()?)));
-        let of_logs = logs.flat_map(|(replica, log)| log.damage().iter().map(move |error| (replica, error.clone())));
+        let logs = self
+            .replicas
+            .iter()
+            .filter_map(|(replica, known)| Some((*replica, known.log.as_ref()?)));
+        let of_logs = logs.flat_map(|(replica, log)| {
+            log.damage().iter().map(move |error| (replica, error.clone()))
+        });
         of_logs.chain(self.damage.iter().cloned()).collect()
     }
 
     /// The sizes of this side. The call reads the state of every log.
     pub fn stats(&self) -> SegmentStats {
         SegmentStats {
-            data_bytes: self.replicas.values().filter_map(|known| known.log.as_ref()).map(Log::bytes).sum(),
+            data_bytes: self
+                .replicas
+                .values()
+                .filter_map(|known| known.log.as_ref())
+                .map(Log::bytes)
+                .sum(),
             replicas: self.replicas.len(),
             pending: self.pending.values().map(VecDeque::len).sum(),
         }
@@ -479,7 +522,9 @@ impl<D: Disk> SegmentSide<D> {
 /// Queues an operation. Consecutive appends are combined, so that they need only one write.
 fn queue(tasks: &mut VecDeque<Task>, task: Task) {
     match (tasks.back_mut(), task) {
-        (Some(Task::Write(WriteOp::Append(frames))), Task::Write(WriteOp::Append(more))) => frames.extend(more),
+        (Some(Task::Write(WriteOp::Append(frames))), Task::Write(WriteOp::Append(more))) => {
+            frames.extend(more)
+        }
         (_, task) => tasks.push_back(task),
     }
 }

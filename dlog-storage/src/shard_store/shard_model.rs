@@ -92,16 +92,20 @@ impl Model {
             WriteOp::Direct { .. } => unreachable!("the store decides that"),
             WriteOp::Append(frames) => replica.frames.extend(frames.iter().cloned()),
             WriteOp::HardState { term, vote } => (replica.term, replica.vote) = (*term, *vote),
-            WriteOp::Configuration { index, membership } => replica.membership = (*index, membership.clone()),
+            WriteOp::Configuration { index, membership } => {
+                replica.membership = (*index, membership.clone())
+            }
             WriteOp::Truncate { from } => replica.frames.retain(|frame| frame.index < *from),
             WriteOp::LogStart(offset) => replica.log_start = replica.log_start.max(*offset),
             WriteOp::Reset(at) => {
                 replica.frames.clear();
                 replica.start = *at;
-                (replica.producers, replica.producers_max, replica.retired) = (None, None, at.index);
+                (replica.producers, replica.producers_max, replica.retired) =
+                    (None, None, at.index);
             }
             WriteOp::Producers { index, .. } => {
-                (replica.producers, replica.producers_max) = (Some(*index), replica.producers_max.max(Some(*index)));
+                (replica.producers, replica.producers_max) =
+                    (Some(*index), replica.producers_max.max(Some(*index)));
                 replica.labels_max = replica.labels_max.max(*index);
             }
             WriteOp::Delete { .. } => {
@@ -144,17 +148,26 @@ impl Model {
 impl ModelReplica {
     fn differs(&self, replica: &RestoredReplica) -> String {
         let state = &replica.state;
-        let found = (state.term, state.vote, state.membership_index, &state.membership, replica.log_start);
-        let expected = (self.term, self.vote, self.membership.0, &self.membership.1, self.log_start);
+        let found =
+            (state.term, state.vote, state.membership_index, &state.membership, replica.log_start);
+        let expected =
+            (self.term, self.vote, self.membership.0, &self.membership.1, self.log_start);
         if found != expected {
             return format!("{found:?}, not {expected:?}");
         }
         let label = replica.producers.as_ref().map(|(index, _)| *index);
         let too_old = label.is_some_and(|label| label < replica.local_start.index);
         if label < self.producers || label > self.producers_max || too_old {
-            return format!("producers as of {label:?}, not {:?} to {:?}", self.producers, self.producers_max);
+            return format!(
+                "producers as of {label:?}, not {:?} to {:?}",
+                self.producers, self.producers_max
+            );
         }
-        let retired = self.frames.iter().find(|frame| frame.index == replica.local_start.index).map(Frame::point);
+        let retired = self
+            .frames
+            .iter()
+            .find(|frame| frame.index == replica.local_start.index)
+            .map(Frame::point);
         let may_go = |at: &LogPoint| {
             let is_below = at.next_offset <= replica.log_start && Some(at.index) <= label;
             is_below || at.index <= self.state_synced
@@ -165,7 +178,10 @@ impl ModelReplica {
             return format!("{found:?}, not {:?}", (self.start, self.last()));
         }
         if state.commit < self.recorded || state.commit > self.told.min(self.last().index) {
-            return format!("commit {}, recorded {}, told {}", state.commit, self.recorded, self.told);
+            return format!(
+                "commit {}, recorded {}, told {}",
+                state.commit, self.recorded, self.told
+            );
         }
         String::new()
     }
@@ -176,14 +192,18 @@ impl ModelReplica {
         replica: &RestoredReplica,
         may_be_unreadable: &dyn Fn(&StorageError) -> bool,
     ) -> String {
-        let Some(reader) = store.reader(replica.state.replica) else { return "no reader".to_string() };
+        let Some(reader) = store.reader(replica.state.replica) else {
+            return "no reader".to_string();
+        };
         let mut next = replica.local_start.index.next();
         let end = self.last().index.next();
         while next < end {
             match reader.read_frames(next, end, usize::MAX) {
                 Ok(read) => {
                     for frame in &read {
-                        if self.frames.iter().find(|known| known.index == frame.index) != Some(frame) {
+                        if self.frames.iter().find(|known| known.index == frame.index)
+                            != Some(frame)
+                        {
                             return format!("another frame {}", frame.index);
                         }
                     }

@@ -9,7 +9,8 @@ use dlog_core::{Frame, FrameKind, LogId, NodeId, Term};
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 
-pub(super) const IDENTITY: ShardIdentity = ShardIdentity { cluster: ClusterId([7; 16]), shard: ShardId(3) };
+pub(super) const IDENTITY: ShardIdentity =
+    ShardIdentity { cluster: ClusterId([7; 16]), shard: ShardId(3) };
 
 /// Small files, so that few operations meet every case.
 pub(super) fn options() -> StoreOptions {
@@ -39,8 +40,15 @@ pub(super) fn open(disk: &SimDisk) -> (ShardStore<SimDisk>, Vec<RestoredReplica>
 /// After a power loss at call number `cut`, starts on the same disk with both checkpoints, then
 /// less one, then less the other too: no start finds damage, and each has, behind its local start,
 /// the frames of the one replica there. `check` gets what was restored.
-pub(super) fn starts_after_cut(disk: &SimDisk, cut: u64, frames: &[Frame], check: impl Fn(&RestoredReplica)) {
-    disk.set_lose_unsynced([LoseUnsynced::All, LoseUnsynced::Random, LoseUnsynced::Nothing][cut as usize % 3]);
+pub(super) fn starts_after_cut(
+    disk: &SimDisk,
+    cut: u64,
+    frames: &[Frame],
+    check: impl Fn(&RestoredReplica),
+) {
+    disk.set_lose_unsynced(
+        [LoseUnsynced::All, LoseUnsynced::Random, LoseUnsynced::Nothing][cut as usize % 3],
+    );
     disk.crash();
     for lost in [None, Some("a"), Some("b")] {
         // The same disk again, less one checkpoint: a start then goes back to the other.
@@ -48,7 +56,12 @@ pub(super) fn starts_after_cut(disk: &SimDisk, cut: u64, frames: &[Frame], check
             disk.flip(&format!("data/shard-3/checkpoint-{slot}"), 70, 1);
         }
         let (store, restored) = open(disk);
-        assert_eq!(store.damage().len(), 0, "cut after {cut} calls, lost {lost:?}: {:?}", store.damage());
+        assert_eq!(
+            store.damage().len(),
+            0,
+            "cut after {cut} calls, lost {lost:?}: {:?}",
+            store.damage()
+        );
         check(&restored[0]);
         let reader = store.reader(restored[0].state.replica).expect("there");
         let last = LogIndex(frames.len() as u64);
@@ -71,7 +84,12 @@ pub(super) fn frame(log: LogId, at: LogPoint, term: u64, payload: Vec<u8>) -> Fr
 }
 
 pub(super) fn after(frame: &Frame) -> LogPoint {
-    LogPoint { index: frame.index, term: frame.term, next_offset: frame.next_offset(), crc: frame.crc }
+    LogPoint {
+        index: frame.index,
+        term: frame.term,
+        next_offset: frame.next_offset(),
+        crc: frame.crc,
+    }
 }
 
 pub(super) fn write(replica: ReplicaId, commit: u64, ops: Vec<WriteOp>) -> ReplicaWrite {
@@ -88,10 +106,15 @@ fn a_recorded_commit_index_outlives_a_power_loss_without_a_checkpoint() {
         let disk = SimDisk::with_seed(1);
         let (mut store, _) = open(&disk);
         let append = WriteOp::Append(vec![frame(LogId(1), LogPoint::default(), 1, vec![7])]);
-        store.commit(vec![write(id(1), 0, vec![create_op(LogPoint::default()), append])]).expect("durable");
+        store
+            .commit(vec![write(id(1), 0, vec![create_op(LogPoint::default()), append])])
+            .expect("durable");
         store.note_commit(id(1), LogIndex(1)).expect("noted");
         if records {
-            assert_eq!([(); 2].map(|()| store.journal.record_commits().expect("durable").is_some()), [true, false]);
+            assert_eq!(
+                [(); 2].map(|()| store.journal.record_commits().expect("durable").is_some()),
+                [true, false]
+            );
         }
         disk.crash();
         assert_eq!(open(&disk).1[0].state.commit, LogIndex(records.into()));
@@ -115,7 +138,14 @@ impl Driver {
     fn new(seed: u64, ignore_sync: bool) -> Driver {
         let disk = SimDisk::new(SimDiskOptions { seed, ignore_sync, ..SimDiskOptions::default() });
         let random = fastrand::Rng::with_seed(seed);
-        Driver { random, disk, durable: Model::default(), in_flight: None, told: GroupNumber(0), next_id: 1 }
+        Driver {
+            random,
+            disk,
+            durable: Model::default(),
+            in_flight: None,
+            told: GroupNumber(0),
+            next_id: 1,
+        }
     }
 
     fn point(&mut self, index: u64) -> LogPoint {
@@ -144,7 +174,8 @@ impl Driver {
 
     fn one_write(&mut self, model: &Model) -> ReplicaWrite {
         if model.replicas.is_empty() || (model.replicas.len() < 4 && self.random.u8(0..10) == 0) {
-            let start = if self.random.u8(0..4) == 0 { self.point(40) } else { LogPoint::default() };
+            let start =
+                if self.random.u8(0..4) == 0 { self.point(40) } else { LogPoint::default() };
             self.next_id += 1;
             return write(id(self.next_id), 0, vec![create_op(start)]);
         }
@@ -156,14 +187,20 @@ impl Driver {
             let op = self.op(id, &replica);
             let snapshot = match &op {
                 WriteOp::Reset(at) if self.random.bool() => {
-                    let index = LogIndex(at.index.0 + self.random.u64(0..30)).max(replica.labels_max);
+                    let index =
+                        LogIndex(at.index.0 + self.random.u64(0..30)).max(replica.labels_max);
                     let table = Bytes::from(index.0.to_le_bytes().to_vec());
                     Some(WriteOp::Producers { index, table })
                 }
                 _ => None,
             };
-            let log_start = if let WriteOp::Reset(at) = &op { Some(WriteOp::LogStart(at.next_offset)) } else { None };
-            let mut scratch = Model { replicas: [(id, replica)].into(), tombstones: BTreeSet::new() };
+            let log_start = if let WriteOp::Reset(at) = &op {
+                Some(WriteOp::LogStart(at.next_offset))
+            } else {
+                None
+            };
+            let mut scratch =
+                Model { replicas: [(id, replica)].into(), tombstones: BTreeSet::new() };
             for op in [Some(op), log_start, snapshot].into_iter().flatten() {
                 scratch.apply_op(id, &op);
                 ops.push(op);
@@ -185,7 +222,8 @@ impl Driver {
                 let mut at = last;
                 let term = replica.term.0.max(at.term.0).max(1);
                 let frames = (0..self.random.usize(1..5)).map(|_| {
-                    let bytes = (0..self.random.usize(0..700)).map(|_| self.random.u8(..)).collect();
+                    let bytes =
+                        (0..self.random.usize(0..700)).map(|_| self.random.u8(..)).collect();
                     let frame = frame(log, at, term, bytes);
                     at = after(&frame);
                     frame
@@ -196,9 +234,10 @@ impl Driver {
                 term: Term(replica.term.0 + 1),
                 vote: self.random.bool().then(|| ReplicaId(self.random.u64(1..4))),
             },
-            65..75 => {
-                WriteOp::Configuration { index: last.index, membership: Bytes::from(vec![self.random.u8(..); 5]) }
-            }
+            65..75 => WriteOp::Configuration {
+                index: last.index,
+                membership: Bytes::from(vec![self.random.u8(..); 5]),
+            },
             75..90 => {
                 // What a table is as of is committed, wherever this replica's log ends.
                 let floor = replica.told.max(replica.retired).max(replica.labels_max).0 + 1;
@@ -235,7 +274,9 @@ impl Driver {
             55..75 => drop(store.write_out()?),
             75..82 => store.seal()?,
             82..88 => drop(store.prepare(16 << 10)?),
-            88..94 if store.is_checkpointing() => drop(store.checkpoint_slice(self.random.usize(1..4))?),
+            88..94 if store.is_checkpointing() => {
+                drop(store.checkpoint_slice(self.random.usize(1..4))?)
+            }
             88..94 => store.begin_checkpoint(self.tables())?,
             _ => store.checkpoint(self.tables())?,
         }
@@ -273,7 +314,11 @@ impl Driver {
         let opened = ShardStore::open(self.disk.clone(), "data", IDENTITY, options);
         let (store, restored) = opened.map_err(|error| format!("refused: {error}"))?;
         if store.last_group() < self.told {
-            return Err(format!("recovered {:?}, but {:?} was told", store.last_group(), self.told));
+            return Err(format!(
+                "recovered {:?}, but {:?} was told",
+                store.last_group(),
+                self.told
+            ));
         }
         self.told = store.last_group();
         let why = self.durable.differs(&store, &restored, &|_| false);
@@ -281,7 +326,9 @@ impl Driver {
             let Some(maybe) = self.in_flight.take() else { return Err(why) };
             let or = maybe.differs(&store, &restored, &|_| false);
             if !or.is_empty() {
-                return Err(format!("neither the model without ({why}) nor with ({or}) what was in flight"));
+                return Err(format!(
+                    "neither the model without ({why}) nor with ({or}) what was in flight"
+                ));
             }
             self.durable = maybe;
         }

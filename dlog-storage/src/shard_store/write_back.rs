@@ -47,7 +47,18 @@ impl WriteBack {
     /// logs.
     pub(super) fn new(log_max: u64, shard_max: u64, logs_max: usize) -> WriteBack {
         let (owed, by_age, by_size, ended) = Default::default();
-        WriteBack { log_max, shard_max, logs_max, owed, by_age, by_size, ended, total: 0, next: 0, done: 0 }
+        WriteBack {
+            log_max,
+            shard_max,
+            logs_max,
+            owed,
+            by_age,
+            by_size,
+            ended,
+            total: 0,
+            next: 0,
+            done: 0,
+        }
     }
 
     /// Notes that a log was written to and now has `bytes` unsynced bytes.
@@ -89,8 +100,13 @@ impl WriteBack {
     /// the log with the oldest unsynced write.
     pub(super) fn due(&self) -> Option<ReplicaId> {
         let oldest = || self.by_age.first_key_value().map(|(_, replica)| *replica);
-        self.largest(self.log_max)
-            .or_else(|| if self.total > self.shard_max || self.owed.len() > self.logs_max { oldest() } else { None })
+        self.largest(self.log_max).or_else(|| {
+            if self.total > self.shard_max || self.owed.len() > self.logs_max {
+                oldest()
+            } else {
+                None
+            }
+        })
     }
 
     /// A log that is worth a sync, if that should have about `part` bytes.
@@ -109,7 +125,10 @@ impl WriteBack {
         assert!(self.by_age.iter().all(|(since, replica)| self.owed[replica].since == *since));
         assert_eq!(self.by_age.len(), self.owed.len());
         assert_eq!(self.total, self.owed.values().map(|owed| owed.bytes).sum::<u64>());
-        assert_eq!(self.by_size, self.owed.iter().map(|(replica, owed)| (owed.bytes, *replica)).collect());
+        assert_eq!(
+            self.by_size,
+            self.owed.iter().map(|(replica, owed)| (owed.bytes, *replica)).collect()
+        );
     }
 }
 

@@ -41,7 +41,9 @@ impl<D: Disk> Ballast<D> {
         let path = ballast.path();
         match ballast.disk.open(&path) {
             Ok(file) => {
-                ballast.have = file.len().map_err(|error| StorageError::io("read the length of", &path, error))?;
+                ballast.have = file
+                    .len()
+                    .map_err(|error| StorageError::io("read the length of", &path, error))?;
                 ballast.file = Some(file);
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -79,7 +81,11 @@ impl<D: Disk> Ballast<D> {
             return Ok(true);
         }
         if self.file.is_none() {
-            self.file = Some(self.disk.create(&path).map_err(|error| StorageError::io("create", &path, error))?);
+            self.file = Some(
+                self.disk
+                    .create(&path)
+                    .map_err(|error| StorageError::io("create", &path, error))?,
+            );
             self.disk.sync_dir(&self.dir).map_err(|error| StorageError::sync(&self.dir, error))?;
         }
         let file = self.file.as_ref().expect("just made");

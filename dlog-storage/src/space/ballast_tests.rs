@@ -73,9 +73,16 @@ fn its_bytes_are_real_ones() {
     assert!(ballast.grow(WANTED).expect("there is room"));
     let path = folder.path().join(BALLAST);
     let blocks = std::fs::metadata(&path).expect("it is there").blocks();
-    assert!(blocks * 512 >= WANTED, "{blocks} blocks of 512 bytes: a sparse file holds nothing back");
+    assert!(
+        blocks * 512 >= WANTED,
+        "{blocks} blocks of 512 bytes: a sparse file holds nothing back"
+    );
     let bytes = std::fs::read(&path).expect("it is there");
     let zeros = bytes.iter().filter(|byte| **byte == 0).count();
     assert!(zeros < bytes.len() / 64, "{zeros} zeros: a file system that packs would store little");
-    assert_ne!(bytes[..4096], bytes[WRITE_BYTES..WRITE_BYTES + 4096], "nor the same again and again");
+    assert_ne!(
+        bytes[..4096],
+        bytes[WRITE_BYTES..WRITE_BYTES + 4096],
+        "nor the same again and again"
+    );
 }

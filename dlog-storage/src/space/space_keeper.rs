@@ -81,7 +81,11 @@ impl<D: Disk> SpaceKeeper<D> {
     ///
     /// # Errors
     /// The disk's errors.
-    pub fn open(disk: D, shard: ShardId, options: SpaceOptions) -> Result<SpaceKeeper<D>, StorageError> {
+    pub fn open(
+        disk: D,
+        shard: ShardId,
+        options: SpaceOptions,
+    ) -> Result<SpaceKeeper<D>, StorageError> {
         let dir = ShardPaths::new("", shard).dir;
         let ballast = Ballast::open(disk.clone(), &dir, options.ballast_bytes)?;
         let space = DiskSpace::new(options);
@@ -105,7 +109,10 @@ impl<D: Disk> SpaceKeeper<D> {
     /// # Errors
     /// The disk's errors.
     pub fn look(&mut self, owed: u64) -> Result<Space, StorageError> {
-        let free = self.disk.free_bytes().map_err(|error| StorageError::io("ask for the free bytes of", "", error))?;
+        let free = self
+            .disk
+            .free_bytes()
+            .map_err(|error| StorageError::io("ask for the free bytes of", "", error))?;
         self.now = self.space.look(free, owed);
         let at_least = match (self.refused, self.denied) {
             (true, _) => SpaceLevel::Exhausted,
@@ -119,10 +126,17 @@ impl<D: Disk> SpaceKeeper<D> {
     }
 
     fn look_at_inodes(&mut self) -> Result<SpaceLevel, StorageError> {
-        let found = self.disk.inodes().map_err(|error| StorageError::io("ask for the free inodes of", "", error))?;
+        let found = self
+            .disk
+            .inodes()
+            .map_err(|error| StorageError::io("ask for the free inodes of", "", error))?;
         let Some(inodes) = found else { return Ok(SpaceLevel::Ample) };
-        let new = || DiskSpace::new(SpaceOptions { reserve_bytes: inodes.reserve, ballast_bytes: 0 });
-        let level = self.inodes.map(|(_, level)| level).filter(|level| level.options().reserve_bytes == inodes.reserve);
+        let new =
+            || DiskSpace::new(SpaceOptions { reserve_bytes: inodes.reserve, ballast_bytes: 0 });
+        let level = self
+            .inodes
+            .map(|(_, level)| level)
+            .filter(|level| level.options().reserve_bytes == inodes.reserve);
         Ok(self.inodes.insert((inodes, level.unwrap_or_else(new))).1.look(inodes.free, 0).level)
     }
 
@@ -135,7 +149,8 @@ impl<D: Disk> SpaceKeeper<D> {
     fn keep_spares_for_start(&mut self) -> Result<(), StorageError> {
         let wanted = self.spares_for_start();
         let free = self.inodes.map_or(0, |(inodes, _)| inodes.free);
-        let lacking = self.spares.missing(wanted).saturating_sub(free.saturating_sub(INODES_FOR_CHECKPOINTS));
+        let lacking =
+            self.spares.missing(wanted).saturating_sub(free.saturating_sub(INODES_FOR_CHECKPOINTS));
         StorageError::or_if_full(self.spares.grow(wanted - lacking), ())
     }
 
@@ -181,8 +196,12 @@ impl<D: Disk> SpaceKeeper<D> {
         let after = self.now.free_bytes.saturating_sub(missing);
         // The ballast's own file needs an inode too.
         let spares = self.spares.missing(self.spares_wanted());
-        let has_inodes = self.inodes.is_none_or(|(inodes, level)| inodes.free > spares + level.options().ample_from());
-        (missing > 0 || spares > 0 || self.denied) && after >= self.space.options().ample_from() && has_inodes
+        let has_inodes = self
+            .inodes
+            .is_none_or(|(inodes, level)| inodes.free > spares + level.options().ample_from());
+        (missing > 0 || spares > 0 || self.denied)
+            && after >= self.space.options().ample_from()
+            && has_inodes
     }
 
     /// Extends the ballast by about `bytes` if the whole ballast fits above the reserve. Returns

@@ -28,7 +28,10 @@ fn the_ballast_grows_only_above_the_reserve() {
     disk.set_capacity(RESERVE + RESERVE / 4 + OPTIONS.ballast_bytes);
     keeper.look(0).expect("looked");
     grow(&mut keeper);
-    assert_eq!((disk.used_bytes(), keeper.space().level), (OPTIONS.ballast_bytes, SpaceLevel::Ample));
+    assert_eq!(
+        (disk.used_bytes(), keeper.space().level),
+        (OPTIONS.ballast_bytes, SpaceLevel::Ample)
+    );
 }
 
 #[test]
@@ -61,7 +64,11 @@ fn figures_that_lie_are_believed_only_once_the_ballast_stands() {
     assert!(!keeper.idle(100 << 10).expect("no error of the engine"));
     assert_eq!(keeper.look(0).expect("looked").level, SpaceLevel::Exhausted);
     grow(&mut keeper);
-    assert_eq!(keeper.look(0).expect("looked").level, SpaceLevel::Ample, "though nothing else was written");
+    assert_eq!(
+        keeper.look(0).expect("looked").level,
+        SpaceLevel::Ample,
+        "though nothing else was written"
+    );
 }
 
 /// The journal's first file is filled while a shard is made, and a start begins a fresh one.
@@ -83,5 +90,8 @@ fn a_shard_that_finds_no_room_at_its_start_gets_the_ballast() {
     drop(store);
     disk.set_capacity(disk.used_bytes());
     let opened = open_store(&disk, identity, options).map(drop);
-    assert!(matches!(opened, Err(StorageError::Full { .. })), "nothing is left to give: {opened:?}");
+    assert!(
+        matches!(opened, Err(StorageError::Full { .. })),
+        "nothing is left to give: {opened:?}"
+    );
 }

@@ -25,7 +25,9 @@ impl<D: Disk> Spares<D> {
         let dir = join(shard_dir, SPARES);
         match disk.list(&dir) {
             Ok(have) => Ok(Spares { disk, dir, have }),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Spares { disk, dir, have: Vec::new() }),
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                Ok(Spares { disk, dir, have: Vec::new() })
+            }
             Err(error) => Err(StorageError::io("list", &dir, error)),
         }
     }

@@ -17,7 +17,10 @@ fn a_disk_fills_and_is_emptied() {
         .map(|free| space.look(free, 0).level)
         .collect();
     use SpaceLevel::{Ample, Exhausted, Full};
-    assert_eq!(seen, [Ample, Ample, Full, Full, Full, Exhausted, Exhausted, Full, Full, Ample, Ample]);
+    assert_eq!(
+        seen,
+        [Ample, Ample, Full, Full, Full, Exhausted, Exhausted, Full, Full, Ample, Ample]
+    );
 }
 
 #[test]

@@ -52,8 +52,13 @@ fn applied_only_rises(store: &impl StateStore) {
 }
 
 fn changes_take_effect_in_order(store: &impl StateStore) {
-    let changes =
-        vec![put(b"k", b"1"), (b"k".to_vec(), None), put(b"k", b"2"), put(b"gone", b"x"), (b"gone".to_vec(), None)];
+    let changes = vec![
+        put(b"k", b"1"),
+        (b"k".to_vec(), None),
+        put(b"k", b"2"),
+        put(b"gone", b"x"),
+        (b"gone".to_vec(), None),
+    ];
     store.write(changes, LogIndex(1)).expect("written");
     assert_eq!(store.get(b"k").expect("read"), Some(Bytes::from_static(b"2")));
     assert_eq!(store.get(b"gone").expect("read"), None);
@@ -83,7 +88,9 @@ fn survives_reopening<S: StateStore>(store: S, again: impl Fn() -> S) {
 }
 
 fn replace_leaves_nothing_behind<S: StateStore>(store: S, again: impl Fn() -> S) {
-    store.write(vec![put(b"", b"0"), put(b"old", b"1"), put(b"\xff\xff", b"2")], LogIndex(1)).expect("written");
+    store
+        .write(vec![put(b"", b"0"), put(b"old", b"1"), put(b"\xff\xff", b"2")], LogIndex(1))
+        .expect("written");
     assert_eq!(store.origin().expect("read"), None, "it has seen every change itself");
     let new = || vec![(b"new".to_vec(), b"3".to_vec())];
     store.replace(new(), LogIndex(7), Bytes::from_static(b"\0from")).expect("replaced");
@@ -91,7 +98,10 @@ fn replace_leaves_nothing_behind<S: StateStore>(store: S, again: impl Fn() -> S)
     drop(store);
     let store = again();
     assert_eq!(store.applied(), LogIndex(7));
-    assert_eq!(store.scan(b"").expect("read"), [(Bytes::from_static(b"new"), Bytes::from_static(b"3"))]);
+    assert_eq!(
+        store.scan(b"").expect("read"),
+        [(Bytes::from_static(b"new"), Bytes::from_static(b"3"))]
+    );
     assert_eq!(store.origin().expect("read"), Some(Bytes::from_static(b"\0from")));
     // It stays with what follows, and goes with the next snapshot.
     store.write(vec![put(b"later", b"4")], LogIndex(8)).expect("written");
@@ -105,10 +115,15 @@ fn replace_leaves_nothing_behind<S: StateStore>(store: S, again: impl Fn() -> S)
 /// As many keys as 100,000 partitions have, and as large.
 fn takes_a_large_state(store: &impl StateStore) {
     store.write(vec![put(b"partition/old", b"1")], LogIndex(1)).expect("written");
-    let entries = (0..100_000u32).map(|n| ([b"partition/12345678", &n.to_be_bytes()[..]].concat(), vec![7; 75]));
-    store.replace(entries.clone().collect(), LogIndex(2), Bytes::from_static(b"origin")).expect("replaced");
+    let entries = (0..100_000u32)
+        .map(|n| ([b"partition/12345678", &n.to_be_bytes()[..]].concat(), vec![7; 75]));
+    store
+        .replace(entries.clone().collect(), LogIndex(2), Bytes::from_static(b"origin"))
+        .expect("replaced");
     let found = store.scan(b"").expect("read");
-    assert!(found.into_iter().eq(entries.map(|(key, value)| (Bytes::from(key), Bytes::from(value)))));
+    assert!(
+        found.into_iter().eq(entries.map(|(key, value)| (Bytes::from(key), Bytes::from(value))))
+    );
     assert_eq!(store.synced_applied(), LogIndex(2));
 }
 
@@ -116,7 +131,8 @@ fn equals_a_map<S: StateStore, A: Fn() -> S>(make: impl Fn() -> (S, A)) {
     let key = || proptest::collection::vec(0u8..3, 0..3);
     let change = (key(), proptest::option::of(proptest::collection::vec(any::<u8>(), 0..4)));
     let batches = proptest::collection::vec(proptest::collection::vec(change, 0..6), 0..12);
-    let mut runner = TestRunner::new(Config { cases: 32, failure_persistence: None, ..Config::default() });
+    let mut runner =
+        TestRunner::new(Config { cases: 32, failure_persistence: None, ..Config::default() });
     let ran = runner.run(&(batches, key()), |(batches, prefix)| {
         let (store, _again) = make();
         let mut model: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();

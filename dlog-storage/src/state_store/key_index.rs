@@ -16,8 +16,8 @@ use dlog_core::limits::MIB;
 use dlog_core::table::Coverage;
 use dlog_core::{ClusterId, Offset, ReplicaId};
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, BottommostLevelCompaction, Cache, CompactOptions, DB, ReadOptions,
-    Snapshot, WriteBatch,
+    BlockBasedIndexType, BlockBasedOptions, BottommostLevelCompaction, Cache, CompactOptions, DB,
+    ReadOptions, Snapshot, WriteBatch,
 };
 use std::path::Path;
 
@@ -105,8 +105,10 @@ impl KeyIndex {
         options.set_keep_log_file_num(2);
         options.set_max_log_file_size(MIB);
         let shown = path.display().to_string();
-        let index =
-            KeyIndex { db: DB::open(&options, path).map_err(|error| told("open", &shown, error))?, path: shown };
+        let index = KeyIndex {
+            db: DB::open(&options, path).map_err(|error| told("open", &shown, error))?,
+            path: shown,
+        };
         let stamp = [&[VERSION], &cluster.0[..]].concat();
         if index.done("read", index.db.get([]))?.is_some_and(|found| found != stamp) {
             return Err(index.damage("the index is of another version or cluster"));
@@ -116,7 +118,11 @@ impl KeyIndex {
         index.done("write", index.db.write_without_wal(batch)).map(|()| index)
     }
 
-    fn done<T>(&self, operation: &'static str, result: Result<T, rocksdb::Error>) -> Result<T, StorageError> {
+    fn done<T>(
+        &self,
+        operation: &'static str,
+        result: Result<T, rocksdb::Error>,
+    ) -> Result<T, StorageError> {
         result.map_err(|error| told(operation, &self.path, error))
     }
 
@@ -127,8 +133,16 @@ impl KeyIndex {
     /// # Errors
     /// Those of RocksDB.
     pub fn write(&self, mut changes: IndexChanges, coverage: Coverage) -> Result<(), StorageError> {
-        let offsets = [coverage.indexed_to, coverage.complete_at, coverage.log_start, coverage.tombstones_below];
-        changes.batch.put(key_of(changes.replica, &[]), offsets.map(|offset| offset.0.to_le_bytes()).as_flattened());
+        let offsets = [
+            coverage.indexed_to,
+            coverage.complete_at,
+            coverage.log_start,
+            coverage.tombstones_below,
+        ];
+        changes.batch.put(
+            key_of(changes.replica, &[]),
+            offsets.map(|offset| offset.0.to_le_bytes()).as_flattened(),
+        );
         self.done("write", self.db.write_without_wal(changes.batch))
     }
 
@@ -140,7 +154,8 @@ impl KeyIndex {
         let mut keys = self.db.raw_iterator();
         let mut removed = Vec::new();
         keys.seek([0]);
-        while let Some(replica) = keys.key().and_then(<[u8]>::first_chunk).map(|id| ReplicaId(u64::from_be_bytes(*id)))
+        while let Some(replica) =
+            keys.key().and_then(<[u8]>::first_chunk).map(|id| ReplicaId(u64::from_be_bytes(*id)))
         {
             if !keeps(replica) {
                 self.done("write", self.db.write_without_wal(IndexChanges::clear(replica).batch))?;
@@ -163,7 +178,11 @@ impl KeyIndex {
         let mut options = CompactOptions::default();
         options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
         options.set_exclusive_manual_compaction(false);
-        self.db.compact_range_opt(Some(key_of(replica, &[])), Some(end_of(key_of(replica, &[]))), &options);
+        self.db.compact_range_opt(
+            Some(key_of(replica, &[])),
+            Some(end_of(key_of(replica, &[]))),
+            &options,
+        );
         Ok(())
     }
 
@@ -193,16 +212,23 @@ impl IndexView<'_> {
     pub fn coverage(&self) -> Result<Option<Coverage>, StorageError> {
         self.get(&[], |bytes| {
             let offsets: [[u8; 8]; 4] = bytes.as_chunks().0.try_into().ok()?;
-            let [indexed_to, complete_at, log_start, tombstones_below] = offsets.map(u64::from_le_bytes).map(Offset);
+            let [indexed_to, complete_at, log_start, tombstones_below] =
+                offsets.map(u64::from_le_bytes).map(Offset);
             Some(Coverage { indexed_to, complete_at, log_start, tombstones_below })
         })
     }
 
     /// # Errors
     /// If the index can't be read, or `decode` returns nothing.
-    pub fn get<T>(&self, key: &[u8], decode: impl FnOnce(&[u8]) -> Option<T>) -> Result<Option<T>, StorageError> {
+    pub fn get<T>(
+        &self,
+        key: &[u8],
+        decode: impl FnOnce(&[u8]) -> Option<T>,
+    ) -> Result<Option<T>, StorageError> {
         let found = self.index.done("read", self.snapshot.get_pinned(key_of(self.replica, key)))?;
-        found.map(|bytes| decode(&bytes).ok_or_else(|| self.index.damage("an entry is malformed"))).transpose()
+        found
+            .map(|bytes| decode(&bytes).ok_or_else(|| self.index.damage("an entry is malformed")))
+            .transpose()
     }
 
     /// Shows `visit` the keys with a prefix that are above `after`, in order and with their entries, for as
@@ -221,7 +247,8 @@ impl IndexView<'_> {
         let mut entries = self.snapshot.raw_iterator_opt(options);
         entries.seek(key_of(self.replica, prefix.max(&[after, &[0]].concat())));
         while let Some((key, entry)) = entries.item()
-            && visit(&key[size_of::<u64>()..], entry).ok_or_else(|| self.index.damage("an entry is malformed"))?
+            && visit(&key[size_of::<u64>()..], entry)
+                .ok_or_else(|| self.index.damage("an entry is malformed"))?
         {
             entries.next();
         }
@@ -235,8 +262,12 @@ mod tests {
 
     const CLUSTER: ClusterId = ClusterId([7; 16]);
     const KEYS: [&[u8]; 6] = [b"\0", b"a", b"a\0", b"a\xff", b"b", b"\xff\xff"];
-    const COVERAGE: Coverage =
-        Coverage { indexed_to: Offset(9), complete_at: Offset(8), log_start: Offset(1), tombstones_below: Offset(3) };
+    const COVERAGE: Coverage = Coverage {
+        indexed_to: Offset(9),
+        complete_at: Offset(8),
+        log_start: Offset(1),
+        tombstones_below: Offset(3),
+    };
 
     /// Three neighbouring replicas with the same keys. Each entry is its key.
     fn filled(path: &Path) -> KeyIndex {
@@ -264,9 +295,16 @@ mod tests {
         let dir = tempfile::tempdir().expect("a folder");
         let index = filled(dir.path());
         let texts = || KEYS.into_iter().chain([&b""[..], b"\xff"]);
-        for (prefix, after) in texts().flat_map(|prefix| texts().map(move |after| (prefix, after))) {
-            let wanted = Vec::from_iter(KEYS.into_iter().filter(|key| key.starts_with(prefix) && *key > after));
-            assert_eq!(listed(&index.view(ReplicaId(255)), prefix, after), wanted, "{prefix:?} after {after:?}");
+        for (prefix, after) in texts().flat_map(|prefix| texts().map(move |after| (prefix, after)))
+        {
+            let wanted = Vec::from_iter(
+                KEYS.into_iter().filter(|key| key.starts_with(prefix) && *key > after),
+            );
+            assert_eq!(
+                listed(&index.view(ReplicaId(255)), prefix, after),
+                wanted,
+                "{prefix:?} after {after:?}"
+            );
         }
     }
 
@@ -281,7 +319,9 @@ mod tests {
         drop(index);
         assert!(KeyIndex::open(dir.path(), ClusterId([8; 16]), 128).is_err());
         let index = KeyIndex::open(dir.path(), CLUSTER, 128).expect("opened");
-        for (replica, wanted) in [(254, (Some(COVERAGE), 6)), (255, (None, 0)), (256, (Some(COVERAGE), 6))] {
+        for (replica, wanted) in
+            [(254, (Some(COVERAGE), 6)), (255, (None, 0)), (256, (Some(COVERAGE), 6))]
+        {
             let view = index.view(ReplicaId(replica));
             assert_eq!((view.coverage().expect("readable"), listed(&view, b"", b"").len()), wanted);
         }

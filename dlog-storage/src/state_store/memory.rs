@@ -80,7 +80,12 @@ impl StateStore for MemoryStateStore {
         Ok(())
     }
 
-    fn replace(&self, entries: Vec<(Vec<u8>, Vec<u8>)>, applied: LogIndex, origin: Bytes) -> Result<(), StorageError> {
+    fn replace(
+        &self,
+        entries: Vec<(Vec<u8>, Vec<u8>)>,
+        applied: LogIndex,
+        origin: Bytes,
+    ) -> Result<(), StorageError> {
         let mut inner = lock(&self.inner);
         check_rises(inner.now.applied, applied)?;
         let entries = entries.into_iter().map(|(key, value)| (key, Bytes::from(value))).collect();
@@ -121,6 +126,9 @@ mod tests {
         store.write(vec![(b"a".to_vec(), None)], LogIndex(2)).expect("written");
         assert_eq!(store.synced_applied(), LogIndex(1));
         store.crash();
-        assert_eq!((store.applied(), store.get(b"a").expect("read")), (LogIndex(1), Some(Bytes::from_static(b"1"))));
+        assert_eq!(
+            (store.applied(), store.get(b"a").expect("read")),
+            (LogIndex(1), Some(Bytes::from_static(b"1")))
+        );
     }
 }

@@ -16,7 +16,9 @@ use super::{StateChange, StateStore, check_rises};
 use crate::error::StorageError;
 use bytes::Bytes;
 use dlog_core::{LogIndex, ReplicaId};
-use rocksdb::{BlockBasedOptions, DB, DBRecoveryMode, Direction, IteratorMode, WriteBatch, WriteOptions};
+use rocksdb::{
+    BlockBasedOptions, DB, DBRecoveryMode, Direction, IteratorMode, WriteBatch, WriteOptions,
+};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -88,9 +90,14 @@ impl StateDatabase {
             Some(found) if found == VERSION.to_le_bytes() => Ok(()),
             Some(found) => Err(StorageError::NeedsOperator {
                 path: self.path.clone(),
-                detail: format!("the state store's version {found:?} is not known; use the dlog that wrote it"),
+                detail: format!(
+                    "the state store's version {found:?} is not known; use the dlog that wrote it"
+                ),
             }),
-            None => self.db.put_opt(VERSION_KEY, VERSION.to_le_bytes(), &synced()).map_err(|e| self.told("write", e)),
+            None => self
+                .db
+                .put_opt(VERSION_KEY, VERSION.to_le_bytes(), &synced())
+                .map_err(|e| self.told("write", e)),
         }
     }
 
@@ -118,9 +125,15 @@ impl StateDatabase {
     pub fn replicas(&self) -> Result<Vec<ReplicaId>, StorageError> {
         let mut found = Vec::new();
         let mut from = vec![REPLICA_KIND];
-        while let Some(entry) = self.db.iterator(IteratorMode::From(&from, Direction::Forward)).next() {
+        while let Some(entry) =
+            self.db.iterator(IteratorMode::From(&from, Direction::Forward)).next()
+        {
             let (key, _) = entry.map_err(|e| self.told("read", e))?;
-            let Some(id) = key.strip_prefix(&[REPLICA_KIND]).and_then(|rest| rest.first_chunk::<8>()) else { break };
+            let Some(id) =
+                key.strip_prefix(&[REPLICA_KIND]).and_then(|rest| rest.first_chunk::<8>())
+            else {
+                break;
+            };
             let replica = ReplicaId(u64::from_be_bytes(*id));
             found.push(replica);
             from = replica_prefix(ReplicaId(replica.0 + 1));
@@ -143,7 +156,10 @@ impl StateDatabase {
     ///
     /// # Errors
     /// The same as for [`StateStore::sync`].
-    pub fn sync<'a>(&self, states: impl IntoIterator<Item = &'a RocksStateStore>) -> Result<(), StorageError> {
+    pub fn sync<'a>(
+        &self,
+        states: impl IntoIterator<Item = &'a RocksStateStore>,
+    ) -> Result<(), StorageError> {
         let noted: Vec<_> = states.into_iter().map(|state| (state, state.applied())).collect();
         self.flush()?;
         for (state, applied) in noted {
@@ -162,7 +178,9 @@ impl StateDatabase {
         let store = RocksStateStore { database: self.clone(), prefix, applied, synced };
         let applied = self.read(&store.own_key("applied"))?.map_or(Ok(0), |value| {
             let bytes = value.as_slice().try_into();
-            bytes.map(u64::from_le_bytes).map_err(|_| StorageError::corrupt(&self.path, 0, "the applied index"))
+            bytes
+                .map(u64::from_le_bytes)
+                .map_err(|_| StorageError::corrupt(&self.path, 0, "the applied index"))
         })?;
         store.applied.store(applied, Ordering::Release);
         if applied > 0 && !self.is_read_only {
@@ -253,7 +271,12 @@ impl StateStore for RocksStateStore {
         Ok(())
     }
 
-    fn replace(&self, entries: Vec<(Vec<u8>, Vec<u8>)>, applied: LogIndex, origin: Bytes) -> Result<(), StorageError> {
+    fn replace(
+        &self,
+        entries: Vec<(Vec<u8>, Vec<u8>)>,
+        applied: LogIndex,
+        origin: Bytes,
+    ) -> Result<(), StorageError> {
         check_rises(self.applied(), applied)?;
         let mut batch = WriteBatch::default();
         batch.delete_range(self.state_key(b""), [&self.prefix, &[STATE_KIND + 1][..]].concat());
@@ -373,7 +396,10 @@ mod tests {
     impl Tmpfs {
         fn mount(options: &str) -> Option<Tmpfs> {
             let dir = tempfile::tempdir().expect("a folder");
-            let ran = Command::new("mount").args(["-t", "tmpfs", "-o", options, "tmpfs"]).arg(dir.path()).output();
+            let ran = Command::new("mount")
+                .args(["-t", "tmpfs", "-o", options, "tmpfs"])
+                .arg(dir.path())
+                .output();
             ran.is_ok_and(|ran| ran.status.success()).then(|| Tmpfs(dir))
         }
 
@@ -398,7 +424,9 @@ mod tests {
     #[test]
     fn a_full_disk_is_told_apart_and_outlived() {
         let Some(disk) = Tmpfs::mount("size=24m") else {
-            return eprintln!("\n*** SKIPPED state_store: a small file system can't be mounted (run it as root) ***\n");
+            return eprintln!(
+                "\n*** SKIPPED state_store: a small file system can't be mounted (run it as root) ***\n"
+            );
         };
         let path = disk.0.path().join("state");
         disk.fill();
@@ -407,7 +435,12 @@ mod tests {
         let store = open(&path).expect("opened");
         disk.fill();
         // Until what RocksDB had set aside is used up.
-        let write = |index| store.write(vec![(vec![index as u8], Some(vec![index as u8; 64 << 10]))], LogIndex(index));
+        let write = |index| {
+            store.write(
+                vec![(vec![index as u8], Some(vec![index as u8; 64 << 10]))],
+                LogIndex(index),
+            )
+        };
         let mut next = 1;
         let error = loop {
             match write(next) {
@@ -426,6 +459,9 @@ mod tests {
         assert_eq!(store.sync().expect("synced"), LogIndex(next));
         drop(store);
         let store = open(&path).expect("opened again");
-        assert_eq!((store.applied(), store.scan(b"").expect("read").len() as u64), (LogIndex(next), next));
+        assert_eq!(
+            (store.applied(), store.scan(b"").expect("read").len() as u64),
+            (LogIndex(next), next)
+        );
     }
 }

@@ -37,7 +37,9 @@ mod tests {
 
     fn assert_has_released_format(folder: &Path) {
         let mut files = fs::read_dir(folder).expect("a folder").flatten();
-        let file = files.find(|file| file.file_name().to_string_lossy().starts_with("OPTIONS-")).expect("options");
+        let file = files
+            .find(|file| file.file_name().to_string_lossy().starts_with("OPTIONS-"))
+            .expect("options");
         let options = fs::read_to_string(file.path()).expect("text");
         for wanted in RELEASED {
             assert!(options.lines().any(|line| line.trim() == wanted), "no {wanted} in {options}");

@@ -50,7 +50,8 @@ pub fn encode(changes: Vec<Change>) -> Bytes {
 /// # Errors
 /// [`ChangesError`] if the payload is damaged or of another version.
 pub fn decode(payload: &[u8]) -> Result<Vec<Change>, ChangesError> {
-    let proto = ChangesProto::decode(payload).map_err(|error| ChangesError::Encoding(error.to_string()))?;
+    let proto =
+        ChangesProto::decode(payload).map_err(|error| ChangesError::Encoding(error.to_string()))?;
     if proto.version != VERSION {
         return Err(ChangesError::Version(proto.version));
     }

@@ -2,7 +2,9 @@
 
 use crate::machine::StateView;
 use crate::request::{CommittedOffset, Partition};
-use crate::state::{GROUPS, GroupValue, OFFSETS, decode_offset, group_of, offset_key, offsets_prefix, partition_of};
+use crate::state::{
+    GROUPS, GroupValue, OFFSETS, decode_offset, group_of, offset_key, offsets_prefix, partition_of,
+};
 use dlog_core::PartitionIndex;
 use prost::Message as _;
 use std::collections::BTreeSet;
@@ -22,12 +24,19 @@ pub(crate) fn is_mark((_, index): &Partition) -> bool {
 
 /// Returns the known committed offsets in these partitions, or in all; each of them once. Marks come
 /// only if they are named.
-pub(crate) fn read(state: &impl StateView, group: &str, of: Option<&[Partition]>) -> Vec<(Partition, CommittedOffset)> {
+pub(crate) fn read(
+    state: &impl StateView,
+    group: &str,
+    of: Option<&[Partition]>,
+) -> Vec<(Partition, CommittedOffset)> {
     match of {
-        None => all(state, group).into_iter().filter(|(partition, _)| !is_mark(partition)).collect(),
+        None => {
+            all(state, group).into_iter().filter(|(partition, _)| !is_mark(partition)).collect()
+        }
         Some(partitions) => {
-            let known =
-                |partition: &Partition| Some((*partition, decode_offset(&state.get(&offset_key(group, *partition))?)?));
+            let known = |partition: &Partition| {
+                Some((*partition, decode_offset(&state.get(&offset_key(group, *partition))?)?))
+            };
             BTreeSet::from_iter(partitions).into_iter().filter_map(known).collect()
         }
     }

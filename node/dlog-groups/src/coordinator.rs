@@ -11,7 +11,8 @@ use crate::group::{Answers, Caller, Group, SOLE_READER};
 use crate::machine::{Environment, Machine, Now, StateView};
 use crate::queue::{self, Queue};
 use crate::request::{
-    Answer, CONSUMER, Join, Leaver, Listed, Membership, NAME_BYTES_MAX, Outcome, Partition, PhaseName, Request,
+    Answer, CONSUMER, Join, Leaver, Listed, Membership, NAME_BYTES_MAX, Outcome, Partition,
+    PhaseName, Request,
 };
 use crate::shared::SharedGroup;
 use crate::staging::Staging;
@@ -109,7 +110,14 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
         self.allows_lock_ends = true;
     }
 
-    fn take(&mut self, now: Now, state: &impl StateView, request: Request, caller: C, outcome: &mut Outcome<C>) {
+    fn take(
+        &mut self,
+        now: Now,
+        state: &impl StateView,
+        request: Request,
+        caller: C,
+        outcome: &mut Outcome<C>,
+    ) {
         self.resume_queues(now, outcome);
         let at = now.monotonic;
         let answers = &mut outcome.answers;
@@ -121,12 +129,14 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             },
             Request::Heartbeat(from) => {
                 let group = self.groups.get_mut(&from.group);
-                let result = group.map_or(Err(GroupError::UnknownMember), |group| group.heartbeat(at, &from));
+                let result = group
+                    .map_or(Err(GroupError::UnknownMember), |group| group.heartbeat(at, &from));
                 answers.push((caller, result.map(|()| Answer::Done)));
             }
             Request::Beat(beat) => self.beat(now, *beat, caller, outcome),
             Request::Leave { group, members } => {
-                let results = members.iter().map(|leaver| self.leave(now, &group, leaver, outcome)).collect();
+                let results =
+                    members.iter().map(|leaver| self.leave(now, &group, leaver, outcome)).collect();
                 outcome.answers.push((caller, Ok(Answer::Left(results))));
             }
             Request::Commit(commit) => {
@@ -146,7 +156,12 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
                 answers.push((caller, Err(GroupError::InvalidName)));
             }
             Request::Stage { commit, transaction, producer, connected } => {
-                self.staging.hold(at, (commit, transaction.check(producer), connected), caller, outcome);
+                self.staging.hold(
+                    at,
+                    (commit, transaction.check(producer), connected),
+                    caller,
+                    outcome,
+                );
             }
             Request::Checked { id, result } => self.stage(now, id, result, outcome),
             Request::Marker { group, marker } => {
@@ -156,13 +171,16 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
                 // A newer coordinator may have staged offsets.
                 outcome.reads = true;
             }
-            Request::Transaction(request) => self.transactions.take(now, state, request, caller, outcome),
+            Request::Transaction(request) => {
+                self.transactions.take(now, state, request, caller, outcome)
+            }
             Request::Queue(request) => self.ask_queue(now, state, *request, caller, outcome),
             Request::List => answers.push((caller, Ok(self.list()))),
             Request::Describe { group } => answers.push((caller, self.describe(&group))),
             Request::Delete { group, keeps_settings } => {
                 let dissolved = self.dissolve_queue(now, &group, keeps_settings, outcome);
-                let deleted = dissolved.and_then(|()| self.delete(state, &group, &mut outcome.changes));
+                let deleted =
+                    dissolved.and_then(|()| self.delete(state, &group, &mut outcome.changes));
                 outcome.answers.push((caller, deleted.map(|()| Answer::Done)));
             }
             Request::DeleteOffsets { group, partitions, topics } => {
@@ -200,7 +218,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
         }
         for name in std::mem::take(&mut self.touched) {
             let value = self.groups.get_mut(&name).and_then(|group| group.take_changed(now));
-            outcome.changes.extend(value.map(|value| (group_key(&name), Some(value.encode_to_vec()))));
+            outcome
+                .changes
+                .extend(value.map(|value| (group_key(&name), Some(value.encode_to_vec()))));
         }
     }
 
@@ -214,9 +234,18 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
         let of_shared = self.shared.values().map(SharedGroup::next_tick);
         let of_queues = self.queues.values().filter_map(|queue| queue.next_tick);
         let of_queues = of_queues.chain(self.stored_queues.as_ref().map(|_| self.stepped));
-        let of_groups = self.groups.values().filter_map(Group::next_tick).chain(of_shared).chain(of_queues).min();
+        let of_groups = self
+            .groups
+            .values()
+            .filter_map(Group::next_tick)
+            .chain(of_shared)
+            .chain(of_queues)
+            .min();
         let of_groups = of_groups.map(|due| due.min(self.stepped.plus(STEP_EVERY)));
-        [of_groups, self.staging.next_step(), self.transactions.next_step()].into_iter().flatten().min()
+        [of_groups, self.staging.next_step(), self.transactions.next_step()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     fn into_callers(self) -> impl Iterator<Item = C> {
@@ -240,7 +269,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             () if !is_name(&name) => GroupError::InvalidName,
             () if self.shared.contains_key(&name) => GroupError::Shared,
             () if self.queues.contains_key(&name) => GroupError::Queue,
-            () if !join.member.is_empty() && !self.groups.contains_key(&name) => GroupError::UnknownMember,
+            () if !join.member.is_empty() && !self.groups.contains_key(&name) => {
+                GroupError::UnknownMember
+            }
             () => {
                 self.groups.entry(name.clone()).or_insert_with(Group::new);
                 if let Some(group) = self.touch(&name) {
@@ -252,12 +283,20 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         answers.push((caller, Err(error)));
     }
 
-    fn leave(&mut self, now: Now, name: &str, leaver: &Leaver, outcome: &mut Outcome<C>) -> Result<(), GroupError> {
+    fn leave(
+        &mut self,
+        now: Now,
+        name: &str,
+        leaver: &Leaver,
+        outcome: &mut Outcome<C>,
+    ) -> Result<(), GroupError> {
         match self.shared.get_mut(name) {
             Some(group) => group.leave(now.expiry_base_ms(), leaver, &mut outcome.changes),
-            None => {
-                self.touch(name).ok_or(GroupError::UnknownMember)?.leave(now.monotonic, leaver, &mut outcome.answers)
-            }
+            None => self.touch(name).ok_or(GroupError::UnknownMember)?.leave(
+                now.monotonic,
+                leaver,
+                &mut outcome.answers,
+            ),
         }
     }
 
@@ -297,7 +336,12 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         described.map(Answer::Described).ok_or(GroupError::UnknownGroup)
     }
 
-    fn delete(&mut self, state: &impl StateView, name: &str, changes: &mut Vec<Change>) -> Result<(), GroupError> {
+    fn delete(
+        &mut self,
+        state: &impl StateView,
+        name: &str,
+        changes: &mut Vec<Change>,
+    ) -> Result<(), GroupError> {
         if self.shared.contains_key(name)
             || self.groups.get(name).ok_or(GroupError::UnknownGroup)?.phase() != PhaseName::Empty
         {
@@ -343,13 +387,18 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     ) -> Result<Answer, GroupError> {
         // What the members of other programs read can't be known.
         let is_foreign = |group: &Group<C>| ![CONSUMER, SOLE_READER].contains(&group.kind());
-        if self.groups.get(name).is_some_and(|group| group.phase() != PhaseName::Empty && is_foreign(group)) {
+        if self
+            .groups
+            .get(name)
+            .is_some_and(|group| group.phase() != PhaseName::Empty && is_foreign(group))
+        {
             return Err(GroupError::HasMembers);
         }
         let read = self.topics_read(name)?;
         let unused = topics.iter().filter(|(topic, _)| !read.contains(topic));
         self.delete_each(name, unused.flat_map(|(_, partitions)| partitions), changes);
-        let result = |topic| if read.contains(topic) { Err(GroupError::Subscribed) } else { Ok(()) };
+        let result =
+            |topic| if read.contains(topic) { Err(GroupError::Subscribed) } else { Ok(()) };
         Ok(Answer::Deleted(topics.iter().map(|(topic, _)| result(topic)).collect()))
     }
 
@@ -368,16 +417,23 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
 
     fn topics_read(&self, name: &str) -> Result<BTreeSet<String>, GroupError> {
         match self.groups.get(name) {
-            Some(group) => {
-                Ok(group.subscriptions().filter_map(|bytes| subscription::topics(bytes)).flatten().collect())
-            }
+            Some(group) => Ok(group
+                .subscriptions()
+                .filter_map(|bytes| subscription::topics(bytes))
+                .flatten()
+                .collect()),
             None => self.shared.get(name).map(SharedGroup::topics).ok_or(GroupError::UnknownGroup),
         }
     }
 }
 
 /// Answers a request for a list from the state of a replica that doesn't lead. It changes nothing.
-pub fn list_stored<C: Caller>(now: Now, state: &impl StateView, request: Request, caller: C) -> Option<Answer> {
+pub fn list_stored<C: Caller>(
+    now: Now,
+    state: &impl StateView,
+    request: Request,
+    caller: C,
+) -> Option<Answer> {
     let mut coordinator = Coordinator::<C>::load(now.monotonic, state).ok()?;
     let mut outcome = Outcome::default();
     coordinator.finish_shared(now, None, &mut outcome);

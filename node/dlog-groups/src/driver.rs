@@ -206,7 +206,12 @@ impl<M: Machine> Driver<M> {
     }
 
     /// Goes on as far as it can without the shell, and returns what the shell has to do.
-    pub fn poll(&mut self, now: Now, replica: ReplicaStatus, node: &impl Environment) -> ActionOf<M> {
+    pub fn poll(
+        &mut self,
+        now: Now,
+        replica: ReplicaStatus,
+        node: &impl Environment,
+    ) -> ActionOf<M> {
         loop {
             if now.monotonic < self.paused_until {
                 return Action::Wait(Some(Wake::At(self.paused_until)));
@@ -218,7 +223,8 @@ impl<M: Machine> Driver<M> {
                     if cause != Cause::NotLeader {
                         self.paused_until = now.monotonic.plus(RETRY_PAUSE);
                     }
-                    let callers = self.leader.take().into_iter().flat_map(Leader::into_callers).collect();
+                    let callers =
+                        self.leader.take().into_iter().flat_map(Leader::into_callers).collect();
                     return Action::Redirect { callers, cause };
                 }
             }
@@ -239,7 +245,8 @@ impl<M: Machine> Driver<M> {
         let is_deposed = replica.leads != Some(leader.term);
         let (phase, action) = match std::mem::replace(&mut leader.phase, Phase::Idle) {
             Phase::Proposing => {
-                let command = leader.entries.front().expect("a step that proposes has an entry").clone();
+                let command =
+                    leader.entries.front().expect("a step that proposes has an entry").clone();
                 (Phase::InFlight, Some(Action::Propose { term: leader.term, command }))
             }
             Phase::InFlight => (Phase::InFlight, Some(Action::Wait(None))),
@@ -254,12 +261,15 @@ impl<M: Machine> Driver<M> {
             Phase::Confirmed if !is_deposed => (Phase::Idle, leader.release_answers()),
             Phase::Confirmed => return Err(Cause::NotLeader),
             Phase::Applying(_) | Phase::Idle if is_deposed => return Err(Cause::NotLeader),
-            Phase::Applying(index) if replica.applied < index && !mutants::is(Mutant::StepBeforeApplied) => {
+            Phase::Applying(index)
+                if replica.applied < index && !mutants::is(Mutant::StepBeforeApplied) =>
+            {
                 (Phase::Applying(index), Some(Action::Wait(Some(Wake::Applied(index)))))
             }
             Phase::Applying(_) => (Phase::Idle, None),
             Phase::Idle => {
-                let expire_at = self.expire_at.get_or_insert(now.monotonic.plus(self.options.expire_every));
+                let expire_at =
+                    self.expire_at.get_or_insert(now.monotonic.plus(self.options.expire_every));
                 leader.step(now, &mut self.queue, expire_at, self.options, node)?
             }
         };
@@ -282,7 +292,8 @@ impl<M: Machine> Driver<M> {
 
     /// When the running machine took over from an earlier one.
     pub fn took_over_at(&self) -> Option<MonotonicTime> {
-        let leader = self.leader.as_ref().filter(|leader| leader.machine.is_some() && !leader.is_first)?;
+        let leader =
+            self.leader.as_ref().filter(|leader| leader.machine.is_some() && !leader.is_first)?;
         Some(leader.loaded_at)
     }
 
@@ -323,14 +334,18 @@ impl<M: Machine> Leader<M> {
         node: &impl Environment,
     ) -> Result<(Phase, Option<ActionOf<M>>), Cause> {
         let Some(machine) = &mut self.machine else {
-            let machine = self.machine.insert(M::load(now.monotonic, node.state()).map_err(Cause::Unreadable)?);
+            let machine = self
+                .machine
+                .insert(M::load(now.monotonic, node.state()).map_err(Cause::Unreadable)?);
             if self.is_first {
                 machine.note_first();
             }
             self.loaded_at = now.monotonic;
             return Ok((Phase::Idle, None));
         };
-        let due = |machine: &M, expire_at| machine.next_step().map_or(expire_at, |next| next.min(expire_at));
+        let due = |machine: &M, expire_at| {
+            machine.next_step().map_or(expire_at, |next| next.min(expire_at))
+        };
         if queue.is_empty() {
             let due = due(machine, *expire_at);
             if now.monotonic < due {
@@ -364,8 +379,14 @@ impl<M: Machine> Leader<M> {
         }
         Ok(if !outcome.changes.is_empty() {
             // The commit also shows that this node still leads, so reads need nothing more.
-            self.entries = split(outcome.changes, options.entry_bytes).into_iter().map(changes::encode).collect();
-            (Phase::Proposing, if mutants::is(Mutant::AnswerBeforeCommit) { self.release_answers() } else { None })
+            self.entries = split(outcome.changes, options.entry_bytes)
+                .into_iter()
+                .map(changes::encode)
+                .collect();
+            (
+                Phase::Proposing,
+                if mutants::is(Mutant::AnswerBeforeCommit) { self.release_answers() } else { None },
+            )
         } else if outcome.reads && !mutants::is(Mutant::ReadUnconfirmed) {
             (Phase::InFlight, Some(Action::ReadIndex))
         } else if self.answers.is_empty() && self.messages.is_empty() && self.released.is_empty() {

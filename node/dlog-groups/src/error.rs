@@ -22,7 +22,9 @@ pub enum GroupError {
     OldGeneration,
     #[error("the member's epoch is not its current one; it may have lost partitions")]
     OldEpoch,
-    #[error("another member has this instance id; stop it first, or wait until its session has ended")]
+    #[error(
+        "another member has this instance id; stop it first, or wait until its session has ended"
+    )]
     InstanceInUse,
     /// The group rebalances, so the member has to join again.
     #[error("the group's members are joining again")]
@@ -47,16 +49,22 @@ pub enum GroupError {
     /// The group belongs to a reader that takes all partitions itself.
     #[error("{0} reads as this group; stop it first, or choose another name")]
     InUse(String),
-    #[error("the group's members share its partitions; join them with --share or a SharedConsumer, or stop them first")]
+    #[error(
+        "the group's members share its partitions; join them with --share or a SharedConsumer, or stop them first"
+    )]
     Shared,
-    #[error("the group has a reader without --share, or members of Kafka's classic protocol; stop them first")]
+    #[error(
+        "the group has a reader without --share, or members of Kafka's classic protocol; stop them first"
+    )]
     NotShared,
     #[error("the metadata of a position has at most {} bytes", crate::request::METADATA_BYTES_MAX)]
     Metadata,
     /// The group can't be deleted yet.
     #[error("the group has offsets in an open transaction; `dlog transaction list` shows it")]
     InTransaction,
-    #[error("the name belongs to a queue; take its jobs with `dlog queue` or a share consumer, or choose another name")]
+    #[error(
+        "the name belongs to a queue; take its jobs with `dlog queue` or a share consumer, or choose another name"
+    )]
     Queue,
     #[error("the name belongs to a consumer group, not to a queue")]
     NotAQueue,

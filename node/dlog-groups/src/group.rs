@@ -20,8 +20,8 @@ mod size;
 use crate::error::GroupError;
 use crate::machine::Now;
 use crate::request::{
-    Answer, Described, DescribedMember, Join, Joined, JoinedMember, Leaver, Membership, PhaseName, SESSION_MAX,
-    SESSION_MIN, Sync,
+    Answer, Described, DescribedMember, Join, Joined, JoinedMember, Leaver, Membership, PhaseName,
+    SESSION_MAX, SESSION_MIN, Sync,
 };
 use crate::state::GroupValue;
 use bytes::Bytes;
@@ -156,7 +156,11 @@ impl<C: Caller> Group<C> {
             generation: self.generation,
             kind: self.kind.clone(),
             protocol: self.protocol.clone(),
-            leader: if self.phase() == PhaseName::Preparing { String::new() } else { self.leader.clone() },
+            leader: if self.phase() == PhaseName::Preparing {
+                String::new()
+            } else {
+                self.leader.clone()
+            },
             is_assigned: self.phase == Phase::Stable,
             members: self.members.iter().map(|(id, member)| member.save(id, only)).collect(),
             empty_since_ms: self.empty_since_ms,
@@ -239,7 +243,9 @@ impl<C: Caller> Group<C> {
     /// Returns the id under which the client joins.
     fn admit(&mut self, now: MonotonicTime, join: &Join) -> Result<String, GroupError> {
         self.check_join(join)?;
-        let same = |(_, member): &(&String, &Member<C>)| join.instance.is_some() && member.instance == join.instance;
+        let same = |(_, member): &(&String, &Member<C>)| {
+            join.instance.is_some() && member.instance == join.instance
+        };
         if let Some(holder) = self.members.iter().find(same).map(|(id, _)| id.clone()) {
             return match join.member.as_str() {
                 "" => Ok(self.replace(&holder, &join.fresh_id)),
@@ -266,15 +272,22 @@ impl<C: Caller> Group<C> {
         if join.kind.is_empty() || join.protocols.is_empty() {
             return Err(GroupError::Protocol);
         }
-        let others = || self.members.iter().filter(|(id, _)| **id != join.member).map(|(_, member)| member);
-        let sole = others().find(|member| join.instance.is_none() || member.instance != join.instance);
+        let others =
+            || self.members.iter().filter(|(id, _)| **id != join.member).map(|(_, member)| member);
+        let sole =
+            others().find(|member| join.instance.is_none() || member.instance != join.instance);
         if let Some(reader) = sole
             && join.kind == SOLE_READER
         {
-            return Err(GroupError::InUse(format!("{} at {}", reader.client, reader.host.trim_start_matches('/'))));
+            return Err(GroupError::InUse(format!(
+                "{} at {}",
+                reader.client,
+                reader.host.trim_start_matches('/')
+            )));
         }
         let speaks = |name: &String| others().all(|member| member.metadata(name).is_some());
-        if !self.members.is_empty() && (self.kind != join.kind || !join.protocols.iter().any(|(name, _)| speaks(name)))
+        if !self.members.is_empty()
+            && (self.kind != join.kind || !join.protocols.iter().any(|(name, _)| speaks(name)))
         {
             return Err(GroupError::Protocol);
         }
@@ -294,7 +307,14 @@ impl<C: Caller> Group<C> {
         new.to_owned()
     }
 
-    fn rejoin(&mut self, now: MonotonicTime, id: String, join: Join, caller: C, out: &mut Answers<C>) {
+    fn rejoin(
+        &mut self,
+        now: MonotonicTime,
+        id: String,
+        join: Join,
+        caller: C,
+        out: &mut Answers<C>,
+    ) {
         let is_restart = join.member.is_empty();
         let Some(member) = self.members.get_mut(&id) else { return };
         let superseded = if is_restart { GroupError::Fenced } else { GroupError::Rebalancing };
@@ -320,7 +340,8 @@ impl<C: Caller> Group<C> {
         if goes_on {
             self.is_changed |= is_restart;
             let joined = self.joined(&id, is_restart);
-            if let Some(caller) = self.members.get_mut(&id).and_then(|member| member.joining.take()) {
+            if let Some(caller) = self.members.get_mut(&id).and_then(|member| member.joining.take())
+            {
                 out.push((caller, Ok(joined)));
             }
         } else {
@@ -389,10 +410,16 @@ impl<C: Caller> Group<C> {
         self.members.retain(|_, member| member.has_joined() || member.instance.is_some());
         self.invited = Invitations::default();
         self.is_changed = true;
-        let Some(joined) = self.members.iter().find(|(_, member)| member.has_joined()).map(|(id, _)| id.clone()) else {
+        let Some(joined) =
+            self.members.iter().find(|(_, member)| member.has_joined()).map(|(id, _)| id.clone())
+        else {
             // Nobody has joined. Members with an instance id may still come back.
             let until = now.plus(self.rebalance_timeout());
-            self.phase = if self.members.is_empty() { Phase::Empty } else { Phase::Preparing { until, first: None } };
+            self.phase = if self.members.is_empty() {
+                Phase::Empty
+            } else {
+                Phase::Preparing { until, first: None }
+            };
             return;
         };
         self.generation = self.generation.checked_add(1).unwrap_or(1);
@@ -415,10 +442,12 @@ impl<C: Caller> Group<C> {
 
     /// Of the protocols that all members support, returns the one that most members prefer.
     fn choose_protocol(&self) -> String {
-        let all_speak = |name: &str| self.members.values().all(|member| member.metadata(name).is_some());
+        let all_speak =
+            |name: &str| self.members.values().all(|member| member.metadata(name).is_some());
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for member in self.members.values() {
-            let best = member.protocols.iter().map(|(name, _)| name.as_str()).find(|name| all_speak(name));
+            let best =
+                member.protocols.iter().map(|(name, _)| name.as_str()).find(|name| all_speak(name));
             *votes.entry(best.unwrap_or_default()).or_default() += 1;
         }
         let most = votes.into_iter().max_by_key(|(name, votes)| (*votes, std::cmp::Reverse(*name)));
@@ -428,7 +457,10 @@ impl<C: Caller> Group<C> {
     /// Checks that the sender is a member of this generation, and extends its session.
     fn check(&mut self, now: MonotonicTime, from: &Membership) -> Result<(), GroupError> {
         let holder = from.instance.as_ref().and_then(|instance| {
-            self.members.iter().find(|(_, member)| member.instance.as_ref() == Some(instance)).map(|(id, _)| id)
+            self.members
+                .iter()
+                .find(|(_, member)| member.instance.as_ref() == Some(instance))
+                .map(|(id, _)| id)
         });
         if holder.is_some_and(|holder| *holder != from.member) {
             return Err(GroupError::Fenced);
@@ -447,10 +479,13 @@ impl<C: Caller> Group<C> {
 
     /// Answers a member that asks for its assignment. It waits until the leader has sent them all.
     pub(crate) fn sync(&mut self, now: MonotonicTime, sync: Sync, caller: C, out: &mut Answers<C>) {
-        let differs = |said: &Option<String>, ours: &String| said.as_ref().is_some_and(|said| said != ours);
+        let differs =
+            |said: &Option<String>, ours: &String| said.as_ref().is_some_and(|said| said != ours);
         let checked = self.check(now, &sync.from).and_then(|()| match self.phase {
             Phase::Preparing { .. } => Err(GroupError::Rebalancing),
-            _ if differs(&sync.protocol.0, &self.kind) || differs(&sync.protocol.1, &self.protocol) => {
+            _ if differs(&sync.protocol.0, &self.kind)
+                || differs(&sync.protocol.1, &self.protocol) =>
+            {
                 Err(GroupError::Protocol)
             }
             _ => Ok(()),
@@ -471,7 +506,9 @@ impl<C: Caller> Group<C> {
             out.push((caller, Err(error)));
             return;
         }
-        if let Some(before) = self.members.get_mut(&id).and_then(|member| member.syncing.replace(caller)) {
+        if let Some(before) =
+            self.members.get_mut(&id).and_then(|member| member.syncing.replace(caller))
+        {
             out.push((before, Err(GroupError::Rebalancing)));
         }
         if self.leader == id {
@@ -489,28 +526,49 @@ impl<C: Caller> Group<C> {
     }
 
     fn assigned(&self, id: &str) -> Answer {
-        let assignment = self.members.get(id).map(|member| member.assignment.clone()).unwrap_or_default();
+        let assignment =
+            self.members.get(id).map(|member| member.assignment.clone()).unwrap_or_default();
         Answer::Assigned { kind: self.kind.clone(), protocol: self.protocol.clone(), assignment }
     }
 
     /// Extends a member's session. An error tells the member that it has to join again.
-    pub(crate) fn heartbeat(&mut self, now: MonotonicTime, from: &Membership) -> Result<(), GroupError> {
+    pub(crate) fn heartbeat(
+        &mut self,
+        now: MonotonicTime,
+        from: &Membership,
+    ) -> Result<(), GroupError> {
         self.check(now, from)?;
-        if matches!(self.phase, Phase::Preparing { .. }) { Err(GroupError::Rebalancing) } else { Ok(()) }
+        if matches!(self.phase, Phase::Preparing { .. }) {
+            Err(GroupError::Rebalancing)
+        } else {
+            Ok(())
+        }
     }
 
     /// Checks that the sender may commit offsets. A client outside the group may do so only while
     /// the group has no members.
-    pub(crate) fn check_commit(&mut self, now: MonotonicTime, from: &Membership) -> Result<(), GroupError> {
+    pub(crate) fn check_commit(
+        &mut self,
+        now: MonotonicTime,
+        from: &Membership,
+    ) -> Result<(), GroupError> {
         if from.generation < 0 && self.members.is_empty() {
             return Ok(());
         }
         self.check(now, from)?;
-        if matches!(self.phase, Phase::Completing { .. }) { Err(GroupError::Rebalancing) } else { Ok(()) }
+        if matches!(self.phase, Phase::Completing { .. }) {
+            Err(GroupError::Rebalancing)
+        } else {
+            Ok(())
+        }
     }
 
     /// Checks the sender of offsets in a transaction. The phase doesn't matter.
-    pub(crate) fn check_stage(&mut self, now: MonotonicTime, from: &Membership) -> Result<(), GroupError> {
+    pub(crate) fn check_stage(
+        &mut self,
+        now: MonotonicTime,
+        from: &Membership,
+    ) -> Result<(), GroupError> {
         if from.is_anonymous() { Ok(()) } else { self.check(now, from) }
     }
 
@@ -525,8 +583,10 @@ impl<C: Caller> Group<C> {
             self.begin_if_all_joined(now, out);
             return Ok(());
         }
-        let by_instance =
-            self.members.iter().find(|(_, member)| leaver.instance.is_some() && member.instance == leaver.instance);
+        let by_instance = self
+            .members
+            .iter()
+            .find(|(_, member)| leaver.instance.is_some() && member.instance == leaver.instance);
         let id = match by_instance.map(|(id, _)| id.clone()) {
             Some(id) if leaver.member.is_empty() || leaver.member == id => id,
             Some(_) => return Err(GroupError::Fenced),
@@ -570,7 +630,9 @@ impl<C: Caller> Group<C> {
         }
         let silent = |member: &Member<C>| member.expires <= now;
         let late = |member: &Member<C>| match self.phase {
-            Phase::Completing { until } => now >= until && member.syncing.is_none() && member.instance.is_none(),
+            Phase::Completing { until } => {
+                now >= until && member.syncing.is_none() && member.instance.is_none()
+            }
             _ => false,
         };
         let gone = self.members.iter().filter(|(_, member)| silent(member) || late(member));
@@ -588,7 +650,9 @@ impl<C: Caller> Group<C> {
     pub(crate) fn next_tick(&self) -> Option<MonotonicTime> {
         let phase = match self.phase {
             // While somebody is missing, the end of the first wait changes nothing, and may be past.
-            Phase::Preparing { until, first: Some((at, _)) } if self.have_all_joined() => Some(at.min(until)),
+            Phase::Preparing { until, first: Some((at, _)) } if self.have_all_joined() => {
+                Some(at.min(until))
+            }
             Phase::Preparing { until, .. } | Phase::Completing { until } => Some(until),
             Phase::Empty | Phase::Stable => None,
         };
@@ -602,7 +666,9 @@ impl<C: Caller> Group<C> {
         self.members.values_mut().for_each(|member| member.expires = member.expires.plus(pause));
         self.invited.extend_by(pause);
         match &mut self.phase {
-            Phase::Preparing { until, .. } | Phase::Completing { until } => *until = until.plus(pause),
+            Phase::Preparing { until, .. } | Phase::Completing { until } => {
+                *until = until.plus(pause)
+            }
             Phase::Empty | Phase::Stable => {}
         }
     }

@@ -36,7 +36,8 @@ impl Now {
 
     /// When a stored timeout ends here. It is never later than `restarted`, its end if it began again.
     pub(crate) fn resumed_end(self, stored_ms: i64, restarted: MonotonicTime) -> MonotonicTime {
-        let rest = Duration::from_millis(stored_ms.saturating_sub(self.wall_ms).try_into().unwrap_or(0));
+        let rest =
+            Duration::from_millis(stored_ms.saturating_sub(self.wall_ms).try_into().unwrap_or(0));
         self.monotonic.plus(rest.max(RESUMED_MIN).min(restarted.since(self.monotonic)))
     }
 }
@@ -139,7 +140,12 @@ pub trait Machine: Sized {
 
     /// Deletes what is too old, or belongs to a deleted topic. It is called
     /// only while the wall clock can be trusted.
-    fn expire(&mut self, now: Now, node: &impl Environment, outcome: &mut Outcome<Self::Caller, Self::Answer>);
+    fn expire(
+        &mut self,
+        now: Now,
+        node: &impl Environment,
+        outcome: &mut Outcome<Self::Caller, Self::Answer>,
+    );
 
     /// Ends a step: applies the timeouts, and adds the remaining changes to the outcome.
     fn finish(&mut self, now: Now, outcome: &mut Outcome<Self::Caller, Self::Answer>);

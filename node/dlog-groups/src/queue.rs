@@ -29,8 +29,8 @@ mod stored;
 pub(crate) use loading::Stored;
 pub(crate) use presets::Presets;
 pub use request::{
-    Answer, Beat, Configure, DeadChange, Definition, JobPage, JobState, LetterChange, LetterPage, LetterRange, Listed,
-    Progress, Request, Status,
+    Answer, Beat, Configure, DeadChange, Definition, JobPage, JobState, LetterChange, LetterPage,
+    LetterRange, Listed, Progress, Request, Status,
 };
 pub use stored::{Death, Dropped, definitions};
 
@@ -140,8 +140,11 @@ impl Definition {
             topics = &topics - &change.deleted;
         }
         check_topics(topics.len()).map_err(GroupError::Setting)?;
-        if let Some(topic) = settings.dead_letter.as_ref().filter(|topic| topics.contains(topic.as_str())) {
-            let text = format!("{topic} can't be both a topic of the queue and its dead-letter topic");
+        if let Some(topic) =
+            settings.dead_letter.as_ref().filter(|topic| topics.contains(topic.as_str()))
+        {
+            let text =
+                format!("{topic} can't be both a topic of the queue and its dead-letter topic");
             return Err(GroupError::Setting(text));
         }
         if !settings.remembers && settings.dead_letter.is_none() {
@@ -149,14 +152,19 @@ impl Definition {
                 "only a queue with a dead-letter topic can forget its dead jobs".to_owned(),
             ));
         }
-        let setter = if change.settings.contains_key(DEAD_LETTER) { &change.setter } else { &self.setter };
+        let setter =
+            if change.settings.contains_key(DEAD_LETTER) { &change.setter } else { &self.setter };
         Ok(Definition { topics, own, settings, setter: setter.clone() })
     }
 }
 
 impl Queue {
     /// A queue that begins at these committed offsets.
-    pub(crate) fn new(name: &str, definition: Definition, starts: Vec<(Partition, CommittedOffset)>) -> Queue {
+    pub(crate) fn new(
+        name: &str,
+        definition: Definition,
+        starts: Vec<(Partition, CommittedOffset)>,
+    ) -> Queue {
         let ledger = |(partition, start): (Partition, CommittedOffset)| {
             Some((partition, Ledger::new(partition, start.next_offset()?.0, None)))
         };
@@ -190,7 +198,8 @@ impl Queue {
         work: impl FnOnce(&mut Ledger, &mut Step<'_>) -> T,
     ) -> T {
         let keeps_dead = self.keeps_dead();
-        let ledger = self.ledgers.entry(partition).or_insert_with(|| Ledger::new(partition, 0, None));
+        let ledger =
+            self.ledgers.entry(partition).or_insert_with(|| Ledger::new(partition, 0, None));
         let Definition { settings, setter, .. } = &self.definition;
         let mut step = Step {
             now: turn.now,
@@ -225,13 +234,21 @@ impl Queue {
     }
 
     /// Stores a definition, after the starts in its new topics.
-    pub(crate) fn define(&mut self, turn: &mut Turn<'_>, definition: Definition, starts: &[(Partition, u64)]) {
+    pub(crate) fn define(
+        &mut self,
+        turn: &mut Turn<'_>,
+        definition: Definition,
+        starts: &[(Partition, u64)],
+    ) {
         for (partition, start) in starts {
             if !self.ledgers.contains_key(partition) {
-                self.with(turn, *partition, |ledger, step| ledger.seek(step, *start, String::new()));
+                self.with(turn, *partition, |ledger, step| {
+                    ledger.seek(step, *start, String::new())
+                });
             }
         }
-        turn.changes.push((stored::queue_key(&self.name), Some(stored::encode(definition.clone()))));
+        turn.changes
+            .push((stored::queue_key(&self.name), Some(stored::encode(definition.clone()))));
         self.definition = definition;
         // Dying jobs may have lost their dead-letter topic.
         self.touched.extend(self.ledgers.keys());
@@ -245,13 +262,21 @@ impl Queue {
         }
     }
 
-    pub(crate) fn seek(&mut self, turn: &mut Turn<'_>, partition: Partition, offset: u64, metadata: String) {
+    pub(crate) fn seek(
+        &mut self,
+        turn: &mut Turn<'_>,
+        partition: Partition,
+        offset: u64,
+        metadata: String,
+    ) {
         self.with(turn, partition, |ledger, step| ledger.seek(step, offset, metadata));
     }
 
     /// Deletes all state in the topics that `goes` chooses.
     pub(crate) fn drop_topics(&mut self, turn: &mut Turn<'_>, goes: impl Fn(TopicId) -> bool) {
-        for partition in Vec::from_iter(self.ledgers.keys().copied().filter(|(topic, _)| goes(*topic))) {
+        for partition in
+            Vec::from_iter(self.ledgers.keys().copied().filter(|(topic, _)| goes(*topic)))
+        {
             self.with(turn, partition, Ledger::delete);
             self.ledgers.remove(&partition);
             self.touched.remove(&partition);
@@ -265,26 +290,37 @@ impl Queue {
         self.drop_topics(turn, |_| true);
         self.letters.delete(turn.changes);
         self.deaths.delete(turn.changes, &self.name);
-        turn.changes.extend((self.dropped.count > 0).then(|| (stored::dropped_key(&self.name), None)));
+        turn.changes
+            .extend((self.dropped.count > 0).then(|| (stored::dropped_key(&self.name), None)));
     }
 
     /// `has_room` says whether the coordinator may keep more runs.
-    pub(crate) fn exchange(&mut self, turn: &mut Turn<'_>, mut exchange: Exchange, has_room: bool) -> Exchanged {
+    pub(crate) fn exchange(
+        &mut self,
+        turn: &mut Turn<'_>,
+        mut exchange: Exchange,
+        has_room: bool,
+    ) -> Exchanged {
         let Exchange { holder, round, unanswered, .. } = exchange;
         if unanswered > 0 {
             // An attempt that arrives late must leave the locks of its successors alone.
             let is_earlier = |of: u32| (1..=unanswered).contains(&round.wrapping_sub(of));
-            self.with_each(turn, |ledger, step| ledger.settle_all(step, holder, is_earlier, Verdict::GiveBack));
+            self.with_each(turn, |ledger, step| {
+                ledger.settle_all(step, holder, is_earlier, Verdict::GiveBack)
+            });
         }
         let refused = self.settle(turn, &exchange);
         if exchange.leaves {
-            self.with_each(turn, |ledger, step| ledger.settle_all(step, holder, |_| true, Verdict::Release));
+            self.with_each(turn, |ledger, step| {
+                ledger.settle_all(step, holder, |_| true, Verdict::Release)
+            });
         }
         exchange.offers.retain(|offer| self.definition.topics.contains(&offer.name));
         self.takes = self.takes.wrapping_add(usize::from(exchange.count > 0));
         // A plain rotation would always give the same partition to each of a few nodes that take
         // turns.
-        let first = crc32c::crc32c(&self.takes.to_le_bytes()) as usize % exchange.offers.len().max(1);
+        let first =
+            crc32c::crc32c(&self.takes.to_le_bytes()) as usize % exchange.offers.len().max(1);
         exchange.offers.rotate_left(first);
 
         let Settings { is_committed, lock, deliveries, delay_max, .. } = self.definition.settings;
@@ -298,8 +334,11 @@ impl Queue {
                 offer.span.end
             }
         };
-        let mut take =
-            Take { held: Held { holder, round, until_ms: None }, wanted: exchange.count.into(), locks: Vec::new() };
+        let mut take = Take {
+            held: Held { holder, round, until_ms: None },
+            wanted: exchange.count.into(),
+            locks: Vec::new(),
+        };
         let mut has_jobs = false;
         for offer in &exchange.offers {
             self.with(turn, offer.span.partition(), |ledger, step| {
@@ -310,24 +349,42 @@ impl Queue {
         }
         for offer in &exchange.offers {
             if has_jobs && take.wanted > 0 {
-                self.with(turn, offer.span.partition(), |ledger, step| ledger.lock_new(step, &mut take, end(offer)));
+                self.with(turn, offer.span.partition(), |ledger, step| {
+                    ledger.lock_new(step, &mut take, end(offer))
+                });
             }
         }
         let topics = self.definition.topics.iter().cloned().collect();
         let lock_ms = lock.as_millis() as u32;
         let delay_max_ms = delay_max.as_millis() as u32;
-        Exchanged { refused, locks: take.locks, has_jobs, topics, lock_ms, deliveries, is_committed, delay_max_ms }
+        Exchanged {
+            refused,
+            locks: take.locks,
+            has_jobs,
+            topics,
+            lock_ms,
+            deliveries,
+            is_committed,
+            delay_max_ms,
+        }
     }
 
-    fn settle(&mut self, turn: &mut Turn<'_>, Exchange { settlements, is_kafka, .. }: &Exchange) -> Vec<Refused> {
+    fn settle(
+        &mut self,
+        turn: &mut Turn<'_>,
+        Exchange { settlements, is_kafka, .. }: &Exchange,
+    ) -> Vec<Refused> {
         let mut refused = Vec::new();
         let mut stopped = BTreeSet::new();
         if *is_kafka {
             for (number, settlement) in (0..).zip(settlements) {
                 let span = settlement.span;
-                let is_forbidden = settlement.verdict() == Verdict::Renew && !self.definition.settings.renews;
-                let fits =
-                    self.ledgers.get(&span.partition()).is_some_and(|ledger| ledger.refused(settlement).is_empty());
+                let is_forbidden =
+                    settlement.verdict() == Verdict::Renew && !self.definition.settings.renews;
+                let fits = self
+                    .ledgers
+                    .get(&span.partition())
+                    .is_some_and(|ledger| ledger.refused(settlement).is_empty());
                 if (is_forbidden || !fits) && stopped.insert(span.partition()) {
                     refused.push(Refused { number, span });
                 }
@@ -344,7 +401,11 @@ impl Queue {
                     offsets
                 }
             };
-            refused.extend(offsets.into_iter().map(|offsets| Refused { number, span: Span::new(partition, offsets) }));
+            refused.extend(
+                offsets
+                    .into_iter()
+                    .map(|offsets| Refused { number, span: Span::new(partition, offsets) }),
+            );
         }
         refused
     }
@@ -375,19 +436,32 @@ impl Queue {
         self.may_keep_dead && self.dead_ranges() < QUEUE_DEAD_RANGES_MAX
     }
 
-    pub(crate) fn jobs(&self, now: MonotonicTime, state: JobState, (first, offset): (Partition, u64)) -> JobPage {
+    pub(crate) fn jobs(
+        &self,
+        now: MonotonicTime,
+        state: JobState,
+        (first, offset): (Partition, u64),
+    ) -> JobPage {
         let from = |partition: &Partition| if *partition == first { offset } else { 0 };
-        let mut all = self.ledgers.range(first..).flat_map(|(it, ledger)| ledger.list(state, from(it), now));
+        let mut all =
+            self.ledgers.range(first..).flat_map(|(it, ledger)| ledger.list(state, from(it), now));
         let jobs = all.by_ref().take(PAGE_RANGES_MAX).collect();
         JobPage { jobs, next: all.next().map(|listed| listed.span), keeps_dead: self.keeps_dead() }
     }
 
     /// Returns the number of jobs that have changed.
-    pub(crate) fn change_dead(&mut self, turn: &mut Turn<'_>, change: DeadChange, spans: &[Span]) -> u64 {
+    pub(crate) fn change_dead(
+        &mut self,
+        turn: &mut Turn<'_>,
+        change: DeadChange,
+        spans: &[Span],
+    ) -> u64 {
         let mut count = 0;
         for span in spans {
             if self.ledgers.contains_key(&span.partition()) {
-                count += self.with(turn, span.partition(), |it, step| it.change_dead(step, span.offsets(), change));
+                count += self.with(turn, span.partition(), |it, step| {
+                    it.change_dead(step, span.offsets(), change)
+                });
             }
         }
         count
@@ -402,11 +476,18 @@ impl Queue {
     ) -> u64 {
         let mut count = 0;
         for span in spans {
-            if new_in.get(&TopicId(span.topic)).is_some_and(|name| self.definition.topics.contains(name)) {
-                self.with(turn, span.partition(), |ledger, step| ledger.make_waiting(step, span.end));
+            if new_in
+                .get(&TopicId(span.topic))
+                .is_some_and(|name| self.definition.topics.contains(name))
+            {
+                self.with(turn, span.partition(), |ledger, step| {
+                    ledger.make_waiting(step, span.end)
+                });
             }
             if self.ledgers.contains_key(&span.partition()) {
-                count += self.with(turn, span.partition(), |ledger, step| ledger.finish_waiting(step, span.offsets()));
+                count += self.with(turn, span.partition(), |ledger, step| {
+                    ledger.finish_waiting(step, span.offsets())
+                });
             }
         }
         count
@@ -469,14 +550,24 @@ impl Queue {
     pub(crate) fn status(&self, now: MonotonicTime, coordinator_bytes: usize) -> Status {
         Status {
             definition: self.definition.clone(),
-            partitions: self.ledgers.iter().map(|(partition, ledger)| (*partition, ledger.progress(now))).collect(),
+            partitions: self
+                .ledgers
+                .iter()
+                .map(|(partition, ledger)| (*partition, ledger.progress(now)))
+                .collect(),
             is_full: self.is_full() || coordinator_bytes >= COORDINATOR_BYTES_MAX,
-            is_half_full: self.bytes >= QUEUE_BYTES_MAX / 2 || coordinator_bytes >= COORDINATOR_BYTES_MAX / 2,
+            is_half_full: self.bytes >= QUEUE_BYTES_MAX / 2
+                || coordinator_bytes >= COORDINATOR_BYTES_MAX / 2,
             dropped: self.dropped,
             remembered: self.letters.remembered,
             first_letters: self.first_letters(),
             counted: if self.definition.settings.remembers { self.letters.counted } else { 0 },
-            uncounted: self.letters.tails.keys().map(|it| (*it, self.letters.uncounted(*it))).collect(),
+            uncounted: self
+                .letters
+                .tails
+                .keys()
+                .map(|it| (*it, self.letters.uncounted(*it)))
+                .collect(),
         }
     }
 

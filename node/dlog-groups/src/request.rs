@@ -185,7 +185,10 @@ impl CommittedOffset {
     pub fn expires_ms(&self, empty_since_ms: Option<i64>, retention: Duration) -> Option<i64> {
         // Clients outside the group can commit while it is empty.
         let since = empty_since_ms.or(self.left_ms)?.max(self.at_ms);
-        Some(since.saturating_add_unsigned(self.retention_ms.unwrap_or(retention.as_millis() as u64)))
+        Some(
+            since
+                .saturating_add_unsigned(self.retention_ms.unwrap_or(retention.as_millis() as u64)),
+        )
     }
 
     /// The next offset to read. `None` for a negative one, which Kafka's clients commit to reset a
@@ -330,7 +333,11 @@ impl Described {
             }
             None => Vec::new(),
         };
-        self.members.iter().flat_map(of_member).chain(self.queue_topics.iter().flatten().cloned()).collect()
+        self.members
+            .iter()
+            .flat_map(of_member)
+            .chain(self.queue_topics.iter().flatten().cloned())
+            .collect()
     }
 }
 

@@ -49,12 +49,26 @@ impl SharedGroup {
     /// A group without members, which continues after this epoch or generation.
     pub(crate) fn new(name: &str, epoch: i32) -> SharedGroup {
         let (members, owned, bytes, earliest_deadline) = Default::default();
-        SharedGroup { name: name.to_owned(), epoch, members, owned, bytes, is_stale: true, earliest_deadline }
+        SharedGroup {
+            name: name.to_owned(),
+            epoch,
+            members,
+            owned,
+            bytes,
+            is_stale: true,
+            earliest_deadline,
+        }
     }
 
     /// Adds a stored member, whose session starts again.
-    pub(crate) fn load_member(&mut self, now: MonotonicTime, id: &str, value: &[u8]) -> Result<(), String> {
-        let member = Member::decode(now, value).map_err(|error| format!("{id} of {}: {error}", self.name))?;
+    pub(crate) fn load_member(
+        &mut self,
+        now: MonotonicTime,
+        id: &str,
+        value: &[u8],
+    ) -> Result<(), String> {
+        let member = Member::decode(now, value)
+            .map_err(|error| format!("{id} of {}: {error}", self.name))?;
         self.owned.extend(member.owned.keys());
         self.bytes += member.bytes(id);
         self.members.insert(id.to_owned(), member);
@@ -64,7 +78,12 @@ impl SharedGroup {
     /// The group as it is stored: a classic one without members. It is one as soon as its last member's
     /// key is gone, so it has the time from which its offsets then expire.
     pub(crate) fn value(&self, wall_ms: i64) -> GroupValue {
-        GroupValue { generation: self.epoch, kind: CONSUMER.into(), empty_since_ms: wall_ms, ..GroupValue::default() }
+        GroupValue {
+            generation: self.epoch,
+            kind: CONSUMER.into(),
+            empty_since_ms: wall_ms,
+            ..GroupValue::default()
+        }
     }
 
     fn save(&self, wall_ms: i64, changes: &mut Vec<Change>) {
@@ -73,27 +92,45 @@ impl SharedGroup {
 
     /// The member that has this instance id.
     fn holder(&self, instance: Option<&String>) -> Option<(&String, &Member)> {
-        instance.and_then(|_| self.members.iter().find(|(_, member)| member.instance.as_ref() == instance))
+        instance.and_then(|_| {
+            self.members.iter().find(|(_, member)| member.instance.as_ref() == instance)
+        })
     }
 
     fn check_sender(&self, id: &str, instance: Option<&String>) -> Result<&Member, GroupError> {
-        let member = self.members.get(id).filter(|member| instance.is_none() || member.instance.as_ref() == instance);
-        member.ok_or_else(|| self.holder(instance).map_or(GroupError::UnknownMember, |_| GroupError::Fenced))
+        let member = self
+            .members
+            .get(id)
+            .filter(|member| instance.is_none() || member.instance.as_ref() == instance);
+        member.ok_or_else(|| {
+            self.holder(instance).map_or(GroupError::UnknownMember, |_| GroupError::Fenced)
+        })
     }
 
     /// The subscription that a heartbeat leaves out, if its node has to look it up again.
-    pub(crate) fn outdated_subscription(&self, now: MonotonicTime, beat: &Beat) -> Option<Subscription> {
+    pub(crate) fn outdated_subscription(
+        &self,
+        now: MonotonicTime,
+        beat: &Beat,
+    ) -> Option<Subscription> {
         let member = self.members.get(&beat.member)?;
         member.needs_lookup(now, beat).then(|| member.subscription.clone())
     }
 
     /// Takes what a heartbeat says. [`SharedGroup::assign`] answers it at the end of the step.
-    pub(crate) fn hear(&mut self, now: Now, beat: Beat, changes: &mut Vec<Change>) -> Result<(), GroupError> {
+    pub(crate) fn hear(
+        &mut self,
+        now: Now,
+        beat: Beat,
+        changes: &mut Vec<Change>,
+    ) -> Result<(), GroupError> {
         let id = beat.member.clone();
         let mut inherited = BTreeSet::new();
         if beat.epoch != JOINS {
             self.check_sender(&id, beat.instance.as_ref())?.check_epoch(&beat)?;
-        } else if let Some((old, holder)) = self.holder(beat.instance.as_ref()).filter(|(old, _)| **old != id) {
+        } else if let Some((old, holder)) =
+            self.holder(beat.instance.as_ref()).filter(|(old, _)| **old != id)
+        {
             if holder.sent_epoch != PAUSES {
                 return Err(GroupError::InstanceInUse);
             }
@@ -146,9 +183,15 @@ impl SharedGroup {
         Ok(())
     }
 
-    pub(crate) fn leave(&mut self, wall_ms: i64, leaver: &Leaver, changes: &mut Vec<Change>) -> Result<(), GroupError> {
+    pub(crate) fn leave(
+        &mut self,
+        wall_ms: i64,
+        leaver: &Leaver,
+        changes: &mut Vec<Change>,
+    ) -> Result<(), GroupError> {
         // An operator names a static member by its instance id alone.
-        let holder = if leaver.member.is_empty() { self.holder(leaver.instance.as_ref()) } else { None };
+        let holder =
+            if leaver.member.is_empty() { self.holder(leaver.instance.as_ref()) } else { None };
         let id = holder.map_or(&leaver.member, |(id, _)| id).clone();
         self.check_sender(&id, leaver.instance.as_ref())?;
         self.remove(wall_ms, &id, changes);
@@ -173,7 +216,8 @@ impl SharedGroup {
             for id in Vec::from_iter(late.map(|(id, _)| id.clone())) {
                 self.remove(wall_ms, &id, changes);
             }
-            self.earliest_deadline = self.members.values().map(Member::deadline).min().unwrap_or(now);
+            self.earliest_deadline =
+                self.members.values().map(Member::deadline).min().unwrap_or(now);
         }
         if std::mem::take(&mut self.is_stale) {
             self.epoch = self.epoch.checked_add(1).unwrap_or(1);
@@ -182,14 +226,21 @@ impl SharedGroup {
             let mut members = Vec::from_iter(self.members.values_mut());
             // A static member keeps its place when it gets a new id.
             members.sort_by(|one, other| one.instance.cmp(&other.instance));
-            let shares = members.into_iter().map(|member| (&member.subscription.topics, &mut member.target));
+            let shares =
+                members.into_iter().map(|member| (&member.subscription.topics, &mut member.target));
             assignor.assign(&mut Vec::from_iter(shares));
         }
     }
 
     fn assignor(&self) -> Assignor {
-        let votes = |assignor| self.members.values().filter(|member| member.assignor == Some(assignor)).count();
-        if votes(Assignor::Range) > votes(Assignor::Uniform) { Assignor::Range } else { Assignor::Uniform }
+        let votes = |assignor| {
+            self.members.values().filter(|member| member.assignor == Some(assignor)).count()
+        };
+        if votes(Assignor::Range) > votes(Assignor::Uniform) {
+            Assignor::Range
+        } else {
+            Assignor::Uniform
+        }
     }
 
     pub(crate) fn next_tick(&self) -> MonotonicTime {
@@ -203,10 +254,15 @@ impl SharedGroup {
 
     /// A commit needs the member's epoch, or an older one since which it has owned the partitions: a
     /// heartbeat may raise the epoch while the commit is on its way.
-    pub(crate) fn check_commit(&self, Commit { from, positions }: &Commit) -> Result<(), GroupError> {
+    pub(crate) fn check_commit(
+        &self,
+        Commit { from, positions }: &Commit,
+    ) -> Result<(), GroupError> {
         let member = self.members.get(&from.member).ok_or(GroupError::UnknownMember)?;
-        let has_owned = |partition| member.owned.get(partition).is_some_and(|since| *since <= from.generation);
-        let is_older = from.generation < member.epoch && positions.iter().all(|(partition, _)| has_owned(partition));
+        let has_owned =
+            |partition| member.owned.get(partition).is_some_and(|since| *since <= from.generation);
+        let is_older = from.generation < member.epoch
+            && positions.iter().all(|(partition, _)| has_owned(partition));
         let is_current = from.generation == member.epoch || mutants::is(Mutant::CommitOfAnyEpoch);
         if is_current || is_older { Ok(()) } else { Err(GroupError::OldEpoch) }
     }

@@ -65,7 +65,8 @@ impl<C> Staging<C> {
     pub(crate) fn load(now: MonotonicTime, state: &impl StateView) -> Result<Staging<C>, String> {
         let mut staged = BTreeMap::<String, BTreeMap<_, _>>::new();
         for (key, value) in state.scan(STAGED) {
-            let (group, place, offset) = state::decode_staged(&key, &value).ok_or("an offset in a transaction")?;
+            let (group, place, offset) =
+                state::decode_staged(&key, &value).ok_or("an offset in a transaction")?;
             staged.entry(group.to_owned()).or_default().insert(place, offset);
         }
         // Check ids start at the clock, above those of any earlier coordinator here.
@@ -84,8 +85,14 @@ impl<C> Staging<C> {
 
     /// The partitions whose committed offset may be about to change, sorted.
     pub(crate) fn unstable(&self, group: &str) -> Vec<Partition> {
-        let staged = self.staged.get(group).into_iter().flat_map(BTreeMap::keys).map(|(partition, _)| *partition);
-        let removed = self.removed.iter().filter(|(of, _)| of == group).map(|(_, partition)| *partition);
+        let staged = self
+            .staged
+            .get(group)
+            .into_iter()
+            .flat_map(BTreeMap::keys)
+            .map(|(partition, _)| *partition);
+        let removed =
+            self.removed.iter().filter(|(of, _)| of == group).map(|(_, partition)| *partition);
         let mut unstable: Vec<Partition> = staged.chain(removed).collect();
         unstable.sort_unstable();
         unstable.dedup();
@@ -102,19 +109,26 @@ impl<C> Staging<C> {
         let id = CheckId(self.next_check);
         let producer = check.producer.id;
         let group = commit.from.group.clone();
-        if let Some(Err(late)) = connected.map(|at| self.connections.admit(now, (group.clone(), check.producer), at)) {
+        if let Some(Err(late)) =
+            connected.map(|at| self.connections.admit(now, (group.clone(), check.producer), at))
+        {
             return outcome.answers.push((caller, Err(late.into())));
         }
         self.next_check += 1;
-        self.held.insert(id, Held { commit, caller, producer, ended: None, until: now.plus(CHECK_TIMEOUT) });
+        self.held.insert(
+            id,
+            Held { commit, caller, producer, ended: None, until: now.plus(CHECK_TIMEOUT) },
+        );
         outcome.messages.push(Message::Check { id, check, group });
     }
 
     pub(crate) fn take_held(&mut self, id: CheckId) -> Option<Held<C>> {
         let held = self.held.remove(&id)?;
         // The producer has given these up. Their offsets must not replace later ones.
-        for (_, earlier) in
-            self.held.range_mut(..id).filter(|(_, earlier)| earlier.is_of(held.producer, &held.commit.from.group))
+        for (_, earlier) in self
+            .held
+            .range_mut(..id)
+            .filter(|(_, earlier)| earlier.is_of(held.producer, &held.commit.from.group))
         {
             earlier.ended = Some(u64::MAX);
         }
@@ -132,23 +146,35 @@ impl<C> Staging<C> {
         let order = known.map(|staged| staged.order + 1).max().unwrap_or(0);
         for (partition, offset) in offsets {
             let staged = Staged { number, order, offset };
-            changes.push((staged_key(group, producer, partition), Some(state::encode_staged(&staged))));
+            changes.push((
+                staged_key(group, producer, partition),
+                Some(state::encode_staged(&staged)),
+            ));
             self.staged.entry(group.to_owned()).or_default().insert((partition, producer), staged);
         }
     }
 
     /// Ends a transaction in a group. If only some of the changes are committed, the repeated marker
     /// makes the others.
-    pub(crate) fn end(&mut self, group: &str, marker: &Marker, wall_ms: i64, changes: &mut Vec<Change>) {
+    pub(crate) fn end(
+        &mut self,
+        group: &str,
+        marker: &Marker,
+        wall_ms: i64,
+        changes: &mut Vec<Change>,
+    ) {
         let producer = marker.producer.id;
         for held in self.held.values_mut().filter(|held| held.is_of(producer, group)) {
             held.ended = held.ended.max(Some(marker.number));
         }
-        let has_number = |staged: &Staged| staged.number == marker.number || mutants::is(Mutant::MarkerOfAnyNumber);
+        let has_number = |staged: &Staged| {
+            staged.number == marker.number || mutants::is(Mutant::MarkerOfAnyNumber)
+        };
         let all = self.staged.get(group).into_iter().flatten();
         let ended = all.filter(|((_, of), staged)| *of == producer && has_number(staged));
-        let ended: Vec<_> =
-            ended.map(|((partition, _), staged)| (*partition, staged.order, staged.offset.clone())).collect();
+        let ended: Vec<_> = ended
+            .map(|((partition, _), staged)| (*partition, staged.order, staged.offset.clone()))
+            .collect();
         for (partition, order, offset) in ended {
             if marker.commits {
                 let committed = CommittedOffset { at_ms: wall_ms, ..offset };
@@ -168,8 +194,12 @@ impl<C> Staging<C> {
         changes: &mut Vec<Change>,
     ) {
         let Some(all) = self.staged.get_mut(group) else { return };
-        let of_partition = all.range((partition, ProducerId(0))..=(partition, ProducerId(i64::MAX)));
-        let gone: Vec<_> = of_partition.filter(|((_, of), staged)| goes(*of, staged)).map(|(key, _)| *key).collect();
+        let of_partition =
+            all.range((partition, ProducerId(0))..=(partition, ProducerId(i64::MAX)));
+        let gone: Vec<_> = of_partition
+            .filter(|((_, of), staged)| goes(*of, staged))
+            .map(|(key, _)| *key)
+            .collect();
         for key in gone {
             all.remove(&key);
             changes.push((staged_key(group, key.1, partition), None));

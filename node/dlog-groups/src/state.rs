@@ -114,7 +114,10 @@ pub(crate) fn offset_key(group: &str, partition: Partition) -> Vec<u8> {
 }
 
 pub(crate) fn staged_key(group: &str, producer: ProducerId, partition: Partition) -> Vec<u8> {
-    with_partition([STAGED, &offsets_prefix(group)[OFFSETS.len()..], &producer.0.to_be_bytes()].concat(), partition)
+    with_partition(
+        [STAGED, &offsets_prefix(group)[OFFSETS.len()..], &producer.0.to_be_bytes()].concat(),
+        partition,
+    )
 }
 
 pub(crate) fn member_key(group: &str, member: &str) -> Vec<u8> {
@@ -153,24 +156,38 @@ pub(crate) fn split_name(bytes: &[u8]) -> Option<(&str, &[u8])> {
 }
 
 pub(crate) fn encode_staged(staged: &Staged) -> Vec<u8> {
-    StagedValue { number: staged.number, order: staged.order, offset: encode_offset(&staged.offset) }.encode_to_vec()
+    StagedValue {
+        number: staged.number,
+        order: staged.order,
+        offset: encode_offset(&staged.offset),
+    }
+    .encode_to_vec()
 }
 
 /// The group of a staged offset, its partition and producer, and the offset.
-pub(crate) fn decode_staged<'a>(key: &'a [u8], value: &[u8]) -> Option<(&'a str, (Partition, ProducerId), Staged)> {
+pub(crate) fn decode_staged<'a>(
+    key: &'a [u8],
+    value: &[u8],
+) -> Option<(&'a str, (Partition, ProducerId), Staged)> {
     let (group, rest) = split_name(key.strip_prefix(STAGED)?)?;
     let producer = ProducerId(i64::from_be_bytes(*rest.first_chunk()?));
     let StagedValue { number, order, offset } = StagedValue::decode(value).ok()?;
-    Some((group, (partition_of(rest)?, producer), Staged { number, order, offset: decode_offset(&offset)? }))
+    Some((
+        group,
+        (partition_of(rest)?, producer),
+        Staged { number, order, offset: decode_offset(&offset)? },
+    ))
 }
 
 pub(crate) fn encode_offset(position: &CommittedOffset) -> Vec<u8> {
-    let CommittedOffset { offset, epoch, metadata, at_ms, retention_ms, left_ms } = position.clone();
+    let CommittedOffset { offset, epoch, metadata, at_ms, retention_ms, left_ms } =
+        position.clone();
     OffsetValue { offset, epoch, metadata, at_ms, retention_ms, left_ms }.encode_to_vec()
 }
 
 pub(crate) fn decode_offset(value: &[u8]) -> Option<CommittedOffset> {
-    let OffsetValue { offset, epoch, metadata, at_ms, retention_ms, left_ms } = OffsetValue::decode(value).ok()?;
+    let OffsetValue { offset, epoch, metadata, at_ms, retention_ms, left_ms } =
+        OffsetValue::decode(value).ok()?;
     Some(CommittedOffset { offset, epoch, metadata, at_ms, retention_ms, left_ms })
 }
 

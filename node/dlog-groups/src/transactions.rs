@@ -11,7 +11,10 @@ pub mod recovery;
 mod request;
 mod stored;
 
-pub use request::{Answer, Described, GROUPS_MAX, PARTITIONS_MAX, Protocol, Request, State, Target, TransactionError};
+pub use request::{
+    Answer, Described, GROUPS_MAX, PARTITIONS_MAX, Protocol, Request, State, Target,
+    TransactionError,
+};
 pub use stored::{IDLE_KEPT, busy, expired, idle};
 
 use crate::connections::Connections;
@@ -36,7 +39,11 @@ pub(crate) struct Transactions<C> {
 }
 
 impl<C> Transactions<C> {
-    pub(crate) fn load(now: MonotonicTime, state: &impl StateView, epoch_max: i16) -> Result<Transactions<C>, String> {
+    pub(crate) fn load(
+        now: MonotonicTime,
+        state: &impl StateView,
+        epoch_max: i16,
+    ) -> Result<Transactions<C>, String> {
         let load = |(name, id): (String, Id)| (name.clone(), Active::new(name, id, now, epoch_max));
         let active = stored::load_busy(state)?.into_iter().map(load).collect();
         Ok(Transactions { epoch_max, active, connections: Connections::new(now) })
@@ -62,7 +69,9 @@ impl<C> Transactions<C> {
             }
             Request::Forget(ids) => {
                 let ids = ids.into_iter().filter(|(name, _)| !self.active.contains_key(name));
-                outcome.changes.extend(ids.filter_map(|(name, used_ms)| stored::forget(state, &name, used_ms, now)));
+                outcome.changes.extend(
+                    ids.filter_map(|(name, used_ms)| stored::forget(state, &name, used_ms, now)),
+                );
                 active::answer(caller, Ok(Answer::Listed(Vec::new())), outcome);
             }
             Request::List => {
@@ -75,7 +84,8 @@ impl<C> Transactions<C> {
             }
             request => {
                 // A deposed coordinator must neither confirm nor refuse anything.
-                outcome.reads |= !(matches!(request, Request::Check { .. }) && mutants::is(Mutant::CheckUnconfirmed));
+                outcome.reads |= !(matches!(request, Request::Check { .. })
+                    && mutants::is(Mutant::CheckUnconfirmed));
                 match self.activate(now, state, &request) {
                     Ok(active) => active.take(now, request, caller, outcome),
                     Err(error) => active::answer(caller, Err(error), outcome),
@@ -96,20 +106,32 @@ impl<C> Transactions<C> {
         if !self.active.contains_key(name) {
             let id = match (stored::idle_id(state, name), request) {
                 (Some(id), _) => id,
-                (None, Request::Init { spare, .. }) => Id::new(spare.ok_or(TransactionError::NeedsProducerId)?),
+                (None, Request::Init { spare, .. }) => {
+                    Id::new(spare.ok_or(TransactionError::NeedsProducerId)?)
+                }
                 (None, _) => return Err(TransactionError::UnknownId),
             };
-            self.active.insert(name.to_owned(), Active::new(name.to_owned(), id, now.monotonic, self.epoch_max));
+            self.active.insert(
+                name.to_owned(),
+                Active::new(name.to_owned(), id, now.monotonic, self.epoch_max),
+            );
         }
         self.note_connection(now.monotonic, name, request)?;
         Ok(self.active.get_mut(name).expect("just inserted"))
     }
 
-    fn note_connection(&mut self, now: MonotonicTime, name: &str, request: &Request) -> Result<(), TransactionError> {
+    fn note_connection(
+        &mut self,
+        now: MonotonicTime,
+        name: &str,
+        request: &Request,
+    ) -> Result<(), TransactionError> {
         let is_current = |producer: &ProducerEpoch| *producer == self.active[name].producer();
         match request {
             // A new epoch follows, which fences whatever is late.
-            Request::Init { connected: Some(at), producer, .. } if producer.as_ref().is_none_or(is_current) => {
+            Request::Init { connected: Some(at), producer, .. }
+                if producer.as_ref().is_none_or(is_current) =>
+            {
                 self.connections.set(now, name.to_owned(), *at);
                 Ok(())
             }

@@ -12,11 +12,13 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
-use kafka_protocol::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
+use kafka_protocol::messages::delete_acls_response::{
+    DeleteAclsFilterResult, DeleteAclsMatchingAcl,
+};
 use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use kafka_protocol::messages::{
-    ApiKey, CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse, DescribeAclsRequest,
-    DescribeAclsResponse,
+    ApiKey, CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse,
+    DescribeAclsRequest, DescribeAclsResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -55,7 +57,10 @@ pub fn describe(broker: &Broker, request: DescribeAclsRequest) -> DescribeAclsRe
     let found = find(broker, &filter);
     let resources = found.iter().flatten().map(acl).map(resource).collect();
     let (error, text) = broker.code_and_text(ApiKey::DescribeAcls, found.map(drop));
-    DescribeAclsResponse::default().with_error_code(error).with_error_message(text).with_resources(resources)
+    DescribeAclsResponse::default()
+        .with_error_code(error)
+        .with_error_message(text)
+        .with_resources(resources)
 }
 
 pub async fn create(broker: &Broker, request: CreateAclsRequest) -> CreateAclsResponse {
@@ -65,7 +70,15 @@ pub async fn create(broker: &Broker, request: CreateAclsRequest) -> CreateAclsRe
             check_admin(broker)?;
             let create_grants = vec![v1::Grant::from(grant(creation)?)];
             let ensure_users = to_ensure(broker, &create_grants[0].user);
-            apply(broker, ChangeAccessRequest { ensure_users, create_grants, ..ChangeAccessRequest::default() }).await
+            apply(
+                broker,
+                ChangeAccessRequest {
+                    ensure_users,
+                    create_grants,
+                    ..ChangeAccessRequest::default()
+                },
+            )
+            .await
         };
         let (error, text) = broker.code_and_text(ApiKey::CreateAcls, creating.await);
         results.push(AclCreationResult::default().with_error_code(error).with_error_message(text));
@@ -81,7 +94,11 @@ pub async fn delete(broker: &Broker, request: DeleteAclsRequest) -> DeleteAclsRe
             let found = find(broker, filter)?;
             if !found.is_empty() {
                 let revoke_grants = found.iter().cloned().map(v1::Grant::from).collect();
-                apply(broker, ChangeAccessRequest { revoke_grants, ..ChangeAccessRequest::default() }).await?;
+                apply(
+                    broker,
+                    ChangeAccessRequest { revoke_grants, ..ChangeAccessRequest::default() },
+                )
+                .await?;
             }
             deleted.extend(found.iter().map(acl));
             Ok(())
@@ -110,7 +127,8 @@ fn check_admin(broker: &Broker) -> Result<(), KafkaError> {
 
 /// Kafka has no request that creates a user, so its tools expect that a new name just works.
 pub fn to_ensure(broker: &Broker, user: &str) -> Vec<String> {
-    let can_create = user != EVERY_USER && broker.context().catalogue().level() >= LEVEL_OF_PASSWORDS;
+    let can_create =
+        user != EVERY_USER && broker.context().catalogue().level() >= LEVEL_OF_PASSWORDS;
     Vec::from_iter(can_create.then(|| user.to_owned()))
 }
 
@@ -120,28 +138,46 @@ pub async fn apply(broker: &Broker, request: ChangeAccessRequest) -> Result<(), 
         .caller
         .may_change_access()
         .map_err(|error| (ResponseError::ClusterAuthorizationFailed.code(), error.message))?;
-    let changed = change(broker.context(), &broker.caller, ChangeAccessRequest { wait_ms: WAIT_MS, ..request }).await;
+    let changed = change(
+        broker.context(),
+        &broker.caller,
+        ChangeAccessRequest { wait_ms: WAIT_MS, ..request },
+    )
+    .await;
     let behind = changed.map_err(|error| (broker.number(&error), error.message))?.nodes_behind;
     if behind.is_empty() {
         return Ok(());
     }
-    let text = format!("the deletion is made, but these nodes haven't confirmed it: {}", behind.join(", "));
+    let text = format!(
+        "the deletion is made, but these nodes haven't confirmed it: {}",
+        behind.join(", ")
+    );
     Err((ResponseError::RequestTimedOut.code(), text))
 }
 
 /// The grants that a filter selects, for an admin.
 fn find(broker: &Broker, filter: &DeleteAclsFilter) -> Result<Vec<Grant>, KafkaError> {
     check_admin(broker)?;
-    Ok(broker.context().catalogue().access().grants().filter(|grant| selects(filter, grant)).collect())
+    Ok(broker
+        .context()
+        .catalogue()
+        .access()
+        .grants()
+        .filter(|grant| selects(filter, grant))
+        .collect())
 }
 
 fn selects(filter: &DeleteAclsFilter, grant: &Grant) -> bool {
     let acl = acl(grant);
     let number = |wanted: i8, has: i8| wanted == ANY || wanted == has;
-    let text = |wanted: &Option<StrBytes>, has: &StrBytes| wanted.as_ref().is_none_or(|wanted| wanted == has);
+    let text = |wanted: &Option<StrBytes>, has: &StrBytes| {
+        wanted.as_ref().is_none_or(|wanted| wanted == has)
+    };
     let named = match (filter.pattern_type_filter, &filter.resource_name_filter) {
         (MATCH, Some(name)) if grant.is_prefix => name.starts_with(&grant.name),
-        (kind, name) => (kind == MATCH || number(kind, acl.pattern_type)) && text(name, &acl.resource_name),
+        (kind, name) => {
+            (kind == MATCH || number(kind, acl.pattern_type)) && text(name, &acl.resource_name)
+        }
     };
     named
         && number(filter.resource_type_filter, acl.resource_type)
@@ -175,18 +211,25 @@ fn grant(acl: &AclCreation) -> Result<Grant, KafkaError> {
     if acl.host.as_str() != "*" {
         return Err(refused("dlog's grants apply to every host: use the host *"));
     }
-    let user = acl.principal.strip_prefix("User:").ok_or_else(|| refused("a principal is User:NAME or User:*"))?;
+    let user = acl
+        .principal
+        .strip_prefix("User:")
+        .ok_or_else(|| refused("a principal is User:NAME or User:*"))?;
     let operation = Operation::try_from(i32::from(acl.operation));
-    let operation =
-        operation.map_err(|_| refused("dlog doesn't support this operation; nodes don't need ClusterAction"))?;
+    let operation = operation.map_err(|_| {
+        refused("dlog doesn't support this operation; nodes don't need ClusterAction")
+    })?;
     let resource = Resource::try_from(i32::from(acl.resource_type));
-    let resource = resource
-        .map_err(|_| refused("dlog has permissions only on topics, groups, transactional ids and the cluster"))?;
+    let resource = resource.map_err(|_| {
+        refused("dlog has permissions only on topics, groups, transactional ids and the cluster")
+    })?;
     let pattern = match (acl.resource_pattern_type, acl.resource_name.as_str()) {
         (LITERAL, CLUSTER) if resource == Resource::Cluster => String::new(),
         (LITERAL, "*") => "*".to_owned(),
         (_, name) if name.is_empty() || name.contains('*') => {
-            return Err(refused("a resource name must be * or contain no *; to match a prefix, use PREFIXED"));
+            return Err(refused(
+                "a resource name must be * or contain no *; to match a prefix, use PREFIXED",
+            ));
         }
         (LITERAL, name) => name.to_owned(),
         (PREFIXED, name) => format!("{name}*"),

@@ -24,7 +24,11 @@ pub struct Age {
 
 impl Age {
     pub fn new(accepted: Instant) -> Age {
-        Age { accepted, is_too_old: AtomicBool::new(false), repeats_no_request: AtomicBool::new(false) }
+        Age {
+            accepted,
+            is_too_old: AtomicBool::new(false),
+            repeats_no_request: AtomicBool::new(false),
+        }
     }
 
     /// When it was accepted, by the clock of the node's coordinators.

@@ -52,7 +52,11 @@ impl Alteration {
             Permission::OPERATOR
         })?;
         // Resets and appends depend on the present settings and defaults, which this node may not have yet.
-        broker.metadata.catch_up_for_change(asked).await.map_err(|error| to_kafka(broker, error))?;
+        broker
+            .metadata
+            .catch_up_for_change(asked)
+            .await
+            .map_err(|error| to_kafka(broker, error))?;
         let begin = |target, held| Ok(Alteration { target, held, config: BTreeMap::new() });
         let context = broker.context();
         let catalogue = context.catalogue();
@@ -65,10 +69,17 @@ impl Alteration {
                     refused(error, text)
                 }
             },
-            configs::NODE if name.is_empty() => begin(Target::Cluster, broker_configs::of_node(context)),
+            configs::NODE if name.is_empty() => {
+                begin(Target::Cluster, broker_configs::of_node(context))
+            }
             configs::NODE if is_node() => begin(Target::Node, broker_configs::of_node(context)),
-            configs::NODE => refused(ResponseError::InvalidRequest, "there is no node with this id"),
-            _ => refused(ResponseError::InvalidRequest, "only topics, groups and nodes have settings"),
+            configs::NODE => {
+                refused(ResponseError::InvalidRequest, "there is no node with this id")
+            }
+            _ => refused(
+                ResponseError::InvalidRequest,
+                "only topics, groups and nodes have settings",
+            ),
         }
     }
 
@@ -81,8 +92,10 @@ impl Alteration {
         };
         // One default may have several names.
         let named = Vec::from_iter(self.config.keys().map(|key| SetTopicDefaults::name_of(key)));
-        let others =
-            self.held.iter().filter(|it| it.source == own && !named.contains(&SetTopicDefaults::name_of(it.name)));
+        let others = self
+            .held
+            .iter()
+            .filter(|it| it.source == own && !named.contains(&SetTopicDefaults::name_of(it.name)));
         let reset = self.reset_value();
         self.config.extend(others.map(|it| (it.name.to_owned(), reset.to_owned())));
     }
@@ -118,7 +131,9 @@ impl Alteration {
     fn put(&mut self, name: &str, value: String) -> Result<(), KafkaError> {
         match self.config.insert(name.to_owned(), value) {
             None => Ok(()),
-            Some(_) => Err((ResponseError::InvalidRequest.code(), format!("{name} is given twice"))),
+            Some(_) => {
+                Err((ResponseError::InvalidRequest.code(), format!("{name} is given twice")))
+            }
         }
     }
 
@@ -131,7 +146,11 @@ impl Alteration {
             return Ok(());
         }
         let Target::Topic(topic) = self.target else {
-            let request = AlterDefaultsRequest { config: self.config, dry_run: validate_only, request_id: None };
+            let request = AlterDefaultsRequest {
+                config: self.config,
+                dry_run: validate_only,
+                request_id: None,
+            };
             let altered = admin::defaults::alter(broker.context(), &broker.caller, request).await;
             return altered.map(drop).map_err(|error| to_kafka(broker, error));
         };
@@ -149,7 +168,10 @@ impl Alteration {
             dry_run: validate_only,
             ..AlterTopicRequest::default()
         };
-        admin::alter(broker.context(), &broker.caller, request).await.map(drop).map_err(|error| to_kafka(broker, error))
+        admin::alter(broker.context(), &broker.caller, request)
+            .await
+            .map(drop)
+            .map_err(|error| to_kafka(broker, error))
     }
 }
 
@@ -157,7 +179,9 @@ impl Alteration {
 pub fn to_kafka(broker: &Broker, error: ErrorDetail) -> KafkaError {
     let number = broker.number(&error);
     match error.code {
-        ErrorCode::InvalidArgument | ErrorCode::Unsupported | ErrorCode::UnsafeRefused => invalid(error.message),
+        ErrorCode::InvalidArgument | ErrorCode::Unsupported | ErrorCode::UnsafeRefused => {
+            invalid(error.message)
+        }
         _ => (number, error.message),
     }
 }
@@ -176,7 +200,10 @@ impl Repeated {
     /// If this resource is among them.
     pub fn check(&self, resource_type: i8, name: &StrBytes) -> Result<(), KafkaError> {
         if self.0.contains(&(resource_type, name.clone())) {
-            Err((ResponseError::InvalidRequest.code(), "the request names this resource more than once".into()))
+            Err((
+                ResponseError::InvalidRequest.code(),
+                "the request names this resource more than once".into(),
+            ))
         } else {
             Ok(())
         }

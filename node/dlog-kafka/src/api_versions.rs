@@ -6,7 +6,9 @@ use dlog_node::api::transactions::is_enabled;
 use dlog_replication::level::LEVEL_OF_QUEUES;
 use dlog_replication::{LEVEL, LEVEL_BEFORE};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
+use kafka_protocol::messages::api_versions_response::{
+    ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
+};
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 
 /// The most characters that are kept of a client's description.
@@ -21,9 +23,13 @@ const QUEUES: (&str, i16) = ("share.version", 1);
 /// All supported requests and feature levels. Once the node runs, also the cluster's levels.
 pub fn all(broker: Option<&Broker>) -> ApiVersionsResponse {
     let supported = |name: &'static str, min, max| {
-        SupportedFeatureKey::default().with_name(name.into()).with_min_version(min).with_max_version(max)
+        SupportedFeatureKey::default()
+            .with_name(name.into())
+            .with_min_version(min)
+            .with_max_version(max)
     };
-    let [transactions, queues] = [TRANSACTIONS, QUEUES].map(|(name, version)| supported(name, version, version));
+    let [transactions, queues] =
+        [TRANSACTIONS, QUEUES].map(|(name, version)| supported(name, version, version));
     let supported = [supported(FEATURE, LEVEL_BEFORE as i16, LEVEL as i16), transactions, queues];
     let answer = ApiVersionsResponse::default().with_api_keys(versions(|_| true));
     let answer = answer.with_supported_features(supported.into());

@@ -40,7 +40,11 @@ pub const APIS: &[Api] = &[
             always(Text),
             always(Fixed(2)),
             always(Fixed(4)),
-            always(List(&[until(12, Text), since(13, Fixed(16)), always(List(&[always(Fixed(4)), always(Blob)]))])),
+            always(List(&[
+                until(12, Text),
+                since(13, Fixed(16)),
+                always(List(&[always(Fixed(4)), always(Blob)])),
+            ])),
         ],
         brokers_tags: 0,
     },
@@ -82,7 +86,10 @@ pub const APIS: &[Api] = &[
         fields: &[
             always(Fixed(4)),
             since(2, Fixed(1)),
-            always(List(&[always(Text), always(List(&[always(Fixed(4)), since(4, Fixed(4)), always(Fixed(8))]))])),
+            always(List(&[
+                always(Text),
+                always(List(&[always(Fixed(4)), since(4, Fixed(4)), always(Fixed(8))])),
+            ])),
         ],
         brokers_tags: 0,
     },
@@ -124,7 +131,11 @@ pub const APIS: &[Api] = &[
         key: ApiKey::DeleteTopics,
         versions: 1..=6,
         announced_from: 0,
-        fields: &[since(6, List(&[always(Text), always(Fixed(16))])), until(5, Texts), always(Fixed(4))],
+        fields: &[
+            since(6, List(&[always(Text), always(Fixed(16))])),
+            until(5, Texts),
+            always(Fixed(4)),
+        ],
         brokers_tags: 0,
     },
     Api {
@@ -141,14 +152,21 @@ pub const APIS: &[Api] = &[
         key: ApiKey::DeleteRecords,
         versions: 0..=2,
         announced_from: 0,
-        fields: &[always(List(&[always(Text), always(List(&[always(Fixed(12))]))])), always(Fixed(4))],
+        fields: &[
+            always(List(&[always(Text), always(List(&[always(Fixed(12))]))])),
+            always(Fixed(4)),
+        ],
         brokers_tags: 0,
     },
     Api {
         key: ApiKey::DescribeConfigs,
         versions: 1..=4,
         announced_from: 1,
-        fields: &[always(List(&[always(Fixed(1)), always(Text), always(Texts)])), always(Fixed(1)), since(3, Fixed(1))],
+        fields: &[
+            always(List(&[always(Fixed(1)), always(Text), always(Texts)])),
+            always(Fixed(1)),
+            since(3, Fixed(1)),
+        ],
         brokers_tags: 0,
     },
     Api {
@@ -156,7 +174,11 @@ pub const APIS: &[Api] = &[
         versions: 0..=2,
         announced_from: 0,
         fields: &[
-            always(List(&[always(Fixed(1)), always(Text), always(List(&[always(Text), always(Text)]))])),
+            always(List(&[
+                always(Fixed(1)),
+                always(Text),
+                always(List(&[always(Text), always(Text)])),
+            ])),
             always(Fixed(1)),
         ],
         brokers_tags: 0,
@@ -193,7 +215,11 @@ pub const APIS: &[Api] = &[
         key: ApiKey::DescribeTopicPartitions,
         versions: 0..=0,
         announced_from: 0,
-        fields: &[always(List(&[always(Text)])), always(Fixed(4)), always(Maybe(&[always(Text), always(Fixed(4))]))],
+        fields: &[
+            always(List(&[always(Text)])),
+            always(Fixed(4)),
+            always(Maybe(&[always(Text), always(Fixed(4))])),
+        ],
         brokers_tags: 0,
     },
     Api {
@@ -207,7 +233,10 @@ pub const APIS: &[Api] = &[
         key: ApiKey::OffsetForLeaderEpoch,
         versions: 2..=4,
         announced_from: 2,
-        fields: &[since(3, Fixed(4)), always(List(&[always(Text), always(List(&[always(Fixed(12))]))]))],
+        fields: &[
+            since(3, Fixed(4)),
+            always(List(&[always(Text), always(List(&[always(Fixed(12))]))])),
+        ],
         brokers_tags: 0,
     },
     Api {
@@ -259,7 +288,11 @@ pub const APIS: &[Api] = &[
         key: ApiKey::LeaveGroup,
         versions: 0..=5,
         announced_from: 0,
-        fields: &[always(Text), until(2, Text), since(3, List(&[always(Text), always(Text), since(5, Text)]))],
+        fields: &[
+            always(Text),
+            until(2, Text),
+            since(3, List(&[always(Text), always(Text), since(5, Text)])),
+        ],
         brokers_tags: 0,
     },
     Api {
@@ -297,7 +330,10 @@ pub const APIS: &[Api] = &[
             always(Text),
             since(7, Text),
             until(4, Fixed(8)),
-            always(List(&[always(Text), always(List(&[always(Fixed(12)), since(6, Fixed(4)), always(Text)]))])),
+            always(List(&[
+                always(Text),
+                always(List(&[always(Fixed(12)), since(6, Fixed(4)), always(Text)])),
+            ])),
         ],
         brokers_tags: 0,
     },
@@ -335,7 +371,13 @@ pub const APIS: &[Api] = &[
         fields: &[since(4, Texts), since(5, Texts)],
         brokers_tags: 0,
     },
-    Api { key: ApiKey::DeleteGroups, versions: 0..=2, announced_from: 0, fields: &[always(Texts)], brokers_tags: 0 },
+    Api {
+        key: ApiKey::DeleteGroups,
+        versions: 0..=2,
+        announced_from: 0,
+        fields: &[always(Texts)],
+        brokers_tags: 0,
+    },
     Api {
         key: ApiKey::OffsetDelete,
         versions: 0..=0,
@@ -343,11 +385,41 @@ pub const APIS: &[Api] = &[
         fields: &[always(Text), always(List(&[always(Text), always(List(&[always(Fixed(4))]))]))],
         brokers_tags: 0,
     },
-    Api { key: ApiKey::SaslHandshake, versions: 0..=1, announced_from: 0, fields: &[always(Text)], brokers_tags: 0 },
-    Api { key: ApiKey::SaslAuthenticate, versions: 0..=2, announced_from: 0, fields: &[always(Blob)], brokers_tags: 0 },
-    Api { key: ApiKey::DescribeAcls, versions: 1..=3, announced_from: 1, fields: ACL, brokers_tags: 0 },
-    Api { key: ApiKey::CreateAcls, versions: 1..=3, announced_from: 1, fields: &[always(List(ACL))], brokers_tags: 0 },
-    Api { key: ApiKey::DeleteAcls, versions: 1..=3, announced_from: 1, fields: &[always(List(ACL))], brokers_tags: 0 },
+    Api {
+        key: ApiKey::SaslHandshake,
+        versions: 0..=1,
+        announced_from: 0,
+        fields: &[always(Text)],
+        brokers_tags: 0,
+    },
+    Api {
+        key: ApiKey::SaslAuthenticate,
+        versions: 0..=2,
+        announced_from: 0,
+        fields: &[always(Blob)],
+        brokers_tags: 0,
+    },
+    Api {
+        key: ApiKey::DescribeAcls,
+        versions: 1..=3,
+        announced_from: 1,
+        fields: ACL,
+        brokers_tags: 0,
+    },
+    Api {
+        key: ApiKey::CreateAcls,
+        versions: 1..=3,
+        announced_from: 1,
+        fields: &[always(List(ACL))],
+        brokers_tags: 0,
+    },
+    Api {
+        key: ApiKey::DeleteAcls,
+        versions: 1..=3,
+        announced_from: 1,
+        fields: &[always(List(ACL))],
+        brokers_tags: 0,
+    },
     Api {
         key: ApiKey::AlterPartitionReassignments,
         versions: 0..=1,
@@ -370,7 +442,11 @@ pub const APIS: &[Api] = &[
         key: ApiKey::ElectLeaders,
         versions: 0..=2,
         announced_from: 0,
-        fields: &[since(1, Fixed(1)), always(List(&[always(Text), always(Numbers(4))])), always(Fixed(4))],
+        fields: &[
+            since(1, Fixed(1)),
+            always(List(&[always(Text), always(Numbers(4))])),
+            always(Fixed(4)),
+        ],
         brokers_tags: 0,
     },
     Api {
@@ -422,7 +498,11 @@ pub const APIS: &[Api] = &[
         key: ApiKey::AddPartitionsToTxn,
         versions: 0..=3,
         announced_from: 0,
-        fields: &[always(Text), always(Fixed(10)), always(List(&[always(Text), always(Numbers(4))]))],
+        fields: &[
+            always(Text),
+            always(Fixed(10)),
+            always(List(&[always(Text), always(Numbers(4))])),
+        ],
         brokers_tags: 0,
     },
     Api {
@@ -450,7 +530,10 @@ pub const APIS: &[Api] = &[
             since(3, Fixed(4)),
             since(3, Text),
             since(3, Text),
-            always(List(&[always(Text), always(List(&[always(Fixed(12)), since(2, Fixed(4)), always(Text)]))])),
+            always(List(&[
+                always(Text),
+                always(List(&[always(Fixed(12)), since(2, Fixed(4)), always(Text)])),
+            ])),
         ],
         brokers_tags: 0,
     },
@@ -485,7 +568,14 @@ pub const APIS: &[Api] = &[
 ];
 
 /// The fields of an ACL, and of a filter for ACLs.
-const ACL: &[Field] = &[always(Fixed(1)), always(Text), always(Fixed(1)), always(Text), always(Text), always(Fixed(2))];
+const ACL: &[Field] = &[
+    always(Fixed(1)),
+    always(Text),
+    always(Fixed(1)),
+    always(Text),
+    always(Text),
+    always(Fixed(2)),
+];
 
 /// The kind of request with this number.
 pub fn by_number(key: i16) -> Option<&'static Api> {

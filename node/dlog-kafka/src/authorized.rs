@@ -15,7 +15,11 @@ pub fn on_topic(broker: &Broker, name: &str) -> i32 {
 }
 
 pub fn on_group(broker: &Broker, name: &str) -> i32 {
-    bits(broker, &[Read, Delete, Describe, DescribeConfigs, AlterConfigs], Permission::group(Describe, name))
+    bits(
+        broker,
+        &[Read, Delete, Describe, DescribeConfigs, AlterConfigs],
+        Permission::group(Describe, name),
+    )
 }
 
 /// As in Kafka, a caller that may not describe the cluster learns nothing.
@@ -24,12 +28,15 @@ pub fn on_cluster(broker: &Broker) -> i32 {
         return 0;
     }
     let operations = [Create, Alter, Describe, DescribeConfigs, AlterConfigs, IdempotentWrite];
-    bits(broker, &operations, Permission::VIEWER) | (i32::from(allows(broker, Permission::ADMIN)) << CLUSTER_ACTION)
+    bits(broker, &operations, Permission::VIEWER)
+        | (i32::from(allows(broker, Permission::ADMIN)) << CLUSTER_ACTION)
 }
 
 /// The operations have Kafka's numbers, and each number is the place of its bit.
 fn bits(broker: &Broker, operations: &[Operation], on: Permission<'_>) -> i32 {
-    let allowed = operations.iter().filter(|operation| allows(broker, Permission { operation: **operation, ..on }));
+    let allowed = operations
+        .iter()
+        .filter(|operation| allows(broker, Permission { operation: **operation, ..on }));
     allowed.map(|operation| 1 << *operation as i32).sum()
 }
 

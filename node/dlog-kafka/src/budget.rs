@@ -20,7 +20,11 @@ struct Counted {
 impl Budget {
     /// `reservation` covers the decoded request.
     pub fn new(reservation: Reservation) -> Budget {
-        Budget(Arc::new(Mutex::new(Counted { request: reservation.bytes(), reservation, collected: 0 })))
+        Budget(Arc::new(Mutex::new(Counted {
+            request: reservation.bytes(),
+            reservation,
+            collected: 0,
+        })))
     }
 
     /// Counts bytes that were collected for the answer.

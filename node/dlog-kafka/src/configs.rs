@@ -3,7 +3,9 @@
 use super::errors::KafkaError;
 use dlog_core::TopicName;
 use dlog_replication::catalogue::TopicInfo;
-use dlog_replication::settings::{LEADER_RACKS, MIN_IN_SYNC, SETTINGS, Setting, SettingError, Values};
+use dlog_replication::settings::{
+    LEADER_RACKS, MIN_IN_SYNC, SETTINGS, Setting, SettingError, Values,
+};
 use dlog_replication::{Catalogue, TopicSettings};
 use kafka_protocol::ResponseError;
 
@@ -97,7 +99,11 @@ pub fn named(name: &str) -> Result<&'static Setting, KafkaError> {
 pub fn to_dlog(name: &str, value: &str) -> Result<String, KafkaError> {
     let values = named(name)?.values;
     values.parse_kafka(value).ok_or_else(|| {
-        invalid(SettingError::Value { key: name.into(), value: value.into(), allowed: values.allowed_in_kafka() })
+        invalid(SettingError::Value {
+            key: name.into(),
+            value: value.into(),
+            allowed: values.allowed_in_kafka(),
+        })
     })
 }
 
@@ -110,10 +116,18 @@ pub fn of_topic(catalogue: &Catalogue, info: &TopicInfo) -> Vec<Config> {
 pub fn only_of_dlog(catalogue: &Catalogue, info: &TopicInfo) -> Vec<Config> {
     // Without a value, `leader.racks` follows the cluster's, so it has no default to show.
     let is_shown = |setting: &&Setting| !setting.is_of_mirror() && setting.name != LEADER_RACKS;
-    configs(catalogue, info, SETTINGS.iter().filter(|setting| !setting.is_of_kafka()).filter(is_shown))
+    configs(
+        catalogue,
+        info,
+        SETTINGS.iter().filter(|setting| !setting.is_of_kafka()).filter(is_shown),
+    )
 }
 
-fn configs(catalogue: &Catalogue, info: &TopicInfo, settings: impl Iterator<Item = &'static Setting>) -> Vec<Config> {
+fn configs(
+    catalogue: &Catalogue,
+    info: &TopicInfo,
+    settings: impl Iterator<Item = &'static Setting>,
+) -> Vec<Config> {
     let config = |setting: &'static Setting| {
         let own = info.settings.own(setting);
         let default = default_of(setting, info.replicas);
@@ -128,7 +142,9 @@ fn configs(catalogue: &Catalogue, info: &TopicInfo, settings: impl Iterator<Item
             kind: kind_of(setting),
             fixed: false,
             default: setting.broker_name.map(|name| (name, default)),
-            inherited: catalogue.default_after_reset(info, setting).map(|value| setting.values.to_kafka(&value)),
+            inherited: catalogue
+                .default_after_reset(info, setting)
+                .map(|value| setting.values.to_kafka(&value)),
             documentation: no_effect(setting),
         })
     };
@@ -193,17 +209,27 @@ mod tests {
         let own = told.iter().filter(|config| config.source != Source::Default);
         assert_eq!(Vec::from_iter(own.map(|config| (config.name, config.value.as_str()))), given);
         assert!(told.iter().all(|config| !config.fixed));
-        let is_explained = |name| told.iter().any(|config| config.name == name && config.documentation.is_some());
-        assert!(is_explained("leader.replication.throttled.replicas") && !is_explained("retention.ms"));
+        let is_explained =
+            |name| told.iter().any(|config| config.name == name && config.documentation.is_some());
+        assert!(
+            is_explained("leader.replication.throttled.replicas") && !is_explained("retention.ms")
+        );
     }
 
     #[test]
     fn all_that_is_reported_can_be_written_back() {
         let defaults = told(&[]);
-        let pairs = Vec::from_iter(defaults.iter().map(|config| (config.name, config.value.as_str())));
-        assert!(pairs.contains(&("min.insync.replicas", "2")) && pairs.contains(&("retention.bytes", "-1")));
+        let pairs =
+            Vec::from_iter(defaults.iter().map(|config| (config.name, config.value.as_str())));
+        assert!(
+            pairs.contains(&("min.insync.replicas", "2"))
+                && pairs.contains(&("retention.bytes", "-1"))
+        );
         let again = told(&pairs);
-        assert_eq!(Vec::from_iter(again.iter().map(|config| (config.name, config.value.as_str()))), pairs);
+        assert_eq!(
+            Vec::from_iter(again.iter().map(|config| (config.name, config.value.as_str()))),
+            pairs
+        );
     }
 
     #[test]

@@ -72,7 +72,15 @@ impl Connection {
     pub fn new(stream: Wire, info: ConnectionInfo, slot: ConnectionSlot) -> Connection {
         let age = Arc::new(Age::new(info.accepted));
         let stream = BufReader::with_capacity(READ_AHEAD_BYTES, stream);
-        Connection { stream, info, slot, age, session: Session::default(), login: Login::default(), is_closed: false }
+        Connection {
+            stream,
+            info,
+            slot,
+            age,
+            session: Session::default(),
+            login: Login::default(),
+            is_closed: false,
+        }
     }
 
     /// Answers requests until the client disconnects, another connection needs the slot, or the
@@ -89,7 +97,12 @@ impl Connection {
         Box::pin(self.run(first, broker, closing))
     }
 
-    async fn run(mut self, first: [u8; 4], broker: impl Fn() -> Option<Broker>, closing: CancellationToken) {
+    async fn run(
+        mut self,
+        first: [u8; 4],
+        broker: impl Fn() -> Option<Broker>,
+        closing: CancellationToken,
+    ) {
         let leave = self.slot.leave().clone();
         let ended = tokio::select! {
             () = when_woken(leave.cancelled()) => return,
@@ -97,8 +110,12 @@ impl Connection {
         };
         match ended {
             Err(Fault::Refused(what)) => self.log_refused(&what, broker().as_ref()),
-            Err(Fault::LoginTimeout) if self.login.has_begun() => self.log_slow_login(broker().as_ref()),
-            Err(why) => tracing::debug!(remote = ?self.info.remote, %why, "a Kafka client's connection has ended"),
+            Err(Fault::LoginTimeout) if self.login.has_begun() => {
+                self.log_slow_login(broker().as_ref())
+            }
+            Err(why) => {
+                tracing::debug!(remote = ?self.info.remote, %why, "a Kafka client's connection has ended")
+            }
         }
     }
 
@@ -108,10 +125,16 @@ impl Connection {
             client => client,
         };
         // Clients reconnect and fail again, so the warnings are grouped.
-        let times = broker.map_or(Some(1), |broker| broker.context().warns(&format!("{client} {what}")));
+        let times =
+            broker.map_or(Some(1), |broker| broker.context().warns(&format!("{client} {what}")));
         if let Some(times) = times {
             let remote = self.info.remote;
-            tracing::warn!(client, ?remote, times, "the connection was closed: the client asks for {what}");
+            tracing::warn!(
+                client,
+                ?remote,
+                times,
+                "the connection was closed: the client asks for {what}"
+            );
         }
     }
 
@@ -119,7 +142,12 @@ impl Connection {
         if let Some(times) = broker.and_then(|broker| broker.context().warns("a slow login")) {
             let client = self.session.client.as_str();
             let remote = self.info.remote;
-            tracing::warn!(client, ?remote, times, "the connection was closed: its login took over {LOGIN_TIMEOUT:?}");
+            tracing::warn!(
+                client,
+                ?remote,
+                times,
+                "the connection was closed: its login took over {LOGIN_TIMEOUT:?}"
+            );
         }
     }
 
@@ -153,7 +181,8 @@ impl Connection {
 
     /// Whether the client has logged in, or needs no SASL.
     fn is_authenticated(&self, broker: Option<&Broker>) -> bool {
-        self.login.caller.is_some() || broker.is_some_and(|broker| sasl::is_needless(broker.context(), &self.info))
+        self.login.caller.is_some()
+            || broker.is_some_and(|broker| sasl::is_needless(broker.context(), &self.info))
     }
 
     /// Reads one request and answers it, after any Produce requests that come first. `length` is the
@@ -168,7 +197,9 @@ impl Connection {
             Some(length) => u32::from_be_bytes(length),
             None => {
                 let length = framing::read_length(&mut self.stream, closing);
-                self.age.wait_idle(|| broker().map(|broker| Arc::clone(broker.context())), length).await?
+                self.age
+                    .wait_idle(|| broker().map(|broker| Arc::clone(broker.context())), length)
+                    .await?
             }
         };
         let running = broker();
@@ -176,9 +207,12 @@ impl Connection {
         // memory of users, so each has a pool of its own.
         let own = || Pool::new(0).reservation();
         let counted = running.as_ref().filter(|broker| self.is_authenticated(Some(broker)));
-        let memory = counted.map_or_else(own, |broker| broker.context().memory().requests.reservation());
+        let memory =
+            counted.map_or_else(own, |broker| broker.context().memory().requests.reservation());
         let caller = self.login.caller.as_ref();
-        let mut received = framing::read_request(&mut self.stream, length, caller, counted.is_some(), memory).await?;
+        let mut received =
+            framing::read_request(&mut self.stream, length, caller, counted.is_some(), memory)
+                .await?;
         // Clients that begin with another ApiVersions may use the same versions later.
         if self.session.connected.is_none() {
             self.age.note_request(&received.bytes);
@@ -187,7 +221,8 @@ impl Connection {
             (caller, &running, framing::begins_with(&received.bytes, ApiKey::Produce))
         {
             let broker = Broker { caller: caller.clone(), ..broker.clone() };
-            let pipeline = Pipeline { broker: &broker, order: &self.session.order, age: &self.age, closing };
+            let pipeline =
+                Pipeline { broker: &broker, order: &self.session.order, age: &self.age, closing };
             received = pipeline.run(&mut self.stream, &mut self.is_closed, received).await?;
         }
         let Received { bytes, memory } = received;
@@ -225,7 +260,10 @@ impl Connection {
         let mut request = match Request::parse_without_blocking(bytes).await? {
             Parsed::Known(request) => request,
             Parsed::NewerVersions { correlation } => {
-                return Ok(Some((answer_in_first_version(correlation, &api_versions::newer())?, memory)));
+                return Ok(Some((
+                    answer_in_first_version(correlation, &api_versions::newer())?,
+                    memory,
+                )));
             }
         };
         if let Some(why) = self.info.refused.as_deref() {
@@ -245,16 +283,26 @@ impl Connection {
         }
         let mut broker = broker.ok_or(Fault::Later("the node isn't running yet"))?;
         if !broker.context().may_answer() {
-            broker.context().until_informed().await.map_err(|_| Fault::Later("the node is still catching up"))?;
+            broker
+                .context()
+                .until_informed()
+                .await
+                .map_err(|_| Fault::Later("the node is still catching up"))?;
         }
         stats::count_request(&broker.context().metrics().kafka, request.key());
         let auth = broker.context().auth();
         broker.caller = match request.key() {
             ApiKey::SaslHandshake => {
-                return Ok(Some((self.login.handshake(broker.context(), &self.info, &mut request)?, memory)));
+                return Ok(Some((
+                    self.login.handshake(broker.context(), &self.info, &mut request)?,
+                    memory,
+                )));
             }
             ApiKey::SaslAuthenticate => {
-                return Ok(Some((self.login.authenticate(auth, &self.info, &mut request).await?, memory)));
+                return Ok(Some((
+                    self.login.authenticate(auth, &self.info, &mut request).await?,
+                    memory,
+                )));
             }
             _ => self.login.caller(broker.context(), &self.info).await?,
         };
@@ -266,11 +314,16 @@ impl Connection {
         self.dispatch(broker, request).await
     }
 
-    fn api_versions(&mut self, mut request: Request, broker: Option<&Broker>) -> Result<EncodedResponse, Fault> {
+    fn api_versions(
+        &mut self,
+        mut request: Request,
+        broker: Option<&Broker>,
+    ) -> Result<EncodedResponse, Fault> {
         let decoded: ApiVersionsRequest = request.decode()?;
         self.session.client = api_versions::client(&decoded, request.client_id());
         if let Some(broker) = broker {
-            let program = Program { name: self.session.client.clone(), address: self.info.address() };
+            let program =
+                Program { name: self.session.client.clone(), address: self.info.address() };
             let stats = &broker.context().metrics().kafka;
             stats::count_request(stats, ApiKey::ApiVersions);
             self.session.connected = Some(stats.connect(program));
@@ -305,7 +358,8 @@ impl Connection {
                 return dispatch::answer(&broker, session, address, request).await;
             }
             let mut lent = std::mem::take(session);
-            let work = async move { (dispatch::answer(&broker, &mut lent, address, request).await, lent) };
+            let work =
+                async move { (dispatch::answer(&broker, &mut lent, address, request).await, lent) };
             let answer;
             (answer, *session) = heavy::run_if(true, Box::pin(work)).await;
             answer
@@ -322,7 +376,8 @@ impl Connection {
 /// Returns once the client has closed its end. If the client has sent its next request already,
 /// that is noticed only after the answer.
 async fn gone(stream: &BufReader<Wire>) {
-    if !stream.buffer().is_empty() || matches!(stream.get_ref().tcp().peek(&mut [0]).await, Ok(1..)) {
+    if !stream.buffer().is_empty() || matches!(stream.get_ref().tcp().peek(&mut [0]).await, Ok(1..))
+    {
         std::future::pending().await
     }
 }

@@ -16,14 +16,27 @@ use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicR
 use kafka_protocol::messages::{ApiKey, CreatePartitionsRequest, CreatePartitionsResponse};
 
 /// Extends all topics at once. If one fails, the others still get their partitions.
-pub async fn answer(broker: &Broker, request: CreatePartitionsRequest) -> Result<CreatePartitionsResponse, Fault> {
-    metadata::catch_up_if_missing(broker, request.topics.iter().map(|topic| topic.name.as_str())).await?;
+pub async fn answer(
+    broker: &Broker,
+    request: CreatePartitionsRequest,
+) -> Result<CreatePartitionsResponse, Fault> {
+    metadata::catch_up_if_missing(broker, request.topics.iter().map(|topic| topic.name.as_str()))
+        .await?;
     let add = |wanted| add_to_all(broker.context(), &broker.caller, wanted, request.validate_only);
-    let results = each_once(request.topics, |topic| topic.name.clone(), |topic| translate(broker, topic), add).await;
+    let results = each_once(
+        request.topics,
+        |topic| topic.name.clone(),
+        |topic| translate(broker, topic),
+        add,
+    )
+    .await;
     let result = |(topic, done): (CreatePartitionsTopic, Result<_, KafkaError>)| {
         let done = done.and_then(|added| to_kafka(broker, &topic, added));
         let (error, text) = broker.code_and_text(ApiKey::CreatePartitions, done);
-        CreatePartitionsTopicResult::default().with_name(topic.name).with_error_code(error).with_error_message(text)
+        CreatePartitionsTopicResult::default()
+            .with_name(topic.name)
+            .with_error_code(error)
+            .with_error_message(text)
     };
     Ok(CreatePartitionsResponse::default().with_results(results.into_iter().map(result).collect()))
 }
@@ -37,17 +50,23 @@ fn translate(broker: &Broker, topic: &CreatePartitionsTopic) -> Result<NewPartit
         let text = format!("{} is not a valid number of partitions", topic.count);
         return refused(ResponseError::InvalidPartitions, text);
     };
-    let assignment = Vec::from_iter(topic.assignments.iter().flatten().map(|new| node_set(&new.broker_ids)));
+    let assignment =
+        Vec::from_iter(topic.assignments.iter().flatten().map(|new| node_set(&new.broker_ids)));
     // Group 0 checks this too, but its error has no code of its own.
     let catalogue = broker.context().catalogue();
-    if let Some(info) = catalogue.topic_by_name(&topic.name).filter(|info| info.partitions < partitions)
+    if let Some(info) =
+        catalogue.topic_by_name(&topic.name).filter(|info| info.partitions < partitions)
         && !assignment.is_empty()
-        && let Err(why) = catalogue.check_assignment(&assignment, partitions - info.partitions, info.replicas)
+        && let Err(why) =
+            catalogue.check_assignment(&assignment, partitions - info.partitions, info.replicas)
     {
         return refused(ResponseError::InvalidReplicaAssignment, why.message);
     }
-    let request =
-        AddPartitionsRequest { topic: Some((&TopicRef::Name(name)).into()), partitions, ..Default::default() };
+    let request = AddPartitionsRequest {
+        topic: Some((&TopicRef::Name(name)).into()),
+        partitions,
+        ..Default::default()
+    };
     Ok(NewPartitions { request, assignment })
 }
 

@@ -6,7 +6,9 @@ use dlog_node::api::admin::trim::{self, Trimming};
 use dlog_node::auth::Operation;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_records_request::DeleteRecordsPartition;
-use kafka_protocol::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
+use kafka_protocol::messages::delete_records_response::{
+    DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
+};
 use kafka_protocol::messages::{ApiKey, DeleteRecordsRequest, DeleteRecordsResponse, TopicName};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -36,7 +38,8 @@ pub async fn answer(broker: &Broker, request: DeleteRecordsRequest) -> DeleteRec
                 Ok(trimming) => trimming.log_start().await.map_err(|error| broker.number(&error)),
                 Err(error) => Err(error),
             };
-            let result = DeleteRecordsPartitionResult::default().with_partition_index(partition.partition_index);
+            let result = DeleteRecordsPartitionResult::default()
+                .with_partition_index(partition.partition_index);
             partitions.push(match log_start {
                 Ok(log_start) => result.with_low_watermark(log_start.0 as i64),
                 Err(error) => {
@@ -45,7 +48,9 @@ pub async fn answer(broker: &Broker, request: DeleteRecordsRequest) -> DeleteRec
                 }
             });
         }
-        topics.push(DeleteRecordsTopicResult::default().with_name(topic.name).with_partitions(partitions));
+        topics.push(
+            DeleteRecordsTopicResult::default().with_name(topic.name).with_partitions(partitions),
+        );
     }
     DeleteRecordsResponse::default().with_topics(topics)
 }
@@ -60,14 +65,20 @@ async fn begin(
     let (replica, _) = broker.leading(Operation::Delete, topic, partition.partition_index, -1)?;
     let to = match partition.offset {
         ALL => None,
-        offset => Some(Offset(u64::try_from(offset).map_err(|_| ResponseError::OffsetOutOfRange.code())?)),
+        offset => {
+            Some(Offset(u64::try_from(offset).map_err(|_| ResponseError::OffsetOutOfRange.code())?))
+        }
     };
     // Clients know this error from elections.
-    let progress = replica.leader_progress(deadline).await.map_err(|_| ResponseError::NotLeaderOrFollower.code())?;
+    let progress = replica
+        .leader_progress(deadline)
+        .await
+        .map_err(|_| ResponseError::NotLeaderOrFollower.code())?;
     let mut watch = replica.watch();
     let end = to.unwrap_or(progress.high_watermark);
     let ended = watch.wait_for(|progress| progress.open_from.is_none_or(|first| first >= end));
     // After the deadline, the trim stops at the open transaction, or is refused.
     drop(tokio::time::timeout_at(deadline, ended).await);
-    trim::begin(broker.context(), &broker.caller, &replica, to).map_err(|error| broker.number(&error))
+    trim::begin(broker.context(), &broker.caller, &replica, to)
+        .map_err(|error| broker.number(&error))
 }

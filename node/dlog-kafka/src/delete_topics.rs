@@ -20,22 +20,40 @@ const IDS_SINCE: i16 = 6;
 const UNKNOWN_ID: &str = "this cluster has no topic with this id";
 
 /// Deletes all topics at once. If one fails, the others are still deleted.
-pub async fn answer(broker: &Broker, request: DeleteTopicsRequest, version: i16) -> DeleteTopicsResponse {
-    let by_name = request.topic_names.into_iter().map(|name| DeleteTopicState::default().with_name(Some(name)));
+pub async fn answer(
+    broker: &Broker,
+    request: DeleteTopicsRequest,
+    version: i16,
+) -> DeleteTopicsResponse {
+    let by_name = request
+        .topic_names
+        .into_iter()
+        .map(|name| DeleteTopicState::default().with_name(Some(name)));
     let topics = request.topics.into_iter().chain(by_name).collect();
     let key = |topic: &DeleteTopicState| (topic.name.clone(), topic.topic_id);
     let delete = |topics| delete_all(broker.context(), &broker.caller, topics);
-    let result = |(topic, done): (DeleteTopicState, Result<Result<DeleteTopicResponse, ErrorDetail>, KafkaError>)| {
+    let result = |(topic, done): (
+        DeleteTopicState,
+        Result<Result<DeleteTopicResponse, ErrorDetail>, KafkaError>,
+    )| {
         let done = done.and_then(|done| done.map_err(|error| to_kafka(broker, &topic, error)));
-        let mut result = DeletableTopicResult::default().with_name(topic.name).with_topic_id(topic.topic_id);
+        let mut result =
+            DeletableTopicResult::default().with_name(topic.name).with_topic_id(topic.topic_id);
         if let Ok(deleted) = &done
             && version >= IDS_SINCE
         {
             result.name = Some(StrBytes::from_string(deleted.name.clone()).into());
-            result.topic_id = topic_ids::uuid_of(broker.context().cluster_id(), dlog_core::TopicId(deleted.topic_id));
+            result.topic_id = topic_ids::uuid_of(
+                broker.context().cluster_id(),
+                dlog_core::TopicId(deleted.topic_id),
+            );
         }
         let (error, text) = broker.code_and_text(ApiKey::DeleteTopics, done.map(drop));
-        result.with_error_code(error).with_error_message(if version >= TEXTS_SINCE { text } else { None })
+        result.with_error_code(error).with_error_message(if version >= TEXTS_SINCE {
+            text
+        } else {
+            None
+        })
     };
     let results = each_once(topics, key, |topic| translate(broker, topic), delete).await;
     DeleteTopicsResponse::default().with_responses(results.into_iter().map(result).collect())
@@ -45,7 +63,9 @@ fn translate(broker: &Broker, topic: &DeleteTopicState) -> Result<TopicRef, Kafk
     match (&topic.name, topic.topic_id.is_nil()) {
         (Some(name), true) => match name.parse() {
             Ok(name) => Ok(TopicRef::Name(name)),
-            Err(_) => refused(ResponseError::UnknownTopicOrPartition, "the topic name is not valid"),
+            Err(_) => {
+                refused(ResponseError::UnknownTopicOrPartition, "the topic name is not valid")
+            }
         },
         (None, false) => match topic_ids::topic_of(broker.context().cluster_id(), topic.topic_id) {
             Some(id) => Ok(TopicRef::Id(id)),

@@ -18,8 +18,12 @@ pub fn answer(broker: &Broker, request: &DescribeClusterRequest) -> DescribeClus
             _ => ResponseError::UnsupportedEndpointType.code(),
         };
         broker.count_error(ApiKey::DescribeCluster, error);
-        let text = StrBytes::from_static_str("every node serves clients: there are no separate controllers");
-        return DescribeClusterResponse::default().with_error_code(error).with_error_message(Some(text));
+        let text = StrBytes::from_static_str(
+            "every node serves clients: there are no separate controllers",
+        );
+        return DescribeClusterResponse::default()
+            .with_error_code(error)
+            .with_error_message(Some(text));
     }
     let context = broker.context();
     let node = |node: MetadataResponseBroker| {

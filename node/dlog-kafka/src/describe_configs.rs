@@ -24,8 +24,10 @@ pub async fn answer(
     request: DescribeConfigsRequest,
     version: i16,
 ) -> Result<DescribeConfigsResponse, Fault> {
-    let topics = request.resources.iter().filter(|resource| resource.resource_type == configs::TOPIC);
-    metadata::catch_up_if_missing(broker, topics.map(|resource| resource.resource_name.as_str())).await?;
+    let topics =
+        request.resources.iter().filter(|resource| resource.resource_type == configs::TOPIC);
+    metadata::catch_up_if_missing(broker, topics.map(|resource| resource.resource_name.as_str()))
+        .await?;
     let mut results = Vec::with_capacity(request.resources.len());
     for resource in request.resources {
         let described = describe(broker, &resource).await;
@@ -39,16 +41,25 @@ pub async fn answer(
                     keys.is_none_or(|keys| keys.iter().any(|key| key.as_str() == config.name))
                 };
                 let selected = configs.into_iter().filter(wanted).map(|config| Config {
-                    documentation: if request.include_documentation { config.documentation } else { None },
+                    documentation: if request.include_documentation {
+                        config.documentation
+                    } else {
+                        None
+                    },
                     ..config
                 });
                 result.with_configs(
-                    selected.map(|config| message(config, request.include_synonyms, version)).chain(gaps).collect(),
+                    selected
+                        .map(|config| message(config, request.include_synonyms, version))
+                        .chain(gaps)
+                        .collect(),
                 )
             }
             Err((error, text)) => {
                 broker.count_error(ApiKey::DescribeConfigs, error.code());
-                result.with_error_code(error.code()).with_error_message(Some(StrBytes::from_static_str(text)))
+                result
+                    .with_error_code(error.code())
+                    .with_error_message(Some(StrBytes::from_static_str(text)))
             }
         });
     }
@@ -64,9 +75,9 @@ async fn describe(
         configs::GROUP => Permission::group(Operation::DescribeConfigs, &resource.resource_name),
         _ => Permission { operation: Operation::DescribeConfigs, ..Permission::VIEWER },
     };
-    broker
-        .may(permission)
-        .map_err(|_| (errors::denied(permission.resource), "this login may not see these settings"))?;
+    broker.may(permission).map_err(|_| {
+        (errors::denied(permission.resource), "this login may not see these settings")
+    })?;
     match resource.resource_type {
         configs::TOPIC => {
             let catalogue = broker.context().catalogue();
@@ -83,24 +94,37 @@ async fn describe(
             group_configs::describe(broker, &resource.resource_name).await.ok_or(late)
         }
         // An empty name means the settings for all nodes together.
-        configs::NODE if resource.resource_name.is_empty() => Ok(super::broker_configs::of_cluster(broker.context())),
-        configs::NODE if resource.resource_name.as_str() == broker.context().node_id().0.to_string() => {
+        configs::NODE if resource.resource_name.is_empty() => {
+            Ok(super::broker_configs::of_cluster(broker.context()))
+        }
+        configs::NODE
+            if resource.resource_name.as_str() == broker.context().node_id().0.to_string() =>
+        {
             Ok(super::broker_configs::of_node(broker.context()))
         }
-        configs::NODE => {
-            Err((ResponseError::InvalidRequest, "a node reports only its own settings: send the request to that node"))
-        }
+        configs::NODE => Err((
+            ResponseError::InvalidRequest,
+            "a node reports only its own settings: send the request to that node",
+        )),
         _ => Err((ResponseError::InvalidRequest, "only topics, groups and nodes have settings")),
     }
 }
 
 /// The gaps of the partitions that a mirror asks for. Kafka's protocol has no other place for them.
-fn gaps_of_recoveries(broker: &Broker, resource: &DescribeConfigsResource) -> Vec<DescribeConfigsResourceResult> {
+fn gaps_of_recoveries(
+    broker: &Broker,
+    resource: &DescribeConfigsResource,
+) -> Vec<DescribeConfigsResourceResult> {
     let catalogue = broker.context().catalogue();
-    let topic =
-        if resource.resource_type == configs::TOPIC { catalogue.topic_by_name(&resource.resource_name) } else { None };
+    let topic = if resource.resource_type == configs::TOPIC {
+        catalogue.topic_by_name(&resource.resource_name)
+    } else {
+        None
+    };
     let keys = resource.configuration_keys.iter().flatten();
-    let asked = BTreeSet::from_iter(keys.filter_map(|key| key.strip_prefix(CONFIG_PREFIX)?.parse::<u32>().ok()));
+    let asked = BTreeSet::from_iter(
+        keys.filter_map(|key| key.strip_prefix(CONFIG_PREFIX)?.parse::<u32>().ok()),
+    );
     let config = |index| {
         let gaps = &catalogue.partition(topic?.topic, PartitionIndex(index))?.gaps;
         let config = DescribeConfigsResourceResult::default()
@@ -136,7 +160,9 @@ fn message(config: Config, with_synonyms: bool, version: i16) -> DescribeConfigs
             Vec::new()
         });
     if version >= KINDS_SINCE {
-        result.with_config_type(kind as i8).with_documentation(documentation.map(StrBytes::from_string))
+        result
+            .with_config_type(kind as i8)
+            .with_documentation(documentation.map(StrBytes::from_string))
     } else {
         result
     }

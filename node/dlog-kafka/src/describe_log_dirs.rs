@@ -23,7 +23,11 @@ pub fn answer(broker: &Broker, request: DescribeLogDirsRequest) -> DescribeLogDi
     for replica in context.all_replicas() {
         let Some(partition) = catalogue.partition_of_log(replica.log) else { continue };
         let Some(info) = catalogue.topic(partition.topic) else { continue };
-        if request.topics.as_ref().is_none_or(|wanted| names(wanted, info.name.as_str(), partition.index)) {
+        if request
+            .topics
+            .as_ref()
+            .is_none_or(|wanted| names(wanted, info.name.as_str(), partition.index))
+        {
             let bytes = replica.stored_bytes();
             topics.entry(info.name.as_str()).or_default().push(
                 DescribeLogDirsPartition::default()
@@ -37,7 +41,8 @@ pub fn answer(broker: &Broker, request: DescribeLogDirsRequest) -> DescribeLogDi
         DescribeLogDirsTopic::default().with_name(name).with_partitions(partitions)
     };
     let dir = &context.config().data_dir;
-    let (free, size) = process::disk(dir).map_or((-1, -1), |(free, size)| (number(free), number(size)));
+    let (free, size) =
+        process::disk(dir).map_or((-1, -1), |(free, size)| (number(free), number(size)));
     let result = DescribeLogDirsResult::default()
         .with_log_dir(StrBytes::from_string(dir.display().to_string()))
         .with_topics(topics.into_iter().map(topic).collect())
@@ -48,7 +53,9 @@ pub fn answer(broker: &Broker, request: DescribeLogDirsRequest) -> DescribeLogDi
 
 fn names(wanted: &[DescribableLogDirTopic], topic: &str, partition: PartitionIndex) -> bool {
     let partition = partition.0 as i32;
-    wanted.iter().any(|wanted| wanted.topic.as_str() == topic && wanted.partitions.contains(&partition))
+    wanted
+        .iter()
+        .any(|wanted| wanted.topic.as_str() == topic && wanted.partitions.contains(&partition))
 }
 
 fn number(bytes: u64) -> i64 {

@@ -6,13 +6,20 @@ use dlog_node::api::read::PartitionReader;
 use dlog_node::auth::Operation;
 use dlog_protocol::Isolation;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
-use kafka_protocol::messages::{ApiKey, DescribeProducersRequest, DescribeProducersResponse, TopicName};
+use kafka_protocol::messages::describe_producers_response::{
+    PartitionResponse, ProducerState, TopicResponse,
+};
+use kafka_protocol::messages::{
+    ApiKey, DescribeProducersRequest, DescribeProducersResponse, TopicName,
+};
 
 /// The memory of one producer in an answer.
 const PRODUCER_BYTES: usize = 128;
 
-pub async fn answer(broker: &Broker, request: DescribeProducersRequest) -> DescribeProducersResponse {
+pub async fn answer(
+    broker: &Broker,
+    request: DescribeProducersRequest,
+) -> DescribeProducersResponse {
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partition_indexes.len());
@@ -31,11 +38,19 @@ pub async fn answer(broker: &Broker, request: DescribeProducersRequest) -> Descr
     DescribeProducersResponse::default().with_topics(topics)
 }
 
-async fn producers(broker: &Broker, topic: &TopicName, index: i32) -> Result<Vec<ProducerState>, i16> {
+async fn producers(
+    broker: &Broker,
+    topic: &TopicName,
+    index: i32,
+) -> Result<Vec<ProducerState>, i16> {
     let (replica, _) = broker.leading(Operation::Read, topic, index, -1)?;
     let known = replica.producers().await;
     let reader = PartitionReader::new(&replica, Isolation::Uncommitted);
-    broker.budget.add(known.len() * PRODUCER_BYTES).await.map_err(|_| ResponseError::RequestTimedOut.code())?;
+    broker
+        .budget
+        .add(known.len() * PRODUCER_BYTES)
+        .await
+        .map_err(|_| ResponseError::RequestTimedOut.code())?;
     let mut states = Vec::with_capacity(known.len());
     for status in known {
         // The time takes a read of the log. Tools need it only to find transactions that hang.
@@ -52,7 +67,9 @@ async fn producers(broker: &Broker, topic: &TopicName, index: i32) -> Result<Vec
                 .with_last_timestamp(time)
                 // Markers are fenced by the number of their transaction instead.
                 .with_coordinator_epoch(-1)
-                .with_current_txn_start_offset(status.open_from.map_or(-1, |offset| offset.0 as i64)),
+                .with_current_txn_start_offset(
+                    status.open_from.map_or(-1, |offset| offset.0 as i64),
+                ),
         );
     }
     Ok(states)

@@ -8,8 +8,12 @@ use dlog_node::api::cluster::quorum::{Member, Quorum, quorum};
 use dlog_node::auth::Permission;
 use dlog_node::base::clock::wall_clock;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
-use kafka_protocol::messages::{ApiKey, DescribeQuorumRequest, DescribeQuorumResponse, describe_quorum_request};
+use kafka_protocol::messages::describe_quorum_response::{
+    Listener, Node, PartitionData, ReplicaState, TopicData,
+};
+use kafka_protocol::messages::{
+    ApiKey, DescribeQuorumRequest, DescribeQuorumResponse, describe_quorum_request,
+};
 use kafka_protocol::protocol::StrBytes;
 
 /// Kafka's name for the log of its controllers. It has one partition.
@@ -17,19 +21,34 @@ const TOPIC: &str = "__cluster_metadata";
 /// The first version that has the voters' addresses.
 const NODES_SINCE: i16 = 2;
 
-pub async fn answer(broker: &Broker, request: DescribeQuorumRequest, version: i16) -> DescribeQuorumResponse {
-    let (error, text) = broker.code_and_text(ApiKey::DescribeQuorum, broker.may(Permission::VIEWER));
+pub async fn answer(
+    broker: &Broker,
+    request: DescribeQuorumRequest,
+    version: i16,
+) -> DescribeQuorumResponse {
+    let (error, text) =
+        broker.code_and_text(ApiKey::DescribeQuorum, broker.may(Permission::VIEWER));
     let answer = DescribeQuorumResponse::default().with_error_code(error).with_error_message(text);
     if error != 0 {
         return answer;
     }
     if !names_the_log(&request) {
         let text = "the only quorum is that of partition 0 of __cluster_metadata";
-        return answer.with_topics(refused(broker, request, ResponseError::UnknownTopicOrPartition, text));
+        return answer.with_topics(refused(
+            broker,
+            request,
+            ResponseError::UnknownTopicOrPartition,
+            text,
+        ));
     }
     let Some(quorum) = quorum(broker.context()).await else {
         let text = "the metadata group has no leader; see `dlog cluster health`";
-        return answer.with_topics(refused(broker, request, ResponseError::NotLeaderOrFollower, text));
+        return answer.with_topics(refused(
+            broker,
+            request,
+            ResponseError::NotLeaderOrFollower,
+            text,
+        ));
     };
     let partition = PartitionData::default()
         .with_error_message(None)
@@ -45,7 +64,8 @@ pub async fn answer(broker: &Broker, request: DescribeQuorumRequest, version: i1
 
 fn names_the_log(request: &DescribeQuorumRequest) -> bool {
     let [topic] = &request.topics[..] else { return false };
-    topic.topic_name.as_str() == TOPIC && matches!(&topic.partitions[..], [only] if only.partition_index == 0)
+    topic.topic_name.as_str() == TOPIC
+        && matches!(&topic.partitions[..], [only] if only.partition_index == 0)
 }
 
 fn refused(
@@ -58,7 +78,10 @@ fn refused(
     let failed = PartitionData::default().with_error_code(error.code());
     let failed = failed.with_error_message(Some(StrBytes::from_static_str(text)));
     let topic = |asked: describe_quorum_request::TopicData| {
-        let partitions = asked.partitions.iter().map(|one| failed.clone().with_partition_index(one.partition_index));
+        let partitions = asked
+            .partitions
+            .iter()
+            .map(|one| failed.clone().with_partition_index(one.partition_index));
         TopicData::default().with_partitions(partitions.collect()).with_topic_name(asked.topic_name)
     };
     request.topics.into_iter().map(topic).collect()

@@ -10,8 +10,12 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
-use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
-use kafka_protocol::messages::{ApiKey, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, TopicName};
+use kafka_protocol::messages::metadata_response::{
+    MetadataResponsePartition, MetadataResponseTopic,
+};
+use kafka_protocol::messages::{
+    ApiKey, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, TopicName,
+};
 use kafka_protocol::protocol::StrBytes;
 use std::collections::BTreeSet;
 
@@ -34,29 +38,43 @@ pub async fn answer(
     let context = broker.context();
     let refused = |topic: &str, error: ResponseError| {
         broker.count_error(ApiKey::DescribeTopicPartitions, error.code());
-        DescribeTopicPartitionsResponseTopic::default().with_error_code(error.code()).with_name(Some(name(topic)))
+        DescribeTopicPartitionsResponseTopic::default()
+            .with_error_code(error.code())
+            .with_name(Some(name(topic)))
     };
     if !has_valid_cursor(&request) {
-        let topics = request.topics.iter().map(|topic| refused(&topic.name, ResponseError::InvalidRequest));
+        let topics =
+            request.topics.iter().map(|topic| refused(&topic.name, ResponseError::InvalidRequest));
         return Ok(DescribeTopicPartitionsResponse::default().with_topics(topics.collect()));
     }
-    metadata::catch_up_if_missing(broker, request.topics.iter().map(|topic| topic.name.as_str())).await?;
+    metadata::catch_up_if_missing(broker, request.topics.iter().map(|topic| topic.name.as_str()))
+        .await?;
     let catalogue = context.catalogue();
-    let mut names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
+    let mut names: BTreeSet<&str> =
+        request.topics.iter().map(|topic| topic.name.as_str()).collect();
     if names.is_empty() {
-        names =
-            catalogue.topics().map(|info| info.name.as_str()).filter(|name| broker.caller.sees_topic(name)).collect();
+        names = catalogue
+            .topics()
+            .map(|info| info.name.as_str())
+            .filter(|name| broker.caller.sees_topic(name))
+            .collect();
     }
-    let denied: Vec<&str> =
-        names.extract_if(.., |name| broker.may(Permission::topic(Operation::Describe, name)).is_err()).collect();
-    let begin = request.cursor.as_ref().map(|cursor| (cursor.topic_name.as_str(), cursor.partition_index));
-    let limit = usize::try_from(request.response_partition_limit).unwrap_or_default().clamp(1, PARTITIONS_MAX);
+    let denied: Vec<&str> = names
+        .extract_if(.., |name| broker.may(Permission::topic(Operation::Describe, name)).is_err())
+        .collect();
+    let begin =
+        request.cursor.as_ref().map(|cursor| (cursor.topic_name.as_str(), cursor.partition_index));
+    let limit = usize::try_from(request.response_partition_limit)
+        .unwrap_or_default()
+        .clamp(1, PARTITIONS_MAX);
     let (parts, next) = choose(&catalogue, &names, begin, limit);
     let infos: Vec<&TopicInfo> = parts.iter().filter_map(|part| part.info).collect();
     let replication = broker.metadata.replication(&catalogue, &infos).await;
     let topics = parts.iter().map(|part| {
         let topic = match part.info {
-            Some(info) => page_of(metadata::topic_message(context, &catalogue, info, &replication), part),
+            Some(info) => {
+                page_of(metadata::topic_message(context, &catalogue, info, &replication), part)
+            }
             None if part.name.parse::<dlog_core::TopicName>().is_err() => {
                 refused(part.name, ResponseError::InvalidTopicException)
             }
@@ -64,11 +82,14 @@ pub async fn answer(
         };
         topic.with_topic_authorized_operations(authorized::on_topic(broker, part.name))
     });
-    let topics = topics.chain(denied.iter().map(|topic| refused(topic, ResponseError::TopicAuthorizationFailed)));
+    let topics = topics
+        .chain(denied.iter().map(|topic| refused(topic, ResponseError::TopicAuthorizationFailed)));
     let next = next.map(|(topic, partition)| {
         Cursor::default().with_topic_name(name(topic)).with_partition_index(partition as i32)
     });
-    Ok(DescribeTopicPartitionsResponse::default().with_topics(topics.collect()).with_next_cursor(next))
+    Ok(DescribeTopicPartitionsResponse::default()
+        .with_topics(topics.collect())
+        .with_next_cursor(next))
 }
 
 /// A cursor must point into the topics that the request asks for.
@@ -92,7 +113,9 @@ fn choose<'a>(
         let info = catalogue.topic_by_name(name);
         let partitions = info.map_or(0, |info| info.partitions as usize);
         let from = match begin {
-            Some((first, partition)) if first == name => usize::try_from(partition).unwrap_or_default().min(partitions),
+            Some((first, partition)) if first == name => {
+                usize::try_from(partition).unwrap_or_default().min(partitions)
+            }
             _ => 0,
         };
         if left == 0 {
@@ -146,7 +169,8 @@ mod tests {
         let names = BTreeSet::from(["a", "gone"]);
         let chosen = |begin, limit| {
             let (parts, next) = choose(&catalogue, &names, begin, limit);
-            let parts: Vec<_> = parts.iter().map(|part| (part.name, part.from, part.count)).collect();
+            let parts: Vec<_> =
+                parts.iter().map(|part| (part.name, part.from, part.count)).collect();
             (parts, next)
         };
         assert_eq!(chosen(None, 9), (vec![("a", 0, 2), ("gone", 0, 0)], None));

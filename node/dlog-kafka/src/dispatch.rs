@@ -14,10 +14,15 @@ use std::net::IpAddr;
 pub fn is_heavy(broker: &Broker, request: &Request) -> bool {
     let may_describe_all = match request.key() {
         ApiKey::Metadata => metadata::may_describe_all(request.elements()),
-        key => matches!(key, ApiKey::DescribeLogDirs | ApiKey::ListPartitionReassignments | ApiKey::ElectLeaders),
+        key => matches!(
+            key,
+            ApiKey::DescribeLogDirs | ApiKey::ListPartitionReassignments | ApiKey::ElectLeaders
+        ),
     };
-    let partitions = if may_describe_all { broker.context().catalogue().partitions().len() } else { 0 };
-    request.bytes() > STANDARD_BATCH_BYTES_MAX || heavy::is_heavy(request.decoded_bytes() + partitions * ELEMENT_BYTES)
+    let partitions =
+        if may_describe_all { broker.context().catalogue().partitions().len() } else { 0 };
+    request.bytes() > STANDARD_BATCH_BYTES_MAX
+        || heavy::is_heavy(request.decoded_bytes() + partitions * ELEMENT_BYTES)
 }
 
 /// Whether a request changes nothing, so that it can be handled twice or not at all.
@@ -62,7 +67,8 @@ pub async fn answer(
     super::elsewhere::check_current(broker, request.key()).await?;
     let mut memory = broker.context().memory().answers.reservation();
     loop {
-        let Some(answer) = handle(broker, session, address, request.clone(), &mut memory).await? else {
+        let Some(answer) = handle(broker, session, address, request.clone(), &mut memory).await?
+        else {
             return Ok(None);
         };
         let bytes = answer.bytes();

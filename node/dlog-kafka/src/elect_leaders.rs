@@ -46,7 +46,9 @@ impl Election {
             (UNCLEAN, Some(_)) => Election::NotNeeded,
             (UNCLEAN, None) => Election::Unclean,
             _ if leader == Some(preferred) => Election::NotNeeded,
-            _ if state.in_sync.contains(&preferred) && catalogue.may_lead(preferred) => Election::Awaited,
+            _ if state.in_sync.contains(&preferred) && catalogue.may_lead(preferred) => {
+                Election::Awaited
+            }
             _ => Election::NotAvailable,
         }
     }
@@ -54,16 +56,23 @@ impl Election {
     fn result(self) -> Result<(), KafkaError> {
         let (error, text) = match self {
             Election::Done => return Ok(()),
-            Election::Unknown => (ResponseError::UnknownTopicOrPartition, "there is no such topic or partition"),
-            Election::NotNeeded => (ResponseError::ElectionNotNeeded, "the partition needs no election"),
-            Election::NotAvailable => {
-                (ResponseError::PreferredLeaderNotAvailable, "the preferred replica is down, drained or not in sync")
+            Election::Unknown => {
+                (ResponseError::UnknownTopicOrPartition, "there is no such topic or partition")
             }
+            Election::NotNeeded => {
+                (ResponseError::ElectionNotNeeded, "the partition needs no election")
+            }
+            Election::NotAvailable => (
+                ResponseError::PreferredLeaderNotAvailable,
+                "the preferred replica is down, drained or not in sync",
+            ),
             Election::Unclean => (
                 ResponseError::EligibleLeadersNotAvailable,
                 "dlog has no unclean elections: start most of the replicas",
             ),
-            Election::Awaited => (ResponseError::RequestTimedOut, "the preferred replica doesn't lead yet"),
+            Election::Awaited => {
+                (ResponseError::RequestTimedOut, "the preferred replica doesn't lead yet")
+            }
         };
         Err((error.code(), text.to_owned()))
     }
@@ -76,40 +85,57 @@ pub async fn answer(
 ) -> Result<ElectLeadersResponse, Fault> {
     let allowed = broker.may(Permission::OPERATOR).and_then(|()| match request.election_type {
         PREFERRED | UNCLEAN => Ok(()),
-        other => Err((ResponseError::InvalidRequest.code(), format!("there is no election type {other}"))),
+        other => Err((
+            ResponseError::InvalidRequest.code(),
+            format!("there is no election type {other}"),
+        )),
     });
     if let Err((error, _)) = allowed {
         broker.count_error(ApiKey::ElectLeaders, error);
-        let partition = |index| PartitionResult::default().with_partition_id(index).with_error_code(error);
+        let partition =
+            |index| PartitionResult::default().with_partition_id(index).with_error_code(error);
         let topics = request.topic_partitions.into_iter().flatten().map(|asked| {
             let results = asked.partitions.into_iter().map(partition).collect();
             ReplicaElectionResult::default().with_topic(asked.topic).with_partition_result(results)
         });
-        let answer = ElectLeadersResponse::default().with_replica_election_results(topics.collect());
+        let answer =
+            ElectLeadersResponse::default().with_replica_election_results(topics.collect());
         return Ok(answer.with_error_code(if version >= ERROR_SINCE { error } else { 0 }));
     }
     let is_for_all = request.topic_partitions.is_none();
-    let topics = request.topic_partitions.unwrap_or_else(|| all_partitions(&broker.context().catalogue()));
+    let topics =
+        request.topic_partitions.unwrap_or_else(|| all_partitions(&broker.context().catalogue()));
     catch_up_if_missing(broker, topics.iter().map(|asked| asked.topic.as_str())).await?;
-    let timeout = Duration::from_millis(request.timeout_ms.clamp(0, TIMEOUT_MS_MAX).unsigned_abs().into());
-    let mut elections = await_elections(broker, &topics, request.election_type, timeout).await.into_iter();
+    let timeout =
+        Duration::from_millis(request.timeout_ms.clamp(0, TIMEOUT_MS_MAX).unsigned_abs().into());
+    let mut elections =
+        await_elections(broker, &topics, request.election_type, timeout).await.into_iter();
     let topic = |asked: TopicPartitions| {
         let results = asked.partitions.into_iter().zip(&mut elections);
         // As in Kafka, an answer about all partitions leaves out those that needed nothing.
-        let results = results.filter(|(_, election)| !is_for_all || *election != Election::NotNeeded);
+        let results =
+            results.filter(|(_, election)| !is_for_all || *election != Election::NotNeeded);
         let results = results.map(|(index, election)| {
             let (error, text) = broker.code_and_text(ApiKey::ElectLeaders, election.result());
-            PartitionResult::default().with_partition_id(index).with_error_code(error).with_error_message(text)
+            PartitionResult::default()
+                .with_partition_id(index)
+                .with_error_code(error)
+                .with_error_message(text)
         });
-        ReplicaElectionResult::default().with_topic(asked.topic).with_partition_result(results.collect())
+        ReplicaElectionResult::default()
+            .with_topic(asked.topic)
+            .with_partition_result(results.collect())
     };
-    Ok(ElectLeadersResponse::default().with_replica_election_results(topics.into_iter().map(topic).collect()))
+    Ok(ElectLeadersResponse::default()
+        .with_replica_election_results(topics.into_iter().map(topic).collect()))
 }
 
 fn all_partitions(catalogue: &Catalogue) -> Vec<TopicPartitions> {
     let topic = |info: &TopicInfo| {
         let name = StrBytes::from_string(info.name.to_string()).into();
-        TopicPartitions::default().with_topic(name).with_partitions((0..info.partitions as i32).collect())
+        TopicPartitions::default()
+            .with_topic(name)
+            .with_partitions((0..info.partitions as i32).collect())
     };
     catalogue.topics().map(topic).collect()
 }
@@ -142,11 +168,16 @@ async fn await_elections(
 
 async fn look(broker: &Broker, topics: &[TopicPartitions], election_type: i8) -> Vec<Election> {
     let catalogue = broker.context().catalogue();
-    let infos: Vec<&TopicInfo> = topics.iter().filter_map(|asked| catalogue.topic_by_name(&asked.topic)).collect();
+    let infos: Vec<&TopicInfo> =
+        topics.iter().filter_map(|asked| catalogue.topic_by_name(&asked.topic)).collect();
     let replication = broker.metadata.replication(&catalogue, &infos).await;
-    let asked = topics.iter().flat_map(|asked| asked.partitions.iter().map(move |index| (&asked.topic, *index)));
+    let asked = topics
+        .iter()
+        .flat_map(|asked| asked.partitions.iter().map(move |index| (&asked.topic, *index)));
     let elections = asked.map(|(topic, index)| match find_partition(&catalogue, topic, index) {
-        Ok((_, partition)) => Election::of(&catalogue, &replication.of(&catalogue, partition), election_type),
+        Ok((_, partition)) => {
+            Election::of(&catalogue, &replication.of(&catalogue, partition), election_type)
+        }
         Err(_) => Election::Unknown,
     });
     elections.collect()

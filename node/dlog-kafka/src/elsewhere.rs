@@ -50,7 +50,11 @@ impl Referrals {
             }
         };
         // Some clients open a new connection for each request, so the first turn must vary too.
-        self.turn = if self.count == 0 { broker.context().clock().now().0 as usize >> 20 } else { self.turn + 1 };
+        self.turn = if self.count == 0 {
+            broker.context().clock().now().0 as usize >> 20
+        } else {
+            self.turn + 1
+        };
         self.count += 1;
         if self.count > ANSWERS_MAX {
             return Err(Fault::Later("the client must ask another node for metadata"));
@@ -63,7 +67,10 @@ impl Referral {
     /// Changes an answer so that the client turns to other nodes.
     pub fn apply(self, broker: &Broker, answer: &mut MetadataResponse) {
         let own = broker_id(broker.context().node_id());
-        let Some(other) = answer.brokers.iter().map(|node| node.node_id).find(|node| *node != own) else { return };
+        let Some(other) = answer.brokers.iter().map(|node| node.node_id).find(|node| *node != own)
+        else {
+            return;
+        };
         let mut leads = false;
         for partition in answer.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
             leads |= partition.leader_id == own;
@@ -80,7 +87,8 @@ impl Referral {
     fn guess_leader(self, partition: &mut MetadataResponsePartition) {
         let candidates = &partition.offline_replicas;
         if partition.leader_id == BrokerId(-1) && !candidates.is_empty() {
-            (partition.leader_id, partition.error_code) = (candidates[self.turn % candidates.len()], 0);
+            (partition.leader_id, partition.error_code) =
+                (candidates[self.turn % candidates.len()], 0);
             partition.offline_replicas.clear();
         }
     }
@@ -113,7 +121,10 @@ pub async fn check_current(broker: &Broker, key: ApiKey) -> Result<(), Fault> {
 /// # Errors
 /// If this node is cut off, and so would never do better.
 pub fn check_repeatable(broker: &Broker, error: i16) -> Result<(), Fault> {
-    let passing = [ResponseError::CoordinatorNotAvailable.code(), ResponseError::CoordinatorLoadInProgress.code()];
+    let passing = [
+        ResponseError::CoordinatorNotAvailable.code(),
+        ResponseError::CoordinatorLoadInProgress.code(),
+    ];
     if passing.contains(&error) && broker.context().is_cut_off() {
         return Err(Fault::Later("the node is cut off from the others"));
     }

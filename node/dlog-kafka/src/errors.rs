@@ -12,8 +12,12 @@ pub type KafkaError = (i16, String);
 /// because that ends a transactional producer permanently.
 pub fn number(error: &ErrorDetail) -> i16 {
     let kafka = match error.code {
-        ErrorCode::NotLeader | ErrorCode::NoLeader | ErrorCode::ShuttingDown => ResponseError::NotLeaderOrFollower,
-        ErrorCode::UnknownTopic | ErrorCode::UnknownPartition => ResponseError::UnknownTopicOrPartition,
+        ErrorCode::NotLeader | ErrorCode::NoLeader | ErrorCode::ShuttingDown => {
+            ResponseError::NotLeaderOrFollower
+        }
+        ErrorCode::UnknownTopic | ErrorCode::UnknownPartition => {
+            ResponseError::UnknownTopicOrPartition
+        }
         ErrorCode::TopicExists => ResponseError::TopicAlreadyExists,
         ErrorCode::InvalidTopicName => ResponseError::InvalidTopicException,
         ErrorCode::InvalidBatch => ResponseError::InvalidRecord,
@@ -28,7 +32,9 @@ pub fn number(error: &ErrorDetail) -> i16 {
         ErrorCode::DiskFull | ErrorCode::CorruptData => ResponseError::KafkaStorageError,
         ErrorCode::UnsafeRefused | ErrorCode::SingleNotAllowed => ResponseError::PolicyViolation,
         ErrorCode::Unsupported => ResponseError::UnsupportedVersion,
-        ErrorCode::InvalidArgument | ErrorCode::UnknownNode | ErrorCode::WrongCluster => ResponseError::InvalidRequest,
+        ErrorCode::InvalidArgument | ErrorCode::UnknownNode | ErrorCode::WrongCluster => {
+            ResponseError::InvalidRequest
+        }
         ErrorCode::UnknownGroup => ResponseError::GroupIdNotFound,
         ErrorCode::GroupInUse => ResponseError::NonEmptyGroup,
         ErrorCode::Unauthenticated | ErrorCode::PermissionDenied => denied(Resource::Topic),

@@ -55,7 +55,10 @@ pub async fn answer(
         Ok(fetch) => fetch,
         Err(error) => {
             broker.count_error(ApiKey::Fetch, error.code());
-            return Ok((request.answer(&FetchResponse::default().with_error_code(error.code()))?, no_memory()));
+            return Ok((
+                request.answer(&FetchResponse::default().with_error_code(error.code()))?,
+                no_memory(),
+            ));
         }
     };
     let replicas = replicas(broker, request.version(), &asked);
@@ -88,7 +91,8 @@ pub async fn answer(
         session.fetch = Some(fetch);
     }
     let committed_only = isolation(asked.isolation_level) == Isolation::Committed;
-    let answer = fetch_answer::write(request, committed_only, header, topics, &addresses(broker, leaders))?;
+    let answer =
+        fetch_answer::write(request, committed_only, header, topics, &addresses(broker, leaders))?;
     Ok((answer, memory.unwrap_or_else(no_memory)))
 }
 
@@ -106,8 +110,8 @@ fn replicas<'a>(broker: &Broker, version: i16, asked: &'a FetchRequest) -> Repli
         return Replicas::Any;
     }
     let rack = asked.rack_id.as_str();
-    let exists =
-        !rack.is_empty() && broker.context().catalogue().nodes().any(|node| node.rack.as_deref() == Some(rack));
+    let exists = !rack.is_empty()
+        && broker.context().catalogue().nodes().any(|node| node.rack.as_deref() == Some(rack));
     if exists { Replicas::Near(rack) } else { Replicas::Leader }
 }
 
@@ -115,7 +119,9 @@ fn addresses(broker: &Broker, nodes: BTreeSet<NodeId>) -> Vec<NodeEndpoint> {
     let address = |node: NodeId| {
         let (host, port) = endpoint(broker.context(), node)?;
         let rack = broker.context().catalogue().node(node).and_then(|info| info.rack.clone());
-        let address = NodeEndpoint::default().with_node_id(broker_id(node)).with_rack(rack.map(StrBytes::from_string));
+        let address = NodeEndpoint::default()
+            .with_node_id(broker_id(node))
+            .with_rack(rack.map(StrBytes::from_string));
         Some(address.with_host(StrBytes::from_string(host)).with_port(port))
     };
     nodes.into_iter().filter_map(address).collect()

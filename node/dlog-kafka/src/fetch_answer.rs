@@ -64,7 +64,11 @@ pub fn write(
 ) -> Result<EncodedResponse, Fault> {
     let version = request.version();
     let partitions: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
-    let mut out = Writer { parts: VecDeque::with_capacity(2 * partitions + 2), open: request.begin_answer()?, version };
+    let mut out = Writer {
+        parts: VecDeque::with_capacity(2 * partitions + 2),
+        open: request.begin_answer()?,
+        version,
+    };
     out.open.reserve(partitions * PARTITION_BYTES);
     out.open.put_i32(throttle_ms);
     if version >= 7 {
@@ -83,7 +87,9 @@ pub fn write(
         }
         out.tags(&[]);
     }
-    out.tags(Vec::from_iter((!leaders.is_empty()).then(|| (0, endpoints(version, leaders)))).as_slice());
+    out.tags(
+        Vec::from_iter((!leaders.is_empty()).then(|| (0, endpoints(version, leaders)))).as_slice(),
+    );
     EncodedResponse::of(out.parts, out.open)
 }
 
@@ -183,9 +189,12 @@ impl Writer {
             self.parts.push_back(self.open.split().freeze());
             self.parts.extend(partition.batches);
         }
-        let diverging =
-            partition.diverging.map(|(epoch, end)| (0, structure(&epoch.to_be_bytes(), &end.to_be_bytes())));
-        let leader = partition.leader.map(|(node, epoch)| (1, structure(&node.to_be_bytes(), &epoch.to_be_bytes())));
+        let diverging = partition
+            .diverging
+            .map(|(epoch, end)| (0, structure(&epoch.to_be_bytes(), &end.to_be_bytes())));
+        let leader = partition
+            .leader
+            .map(|(node, epoch)| (1, structure(&node.to_be_bytes(), &epoch.to_be_bytes())));
         let tags: Vec<(u32, Bytes)> = diverging.into_iter().chain(leader).collect();
         self.tags(&tags);
     }

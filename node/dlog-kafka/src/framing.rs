@@ -32,8 +32,12 @@ pub fn begins_with(bytes: &[u8], key: ApiKey) -> bool {
 }
 
 /// Waits for the next request, and returns its length.
-pub async fn read_length(stream: &mut (impl AsyncRead + Unpin), closing: &CancellationToken) -> Result<u32, Fault> {
-    let next = closing.run_until_cancelled(tokio::time::timeout(IDLE_TIMEOUT, stream.read_u32())).await;
+pub async fn read_length(
+    stream: &mut (impl AsyncRead + Unpin),
+    closing: &CancellationToken,
+) -> Result<u32, Fault> {
+    let next =
+        closing.run_until_cancelled(tokio::time::timeout(IDLE_TIMEOUT, stream.read_u32())).await;
     let next = next.ok_or(Fault::Later("the node is shutting down"))?;
     Ok(next.map_err(|_| Fault::Gone(io::ErrorKind::TimedOut.into()))??)
 }
@@ -51,7 +55,8 @@ pub async fn read_request(
     memory.wait_for_client(stream.read_exact(key)).await??;
     let is_produce = begins_with(key, ApiKey::Produce);
     let is_fetch = begins_with(key, ApiKey::Fetch) || begins_with(key, ApiKey::ShareFetch);
-    let max = if is_produce { limits::KAFKA_REQUEST_BYTES_MAX } else { limits::KAFKA_QUESTION_BYTES_MAX };
+    let max =
+        if is_produce { limits::KAFKA_REQUEST_BYTES_MAX } else { limits::KAFKA_QUESTION_BYTES_MAX };
     if length > max {
         return Err(Fault::Refused(format!("a request of {length} bytes, but the limit is {max}")));
     }
@@ -71,7 +76,10 @@ pub async fn read_request(
     Ok(Received { bytes, memory })
 }
 
-async fn read_rest(stream: &mut (impl AsyncRead + Unpin), request: &mut Arriving) -> Result<(), Fault> {
+async fn read_rest(
+    stream: &mut (impl AsyncRead + Unpin),
+    request: &mut Arriving,
+) -> Result<(), Fault> {
     while request.missing() > 0 {
         request.reserve(1).await?;
         let (mut space, memory) = request.space();
@@ -111,7 +119,8 @@ async fn write(
     // The first part stays in memory until all of it is sent.
     let mut first_bytes = parts.front().map_or(0, Bytes::len);
     while !parts.is_empty() {
-        let slices: Vec<IoSlice<'_>> = parts.iter().take(PARTS_AT_ONCE).map(|part| IoSlice::new(part)).collect();
+        let slices: Vec<IoSlice<'_>> =
+            parts.iter().take(PARTS_AT_ONCE).map(|part| IoSlice::new(part)).collect();
         let mut written = memory.wait_for_client(stream.write_vectored(&slices)).await??;
         if written == 0 {
             return Err(Fault::Gone(io::ErrorKind::WriteZero.into()));

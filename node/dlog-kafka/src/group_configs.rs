@@ -28,7 +28,10 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 fn is_no_queue(code: ErrorCode) -> bool {
     matches!(
         code,
-        ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported | ErrorCode::InvalidArgument
+        ErrorCode::UnknownGroup
+            | ErrorCode::GroupInUse
+            | ErrorCode::Unsupported
+            | ErrorCode::InvalidArgument
     )
 }
 
@@ -39,7 +42,11 @@ pub async fn describe(broker: &Broker, group: &str) -> Option<Vec<Config>> {
     let session = Config {
         name: SESSION,
         value: group_session::of(context, group).as_millis().to_string(),
-        source: if context.catalogue().group_session(group).is_some() { Source::Group } else { Source::Default },
+        source: if context.catalogue().group_session(group).is_some() {
+            Source::Group
+        } else {
+            Source::Default
+        },
         kind: Kind::Int,
         fixed: false,
         default: Some(("group.consumer.session.timeout.ms", default)),
@@ -94,7 +101,8 @@ pub async fn alter(
         .iter()
         .find(|(name, _)| *name == SESSION)
         .map(|(_, value)| value.map(|value| value.trim().parse()).transpose());
-    let session = session.transpose().map_err(|_| invalid(format!("{SESSION} must be a number")))?;
+    let session =
+        session.transpose().map_err(|_| invalid(format!("{SESSION} must be a number")))?;
     let set_session = async |validate_only| {
         let Some(millis) = session else { return Ok(()) };
         let set = group_session::set(
@@ -138,7 +146,9 @@ async fn alter_queue(
         Err(error) if matches!(error.code, ErrorCode::GroupInUse | ErrorCode::UnknownTopic) => {
             Err(invalid(error.message))
         }
-        Err(error) if error.is_retryable() => Err((ResponseError::RequestTimedOut.code(), error.message)),
+        Err(error) if error.is_retryable() => {
+            Err((ResponseError::RequestTimedOut.code(), error.message))
+        }
         applied => applied.map(drop).map_err(|error| to_kafka(broker, error)),
     }
 }

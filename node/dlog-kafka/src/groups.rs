@@ -25,15 +25,23 @@ const OFFSET_BYTES: usize = 128;
 /// Checks the permission on a group that a kind of request needs, and that members name a group.
 fn check_permission(broker: &Broker, key: ApiKey, group: &str) -> Result<(), ResponseError> {
     let operation = match key {
-        ApiKey::FindCoordinator | ApiKey::DescribeGroups | ApiKey::ConsumerGroupDescribe | ApiKey::OffsetFetch => {
-            Operation::Describe
-        }
+        ApiKey::FindCoordinator
+        | ApiKey::DescribeGroups
+        | ApiKey::ConsumerGroupDescribe
+        | ApiKey::OffsetFetch => Operation::Describe,
         ApiKey::ShareGroupDescribe => Operation::Describe,
-        ApiKey::DeleteGroups | ApiKey::OffsetDelete | ApiKey::DeleteShareGroupOffsets => Operation::Delete,
+        ApiKey::DeleteGroups | ApiKey::OffsetDelete | ApiKey::DeleteShareGroupOffsets => {
+            Operation::Delete
+        }
         _ => Operation::Read,
     };
-    broker.may(Permission::group(operation, group)).map_err(|_| ResponseError::GroupAuthorizationFailed)?;
-    let needs_name = matches!(key, ApiKey::SyncGroup | ApiKey::Heartbeat | ApiKey::LeaveGroup | ApiKey::OffsetDelete);
+    broker
+        .may(Permission::group(operation, group))
+        .map_err(|_| ResponseError::GroupAuthorizationFailed)?;
+    let needs_name = matches!(
+        key,
+        ApiKey::SyncGroup | ApiKey::Heartbeat | ApiKey::LeaveGroup | ApiKey::OffsetDelete
+    );
     if needs_name && group.is_empty() { Err(ResponseError::InvalidGroupId) } else { Ok(()) }
 }
 
@@ -47,7 +55,8 @@ pub(super) async fn ask(
     group: &str,
     request: dlog_groups::Request,
 ) -> Result<Answer, ResponseError> {
-    check_permission(broker, key, group).inspect_err(|error| broker.count_error(key, error.code()))?;
+    check_permission(broker, key, group)
+        .inspect_err(|error| broker.count_error(key, error.code()))?;
     let context = broker.context();
     let answer = match broker.queues.ask_group_for(&broker.caller, group, request).await {
         Ok(Ok(mut answer)) => {
@@ -63,7 +72,9 @@ pub(super) async fn ask(
             broker.age.note(&error);
             transactions::number(&error)
         }
-        Ok(Err(GroupError::OldEpoch)) if key == ApiKey::OffsetCommit => ResponseError::StaleMemberEpoch,
+        Ok(Err(GroupError::OldEpoch)) if key == ApiKey::OffsetCommit => {
+            ResponseError::StaleMemberEpoch
+        }
         Ok(Err(GroupError::OldEpoch)) => ResponseError::IllegalGeneration,
         Ok(Err(error)) => number(&error),
         Err(error) => not_here(&error),
@@ -77,16 +88,21 @@ pub(super) async fn ask(
 fn description_bytes(answer: &Answer) -> usize {
     match answer {
         Answer::Described(group) => {
-            let texts = group.members.iter().map(|member| member.member.len() + member.client.len());
-            let blobs = group.members.iter().map(|member| member.metadata.len() + member.assignment.len());
+            let texts =
+                group.members.iter().map(|member| member.member.len() + member.client.len());
+            let blobs =
+                group.members.iter().map(|member| member.metadata.len() + member.assignment.len());
             let shared = group.members.iter().flat_map(|member| &member.shared).map(|member| {
-                let elements = member.subscription.names.len() + member.owned.len() + member.target.len();
+                let elements =
+                    member.subscription.names.len() + member.owned.len() + member.target.len();
                 member.subscription.pattern.len() + elements * OFFSET_BYTES
             });
             group.members.len() * ELEMENT_BYTES + texts.chain(blobs).chain(shared).sum::<usize>()
         }
         Answer::Offsets(offsets) => offsets_bytes(offsets),
-        Answer::StableOffsets { offsets, unstable } => offsets_bytes(offsets) + unstable.len() * OFFSET_BYTES,
+        Answer::StableOffsets { offsets, unstable } => {
+            offsets_bytes(offsets) + unstable.len() * OFFSET_BYTES
+        }
         _ => 0,
     }
 }
@@ -111,7 +127,11 @@ fn refusal_of_join(broker: &Broker, group: &str, error: &GroupError) -> Response
         && let Some(times) = broker.context().warns(&format!("a member of {group} waits"))
     {
         let group = &*dlog_core::text::escape(group);
-        tracing::warn!(times, group, "a consumer waits until the members with another group.protocol have left");
+        tracing::warn!(
+            times,
+            group,
+            "a consumer waits until the members with another group.protocol have left"
+        );
     }
     number(error)
 }
@@ -135,7 +155,9 @@ pub(super) fn number(error: &GroupError) -> ResponseError {
         GroupError::Full => ResponseError::GroupMaxSizeReached,
         GroupError::HasMembers | GroupError::InTransaction => ResponseError::NonEmptyGroup,
         GroupError::Subscribed => ResponseError::GroupSubscribedToTopic,
-        GroupError::Queue | GroupError::NotAQueue | GroupError::QueueExists => ResponseError::GroupIdNotFound,
+        GroupError::Queue | GroupError::NotAQueue | GroupError::QueueExists => {
+            ResponseError::GroupIdNotFound
+        }
         GroupError::HasLocks(_) => ResponseError::NonEmptyGroup,
         GroupError::Crowded => ResponseError::GroupMaxSizeReached,
         GroupError::Setting(_) => ResponseError::InvalidRequest,

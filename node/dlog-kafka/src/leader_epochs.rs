@@ -5,8 +5,12 @@ use super::{Broker, errors};
 use dlog_core::{Offset, Term};
 use dlog_node::auth::Operation;
 use kafka_protocol::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
-use kafka_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
-use kafka_protocol::messages::{ApiKey, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, TopicName};
+use kafka_protocol::messages::offset_for_leader_epoch_response::{
+    EpochEndOffset, OffsetForLeaderTopicResult,
+};
+use kafka_protocol::messages::{
+    ApiKey, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, TopicName,
+};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -14,7 +18,10 @@ use tokio::time::Instant;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Handles each partition on its own: one may fail and another succeed.
-pub async fn answer(broker: &Broker, request: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
+pub async fn answer(
+    broker: &Broker,
+    request: OffsetForLeaderEpochRequest,
+) -> OffsetForLeaderEpochResponse {
     let deadline = Instant::now() + TIMEOUT;
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
@@ -22,7 +29,9 @@ pub async fn answer(broker: &Broker, request: OffsetForLeaderEpochRequest) -> Of
         for partition in &topic.partitions {
             let response = EpochEndOffset::default().with_partition(partition.partition);
             partitions.push(match end_of(broker, &topic.topic, partition, deadline).await {
-                Ok(Some((term, end))) => response.with_leader_epoch(errors::epoch(term)).with_end_offset(end.0 as i64),
+                Ok(Some((term, end))) => {
+                    response.with_leader_epoch(errors::epoch(term)).with_end_offset(end.0 as i64)
+                }
                 Ok(None) => response.with_leader_epoch(-1).with_end_offset(-1),
                 Err(error) => {
                     broker.count_error(ApiKey::OffsetForLeaderEpoch, error);
@@ -30,7 +39,11 @@ pub async fn answer(broker: &Broker, request: OffsetForLeaderEpochRequest) -> Of
                 }
             });
         }
-        topics.push(OffsetForLeaderTopicResult::default().with_topic(topic.topic).with_partitions(partitions));
+        topics.push(
+            OffsetForLeaderTopicResult::default()
+                .with_topic(topic.topic)
+                .with_partitions(partitions),
+        );
     }
     OffsetForLeaderEpochResponse::default().with_topics(topics)
 }
@@ -43,7 +56,8 @@ async fn end_of(
     asked: &OffsetForLeaderPartition,
     deadline: Instant,
 ) -> Result<Option<(Term, Offset)>, i16> {
-    let (replica, current) = broker.leading(Operation::Describe, topic, asked.partition, asked.current_leader_epoch)?;
+    let (replica, current) =
+        broker.leading(Operation::Describe, topic, asked.partition, asked.current_leader_epoch)?;
     let to_kafka = |error| broker.number(&error);
     let wanted = u64::try_from(asked.leader_epoch).ok().map(Term).filter(|term| *term <= current);
     // Only a confirmed leader knows that a term hasn't begun.

@@ -103,10 +103,18 @@ pub struct Broker {
 
 impl Broker {
     /// Creates the broker of one listener.
-    pub fn new(context: Arc<NodeContext>, metadata: Arc<Metadata>, closing: CancellationToken) -> Broker {
+    pub fn new(
+        context: Arc<NodeContext>,
+        metadata: Arc<Metadata>,
+        closing: CancellationToken,
+    ) -> Broker {
         let budget = Budget::new(context.memory().requests.reservation());
         let age = Arc::new(Age::new(Instant::now()));
-        let queues = QueueApi::new(GroupApi::for_clients(Arc::clone(&context), Arc::clone(&metadata), closing.clone()));
+        let queues = QueueApi::new(GroupApi::for_clients(
+            Arc::clone(&context),
+            Arc::clone(&metadata),
+            closing.clone(),
+        ));
         let share_sessions = queues::sessions::Sessions::default();
         Broker {
             caller: Caller::anonymous(context.auth()),
@@ -155,7 +163,9 @@ impl Broker {
     /// # Errors
     /// Kafka's error for this kind of resource, and the reason.
     fn may(&self, permission: Permission<'_>) -> Result<(), KafkaError> {
-        self.caller.may(permission).map_err(|error| (errors::denied(permission.resource).code(), error.message))
+        self.caller
+            .may(permission)
+            .map_err(|error| (errors::denied(permission.resource).code(), error.message))
     }
 
     /// Counts bytes against the caller's quota. Returns the milliseconds that it must wait.
@@ -172,7 +182,11 @@ impl Broker {
     /// As [`Broker::number`], for a failed read. Consumers try again after a storage error.
     fn number_of_read(&self, error: &ErrorDetail) -> i16 {
         let number = self.number(error);
-        if error.code == ErrorCode::Unavailable { ResponseError::KafkaStorageError.code() } else { number }
+        if error.code == ErrorCode::Unavailable {
+            ResponseError::KafkaStorageError.code()
+        } else {
+            number
+        }
     }
 
     /// Returns the error code and text for the result of a request, and counts the error.

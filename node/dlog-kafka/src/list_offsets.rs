@@ -10,7 +10,9 @@ use dlog_node::auth::Operation;
 use dlog_protocol::Isolation;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
-use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
+use kafka_protocol::messages::list_offsets_response::{
+    ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
+};
 use kafka_protocol::messages::{ApiKey, ListOffsetsRequest, ListOffsetsResponse, TopicName};
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,27 +41,44 @@ struct Asked {
 }
 
 /// Handles each partition on its own: one may fail and another succeed.
-pub async fn answer(broker: &Broker, request: ListOffsetsRequest, version: i16) -> ListOffsetsResponse {
+pub async fn answer(
+    broker: &Broker,
+    request: ListOffsetsRequest,
+    version: i16,
+) -> ListOffsetsResponse {
     let deadline = Instant::now() + TIMEOUT;
     let isolation = fetch::isolation(request.isolation_level);
     // All requests start before the first is awaited. So one heartbeat of each Raft group can
     // confirm them together.
-    let questions = request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|part| (&topic.name, part)));
+    let questions = request
+        .topics
+        .iter()
+        .flat_map(|topic| topic.partitions.iter().map(|part| (&topic.name, part)));
     let visits = questions.map(|(topic, partition)| {
         let asked = ask(broker, topic, partition, version);
         let what = partition.timestamp;
-        async move { asked?.find(what, isolation, deadline).await.map_err(|error| broker.number_of_read(&error)) }
+        async move {
+            asked?
+                .find(what, isolation, deadline)
+                .await
+                .map_err(|error| broker.number_of_read(&error))
+        }
     });
     let mut all_found = each_partition(visits.collect()).await.into_iter();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for (partition, found) in topic.partitions.iter().zip(&mut all_found) {
-            let response = ListOffsetsPartitionResponse::default().with_partition_index(partition.partition_index);
+            let response = ListOffsetsPartitionResponse::default()
+                .with_partition_index(partition.partition_index);
             partitions.push(match found {
                 Ok(Some(Found { offset, time, term })) => {
-                    let epoch = if version >= EPOCHS_SINCE { term.map_or(-1, errors::epoch) } else { -1 };
-                    response.with_offset(offset.0 as i64).with_timestamp(time.0).with_leader_epoch(epoch)
+                    let epoch =
+                        if version >= EPOCHS_SINCE { term.map_or(-1, errors::epoch) } else { -1 };
+                    response
+                        .with_offset(offset.0 as i64)
+                        .with_timestamp(time.0)
+                        .with_leader_epoch(epoch)
                 }
                 // Kafka's values for "no such record".
                 Ok(None) => response.with_offset(-1).with_timestamp(-1),
@@ -69,12 +88,19 @@ pub async fn answer(broker: &Broker, request: ListOffsetsRequest, version: i16) 
                 }
             });
         }
-        topics.push(ListOffsetsTopicResponse::default().with_name(topic.name).with_partitions(partitions));
+        topics.push(
+            ListOffsetsTopicResponse::default().with_name(topic.name).with_partitions(partitions),
+        );
     }
     ListOffsetsResponse::default().with_topics(topics)
 }
 
-fn ask(broker: &Broker, topic: &TopicName, partition: &ListOffsetsPartition, version: i16) -> Result<Asked, i16> {
+fn ask(
+    broker: &Broker,
+    topic: &TopicName,
+    partition: &ListOffsetsPartition,
+    version: i16,
+) -> Result<Asked, i16> {
     let since = match partition.timestamp {
         EARLIEST.. => 0,
         GREATEST_TIME => 7,
@@ -85,8 +111,12 @@ fn ask(broker: &Broker, topic: &TopicName, partition: &ListOffsetsPartition, ver
     if version < since {
         return Err(ResponseError::UnsupportedVersion.code());
     }
-    let (replica, term) =
-        broker.leading(Operation::Describe, topic, partition.partition_index, partition.current_leader_epoch)?;
+    let (replica, term) = broker.leading(
+        Operation::Describe,
+        topic,
+        partition.partition_index,
+        partition.current_leader_epoch,
+    )?;
     let end = replica.ask_for_end().map_err(|error| broker.number(&error))?;
     Ok(Asked { replica, end, term })
 }
@@ -99,7 +129,12 @@ struct Found {
 }
 
 impl Asked {
-    async fn find(self, what: i64, isolation: Isolation, deadline: Instant) -> Result<Option<Found>, ErrorDetail> {
+    async fn find(
+        self,
+        what: i64,
+        isolation: Isolation,
+        deadline: Instant,
+    ) -> Result<Option<Found>, ErrorDetail> {
         let Asked { replica, end, term } = self;
         let mut end = replica.end_as_leader(end, term, deadline).await?;
         // A new log has no term of its own until the leader's first entry is written.
@@ -108,13 +143,16 @@ impl Asked {
             end = replica.stable_end(end, deadline).await?;
         }
         let place = |offset, term| Ok(Some(Found { offset, time: TimestampMs::NONE, term }));
-        let at = async |offset| place(offset, replica.term_of(offset, deadline).await?.or(first_term));
+        let at =
+            async |offset| place(offset, replica.term_of(offset, deadline).await?.or(first_term));
         let query = match what {
             LATEST => return place(end, Some(term)),
             TIERED if replica.tiered_offsets().is_empty() => return Ok(None),
             TIERED => return at(Offset(replica.tiered_offsets().end.0 - 1)).await,
             EARLIEST => return at(replica.committed_log_start()).await,
-            EARLIEST_LOCAL => return at(replica.local_start().max(replica.committed_log_start())).await,
+            EARLIEST_LOCAL => {
+                return at(replica.local_start().max(replica.committed_log_start())).await;
+            }
             GREATEST_TIME => TimeQuery::Greatest,
             time => TimeQuery::AtOrAfter(TimestampMs(time)),
         };

@@ -49,7 +49,9 @@ pub async fn answer(
     let wanted: Option<Vec<(MetadataRequestTopic, Wanted)>> =
         asked.map(|topics| topics.into_iter().map(|topic| meant(broker, topic, version)).collect());
     let refused = match &wanted {
-        Some(wanted) => find_missing(broker, wanted, request.allow_auto_topic_creation, client).await,
+        Some(wanted) => {
+            find_missing(broker, wanted, request.allow_auto_topic_creation, client).await
+        }
         None => None,
     };
     let catalogue = context.catalogue();
@@ -59,7 +61,9 @@ pub async fn answer(
         TopicRef::Id(id) => catalogue.topic(*id).filter(is_seen),
     };
     let infos: Vec<&TopicInfo> = match &wanted {
-        Some(wanted) => wanted.iter().filter_map(|(_, topic)| found(topic.as_ref().ok()?)).collect(),
+        Some(wanted) => {
+            wanted.iter().filter_map(|(_, topic)| found(topic.as_ref().ok()?)).collect()
+        }
         None => catalogue.topics().filter(is_seen).collect(),
     };
     let replication = broker.metadata.replication(&catalogue, &infos).await;
@@ -67,7 +71,9 @@ pub async fn answer(
         // The name may mean another topic by now, or one with more partitions.
         Some(Trouble::Behind) => {
             let name = StrBytes::from_string(info.name.to_string());
-            MetadataResponseTopic::default().with_name(Some(name.into())).with_error_code(NOT_KNOWN_YET)
+            MetadataResponseTopic::default()
+                .with_name(Some(name.into()))
+                .with_error_code(NOT_KNOWN_YET)
         }
         _ => topic_message(context, &catalogue, info, &replication),
     };
@@ -80,7 +86,10 @@ pub async fn answer(
                     None if matches!(topic, TopicRef::Id(_)) && refused != Some(NOT_KNOWN_YET) => {
                         missing(asked, ResponseError::UnknownTopicId.code())
                     }
-                    None => missing(asked, refused.unwrap_or(ResponseError::UnknownTopicOrPartition.code())),
+                    None => missing(
+                        asked,
+                        refused.unwrap_or(ResponseError::UnknownTopicOrPartition.code()),
+                    ),
                 },
                 Err(error) => missing(asked, error.code()),
             };
@@ -96,7 +105,8 @@ pub async fn answer(
         answer.cluster_authorized_operations = authorized::on_cluster(broker);
     }
     let controller = controller(broker);
-    let named = topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.leader_id);
+    let named =
+        topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.leader_id);
     let mut answer = answer
         .with_brokers(brokers(context, &catalogue, &named.chain([controller]).collect()))
         .with_cluster_id(Some(StrBytes::from_string(topic_ids::cluster_text(cluster))))
@@ -108,13 +118,19 @@ pub async fn answer(
 
 /// Returns a topic of the request as an answer with an error repeats it, and what it means. An id
 /// wins over a name: Java's client sends an empty name with it.
-fn meant(broker: &Broker, mut topic: MetadataRequestTopic, version: i16) -> (MetadataRequestTopic, Wanted) {
+fn meant(
+    broker: &Broker,
+    mut topic: MetadataRequestTopic,
+    version: i16,
+) -> (MetadataRequestTopic, Wanted) {
     let name = if topic.topic_id.is_nil() { topic.name.as_ref() } else { None };
     let wanted = match name {
         Some(name) if broker.may(Permission::topic(Operation::Describe, name)).is_err() => {
             Err(ResponseError::TopicAuthorizationFailed)
         }
-        Some(name) => name.parse().map(TopicRef::Name).map_err(|_| ResponseError::InvalidTopicException),
+        Some(name) => {
+            name.parse().map(TopicRef::Name).map_err(|_| ResponseError::InvalidTopicException)
+        }
         None => {
             topic.name = (version < NAMELESS_SINCE).then(Default::default);
             let id = topic_ids::topic_of(broker.context().cluster_id(), topic.topic_id);
@@ -125,7 +141,8 @@ fn meant(broker: &Broker, mut topic: MetadataRequestTopic, version: i16) -> (Met
 }
 
 fn add_operations(broker: &Broker, topics: &mut [MetadataResponseTopic]) {
-    let hidden = [ResponseError::TopicAuthorizationFailed.code(), ResponseError::UnknownTopicId.code()];
+    let hidden =
+        [ResponseError::TopicAuthorizationFailed.code(), ResponseError::UnknownTopicId.code()];
     for topic in topics.iter_mut().filter(|topic| !hidden.contains(&topic.error_code)) {
         if let Some(name) = &topic.name {
             topic.topic_authorized_operations = authorized::on_topic(broker, name);
@@ -146,8 +163,12 @@ async fn find_missing(
         (TopicRef::Name(name), known) => known.topic_by_name(name.as_str()).is_none(),
         (TopicRef::Id(id), known) => known.topic(*id).is_none() && !known.was_topic_deleted(*id),
     };
-    let names: Vec<TopicRef> =
-        wanted.iter().filter_map(|(_, topic)| topic.as_ref().ok()).filter(is_missing).cloned().collect();
+    let names: Vec<TopicRef> = wanted
+        .iter()
+        .filter_map(|(_, topic)| topic.as_ref().ok())
+        .filter(is_missing)
+        .cloned()
+        .collect();
     if names.is_empty() {
         return None;
     }
@@ -174,9 +195,13 @@ async fn find_missing(
 ///
 /// # Errors
 /// If group 0 doesn't answer. The client then asks another node, and doesn't take the topic for unknown.
-pub async fn catch_up_if_missing<'a>(broker: &Broker, mut names: impl Iterator<Item = &'a str>) -> Result<(), Fault> {
+pub async fn catch_up_if_missing<'a>(
+    broker: &Broker,
+    mut names: impl Iterator<Item = &'a str>,
+) -> Result<(), Fault> {
     let catalogue = broker.context().catalogue();
-    let lacks_one = names.any(|name| catalogue.topic_by_name(name).is_none() && name.parse::<TopicName>().is_ok());
+    let lacks_one = names
+        .any(|name| catalogue.topic_by_name(name).is_none() && name.parse::<TopicName>().is_ok());
     if lacks_one && !catch_up(broker).await {
         return Err(Fault::Later("the node can't tell whether a topic exists"));
     }
@@ -190,7 +215,10 @@ async fn catch_up(broker: &Broker) -> bool {
 }
 
 fn missing(asked: &MetadataRequestTopic, error: i16) -> MetadataResponseTopic {
-    MetadataResponseTopic::default().with_error_code(error).with_name(asked.name.clone()).with_topic_id(asked.topic_id)
+    MetadataResponseTopic::default()
+        .with_error_code(error)
+        .with_name(asked.name.clone())
+        .with_topic_id(asked.topic_id)
 }
 
 /// A partition that a request names, and its topic.
@@ -202,10 +230,15 @@ pub fn find_partition<'a>(
     topic: &str,
     index: i32,
 ) -> Result<(&'a TopicInfo, &'a PartitionInfo), KafkaError> {
-    let found = catalogue
-        .topic_by_name(topic)
-        .and_then(|info| Some((info, catalogue.partition(info.topic, PartitionIndex(index.try_into().ok()?))?)));
-    found.ok_or_else(|| (ResponseError::UnknownTopicOrPartition.code(), "there is no such topic or partition".into()))
+    let found = catalogue.topic_by_name(topic).and_then(|info| {
+        Some((info, catalogue.partition(info.topic, PartitionIndex(index.try_into().ok()?))?))
+    });
+    found.ok_or_else(|| {
+        (
+            ResponseError::UnknownTopicOrPartition.code(),
+            "there is no such topic or partition".into(),
+        )
+    })
 }
 
 pub fn topic_message(
@@ -223,9 +256,13 @@ pub fn topic_message(
             .with_isr_nodes(brokers(state.in_sync))
             .with_offline_replicas(brokers(state.offline));
         match state.leader {
-            Some((node, term)) => message.with_leader_id(broker_id(node)).with_leader_epoch(errors::epoch(term)),
+            Some((node, term)) => {
+                message.with_leader_id(broker_id(node)).with_leader_epoch(errors::epoch(term))
+            }
             // Only a node that is cut off guesses a leader (`elsewhere.rs`).
-            None => message.with_leader_id(BrokerId(-1)).with_error_code(ResponseError::LeaderNotAvailable.code()),
+            None => message
+                .with_leader_id(BrokerId(-1))
+                .with_error_code(ResponseError::LeaderNotAvailable.code()),
         }
     });
     MetadataResponseTopic::default()
@@ -244,7 +281,11 @@ pub fn brokers(
 ) -> Vec<MetadataResponseBroker> {
     let own = context.node_id();
     let all: BTreeSet<NodeId> = catalogue.nodes().map(|info| info.node).chain([own]).collect();
-    let nodes = usable(&all, |node| node == own || (context.may_be_up(node) && !context.is_peer_behind(node)), named);
+    let nodes = usable(
+        &all,
+        |node| node == own || (context.may_be_up(node) && !context.is_peer_behind(node)),
+        named,
+    );
     let broker = |node: NodeId| {
         let (host, port) = endpoint(context, node)?;
         let rack = catalogue.node(node).and_then(|info| info.rack.clone());
@@ -261,10 +302,17 @@ pub fn brokers(
 
 /// Leaves out the nodes that are down or behind, as Kafka does. Clients send requests to any broker in the
 /// list, or to all of them, and fail if one is down.
-fn usable(all: &BTreeSet<NodeId>, is_heard: impl Fn(NodeId) -> bool, named: &BTreeSet<BrokerId>) -> Vec<NodeId> {
+fn usable(
+    all: &BTreeSet<NodeId>,
+    is_heard: impl Fn(NodeId) -> bool,
+    named: &BTreeSet<BrokerId>,
+) -> Vec<NodeId> {
     // A node that hears no majority may be cut off itself. Its clients need the way to the others.
     let is_cut_off = all.iter().filter(|node| is_heard(**node)).count() <= all.len() / 2;
-    all.iter().copied().filter(|node| is_cut_off || is_heard(*node) || named.contains(&broker_id(*node))).collect()
+    all.iter()
+        .copied()
+        .filter(|node| is_cut_off || is_heard(*node) || named.contains(&broker_id(*node)))
+        .collect()
 }
 
 /// The leader of group 0, or this node if there is none. Any node accepts requests for the
@@ -282,7 +330,8 @@ pub fn broker_id(node: NodeId) -> BrokerId {
 /// The host and port at which clients of this listener reach a node.
 pub fn endpoint(context: &NodeContext, node: NodeId) -> Option<(String, i32)> {
     let known = context.client_address(node);
-    let own = || context.config().clients.get(context.listener()).map(|client| client.advertise.clone());
+    let own =
+        || context.config().clients.get(context.listener()).map(|client| client.advertise.clone());
     let address = known.or_else(|| if node == context.node_id() { own() } else { None })?;
     host_and_port(&address).map(|(host, port)| (host, port.into()))
 }
@@ -299,8 +348,12 @@ mod tests {
     use super::*;
 
     fn usable_of_five(heard: &[u32], named: &[i32]) -> Vec<u32> {
-        let (all, named) = ((1..=5).map(NodeId).collect(), named.iter().copied().map(BrokerId).collect());
-        usable(&all, |node| heard.contains(&node.0), &named).into_iter().map(|node| node.0).collect()
+        let (all, named) =
+            ((1..=5).map(NodeId).collect(), named.iter().copied().map(BrokerId).collect());
+        usable(&all, |node| heard.contains(&node.0), &named)
+            .into_iter()
+            .map(|node| node.0)
+            .collect()
     }
 
     #[test]

@@ -57,7 +57,8 @@ mod tests {
     #[test]
     fn the_added_fields_are_cut_out() {
         let body = [&b"\x02g\x00"[..], &[9; 4], &[1], b"rest"].concat();
-        let (older, added) = request(ApiKey::ShareAcknowledge, body.clone().into()).expect("it is whole");
+        let (older, added) =
+            request(ApiKey::ShareAcknowledge, body.clone().into()).expect("it is whole");
         assert_eq!((&older[..], added.is_renewal), (&b"\x02g\x00\x09\x09\x09\x09rest"[..], true));
         assert!((0..8).all(|end| request(ApiKey::ShareAcknowledge, body[..end].to_vec().into()).is_none()));
     }

@@ -107,7 +107,8 @@ impl Order {
                 state.runs.remove(&log);
             }
         }
-        state.is_interrupted = (state.is_interrupted || retryable.is_some()) && !state.runs.is_empty();
+        state.is_interrupted =
+            (state.is_interrupted || retryable.is_some()) && !state.runs.is_empty();
         let Some(batch) = producer else { return };
         let key = (log, batch.id.0, batch.epoch);
         let Some(error) = retryable else {
@@ -132,7 +133,8 @@ mod tests {
 
     #[test]
     fn what_follows_a_refused_batch_waits_for_it() {
-        let batch = |id, base_sequence| ProducerSequence { id: ProducerId(id), epoch: 0, base_sequence };
+        let batch =
+            |id, base_sequence| ProducerSequence { id: ProducerId(id), epoch: 0, base_sequence };
         let (order, log) = (Order::default(), LogId(1));
         assert_eq!(order.waits(log, batch(1, 0)), None);
         order.answered(log, Some(batch(1, 0)), Some(6));

@@ -70,13 +70,16 @@ impl Pipeline<'_> {
             drop(bytes);
             memory.resize(memory.bytes() + request.decoded_bytes()).await?;
             stats::count_request(&context.metrics().kafka, ApiKey::Produce);
-            let admitted = produce::admit(self.broker, self.order, request.decode()?, request.version()).await;
+            let admitted =
+                produce::admit(self.broker, self.order, request.decode()?, request.version()).await;
             slot.send(InFlight { request, admitted, memory });
             slot = queue.reserve().await.map_err(ended)?;
             let length = framing::read_length(&mut stream, self.closing);
             let length = self.age.wait_idle(|| Some(Arc::clone(context)), length).await?;
             let memory = context.memory().requests.reservation();
-            next = framing::read_request(&mut stream, length, Some(&self.broker.caller), true, memory).await?;
+            next =
+                framing::read_request(&mut stream, length, Some(&self.broker.caller), true, memory)
+                    .await?;
         }
         Ok(next)
     }
@@ -86,7 +89,10 @@ impl Pipeline<'_> {
         // While a partition has no quorum, its requests keep their memory until their deadlines.
         // That must leave memory for other clients.
         let is_short = || self.broker.context().memory().requests.is_half_full();
-        if !framing::begins_with(bytes, ApiKey::Produce) || self.order.is_interrupted() || is_short() {
+        if !framing::begins_with(bytes, ApiKey::Produce)
+            || self.order.is_interrupted()
+            || is_short()
+        {
             return Ok(None);
         }
         Ok(match Request::parse_without_blocking(bytes.clone()).await? {

@@ -13,7 +13,9 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::transaction::InTransaction;
 use dlog_core::{Codec, LogId, NodeId, Offset, PartitionIndex, RecordError, Term};
 use dlog_node::api::admission::{NotAdmitted, Origin};
-use dlog_node::api::append::{Acked, AppendError, Checked, Submission, Submitted, check, hand_over};
+use dlog_node::api::append::{
+    Acked, AppendError, Checked, Submission, Submitted, check, hand_over,
+};
 use dlog_node::api::first_batches::awaits_first_batch;
 use dlog_node::api::successor;
 use dlog_node::auth::{Direction, Operation};
@@ -64,7 +66,10 @@ struct Part {
     state: State,
 }
 
-#[expect(clippy::large_enum_variant, reason = "nearly every batch is sent, and a box would cost each an allocation")]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly every batch is sent, and a box would cost each an allocation"
+)]
 enum State {
     Refused(Refusal),
     /// The batch, and whether its shard accepted it.
@@ -116,7 +121,12 @@ pub async fn answer(
 
 /// Passes the batches of a request to their shards. The requests of a connection must be admitted
 /// one after the other, and answered in the same order.
-pub async fn admit(broker: &Broker, order: &Order, request: ProduceRequest, version: i16) -> Admitted {
+pub async fn admit(
+    broker: &Broker,
+    order: &Order,
+    request: ProduceRequest,
+    version: i16,
+) -> Admitted {
     let acks = match request.acks {
         -1 => Ok(Acks::Quorum),
         0 | 1 => Ok(Acks::Leader),
@@ -126,21 +136,31 @@ pub async fn admit(broker: &Broker, order: &Order, request: ProduceRequest, vers
     let least = if acks == Ok(Acks::Leader) { LEADER_WAIT_MIN } else { Duration::ZERO };
     let deadline = Instant::now() + timeout.clamp(least, TIMEOUT_MAX);
     let cluster = broker.context().cluster_id();
-    let in_transaction = |id: &str| InTransaction { id: id.into(), registers: version >= REGISTERS_SINCE };
+    let in_transaction =
+        |id: &str| InTransaction { id: id.into(), registers: version >= REGISTERS_SINCE };
     let transaction = request.transactional_id.as_ref().map(|id| in_transaction(id));
-    let mut parts = Vec::with_capacity(request.topic_data.iter().map(|topic| topic.partition_data.len()).sum());
+    let mut parts =
+        Vec::with_capacity(request.topic_data.iter().map(|topic| topic.partition_data.len()).sum());
     for topic in &request.topic_data {
         let named = match version {
-            13.. => topic_ids::topic_of(cluster, topic.topic_id).map(TopicRef::Id).ok_or(ResponseError::UnknownTopicId),
-            _ => topic.name.parse().map(TopicRef::Name).map_err(|_| ResponseError::UnknownTopicOrPartition),
+            13.. => topic_ids::topic_of(cluster, topic.topic_id)
+                .map(TopicRef::Id)
+                .ok_or(ResponseError::UnknownTopicId),
+            _ => topic
+                .name
+                .parse()
+                .map(TopicRef::Name)
+                .map_err(|_| ResponseError::UnknownTopicOrPartition),
         };
         for partition in &topic.partition_data {
             parts.push(match (named.clone(), acks) {
                 (Ok(topic), Ok(acks)) => {
                     let batch = partition.records.clone().unwrap_or_default();
-                    let partition = PartitionIndex(u32::try_from(partition.index).unwrap_or(u32::MAX));
+                    let partition =
+                        PartitionIndex(u32::try_from(partition.index).unwrap_or(u32::MAX));
                     let transaction = transaction.clone();
-                    let submission = Submission { topic, partition, batch, acks, deadline, transaction };
+                    let submission =
+                        Submission { topic, partition, batch, acks, deadline, transaction };
                     send(broker, order, version, submission).await
                 }
                 (Err(error), _) | (_, Err(error)) => Part::refused(Refusal::new(error, "")),
@@ -157,7 +177,11 @@ impl Admitted {
     /// # Errors
     /// If a batch fails and the client wants no answer. Only a closed connection tells such a client
     /// of the failure.
-    pub async fn answer(self, broker: &Broker, order: &Order) -> Result<Option<ProduceResponse>, Fault> {
+    pub async fn answer(
+        self,
+        broker: &Broker,
+        order: &Order,
+    ) -> Result<Option<ProduceResponse>, Fault> {
         let Admitted { request, version, parts } = self;
         let mut parts = parts.into_iter();
         let mut leaders = BTreeSet::new();
@@ -177,11 +201,13 @@ impl Admitted {
                 }
                 partitions.push(message(broker, version, partition.index, log, answer));
             }
-            let topic = TopicProduceResponse::default().with_name(topic.name).with_topic_id(topic.topic_id);
+            let topic =
+                TopicProduceResponse::default().with_name(topic.name).with_topic_id(topic.topic_id);
             response.responses.push(topic.with_partition_responses(partitions));
         }
         if version >= LEADERS_SINCE {
-            response.node_endpoints = leaders.into_iter().filter_map(|node| node_endpoint(broker, node)).collect();
+            response.node_endpoints =
+                leaders.into_iter().filter_map(|node| node_endpoint(broker, node)).collect();
         }
         response.throttle_time_ms = broker.throttle_ms(Direction::Produce, 0);
         Ok((request.acks != 0).then_some(response))
@@ -209,7 +235,8 @@ async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Subm
             if error.code == ErrorCode::InvalidBatch && is_damaged(&submission.batch) {
                 refusal.error = ResponseError::CorruptMessage.code();
             }
-            if error.code == ErrorCode::UnknownTopic && matches!(submission.topic, TopicRef::Id(_)) {
+            if error.code == ErrorCode::UnknownTopic && matches!(submission.topic, TopicRef::Id(_))
+            {
                 refusal.error = ResponseError::UnknownTopicId.code();
             }
             return refused(log, &error, refusal);
@@ -235,15 +262,19 @@ async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Subm
         }
     };
     let waits = producer.and_then(|producer| {
-        let awaits_first = || !registers(&submission) && awaits_first_batch(broker.context(), log, producer);
+        let awaits_first =
+            || !registers(&submission) && awaits_first_batch(broker.context(), log, producer);
         // Every client sends a batch again after this error, with the same sequence number.
-        order.waits(log, producer).or_else(|| awaits_first().then(|| ResponseError::NotEnoughReplicas.code()))
+        order
+            .waits(log, producer)
+            .or_else(|| awaits_first().then(|| ResponseError::NotEnoughReplicas.code()))
     });
     // As in Kafka, a producer that was silent for a day may go on with its next sequence number. An
     // error would end the producer. In the new protocol, every transaction begins with 0.
     checked.any_first_sequence = waits.is_none() && !registers(&submission);
     let sent = order.join(log).and_then(|chain| {
-        let sent = hand_over(broker.context(), submission.clone(), checked.clone(), None, Some(chain));
+        let sent =
+            hand_over(broker.context(), submission.clone(), checked.clone(), None, Some(chain));
         sent.inspect_err(|error| order.stop(log, error))
     });
     Part { log: Some(log), producer, waits, state: State::Sent(submission, checked, sent) }
@@ -251,7 +282,11 @@ async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Subm
 
 /// Returns the batch's header. A transactional batch must come with an id that the caller may use.
 /// Other batches ignore the id of their request.
-async fn check_header(broker: &Broker, submission: &mut Submission, version: i16) -> Result<BatchHeader, Refusal> {
+async fn check_header(
+    broker: &Broker,
+    submission: &mut Submission,
+    version: i16,
+) -> Result<BatchHeader, Refusal> {
     let header = one_batch(&submission.batch, version)?;
     if !header.is_transactional() {
         submission.transaction = None;
@@ -261,10 +296,14 @@ async fn check_header(broker: &Broker, submission: &mut Submission, version: i16
         let text = "a transactional batch needs a transactional id";
         return Err(Refusal::new(ResponseError::TransactionalIdAuthorizationFailed, text));
     };
-    transactions::check_id(broker, Operation::Write, &transaction.id).await.map(|()| header).map_err(|error| {
-        let text = if error == ResponseError::InvalidRequest { transactions::NOT_ENABLED } else { "" };
-        Refusal::new(transactions::in_version(ApiKey::Produce, version, error), text)
-    })
+    transactions::check_id(broker, Operation::Write, &transaction.id)
+        .await
+        .map(|()| header)
+        .map_err(|error| {
+            let text =
+                if error == ResponseError::InvalidRequest { transactions::NOT_ENABLED } else { "" };
+            Refusal::new(transactions::in_version(ApiKey::Produce, version, error), text)
+        })
 }
 
 fn registers(submission: &Submission) -> bool {
@@ -274,13 +313,19 @@ fn registers(submission: &Submission) -> bool {
 /// The error for a batch that doesn't fit the state of its producer's transaction.
 fn transaction_error(submission: &Submission, error: &ErrorDetail) -> Option<ResponseError> {
     match (error.stage, error.code) {
-        (Stage::Apply, ErrorCode::UnknownProducerId) => Some(ResponseError::InvalidProducerIdMapping),
+        (Stage::Apply, ErrorCode::UnknownProducerId) => {
+            Some(ResponseError::InvalidProducerIdMapping)
+        }
         (Stage::Apply, ErrorCode::InvalidArgument) if submission.transaction.is_none() => {
             Some(ResponseError::InvalidTxnState)
         }
         (Stage::Apply, ErrorCode::InvalidArgument) => Some(ResponseError::TransactionAbortable),
-        (Stage::Apply, ErrorCode::PermissionDenied) => Some(ResponseError::TransactionalIdAuthorizationFailed),
-        (_, ErrorCode::UnknownProducerId) if registers(submission) => Some(ResponseError::OutOfOrderSequenceNumber),
+        (Stage::Apply, ErrorCode::PermissionDenied) => {
+            Some(ResponseError::TransactionalIdAuthorizationFailed)
+        }
+        (_, ErrorCode::UnknownProducerId) if registers(submission) => {
+            Some(ResponseError::OutOfOrderSequenceNumber)
+        }
         _ => None,
     }
 }
@@ -298,9 +343,10 @@ fn warn_of_key(broker: &Broker, error: &NotAdmitted) {
 /// limits on the size of a batch, so a record above another limit is invalid.
 fn is_invalid_record(error: &NotAdmitted) -> bool {
     match error {
-        NotAdmitted::Invalid(BatchError::Record { error: RecordError::TooLarge { size, .. }, .. }) => {
-            *size <= SizeClass::Standard.content_bytes_max()
-        }
+        NotAdmitted::Invalid(BatchError::Record {
+            error: RecordError::TooLarge { size, .. },
+            ..
+        }) => *size <= SizeClass::Standard.content_bytes_max(),
         NotAdmitted::Key(_) => true,
         _ => false,
     }
@@ -339,7 +385,9 @@ impl Part {
         let producer = self.producer;
         let mut answer = match self.state {
             State::Refused(refusal) => Err(refusal),
-            State::Sent(submission, checked, sent) => acked(broker, order, version, submission, checked, sent).await,
+            State::Sent(submission, checked, sent) => {
+                acked(broker, order, version, submission, checked, sent).await
+            }
         };
         if let (Err(refusal), Some(error)) = (&mut answer, self.waits)
             && refusal.error == ResponseError::UnknownProducerId.code()
@@ -376,12 +424,16 @@ async fn acked(
         };
         if let Some(kafka) = transaction_error(&submission, &error) {
             let number = transactions::in_version(ApiKey::Produce, version, kafka).code();
-            return Err(Refusal { error: number, ..Refusal::of(broker, Some(checked.log), &error) });
+            return Err(Refusal {
+                error: number,
+                ..Refusal::of(broker, Some(checked.log), &error)
+            });
         }
         if order.has_failed(checked.log) {
             return Err(Refusal::of(broker, Some(checked.log), &error));
         }
-        let is_overloaded = error.code == ErrorCode::Overloaded && error.outcome == Outcome::Rejected;
+        let is_overloaded =
+            error.code == ErrorCode::Overloaded && error.outcome == Outcome::Rejected;
         if !is_overloaded || Instant::now() >= submission.deadline {
             let error = successor::named(context, checked.log, error).await;
             return Err(Refusal::of(broker, Some(checked.log), &error));
@@ -401,27 +453,32 @@ fn message(
 ) -> PartitionProduceResponse {
     let response = PartitionProduceResponse::default().with_index(index);
     // Kafka names no log start with these errors.
-    let without_start = [ResponseError::MessageTooLarge.code(), ResponseError::NotLeaderOrFollower.code()];
+    let without_start =
+        [ResponseError::MessageTooLarge.code(), ResponseError::NotLeaderOrFollower.code()];
     let has_no_start = answer.as_ref().is_err_and(|refusal| without_start.contains(&refusal.error));
     let log = if has_no_start { None } else { log };
     // If the producer is unknown and the log start is missing, Kafka's Java client repeats the
     // request forever.
-    let log_start =
-        log.and_then(|log| broker.context().find_replica(log)).map_or(-1, |replica| replica.log_start().0 as i64);
+    let log_start = log
+        .and_then(|log| broker.context().find_replica(log))
+        .map_or(-1, |replica| replica.log_start().0 as i64);
     let response = response.with_log_start_offset(log_start).with_log_append_time_ms(-1);
     match answer {
         Ok(acked) => response
             .with_base_offset(acked.base_offset.0 as i64)
             .with_log_append_time_ms(acked.append_time.map_or(-1, |time| time.0)),
         Err(Refusal { error, text, leader }) => {
-            let text = (version >= TEXTS_SINCE && !text.is_empty()).then(|| StrBytes::from_string(text));
-            let response = response.with_error_code(error).with_base_offset(-1).with_error_message(text);
+            let text =
+                (version >= TEXTS_SINCE && !text.is_empty()).then(|| StrBytes::from_string(text));
+            let response =
+                response.with_error_code(error).with_base_offset(-1).with_error_message(text);
             let Some((node, term)) = leader else { return response };
             if version < LEADERS_SINCE {
                 return response;
             }
-            let leader =
-                LeaderIdAndEpoch::default().with_leader_id(broker_id(node)).with_leader_epoch(errors::epoch(term));
+            let leader = LeaderIdAndEpoch::default()
+                .with_leader_id(broker_id(node))
+                .with_leader_epoch(errors::epoch(term));
             response.with_current_leader(leader)
         }
     }
@@ -429,5 +486,10 @@ fn message(
 
 fn node_endpoint(broker: &Broker, node: NodeId) -> Option<NodeEndpoint> {
     let (host, port) = endpoint(broker.context(), node)?;
-    Some(NodeEndpoint::default().with_node_id(broker_id(node)).with_host(StrBytes::from_string(host)).with_port(port))
+    Some(
+        NodeEndpoint::default()
+            .with_node_id(broker_id(node))
+            .with_host(StrBytes::from_string(host))
+            .with_port(port),
+    )
 }

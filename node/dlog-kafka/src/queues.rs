@@ -31,14 +31,20 @@ fn refusal(error: ErrorDetail) -> KafkaError {
 
 /// A change that creates the queue if need be, as Kafka would create a share group.
 pub fn change(queue: &str) -> ConfigureQueueRequest {
-    ConfigureQueueRequest { queue: queue.to_owned(), kafka_defaults: true, keeps_group: true, ..Default::default() }
+    ConfigureQueueRequest {
+        queue: queue.to_owned(),
+        kafka_defaults: true,
+        keeps_group: true,
+        ..Default::default()
+    }
 }
 
 /// Sends a request to a queue's coordinator on this node. With `creates`, it makes the queue first
 /// if there is none.
 async fn ask(broker: &Broker, request: Request, creates: bool) -> Result<Answer, KafkaError> {
     let queue = request.queue().to_owned();
-    let mut answer = broker.queues.ask_for(&broker.caller, request.clone()).await.map_err(refusal)?;
+    let mut answer =
+        broker.queues.ask_for(&broker.caller, request.clone()).await.map_err(refusal)?;
     if creates && answer == Err(GroupError::UnknownGroup) {
         broker.queues.apply(&broker.caller, change(&queue)).await.map_err(refusal)?;
         answer = broker.queues.ask_for(&broker.caller, request).await.map_err(refusal)?;

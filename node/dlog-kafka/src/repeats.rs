@@ -2,10 +2,11 @@
 //! description, or the same read, any number of times.
 
 use kafka_protocol::messages::{
-    AddPartitionsToTxnRequest, AlterPartitionReassignmentsRequest, ConsumerGroupDescribeRequest, DeleteGroupsRequest,
-    DescribeConfigsRequest, DescribeGroupsRequest, DescribeProducersRequest, DescribeShareGroupOffsetsRequest,
-    DescribeTransactionsRequest, ElectLeadersRequest, FetchRequest, ListOffsetsRequest,
-    ListPartitionReassignmentsRequest, MetadataRequest, OffsetFetchRequest, ShareGroupDescribeRequest,
+    AddPartitionsToTxnRequest, AlterPartitionReassignmentsRequest, ConsumerGroupDescribeRequest,
+    DeleteGroupsRequest, DescribeConfigsRequest, DescribeGroupsRequest, DescribeProducersRequest,
+    DescribeShareGroupOffsetsRequest, DescribeTransactionsRequest, ElectLeadersRequest,
+    FetchRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest, MetadataRequest,
+    OffsetFetchRequest, ShareGroupDescribeRequest,
 };
 
 use std::collections::hash_map::Entry;
@@ -19,7 +20,11 @@ pub trait Distinct {
 }
 
 /// Merges each element into the first one with the same key.
-fn merge<T, K: Hash + Eq>(list: &mut Vec<T>, key: impl Fn(&T) -> K, mut add: impl FnMut(&mut T, T)) {
+fn merge<T, K: Hash + Eq>(
+    list: &mut Vec<T>,
+    key: impl Fn(&T) -> K,
+    mut add: impl FnMut(&mut T, T),
+) {
     if list.len() < 2 {
         return;
     }
@@ -56,9 +61,11 @@ impl Distinct for MetadataRequest {
             let mut names = HashSet::new();
             let mut ids = HashSet::new();
             topics.retain(|topic| {
-                let name = topic.name.clone().filter(|name| !name.is_empty() || topic.topic_id.is_nil());
+                let name =
+                    topic.name.clone().filter(|name| !name.is_empty() || topic.topic_id.is_nil());
                 name.is_none_or(|name| names.insert(name))
-                    && ((topic.topic_id.is_nil() && topic.name.is_some()) || ids.insert(topic.topic_id))
+                    && ((topic.topic_id.is_nil() && topic.name.is_some())
+                        || ids.insert(topic.topic_id))
             });
         }
         self
@@ -74,7 +81,9 @@ impl Distinct for FetchRequest {
         // Clients name a topic twice to choose the order of its partitions, so topics stay apart.
         let mut seen = HashSet::with_capacity(count);
         for topic in &mut self.topics {
-            topic.partitions.retain(|part| seen.insert((topic.topic.clone(), topic.topic_id, part.partition)));
+            topic
+                .partitions
+                .retain(|part| seen.insert((topic.topic.clone(), topic.topic_id, part.partition)));
         }
         self
     }
@@ -82,7 +91,11 @@ impl Distinct for FetchRequest {
 
 impl Distinct for ListOffsetsRequest {
     fn distinct(mut self) -> Self {
-        merge(&mut self.topics, |topic| topic.name.clone(), |first, other| first.partitions.extend(other.partitions));
+        merge(
+            &mut self.topics,
+            |topic| topic.name.clone(),
+            |first, other| first.partitions.extend(other.partitions),
+        );
         for topic in &mut self.topics {
             keep_first(&mut topic.partitions, |part| (part.partition_index, part.timestamp));
         }
@@ -92,7 +105,11 @@ impl Distinct for ListOffsetsRequest {
 
 impl Distinct for AlterPartitionReassignmentsRequest {
     fn distinct(mut self) -> Self {
-        merge(&mut self.topics, |topic| topic.name.clone(), |first, other| first.partitions.extend(other.partitions));
+        merge(
+            &mut self.topics,
+            |topic| topic.name.clone(),
+            |first, other| first.partitions.extend(other.partitions),
+        );
         for topic in &mut self.topics {
             keep_first(&mut topic.partitions, |part| part.partition_index);
         }
@@ -116,7 +133,11 @@ impl Distinct for ListPartitionReassignmentsRequest {
 impl Distinct for ElectLeadersRequest {
     fn distinct(mut self) -> Self {
         if let Some(topics) = &mut self.topic_partitions {
-            merge(topics, |topic| topic.topic.clone(), |first, other| first.partitions.extend(other.partitions));
+            merge(
+                topics,
+                |topic| topic.topic.clone(),
+                |first, other| first.partitions.extend(other.partitions),
+            );
             topics.iter_mut().for_each(|topic| keep_first(&mut topic.partitions, |index| *index));
         }
         self
@@ -161,7 +182,11 @@ impl Distinct for ShareGroupDescribeRequest {
 
 impl Distinct for DescribeShareGroupOffsetsRequest {
     fn distinct(mut self) -> Self {
-        merge(&mut self.groups, |group| group.group_id.clone(), |first, other| unite(&mut first.topics, other.topics));
+        merge(
+            &mut self.groups,
+            |group| group.group_id.clone(),
+            |first, other| unite(&mut first.topics, other.topics),
+        );
         self
     }
 }
@@ -184,12 +209,18 @@ impl Distinct for OffsetFetchRequest {
                         |topic| topic.name.clone(),
                         |first, other| first.partition_indexes.extend(other.partition_indexes),
                     );
-                    topics.iter_mut().for_each(|topic| keep_first(&mut topic.partition_indexes, |index| *index));
+                    topics
+                        .iter_mut()
+                        .for_each(|topic| keep_first(&mut topic.partition_indexes, |index| *index));
                 }
             };
         }
         distinct_partitions!(&mut self.topics);
-        merge(&mut self.groups, |group| group.group_id.clone(), |first, other| unite(&mut first.topics, other.topics));
+        merge(
+            &mut self.groups,
+            |group| group.group_id.clone(),
+            |first, other| unite(&mut first.topics, other.topics),
+        );
         for group in &mut self.groups {
             distinct_partitions!(&mut group.topics);
         }
@@ -200,7 +231,11 @@ impl Distinct for OffsetFetchRequest {
 impl Distinct for AddPartitionsToTxnRequest {
     fn distinct(mut self) -> Self {
         let topics = &mut self.v3_and_below_topics;
-        merge(topics, |topic| topic.name.clone(), |first, other| first.partitions.extend(other.partitions));
+        merge(
+            topics,
+            |topic| topic.name.clone(),
+            |first, other| first.partitions.extend(other.partitions),
+        );
         topics.iter_mut().for_each(|topic| keep_first(&mut topic.partitions, |index| *index));
         self
     }
@@ -213,7 +248,9 @@ impl Distinct for DescribeProducersRequest {
             |topic| topic.name.clone(),
             |first, other| first.partition_indexes.extend(other.partition_indexes),
         );
-        self.topics.iter_mut().for_each(|topic| keep_first(&mut topic.partition_indexes, |index| *index));
+        self.topics
+            .iter_mut()
+            .for_each(|topic| keep_first(&mut topic.partition_indexes, |index| *index));
         self
     }
 }

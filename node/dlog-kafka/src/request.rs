@@ -43,7 +43,9 @@ pub enum Fault {
 
 impl Fault {
     pub(super) fn answer_too_large(bytes: usize) -> Fault {
-        Fault::Refused(format!("a response of {bytes} bytes, but the limit is {RESERVATION_BYTES_MAX}"))
+        Fault::Refused(format!(
+            "a response of {bytes} bytes, but the limit is {RESERVATION_BYTES_MAX}"
+        ))
     }
 }
 
@@ -101,7 +103,8 @@ impl Request {
         let [key, version] = [0, 2].map(|at| i16::from_be_bytes([first[at], first[at + 1]]));
         let correlation = i32::from_be_bytes([first[4], first[5], first[6], first[7]]);
         let api = apis::by_number(key).ok_or_else(|| Fault::Refused(unknown_api(key, version)))?;
-        let dropped_version = if dropped_versions::is_translated(api.key, version) { Some(version) } else { None };
+        let dropped_version =
+            if dropped_versions::is_translated(api.key, version) { Some(version) } else { None };
         let is_newer = newer_versions::of(api.key) == Some(version);
         if !api.versions.contains(&version) && dropped_version.is_none() && !is_newer {
             return match api.key {
@@ -109,13 +112,14 @@ impl Request {
                 _ => Err(Fault::Refused(unsupported_version(api, version))),
             };
         }
-        let malformed =
-            |why: String| Fault::Refused(format!("{:?} in version {version} that is malformed: {why}", api.key));
+        let malformed = |why: String| {
+            Fault::Refused(format!("{:?} in version {version} that is malformed: {why}", api.key))
+        };
         let flexible = api.key.request_header_version(version) >= 2;
         let (client_id, body) = shape::split_header(flexible, elements_max, &bytes[first.len()..])
             .map_err(|error| malformed(error.to_string()))?;
-        let client_id =
-            StrBytes::from_utf8(bytes.slice_ref(client_id)).map_err(|error| malformed(error.to_string()))?;
+        let client_id = StrBytes::from_utf8(bytes.slice_ref(client_id))
+            .map_err(|error| malformed(error.to_string()))?;
         let body = dropped_versions::request(api.key, version, bytes.slice_ref(body));
         let (body, added) = if is_newer {
             newer_versions::request(api.key, body)
@@ -125,9 +129,19 @@ impl Request {
             (body, None)
         };
         let version = version.clamp(*api.versions.start(), *api.versions.end());
-        let elements = shape::check(api.fields, version, flexible, api.brokers_tags, elements_max, &body)
-            .map_err(|error| malformed(error.to_string()))?;
-        Ok(Parsed::Known(Request { api, version, dropped_version, added, correlation, client_id, elements, body }))
+        let elements =
+            shape::check(api.fields, version, flexible, api.brokers_tags, elements_max, &body)
+                .map_err(|error| malformed(error.to_string()))?;
+        Ok(Parsed::Known(Request {
+            api,
+            version,
+            dropped_version,
+            added,
+            correlation,
+            client_id,
+            elements,
+            body,
+        }))
     }
 
     /// The bytes of the body that aren't decoded yet.
@@ -146,9 +160,9 @@ impl Request {
             + match self.key() {
                 ApiKey::CreateTopics => self.elements * SETTINGS_BYTES,
                 // Only topics that exist have settings, and tools ask for all of them at once.
-                ApiKey::DescribeConfigs => {
-                    (self.elements * SETTINGS_BYTES).min(RESERVATION_BYTES_MAX / 2).max(self.elements * ELEMENT_BYTES)
-                }
+                ApiKey::DescribeConfigs => (self.elements * SETTINGS_BYTES)
+                    .min(RESERVATION_BYTES_MAX / 2)
+                    .max(self.elements * ELEMENT_BYTES),
                 _ => self.elements * ELEMENT_BYTES,
             }
     }
@@ -177,7 +191,10 @@ impl Request {
     /// If the bytes don't fit the type.
     pub fn decode<T: Decodable>(&mut self) -> Result<T, Fault> {
         T::decode(&mut self.body, self.version).map_err(|error| {
-            Fault::Refused(format!("{:?} in version {} that is malformed: {error}", self.api.key, self.version))
+            Fault::Refused(format!(
+                "{:?} in version {} that is malformed: {error}",
+                self.api.key, self.version
+            ))
         })
     }
 
@@ -248,7 +265,10 @@ fn begin_answer(correlation: i32, header_version: i16) -> Result<BytesMut, Fault
 ///
 /// # Errors
 /// Only after a programming error.
-pub fn answer_in_first_version(correlation: i32, body: &impl Encodable) -> Result<EncodedResponse, Fault> {
+pub fn answer_in_first_version(
+    correlation: i32,
+    body: &impl Encodable,
+) -> Result<EncodedResponse, Fault> {
     let mut bytes = begin_answer(correlation, 0)?;
     body.encode(&mut bytes, 0).map_err(|error| encoding_failed(&error))?;
     EncodedResponse::whole(bytes)
@@ -282,7 +302,8 @@ impl EncodedResponse {
     /// If the length doesn't fit into them.
     pub fn of(mut parts: VecDeque<Bytes>, mut last: BytesMut) -> Result<EncodedResponse, Fault> {
         let length = parts.iter().map(Bytes::len).sum::<usize>() + last.len() - 4;
-        let length = i32::try_from(length).map_err(|_| Fault::answer_too_large(length))?.to_be_bytes();
+        let length =
+            i32::try_from(length).map_err(|_| Fault::answer_too_large(length))?.to_be_bytes();
         match parts.front_mut() {
             Some(first) => {
                 let rest = first.split_off(4);

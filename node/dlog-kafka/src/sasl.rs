@@ -51,7 +51,11 @@ impl Login {
     ///
     /// # Errors
     /// If it isn't authenticated. Kafka's protocol has no answer for that, so the connection ends.
-    pub(super) async fn caller(&mut self, context: &NodeContext, connection: &ConnectionInfo) -> Result<Caller, Fault> {
+    pub(super) async fn caller(
+        &mut self,
+        context: &NodeContext,
+        connection: &ConnectionInfo,
+    ) -> Result<Caller, Fault> {
         if self.caller.is_none() && self.mechanism.is_none() {
             let auth = context.auth();
             let transport = &connection.transport;
@@ -77,10 +81,11 @@ impl Login {
         let asked: SaslHandshakeRequest = request.decode()?;
         let is_plain = connection.transport.is_plain();
         let allowed = without_tls(context, connection);
-        let offered = || Mechanism::all(context.auth()).filter(|it| !is_plain || it.is_offered(allowed));
+        let offered =
+            || Mechanism::all(context.auth()).filter(|it| !is_plain || it.is_offered(allowed));
         let chosen = offered().find(|it| it.name() == asked.mechanism.as_str());
-        let is_in_turn =
-            self.expected.is_none() && (self.caller.is_none() || (chosen.is_some() && chosen == self.mechanism));
+        let is_in_turn = self.expected.is_none()
+            && (self.caller.is_none() || (chosen.is_some() && chosen == self.mechanism));
         let unsupported = ResponseError::UnsupportedSaslMechanism.code();
         let (error, names) = if !is_in_turn {
             (ResponseError::IllegalSaslState.code(), Vec::new())
@@ -91,10 +96,14 @@ impl Login {
         } else {
             (self.mechanism, self.expected, self.is_bare) =
                 (chosen, chosen.map(Expected::First), request.version() == 0);
-            (if chosen.is_some() { 0 } else { unsupported }, offered().map(Mechanism::name).collect())
+            (
+                if chosen.is_some() { 0 } else { unsupported },
+                offered().map(Mechanism::name).collect(),
+            )
         };
         let names = names.into_iter().map(StrBytes::from_static_str).collect();
-        request.answer(&SaslHandshakeResponse::default().with_error_code(error).with_mechanisms(names))
+        request
+            .answer(&SaslHandshakeResponse::default().with_error_code(error).with_mechanisms(names))
     }
 
     pub(super) async fn authenticate(
@@ -106,24 +115,32 @@ impl Login {
         let asked: SaslAuthenticateRequest = request.decode()?;
         let answer = SaslAuthenticateResponse::default();
         let Some(expected) = self.expected.take() else {
-            return request
-                .answer(&answer.with_error_code(ResponseError::IllegalSaslState.code()).with_error_message(None));
+            return request.answer(
+                &answer
+                    .with_error_code(ResponseError::IllegalSaslState.code())
+                    .with_error_message(None),
+            );
         };
-        let answer = match self.advance(expected.take(auth, connection, &asked.auth_bytes).await).await {
-            Ok(reply) => {
-                let lifetime_ms =
-                    if request.version() > 0 { self.caller.as_ref().and_then(Caller::renews_within_ms) } else { None };
-                let answer = answer.with_session_lifetime_ms(lifetime_ms.unwrap_or(0).min(LIFETIME_MS_MAX));
-                answer.with_auth_bytes(reply.into()).with_error_message(None)
-            }
-            // Clients give up after a failed login, but come again after a closed connection.
-            Err(error) if error.code == ErrorCode::Unavailable => {
-                return Err(Fault::Later("the login can't be judged now"));
-            }
-            Err(error) => answer
-                .with_error_code(ResponseError::SaslAuthenticationFailed.code())
-                .with_error_message(Some(StrBytes::from_string(error.message))),
-        };
+        let answer =
+            match self.advance(expected.take(auth, connection, &asked.auth_bytes).await).await {
+                Ok(reply) => {
+                    let lifetime_ms = if request.version() > 0 {
+                        self.caller.as_ref().and_then(Caller::renews_within_ms)
+                    } else {
+                        None
+                    };
+                    let answer = answer
+                        .with_session_lifetime_ms(lifetime_ms.unwrap_or(0).min(LIFETIME_MS_MAX));
+                    answer.with_auth_bytes(reply.into()).with_error_message(None)
+                }
+                // Clients give up after a failed login, but come again after a closed connection.
+                Err(error) if error.code == ErrorCode::Unavailable => {
+                    return Err(Fault::Later("the login can't be judged now"));
+                }
+                Err(error) => answer
+                    .with_error_code(ResponseError::SaslAuthenticationFailed.code())
+                    .with_error_message(Some(StrBytes::from_string(error.message))),
+            };
         request.answer(&answer)
     }
 
@@ -134,17 +151,23 @@ impl Login {
         connection: &ConnectionInfo,
         message: &[u8],
     ) -> Result<EncodedResponse, Fault> {
-        let taken = self.expected.take().ok_or(Fault::NoLogin)?.take(auth, connection, message).await;
+        let taken =
+            self.expected.take().ok_or(Fault::NoLogin)?.take(auth, connection, message).await;
         let reply = self.advance(taken).await.map_err(|_| Fault::NoLogin)?;
         EncodedResponse::whole(BytesMut::from_iter([0; 4].into_iter().chain(reply.bytes())))
     }
 
     /// Takes the result of a message, and returns the reply to it.
-    async fn advance(&mut self, taken: Result<(Next, String), ErrorDetail>) -> Result<String, ErrorDetail> {
+    async fn advance(
+        &mut self,
+        taken: Result<(Next, String), ErrorDetail>,
+    ) -> Result<String, ErrorDetail> {
         let reply = taken.and_then(|(next, reply)| {
             match next {
                 Next::Message(expected) => self.expected = Some(expected),
-                Next::Done(new) if self.caller.as_ref().is_some_and(|old| old.name() != new.name()) => {
+                Next::Done(new)
+                    if self.caller.as_ref().is_some_and(|old| old.name() != new.name()) =>
+                {
                     return Err(new.refuse_login("a connection can't change its user".to_owned()));
                 }
                 Next::Done(new) => (self.caller, self.count) = (Some(new), self.count + 1),
@@ -185,7 +208,11 @@ fn advice_without_tls(context: &NodeContext, connection: &ConnectionInfo) -> &'s
     };
     if let Some(times) = context.warns(advice) {
         let remote = connection.remote;
-        tracing::warn!(?remote, times, "a Kafka client asks for a SASL mechanism, but there is {advice}");
+        tracing::warn!(
+            ?remote,
+            times,
+            "a Kafka client asks for a SASL mechanism, but there is {advice}"
+        );
     }
     advice
 }

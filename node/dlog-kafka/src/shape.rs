@@ -13,7 +13,9 @@ pub const ELEMENTS_MAX: usize = 250_000;
 
 // The largest useful request names every partition of a cluster.
 const _: () = assert!(ELEMENTS_MAX > limits::PARTITIONS_MAX as usize);
-const _: () = assert!(ELEMENTS_MAX * ELEMENT_BYTES + limits::KAFKA_QUESTION_BYTES_MAX < RESERVATION_BYTES_MAX);
+const _: () = assert!(
+    ELEMENTS_MAX * ELEMENT_BYTES + limits::KAFKA_QUESTION_BYTES_MAX < RESERVATION_BYTES_MAX
+);
 
 /// One field of a request, and the versions that have it.
 #[derive(Clone, Copy, Debug)]
@@ -110,9 +112,20 @@ pub fn check(
 ///
 /// # Errors
 /// If the header is malformed.
-pub fn split_header(flexible: bool, elements_max: usize, bytes: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
+pub fn split_header(
+    flexible: bool,
+    elements_max: usize,
+    bytes: &[u8],
+) -> Result<(&[u8], &[u8]), Malformed> {
     // The client id has no compact length in any version.
-    let mut walk = Walk { rest: bytes, version: 0, flexible: false, brokers_tags: 0, elements: 0, elements_max };
+    let mut walk = Walk {
+        rest: bytes,
+        version: 0,
+        flexible: false,
+        brokers_tags: 0,
+        elements: 0,
+        elements_max,
+    };
     let length = walk.length(true)?;
     let client_id = walk.take(length)?;
     walk.flexible = flexible;
@@ -153,7 +166,9 @@ impl<'a> Walk<'a> {
     fn length(&mut self, short: bool) -> Result<usize, Malformed> {
         let length = match (self.flexible, short) {
             (true, _) => return Ok(self.varint()?.saturating_sub(1) as usize),
-            (false, true) => i32::from(i16::from_be_bytes(self.take(2)?.try_into().expect("two bytes"))),
+            (false, true) => {
+                i32::from(i16::from_be_bytes(self.take(2)?.try_into().expect("two bytes")))
+            }
             (false, false) => i32::from_be_bytes(self.take(4)?.try_into().expect("four bytes")),
         };
         match length {
@@ -228,7 +243,9 @@ impl<'a> Walk<'a> {
             let tag = self.varint()?;
             let length = self.varint()? as usize;
             let known = fields.iter().find_map(|field| match field.kind {
-                Kind::Tagged(number, kind) if number == tag && field.is_in(self.version) => Some(*kind),
+                Kind::Tagged(number, kind) if number == tag && field.is_in(self.version) => {
+                    Some(*kind)
+                }
                 _ => None,
             });
             if known.is_none() && tag < self.brokers_tags {

@@ -11,7 +11,9 @@ const ERRORS: Range<i16> = -1..140;
 
 /// Counters for all supported requests and all errors.
 pub fn new() -> KafkaStats {
-    let name = |code| ResponseError::try_from_code(code).map(|error| error.to_string()).unwrap_or_default();
+    let name = |code| {
+        ResponseError::try_from_code(code).map(|error| error.to_string()).unwrap_or_default()
+    };
     KafkaStats::new(APIS.iter().map(|api| format!("{:?}", api.key)), ERRORS.map(name).collect())
 }
 
@@ -47,7 +49,8 @@ mod tests {
             count_error(&seen, ApiKey::Fetch, error);
         }
         let fetch = |error: &str, count| ("Fetch".to_string(), error.to_string(), count);
-        let told: Vec<_> = seen.errors().filter(|(_, error, _)| !error.starts_with("Unknown error")).collect();
+        let told: Vec<_> =
+            seen.errors().filter(|(_, error, _)| !error.starts_with("Unknown error")).collect();
         assert_eq!(told, [fetch("UnknownServerError", 1), fetch("NotLeaderOrFollower", 2)]);
     }
 

@@ -14,7 +14,8 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{self, ApiKey};
 
 /// Tells a client why the cluster has no transactions.
-pub const NOT_ENABLED: &str = "transactions need a finished upgrade: run `dlog cluster finish-upgrade`";
+pub const NOT_ENABLED: &str =
+    "transactions need a finished upgrade: run `dlog cluster finish-upgrade`";
 
 /// A request that is being handled.
 pub struct Call<'a> {
@@ -42,7 +43,10 @@ impl Call<'_> {
 
     /// Returns the error code for a result, and counts the error.
     fn code<T>(&self, result: &Result<T, ResponseError>) -> i16 {
-        let code = result.as_ref().err().map_or(0, |error| in_version(self.key, self.version, *error).code());
+        let code = result
+            .as_ref()
+            .err()
+            .map_or(0, |error| in_version(self.key, self.version, *error).code());
         self.broker.count_error(self.key, code);
         code
     }
@@ -52,7 +56,11 @@ impl Call<'_> {
 ///
 /// # Errors
 /// Kafka's error code; `NotCoordinator` if the node can't tell now.
-pub async fn check_id(broker: &Broker, operation: Operation, id: &str) -> Result<(), ResponseError> {
+pub async fn check_id(
+    broker: &Broker,
+    operation: Operation,
+    id: &str,
+) -> Result<(), ResponseError> {
     let allowed = broker.may(Permission::transactional_id(operation, id));
     allowed.map_err(|_| ResponseError::TransactionalIdAuthorizationFailed)?;
     api::transactions::check_enabled(broker.context()).await.map_err(|error| not_asked(&error))
@@ -68,7 +76,9 @@ fn not_asked(error: &ErrorDetail) -> ResponseError {
     match error.code {
         // After a temporary error, clients would repeat the request forever.
         ErrorCode::Unsupported => ResponseError::InvalidRequest,
-        ErrorCode::PermissionDenied | ErrorCode::Unauthenticated => ResponseError::TransactionalIdAuthorizationFailed,
+        ErrorCode::PermissionDenied | ErrorCode::Unauthenticated => {
+            ResponseError::TransactionalIdAuthorizationFailed
+        }
         _ => ResponseError::NotCoordinator,
     }
 }
@@ -91,20 +101,31 @@ pub fn number(error: &TransactionError) -> ResponseError {
 
 /// Replaces an error that clients don't expect in this version of this request.
 pub fn in_version(key: ApiKey, version: i16, error: ResponseError) -> ResponseError {
-    use ApiKey::{AddOffsetsToTxn, AddPartitionsToTxn, DescribeTransactions, EndTxn, InitProducerId, TxnOffsetCommit};
-    use ResponseError::{InvalidProducerIdMapping, ProducerFenced, TransactionAbortable, TransactionalIdNotFound};
+    use ApiKey::{
+        AddOffsetsToTxn, AddPartitionsToTxn, DescribeTransactions, EndTxn, InitProducerId,
+        TxnOffsetCommit,
+    };
+    use ResponseError::{
+        InvalidProducerIdMapping, ProducerFenced, TransactionAbortable, TransactionalIdNotFound,
+    };
     match (error, key, version) {
         (TransactionalIdNotFound, DescribeTransactions, _)
         | (ProducerFenced, AddPartitionsToTxn | AddOffsetsToTxn | EndTxn, 2..)
         | (TransactionAbortable, TxnOffsetCommit, 4..)
         | (TransactionAbortable, ApiKey::Produce, 11..) => error,
         (ProducerFenced | InvalidProducerIdMapping, InitProducerId, 4..) => ProducerFenced,
-        (ProducerFenced, ..) | (InvalidProducerIdMapping, InitProducerId, _) => ResponseError::InvalidProducerEpoch,
+        (ProducerFenced, ..) | (InvalidProducerIdMapping, InitProducerId, _) => {
+            ResponseError::InvalidProducerEpoch
+        }
         (TransactionalIdNotFound, ..) => InvalidProducerIdMapping,
         (TransactionAbortable, ..) => ResponseError::InvalidTxnState,
         (ResponseError::NotCoordinator, ApiKey::Produce, _) => ResponseError::NotEnoughReplicas,
-        (ResponseError::NotCoordinator, ApiKey::FindCoordinator, _) => ResponseError::CoordinatorNotAvailable,
-        (ResponseError::ConcurrentTransactions, TxnOffsetCommit, _) => ResponseError::CoordinatorLoadInProgress,
+        (ResponseError::NotCoordinator, ApiKey::FindCoordinator, _) => {
+            ResponseError::CoordinatorNotAvailable
+        }
+        (ResponseError::ConcurrentTransactions, TxnOffsetCommit, _) => {
+            ResponseError::CoordinatorLoadInProgress
+        }
         _ => error,
     }
 }

@@ -91,8 +91,11 @@ mod tests {
 
     #[test]
     fn shards_share_a_quarter_however_many_they_are() {
-        for (bytes, shards) in [(512 * MIB, 1), (1024 * MIB, 16), (1024 * MIB, 64), (8192 * MIB, 16)] {
-            let ShardShare { cache, received, unwritten } = Budget::new(bytes as u64).of_shard(shards);
+        for (bytes, shards) in
+            [(512 * MIB, 1), (1024 * MIB, 16), (1024 * MIB, 64), (8192 * MIB, 16)]
+        {
+            let ShardShare { cache, received, unwritten } =
+                Budget::new(bytes as u64).of_shard(shards);
             assert_eq!((cache + received + unwritten) * usize::from(shards), bytes / 4);
         }
         assert_eq!(Budget::new(u64::MAX).of_shard(64).cache, limits::TAIL_CACHE_BYTES);

@@ -27,8 +27,13 @@ pub fn is_heavy(decoded_bytes: usize) -> bool {
 
 /// Runs `work` on those threads if it is heavy, and here otherwise. Dropping the future ends it.
 /// Its timers and the tasks that it spawns belong to the caller's runtime.
-pub async fn run_if<T: Send + 'static>(is_heavy: bool, work: impl Future<Output = T> + Send + 'static) -> T {
-    let Some(threads) = is_heavy.then(|| THREADS.as_ref().ok()).flatten() else { return work.await };
+pub async fn run_if<T: Send + 'static>(
+    is_heavy: bool,
+    work: impl Future<Output = T> + Send + 'static,
+) -> T {
+    let Some(threads) = is_heavy.then(|| THREADS.as_ref().ok()).flatten() else {
+        return work.await;
+    };
     let home = Handle::current();
     let mut work = Box::pin(work);
     let mut task = JoinSet::new();

@@ -84,6 +84,11 @@ impl Memory {
 
     /// The clients' pools by the names that they have in metrics.
     pub fn pools(&self) -> [(&'static str, &Pool); 4] {
-        [("uploads", &self.uploads), ("requests", &self.requests), ("answers", &self.answers), ("parts", &self.parts)]
+        [
+            ("uploads", &self.uploads),
+            ("requests", &self.requests),
+            ("answers", &self.answers),
+            ("parts", &self.parts),
+        ]
     }
 }

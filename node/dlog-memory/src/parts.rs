@@ -58,7 +58,15 @@ impl AsRef<[u8]> for Part {
 /// A sender whose parts count in `pool`, and the receiver for the body of the response.
 pub fn channel(pool: &Pool, patience: Duration) -> (Sender, mpsc::UnboundedReceiver<Bytes>) {
     let (parts, receiver) = mpsc::unbounded_channel();
-    (Sender { pool: pool.clone(), permits: Arc::new(Semaphore::new(PARTS_AT_ONCE)), parts, patience }, receiver)
+    (
+        Sender {
+            pool: pool.clone(),
+            permits: Arc::new(Semaphore::new(PARTS_AT_ONCE)),
+            parts,
+            patience,
+        },
+        receiver,
+    )
 }
 
 impl Sender {
@@ -66,7 +74,11 @@ impl Sender {
     ///
     /// # Errors
     /// If the client is gone or doesn't read. It may have got some of the bytes.
-    pub async fn send(&self, mut pieces: VecDeque<Bytes>, memory: &mut Reservation) -> Result<(), Unsent> {
+    pub async fn send(
+        &self,
+        mut pieces: VecDeque<Bytes>,
+        memory: &mut Reservation,
+    ) -> Result<(), Unsent> {
         let mut unsent: usize = pieces.iter().map(Bytes::len).sum();
         // A piece stays in memory until all of it is copied.
         let mut copied_of_first = 0;
@@ -100,7 +112,8 @@ impl Sender {
                 () = self.closed() => None,
             }
         };
-        let permit = answer.wait_for_client_within(self.patience, free).await?.ok_or(Unsent::Gone)?;
+        let permit =
+            answer.wait_for_client_within(self.patience, free).await?.ok_or(Unsent::Gone)?;
         let mut memory = self.pool.reservation();
         if bytes > SMALL_PART_BYTES {
             memory.grow_if_spare(bytes.min(PART_BYTES));

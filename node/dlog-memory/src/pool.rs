@@ -9,7 +9,8 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 /// The lanes: the largest reservation of each, and its share of the pool in eighths.
-const LANES: [(usize, usize); 4] = [(16 * KIB, 1), (256 * KIB, 1), (2 * MIB, 2), (RESERVATION_BYTES_MAX, 4)];
+const LANES: [(usize, usize); 4] =
+    [(16 * KIB, 1), (256 * KIB, 1), (2 * MIB, 2), (RESERVATION_BYTES_MAX, 4)];
 /// The number of the lane above the limit, which has one reservation of any size.
 const OVERDRAFT: usize = LANES.len();
 /// How long memory counts as short after a request that can't wait was refused.
@@ -122,8 +123,11 @@ impl State {
     /// Moves a reservation to the first lane that has enough memory.
     fn place(&mut self, held: &mut Held, wanted: Wanted) -> bool {
         // A reservation that shrinks can always stay where it is.
-        let first = if wanted.bytes <= held.bytes { wanted.lane.min(held.lane) } else { wanted.lane };
-        let Some(lane) = (first..=OVERDRAFT).find(|lane| wanted.bytes <= self.available(*lane, *held)) else {
+        let first =
+            if wanted.bytes <= held.bytes { wanted.lane.min(held.lane) } else { wanted.lane };
+        let Some(lane) =
+            (first..=OVERDRAFT).find(|lane| wanted.bytes <= self.available(*lane, *held))
+        else {
             return false;
         };
         self.used[held.lane] -= held.bytes;
@@ -149,7 +153,9 @@ impl State {
         let mut has_granted = true;
         while std::mem::take(&mut has_granted) {
             for waiter in waiters.values_mut() {
-                if let Some(notify) = waiter.notify.take_if(|_| self.place(&mut waiter.held, waiter.wanted)) {
+                if let Some(notify) =
+                    waiter.notify.take_if(|_| self.place(&mut waiter.held, waiter.wanted))
+                {
                     // If the wait was cancelled, `dequeue` still finds what was granted.
                     let _ = notify.send(());
                     has_granted = true;
@@ -160,7 +166,12 @@ impl State {
     }
 
     /// Adds a waiter. The pool keeps `held` up to date until [`State::dequeue`].
-    pub(super) fn enqueue(&mut self, age: u64, held: Held, wanted: Wanted) -> oneshot::Receiver<()> {
+    pub(super) fn enqueue(
+        &mut self,
+        age: u64,
+        held: Held,
+        wanted: Wanted,
+    ) -> oneshot::Receiver<()> {
         let (notify, granted) = oneshot::channel();
         self.waiters.insert(age, Waiter { held, wanted, notify: Some(notify) });
         granted
@@ -179,13 +190,18 @@ impl State {
     pub(super) fn is_short(&self, lane: usize) -> bool {
         let mut refusals = self.refused.iter().take(lane + 1).flatten();
         refusals.any(|at| at.elapsed() < SHORT_AFTER_REFUSAL)
-            || self.waiters.values().any(|waiter| waiter.notify.is_some() && waiter.wanted.lane <= lane)
+            || self
+                .waiters
+                .values()
+                .any(|waiter| waiter.notify.is_some() && waiter.wanted.lane <= lane)
     }
 
     /// The size to which a flexible reservation may grow: a quarter of the available memory. Such
     /// reservations get smaller as the pool fills, and never fill it.
     pub(super) fn spare(&self, held: Held) -> usize {
-        let of_lane = |(lane, (largest, _)): (usize, &(usize, usize))| (self.available(lane, held) / 4).min(*largest);
+        let of_lane = |(lane, (largest, _)): (usize, &(usize, usize))| {
+            (self.available(lane, held) / 4).min(*largest)
+        };
         LANES.iter().enumerate().map(of_lane).max().unwrap_or_default()
     }
 }

@@ -73,7 +73,15 @@ impl Drop for Waiting<'_> {
 impl Reservation {
     pub(super) fn new(pool: Pool, age: u64) -> Reservation {
         let zero = Duration::ZERO;
-        Reservation { pool, age, held: Held::default(), expected: 0, waited: zero, behind: zero, behind_if_short: zero }
+        Reservation {
+            pool,
+            age,
+            held: Held::default(),
+            expected: 0,
+            waited: zero,
+            behind: zero,
+            behind_if_short: zero,
+        }
     }
 
     pub fn bytes(&self) -> usize {
@@ -190,7 +198,8 @@ impl Reservation {
         let waited = begun.elapsed();
         self.behind += waited;
         // Capped, so that a client that has become faster soon stops counting as slow.
-        self.behind_if_short = (self.behind_if_short + waited).min(self.pool.deadlines.client_if_short);
+        self.behind_if_short =
+            (self.behind_if_short + waited).min(self.pool.deadlines.client_if_short);
         Ok(done)
     }
 

@@ -48,7 +48,8 @@ async fn an_announced_length_takes_no_memory_and_no_lane_for_small_requests() {
     let announce = || Arriving::new(100 * MIB, pool.reservation());
     let silent: Vec<Arriving> = (0..50).map(|_| announce()).collect();
     assert_eq!((silent.len(), pool.used()), (50, 0));
-    let begun = std::iter::repeat_with(announce).map_while(|mut one| one.try_push(b"x").ok().map(|()| one));
+    let begun =
+        std::iter::repeat_with(announce).map_while(|mut one| one.try_push(b"x").ok().map(|()| one));
     let begun: Vec<Arriving> = begun.collect();
     assert_eq!(pool.used(), begun.len() * 16 * KIB);
     assert!(take(&pool, KIB).is_some() && take(&pool, MIB).is_some());
@@ -81,7 +82,8 @@ async fn the_oldest_waiter_is_next_and_a_cancelled_wait_loses_nothing() {
     let (mut older, mut younger) = (pool.reservation(), pool.reservation());
     let first = take(&pool, 100 * MIB);
     {
-        let (mut second, mut third) = (pin!(older.resize(90 * MIB)), pin!(younger.resize(80 * MIB)));
+        let (mut second, mut third) =
+            (pin!(older.resize(90 * MIB)), pin!(younger.resize(80 * MIB)));
         assert!(!is_ready(third.as_mut()) && !is_ready(second.as_mut()));
         drop(first);
         assert!(!is_ready(third));
@@ -102,7 +104,8 @@ async fn a_wait_for_memory_has_a_deadline() {
 
 #[tokio::test]
 async fn a_trickle_of_bytes_does_not_extend_the_deadline() {
-    let mut request = Pool::with_deadlines(LIMIT, Deadlines { client: 5 * SOON, ..PATIENT }).reservation();
+    let mut request =
+        Pool::with_deadlines(LIMIT, Deadlines { client: 5 * SOON, ..PATIENT }).reservation();
     let mut bytes = 0;
     while request.wait_for_client(tokio::time::sleep(SOON)).await.is_ok() {
         request.transferred(1);
@@ -116,7 +119,8 @@ async fn a_trickle_of_bytes_does_not_extend_the_deadline() {
 #[tokio::test]
 async fn a_stalled_client_loses_only_memory_that_others_lack() {
     let pool = Pool::with_deadlines(LIMIT, Deadlines { client_if_short: SOON, ..PATIENT });
-    let (mut large, mut small) = (take(&pool, 100 * MIB).expect("free"), take(&pool, KIB).expect("free"));
+    let (mut large, mut small) =
+        (take(&pool, 100 * MIB).expect("free"), take(&pool, KIB).expect("free"));
     assert_eq!(large.wait_for_client(tokio::time::sleep(3 * SOON)).await, Ok(()));
     let stalled = async move { large.wait_for_client(pending::<()>()).await };
     let mut next = pool.reservation();
@@ -164,7 +168,8 @@ async fn an_answer_is_released_as_its_parts_are_read() {
         used.dedup();
         (read, used)
     };
-    let (sent, (read, used)) = tokio::join!(sender.send(pieces.clone().into(), &mut memory), reading);
+    let (sent, (read, used)) =
+        tokio::join!(sender.send(pieces.clone().into(), &mut memory), reading);
     assert!(sent.is_ok() && read == pieces.concat());
     assert_eq!(used, [3, 2, 1, 0]);
 }
@@ -172,9 +177,11 @@ async fn an_answer_is_released_as_its_parts_are_read() {
 #[tokio::test]
 async fn an_unread_answer_leaves_two_parts_which_are_small_if_their_pool_is_full() {
     let (sender, mut receiver) = parts::channel(&Pool::new(0), SOON);
-    let sent = sender.send([Bytes::from(vec![0; MIB])].into(), &mut Pool::new(LIMIT).reservation()).await;
+    let sent =
+        sender.send([Bytes::from(vec![0; MIB])].into(), &mut Pool::new(LIMIT).reservation()).await;
     assert_eq!(sent, Err(Unsent::TooSlow));
-    let left: Vec<usize> = std::iter::from_fn(|| receiver.try_recv().ok()).map(|part| part.len()).collect();
+    let left: Vec<usize> =
+        std::iter::from_fn(|| receiver.try_recv().ok()).map(|part| part.len()).collect();
     assert_eq!(left, [SMALL_PART_BYTES; 2]);
 }
 

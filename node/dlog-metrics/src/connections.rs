@@ -16,8 +16,12 @@ pub enum RejectReason {
 }
 
 impl RejectReason {
-    pub const ALL: [RejectReason; 4] =
-        [RejectReason::Full, RejectReason::AddressFull, RejectReason::Evicted, RejectReason::Silent];
+    pub const ALL: [RejectReason; 4] = [
+        RejectReason::Full,
+        RejectReason::AddressFull,
+        RejectReason::Evicted,
+        RejectReason::Silent,
+    ];
 
     /// The name in metrics.
     pub const fn name(self) -> &'static str {

@@ -15,10 +15,20 @@ pub const PARTITIONS_MAX: usize = 1000;
 pub const GROUP_LAGS_MAX: usize = 1000;
 
 /// Upper bounds of a journal group's bytes, from one block to the largest group.
-pub const GROUP_BYTES_BOUNDS: &[f64] =
-    &[4096.0, 16_384.0, 65_536.0, 262_144.0, 1_048_576.0, 4_194_304.0, 8_388_608.0, 16_777_216.0, 25_165_824.0];
+pub const GROUP_BYTES_BOUNDS: &[f64] = &[
+    4096.0,
+    16_384.0,
+    65_536.0,
+    262_144.0,
+    1_048_576.0,
+    4_194_304.0,
+    8_388_608.0,
+    16_777_216.0,
+    25_165_824.0,
+];
 /// Upper bounds of the writes in a journal group.
-pub const GROUP_WRITES_BOUNDS: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0];
+pub const GROUP_WRITES_BOUNDS: &[f64] =
+    &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0];
 
 /// Metrics of one name.
 #[derive(Debug, Clone, Copy)]
@@ -187,8 +197,15 @@ mod tests {
             let name = family.name;
             assert!(name.starts_with("dlog_"), "{name}");
             assert!(name.bytes().all(|b| b.is_ascii_lowercase() || b == b'_'), "{name}");
-            assert!(!["_total", "_count", "_sum", "_bucket"].iter().any(|end| name.ends_with(end)), "{name}");
-            assert!(family.help.ends_with('.') && !family.help.contains(['\n', '\\', '"']), "{name}: {}", family.help);
+            assert!(
+                !["_total", "_count", "_sum", "_bucket"].iter().any(|end| name.ends_with(end)),
+                "{name}"
+            );
+            assert!(
+                family.help.ends_with('.') && !family.help.contains(['\n', '\\', '"']),
+                "{name}: {}",
+                family.help
+            );
             let duration = name.contains("duration") || name.contains("uptime");
             assert!(!duration || name.ends_with("_seconds"), "{name} needs its unit");
         }
@@ -200,13 +217,17 @@ mod tests {
         // A row of the table: | `name` | type | …
         let row = |line: &str| -> Option<String> {
             let (name, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
-            let is_type = ["gauge ", "counter ", "histogram "].iter().any(|kind| rest.starts_with(kind));
+            let is_type =
+                ["gauge ", "counter ", "histogram "].iter().any(|kind| rest.starts_with(kind));
             is_type.then(|| name.to_string())
         };
         let listed: BTreeSet<String> = manual.lines().filter_map(row).collect();
         let known: BTreeSet<String> = ALL.iter().map(Family::series).collect();
         let missing: Vec<_> = known.difference(&listed).collect();
         let gone: Vec<_> = listed.difference(&known).collect();
-        assert!(missing.is_empty() && gone.is_empty(), "docs/reference/metrics.md lacks {missing:?} and has {gone:?}");
+        assert!(
+            missing.is_empty() && gone.is_empty(),
+            "docs/reference/metrics.md lacks {missing:?} and has {gone:?}"
+        );
     }
 }

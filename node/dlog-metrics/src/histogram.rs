@@ -6,8 +6,8 @@ use std::time::Duration;
 /// From 50 µs (a sync of a fast disk) to 30 s (a request's whole deadline), two or three steps a
 /// decade.
 const DURATION_BOUNDS: &[f64] = &[
-    0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0,
-    10.0, 30.0,
+    0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5,
+    1.0, 2.5, 5.0, 10.0, 30.0,
 ];
 /// Units of the sum of durations in a second.
 const PER_SECOND: f64 = 1e9;
@@ -67,7 +67,8 @@ impl Histogram {
     /// Reads the counts. The sum may lack values that are being added at this moment.
     pub fn read(&self) -> Reading {
         let bounds = self.bounds.iter().copied().chain([f64::INFINITY]);
-        let buckets: Vec<(f64, u64)> = bounds.zip(self.counts.iter().map(|c| c.load(Ordering::Relaxed))).collect();
+        let buckets: Vec<(f64, u64)> =
+            bounds.zip(self.counts.iter().map(|c| c.load(Ordering::Relaxed))).collect();
         let count = buckets.iter().map(|(_, count)| count).sum();
         Reading { sum: self.sum.load(Ordering::Relaxed) as f64 / self.unit, count, buckets }
     }
@@ -84,7 +85,11 @@ mod tests {
             histogram.observe(value);
         }
         let reading = histogram.read();
-        assert_eq!(reading.buckets, [(1.0, 2), (10.0, 2), (f64::INFINITY, 2)], "a bound belongs to its bucket");
+        assert_eq!(
+            reading.buckets,
+            [(1.0, 2), (10.0, 2), (f64::INFINITY, 2)],
+            "a bound belongs to its bucket"
+        );
         assert_eq!((reading.count, reading.sum), (6, 1024.0));
     }
 
@@ -96,7 +101,10 @@ mod tests {
         }
         let reading = histogram.read();
         assert!((reading.sum - 2.002).abs() < 1e-9, "{}", reading.sum);
-        assert_eq!(reading.buckets.iter().find(|(bound, _)| *bound == 0.001).map(|(_, n)| *n), Some(2));
+        assert_eq!(
+            reading.buckets.iter().find(|(bound, _)| *bound == 0.001).map(|(_, n)| *n),
+            Some(2)
+        );
         assert!(DURATION_BOUNDS.windows(2).all(|pair| pair[0] < pair[1]));
     }
 }

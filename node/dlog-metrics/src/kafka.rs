@@ -49,7 +49,10 @@ impl Drop for Connected {
 }
 
 impl KafkaStats {
-    pub fn new(request_names: impl IntoIterator<Item = String>, error_names: Vec<String>) -> KafkaStats {
+    pub fn new(
+        request_names: impl IntoIterator<Item = String>,
+        error_names: Vec<String>,
+    ) -> KafkaStats {
         let errors = || error_names.iter().map(|_| Count::default()).collect();
         let request = |name| RequestStats { name, count: Count::default(), errors: errors() };
         let requests = request_names.into_iter().map(request).collect();
@@ -74,7 +77,9 @@ impl KafkaStats {
     }
 
     pub fn count_error(&self, request: usize, error: usize) {
-        if let Some(count) = self.requests.get(request).and_then(|request| request.errors.get(error)) {
+        if let Some(count) =
+            self.requests.get(request).and_then(|request| request.errors.get(error))
+        {
             count.add(1);
         }
     }
@@ -87,7 +92,8 @@ impl KafkaStats {
     /// The number of errors by kind of request and name of the error, if there were any.
     pub fn errors(&self) -> impl Iterator<Item = (String, String, u64)> {
         self.requests.iter().flat_map(|request| {
-            let occurred = self.error_names.iter().zip(&request.errors).filter(|(_, count)| count.get() > 0);
+            let occurred =
+                self.error_names.iter().zip(&request.errors).filter(|(_, count)| count.get() > 0);
             occurred.map(|(error, count)| (request.name.clone(), error.clone(), count.get()))
         })
     }

@@ -175,7 +175,9 @@ impl Metrics {
             recent: Recent::default(),
             consumers: OnceLock::new(),
             // One series is always there, so that a query finds the metric.
-            stalls: Mutex::new([(Stall { cause: Work::JournalSync.name(), beside: "nothing" }, 0)].into()),
+            stalls: Mutex::new(
+                [(Stall { cause: Work::JournalSync.name(), beside: "nothing" }, 0)].into(),
+            ),
             recent_stalls: Mutex::default(),
             errors: ErrorCode::ALL.iter().map(|_| Count::default()).collect(),
         }
@@ -183,7 +185,8 @@ impl Metrics {
 }
 
 /// The levels of acks, as metrics name them.
-pub const ACKS: [(Acks, &str); 3] = [(Acks::Quorum, "quorum"), (Acks::Leader, "leader"), (Acks::All, "all")];
+pub const ACKS: [(Acks, &str); 3] =
+    [(Acks::Quorum, "quorum"), (Acks::Leader, "leader"), (Acks::All, "all")];
 
 impl Metrics {
     /// Counts an acked batch.

@@ -2,7 +2,9 @@
 //! seconds. They take at most 6 MB.
 
 use dlog_core::TopicId;
-use dlog_protocol::v1::{NodeStatsRequest, NodeStatsResponse, RecentFigures, RecentGroup, RecentTopic};
+use dlog_protocol::v1::{
+    NodeStatsRequest, NodeStatsResponse, RecentFigures, RecentGroup, RecentTopic,
+};
 use dlog_replication::Catalogue;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -29,7 +31,11 @@ struct Hour {
 
 /// Adds a sample to each series; `nothing` to those that `new` lacks. Of too many series, those
 /// with the largest samples stay.
-fn note<K: Ord + Clone, T: Ord + Copy>(all: &mut BTreeMap<K, VecDeque<T>>, new: BTreeMap<K, T>, nothing: T) {
+fn note<K: Ord + Clone, T: Ord + Copy>(
+    all: &mut BTreeMap<K, VecDeque<T>>,
+    new: BTreeMap<K, T>,
+    nothing: T,
+) {
     let mut peaks = new.clone();
     for (key, series) in all.iter_mut() {
         series.truncate(SAMPLES_MAX - 1);
@@ -48,7 +54,12 @@ fn note<K: Ord + Clone, T: Ord + Copy>(all: &mut BTreeMap<K, VecDeque<T>>, new: 
 
 impl Recent {
     /// Adds a sample of the node, of the records in and out of its topics, and of its groups' lags.
-    pub fn add(&self, node: RecentFigures, topics: BTreeMap<TopicId, (u32, u32)>, lags: BTreeMap<String, i64>) {
+    pub fn add(
+        &self,
+        node: RecentFigures,
+        topics: BTreeMap<TopicId, (u32, u32)>,
+        lags: BTreeMap<String, i64>,
+    ) {
         let mut hour = self.0.lock().expect("no holder panics");
         hour.node.push_front(node);
         hour.node.truncate(SAMPLES_MAX);
@@ -58,7 +69,8 @@ impl Recent {
 
     /// The series that a request asks for. All other fields of the answer are empty.
     pub fn read(&self, catalogue: &Catalogue, request: &NodeStatsRequest) -> NodeStatsResponse {
-        let samples = if request.samples_max == 0 { SAMPLES_MAX } else { request.samples_max as usize };
+        let samples =
+            if request.samples_max == 0 { SAMPLES_MAX } else { request.samples_max as usize };
         let topics: BTreeSet<&str> = request.topics.iter().map(String::as_str).collect();
         let groups: BTreeSet<&String> = request.groups.iter().collect();
         let hour = self.0.lock().expect("no holder panics");

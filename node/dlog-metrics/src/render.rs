@@ -20,7 +20,11 @@ pub enum Format {
 impl Format {
     /// The format that the `Accept` header of a request asks for.
     pub fn wanted(accept: &str) -> Format {
-        if accept.contains("application/openmetrics-text") { Format::OpenMetrics } else { Format::Text }
+        if accept.contains("application/openmetrics-text") {
+            Format::OpenMetrics
+        } else {
+            Format::Text
+        }
     }
 
     /// The `Content-Type` of the answer.
@@ -70,12 +74,17 @@ struct Page(Vec<Sample>);
 impl Collector for Page {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         for family in ALL {
-            let mut described = encoder.encode_descriptor(family.name, family.help, None, family.kind)?;
+            let mut described =
+                encoder.encode_descriptor(family.name, family.help, None, family.kind)?;
             for sample in self.0.iter().filter(|sample| sample.family.name == family.name) {
                 if sample.labels.is_empty() {
                     value(&mut described, family.kind, &sample.value)?;
                 } else {
-                    value(&mut described.encode_family(&sample.labels)?, family.kind, &sample.value)?;
+                    value(
+                        &mut described.encode_family(&sample.labels)?,
+                        family.kind,
+                        &sample.value,
+                    )?;
                 }
             }
         }
@@ -85,11 +94,14 @@ impl Collector for Page {
 
 fn value(encoder: &mut MetricEncoder<'_>, kind: MetricType, value: &Value) -> fmt::Result {
     match (kind, value) {
-        (MetricType::Counter, Value::Whole(n)) => encoder.encode_counter::<NoLabelSet, u64, f64>(n, None),
-        (MetricType::Counter, Value::Real(n)) => encoder.encode_counter::<NoLabelSet, f64, f64>(n, None),
-        (MetricType::Histogram, Value::Histogram(reading)) => {
-            encoder.encode_histogram::<NoLabelSet>(reading.sum, reading.count, &reading.buckets, None)
+        (MetricType::Counter, Value::Whole(n)) => {
+            encoder.encode_counter::<NoLabelSet, u64, f64>(n, None)
         }
+        (MetricType::Counter, Value::Real(n)) => {
+            encoder.encode_counter::<NoLabelSet, f64, f64>(n, None)
+        }
+        (MetricType::Histogram, Value::Histogram(reading)) => encoder
+            .encode_histogram::<NoLabelSet>(reading.sum, reading.count, &reading.buckets, None),
         (_, Value::Whole(n)) => encoder.encode_gauge(n),
         (_, Value::Real(n)) => encoder.encode_gauge(n),
         (_, Value::Histogram(_)) => Err(fmt::Error),
@@ -101,11 +113,14 @@ fn value(encoder: &mut MetricEncoder<'_>, kind: MetricType, value: &Value) -> fm
 fn older(page: &str) -> String {
     let mut out = String::with_capacity(page.len());
     for line in page.lines().filter(|line| *line != "# EOF") {
-        let description = ["# HELP ", "# TYPE "].iter().find_map(|start| Some((start, line.strip_prefix(start)?)));
+        let description = ["# HELP ", "# TYPE "]
+            .iter()
+            .find_map(|start| Some((start, line.strip_prefix(start)?)));
         let counter = description.and_then(|(start, rest)| {
             let (name, rest) = rest.split_once(' ')?;
             let family = ALL.iter().find(|family| family.name == name)?;
-            matches!(family.kind, MetricType::Counter).then(|| format!("{start}{} {rest}\n", family.series()))
+            matches!(family.kind, MetricType::Counter)
+                .then(|| format!("{start}{} {rest}\n", family.series()))
         });
         match counter {
             Some(line) => out.push_str(&line),
@@ -131,9 +146,17 @@ mod tests {
         let error = |code: &str| vec![("code", code.to_string())];
         vec![
             Sample { family: families::UPTIME, labels: Vec::new(), value: Value::Real(1.5) },
-            Sample { family: families::ERRORS, labels: error("not_leader"), value: Value::Whole(7) },
+            Sample {
+                family: families::ERRORS,
+                labels: error("not_leader"),
+                value: Value::Whole(7),
+            },
             Sample { family: families::ERRORS, labels: error("timeout"), value: Value::Whole(0) },
-            Sample { family: families::GROUP_WRITES, labels: Vec::new(), value: Value::Histogram(histogram.read()) },
+            Sample {
+                family: families::GROUP_WRITES,
+                labels: Vec::new(),
+                value: Value::Histogram(histogram.read()),
+            },
         ]
     }
 
@@ -162,7 +185,10 @@ mod tests {
         for line in ["# TYPE dlog_errors_total counter", "dlog_errors_total{code=\"timeout\"} 0"] {
             assert!(page.lines().any(|l| l == line), "no {line:?} in:\n{page}");
         }
-        assert!(page.lines().any(|l| l.starts_with("# HELP dlog_errors_total Errors returned")), "{page}");
+        assert!(
+            page.lines().any(|l| l.starts_with("# HELP dlog_errors_total Errors returned")),
+            "{page}"
+        );
         assert!(!page.contains("EOF") && !page.contains("# TYPE dlog_errors counter"), "{page}");
     }
 

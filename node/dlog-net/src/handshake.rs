@@ -10,11 +10,14 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 
 /// It only computes. The sockets stay with the runtime that accepted them.
-static HANDSHAKES: LazyLock<io::Result<Runtime>> =
-    LazyLock::new(|| Builder::new_multi_thread().worker_threads(1).thread_name("dlog-handshake").build());
+static HANDSHAKES: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
+    Builder::new_multi_thread().worker_threads(1).thread_name("dlog-handshake").build()
+});
 
 /// Runs `handshake` on that thread, or here if it couldn't be started. Dropping the future ends it.
-pub(super) async fn aside(handshake: impl Future<Output = io::Result<Wire>> + Send + 'static) -> io::Result<Wire> {
+pub(super) async fn aside(
+    handshake: impl Future<Output = io::Result<Wire>> + Send + 'static,
+) -> io::Result<Wire> {
     let Ok(runtime) = &*HANDSHAKES else { return handshake.await };
     let mut task = JoinSet::new();
     task.spawn_on(handshake, runtime.handle());

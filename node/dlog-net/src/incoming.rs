@@ -152,8 +152,9 @@ pub fn accept(
 ) -> ReceiverStream<io::Result<Connection>> {
     // A capacity of one is enough, since the server takes each at once.
     let (sender, receiver) = mpsc::channel(1);
-    let sockets =
-        |(number, sockets): (usize, Vec<TcpListener>)| sockets.into_iter().map(move |socket| (number, socket));
+    let sockets = |(number, sockets): (usize, Vec<TcpListener>)| {
+        sockets.into_iter().map(move |socket| (number, socket))
+    };
     for (number, socket) in listeners.into_iter().enumerate().flat_map(sockets) {
         let sender = sender.clone();
         let limiter = Arc::clone(&limiter);
@@ -211,7 +212,13 @@ async fn run(
         }
         // A refused connection always stays pending, so that the next one can replace it.
         let pending = refused.is_none().then(|| Arc::clone(slot.pending()));
-        let info = ConnectionInfo { remote: Some(remote), listener, refused, pending, ..ConnectionInfo::default() };
+        let info = ConnectionInfo {
+            remote: Some(remote),
+            listener,
+            refused,
+            pending,
+            ..ConnectionInfo::default()
+        };
         let limiter = Arc::clone(limiter);
         let tls = tls.cloned();
         let accepted = accepted.clone();
@@ -239,17 +246,22 @@ async fn greet(
     let mut first = Vec::with_capacity(limits.first_bytes);
     let mut clients_of = None;
     let reading = async {
-        let mut stream = match tls.as_ref().and_then(|(auth, callers)| Some((auth.certificates()?, *callers))) {
+        let mut stream = match tls
+            .as_ref()
+            .and_then(|(auth, callers)| Some((auth.certificates()?, *callers)))
+        {
             Some((certificates, callers)) if begins_with_tls(&stream).await? => {
                 let encrypted = if callers == Callers::Nodes {
                     // Other nodes don't wait in the clients' queue of handshakes.
                     timeout(limits.handshake_timeout, certificates.peers.accept(stream)).await
                 } else {
                     clients_of = Some(Arc::clone(&certificates));
-                    let accepting = handshake::aside(async move { certificates.clients.accept(stream).await });
+                    let accepting =
+                        handshake::aside(async move { certificates.clients.accept(stream).await });
                     timeout(limits.handshake_timeout, accepting).await
                 };
-                let encrypted = encrypted.inspect_err(|_| limiter.stats().count_rejected(RejectReason::Silent))?;
+                let encrypted = encrypted
+                    .inspect_err(|_| limiter.stats().count_rejected(RejectReason::Silent))?;
                 limiter.stats().handshake(encrypted.is_ok());
                 if let (Err(error), Some((auth, Callers::Clients))) = (&encrypted, &tls) {
                     auth.note_handshake(info.remote.map(|remote| remote.ip()), error);
@@ -274,14 +286,19 @@ async fn greet(
         Err(_) => return limiter.stats().count_rejected(RejectReason::Silent),
     };
     let leave = Some(Box::pin(slot.leave().clone().cancelled_owned()));
-    info.transport = Transport::of(&stream, clients_of.as_deref().zip(tls.as_ref().map(|(auth, _)| &**auth)));
+    info.transport =
+        Transport::of(&stream, clients_of.as_deref().zip(tls.as_ref().map(|(auth, _)| &**auth)));
     let mut cut = None;
     if info.transport.is_plain() {
         slot.count_as_plain();
-        cut = tls.and_then(|(auth, _)| auth.while_open()).map(|open| Box::pin(open.cancelled_owned()));
+        cut = tls
+            .and_then(|(auth, _)| auth.while_open())
+            .map(|open| Box::pin(open.cancelled_owned()));
     }
     // Sending fails only if the server has ended.
-    let _ = accepted.send(Ok(Connection { stream, info, first, leave, cut, slot, pacing: Pacing::default() })).await;
+    let _ = accepted
+        .send(Ok(Connection { stream, info, first, leave, cut, slot, pacing: Pacing::default() }))
+        .await;
 }
 
 async fn begins_with_tls(stream: &TcpStream) -> io::Result<bool> {
@@ -327,7 +344,11 @@ impl Connected for Connection {
 }
 
 impl AsyncRead for Connection {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
         let this = &mut *self;
         if !this.first.is_empty() {
             let count = buffer.remaining().min(this.first.len());
@@ -344,7 +365,10 @@ impl AsyncRead for Connection {
             }
         }
         if this.cut.as_mut().is_some_and(|cut| cut.as_mut().poll(cx).is_ready()) {
-            return Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, "authentication was turned on")));
+            return Poll::Ready(Err(io::Error::new(
+                io::ErrorKind::ConnectionAborted,
+                "authentication was turned on",
+            )));
         }
         if !this.pacing.may_read(cx) {
             return Poll::Pending;
@@ -357,7 +381,11 @@ impl AsyncRead for Connection {
 }
 
 impl AsyncWrite for Connection {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
         self.pacing.write(cx, written)
     }
@@ -428,22 +456,34 @@ mod tests {
 
     #[tokio::test]
     async fn a_client_may_be_silent_for_longer_than_a_handshake_takes() {
-        let limits = ListenerLimits { handshake_timeout: Duration::ZERO, ..ListenerLimits::of_clients() };
+        let limits =
+            ListenerLimits { handshake_timeout: Duration::ZERO, ..ListenerLimits::of_clients() };
         let (address, mut incoming, _limiter) = listen(limits).await;
         let mut late = TcpStream::connect(address).await.expect("there is room");
         let _later = speaking(address).await;
         let _accepted = incoming.next().await.expect("open").expect("accepted");
-        tokio::io::AsyncWriteExt::write_all(&mut late, &[b'P'; PREFACE_BYTES]).await.expect("it is still open");
-        assert_eq!(incoming.next().await.expect("open").expect("accepted").info().remote, late.local_addr().ok());
+        tokio::io::AsyncWriteExt::write_all(&mut late, &[b'P'; PREFACE_BYTES])
+            .await
+            .expect("it is still open");
+        assert_eq!(
+            incoming.next().await.expect("open").expect("accepted").info().remote,
+            late.local_addr().ok()
+        );
     }
 
     #[tokio::test]
     async fn whoever_says_nothing_is_cut_off() {
-        let limits = ListenerLimits { silence_max: Duration::from_millis(20), ..ListenerLimits::of_clients() };
+        let limits = ListenerLimits {
+            silence_max: Duration::from_millis(20),
+            ..ListenerLimits::of_clients()
+        };
         let (address, mut incoming, limiter) = listen(limits).await;
         let mut silent = TcpStream::connect(address).await.expect("there is room");
         assert!(is_closed(&mut silent).await);
-        assert_eq!((limiter.stats().rejected(RejectReason::Silent), limiter.stats().open()), (1, 0));
+        assert_eq!(
+            (limiter.stats().rejected(RejectReason::Silent), limiter.stats().open()),
+            (1, 0)
+        );
         let _speaks = speaking(address).await;
         let mut held = incoming.next().await.expect("open").expect("accepted");
         let mut bytes = [0; PREFACE_BYTES + 3];

@@ -43,15 +43,24 @@ pub struct ListenerLimits {
 impl ListenerLimits {
     /// The text for a refused client from this address.
     pub fn refusal(&self, why: RejectReason, address: IpAddr) -> String {
-        let whose = if why == RejectReason::AddressFull { format!(" from {address}") } else { String::new() };
-        let slots = if why == RejectReason::AddressFull { self.per_address } else { self.connections };
+        let whose = if why == RejectReason::AddressFull {
+            format!(" from {address}")
+        } else {
+            String::new()
+        };
+        let slots =
+            if why == RejectReason::AddressFull { self.per_address } else { self.connections };
         let advice = match self.few_handles {
             Some(limit) if why == RejectReason::Full => {
-                format!("it is limited to {limit} file handles: raise the hard limit (`ulimit -Hn`)")
+                format!(
+                    "it is limited to {limit} file handles: raise the hard limit (`ulimit -Hn`)"
+                )
             }
             _ => "close some of them".to_string(),
         };
-        format!("the node has reached its limit of {slots} connections{whose}; {advice}, or use another node")
+        format!(
+            "the node has reached its limit of {slots} connections{whose}; {advice}, or use another node"
+        )
     }
 }
 
@@ -119,7 +128,10 @@ impl ConnectionLimiter {
     ///
     /// # Errors
     /// The reason why the connection is refused.
-    pub fn enter(self: &Arc<ConnectionLimiter>, remote: SocketAddr) -> Result<ConnectionSlot, RejectReason> {
+    pub fn enter(
+        self: &Arc<ConnectionLimiter>,
+        remote: SocketAddr,
+    ) -> Result<ConnectionSlot, RejectReason> {
         let address = remote.ip().to_canonical();
         let mut inside = self.inside();
         let here = inside.by_address.get(&address).copied().unwrap_or(0);
@@ -149,8 +161,11 @@ impl ConnectionLimiter {
         *inside.by_address.entry(address).or_default() += 1;
         self.stats.set_open(inside.open);
         self.stats.accept();
-        let pending =
-            Arc::new(PendingConnection { limiter: Arc::clone(self), number, settled: AtomicBool::new(false) });
+        let pending = Arc::new(PendingConnection {
+            limiter: Arc::clone(self),
+            number,
+            settled: AtomicBool::new(false),
+        });
         Ok(ConnectionSlot { pending, address, leave, is_plain: false, is_kafka: false })
     }
 }
@@ -236,10 +251,19 @@ impl Drop for ConnectionSlot {
 mod tests {
     use super::*;
 
-    fn limiter(connections: usize, per_address: usize, pending_max: usize) -> Arc<ConnectionLimiter> {
+    fn limiter(
+        connections: usize,
+        per_address: usize,
+        pending_max: usize,
+    ) -> Arc<ConnectionLimiter> {
         let handshake_timeout = Duration::from_secs(5);
-        let limits =
-            ListenerLimits { connections, per_address, pending_max, handshake_timeout, ..ListenerLimits::of_clients() };
+        let limits = ListenerLimits {
+            connections,
+            per_address,
+            pending_max,
+            handshake_timeout,
+            ..ListenerLimits::of_clients()
+        };
         ConnectionLimiter::new(limits, Arc::default())
     }
 
@@ -249,11 +273,21 @@ mod tests {
 
     #[test]
     fn the_first_of_a_crowd_stay_until_their_time_is_over() {
-        for (handshake_timeout, stay) in [(Duration::MAX, [0, 1, 97, 98, 99]), (Duration::ZERO, [95, 96, 97, 98, 99])] {
-            let limits = ListenerLimits { pending_max: 5, handshake_timeout, ..ListenerLimits::of_clients() };
+        for (handshake_timeout, stay) in
+            [(Duration::MAX, [0, 1, 97, 98, 99]), (Duration::ZERO, [95, 96, 97, 98, 99])]
+        {
+            let limits = ListenerLimits {
+                pending_max: 5,
+                handshake_timeout,
+                ..ListenerLimits::of_clients()
+            };
             let limiter = ConnectionLimiter::new(limits, Arc::default());
-            let crowd = Vec::from_iter((0..100).map(|host| limiter.enter(from(host)).expect("room")));
-            assert_eq!(Vec::from_iter((0..100).filter(|at| !crowd[*at].leave().is_cancelled())), stay);
+            let crowd =
+                Vec::from_iter((0..100).map(|host| limiter.enter(from(host)).expect("room")));
+            assert_eq!(
+                Vec::from_iter((0..100).filter(|at| !crowd[*at].leave().is_cancelled())),
+                stay
+            );
         }
     }
 
@@ -265,7 +299,11 @@ mod tests {
         let third = limiter.enter(from(1)).expect("room for a second newcomer");
         let fourth = limiter.enter(from(1)).expect("in another one's place");
         assert!(!first.leave().is_cancelled(), "it has made a request");
-        assert!(second.leave().is_cancelled() && !third.leave().is_cancelled() && !fourth.leave().is_cancelled());
+        assert!(
+            second.leave().is_cancelled()
+                && !third.leave().is_cancelled()
+                && !fourth.leave().is_cancelled()
+        );
         assert_eq!(limiter.stats().rejected(RejectReason::Evicted), 1);
         second.pending().settle();
         assert!(!second.pending().is_settled(), "too late");
@@ -304,7 +342,10 @@ mod tests {
                 slot.count_as_kafka();
                 slot
             });
-            assert_eq!((limiter.enter(from(4)).err(), limiter.stats().open()), (Some(RejectReason::Full), 3));
+            assert_eq!(
+                (limiter.enter(from(4)).err(), limiter.stats().open()),
+                (Some(RejectReason::Full), 3)
+            );
         }
     }
 
@@ -314,7 +355,11 @@ mod tests {
         let first = limiter.enter(from(1)).expect("room");
         assert_eq!(limiter.enter(from(1)).err(), Some(RejectReason::AddressFull));
         let mapped: SocketAddr = "[::ffff:127.0.0.1]:9".parse().expect("an address");
-        assert_eq!(limiter.enter(mapped).err(), Some(RejectReason::AddressFull), "the same address in another form");
+        assert_eq!(
+            limiter.enter(mapped).err(),
+            Some(RejectReason::AddressFull),
+            "the same address in another form"
+        );
         assert!(limiter.enter(from(2)).is_ok());
         drop(first);
         assert!(limiter.enter(from(1)).is_ok());

@@ -37,7 +37,11 @@ impl Pacing {
     }
 
     /// Passes on the result of a write, or an error once it has waited too long.
-    pub(super) fn write<T>(&mut self, context: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+    pub(super) fn write<T>(
+        &mut self,
+        context: &mut Context<'_>,
+        written: Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
         if written.is_ready() {
             self.blocked = None;
             return written;

@@ -95,7 +95,11 @@ pub struct Auth {
 
 impl Auth {
     /// The state of a node that hasn't read its catalogue yet.
-    pub fn new(certificates: Option<Certificates>, oidc: Option<OidcConfig>, user_rules: UserRules) -> Arc<Auth> {
+    pub fn new(
+        certificates: Option<Certificates>,
+        oidc: Option<OidcConfig>,
+        user_rules: UserRules,
+    ) -> Arc<Auth> {
         let rules = Rules {
             mode: if certificates.is_some() { Mode::Unknown } else { Mode::Open },
             access: Arc::default(),
@@ -123,7 +127,11 @@ impl Auth {
 
     /// Counts and logs a handshake that has failed for the client's certificate. The client gets only an
     /// alert, which names no cause.
-    pub fn note_handshake(self: &Arc<Auth>, address: Option<std::net::IpAddr>, error: &std::io::Error) {
+    pub fn note_handshake(
+        self: &Arc<Auth>,
+        address: Option<std::net::IpAddr>,
+        error: &std::io::Error,
+    ) {
         if let Some(why) = dlog_protocol::tls::refused_certificate(error) {
             Caller::stranger(self, &Transport::Encrypted, address)
                 .refuse_login(format!("the client's certificate: {why}"));
@@ -136,11 +144,19 @@ impl Auth {
     }
 
     /// Checks a permission of a user that isn't calling, but for whom the node acts.
-    pub(crate) fn check_user(&self, user: &str, permission: Permission<'_>) -> Result<(), ErrorDetail> {
+    pub(crate) fn check_user(
+        &self,
+        user: &str,
+        permission: Permission<'_>,
+    ) -> Result<(), ErrorDetail> {
         if permission.is_held_by(&self.rules.borrow().access, user) {
             Ok(())
         } else {
-            Err(ErrorDetail::rejected(ErrorCode::PermissionDenied, Stage::Service, permission.refusal(user)))
+            Err(ErrorDetail::rejected(
+                ErrorCode::PermissionDenied,
+                Stage::Service,
+                permission.refusal(user),
+            ))
         }
     }
 
@@ -157,7 +173,8 @@ impl Auth {
     /// How this node connects to others now. In an open cluster they may have no certificates yet.
     pub fn tls_to_peers(&self) -> Option<TlsClient> {
         let rules = self.rules.borrow();
-        let tls = rules.certificates.as_ref()?.connect.clone().refusing(rules.access.revoked().clone());
+        let tls =
+            rules.certificates.as_ref()?.connect.clone().refusing(rules.access.revoked().clone());
         Some(if rules.mode == Mode::Open { tls.or_plain() } else { tls })
     }
 
@@ -165,12 +182,16 @@ impl Auth {
     /// can't be.
     pub fn while_open(&self) -> Option<CancellationToken> {
         let rules = self.rules.borrow();
-        (rules.mode != Mode::Closed && rules.certificates.is_some()).then(|| rules.while_open.child_token())
+        (rules.mode != Mode::Closed && rules.certificates.is_some())
+            .then(|| rules.while_open.child_token())
     }
 
     /// Runs `check` now and after each change of the rules, until it fails. If it returns a time,
     /// it also runs after that time.
-    pub async fn until(&self, check: impl Fn() -> Result<Option<Duration>, ErrorDetail>) -> ErrorDetail {
+    pub async fn until(
+        &self,
+        check: impl Fn() -> Result<Option<Duration>, ErrorDetail>,
+    ) -> ErrorDetail {
         let mut changes = self.rules.subscribe();
         loop {
             match check() {
@@ -191,8 +212,14 @@ impl Auth {
     /// callers.
     pub fn report(&self, node_id: u32, with_callers: bool) -> AccessReportResponse {
         let Rules { access, certificates, .. } = self.rules.borrow().clone();
-        let fingerprint = certificates.map(|own| own.chain.fingerprint().0.to_vec()).unwrap_or_default().into();
-        let mut report = AccessReportResponse { node_id, version: access.version(), fingerprint, ..Default::default() };
+        let fingerprint =
+            certificates.map(|own| own.chain.fingerprint().0.to_vec()).unwrap_or_default().into();
+        let mut report = AccessReportResponse {
+            node_id,
+            version: access.version(),
+            fingerprint,
+            ..Default::default()
+        };
         if with_callers {
             report.token_uses = lock(&self.token_uses).clone();
             report.refusals = lock(&self.refusals).list(&access);
@@ -211,7 +238,9 @@ fn unauthenticated(text: impl Into<String>) -> ErrorDetail {
 
 /// The error of a node that may not know the newest users and revocations. Clients try again.
 fn not_yet() -> ErrorDetail {
-    try_again("this node has just started, and accepts only admins until it has reached a majority of the nodes")
+    try_again(
+        "this node has just started, and accepts only admins until it has reached a majority of the nodes",
+    )
 }
 
 /// A login that isn't judged. Clients give up after a refusal, but not after this.

@@ -48,5 +48,8 @@ use dlog_core::LogId;
 
 /// Whether this node leads the metadata group.
 fn leads_here(context: &NodeContext) -> bool {
-    context.replicas.get(LogId::GROUP_ZERO).is_some_and(|handle| handle.progress().role == Role::Leader)
+    context
+        .replicas
+        .get(LogId::GROUP_ZERO)
+        .is_some_and(|handle| handle.progress().role == Role::Leader)
 }

@@ -18,8 +18,9 @@ use crate::cluster::cleaner::CleanerThread;
 use crate::cluster::readiness::{Readiness, Running};
 use crate::cluster::reconciler::Reconciler;
 use crate::cluster::{
-    ages, auth_rules, clocks, compare, confirmations, indexing, joining, lag, leaders, leadership, links, lost_nodes,
-    planner, registration, removed_files, sampling, tier_watch, tiering, timers, tokens, transactions, upgrade, voters,
+    ages, auth_rules, clocks, compare, confirmations, indexing, joining, lag, leaders, leadership,
+    links, lost_nodes, planner, registration, removed_files, sampling, tier_watch, tiering, timers,
+    tokens, transactions, upgrade, voters,
 };
 use crate::peer::address_book::AddressBook;
 use crate::peer::arrivals::Arrivals;
@@ -89,7 +90,8 @@ impl Starting {
         config.validate()?;
         crate::base::limits::warn_if_limited(config.memory);
         let lock = prepare(&config)?;
-        let auth = Auth::new(config.certificates.clone(), config.oidc.clone(), config.user_rules.clone());
+        let auth =
+            Auth::new(config.certificates.clone(), config.oidc.clone(), config.user_rules.clone());
         auth.set_awaits_users(config.create_users.is_some());
         Ok(Starting {
             config,
@@ -129,15 +131,35 @@ impl Starting {
         let seen = PeerTable::new(boots::load(&disk, "")?);
         readiness.waits("the node is recovering its data directory".to_string());
         let engine = start_engine(&config, &identity, &disk, clock, &metrics).await?;
-        let Engine { clock_agreement, replicas, outboxes, catalogue, applied, coordinators, confirmed, local, threads } =
-            engine;
+        let Engine {
+            clock_agreement,
+            replicas,
+            outboxes,
+            catalogue,
+            applied,
+            coordinators,
+            confirmed,
+            local,
+            threads,
+        } = engine;
         let book = Arc::new(address_book(&config, &identity, &catalogue.borrow()));
-        let peers = Arc::new(PeerPool::new(identity.cluster, identity.node, Arc::clone(&book), Arc::clone(&auth)));
+        let peers = Arc::new(PeerPool::new(
+            identity.cluster,
+            identity.node,
+            Arc::clone(&book),
+            Arc::clone(&auth),
+        ));
         exposure::begin(&config, &auth, &catalogue.borrow(), &identity);
         let known = catalogue.clone();
         let (registered_sender, registered) = watch::channel(false);
         let context = Arc::new(NodeContext {
-            group_zero: GroupZero::new(identity.node, Arc::clone(&replicas), Arc::clone(&peers), known, applied),
+            group_zero: GroupZero::new(
+                identity.node,
+                Arc::clone(&replicas),
+                Arc::clone(&peers),
+                known,
+                applied,
+            ),
             memory: Arc::new(config.memory.pools(identity.shards)),
             config,
             clock,
@@ -167,14 +189,30 @@ impl Starting {
             has_declared_topics: Arc::default(),
         });
         let own = context.config.peer_advertise.clone();
-        let hello = Arc::new(HelloCheck::new(identity, own, seen, disk.clone(), threads.handles(), threads.synced()));
+        let hello = Arc::new(HelloCheck::new(
+            identity,
+            own,
+            seen,
+            disk.clone(),
+            threads.handles(),
+            threads.synced(),
+        ));
         let meet = Arc::new(meet_peers(&context, &book, &hello, &outboxes));
-        let _ = formed.set(Formed::new(Arc::clone(&context), Arc::clone(&hello), greeter(&book, &meet)));
+        let _ = formed.set(Formed::new(
+            Arc::clone(&context),
+            Arc::clone(&hello),
+            greeter(&book, &meet),
+        ));
         book.nodes().into_iter().for_each(|node| meet(node));
         let meet = Box::new(move |node| meet(node));
         let introduced = introduce(&context, &book, &hello, &registered);
-        let reconciler =
-            Reconciler { context: Arc::clone(&context), local, book, meet, outboxes: Arc::clone(&outboxes) };
+        let reconciler = Reconciler {
+            context: Arc::clone(&context),
+            local,
+            book,
+            meet,
+            outboxes: Arc::clone(&outboxes),
+        };
         let mut tasks = vec![
             introduced,
             tokio::spawn(removed_files::keep_looking(Arc::clone(&context), disk.clone())),
@@ -186,9 +224,22 @@ impl Starting {
             tokio::spawn(upgrade::keep_level(Arc::clone(&context), Arc::clone(&hello))),
         ];
         tasks.extend(background_tasks(&context));
-        readiness.set_running(Running { context: Arc::clone(&context), outboxes: Arc::clone(&outboxes) });
+        readiness.set_running(Running {
+            context: Arc::clone(&context),
+            outboxes: Arc::clone(&outboxes),
+        });
         let cleaner = CleanerThread::spawn(&context)?;
-        Ok(Node { context, registered, tasks, threads, cleaner, outboxes, hello, disk, _lock: lock })
+        Ok(Node {
+            context,
+            registered,
+            tasks,
+            threads,
+            cleaner,
+            outboxes,
+            hello,
+            disk,
+            _lock: lock,
+        })
     }
 }
 
@@ -209,7 +260,11 @@ impl Node {
         if let Err(error) = config.single_node_rule(self.context.catalogue().nodes_ever()) {
             tracing::warn!("the node is not ready, and refuses all records: {}", error.message);
         }
-        if catalogue.wait_for(|catalogue| config.single_node_rule(catalogue.nodes_ever()).is_ok()).await.is_err() {
+        if catalogue
+            .wait_for(|catalogue| config.single_node_rule(catalogue.nodes_ever()).is_ok())
+            .await
+            .is_err()
+        {
             return false;
         }
         crate::api::security::change::create_declared(&self.context).await;
@@ -232,7 +287,8 @@ impl Node {
     pub async fn stop(self, close_listeners: impl Future<Output = ()>) -> anyhow::Result<()> {
         self.context.stopping.store(true, Ordering::Release);
         let drained = tokio::time::Instant::now() + DRAIN_TIMEOUT;
-        while self.context.shards.iter().any(|s| s.inbox.admitted_bytes() > 0) && tokio::time::Instant::now() < drained
+        while self.context.shards.iter().any(|s| s.inbox.admitted_bytes() > 0)
+            && tokio::time::Instant::now() < drained
         {
             tokio::time::sleep(STOP_CHECK_INTERVAL).await;
         }
@@ -293,8 +349,10 @@ async fn start_engine(
     let identity = identity.clone();
     let disk = disk.clone();
     let metrics = Arc::clone(metrics);
-    let start =
-        move || engine::start(&config, &identity, &disk, clock, &metrics).map_err(|it| damage::explain(it, &config));
+    let start = move || {
+        engine::start(&config, &identity, &disk, clock, &metrics)
+            .map_err(|it| damage::explain(it, &config))
+    };
     let engine = tokio::task::spawn_blocking(start).await??;
     tracing::info!(replicas = engine.replicas.all().len(), "the data directory is recovered");
     Ok(engine)
@@ -336,8 +394,9 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 26] {
 pub fn has_identity(data_dir: &std::path::Path) -> bool {
     // A damaged identity counts too.
     data_dir.is_dir()
-        && OsDisk::new(data_dir)
-            .is_ok_and(|disk| !matches!(dlog_storage::directory::identity::load(&disk, ""), Ok(None)))
+        && OsDisk::new(data_dir).is_ok_and(|disk| {
+            !matches!(dlog_storage::directory::identity::load(&disk, ""), Ok(None))
+        })
 }
 
 fn open_disk(config: &NodeConfig) -> anyhow::Result<OsDisk> {
@@ -356,7 +415,9 @@ fn prepare(config: &NodeConfig) -> anyhow::Result<Vec<DirectoryLock>> {
         .with_context(|| format!("can't make the data directory {}", config.data_dir.display()))?;
     let lock = DirectoryLock::acquire(&config.data_dir)?;
     if config.insecure && config.certificates.is_none() {
-        tracing::warn!("--insecure: authentication is off; anyone who reaches the ports can read and write");
+        tracing::warn!(
+            "--insecure: authentication is off; anyone who reaches the ports can read and write"
+        );
     }
     Ok([lock].into_iter().chain(journal_dir::prepare(config)?).collect())
 }
@@ -432,22 +493,34 @@ fn introduce(
     hello: &Arc<HelloCheck>,
     registered: &watch::Receiver<bool>,
 ) -> JoinHandle<()> {
-    let introduction =
-        Introduction { auth: Arc::clone(&context.auth), hello: Arc::clone(hello), book: Arc::clone(book) };
+    let introduction = Introduction {
+        auth: Arc::clone(&context.auth),
+        hello: Arc::clone(hello),
+        book: Arc::clone(book),
+    };
     let catalogue = context.catalogue();
     let mut addresses = joining::listed_addresses(&context.config);
-    let is_removed =
-        |name: &str| catalogue.removed_nodes().any(|it| it.name == name) && catalogue.nodes().all(|it| it.name != name);
-    addresses.retain(|address| match context.config.initial_cluster.iter().find(|(_, listed)| *listed == address) {
-        Some((name, _)) => !is_removed(name),
-        None => !catalogue.removed_nodes().any(|it| it.peer_address == *address && is_removed(&it.name)),
+    let is_removed = |name: &str| {
+        catalogue.removed_nodes().any(|it| it.name == name)
+            && catalogue.nodes().all(|it| it.name != name)
+    };
+    addresses.retain(|address| {
+        match context.config.initial_cluster.iter().find(|(_, listed)| *listed == address) {
+            Some((name, _)) => !is_removed(name),
+            None => !catalogue
+                .removed_nodes()
+                .any(|it| it.peer_address == *address && is_removed(&it.name)),
+        }
     });
     tokio::spawn(introduction.run(addresses, registered.clone()))
 }
 
 /// Notes the address that a peer advertises, and connects to the peer. A joining node needs this
 /// too, since its first messages come from nodes that aren't in its catalogue yet.
-fn greeter(book: &Arc<AddressBook>, meet: &Arc<impl Fn(NodeId) + Send + Sync + 'static>) -> Greeter {
+fn greeter(
+    book: &Arc<AddressBook>,
+    meet: &Arc<impl Fn(NodeId) + Send + Sync + 'static>,
+) -> Greeter {
     let book = Arc::clone(book);
     let meet = Arc::clone(meet);
     Box::new(move |node, address| {

@@ -23,12 +23,16 @@ use bytes::Bytes;
 use dlog_consensus::{Appended, Proposal, Reply, Role};
 use dlog_core::error::ErrorDetail;
 use dlog_core::write::LogPoint;
-use dlog_core::{Frame, FrameKind, LogId, LogIndex, NodeId, Offset, PartitionIndex, ReplicaId, Term, batch};
+use dlog_core::{
+    Frame, FrameKind, LogId, LogIndex, NodeId, Offset, PartitionIndex, ReplicaId, Term, batch,
+};
 use dlog_memory::{Memory, Pool, Reservation};
 use dlog_replication::command::{CreateTopic, DeleteTopic, RegisterNode};
 use dlog_replication::{Catalogue, Command, CommandBody, CommandId, LEVEL, RaiseLevel};
 use dlog_storage::state_store::rocks::StateDatabase;
-use dlog_storage::{ClusterId, DirectoryId, Identity, Log, LogIdentity, LogOptions, OsDisk, TailCache};
+use dlog_storage::{
+    ClusterId, DirectoryId, Identity, Log, LogIdentity, LogOptions, OsDisk, TailCache,
+};
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -60,7 +64,10 @@ pub struct PlayedNode {
 
 impl Shard {
     /// Answers what is asked of a shard, on a thread of its own.
-    fn play(shard: Arc<Mutex<Shard>>, mut queue: tokio::sync::mpsc::UnboundedReceiver<ShardMessage>) {
+    fn play(
+        shard: Arc<Mutex<Shard>>,
+        mut queue: tokio::sync::mpsc::UnboundedReceiver<ShardMessage>,
+    ) {
         std::thread::spawn(move || {
             while let Some(message) = queue.blocking_recv() {
                 shard.lock().expect("no holder panics").take(message);
@@ -77,17 +84,26 @@ impl Shard {
     fn append(&mut self, proposal: &Proposal) -> Appended {
         let base = self.at.next_offset;
         let payload = batch::stamp(&proposal.batch, base, TERM, proposal.append_time);
-        let count = batch::BatchHeader::decode(&proposal.batch).expect("the service validates").record_count;
+        let count = batch::BatchHeader::decode(&proposal.batch)
+            .expect("the service validates")
+            .record_count;
         let log = self.log.reader().identity().log;
         let index = self.at.index.next();
-        let frame = Frame::new(log, FrameKind::Records, TERM, index, base, count, self.at.crc, payload);
-        self.at = LogPoint { index, term: TERM, next_offset: base.plus(count.into()), crc: frame.crc };
+        let frame =
+            Frame::new(log, FrameKind::Records, TERM, index, base, count, self.at.crc, payload);
+        self.at =
+            LogPoint { index, term: TERM, next_offset: base.plus(count.into()), crc: frame.crc };
         self.log.append(&[frame]).expect("there is space");
-        let appended = Appended { base_offset: base, last_offset: base.plus(u64::from(count) - 1), duplicate: false };
+        let appended = Appended {
+            base_offset: base,
+            last_offset: base.plus(u64::from(count) - 1),
+            duplicate: false,
+        };
         let index = self.at.index;
         let end = self.at.next_offset;
         self.change(|p| {
-            (p.commit, p.high_watermark, p.read_bound, p.durable_bound, p.log_end) = (index, end, end, end, end);
+            (p.commit, p.high_watermark, p.read_bound, p.durable_bound, p.log_end) =
+                (index, end, end, end, end);
             p.durable_bytes += proposal.batch.len() as u64;
         });
         appended
@@ -101,7 +117,8 @@ impl Shard {
         match message {
             ShardMessage::Propose { .. } if self.hold => self.held.push(message),
             ShardMessage::Propose { proposal, reply, .. } => {
-                let _ = reply.send(self.admit(&proposal).map(|()| Reply::Appended(self.append(&proposal))));
+                let _ = reply
+                    .send(self.admit(&proposal).map(|()| Reply::Appended(self.append(&proposal))));
             }
             ShardMessage::ReadIndex { reply, .. } => {
                 let high_watermark = self.at.next_offset;
@@ -134,7 +151,11 @@ pub fn config(data_dir: &Path) -> NodeConfig {
         name: "n1".into(),
         data_dir: data_dir.into(),
         clients: vec![
-            ClientListener { listen: any.into(), advertise: any.to_string(), without_tls: Default::default() };
+            ClientListener {
+                listen: any.into(),
+                advertise: any.to_string(),
+                without_tls: Default::default()
+            };
             2
         ],
         peer_listen: any.into(),
@@ -169,7 +190,12 @@ pub fn config(data_dir: &Path) -> NodeConfig {
 
 /// A leader with an empty log.
 pub fn leading(replica: ReplicaId) -> ReplicaProgress {
-    ReplicaProgress { term: TERM, role: Role::Leader, leader: Some(replica), ..ReplicaProgress::default() }
+    ReplicaProgress {
+        term: TERM,
+        role: Role::Leader,
+        leader: Some(replica),
+        ..ReplicaProgress::default()
+    }
 }
 
 /// Only a replica of group 0, which confirms each read, and knows no leader for commands.
@@ -178,7 +204,10 @@ fn with_group_zero(catalogue: watch::Receiver<Arc<Catalogue>>) -> Arc<Replicas> 
     std::thread::spawn(move || {
         while let Some(message) = queue.blocking_recv() {
             if let ShardMessage::ReadIndex { reply, .. } = message {
-                let _ = reply.send(Ok(Reply::ReadIndex { high_watermark: Offset::ZERO, index: LogIndex::ZERO }));
+                let _ = reply.send(Ok(Reply::ReadIndex {
+                    high_watermark: Offset::ZERO,
+                    index: LogIndex::ZERO,
+                }));
             }
         }
     });
@@ -211,21 +240,45 @@ impl PlayedNode {
         let log_identity = LogIdentity { cluster: CLUSTER, log: partition.log, replica };
         let options = LogOptions { segment_bytes: 1 << 20, index_interval_bytes: 4096 };
         let disk = OsDisk::new(dir).expect("a folder");
-        let log = Log::create(disk, "log", log_identity, LogPoint::default(), options, TailCache::new(1 << 20))
-            .expect("there is space");
+        let log = Log::create(
+            disk,
+            "log",
+            log_identity,
+            LogPoint::default(),
+            options,
+            TailCache::new(1 << 20),
+        )
+        .expect("there is space");
 
         let (inbox, queue) = Inbox::new();
         let (progress, progress_watch) = watch::channel(leading(replica));
         let (catalogue, catalogue_watch) = watch::channel(Arc::new(known));
         let replicas = with_group_zero(catalogue_watch.clone());
-        let handle = ReplicaHandle::new(partition.log, replica, inbox.clone(), progress_watch, Some(log.reader()));
+        let handle = ReplicaHandle::new(
+            partition.log,
+            replica,
+            inbox.clone(),
+            progress_watch,
+            Some(log.reader()),
+        );
         replicas.insert(Arc::new(handle));
         let (at, held, refusals) = Default::default();
-        let shard = Arc::new(Mutex::new(Shard { log, at, progress: Some(progress), hold: false, held, refusals }));
+        let shard = Arc::new(Mutex::new(Shard {
+            log,
+            at,
+            progress: Some(progress),
+            hold: false,
+            held,
+            refusals,
+        }));
         Shard::play(Arc::clone(&shard), queue);
 
-        let peers =
-            Arc::new(PeerPool::new(CLUSTER, NodeId(1), Arc::default(), Auth::new(None, None, Default::default())));
+        let peers = Arc::new(PeerPool::new(
+            CLUSTER,
+            NodeId(1),
+            Arc::default(),
+            Auth::new(None, None, Default::default()),
+        ));
         let handle = ShardHandle {
             inbox,
             status: Arc::default(),
@@ -309,7 +362,12 @@ impl PlayedNode {
 
     /// How many wait for news of the replica, or could.
     pub fn watching(&self) -> usize {
-        self.shard.lock().expect("no holder panics").progress.as_ref().map_or(0, watch::Sender::receiver_count)
+        self.shard
+            .lock()
+            .expect("no holder panics")
+            .progress
+            .as_ref()
+            .map_or(0, watch::Sender::receiver_count)
     }
 
     /// The replica leaves the node.
@@ -347,7 +405,13 @@ impl PlayedNode {
     /// Gives the node a replica of the metadata group with this progress.
     pub fn add_group_zero(&self, replica: ReplicaId, progress: watch::Receiver<ReplicaProgress>) {
         let inbox = self.context.shards[0].inbox.clone();
-        self.context.replicas.insert(Arc::new(ReplicaHandle::new(LogId::GROUP_ZERO, replica, inbox, progress, None)));
+        self.context.replicas.insert(Arc::new(ReplicaHandle::new(
+            LogId::GROUP_ZERO,
+            replica,
+            inbox,
+            progress,
+            None,
+        )));
     }
 }
 
@@ -361,7 +425,9 @@ pub async fn until(holds: impl Fn() -> bool) {
 /// A batch of one record of 400 KiB.
 pub fn large_batch() -> Bytes {
     let mut builder = dlog_core::BatchBuilder::new(dlog_core::Codec::None);
-    builder.push(&dlog_core::Record::new(dlog_core::TimestampMs(1), vec![7; 400 << 10])).expect("fits");
+    builder
+        .push(&dlog_core::Record::new(dlog_core::TimestampMs(1), vec![7; 400 << 10]))
+        .expect("fits");
     builder.build().expect("a record")
 }
 
@@ -369,7 +435,9 @@ pub fn large_batch() -> Bytes {
 pub fn batch_of(records: u32, time: i64) -> Bytes {
     let mut builder = dlog_core::BatchBuilder::new(dlog_core::Codec::None);
     for _ in 0..records {
-        builder.push(&dlog_core::Record::new(dlog_core::TimestampMs(time), &b"value"[..])).expect("fits");
+        builder
+            .push(&dlog_core::Record::new(dlog_core::TimestampMs(time), &b"value"[..]))
+            .expect("fits");
     }
     builder.build().expect("records")
 }
@@ -379,7 +447,11 @@ pub fn apply(catalogue: &mut Catalogue, body: CommandBody) {
     let index = LogIndex(catalogue.applied().0 + 1);
     let command = Command::new(CommandId(u128::from(index.0)), body);
     let applied = catalogue.apply(index, &command.encode());
-    assert!(!matches!(applied.outcome, dlog_replication::CommandOutcome::Rejected(_)), "{:?}", applied.outcome);
+    assert!(
+        !matches!(applied.outcome, dlog_replication::CommandOutcome::Rejected(_)),
+        "{:?}",
+        applied.outcome
+    );
 }
 
 /// Three nodes `n1` to `n3`, topic `gone` (id 1) that was deleted, topic `a` (id 2) with two
@@ -400,7 +472,11 @@ pub fn catalogue() -> Catalogue {
         };
         apply(&mut catalogue, CommandBody::RegisterNode(register));
     }
-    let create = |name: &str, partitions| CreateTopic { name: name.into(), partitions, ..CreateTopic::default() };
+    let create = |name: &str, partitions| CreateTopic {
+        name: name.into(),
+        partitions,
+        ..CreateTopic::default()
+    };
     apply(&mut catalogue, CommandBody::CreateTopic(create("gone", 1)));
     apply(&mut catalogue, CommandBody::CreateTopic(create("a", 2)));
     let delete = DeleteTopic { name: "gone".into(), ..DeleteTopic::default() };

@@ -30,7 +30,11 @@ pub struct Tier(Option<Arc<Parts>>);
 
 impl Tier {
     /// Sends no request.
-    pub fn start(config: &NodeConfig, cluster: ClusterId, metrics: &Arc<Metrics>) -> anyhow::Result<Tier> {
+    pub fn start(
+        config: &NodeConfig,
+        cluster: ClusterId,
+        metrics: &Arc<Metrics>,
+    ) -> anyhow::Result<Tier> {
         let Some(config) = &config.tier else { return Ok(Tier(None)) };
         let remote = Remote::start(config, cluster, Arc::clone(metrics))?;
         let cache = Cache::new(config.cache_bytes);
@@ -59,6 +63,8 @@ impl Tier {
 
 /// The error for a reader whose records are in a store that can't be used.
 pub fn unavailable(reason: impl Display) -> ErrorDetail {
-    let text = format!("the records are in {TIERED_STORAGE}, which can't be read at the moment: {reason}");
-    ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Storage, text).with_reason(ErrorReason::TieredStorage)
+    let text =
+        format!("the records are in {TIERED_STORAGE}, which can't be read at the moment: {reason}");
+    ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Storage, text)
+        .with_reason(ErrorReason::TieredStorage)
 }

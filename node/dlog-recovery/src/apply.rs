@@ -9,7 +9,8 @@ use dlog_core::mutants::{self, Mutant};
 use dlog_core::transaction::Marker;
 use dlog_core::write::{Create, LogPoint, ReplicaWrite, WriteOp};
 use dlog_core::{
-    Boot, Frame, FrameKind, Identity, LogId, LogIndex, Offset, PeerStarts, ReplicaId, ShardId, TimestampMs, batch, copy,
+    Boot, Frame, FrameKind, Identity, LogId, LogIndex, Offset, PeerStarts, ReplicaId, ShardId,
+    TimestampMs, batch, copy,
 };
 use dlog_storage::directory::boots;
 use dlog_storage::recovery::aside;
@@ -52,11 +53,20 @@ pub fn apply<D: Disk>(
     let mut states = Vec::new();
     for shard in (0..identity.shards).map(ShardId) {
         let is_here = |it: &&ReplicaId| {
-            it.node() == identity.node && dlog_shard::shard_of(**it, identity.shards.into()) == usize::from(shard.0)
+            it.node() == identity.node
+                && dlog_shard::shard_of(**it, identity.shards.into()) == usize::from(shard.0)
         };
-        let own = |(log, of_log): (&LogId, &LogPlan)| Some((*of_log.remaining.replicas().iter().find(is_here)?, *log));
+        let own = |(log, of_log): (&LogId, &LogPlan)| {
+            Some((*of_log.remaining.replicas().iter().find(is_here)?, *log))
+        };
         let own = BTreeMap::from_iter(plan.logs.iter().filter_map(own));
-        let mut writer = Writer::open(disk, ShardIdentity { cluster: identity.cluster, shard }, options, plan, &own)?;
+        let mut writer = Writer::open(
+            disk,
+            ShardIdentity { cluster: identity.cluster, shard },
+            options,
+            plan,
+            &own,
+        )?;
         for (replica, log) in own {
             states.extend(writer.change(log, replica)?);
         }
@@ -64,8 +74,13 @@ pub fn apply<D: Disk>(
     }
     if !plan.boots.is_empty() {
         let mut peers = boots::load(disk, "")?;
-        for &(node, (number, random)) in plan.boots.iter().filter(|(node, _)| *node != identity.node) {
-            peers.insert(node, PeerStarts { boot: Boot { number, random }, ..PeerStarts::default() });
+        for &(node, (number, random)) in
+            plan.boots.iter().filter(|(node, _)| *node != identity.node)
+        {
+            peers.insert(
+                node,
+                PeerStarts { boot: Boot { number, random }, ..PeerStarts::default() },
+            );
         }
         boots::save(disk, "", &peers)?;
     }
@@ -95,16 +110,25 @@ impl<'a, D: Disk> Writer<'a, D> {
         if lacking.values().any(is_forced) {
             store.close(Vec::new())?;
             let back = aside::bring_back(disk, shard, |replica| lacking.contains_key(&replica))?;
-            if let Some((replica, _)) = lacking.iter().find(|(it, log)| is_forced(log) && !back.contains(it)) {
-                let detail = format!("replica {replica} was there when the report was made; put its folder back");
-                return Err(StorageError::NeedsOperator { path: format!("shard-{}/aside", shard.shard), detail });
+            if let Some((replica, _)) =
+                lacking.iter().find(|(it, log)| is_forced(log) && !back.contains(it))
+            {
+                let detail = format!(
+                    "replica {replica} was there when the report was made; put its folder back"
+                );
+                return Err(StorageError::NeedsOperator {
+                    path: format!("shard-{}/aside", shard.shard),
+                    detail,
+                });
             }
             (store, restored) = open_store(disk, shard, options)?;
         }
         let last = restored.iter().map(|it| (it.state.replica, it.last.index)).collect();
         let mut writer = Writer { store, plan, last };
         // Other replicas of a forced log could elect a rival.
-        restored.retain(|it| !own.contains_key(&it.state.replica) && !plan.catalogue.was_deleted(it.state.log));
+        restored.retain(|it| {
+            !own.contains_key(&it.state.replica) && !plan.catalogue.was_deleted(it.state.log)
+        });
         restored.retain(|_| !mutants::is(Mutant::RecoveryKeepsRival));
         aside::set_aside(disk, shard, &Vec::from_iter(restored.iter().map(|it| it.state.replica)))?;
         for it in restored {
@@ -121,7 +145,8 @@ impl<'a, D: Disk> Writer<'a, D> {
         let has = self.last.get(&replica).copied();
         let begin = |membership: &Membership| {
             let intent = if log == LogId::GROUP_ZERO { LogIndex::ZERO } else { index };
-            let create = Create { intent, membership: membership.encode(), start: LogPoint::default() };
+            let create =
+                Create { intent, membership: membership.encode(), start: LogPoint::default() };
             Vec::from_iter(
                 has.is_none()
                     .then_some(WriteOp::Create(create))
@@ -141,7 +166,8 @@ impl<'a, D: Disk> Writer<'a, D> {
                 Ok(Some(NewState { replica, index, entries: state.clone(), origin }))
             }
             Change::Append { after, membership, markers, end } => {
-                let (changes, members) = forced::only_members(remaining.replicas(), membership.clone(), index);
+                let (changes, members) =
+                    forced::only_members(remaining.replicas(), membership.clone(), index);
                 let mut frames = self.frames(log, *after, (markers, *end), changes);
                 let last = LogIndex(after.index.0 + frames.len() as u64);
                 let mut ops = begin(membership);
@@ -184,10 +210,20 @@ impl<'a, D: Disk> Writer<'a, D> {
             next = next.plus(1);
             entries.push(ending_at(next, marker.batch(TimestampMs(self.plan.at_ms))));
         }
-        entries.extend(changes.into_iter().map(|payload| (FrameKind::Configuration, next, payload)));
+        entries
+            .extend(changes.into_iter().map(|payload| (FrameKind::Configuration, next, payload)));
         let chain = |last: &mut LogPoint, (kind, next, payload): (FrameKind, Offset, Bytes)| {
             let count = next.since(last.next_offset) as u32;
-            let frame = Frame::new(log, kind, term, last.index.next(), last.next_offset, count, last.crc, payload);
+            let frame = Frame::new(
+                log,
+                kind,
+                term,
+                last.index.next(),
+                last.next_offset,
+                count,
+                last.crc,
+                payload,
+            );
             *last = frame.point();
             Some(frame)
         };

@@ -113,49 +113,76 @@ impl Plan {
     /// # Errors
     /// Why the recovery would be unsafe or impossible.
     pub fn of(reports: &[Report]) -> Result<Plan, Refusal> {
-        let reports = Vec::from_iter(BTreeMap::from_iter(reports.iter().map(|it| (it.node, it))).into_values());
+        let reports = Vec::from_iter(
+            BTreeMap::from_iter(reports.iter().map(|it| (it.node, it))).into_values(),
+        );
         refusal::check_reports(&reports)?;
         let choices = &reports[0].choices;
         let all = Vec::from_iter(reports.iter().flat_map(|it| &it.replicas));
-        let metadata = Candidates(all.iter().copied().filter(|it| it.log == Some(LogId::GROUP_ZERO.0)).collect());
-        let before = metadata.best().and_then(|it| Catalogue::load(LogIndex(it.last), &it.state.as_ref()?.0).ok());
-        let before = before.filter(|catalogue| catalogue.cluster().is_some()).ok_or(Refusal::NoCatalogue)?;
+        let metadata = Candidates(
+            all.iter().copied().filter(|it| it.log == Some(LogId::GROUP_ZERO.0)).collect(),
+        );
+        let before = metadata
+            .best()
+            .and_then(|it| Catalogue::load(LogIndex(it.last), &it.state.as_ref()?.0).ok());
+        let before =
+            before.filter(|catalogue| catalogue.cluster().is_some()).ok_or(Refusal::NoCatalogue)?;
         refusal::check_survivors(&reports, &before)?;
 
-        let term = Term(all.iter().map(|it| it.term).fold(before.first_term().0, u64::max) + SKIPPED_TERMS);
+        let term = Term(
+            all.iter().map(|it| it.term).fold(before.first_term().0, u64::max) + SKIPPED_TERMS,
+        );
         if term.0 > TERM_MAX {
             return Err(Refusal::TermsUsedUp);
         }
         let jump = if mutants::is(Mutant::RecoveryWithoutJump) { 1 } else { SKIPPED_INDEXES };
-        let intents = all.iter().flat_map(|it| it.memberships()).map(|membership| membership.intent.0);
-        let of_states = all.iter().filter(|it| it.log.is_none_or(|log| LogId(log).has_state())).map(|it| it.last);
+        let intents =
+            all.iter().flat_map(|it| it.memberships()).map(|membership| membership.intent.0);
+        let of_states = all
+            .iter()
+            .filter(|it| it.log.is_none_or(|log| LogId(log).has_state()))
+            .map(|it| it.last);
         let index = LogIndex(of_states.chain(intents).max().unwrap_or(0) + jump);
         let at_ms = reports.iter().map(|report| report.at_ms).max().unwrap_or(0);
-        let survivors = BTreeMap::from_iter(reports.iter().map(|report| (NodeId(report.node), report.boot.0)));
+        let survivors =
+            BTreeMap::from_iter(reports.iter().map(|report| (NodeId(report.node), report.boot.0)));
 
-        let mut chooser = Chooser::new(&before, choices, &all, survivors.keys().copied().collect(), index);
+        let mut chooser =
+            Chooser::new(&before, choices, &all, survivors.keys().copied().collect(), index);
         let mut logs = chooser.choose_all()?;
         let transactions = transactions::end_all(&before, &all, &mut logs, at_ms);
-        let lost = Vec::from_iter(before.nodes().filter(|info| !survivors.contains_key(&info.node)).cloned());
-        let knows_all_nodes =
-            before.nodes_ever() == 1 || (metadata.quorum(|_| true).is_some() && !choices.is_rolled_back);
+        let lost = Vec::from_iter(
+            before.nodes().filter(|info| !survivors.contains_key(&info.node)).cloned(),
+        );
+        let knows_all_nodes = before.nodes_ever() == 1
+            || (metadata.quorum(|_| true).is_some() && !choices.is_rolled_back);
         let recovery = Recovery {
             index,
             term,
             survivors,
-            removed_through: if knows_all_nodes { NodeId(0) } else { last_possible_node(&before, &reports) },
+            removed_through: if knows_all_nodes {
+                NodeId(0)
+            } else {
+                last_possible_node(&before, &reports)
+            },
             logs: logs.iter().map(|(log, plan)| (*log, plan.remaining.clone())).collect(),
-            gaps: logs.iter().filter_map(|(log, plan)| Some((*log, plan.unused_offsets()?))).collect(),
+            gaps: logs
+                .iter()
+                .filter_map(|(log, plan)| Some((*log, plan.unused_offsets()?)))
+                .collect(),
             audit: audit_entry(&reports, &lost, at_ms),
         };
         let catalogue = before.recovered(&recovery).map_err(Refusal::Inconsistent)?;
         logs.insert(LogId::GROUP_ZERO, of_group_zero(&catalogue));
 
-        let is_damaged = reports.iter().any(|it| it.is_damaged) || all.iter().any(|it| it.damage.is_some());
+        let is_damaged =
+            reports.iter().any(|it| it.is_damaged) || all.iter().any(|it| it.damage.is_some());
         let is_needed = !lost.is_empty() || is_damaged || choices.is_rolled_back;
         // A CRC over a file that ends with its own CRC is the same for all files of one length.
-        let id =
-            reports.iter().map(|it| it.encode()).fold(0, |crc, it| crc32c::crc32c_append(crc, &it[..it.len() - 4]));
+        let id = reports
+            .iter()
+            .map(|it| it.encode())
+            .fold(0, |crc, it| crc32c::crc32c_append(crc, &it[..it.len() - 4]));
         let rolled_back = if choices.is_rolled_back { &reports[..] } else { &[] };
         let boots = rolled_back.iter().map(|it| (NodeId(it.node), it.boot)).collect();
         Ok(Plan { id, is_needed, lost, catalogue, logs, transactions, term, at_ms, boots })
@@ -163,10 +190,13 @@ impl Plan {
 }
 
 fn last_possible_node(catalogue: &Catalogue, reports: &[&Report]) -> NodeId {
-    let memberships = reports.iter().flat_map(|it| &it.replicas).flat_map(ReplicaReport::memberships);
-    let members = memberships.flat_map(|membership| membership.members()).map(|replica| replica.node().0);
+    let memberships =
+        reports.iter().flat_map(|it| &it.replicas).flat_map(ReplicaReport::memberships);
+    let members =
+        memberships.flat_map(|membership| membership.members()).map(|replica| replica.node().0);
     let known = catalogue.nodes().chain(catalogue.removed_nodes()).map(|info| info.node.0);
-    let seen = known.chain(members).chain(reports.iter().flat_map(|report| report.peers.keys().copied()));
+    let seen =
+        known.chain(members).chain(reports.iter().flat_map(|report| report.peers.keys().copied()));
     NodeId(seen.max().unwrap_or(0) + SKIPPED_NODES)
 }
 
@@ -180,8 +210,10 @@ fn audit_entry(reports: &[&Report], lost: &[NodeInfo], at_ms: i64) -> AuditEntry
 /// Its replicas keep their ids, which follow from their nodes.
 fn of_group_zero(catalogue: &Catalogue) -> LogPlan {
     let all = BTreeSet::from_iter(catalogue.nodes().map(|info| group_zero_replica(info.node)));
-    let mut membership = Membership::of_creation(catalogue.metadata_voters().replicas(), catalogue.applied());
+    let mut membership =
+        Membership::of_creation(catalogue.metadata_voters().replicas(), catalogue.applied());
     membership.learners = &all - &membership.voters;
-    let change = Change::Restart { membership, state: Entries(catalogue.entries().into_iter().collect()) };
+    let change =
+        Change::Restart { membership, state: Entries(catalogue.entries().into_iter().collect()) };
     LogPlan { action: Action::Force, remaining: Remaining::Kept(all.into_iter().collect()), change }
 }

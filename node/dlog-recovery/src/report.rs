@@ -80,7 +80,8 @@ pub(crate) struct Transaction {
 impl Report {
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = HEADER.as_bytes().to_vec();
-        bincode::encode_into_std_write(self, &mut bytes, bincode::config::standard()).expect("a vector takes all");
+        bincode::encode_into_std_write(self, &mut bytes, bincode::config::standard())
+            .expect("a vector takes all");
         bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
         bytes
     }
@@ -88,11 +89,15 @@ impl Report {
     /// # Errors
     /// What is wrong with the file.
     pub fn decode(bytes: &[u8]) -> Result<Report, &'static str> {
-        let checked = bytes.split_last_chunk().filter(|(body, crc)| crc32c::crc32c(body).to_le_bytes() == **crc);
+        let checked = bytes
+            .split_last_chunk()
+            .filter(|(body, crc)| crc32c::crc32c(body).to_le_bytes() == **crc);
         let (body, _) = checked.ok_or("it is damaged, or was not copied whole")?;
         let decode = |body| bincode::decode_from_slice(body, bincode::config::standard()).ok();
-        let (report, _) =
-            body.strip_prefix(HEADER.as_bytes()).and_then(decode).ok_or("another version of dlog wrote it")?;
+        let (report, _) = body
+            .strip_prefix(HEADER.as_bytes())
+            .and_then(decode)
+            .ok_or("another version of dlog wrote it")?;
         Ok(report)
     }
 }
@@ -123,10 +128,13 @@ impl ReplicaReport {
     /// Whether it has all that another replica knows to be committed.
     pub(crate) fn has_committed_of(&self, other: &ReplicaReport) -> bool {
         other.commit <= self.commit
-            || (other.commit <= self.last && self.term_at(other.commit) == other.term_at(other.commit))
+            || (other.commit <= self.last
+                && self.term_at(other.commit) == other.term_at(other.commit))
     }
 
     pub(crate) fn memberships(&self) -> impl Iterator<Item = Membership> {
-        self.memberships.iter().map(|bytes| Membership::decode(bytes).expect("the survey has encoded it"))
+        self.memberships
+            .iter()
+            .map(|bytes| Membership::decode(bytes).expect("the survey has encoded it"))
     }
 }

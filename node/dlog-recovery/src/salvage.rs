@@ -71,7 +71,9 @@ pub struct Part {
 impl Part {
     fn below(mut self, end: Offset) -> Part {
         self.next = self.next.min(end);
-        self.batches.iter_mut().for_each(|batches| batches.retain(|(header, _)| header.base_offset < end));
+        self.batches
+            .iter_mut()
+            .for_each(|batches| batches.retain(|(header, _)| header.base_offset < end));
         self
     }
 }
@@ -79,7 +81,18 @@ impl Part {
 impl Salvage {
     pub fn new(log: LogId, ends: LogEnds, with_unconfirmed: bool) -> Salvage {
         let (last, unconfirmed_from, records, chunks, outcomes, open, gaps) = Default::default();
-        Salvage { log, ends, with_unconfirmed, last, unconfirmed_from, records, chunks, outcomes, open, gaps }
+        Salvage {
+            log,
+            ends,
+            with_unconfirmed,
+            last,
+            unconfirmed_from,
+            records,
+            chunks,
+            outcomes,
+            open,
+            gaps,
+        }
     }
 
     /// The records below this offset are known to be committed.
@@ -103,7 +116,8 @@ impl Salvage {
         if frame.index > self.ends.commit {
             self.unconfirmed_from.get_or_insert(frame.base_offset);
         }
-        let was_truncated = frame.term < self.last.term || frame.base_offset < self.last.next_offset;
+        let was_truncated =
+            frame.term < self.last.term || frame.base_offset < self.last.next_offset;
         if was_truncated || (self.unconfirmed_from.is_some() && !self.with_unconfirmed) {
             return;
         }
@@ -113,12 +127,14 @@ impl Salvage {
                 .into_iter()
                 .for_each(|it| self.decide(it, frame.base_offset, Outcome::Unknown));
         }
-        (self.last, self.ends.log_end) = (frame.point(), self.ends.log_end.max(frame.next_offset()));
+        (self.last, self.ends.log_end) =
+            (frame.point(), self.ends.log_end.max(frame.next_offset()));
         match frame.kind {
             FrameKind::Records => self.take_batch(at),
             FrameKind::LogStart => {
-                self.ends.log_start =
-                    LogStart::decode(&frame.payload).map_or(Offset::ZERO, |it| it.offset).max(self.ends.log_start);
+                self.ends.log_start = LogStart::decode(&frame.payload)
+                    .map_or(Offset::ZERO, |it| it.offset)
+                    .max(self.ends.log_start);
             }
             FrameKind::Compaction => {
                 if let Ok(Entry::Chunk(chunk)) = Entry::decode(&frame.payload) {
@@ -133,12 +149,19 @@ impl Salvage {
         let frame = at.frame;
         let header = BatchHeader::decode(&frame.payload).expect("the frame is intact");
         if header.producer_id == copy::CLOSER.0 {
-            let start = self.gaps.pop_if(|gap| gap.end == frame.base_offset).map_or(frame.base_offset, |gap| gap.start);
+            let start = self
+                .gaps
+                .pop_if(|gap| gap.end == frame.base_offset)
+                .map_or(frame.base_offset, |gap| gap.start);
             self.gaps.push(start..frame.next_offset());
         }
         if header.is_control() {
             self.open.remove(&header.producer_id);
-            let outcome = if Marker::batch_commits(&frame.payload) { Outcome::Committed } else { Outcome::Aborted };
+            let outcome = if Marker::batch_commits(&frame.payload) {
+                Outcome::Committed
+            } else {
+                Outcome::Aborted
+            };
             self.decide(header.producer_id, header.base_offset, outcome);
         } else if header.is_transactional() {
             self.open.insert(header.producer_id);
@@ -149,7 +172,8 @@ impl Salvage {
                     && path == at.path
                     && (bytes.end - bytes.start) as usize + frame.encoded_bytes() <= MIB =>
             {
-                (offsets.end, bytes.end) = (frame.next_offset(), bytes.end + frame.encoded_bytes() as u64);
+                (offsets.end, bytes.end) =
+                    (frame.next_offset(), bytes.end + frame.encoded_bytes() as u64);
             }
             _ => self.records.push(Stored::of(at, frame.base_offset..frame.next_offset())),
         }
@@ -167,25 +191,42 @@ impl Salvage {
         let mut all = self.chunks.iter().rev().chain(records);
         let later = all.clone().map(|it| it.offsets.start).filter(|start| *start > from);
         let Some(stored) = all.find(|it| it.offsets.contains(&from)) else {
-            return Part { batches: None, has_undecided: false, next: later.fold(self.end(), Ord::min) };
+            return Part {
+                batches: None,
+                has_undecided: false,
+                next: later.fold(self.end(), Ord::min),
+            };
         };
         let mut has_undecided = false;
         let batches = self.batches_in(disk, stored).map(|found| {
+            let wanted = found
+                .into_iter()
+                .filter(|((header, _), _)| !header.is_control() && header.next_offset() > from);
             let wanted =
-                found.into_iter().filter(|((header, _), _)| !header.is_control() && header.next_offset() > from);
-            let wanted = wanted.inspect(|(_, outcome)| has_undecided |= *outcome == Outcome::Unknown);
-            Vec::from_iter(wanted.filter(|(_, outcome)| *outcome == Outcome::Committed).map(|(batch, _)| batch))
+                wanted.inspect(|(_, outcome)| has_undecided |= *outcome == Outcome::Unknown);
+            Vec::from_iter(
+                wanted
+                    .filter(|(_, outcome)| *outcome == Outcome::Committed)
+                    .map(|(batch, _)| batch),
+            )
         });
-        Part { batches: batches.and_then(|batches| cut(batches, from)), has_undecided, next: stored.offsets.end }
+        Part {
+            batches: batches.and_then(|batches| cut(batches, from)),
+            has_undecided,
+            next: stored.offsets.end,
+        }
     }
 
     fn gap_at(&self, offset: Offset) -> Option<&Range<Offset>> {
-        self.gaps.get(self.gaps.partition_point(|gap| gap.end <= offset)).filter(|gap| gap.contains(&offset))
+        self.gaps
+            .get(self.gaps.partition_point(|gap| gap.end <= offset))
+            .filter(|gap| gap.contains(&offset))
     }
 
     /// The end of the frame that was appended with this offset, if that is intact.
     fn point_at(&self, disk: &impl Disk, offset: Offset) -> Option<LogPoint> {
-        let stored = self.records.get(self.records.partition_point(|it| it.offsets.end <= offset))?;
+        let stored =
+            self.records.get(self.records.partition_point(|it| it.offsets.end <= offset))?;
         let has_offset = |frame: &Frame| (frame.base_offset..frame.next_offset()).contains(&offset);
         stored.frames(disk, self.log)?.into_iter().find(has_offset).map(|frame| frame.point())
     }
@@ -199,10 +240,18 @@ impl Salvage {
             } else if let Ok(Entry::Chunk(chunk)) = Entry::decode(&frame.payload) {
                 // Compaction has removed all aborted batches but the last of its pass, and their markers.
                 let outcome = |it: &BatchHeader| {
-                    if it.next_offset() < chunk.pass.to { Outcome::Committed } else { self.outcome_of(it) }
+                    if it.next_offset() < chunk.pass.to {
+                        Outcome::Committed
+                    } else {
+                        self.outcome_of(it)
+                    }
                 };
                 found.extend(
-                    chunk.batches().ok()?.into_iter().map(|(header, bytes)| ((header, bytes), outcome(&header))),
+                    chunk
+                        .batches()
+                        .ok()?
+                        .into_iter()
+                        .map(|(header, bytes)| ((header, bytes), outcome(&header))),
                 );
             }
         }
@@ -214,7 +263,9 @@ impl Salvage {
             return Outcome::Committed;
         }
         let known = self.outcomes.get(&batch.producer_id).map_or(&[][..], Vec::as_slice);
-        known.get(known.partition_point(|(below, _)| *below <= batch.base_offset)).map_or(Outcome::Unknown, |it| it.1)
+        known
+            .get(known.partition_point(|(below, _)| *below <= batch.base_offset))
+            .map_or(Outcome::Unknown, |it| it.1)
     }
 }
 
@@ -232,7 +283,10 @@ impl Stored {
         let place = if position == 0 {
             Place::Journal(frame.clone())
         } else {
-            Place::Segment { path: path.to_owned(), bytes: position..position + frame.encoded_bytes() as u64 }
+            Place::Segment {
+                path: path.to_owned(),
+                bytes: position..position + frame.encoded_bytes() as u64,
+            }
         };
         Stored { offsets, place }
     }
@@ -244,8 +298,13 @@ impl Stored {
             Place::Segment { path, bytes } => (path, bytes),
         };
         let length = (bytes.end - bytes.start) as usize;
-        let mut rest =
-            Bytes::from(disk.open(path).ok()?.read_vec(length, bytes.start).ok().filter(|it| it.len() == length)?);
+        let mut rest = Bytes::from(
+            disk.open(path)
+                .ok()?
+                .read_vec(length, bytes.start)
+                .ok()
+                .filter(|it| it.len() == length)?,
+        );
         let mut frames = Vec::new();
         while !rest.is_empty() {
             let frame = Frame::decode(log, &rest).ok()?;

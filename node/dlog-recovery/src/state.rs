@@ -47,7 +47,12 @@ impl StoredState {
     /// # Errors
     /// If the store can't be read.
     pub fn read(store: &impl StateStore) -> Result<StoredState, StorageError> {
-        let entries = Entries(store.scan(b"")?.into_iter().map(|(key, value)| (key.into(), value.into())).collect());
-        Ok(StoredState { found: StateFound { applied: store.applied(), origin: store.origin()? }, entries })
+        let entries = Entries(
+            store.scan(b"")?.into_iter().map(|(key, value)| (key.into(), value.into())).collect(),
+        );
+        Ok(StoredState {
+            found: StateFound { applied: store.applied(), origin: store.origin()? },
+            entries,
+        })
     }
 }

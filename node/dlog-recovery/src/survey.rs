@@ -12,7 +12,9 @@ use dlog_replication::bootstrap::group_zero_replica;
 use dlog_storage::directory::boots;
 use dlog_storage::recovery::{aside, is_shard_empty};
 use dlog_storage::space::space_keeper::open_store;
-use dlog_storage::{Disk, LogReader, Overlay, ShardIdentity, ShardStore, StorageError, StoreOptions};
+use dlog_storage::{
+    Disk, LogReader, Overlay, ShardIdentity, ShardStore, StorageError, StoreOptions,
+};
 
 /// How many frames before a log's end are searched for markers. Another partition may have received the
 /// batches of the same transaction, and not its marker.
@@ -22,10 +24,16 @@ const MARKER_FRAMES: u64 = 256;
 ///
 /// # Errors
 /// If a shard can't be opened.
-pub fn make_durable<D: Disk>(disk: &D, identity: &Identity, options: StoreOptions) -> Result<(), StorageError> {
+pub fn make_durable<D: Disk>(
+    disk: &D,
+    identity: &Identity,
+    options: StoreOptions,
+) -> Result<(), StorageError> {
     for shard in (0..identity.shards).map(ShardId) {
         if !is_shard_empty(disk, shard)? {
-            open_store(disk, ShardIdentity { cluster: identity.cluster, shard }, options)?.0.close(Vec::new())?;
+            open_store(disk, ShardIdentity { cluster: identity.cluster, shard }, options)?
+                .0
+                .close(Vec::new())?;
         }
     }
     Ok(())
@@ -43,7 +51,13 @@ pub fn survey<D: Disk>(
     states: Option<StoredStates>,
 ) -> Result<Report, StorageError> {
     let peers = boots::load(disk, "")?.into_iter().map(|(node, known)| {
-        (node.0, (known.boot.number, known.synced.iter().map(|(shard, group)| (shard.0, group.0)).collect()))
+        (
+            node.0,
+            (
+                known.boot.number,
+                known.synced.iter().map(|(shard, group)| (shard.0, group.0)).collect(),
+            ),
+        )
     });
     let mut report = Report {
         name: identity.name.clone(),
@@ -89,7 +103,11 @@ pub fn survey<D: Disk>(
     Ok(report)
 }
 
-fn of_replica<D: Disk>(store: &ShardStore<D>, restored: RestoredReplica, state: StoredState) -> ReplicaReport {
+fn of_replica<D: Disk>(
+    store: &ShardStore<D>,
+    restored: RestoredReplica,
+    state: StoredState,
+) -> ReplicaReport {
     let mut found = of_storage(&restored);
     let reader = store.reader(restored.state.replica).expect("a start opens every log");
     found.damage = read(&reader, restored, state, &mut found).err();
@@ -108,7 +126,10 @@ fn of_aside<D: Disk>(
     }
     let (store, replicas) = open_store(overlay, shard, options)?;
     let found = replicas.into_iter().filter(|it| back.contains(&it.state.replica));
-    let found = found.map(|it| ReplicaReport { is_aside: true, ..of_replica(&store, it, StoredState::default()) });
+    let found = found.map(|it| ReplicaReport {
+        is_aside: true,
+        ..of_replica(&store, it, StoredState::default())
+    });
     Ok(found.filter(|it| it.damage.is_none()).collect())
 }
 
@@ -139,7 +160,8 @@ fn read<D: Disk>(
     let commit = found.commit.max(state.found.applied.0);
     restored.state.commit = restored.last.index;
     let mut loader =
-        ReplicaLoader::with_state(restored, state.found.clone(), &ReplicaOptions::default()).map_err(text)?;
+        ReplicaLoader::with_state(restored, state.found.clone(), &ReplicaOptions::default())
+            .map_err(text)?;
     *found = ReplicaReport {
         commit,
         memberships: vec![loader.membership().encode().into()],
@@ -151,14 +173,18 @@ fn read<D: Disk>(
         return Err("it was still catching up with a snapshot".to_owned());
     }
     if let Some(open) = loader.open_transactions() {
-        let from = LogIndex(found.last.saturating_sub(MARKER_FRAMES)).max(reader.local_start().index).next();
-        frames(reader, from, loader.wanted().start).for_each(|frame| note_transaction(&frame, found));
+        let from = LogIndex(found.last.saturating_sub(MARKER_FRAMES))
+            .max(reader.local_start().index)
+            .next();
+        frames(reader, from, loader.wanted().start)
+            .for_each(|frame| note_transaction(&frame, found));
         // Damage may have hidden a marker, so only the table says what is open.
         found.transactions.retain(|_, transaction| transaction.marker.is_some());
         for open in open {
-            found
-                .transactions
-                .insert((open.producer.id.0, open.number), Transaction { epoch: open.producer.epoch, marker: None });
+            found.transactions.insert(
+                (open.producer.id.0, open.number),
+                Transaction { epoch: open.producer.epoch, marker: None },
+            );
         }
     }
     let note = |frame: &Frame, loader: &ReplicaLoader| {
@@ -173,13 +199,22 @@ fn read<D: Disk>(
 
 /// Applies the commands that a state lacks, as far as they can be read. Fails if the log has any damage,
 /// since a new replica could never get it.
-fn advance_state<D: Disk>(reader: &LogReader<D>, state: StoredState, found: &mut ReplicaReport) -> Result<(), String> {
+fn advance_state<D: Disk>(
+    reader: &LogReader<D>,
+    state: StoredState,
+    found: &mut ReplicaReport,
+) -> Result<(), String> {
     let applied = state.found.applied;
     let mut entries = state.entries;
     let lacking = Vec::from_iter(frames(reader, applied.next(), LogIndex(found.last).next()));
     if reader.identity().log == LogId::GROUP_ZERO {
         let mut catalogue = Catalogue::load(applied, &entries.0).map_err(text)?;
-        entries.change(catalogue.apply_frames(applied, &lacking).map(|(_, changes)| changes).unwrap_or_default());
+        entries.change(
+            catalogue
+                .apply_frames(applied, &lacking)
+                .map(|(_, changes)| changes)
+                .unwrap_or_default(),
+        );
     } else {
         for command in lacking.iter().filter(|frame| frame.kind == FrameKind::Command) {
             entries.change(dlog_groups::changes::decode(&command.payload).map_err(text)?);
@@ -189,7 +224,8 @@ fn advance_state<D: Disk>(reader: &LogReader<D>, state: StoredState, found: &mut
     if last >= found.commit {
         (found.last, found.state) = (last, Some(entries));
     }
-    let is_intact = |name| reader.faults_in(name, &mut |_| true).is_ok_and(|faults| faults.is_empty());
+    let is_intact =
+        |name| reader.faults_in(name, &mut |_| true).is_ok_and(|faults| faults.is_empty());
     if reader.segment_names().into_iter().all(is_intact) && found.state.is_some() {
         Ok(())
     } else {
@@ -198,7 +234,11 @@ fn advance_state<D: Disk>(reader: &LogReader<D>, state: StoredState, found: &mut
 }
 
 /// The frames of a range, up to the first that can't be read.
-fn frames<D: Disk>(reader: &LogReader<D>, mut next: LogIndex, end: LogIndex) -> impl Iterator<Item = Frame> {
+fn frames<D: Disk>(
+    reader: &LogReader<D>,
+    mut next: LogIndex,
+    end: LogIndex,
+) -> impl Iterator<Item = Frame> {
     let read = move || {
         let frames = reader.read_frames(next, end, MIB).ok()?;
         next = frames.last()?.index.next();
@@ -211,12 +251,16 @@ fn note_transaction(frame: &Frame, found: &mut ReplicaReport) {
     if frame.kind == FrameKind::Transaction
         && let Ok(Entry::Begin { producer, number }) = Entry::decode(&frame.payload)
     {
-        found.transactions.insert((producer.id.0, number), Transaction { epoch: producer.epoch, marker: None });
+        found
+            .transactions
+            .insert((producer.id.0, number), Transaction { epoch: producer.epoch, marker: None });
     } else if frame.kind == FrameKind::Records
         && let Ok(header) = BatchHeader::decode(&frame.payload)
         && header.is_control()
-        && let Some((_, last)) =
-            found.transactions.range_mut((header.producer_id, 0)..=(header.producer_id, u64::MAX)).next_back()
+        && let Some((_, last)) = found
+            .transactions
+            .range_mut((header.producer_id, 0)..=(header.producer_id, u64::MAX))
+            .next_back()
     {
         last.marker.get_or_insert((frame.index.0, Marker::batch_commits(&frame.payload)));
     }

@@ -30,8 +30,18 @@ pub struct Backlog {
 impl Backlog {
     /// Makes an empty backlog. The next group waits if `unwritten_max` bytes or more are unwritten.
     pub fn new(unwritten_max: usize) -> Backlog {
-        let (unwritten, unsynced, is_stuck, owes_removal, is_unpaced, written, effort) = Default::default();
-        Backlog { unwritten_max, unwritten, unsynced, is_stuck, owes_removal, is_unpaced, written, effort }
+        let (unwritten, unsynced, is_stuck, owes_removal, is_unpaced, written, effort) =
+            Default::default();
+        Backlog {
+            unwritten_max,
+            unwritten,
+            unsynced,
+            is_stuck,
+            owes_removal,
+            is_unpaced,
+            written,
+            effort,
+        }
     }
 
     /// Whether the next group has to wait. Without a bound for unsynced bytes a disk that is too
@@ -57,7 +67,8 @@ impl Backlog {
 
     /// Sets the number of unsynced bytes. True if the next group may have waited for that.
     pub(crate) fn set_unsynced(&self, bytes: u64) -> bool {
-        self.unsynced.swap(bytes, SeqCst) >= SHARD_UNSYNCED_BYTES_STOP && bytes < SHARD_UNSYNCED_BYTES_STOP
+        self.unsynced.swap(bytes, SeqCst) >= SHARD_UNSYNCED_BYTES_STOP
+            && bytes < SHARD_UNSYNCED_BYTES_STOP
     }
 
     pub(crate) fn unsynced(&self) -> u64 {

@@ -13,7 +13,9 @@ mod options;
 mod pace;
 mod queue;
 
-use crate::message::{CommitterMessage, FlusherMessage, FlusherReport, ProducerTable, SegmentCommand};
+use crate::message::{
+    CommitterMessage, FlusherMessage, FlusherReport, ProducerTable, SegmentCommand,
+};
 use crate::room::Room;
 use crate::{Backlog, DiskLoad, Next, Work};
 use budget::Budget;
@@ -23,7 +25,8 @@ use dlog_consensus::WriteId;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::{MonotonicTime, ReplicaId, Space};
 use dlog_storage::{
-    ClosedSegments, Disk, DurableGroup, GroupNumber, JournalSide, SpaceKeeper, StorageError, StoreStats,
+    ClosedSegments, Disk, DurableGroup, GroupNumber, JournalSide, SpaceKeeper, StorageError,
+    StoreStats,
 };
 use held::Held;
 pub use options::CommitterOptions;
@@ -202,7 +205,11 @@ impl<D: Disk> Committer<D> {
     ///
     /// # Errors
     /// An error of the store after which the process must end.
-    pub fn turn(&mut self, now: MonotonicTime, port: &mut impl CommitterPort) -> Result<Next, StorageError> {
+    pub fn turn(
+        &mut self,
+        now: MonotonicTime,
+        port: &mut impl CommitterPort,
+    ) -> Result<Next, StorageError> {
         if !self.waits {
             // While a group waits for segments, the disk is as slow as they are.
             port.send(CommitterOutput::Begins(Work::JournalFile));
@@ -253,7 +260,11 @@ impl<D: Disk> Committer<D> {
     }
 
     /// Chooses how logs are written. Returns how long gathered writes still wait, if any do.
-    fn follow_budget(&mut self, now: MonotonicTime, port: &mut impl CommitterPort) -> Option<Duration> {
+    fn follow_budget(
+        &mut self,
+        now: MonotonicTime,
+        port: &mut impl CommitterPort,
+    ) -> Option<Duration> {
         self.journal.note_written(self.backlog.written());
         if self.budget.has_window_ended(now) {
             let flusher = self.backlog.take_effort(self.pace.fastest_sync);
@@ -280,7 +291,11 @@ impl<D: Disk> Committer<D> {
     }
 
     /// Takes all messages, so that a small write is seen behind large ones. True if there was one.
-    fn take_queued(&mut self, now: MonotonicTime, port: &mut impl CommitterPort) -> Result<bool, StorageError> {
+    fn take_queued(
+        &mut self,
+        now: MonotonicTime,
+        port: &mut impl CommitterPort,
+    ) -> Result<bool, StorageError> {
         let mut came = false;
         while !matches!(self.barrier, Some(Barrier::Stop(_)))
             && let Some(message) = port.receive()
@@ -304,19 +319,27 @@ impl<D: Disk> Committer<D> {
             CommitterMessage::Writes { writes, received, since } => {
                 (self.dirty, self.idle_since) = (true, None);
                 let once = &self.budget.once;
-                writes.iter().for_each(|(_, write)| self.pace.note_write(write, once.contains(&write.replica)));
+                writes.iter().for_each(|(_, write)| {
+                    self.pace.note_write(write, once.contains(&write.replica))
+                });
                 self.queue.push(writes, received, since, once);
             }
-            CommitterMessage::Producers(tables) => self.barrier = Some(Barrier::Checkpoint(tables, self.queue.mark())),
+            CommitterMessage::Producers(tables) => {
+                self.barrier = Some(Barrier::Checkpoint(tables, self.queue.mark()))
+            }
             CommitterMessage::Awaited => self.hand_on(port),
             CommitterMessage::Segments(command) => {
                 match &command {
-                    SegmentCommand::SegmentBytes(replica, bytes) => self.journal.set_segment_bytes(*replica, *bytes),
+                    SegmentCommand::SegmentBytes(replica, bytes) => {
+                        self.journal.set_segment_bytes(*replica, *bytes)
+                    }
                     SegmentCommand::EndSegment(replica) => {
                         self.journal.release_segment(*replica);
                         self.checkpoints.lack_segment_end = true;
                     }
-                    SegmentCommand::CatalogueSynced(index) => self.journal.forget_tombstones(*index),
+                    SegmentCommand::CatalogueSynced(index) => {
+                        self.journal.forget_tombstones(*index)
+                    }
                     // Replicas report this after a start too, so a restart doesn't cancel the erasure.
                     SegmentCommand::Compacted(..) => {
                         _ = self.erase_at.get_or_insert(now.plus(self.options.erase_after))
@@ -383,7 +406,11 @@ impl<D: Disk> Committer<D> {
     }
 
     /// Commits one group of the queued writes.
-    fn commit_group(&mut self, now: MonotonicTime, port: &mut impl CommitterPort) -> Result<Group, StorageError> {
+    fn commit_group(
+        &mut self,
+        now: MonotonicTime,
+        port: &mut impl CommitterPort,
+    ) -> Result<Group, StorageError> {
         if self.queue.is_empty() {
             return Ok(Group::Empty);
         }
@@ -402,7 +429,9 @@ impl<D: Disk> Committer<D> {
         let mut last = Vec::with_capacity(count);
         last.extend(awaited.map(|(write, ticket)| (write.replica, ticket.id)));
         let synced = !last.is_empty();
-        for (write, ticket) in writes.iter().zip(&tickets).filter(|(_, ticket)| ticket.weight.frames > 0) {
+        for (write, ticket) in
+            writes.iter().zip(&tickets).filter(|(_, ticket)| ticket.weight.frames > 0)
+        {
             self.budget.note_write(write.replica, ticket.weight.bytes);
         }
         port.send(CommitterOutput::Begins(Work::JournalSync));
@@ -431,7 +460,9 @@ impl<D: Disk> Committer<D> {
             bytes: weight.bytes,
             synced,
         }));
-        for Batch { received, since, .. } in tickets.into_iter().filter_map(|ticket| self.queue.finish(ticket)) {
+        for Batch { received, since, .. } in
+            tickets.into_iter().filter_map(|ticket| self.queue.finish(ticket))
+        {
             port.send(CommitterOutput::Finished { received, since, synced });
         }
         self.follow(group, now, port);
@@ -480,7 +511,11 @@ impl<D: Disk> Committer<D> {
         }
     }
 
-    fn idle(&mut self, now: MonotonicTime, port: &mut impl CommitterPort) -> Result<(), StorageError> {
+    fn idle(
+        &mut self,
+        now: MonotonicTime,
+        port: &mut impl CommitterPort,
+    ) -> Result<(), StorageError> {
         self.hand_on(port);
         let was_sealed = !std::mem::take(&mut self.unsealed);
         if !was_sealed {
@@ -494,7 +529,8 @@ impl<D: Disk> Committer<D> {
         // On a full disk, the next file is prepared only when it is needed. Until then, checkpoints
         // and segments can use the room.
         let slice = self.options.slice_bytes;
-        self.preparing = !self.room.is_full() && !StorageError::or_if_full(self.journal.prepare(slice), true)?;
+        self.preparing =
+            !self.room.is_full() && !StorageError::or_if_full(self.journal.prepare(slice), true)?;
         if !self.preparing {
             self.make_ballast(now, false, port)?;
         }
@@ -507,7 +543,11 @@ impl<D: Disk> Committer<D> {
 
     /// Writes the commit indexes that are only in memory, so that every node has those of idle logs
     /// on disk. After a checkpoint, the next start also has nothing to replay.
-    fn rest(&mut self, now: MonotonicTime, port: &mut impl CommitterPort) -> Result<(), StorageError> {
+    fn rest(
+        &mut self,
+        now: MonotonicTime,
+        port: &mut impl CommitterPort,
+    ) -> Result<(), StorageError> {
         if self.checkpoints.allow_idle(now) {
             self.dirty = false;
             self.ask_for_checkpoint(now, true, port);
@@ -519,12 +559,19 @@ impl<D: Disk> Committer<D> {
     }
 
     /// Replaces the journal's files if that is due. On a full disk, the old ones are needed.
-    fn erase(&mut self, now: MonotonicTime, port: &mut impl CommitterPort) -> Result<(), StorageError> {
+    fn erase(
+        &mut self,
+        now: MonotonicTime,
+        port: &mut impl CommitterPort,
+    ) -> Result<(), StorageError> {
         if self.room.is_full() {
             return Ok(());
         }
         if self.erase_at.is_some_and(|at| at <= now) {
-            StorageError::or_if_full(self.journal.begin_erasing().map(|()| self.erase_at = None), ())?;
+            StorageError::or_if_full(
+                self.journal.begin_erasing().map(|()| self.erase_at = None),
+                (),
+            )?;
         }
         if let Some(group) = self.journal.go_on_erasing()? {
             self.follow(group, now, port);
@@ -533,20 +580,30 @@ impl<D: Disk> Committer<D> {
     }
 
     /// Asks for a checkpoint if the journal needs one; with `urgent`, in any case.
-    fn ask_for_checkpoint(&mut self, now: MonotonicTime, urgent: bool, port: &mut impl CommitterPort) {
+    fn ask_for_checkpoint(
+        &mut self,
+        now: MonotonicTime,
+        urgent: bool,
+        port: &mut impl CommitterPort,
+    ) {
         let since = self.checkpoints.since_last(now);
         if self.checkpoints.asked || (self.checkpoints.failed && since < RETRY_CHECKPOINT) {
             return;
         }
         let for_segment_end = self.checkpoints.lack_segment_end && self.checkpoints.allow_idle(now);
-        let for_removal = (self.backlog.owes_removal() || for_segment_end) && since >= self.options.removal_every;
+        let for_removal =
+            (self.backlog.owes_removal() || for_segment_end) && since >= self.options.removal_every;
         if urgent || for_removal || self.journal.wants_checkpoint() {
             (self.checkpoints.asked, self.checkpoints.lack_segment_end) = (true, false);
             port.send(CommitterOutput::WantsProducers);
         }
     }
 
-    fn look_at_room(&mut self, now: MonotonicTime, port: &mut impl CommitterPort) -> Result<(), StorageError> {
+    fn look_at_room(
+        &mut self,
+        now: MonotonicTime,
+        port: &mut impl CommitterPort,
+    ) -> Result<(), StorageError> {
         self.make_ballast(now, true, port)?;
         if let Some(space) = self.room.look(now, port.owed_bytes())? {
             port.send(CommitterOutput::Room(space));

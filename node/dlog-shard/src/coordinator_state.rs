@@ -23,7 +23,9 @@ pub fn apply<E: Display>(
     let before = store.applied();
     let Some(last) = frames.last().filter(|last| last.index > before) else { return Ok(false) };
     let mut changes = Vec::new();
-    for frame in frames.iter().filter(|frame| frame.index > before && frame.kind == FrameKind::Command) {
+    for frame in
+        frames.iter().filter(|frame| frame.index > before && frame.kind == FrameKind::Command)
+    {
         // Every replica refuses such an entry. It shows that a newer version wrote it before the
         // upgrade was finished.
         changes.extend(decode(&frame.payload).map_err(|error| StorageError::NeedsOperator {
@@ -67,7 +69,8 @@ pub fn install(
     if index > store.applied() {
         match image.entries() {
             Ok(entries) => {
-                let entries = entries.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
+                let entries =
+                    entries.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
                 store.replace(entries, index, origin)?;
             }
             Err(error) => result = Err(error.to_string()),
@@ -83,7 +86,16 @@ mod tests {
     use dlog_storage::state_store::memory::MemoryStateStore;
 
     fn frame(kind: FrameKind, index: u64, payload: &'static [u8]) -> Frame {
-        Frame::new(LogId::FIRST_STATE, kind, Term(1), LogIndex(index), Offset::ZERO, 0, 0, Bytes::from_static(payload))
+        Frame::new(
+            LogId::FIRST_STATE,
+            kind,
+            Term(1),
+            LogIndex(index),
+            Offset::ZERO,
+            0,
+            0,
+            Bytes::from_static(payload),
+        )
     }
 
     /// A command is a key and its value, one byte each.
@@ -98,21 +110,28 @@ mod tests {
         let first = [frame(FrameKind::NoOp, 1, b""), frame(FrameKind::Command, 2, b"a1")];
         assert!(apply(&store, &first, decode).expect("applied"));
         assert!(!apply(&store, &first, decode).expect("known already"));
-        let next = [(2, b"a9"), (3, b"b1")].map(|(index, payload)| frame(FrameKind::Command, index, payload));
+        let next = [(2, b"a9"), (3, b"b1")]
+            .map(|(index, payload)| frame(FrameKind::Command, index, payload));
         assert!(apply(&store, &next, decode).expect("applied"));
         let bad = [frame(FrameKind::Command, 4, b"c1"), frame(FrameKind::Command, 5, b"?")];
         assert!(matches!(apply(&store, &bad, decode), Err(StorageError::NeedsOperator { .. })));
-        let expected = [("a", "1"), ("b", "1")].map(|(key, value)| (Bytes::from(key), Bytes::from(value)));
-        assert_eq!((store.applied(), store.scan(b"").expect("read")), (LogIndex(3), expected.to_vec()));
+        let expected =
+            [("a", "1"), ("b", "1")].map(|(key, value)| (Bytes::from(key), Bytes::from(value)));
+        assert_eq!(
+            (store.applied(), store.scan(b"").expect("read")),
+            (LogIndex(3), expected.to_vec())
+        );
     }
 
     #[test]
     fn a_snapshot_replaces_only_an_older_state_and_syncs_either() {
-        let [sender, behind, ahead] = [(5, b"a1"), (2, b"b1"), (7, b"c1")].map(|(index, payload)| {
-            let store = MemoryStateStore::default();
-            apply(&store, &[frame(FrameKind::Command, index, payload)], decode).expect("applied");
-            store
-        });
+        let [sender, behind, ahead] =
+            [(5, b"a1"), (2, b"b1"), (7, b"c1")].map(|(index, payload)| {
+                let store = MemoryStateStore::default();
+                apply(&store, &[frame(FrameKind::Command, index, payload)], decode)
+                    .expect("applied");
+                store
+            });
         let (index, image) = take(&sender).expect("read");
         for (store, synced, key) in [(behind, 5, "a"), (ahead, 7, "c")] {
             let installed = install(&store, index, &image, Bytes::new()).expect("installed");

@@ -58,7 +58,13 @@ pub struct DiskLoad {
 impl Default for DiskLoad {
     fn default() -> DiskLoad {
         let limited_for = Duration::ZERO;
-        DiskLoad { saturation: 0.0, bytes_per_second: 0.0, logs_written_once: 0, limited_for, background: 1.0 }
+        DiskLoad {
+            saturation: 0.0,
+            bytes_per_second: 0.0,
+            logs_written_once: 0,
+            limited_for,
+            background: 1.0,
+        }
     }
 }
 
@@ -71,7 +77,8 @@ impl DiskLoad {
     /// The bytes a second that a shard reads for lagging replicas. It is always above the rate of new
     /// records, or they would never catch up.
     pub fn catch_up_rate(&self) -> f64 {
-        (self.background * CATCH_UP_BYTES_PER_SECOND as f64).max((1.0 + self.background) * self.bytes_per_second)
+        (self.background * CATCH_UP_BYTES_PER_SECOND as f64)
+            .max((1.0 + self.background) * self.bytes_per_second)
     }
 
     pub(crate) fn is_saturated(&self) -> bool {
@@ -87,7 +94,11 @@ impl DiskLoad {
         } else {
             self.limited_for.saturating_sub(passed)
         };
-        let background = if self.saturation >= DISTURBED { self.background / 2.0 } else { self.background + 0.125 };
+        let background = if self.saturation >= DISTURBED {
+            self.background / 2.0
+        } else {
+            self.background + 0.125
+        };
         self.background = background.clamp(BACKGROUND_MIN, 1.0);
     }
 }
@@ -106,9 +117,13 @@ mod tests {
     #[test]
     fn catching_up_yields_to_acks_and_never_starves() {
         // MiB of records and milliseconds of slow syncs in each second, and the MiB for catching up.
-        for (records, slow, wanted) in [(0, 0, 32), (8, 0, 32), (128, 0, 256), (1, 500, 8), (128, 1000, 160)] {
+        for (records, slow, wanted) in
+            [(0, 0, 32), (8, 0, 32), (128, 0, 256), (1, 500, 8), (128, 1000, 160)]
+        {
             let mut load = DiskLoad::default();
-            (0..9).for_each(|_| load.advance(Duration::from_secs(1), records << 20, Duration::from_millis(slow)));
+            (0..9).for_each(|_| {
+                load.advance(Duration::from_secs(1), records << 20, Duration::from_millis(slow))
+            });
             assert_eq!(load.catch_up_rate() as u64 >> 20, wanted);
         }
     }

@@ -65,7 +65,9 @@ impl<T> FairQueue<T> {
 
     /// The item that [`FairQueue::pop`] would take.
     pub fn peek(&self) -> Option<&T> {
-        let Some((_, log)) = self.heads.first() else { return self.unsorted.front().map(|(_, _, item)| item) };
+        let Some((_, log)) = self.heads.first() else {
+            return self.unsorted.front().map(|(_, _, item)| item);
+        };
         self.logs.get(log)?.front().map(|(_, item)| item)
     }
 
@@ -88,7 +90,10 @@ impl<T> FairQueue<T> {
 
     /// All items, those of each log in their order.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
-        self.unsorted.iter().map(|(_, _, item)| item).chain(self.logs.values().flatten().map(|(_, item)| item))
+        self.unsorted
+            .iter()
+            .map(|(_, _, item)| item)
+            .chain(self.logs.values().flatten().map(|(_, item)| item))
     }
 }
 
@@ -99,7 +104,9 @@ mod tests {
     #[test]
     fn a_small_item_passes_other_logs_and_never_its_own() {
         let mut queue = FairQueue::new(2000);
-        for (log, bytes, name) in [(1, 900, "a1"), (1, 900, "a2"), (1, 0, "a3"), (2, 1000, "b1"), (3, 10, "c1")] {
+        for (log, bytes, name) in
+            [(1, 900, "a1"), (1, 900, "a2"), (1, 0, "a3"), (2, 1000, "b1"), (3, 10, "c1")]
+        {
             queue.push(LogId(log), bytes, name);
         }
         assert_eq!([queue.pop(), queue.pop()], [Some("c1"), Some("a1")]);
@@ -115,7 +122,10 @@ mod tests {
             queue.push(LogId(1), 900, "large");
             queue.push(LogId(2), 10, "small");
             assert_eq!(queue.peek(), Some(&"large"));
-            assert_eq!([queue.pop(), queue.pop(), queue.pop()], [Some("large"), Some("small"), None]);
+            assert_eq!(
+                [queue.pop(), queue.pop(), queue.pop()],
+                [Some("large"), Some("small"), None]
+            );
         }
     }
 

@@ -36,7 +36,11 @@ mod tests {
     fn no_report_passes_that_is_older_than_a_durable_truncation() {
         let mut fence = TruncationFence::default();
         let passes = |fence: &mut TruncationFence, as_of, replica| {
-            let out = WrittenOut { replica: ReplicaId(replica), index: LogIndex(1), next_offset: Offset(0) };
+            let out = WrittenOut {
+                replica: ReplicaId(replica),
+                index: LogIndex(1),
+                next_offset: Offset(0),
+            };
             !fence.pass(GroupNumber(as_of), vec![out]).is_empty()
         };
         assert!(passes(&mut fence, 1, 7));

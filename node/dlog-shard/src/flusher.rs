@@ -12,7 +12,9 @@ use crate::{Backlog, Next, Work};
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::{LogPoint, ReplicaWrite};
 use dlog_core::{Fault, Frame, MonotonicTime, RepairPlace, Repaired, ReplicaId, TimestampMs};
-use dlog_storage::{Disk, DurableGroup, GroupNumber, LogReader, SegmentSide, SegmentStats, StorageError, WrittenOut};
+use dlog_storage::{
+    Disk, DurableGroup, GroupNumber, LogReader, SegmentSide, SegmentStats, StorageError, WrittenOut,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +33,11 @@ pub trait FlusherPort<D: Disk> {
     fn send(&mut self, output: FlusherOutput);
     /// Frames of these replicas were written; `open` returns a reader for one. This is called
     /// before the frames are reported.
-    fn add_readers(&mut self, written: &[WrittenOut], open: impl Fn(ReplicaId) -> Option<LogReader<D>>);
+    fn add_readers(
+        &mut self,
+        written: &[WrittenOut],
+        open: impl Fn(ReplicaId) -> Option<LogReader<D>>,
+    );
 }
 
 /// An output of a flusher.
@@ -81,7 +87,12 @@ pub struct Flusher<D: Disk> {
 
 impl<D: Disk> Flusher<D> {
     /// A flusher for the segments of an open store.
-    pub fn new(segments: SegmentSide<D>, backlog: Arc<Backlog>, now: MonotonicTime, wall: TimestampMs) -> Flusher<D> {
+    pub fn new(
+        segments: SegmentSide<D>,
+        backlog: Arc<Backlog>,
+        now: MonotonicTime,
+        wall: TimestampMs,
+    ) -> Flusher<D> {
         let segment_bytes = BTreeMap::new();
         let wall = WallWatch::new(now, wall);
         Flusher {
@@ -137,12 +148,18 @@ impl<D: Disk> Flusher<D> {
     }
 
     /// Makes the next sync if its time has come. Returns the pause before the next turn.
-    fn sync(&mut self, now: MonotonicTime, port: &mut impl FlusherPort<D>) -> Result<Duration, StorageError> {
+    fn sync(
+        &mut self,
+        now: MonotonicTime,
+        port: &mut impl FlusherPort<D>,
+    ) -> Result<Duration, StorageError> {
         let before = self.segments.synced_bytes();
         let is_checkpointing = self.segments.is_checkpointing();
         self.pace.observe(now, before + self.segments.unsynced_bytes());
         // A checkpoint syncs every log anyway, so only a much busier one goes first.
-        let ready = self.segments.ready_for_sync(self.pace.part_bytes() * if is_checkpointing { 2 } else { 1 });
+        let ready = self
+            .segments
+            .ready_for_sync(self.pace.part_bytes() * if is_checkpointing { 2 } else { 1 });
         let log_pause = if ready.is_some() { self.pace.pause(now) } else { Duration::MAX };
         let is_owed = self.segments.owes_sync();
         let is_unpaced = self.backlog.is_unpaced();
@@ -223,23 +240,33 @@ impl<D: Disk> Flusher<D> {
         }
     }
 
-    fn carry_out(&mut self, command: SegmentCommand, port: &mut impl FlusherPort<D>) -> Result<(), StorageError> {
+    fn carry_out(
+        &mut self,
+        command: SegmentCommand,
+        port: &mut impl FlusherPort<D>,
+    ) -> Result<(), StorageError> {
         match command {
             SegmentCommand::SegmentBytes(replica, bytes) => {
                 self.segments.set_segment_bytes(replica, bytes);
                 self.segment_bytes.insert(replica, bytes);
             }
             SegmentCommand::EndSegment(replica) => self.segments.end_segment(replica)?,
-            SegmentCommand::Compacted(replica, state) => self.segments.note_compaction(replica, state),
+            SegmentCommand::Compacted(replica, state) => {
+                self.segments.note_compaction(replica, state)
+            }
             SegmentCommand::Tiered(replica, state) => self.segments.note_tier(replica, state),
             SegmentCommand::Arrivals(arrivals) => {
-                arrivals.into_iter().for_each(|(replica, arrival)| self.segments.note_arrival(replica, arrival));
+                arrivals
+                    .into_iter()
+                    .for_each(|(replica, arrival)| self.segments.note_arrival(replica, arrival));
             }
             SegmentCommand::CatalogueSynced(index) => {
                 self.segments.note_catalogue_synced(index);
             }
             SegmentCommand::StatesSynced(states) => {
-                states.into_iter().for_each(|(replica, index)| self.segments.note_state_synced(replica, index));
+                states
+                    .into_iter()
+                    .for_each(|(replica, index)| self.segments.note_state_synced(replica, index));
             }
             SegmentCommand::Repair { replica, fault, place, frames } => {
                 let result = self.repair(replica, &fault, place, &frames)?;
@@ -268,7 +295,9 @@ impl<D: Disk> Flusher<D> {
         match self.segments.write_out() {
             Ok(written) => {
                 self.backlog.set_written(self.segments.last_group());
-                if !mutants::is(Mutant::BacklogKept) && self.backlog.remove(std::mem::take(&mut self.owed_bytes)) {
+                if !mutants::is(Mutant::BacklogKept)
+                    && self.backlog.remove(std::mem::take(&mut self.owed_bytes))
+                {
                     report(FlusherReport::CaughtUp, port);
                 }
                 if std::mem::take(&mut self.is_stuck) {
@@ -277,7 +306,10 @@ impl<D: Disk> Flusher<D> {
                 }
                 if !written.is_empty() {
                     port.add_readers(&written, |replica| self.segments.reader(replica));
-                    port.send(FlusherOutput::Written { as_of: self.segments.last_group(), written });
+                    port.send(FlusherOutput::Written {
+                        as_of: self.segments.last_group(),
+                        written,
+                    });
                 }
                 Ok(())
             }
@@ -292,11 +324,20 @@ impl<D: Disk> Flusher<D> {
     }
 
     /// Does one step of a checkpoint, so that no reader waits for all of them.
-    fn go_on_with_checkpoint(&mut self, port: &mut impl FlusherPort<D>) -> Result<(), StorageError> {
-        port.send(FlusherOutput::Begins(if self.segments.owes_removal() { Work::Retention } else { Work::Checkpoint }));
+    fn go_on_with_checkpoint(
+        &mut self,
+        port: &mut impl FlusherPort<D>,
+    ) -> Result<(), StorageError> {
+        port.send(FlusherOutput::Begins(if self.segments.owes_removal() {
+            Work::Retention
+        } else {
+            Work::Checkpoint
+        }));
         match self.segments.checkpoint_slice(1) {
             Ok(None) => {}
-            Ok(Some(need)) => report(FlusherReport::Checkpoint(need, self.segments.take_checkpoint_bytes()), port),
+            Ok(Some(need)) => {
+                report(FlusherReport::Checkpoint(need, self.segments.take_checkpoint_bytes()), port)
+            }
             Err(error) => give_up(error, port)?,
         }
         let starts = self.segments.take_local_starts();
@@ -315,7 +356,10 @@ fn report<D: Disk>(report: FlusherReport, port: &mut impl FlusherPort<D>) {
 }
 
 /// Gives up a checkpoint for lack of room.
-fn give_up<D: Disk>(error: StorageError, port: &mut impl FlusherPort<D>) -> Result<(), StorageError> {
+fn give_up<D: Disk>(
+    error: StorageError,
+    port: &mut impl FlusherPort<D>,
+) -> Result<(), StorageError> {
     if !error.is_full() {
         return Err(error);
     }

@@ -29,7 +29,9 @@ mod wall;
 pub mod work;
 
 pub use backlog::Backlog;
-pub use committer::{BudgetOptions, Committed, Committer, CommitterOptions, CommitterOutput, CommitterPort};
+pub use committer::{
+    BudgetOptions, Committed, Committer, CommitterOptions, CommitterOutput, CommitterPort,
+};
 pub use disk_load::DiskLoad;
 pub use fair_queue::FairQueue;
 pub use fence::TruncationFence;

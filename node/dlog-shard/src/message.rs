@@ -6,7 +6,9 @@ use dlog_core::compaction::CompactionState;
 use dlog_core::tier::TierState;
 use dlog_core::write::ReplicaWrite;
 use dlog_core::{Fault, Frame, LogIndex, MonotonicTime, RepairPlace, ReplicaId};
-use dlog_storage::{Arrival, CheckpointStart, ClosedSegments, DurableGroup, JournalNeed, StorageError};
+use dlog_storage::{
+    Arrival, CheckpointStart, ClosedSegments, DurableGroup, JournalNeed, StorageError,
+};
 
 /// A replica's producers as of an index, encoded by dlog-consensus.
 pub type ProducerTable = (ReplicaId, LogIndex, Bytes);

@@ -43,7 +43,8 @@ mod tests {
 
     #[test]
     fn idle_time_allows_no_burst_and_a_new_rate_counts_at_once() {
-        let (mut pacer, later) = (Pacer::new(MonotonicTime(0)), MonotonicTime(0).plus(Duration::from_secs(60)));
+        let (mut pacer, later) =
+            (Pacer::new(MonotonicTime(0)), MonotonicTime(0).plus(Duration::from_secs(60)));
         assert_eq!(pacer.pause(later, 1000.0), Duration::ZERO);
         pacer.count(later, 510);
         assert_eq!([1000.0, 4000.0].map(|rate| pacer.pause(later, rate).as_millis()), [500, 125]);

@@ -35,7 +35,9 @@ pub fn from_replica<D: Disk>(
 ) -> Result<Local, StorageError> {
     let written_end = match tail.read(range.clone(), bytes_max) {
         Found::Batches(_) if range.start < segments.log_start() => range.start,
-        Found::Batches(read) => return with_aborts(read, range.start, segments, aborts).map(Local::Batches),
+        Found::Batches(read) => {
+            return with_aborts(read, range.start, segments, aborts).map(Local::Batches);
+        }
         Found::InSegments(_) if mutants::is(Mutant::SegmentsPastTail) => range.end,
         Found::InSegments(end) => end,
     };
@@ -73,7 +75,9 @@ fn with_aborts<D: Disk>(
 }
 
 fn has_transactions(read: &BatchRead) -> bool {
-    read.batches.iter().any(|batch| BatchHeader::decode(batch).is_ok_and(|header| header.is_transactional()))
+    read.batches
+        .iter()
+        .any(|batch| BatchHeader::decode(batch).is_ok_and(|header| header.is_transactional()))
 }
 
 fn from_segments<D: Disk>(
@@ -88,7 +92,9 @@ fn from_segments<D: Disk>(
     };
     match read {
         Ok(read) => Ok(Local::Batches(read)),
-        Err(StorageError::OutOfRange { log_start, .. }) if start < log_start => Ok(Local::BeforeStart(log_start)),
+        Err(StorageError::OutOfRange { log_start, .. }) if start < log_start => {
+            Ok(Local::BeforeStart(log_start))
+        }
         Err(StorageError::OutOfRange { .. }) => Ok(Local::Batches(BatchRead::none(start))),
         Err(error) if start < segments.tier().end.next_offset => Ok(Local::InStore(error)),
         Err(error) => Err(error),
@@ -113,7 +119,11 @@ pub fn from_object(
         read.batches.push(batch);
     }
     if !aborts.is_empty() && has_transactions(&read) {
-        read.aborts = aborts.iter().copied().filter(|abort| abort.overlaps(&(range.start..read.next))).collect();
+        read.aborts = aborts
+            .iter()
+            .copied()
+            .filter(|abort| abort.overlaps(&(range.start..read.next)))
+            .collect();
     }
     read
 }
@@ -122,8 +132,13 @@ pub fn from_object(
 pub fn trim(mut read: BatchRead, until: Option<Offset>) -> BatchRead {
     let Some(until) = until.filter(|until| read.next > *until) else { return read };
     let header = |batch: &Bytes| BatchHeader::decode(batch).ok();
-    while read.batches.pop_if(|last| header(last).is_some_and(|last| last.base_offset >= until)).is_some() {}
-    read.next = read.batches.last().and_then(header).map_or(until, |last| last.next_offset().max(until));
+    while read
+        .batches
+        .pop_if(|last| header(last).is_some_and(|last| last.base_offset >= until))
+        .is_some()
+    {}
+    read.next =
+        read.batches.last().and_then(header).map_or(until, |last| last.next_offset().max(until));
     read
 }
 
@@ -146,7 +161,8 @@ pub fn drop_hidden(read: &mut BatchRead) {
 pub fn visible_offsets(mut read: BatchRead, range: &Range<Offset>) -> Vec<Range<Offset>> {
     drop_hidden(&mut read);
     let headers = read.batches.iter().filter_map(|batch| BatchHeader::decode(batch).ok());
-    let inside = headers.map(|header| header.base_offset.max(range.start)..header.next_offset().min(range.end));
+    let inside = headers
+        .map(|header| header.base_offset.max(range.start)..header.next_offset().min(range.end));
     inside.filter(|offsets| !offsets.is_empty()).collect()
 }
 
@@ -158,14 +174,16 @@ mod tests {
 
     /// Two records of a transaction; with `None`, plain ones of producer 1.
     fn records(producer: Option<i64>) -> Bytes {
-        let mut builder = BatchBuilder::new(Codec::None).producer(ProducerId(producer.unwrap_or(1)), 0, 0);
+        let mut builder =
+            BatchBuilder::new(Codec::None).producer(ProducerId(producer.unwrap_or(1)), 0, 0);
         builder.set_transactional(producer.is_some());
         (0..2).for_each(|_| builder.push(&Record::new(TimestampMs(1), "v")).expect("fits"));
         builder.build().expect("a batch")
     }
 
     fn marker(id: i64, commits: bool) -> Bytes {
-        Marker { producer: ProducerEpoch { id: ProducerId(id), epoch: 0 }, number: 1, commits }.batch(TimestampMs(1))
+        Marker { producer: ProducerEpoch { id: ProducerId(id), epoch: 0 }, number: 1, commits }
+            .batch(TimestampMs(1))
     }
 
     #[test]
@@ -182,10 +200,15 @@ mod tests {
             (13, records(Some(1))),
             (15, records(Some(2))),
         ];
-        let abort =
-            |id, first, marker| Abort { producer: ProducerId(id), first: Offset(first), marker: Offset(marker) };
+        let abort = |id, first, marker| Abort {
+            producer: ProducerId(id),
+            first: Offset(first),
+            marker: Offset(marker),
+        };
         let visible = |skipped: usize, aborts: &[Abort], range: Range<u64>| {
-            let batches = log[skipped..].iter().map(|(at, bytes)| batch::stamp(bytes, Offset(*at), Term(1), None));
+            let batches = log[skipped..]
+                .iter()
+                .map(|(at, bytes)| batch::stamp(bytes, Offset(*at), Term(1), None));
             let (batches, aborts) = (batches.collect(), aborts.to_vec());
             let read = BatchRead { batches, next: Offset(17), from_cache: false, aborts };
             let offsets = visible_offsets(read, &(Offset(range.start)..Offset(range.end)));

@@ -7,7 +7,9 @@
 
 use crate::message::{CommitterMessage, SegmentCommand};
 use crate::{Loaded, TruncationFence};
-use dlog_consensus::{Host, Input, Intent, LoadError, Output, PeerMessage, Proposal, ReplicaOptions, Reply, WriteId};
+use dlog_consensus::{
+    Host, Input, Intent, LoadError, Output, PeerMessage, Proposal, ReplicaOptions, Reply, WriteId,
+};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::write::{Create, ReplicaWrite, RestoredReplica, WriteOp};
@@ -127,7 +129,13 @@ impl<C> Replicator<C> {
     }
 
     /// Takes a producer's batch for a replica that leads here. `proposal.request` is given here.
-    pub fn propose(&mut self, now: MonotonicTime, replica: ReplicaId, mut proposal: Proposal, caller: C) {
+    pub fn propose(
+        &mut self,
+        now: MonotonicTime,
+        replica: ReplicaId,
+        mut proposal: Proposal,
+        caller: C,
+    ) {
         proposal.request = self.wait(caller);
         if !self.host.contains(replica) {
             return self.refuse(replica, proposal.request);
@@ -140,7 +148,13 @@ impl<C> Replicator<C> {
     }
 
     /// Steps a request, and notes the caller that waits for the answer.
-    pub fn ask(&mut self, now: MonotonicTime, replica: ReplicaId, caller: C, input: impl FnOnce(RequestId) -> Input) {
+    pub fn ask(
+        &mut self,
+        now: MonotonicTime,
+        replica: ReplicaId,
+        caller: C,
+        input: impl FnOnce(RequestId) -> Input,
+    ) {
         let request = self.wait(caller);
         if self.host.contains(replica) {
             self.step(now, replica, input(request));
@@ -210,7 +224,11 @@ impl<C> Replicator<C> {
     }
 
     /// Sets how far away the other nodes are, and which should lead.
-    pub fn set_topology(&mut self, now: MonotonicTime, topology: std::sync::Arc<dlog_consensus::Topology>) {
+    pub fn set_topology(
+        &mut self,
+        now: MonotonicTime,
+        topology: std::sync::Arc<dlog_consensus::Topology>,
+    ) {
         self.pass_proposals(now);
         self.host.set_topology(now, topology, &mut self.outputs);
     }
@@ -227,7 +245,9 @@ impl<C> Replicator<C> {
             self.fence.truncated(group, truncated);
         }
         for (replica, write) in writes {
-            if let Some((_, log)) = self.ending.get(&replica).copied().filter(|(last, _)| *last <= write) {
+            if let Some((_, log)) =
+                self.ending.get(&replica).copied().filter(|(last, _)| *last <= write)
+            {
                 self.ending.remove(&replica);
                 self.ended.push((replica, log));
             }
@@ -238,7 +258,11 @@ impl<C> Replicator<C> {
     /// Takes the flusher's report: frames are in their segments, as of a journal group.
     pub fn written(&mut self, now: MonotonicTime, as_of: GroupNumber, written: Vec<WrittenOut>) {
         for out in self.fence.pass(as_of, written) {
-            self.step(now, out.replica, Input::WrittenOut { index: out.index, next_offset: out.next_offset });
+            self.step(
+                now,
+                out.replica,
+                Input::WrittenOut { index: out.index, next_offset: out.next_offset },
+            );
         }
     }
 
@@ -285,7 +309,12 @@ impl<C> Replicator<C> {
 
     /// Takes the result of [`ReplicatorOutput::Load`]. Returns a deletion that arrived meanwhile,
     /// for [`Replicator::delete`].
-    pub fn loaded(&mut self, now: MonotonicTime, replica: ReplicaId, loaded: Loaded) -> Option<LogIndex> {
+    pub fn loaded(
+        &mut self,
+        now: MonotonicTime,
+        replica: ReplicaId,
+        loaded: Loaded,
+    ) -> Option<LogIndex> {
         let waiting = self.loading.remove(&replica)?;
         match loaded {
             Loaded::Running(replica) => self.host.add(*replica),
@@ -335,7 +364,11 @@ impl<C> Replicator<C> {
 
     /// Sends the producer tables for a checkpoint. They reach the committer after all earlier
     /// writes.
-    pub fn take_producers(&mut self, now: MonotonicTime, send: &mut impl FnMut(ReplicatorOutput<C>)) {
+    pub fn take_producers(
+        &mut self,
+        now: MonotonicTime,
+        send: &mut impl FnMut(ReplicatorOutput<C>),
+    ) {
         self.pass_proposals(now);
         self.carry_out(now, send);
         send(ReplicatorOutput::Disk(CommitterMessage::Producers(self.host.take_changed_tables())));
@@ -361,14 +394,19 @@ impl<C> Replicator<C> {
         for (replica, output) in outputs.drain(..) {
             match output {
                 Output::Write { id, write } => {
-                    if write.log.has_state() && write.ops.iter().any(|op| matches!(op, WriteOp::Delete { .. })) {
+                    if write.log.has_state()
+                        && write.ops.iter().any(|op| matches!(op, WriteOp::Delete { .. }))
+                    {
                         self.ending.insert(replica, (id, write.log));
                     }
                     self.writes.push((id, write));
                 }
                 Output::Reply { request, result } => {
                     let caller = self.callers.remove(&request);
-                    debug_assert!(caller.is_some(), "request {request} is answered twice, or wasn't made");
+                    debug_assert!(
+                        caller.is_some(),
+                        "request {request} is answered twice, or wasn't made"
+                    );
                     if let Some(caller) = caller {
                         send(ReplicatorOutput::Reply { replica, caller, result });
                     }
@@ -382,7 +420,9 @@ impl<C> Replicator<C> {
                     send(ReplicatorOutput::Disk(CommitterMessage::Segments(compacted)));
                 }
                 Output::Tiered(state) => {
-                    send(ReplicatorOutput::Disk(CommitterMessage::Segments(SegmentCommand::Tiered(replica, state))));
+                    send(ReplicatorOutput::Disk(CommitterMessage::Segments(
+                        SegmentCommand::Tiered(replica, state),
+                    )));
                 }
                 Output::Intact => {
                     let Some(whole) = self.host.take_intact(replica) else { continue };
@@ -400,7 +440,9 @@ impl<C> Replicator<C> {
             }
         }
         self.outputs = outputs;
-        self.ended.drain(..).for_each(|(replica, log)| send(ReplicatorOutput::StateEnded { replica, log }));
+        self.ended
+            .drain(..)
+            .for_each(|(replica, log)| send(ReplicatorOutput::StateEnded { replica, log }));
         let received = std::mem::take(&mut self.received);
         if !self.writes.is_empty() {
             let writes = take_with_room(&mut self.writes);

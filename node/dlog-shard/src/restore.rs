@@ -1,7 +1,9 @@
 //! [`restore`]: makes a running replica of the data that storage has restored. If the disk has lost
 //! data, the replica waits for its peers instead.
 
-use dlog_consensus::{DamagedReplica, LoadError, Membership, Replica, ReplicaLoader, ReplicaOptions, StateFound};
+use dlog_consensus::{
+    DamagedReplica, LoadError, Membership, Replica, ReplicaLoader, ReplicaOptions, StateFound,
+};
 use dlog_core::write::RestoredReplica;
 use dlog_core::{Fault, Frame, LogIndex, ReplicaId};
 use dlog_storage::{Disk, LogReader, StorageError};
@@ -71,7 +73,10 @@ pub fn restore<D: Disk>(
     Ok(Loaded::Waits(Box::new(DamagedReplica::new(restored, &faults)?)))
 }
 
-fn loader_of(restored: RestoredReplica, options: &RestoreOptions<'_>) -> Result<ReplicaLoader, LoadError> {
+fn loader_of(
+    restored: RestoredReplica,
+    options: &RestoreOptions<'_>,
+) -> Result<ReplicaLoader, LoadError> {
     let state = options.states.get(&restored.state.replica).cloned().unwrap_or_default();
     ReplicaLoader::with_state(restored, state, &options.replica)
 }
@@ -98,10 +103,13 @@ fn load_alone<D: Disk>(
     let own = restored.state.replica;
     let is_alone = |membership: &Membership| membership.members() == [own].into();
     restored.state.commit = restored.last.index;
-    let mut loader = loader_of(restored, options).ok().filter(|loader| is_alone(loader.membership()))?;
+    let mut loader =
+        loader_of(restored, options).ok().filter(|loader| is_alone(loader.membership()))?;
     let mut stays_alone = true;
-    replay(Some(reader), &mut loader, options.read_bytes, |_, loader| stays_alone &= is_alone(loader.membership()))
-        .ok()?;
+    replay(Some(reader), &mut loader, options.read_bytes, |_, loader| {
+        stays_alone &= is_alone(loader.membership())
+    })
+    .ok()?;
     let replica = loader.finish(options.replica.clone(), seed).ok()?;
     stays_alone.then_some(replica)
 }
@@ -122,7 +130,9 @@ pub fn replay<D: Disk>(
     while next < wanted.end {
         let reader = reader.ok_or(RestoreError::Missing(next))?;
         let ahead = faults.iter().find(|fault| fault.last >= next);
-        if let Some(after) = ahead.filter(|fault| fault.first() <= next).and_then(|fault| loader.pass(fault)) {
+        if let Some(after) =
+            ahead.filter(|fault| fault.first() <= next).and_then(|fault| loader.pass(fault))
+        {
             next = after;
             continue;
         }

@@ -28,14 +28,29 @@ pub(crate) struct Room<D: Disk> {
 
 impl<D: Disk> Room<D> {
     /// The room of a shard that starts. Its replicas know nothing of it yet.
-    pub(crate) fn new(keeper: SpaceKeeper<D>, now: MonotonicTime, ballast_after: Duration) -> Room<D> {
+    pub(crate) fn new(
+        keeper: SpaceKeeper<D>,
+        now: MonotonicTime,
+        ballast_after: Duration,
+    ) -> Room<D> {
         let told = (SpaceLevel::Ample, now);
-        Room { keeper, ballast_from: now.plus(ballast_after), looked: None, told, sliced: now, found_none: false }
+        Room {
+            keeper,
+            ballast_from: now.plus(ballast_after),
+            looked: None,
+            told,
+            sliced: now,
+            found_none: false,
+        }
     }
 
     /// Checks the disk, if it is due. Returns a change that the replicas must learn. `owed` is the
     /// number of bytes that are admitted and not yet on the disk.
-    pub(crate) fn look(&mut self, now: MonotonicTime, owed: u64) -> Result<Option<Space>, StorageError> {
+    pub(crate) fn look(
+        &mut self,
+        now: MonotonicTime,
+        owed: u64,
+    ) -> Result<Option<Space>, StorageError> {
         if self.looked.is_some_and(|at| now.since(at) < CHECK_INTERVAL) {
             return Ok(None);
         }
@@ -81,7 +96,11 @@ impl<D: Disk> Room<D> {
     }
 
     /// Makes a slice of the ballast, of `bytes` bytes.
-    pub(crate) fn make_ballast(&mut self, now: MonotonicTime, bytes: u64) -> Result<(), StorageError> {
+    pub(crate) fn make_ballast(
+        &mut self,
+        now: MonotonicTime,
+        bytes: u64,
+    ) -> Result<(), StorageError> {
         self.sliced = now;
         self.found_none = !self.keeper.idle(bytes)?;
         Ok(())

@@ -52,7 +52,11 @@ impl Tail {
             return Found::InSegments(start.min(range.end));
         }
         let first = frames.partition_point(|frame| frame.next_offset() <= range.start);
-        let batches = frames.range(first..).map(|frame| (frame.payload.clone(), frame.next_offset()));
-        Found::Batches(BatchRead { from_cache: true, ..from_object(batches, range, bytes_max, &[]) })
+        let batches =
+            frames.range(first..).map(|frame| (frame.payload.clone(), frame.next_offset()));
+        Found::Batches(BatchRead {
+            from_cache: true,
+            ..from_object(batches, range, bytes_max, &[])
+        })
     }
 }

@@ -27,7 +27,12 @@ impl WallWatch {
 
     /// Checks the wall clock. Once it is corrected, this also corrects the times of segments that
     /// were written meanwhile.
-    pub fn look<D: Disk>(&mut self, now: MonotonicTime, wall: TimestampMs, segments: &mut SegmentSide<D>) {
+    pub fn look<D: Disk>(
+        &mut self,
+        now: MonotonicTime,
+        wall: TimestampMs,
+        segments: &mut SegmentSide<D>,
+    ) {
         if now.since(self.looked) < CHECK_INTERVAL {
             return;
         }

@@ -17,7 +17,9 @@ use object_store::client::{DnsFuture, DnsResolver};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
-use object_store::{ClientOptions, CredentialProvider, GetOptions, ObjectStoreExt, PutMode, RetryConfig};
+use object_store::{
+    ClientOptions, CredentialProvider, GetOptions, ObjectStoreExt, PutMode, RetryConfig,
+};
 use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -30,7 +32,8 @@ trait Client: object_store::ObjectStore + PaginatedListStore {}
 impl<T: object_store::ObjectStore + PaginatedListStore> Client for T {}
 
 /// Gets the token for the next request, or takes the one at hand.
-type TokenCheck = Box<dyn Fn() -> Pin<Box<dyn Future<Output = object_store::Result<()>> + Send>> + Send + Sync>;
+type TokenCheck =
+    Box<dyn Fn() -> Pin<Box<dyn Future<Output = object_store::Result<()>> + Send>> + Send + Sync>;
 
 fn token_check<T: 'static>(provider: &Arc<dyn CredentialProvider<Credential = T>>) -> TokenCheck {
     let provider = Arc::clone(provider);
@@ -59,13 +62,17 @@ impl Cloud {
     }
 
     pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
-        self.request(bytes.len() as u64, self.client.put(&self.path(key), bytes.into())).await.map(drop)
+        self.request(bytes.len() as u64, self.client.put(&self.path(key), bytes.into()))
+            .await
+            .map(drop)
     }
 
     pub async fn create(&self, key: &str, bytes: Bytes) -> Result<bool, StoreError> {
         let path = self.path(key);
         let size = bytes.len() as u64;
-        match within(size, self.client.put_opts(&path, bytes.into(), PutMode::Create.into())).await? {
+        match within(size, self.client.put_opts(&path, bytes.into(), PutMode::Create.into()))
+            .await?
+        {
             Ok(_) => Ok(true),
             Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
             Err(error) => Err(self.explain(&error).await),
@@ -82,14 +89,19 @@ impl Cloud {
     }
 
     pub async fn list(&self, folder: &str, after: &str) -> Result<Listing, StoreError> {
-        let prefix = format!("{}{folder}{}", self.bucket.prefix, if folder.is_empty() { "" } else { "/" });
+        let prefix =
+            format!("{}{folder}{}", self.bucket.prefix, if folder.is_empty() { "" } else { "/" });
         let offset = (!after.is_empty()).then(|| format!("{prefix}{after}"));
-        let mut options = PaginatedListOptions { offset, delimiter: Some("/".into()), ..Default::default() };
+        let mut options =
+            PaginatedListOptions { offset, delimiter: Some("/".into()), ..Default::default() };
         // Some servers ignore the offset, and some tools create an object with the folder's own name.
-        let name = |path: &Path| path.as_ref().strip_prefix(&prefix).filter(|name| *name > after).map(str::to_owned);
+        let name = |path: &Path| {
+            path.as_ref().strip_prefix(&prefix).filter(|name| *name > after).map(str::to_owned)
+        };
         let mut listing = Listing::default();
         loop {
-            let page = self.request(0, self.client.list_paginated(Some(&prefix), options.clone())).await?;
+            let page =
+                self.request(0, self.client.list_paginated(Some(&prefix), options.clone())).await?;
             listing.folders.extend(page.result.common_prefixes.iter().filter_map(name));
             listing.objects.extend(page.result.objects.iter().filter_map(|object| {
                 let modified = TimestampMs(object.last_modified.timestamp_millis());
@@ -105,7 +117,11 @@ impl Cloud {
     pub async fn delete(&self, key: &str) -> Result<(), StoreError> {
         match within(0, self.client.delete(&self.path(key))).await? {
             // Azure reports a missing object inside of a successful answer, which has no status to explain.
-            Err(object_store::Error::NotFound { .. }) if self.bucket.provider == Provider::Azure => Ok(()),
+            Err(object_store::Error::NotFound { .. })
+                if self.bucket.provider == Provider::Azure =>
+            {
+                Ok(())
+            }
             Err(error) => Err(self.explain(&error).await),
             Ok(()) => Ok(()),
         }
@@ -161,14 +177,20 @@ fn client(bucket: &Bucket) -> object_store::Result<(Box<dyn Client>, TokenCheck)
         .with_allow_http(is_plain)
         .with_no_system_certificates(is_plain && bucket.credentials == Credentials::Env);
     // One quick retry hides a connection that the server has just closed. Callers back off from the rest.
-    let retry = RetryConfig { max_retries: 1, retry_timeout: Duration::from_secs(2), ..RetryConfig::default() };
+    let retry = RetryConfig {
+        max_retries: 1,
+        retry_timeout: Duration::from_secs(2),
+        ..RetryConfig::default()
+    };
 
     // The three builders have the same methods, but no common trait.
     macro_rules! build {
         ($builder:expr, $bucket_key:literal, $endpoint_key:literal) => {{
             let mut builder = $builder.with_client_options(options).with_retry(retry);
             let endpoint = bucket.endpoint.as_deref().map(|endpoint| ($endpoint_key, endpoint));
-            for (key, value) in bucket.variables.all().chain([($bucket_key, bucket.name.as_str())]).chain(endpoint) {
+            for (key, value) in
+                bucket.variables.all().chain([($bucket_key, bucket.name.as_str())]).chain(endpoint)
+            {
                 builder = builder.with_config(key.to_ascii_lowercase().parse()?, value);
             }
             let client = builder.build()?;
@@ -178,7 +200,9 @@ fn client(bucket: &Bucket) -> object_store::Result<(Box<dyn Client>, TokenCheck)
     }
     Ok(match bucket.provider {
         // Not every S3-compatible server has the request that deletes many objects.
-        Provider::Amazon => build!(AmazonS3Builder::new().with_disable_bulk_delete(true), "bucket", "endpoint"),
+        Provider::Amazon => {
+            build!(AmazonS3Builder::new().with_disable_bulk_delete(true), "bucket", "endpoint")
+        }
         Provider::Google => build!(GoogleCloudStorageBuilder::new(), "bucket", "base_url"),
         Provider::Azure => build!(MicrosoftAzureBuilder::new(), "container_name", "endpoint"),
     })

@@ -31,17 +31,21 @@ pub(crate) struct Folder {
 
 impl Folder {
     pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
-        self.run(key, bytes.len() as u64, move |root, key| write(root, key, &bytes, |from, to| fs::rename(from, to)))
-            .await
+        self.run(key, bytes.len() as u64, move |root, key| {
+            write(root, key, &bytes, |from, to| fs::rename(from, to))
+        })
+        .await
     }
 
     pub async fn create(&self, key: &str, bytes: Bytes) -> Result<bool, StoreError> {
         // Unlike a rename, a link never replaces a file.
-        let link = |from: &Path, to: &Path| fs::hard_link(from, to).map(|()| drop(fs::remove_file(from)));
-        let create = move |root: &Path, key: &Path, bytes: &[u8]| match write(root, key, bytes, link) {
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(false),
-            written => written.map(|()| true),
-        };
+        let link =
+            |from: &Path, to: &Path| fs::hard_link(from, to).map(|()| drop(fs::remove_file(from)));
+        let create =
+            move |root: &Path, key: &Path, bytes: &[u8]| match write(root, key, bytes, link) {
+                Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(false),
+                written => written.map(|()| true),
+            };
         self.run(key, bytes.len() as u64, move |root, key| create(root, key, &bytes)).await
     }
 
@@ -82,7 +86,9 @@ impl Folder {
     ) -> Result<T, StoreError> {
         let root = self.root.clone();
         let key = PathBuf::from(key);
-        let thread = tokio::task::spawn_blocking(move || work(&root, &key).map_err(|error| explain(&root, &error)));
+        let thread = tokio::task::spawn_blocking(move || {
+            work(&root, &key).map_err(|error| explain(&root, &error))
+        });
         within(bytes, thread).await?.map_err(|error| StoreError::Failed(error.to_string()))?
     }
 }
@@ -90,23 +96,34 @@ impl Folder {
 fn explain(root: &Path, error: &io::Error) -> StoreError {
     match error.kind() {
         ErrorKind::NotFound if root.is_dir() => StoreError::NotFound("it doesn't exist".to_owned()),
-        ErrorKind::NotFound => {
-            StoreError::Failed(format!("the folder {} doesn't exist; create it, or mount it", root.display()))
+        ErrorKind::NotFound => StoreError::Failed(format!(
+            "the folder {} doesn't exist; create it, or mount it",
+            root.display()
+        )),
+        ErrorKind::PermissionDenied => {
+            StoreError::Refused(format!("{error}; check the owner and the permissions"))
         }
-        ErrorKind::PermissionDenied => StoreError::Refused(format!("{error}; check the owner and the permissions")),
-        _ => StoreError::Failed(format!("{error}; check the folder's mount, permissions and free space")),
+        _ => StoreError::Failed(format!(
+            "{error}; check the folder's mount, permissions and free space"
+        )),
     }
 }
 
 /// Writes a file durably and atomically. `rename` gives the finished file its name.
-fn write(root: &Path, key: &Path, bytes: &[u8], rename: fn(&Path, &Path) -> io::Result<()>) -> io::Result<()> {
+fn write(
+    root: &Path,
+    key: &Path,
+    bytes: &[u8],
+    rename: fn(&Path, &Path) -> io::Result<()>,
+) -> io::Result<()> {
     let folder = key.parent().unwrap_or(Path::new(""));
     let unfinished = folder.iter().take(1).collect::<PathBuf>().join(UNFINISHED);
     create_folders(root, &unfinished)?;
     remove_abandoned(&root.join(&unfinished));
 
     // Other machines write here too, so a process id wouldn't be unique.
-    let temporary = root.join(unfinished).join(format!("{:016x}", RandomState::new().hash_one(key)));
+    let temporary =
+        root.join(unfinished).join(format!("{:016x}", RandomState::new().hash_one(key)));
     let mut file = File::create_new(&temporary)?;
     let place = || create_folders(root, folder).and_then(|()| rename(&temporary, &root.join(key)));
     // More tries, because deletions may remove the empty folder just before the file arrives.
@@ -156,8 +173,13 @@ fn list(folder: &Path, after: &str) -> io::Result<Listing> {
         if metadata.is_dir() {
             listing.folders.push(name);
         } else {
-            let modified = metadata.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-            listing.objects.push(Listed { name, bytes: metadata.len(), modified: TimestampMs(modified as i64) });
+            let modified =
+                metadata.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+            listing.objects.push(Listed {
+                name,
+                bytes: metadata.len(),
+                modified: TimestampMs(modified as i64),
+            });
         }
     }
     Ok(listing)

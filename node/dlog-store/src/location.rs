@@ -63,7 +63,11 @@ impl Location {
     ///
     /// # Errors
     /// If the URL or the endpoint is invalid, or if keys are missing or malformed.
-    pub fn new(url: &str, endpoint: Option<&str>, credentials: Credentials) -> Result<Location, String> {
+    pub fn new(
+        url: &str,
+        endpoint: Option<&str>,
+        credentials: Credentials,
+    ) -> Result<Location, String> {
         Location::with_environment(url, endpoint, credentials, &|name| std::env::var(name).ok())
     }
 
@@ -74,12 +78,15 @@ impl Location {
         environment: &dyn Fn(&str) -> Option<String>,
     ) -> Result<Location, String> {
         let place = match url.split_once("://").ok_or(FORMS)? {
-            ("file", _) if endpoint.is_some() => return Err("a folder has no endpoint: remove --tier-endpoint".into()),
+            ("file", _) if endpoint.is_some() => {
+                return Err("a folder has no endpoint: remove --tier-endpoint".into());
+            }
             ("file", path) if path.starts_with('/') => Place::Folder(path.into()),
             (scheme, path) => {
                 let provider = Provider::of_scheme(scheme).ok_or(FORMS)?;
                 let (name, prefix) = bucket_and_prefix(path)?;
-                let endpoint = endpoint.map(str::to_owned).or_else(|| provider.endpoint(environment));
+                let endpoint =
+                    endpoint.map(str::to_owned).or_else(|| provider.endpoint(environment));
                 let endpoint = endpoint.as_deref().map(checked_endpoint).transpose()?;
                 let variables = Variables::read(provider, credentials, environment)?;
                 variables.check_combination(&name, endpoint.as_deref())?;
@@ -96,7 +103,9 @@ impl Location {
 impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.place {
-            Place::Bucket(Bucket { endpoint: Some(endpoint), .. }) => write!(f, "{} at {endpoint}", self.url),
+            Place::Bucket(Bucket { endpoint: Some(endpoint), .. }) => {
+                write!(f, "{} at {endpoint}", self.url)
+            }
             _ => f.write_str(&self.url),
         }
     }
@@ -113,9 +122,11 @@ fn bucket_and_prefix(path: &str) -> Result<(String, String), String> {
     let parts: Vec<&str> = path.trim_end_matches('/').split('/').collect();
     // A prefix may have `=`, as in `env=prod`.
     if !is_name(parts[0]) || !parts[1..].iter().all(|part| is_name(&part.replace('=', "_"))) {
-        return Err("the store's URL needs a bucket and, optionally, a prefix: names of letters, digits, \
+        return Err(
+            "the store's URL needs a bucket and, optionally, a prefix: names of letters, digits, \
                     `.`, `_` and `-`, separated by `/`"
-            .to_owned());
+                .to_owned(),
+        );
     }
     Ok((parts[0].to_owned(), parts[1..].iter().map(|part| format!("{part}/")).collect()))
 }
@@ -129,20 +140,24 @@ fn checked_endpoint(endpoint: &str) -> Result<String, String> {
     if parts.next().is_some_and(is_host_and_port) && parts.all(is_name) {
         Ok(endpoint.to_owned())
     } else {
-        Err("the store's endpoint must be https://HOST[:PORT][/PATH], or the same with http://".to_owned())
+        Err("the store's endpoint must be https://HOST[:PORT][/PATH], or the same with http://"
+            .to_owned())
     }
 }
 
 fn refuse_secrets(what: &str, url: &str) -> Result<(), String> {
     if url.contains(['@', '?']) {
-        Err(format!("{what} must have no user, password or query: put keys into the cloud's variables"))
+        Err(format!(
+            "{what} must have no user, password or query: put keys into the cloud's variables"
+        ))
     } else {
         Ok(())
     }
 }
 
 fn is_name(text: &str) -> bool {
-    !matches!(text, "" | "." | "..") && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
+    !matches!(text, "" | "." | "..")
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
 }
 
 fn is_host_and_port(text: &str) -> bool {
@@ -171,16 +186,24 @@ mod tests {
 
     /// Every variable has the value `c2VjcmV0`, but those that would name an endpoint or a file.
     fn parse(url: &str, endpoint: Option<&str>) -> Result<Location, String> {
-        let is_set =
-            |name: &str| ["AWS_ACCESS", "AWS_SECRET", "AZURE_STORAGE_ACCOUNT"].iter().any(|set| name.starts_with(set));
-        Location::with_environment(url, endpoint, Credentials::Env, &|name| is_set(name).then(|| "c2VjcmV0".into()))
+        let is_set = |name: &str| {
+            ["AWS_ACCESS", "AWS_SECRET", "AZURE_STORAGE_ACCOUNT"]
+                .iter()
+                .any(|set| name.starts_with(set))
+        };
+        Location::with_environment(url, endpoint, Credentials::Env, &|name| {
+            is_set(name).then(|| "c2VjcmV0".into())
+        })
     }
 
     #[test]
     fn a_url_has_a_bucket_and_a_prefix() {
-        for (url, expected) in
-            [("s3://b", ""), ("s3://b/", ""), ("s3://b/x/y.z/", "x/y.z/"), ("az://b/env=prod", "env=prod/")]
-        {
+        for (url, expected) in [
+            ("s3://b", ""),
+            ("s3://b/", ""),
+            ("s3://b/x/y.z/", "x/y.z/"),
+            ("az://b/env=prod", "env=prod/"),
+        ] {
             let location = parse(url, LOOPBACK).expect(url);
             assert_eq!(format!("{location:?}"), format!("Location({url} at http://127.0.0.1:1)"));
             let Place::Bucket(bucket) = location.place else { panic!("{url} is a bucket") };
@@ -191,7 +214,9 @@ mod tests {
     #[test]
     fn a_folder_need_not_exist_yet() {
         let location = parse("file:///no such/folder", None).expect("valid");
-        assert!(matches!(location.place, Place::Folder(path) if path.as_os_str() == "/no such/folder"));
+        assert!(
+            matches!(location.place, Place::Folder(path) if path.as_os_str() == "/no such/folder")
+        );
     }
 
     #[test]
@@ -220,22 +245,47 @@ mod tests {
     fn settings_that_would_be_dropped_are_refused() {
         let refusal = |endpoint, pairs: &[(&str, &str)]| {
             let keys = [("AWS_ACCESS_KEY_ID", "a"), ("AWS_SECRET_ACCESS_KEY", "b")];
-            let value = |name: &str| keys.iter().chain(pairs).find(|pair| pair.0 == name).map(|pair| pair.1.to_owned());
-            Location::with_environment("s3://b/p", endpoint, Credentials::Env, &value).err().unwrap_or_default()
+            let value = |name: &str| {
+                keys.iter().chain(pairs).find(|pair| pair.0 == name).map(|pair| pair.1.to_owned())
+            };
+            Location::with_environment("s3://b/p", endpoint, Credentials::Env, &value)
+                .err()
+                .unwrap_or_default()
         };
-        let (key, hosted) = (("AWS_SSE_KMS_KEY_ID", "k"), ("AWS_VIRTUAL_HOSTED_STYLE_REQUEST", "true"));
+        let (key, hosted) =
+            (("AWS_SSE_KMS_KEY_ID", "k"), ("AWS_VIRTUAL_HOSTED_STYLE_REQUEST", "true"));
         assert!(refusal(LOOPBACK, &[key]).contains("AWS_SERVER_SIDE_ENCRYPTION=aws:kms"));
         assert!(refusal(LOOPBACK, &[hosted]).contains("must begin with the bucket"));
         assert_eq!(refusal(LOOPBACK, &[key, ("AWS_SERVER_SIDE_ENCRYPTION", "aws:kms")]), "");
-        assert_eq!(refusal(Some("http://b.localhost:1"), &[hosted, ("AWS_CHECKSUM_ALGORITHM", "sha256")]), "");
+        assert_eq!(
+            refusal(Some("http://b.localhost:1"), &[hosted, ("AWS_CHECKSUM_ALGORITHM", "sha256")]),
+            ""
+        );
     }
 
     #[test]
     fn an_endpoint_is_a_plain_url() {
-        for good in ["https://localhost", "http://localhost.:9000/", "http://127.0.0.1:1/account", "http://[::1]:1"] {
+        for good in [
+            "https://localhost",
+            "http://localhost.:9000/",
+            "http://127.0.0.1:1/account",
+            "http://[::1]:1",
+        ] {
             assert_eq!(checked_endpoint(good).as_deref(), Ok(good.trim_end_matches('/')));
         }
-        for bad in ["", "a b", "a:", "a:65536", "a:+1", "127.0.0.256", "a.0x1", "[::1", "::1", "xn--a", "a/b c"] {
+        for bad in [
+            "",
+            "a b",
+            "a:",
+            "a:65536",
+            "a:+1",
+            "127.0.0.256",
+            "a.0x1",
+            "[::1",
+            "::1",
+            "xn--a",
+            "a/b c",
+        ] {
             assert!(checked_endpoint(&format!("http://{bad}")).is_err(), "{bad}");
         }
     }

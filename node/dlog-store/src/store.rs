@@ -38,7 +38,9 @@ impl ObjectStore {
     pub fn open(location: &Location) -> Result<ObjectStore, StoreError> {
         let backend = match &location.place {
             Place::Folder(root) => Backend::Folder(Folder { root: root.clone() }),
-            Place::Bucket(bucket) => Backend::Cloud(Cloud::open(bucket).map_err(StoreError::Failed)?),
+            Place::Bucket(bucket) => {
+                Backend::Cloud(Cloud::open(bucket).map_err(StoreError::Failed)?)
+            }
         };
         Ok(ObjectStore { backend: Arc::new(backend), name: location.to_string().into() })
     }

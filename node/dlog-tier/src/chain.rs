@@ -31,8 +31,13 @@ impl Chain {
     /// Goes back from the tiered end. Of several objects with the right end it takes the one that
     /// leads furthest back, and then the longest. Below a gap it goes on with the object that ends
     /// highest.
-    pub fn back_from(end: Point, log_start: Offset, objects: impl IntoIterator<Item = Object>) -> Chain {
-        let mut left: Vec<Object> = objects.into_iter().filter(|object| object.offsets().end > log_start).collect();
+    pub fn back_from(
+        end: Point,
+        log_start: Offset,
+        objects: impl IntoIterator<Item = Object>,
+    ) -> Chain {
+        let mut left: Vec<Object> =
+            objects.into_iter().filter(|object| object.offsets().end > log_start).collect();
         left.sort_by_key(|object| object.name.last);
         let mut reach = Reach::default();
         left.iter().for_each(|object| reach.add(object, log_start));
@@ -42,7 +47,8 @@ impl Chain {
         let mut chain = Chain::default();
         let mut at = end;
         while at.next_offset > log_start {
-            let next = std::iter::from_fn(|| left.pop()).find(|object| object.name.last.leads_to(at));
+            let next =
+                std::iter::from_fn(|| left.pop()).find(|object| object.name.last.leads_to(at));
             let from = next.map(|object| object.name.last);
             let offsets = from.map_or(log_start, |from| from.next_offset)..at.next_offset;
             if !offsets.is_empty() {
@@ -81,12 +87,19 @@ impl Reach {
     /// Objects must come in the order of their ends.
     fn add(&mut self, object: &Object, log_start: Offset) {
         let offset = self.from(object.name.before, log_start);
-        self.0.entry(object.name.last).and_modify(|known| *known = offset.min(*known)).or_insert(offset);
+        self.0
+            .entry(object.name.last)
+            .and_modify(|known| *known = offset.min(*known))
+            .or_insert(offset);
     }
 
     fn from(&self, point: Point, log_start: Offset) -> Offset {
         // Frames without records may be missing between two objects.
-        let near = self.0.range(..=point).rev().take_while(|(end, _)| end.next_offset == point.next_offset);
+        let near = self
+            .0
+            .range(..=point)
+            .rev()
+            .take_while(|(end, _)| end.next_offset == point.next_offset);
         let lowest = near.filter(|(end, _)| end.leads_to(point)).map(|(_, offset)| *offset).min();
         lowest.unwrap_or(point.next_offset).max(log_start)
     }
@@ -109,7 +122,10 @@ impl Listing {
     /// [`ObjectName::before_those_ending_at`].
     pub fn update(&mut self, from: Offset, listed: &[Listed]) {
         self.objects.retain(|name, _| name.last.next_offset < from);
-        let objects = listed.iter().filter_map(Object::of).filter(|object| !self.foreign.contains(&object.name));
+        let objects = listed
+            .iter()
+            .filter_map(Object::of)
+            .filter(|object| !self.foreign.contains(&object.name));
         self.objects.extend(objects.map(|object| (object.name, object)));
         self.chain = None;
     }
@@ -149,7 +165,8 @@ impl Listing {
 
     pub fn chain(&mut self, end: Point, log_start: Offset) -> Arc<Chain> {
         self.chain.take_if(|(of, _)| *of != (end, log_start));
-        let usable = self.objects.values().filter(|object| !self.excluded.contains(&object.name)).copied();
+        let usable =
+            self.objects.values().filter(|object| !self.excluded.contains(&object.name)).copied();
         let make = || ((end, log_start), Arc::new(Chain::back_from(end, log_start, usable)));
         Arc::clone(&self.chain.get_or_insert_with(make).1)
     }
@@ -172,7 +189,8 @@ mod tests {
 
     #[test]
     fn leftovers_of_deposed_leaders_are_passed() {
-        let objects = [object(0, 2), object(2, 3), object(2, 5), object(3, 5), object(5, 8), object(5, 9)];
+        let objects =
+            [object(0, 2), object(2, 3), object(2, 5), object(3, 5), object(5, 8), object(5, 9)];
         assert_eq!(spans(8, 0, &objects), (vec![(0, 20), (20, 50), (50, 80)], vec![]));
         assert_eq!(spans(8, 20, &objects).0, [(20, 50), (50, 80)]);
         assert_eq!(spans(8, 80, &objects), (vec![], vec![]));
@@ -183,7 +201,8 @@ mod tests {
         let objects = [object(0, 3), object(3, 6), object(2, 6)];
         assert_eq!(spans(6, 0, &objects), (vec![(0, 30), (30, 60)], vec![]));
         assert_eq!(spans(6, 25, &objects).0, [(20, 60)], "nothing before it is needed");
-        let further_back = [object(0, 1), object(1, 4), object(4, 6), object(2, 3), object(3, 6), object(6, 7)];
+        let further_back =
+            [object(0, 1), object(1, 4), object(4, 6), object(2, 3), object(3, 6), object(6, 7)];
         assert_eq!(spans(7, 0, &further_back).1, []);
     }
 
@@ -192,7 +211,10 @@ mod tests {
         let mut foreign = object(3, 5);
         foreign.name.last.crc += 1;
         let objects = [object(2, 3), foreign, object(5, 8)];
-        assert_eq!(spans(9, 5, &objects), (vec![(20, 30), (50, 80)], vec![(5, 20), (30, 50), (80, 90)]));
+        assert_eq!(
+            spans(9, 5, &objects),
+            (vec![(20, 30), (50, 80)], vec![(5, 20), (30, 50), (80, 90)])
+        );
         let chain = Chain::back_from(point(9), Offset(5), objects);
         assert_eq!((chain.find(Offset(29)), chain.find(Offset(30))), (Some(&objects[0]), None));
         assert_eq!(chain.gap_in(&(Offset(20)..Offset(30))), None);
@@ -202,7 +224,9 @@ mod tests {
     #[test]
     fn an_excluded_object_gives_way_to_another() {
         let mut listing = Listing::default();
-        [object(0, 2), object(2, 5), object(0, 5)].into_iter().for_each(|object| listing.insert(object));
+        [object(0, 2), object(2, 5), object(0, 5)]
+            .into_iter()
+            .for_each(|object| listing.insert(object));
         assert_eq!(listing.chain(point(5), Offset(0)).objects, [object(0, 5)]);
         listing.exclude(object(0, 5).name);
         assert_eq!(listing.chain(point(5), Offset(0)).objects, [object(0, 2), object(2, 5)]);

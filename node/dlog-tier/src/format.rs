@@ -17,7 +17,9 @@ use bytes::Bytes;
 use dlog_core::limits::MIB;
 use dlog_core::tier::{Point, PointProto};
 use dlog_core::transaction::{self, Abort};
-use dlog_core::{BatchHeader, ClusterId, Frame, FrameKind, LogId, Offset, TimestampMs, TopicId, batch};
+use dlog_core::{
+    BatchHeader, ClusterId, Frame, FrameKind, LogId, Offset, TimestampMs, TopicId, batch,
+};
 use dlog_storage::log::reader::greatest_in;
 use prost::Message as _;
 use std::ops::Range;
@@ -83,9 +85,16 @@ impl Block {
         let mut rest = bytes.clone();
         while !rest.is_empty() {
             let frame = Frame::decode(log, &rest).map_err(wrong)?;
-            ensure(frame.index == at.index.next() && Point::before(&frame) == at, "a frame is out of its place")?;
-            let is_intact = || batch::is_intact(&frame.payload, frame.base_offset, frame.record_count);
-            ensure(frame.kind != FrameKind::Records || is_intact(), "a batch doesn't match its checksum")?;
+            ensure(
+                frame.index == at.index.next() && Point::before(&frame) == at,
+                "a frame is out of its place",
+            )?;
+            let is_intact =
+                || batch::is_intact(&frame.payload, frame.base_offset, frame.record_count);
+            ensure(
+                frame.kind != FrameKind::Records || is_intact(),
+                "a batch doesn't match its checksum",
+            )?;
             (at, rest) = (Point::after(&frame), rest.slice(frame.encoded_bytes()..));
             frames.push(frame);
         }
@@ -118,7 +127,10 @@ impl Summary {
     /// If they aren't those of an object.
     pub fn end(prefix: &[u8]) -> Result<u64, ObjectError> {
         ensure(prefix.len() as u64 >= Summary::PREFIX_BYTES, "it is too short")?;
-        ensure(prefix.starts_with(MAGIC_AND_VERSION), "it is no object of dlog, or one of a newer version")?;
+        ensure(
+            prefix.starts_with(MAGIC_AND_VERSION),
+            "it is no object of dlog, or one of a newer version",
+        )?;
         let length = u64::from(u32_at(prefix, 12));
         ensure(length <= SUMMARY_BYTES_MAX, "its summary is too long")?;
         Ok(Summary::PREFIX_BYTES + length)
@@ -130,8 +142,13 @@ impl Summary {
     /// If it is damaged, or doesn't fit the object's name and size.
     pub fn decode(bytes: &[u8], object: &Object) -> Result<Summary, ObjectError> {
         let end = Summary::end(bytes)?;
-        let body = bytes.get(Summary::PREFIX_BYTES as usize..end as usize).ok_or(wrong("it is too short"))?;
-        ensure(crc32c::crc32c(body) == u32_at(bytes, 16), "its summary doesn't match its checksum")?;
+        let body = bytes
+            .get(Summary::PREFIX_BYTES as usize..end as usize)
+            .ok_or(wrong("it is too short"))?;
+        ensure(
+            crc32c::crc32c(body) == u32_at(bytes, 16),
+            "its summary doesn't match its checksum",
+        )?;
         let proto = SummaryProto::decode(body).map_err(wrong)?;
         let mut position = end;
         let mut before = PointProto::checked(proto.before).map_err(wrong)?;
@@ -141,10 +158,18 @@ impl Summary {
             let last = PointProto::checked(block.last).map_err(wrong)?;
             let next = position + u64::from(block.bytes);
             ensure(before != last && before.leads_to(last), "its blocks are not in order")?;
-            blocks.push(Block { bytes: position..next, before, last, greatest_time: TimestampMs(block.greatest_time) });
+            blocks.push(Block {
+                bytes: position..next,
+                before,
+                last,
+                greatest_time: TimestampMs(block.greatest_time),
+            });
             (position, before) = (next, last);
         }
-        ensure(before == object.name.last && !blocks.is_empty(), "it doesn't end where its name says")?;
+        ensure(
+            before == object.name.last && !blocks.is_empty(),
+            "it doesn't end where its name says",
+        )?;
         ensure(position == object.bytes, "it doesn't have the size that it was written with")?;
         let origin = Origin {
             cluster: ClusterId(proto.cluster.try_into().map_err(|_| wrong("it names no cluster"))?),
@@ -187,7 +212,8 @@ pub fn encode(
     let before = Point::before(&frames[0]);
     let last = Point::after(&frames[frames.len() - 1]);
     let blocks = blocks_of(frames);
-    let greatest_time = TimestampMs(blocks.iter().map(|block| block.greatest_time).fold(0, Ord::max));
+    let greatest_time =
+        TimestampMs(blocks.iter().map(|block| block.greatest_time).fold(0, Ord::max));
     let summary = SummaryProto {
         cluster: origin.cluster.0.to_vec(),
         log: origin.log.0,
@@ -201,7 +227,8 @@ pub fn encode(
     }
     .encode_to_vec();
     let frame_bytes: usize = frames.iter().map(Frame::encoded_bytes).sum();
-    let mut bytes = Vec::with_capacity(Summary::PREFIX_BYTES as usize + summary.len() + frame_bytes);
+    let mut bytes =
+        Vec::with_capacity(Summary::PREFIX_BYTES as usize + summary.len() + frame_bytes);
     bytes.extend(MAGIC_AND_VERSION);
     bytes.extend((summary.len() as u32).to_le_bytes());
     bytes.extend(crc32c::crc32c(&summary).to_le_bytes());
@@ -221,7 +248,8 @@ fn blocks_of(frames: &[Frame]) -> Vec<BlockProto> {
         (block.bytes, block.last) = (block.bytes + bytes, Some(Point::after(frame).into()));
         if frame.kind == FrameKind::Records
             && let Ok(header) = BatchHeader::decode(&frame.payload)
-            && let Some(time) = greatest_in(&header, &frame.payload, &(Offset::ZERO..Offset::MAX), true)
+            && let Some(time) =
+                greatest_in(&header, &frame.payload, &(Offset::ZERO..Offset::MAX), true)
         {
             block.greatest_time = block.greatest_time.max(time.0);
         }
@@ -239,7 +267,9 @@ fn decode_aborts(bytes: &[u8]) -> Result<Vec<Abort>, ObjectError> {
     if bytes.is_empty() {
         return Ok(Vec::new());
     }
-    let transaction::Entry::Aborts(mut aborts) = transaction::Entry::decode(bytes).map_err(wrong)? else {
+    let transaction::Entry::Aborts(mut aborts) =
+        transaction::Entry::decode(bytes).map_err(wrong)?
+    else {
         return Err(wrong("it has no list of aborts"));
     };
     aborts.sort_unstable_by_key(|abort| (abort.first, abort.marker));
@@ -310,12 +340,19 @@ mod tests {
     fn frames_and_aborts_come_back_in_blocks() {
         let mut log = Frames::default();
         let frames: Vec<Frame> = [5, 9, 7, 3, 1].map(|time| log.record(time, 400_000)).into();
-        let abort = |first, marker| Abort { producer: ProducerId(1), first: Offset(first), marker: Offset(marker) };
+        let abort = |first, marker| Abort {
+            producer: ProducerId(1),
+            first: Offset(first),
+            marker: Offset(marker),
+        };
         let aborts = [abort(0, 40), abort(2, 3)];
         let (object, bytes) = encoded(&frames, &aborts);
         let (summary, found) = read_whole(&bytes, &object).expect("intact");
         assert_eq!((&summary.origin, &summary.aborts[..], found), (&origin(), &aborts[..], frames));
-        assert_eq!(Vec::from_iter(summary.blocks.iter().map(|block| block.greatest_time.0)), [9, 7, 1]);
+        assert_eq!(
+            Vec::from_iter(summary.blocks.iter().map(|block| block.greatest_time.0)),
+            [9, 7, 1]
+        );
         assert_eq!((object.name.greatest_time, summary.block_at(Offset(2))), (TimestampMs(9), 1));
     }
 

@@ -135,8 +135,19 @@ impl Keeper {
         // The state first: the segments then include all frames up to its tiered end.
         let state = log.tier();
         let mut segments = log.local_segments();
-        segments.iter_mut().for_each(|local| local.facts = leader.ages.dated(local.facts, leader.now, leader.wall));
-        let mut work = Work { keeper: self, store, log, settings, leader, state, segments, round: Round::default() };
+        segments.iter_mut().for_each(|local| {
+            local.facts = leader.ages.dated(local.facts, leader.now, leader.wall)
+        });
+        let mut work = Work {
+            keeper: self,
+            store,
+            log,
+            settings,
+            leader,
+            state,
+            segments,
+            round: Round::default(),
+        };
         work.keeper.checked.forget_old(leader.now);
         work.attempt(Work::list_if_due);
         if settings.uploads {
@@ -173,10 +184,13 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
     }
 
     fn list_if_due(&mut self) -> Result<(), Failure> {
-        let at_most = if self.keeper.gaps.is_empty() { LIST_EVERY_MAX } else { LIST_EVERY_IF_DAMAGED };
+        let at_most =
+            if self.keeper.gaps.is_empty() { LIST_EVERY_MAX } else { LIST_EVERY_IF_DAMAGED };
         let every = self.settings.delete_delay.min(at_most);
         match self.keeper.listed {
-            Some((at, term)) if term == self.leader.term && self.leader.now.since(at) < every => return Ok(()),
+            Some((at, term)) if term == self.leader.term && self.leader.now.since(at) < every => {
+                return Ok(());
+            }
             // An operator may have put an object back.
             Some((_, term)) if term != self.leader.term || !self.keeper.gaps.is_empty() => {
                 self.keeper.listing.include_all();
@@ -190,10 +204,15 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
 
     /// Lists the objects that end at an offset or later.
     fn list(&mut self, from: Offset) -> Result<(), StoreError> {
-        let listed =
-            self.store.list(&keys::log(self.settings.origin.log), &ObjectName::before_those_ending_at(from))?;
-        let chain =
-            Chain::back_from(self.state.end, from.max(self.leader.log_start), listed.iter().filter_map(Object::of));
+        let listed = self.store.list(
+            &keys::log(self.settings.origin.log),
+            &ObjectName::before_those_ending_at(from),
+        )?;
+        let chain = Chain::back_from(
+            self.state.end,
+            from.max(self.leader.log_start),
+            listed.iter().filter_map(Object::of),
+        );
         if !chain.gaps.is_empty() {
             // The listing of a missing mount is empty, too.
             self.store.verify()?;
@@ -209,6 +228,12 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
     /// The round's entry. At first it changes nothing.
     fn entry(&mut self) -> &mut Entry {
         let TierState { end, floor, greatest_time, .. } = self.state;
-        self.round.entry.get_or_insert(Entry { from: end, to: end, floor, greatest_time, floor_time: None })
+        self.round.entry.get_or_insert(Entry {
+            from: end,
+            to: end,
+            floor,
+            greatest_time,
+            floor_time: None,
+        })
     }
 }

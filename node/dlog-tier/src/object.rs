@@ -68,7 +68,11 @@ pub struct Object {
 impl Object {
     /// `None` for a foreign file.
     pub fn of(listed: &Listed) -> Option<Object> {
-        Some(Object { name: ObjectName::parse(&listed.name)?, bytes: listed.bytes, modified: listed.modified })
+        Some(Object {
+            name: ObjectName::parse(&listed.name)?,
+            bytes: listed.bytes,
+            modified: listed.modified,
+        })
     }
 
     pub fn offsets(&self) -> Range<Offset> {
@@ -96,7 +100,14 @@ mod tests {
     #[test]
     fn foreign_names_are_no_objects() {
         let backwards = object(5, 2).name.to_string();
-        for text in ["", ".dlog", &NAME[1..], &NAME.replace("-7-", "-+7-"), &format!("{NAME}.tmp"), &backwards] {
+        for text in [
+            "",
+            ".dlog",
+            &NAME[1..],
+            &NAME.replace("-7-", "-+7-"),
+            &format!("{NAME}.tmp"),
+            &backwards,
+        ] {
             assert_eq!(ObjectName::parse(text), None, "{text}");
         }
     }

@@ -33,7 +33,11 @@ pub trait Store {
 ///
 /// # Errors
 /// If a request fails, or the bytes differ.
-pub fn put_and_read_back(store: &(impl Store + ?Sized), key: &str, bytes: &Bytes) -> Result<(), StoreError> {
+pub fn put_and_read_back(
+    store: &(impl Store + ?Sized),
+    key: &str,
+    bytes: &Bytes,
+) -> Result<(), StoreError> {
     store.put(key, bytes.clone())?;
     if mutants::is(Mutant::TierEntryUnverified) || store.get(key, None)? == bytes {
         return Ok(());

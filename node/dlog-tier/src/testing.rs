@@ -5,15 +5,22 @@ use bytes::Bytes;
 use dlog_core::tier::Point;
 use dlog_core::write::LogPoint;
 use dlog_core::{
-    BatchBuilder, ClusterId, Codec, Frame, FrameKind, LogId, LogIndex, Offset, Record, Term, TimestampMs, TopicId,
-    batch,
+    BatchBuilder, ClusterId, Codec, Frame, FrameKind, LogId, LogIndex, Offset, Record, Term,
+    TimestampMs, TopicId, batch,
 };
 
 pub const TERM: Term = Term(1);
 
 pub fn origin() -> Origin {
     let topic_name = "flights".to_owned();
-    Origin { cluster: ClusterId([9; 16]), log: LogId(5), topic: TopicId(2), topic_name, partition: 1, partitions: 3 }
+    Origin {
+        cluster: ClusterId([9; 16]),
+        log: LogId(5),
+        topic: TopicId(2),
+        topic_name,
+        partition: 1,
+        partitions: 3,
+    }
 }
 
 /// A point of a log with ten records in each frame.
@@ -24,7 +31,8 @@ pub fn point(index: u64) -> Point {
 /// An object between two such points.
 pub fn object(before: u64, last: u64) -> Object {
     let (greatest_time, arrival, nonce, modified) = Default::default();
-    let name = ObjectName { last: point(last), before: point(before), greatest_time, arrival, nonce };
+    let name =
+        ObjectName { last: point(last), before: point(before), greatest_time, arrival, nonce };
     Object { name, bytes: 1, modified }
 }
 
@@ -36,7 +44,8 @@ impl Frames {
     pub fn record(&mut self, time: i64, value_bytes: usize) -> Frame {
         let mut builder = BatchBuilder::new(Codec::None);
         builder.push(&Record::new(TimestampMs(time), vec![7; value_bytes])).expect("fits");
-        let batch = batch::stamp(&builder.build().expect("a batch"), self.0.next_offset, TERM, None);
+        let batch =
+            batch::stamp(&builder.build().expect("a batch"), self.0.next_offset, TERM, None);
         self.next(FrameKind::Records, 1, batch)
     }
 
@@ -46,7 +55,8 @@ impl Frames {
 
     pub fn next(&mut self, kind: FrameKind, records: u32, payload: Bytes) -> Frame {
         let LogPoint { index, next_offset, crc, .. } = self.0;
-        let frame = Frame::new(origin().log, kind, TERM, index.next(), next_offset, records, crc, payload);
+        let frame =
+            Frame::new(origin().log, kind, TERM, index.next(), next_offset, records, crc, payload);
         self.0 = frame.point();
         frame
     }

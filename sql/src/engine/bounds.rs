@@ -33,9 +33,12 @@ fn of_one(column: &str, condition: &Expr) -> Bounds {
             _ if is_column(right, column) => op.swap().map_or(ALL, |op| compared(op, left)),
             _ => ALL,
         },
-        Expr::InList(list) if !list.negated && is_column(&list.expr, column) => {
-            list.list.iter().map(|value| compared(Operator::Eq, value)).reduce(either).unwrap_or(ALL)
-        }
+        Expr::InList(list) if !list.negated && is_column(&list.expr, column) => list
+            .list
+            .iter()
+            .map(|value| compared(Operator::Eq, value))
+            .reduce(either)
+            .unwrap_or(ALL),
         _ => ALL,
     }
 }
@@ -45,8 +48,10 @@ fn is_column(expr: &Expr, column: &str) -> bool {
         Expr::Column(found) => found.name == column,
         // A comparison with a finer time casts `_timestamp`, which keeps its instants.
         Expr::Cast(cast) if column == Column::Timestamp.name() => {
-            let is_finer =
-                matches!(cast.field.data_type(), DataType::Timestamp(TimeUnit::Microsecond | TimeUnit::Nanosecond, _));
+            let is_finer = matches!(
+                cast.field.data_type(),
+                DataType::Timestamp(TimeUnit::Microsecond | TimeUnit::Nanosecond, _)
+            );
             is_finer && is_column(&cast.expr, column)
         }
         _ => false,
@@ -57,7 +62,9 @@ fn compared(op: Operator, value: &Expr) -> Bounds {
     // The step to the next value is unknown for a time that was rounded.
     let (value, step) = match value.as_literal() {
         Some(ScalarValue::Int32(Some(value))) => (i64::from(*value), 1),
-        Some(ScalarValue::Int64(Some(value)) | ScalarValue::TimestampMillisecond(Some(value), _)) => (*value, 1),
+        Some(
+            ScalarValue::Int64(Some(value)) | ScalarValue::TimestampMillisecond(Some(value), _),
+        ) => (*value, 1),
         Some(ScalarValue::TimestampMicrosecond(Some(value), _)) => (value.div_euclid(1_000), 0),
         Some(ScalarValue::TimestampNanosecond(Some(value), _)) => (value.div_euclid(1_000_000), 0),
         _ => return ALL,
@@ -85,6 +92,9 @@ mod tests {
         assert_eq!(of_a(a().eq(lit(1)).or(col("b").eq(lit(1)))), ALL);
         assert_eq!(of_a(a().in_list(vec![lit(7)], true)), ALL);
         assert_eq!(of_a(a().not_eq(lit(7))), ALL);
-        assert_eq!(of_a(a().lt(lit(ScalarValue::TimestampMicrosecond(Some(1_500), None)))), i64::MIN..=1);
+        assert_eq!(
+            of_a(a().lt(lit(ScalarValue::TimestampMicrosecond(Some(1_500), None)))),
+            i64::MIN..=1
+        );
     }
 }

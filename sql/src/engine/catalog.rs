@@ -6,7 +6,9 @@ use crate::error::{Kind, Result};
 use crate::records::columns::{self, COMMON};
 use crate::records::convert::Doubts;
 use crate::records::sample::Sample;
-use datafusion::catalog::{MemorySchemaProvider, TableFunctionArgs, TableFunctionImpl, TableProvider};
+use datafusion::catalog::{
+    MemorySchemaProvider, TableFunctionArgs, TableFunctionImpl, TableProvider,
+};
 use datafusion::common::TableReference;
 use datafusion::prelude::SessionContext;
 use std::collections::BTreeMap;
@@ -22,13 +24,20 @@ pub const LATEST: &str = "latest";
 pub const SCHEMAS: [&str; 3] = [PUBLIC, RAW, LATEST];
 
 /// Adds the schemas, with these further ones, and the functions `topic` and `latest`.
-pub fn install(context: &SessionContext, snapshots: &Arc<Snapshots>, further: [&str; 2]) -> Result<()> {
+pub fn install(
+    context: &SessionContext,
+    snapshots: &Arc<Snapshots>,
+    further: [&str; 2],
+) -> Result<()> {
     let catalog = context.catalog(CATALOG).expect("it is the default");
     for schema in SCHEMAS.into_iter().chain(further) {
         catalog.register_schema(schema, Arc::new(MemorySchemaProvider::new()))?;
     }
     for is_latest in [false, true] {
-        context.register_udtf(function(is_latest), Arc::new(Declared { snapshots: Arc::clone(snapshots), is_latest }));
+        context.register_udtf(
+            function(is_latest),
+            Arc::new(Declared { snapshots: Arc::clone(snapshots), is_latest }),
+        );
     }
     Ok(())
 }
@@ -48,12 +57,16 @@ pub async fn table(
 ) -> Result<Table> {
     let name = table.table().to_owned();
     let no_path = || {
-        Kind::UnknownTopic.error(format!("there is no table {table}: search_path has none of public, raw and latest"))
+        Kind::UnknownTopic.error(format!(
+            "there is no table {table}: search_path has none of public, raw and latest"
+        ))
     };
     let schema = table.schema().or(default).ok_or_else(no_path)?;
     if !SCHEMAS.contains(&schema) || table.catalog().is_some_and(|catalog| catalog != CATALOG) {
         let error = Kind::UnknownTopic.error(format!("there is no table {table}"));
-        return Err(error.with_advice(&format!("a topic with a dot in its name needs quotes: \"{table}\"")));
+        return Err(
+            error.with_advice(&format!("a topic with a dot in its name needs quotes: \"{table}\""))
+        );
     }
     let snapshot = snapshots.get(&name).await.map_err(|error| match error.kind {
         Kind::UnknownTopic | Kind::Permission if name.starts_with("pg_") => {
@@ -92,14 +105,24 @@ struct Declared {
 }
 
 impl TableFunctionImpl for Declared {
-    fn call_with_args(&self, args: TableFunctionArgs) -> datafusion::common::Result<Arc<dyn TableProvider>> {
+    fn call_with_args(
+        &self,
+        args: TableFunctionArgs,
+    ) -> datafusion::common::Result<Arc<dyn TableProvider>> {
         let texts = Vec::from_iter(args.exprs().iter().map(|arg| arg.as_literal()?.try_as_str()?));
         let [Some(name), Some(list)] = texts[..] else {
             let function = function(self.is_latest);
             return Err(Kind::Syntax
-                .error(format!("{function} takes two texts, like {function}('flights', 'dep_delay double')"))
+                .error(format!(
+                    "{function} takes two texts, like {function}('flights', 'dep_delay double')"
+                ))
                 .into());
         };
-        Ok(Arc::new(Table::new(&self.snapshots, name, columns::of(&columns::parse(list)?, &COMMON), self.is_latest)))
+        Ok(Arc::new(Table::new(
+            &self.snapshots,
+            name,
+            columns::of(&columns::parse(list)?, &COMMON),
+            self.is_latest,
+        )))
     }
 }

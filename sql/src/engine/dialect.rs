@@ -73,16 +73,23 @@ fn no_member(name: &str, instead: &str) -> crate::error::Error {
 }
 
 impl ExprPlanner for Dialect {
-    fn plan_binary_op(&self, raw: RawBinaryExpr, schema: &DFSchema) -> Result<PlannerResult<RawBinaryExpr>> {
+    fn plan_binary_op(
+        &self,
+        raw: RawBinaryExpr,
+        schema: &DFSchema,
+    ) -> Result<PlannerResult<RawBinaryExpr>> {
         if matches!(raw.op, ast::BinaryOperator::And | ast::BinaryOperator::Or) {
             return Ok(PlannerResult::Original(raw));
         }
         // An operand without a type is an error that DataFusion explains, or an alias that it
         // resolves later.
-        let Some((left, right)) = Typed::of(&raw.left, schema).zip(Typed::of(&raw.right, schema)) else {
+        let Some((left, right)) = Typed::of(&raw.left, schema).zip(Typed::of(&raw.right, schema))
+        else {
             return Ok(PlannerResult::Original(raw));
         };
-        Ok(self.operator(&raw.op, left, right)?.map_or(PlannerResult::Original(raw), PlannerResult::Planned))
+        Ok(self
+            .operator(&raw.op, left, right)?
+            .map_or(PlannerResult::Original(raw), PlannerResult::Planned))
     }
 
     fn plan_compound_identifier(
@@ -101,7 +108,9 @@ impl ExprPlanner for Dialect {
             &format!("{}->>'{member}'", quote(field.name())),
         );
         let name = error.message.clone();
-        Ok(PlannerResult::Planned(udf::arrays(&name, vec![lit(0)], &DataType::Utf8, move |_| Err(error.clone()))))
+        Ok(PlannerResult::Planned(udf::arrays(&name, vec![lit(0)], &DataType::Utf8, move |_| {
+            Err(error.clone())
+        })))
     }
 
     fn plan_field_access(
@@ -119,12 +128,19 @@ impl ExprPlanner for Dialect {
         Ok(PlannerResult::Original(raw))
     }
 
-    fn plan_scalar(&self, raw: RawScalarExpr, schema: &DFSchema) -> Result<PlannerResult<RawScalarExpr>> {
+    fn plan_scalar(
+        &self,
+        raw: RawScalarExpr,
+        schema: &DFSchema,
+    ) -> Result<PlannerResult<RawScalarExpr>> {
         let typed = |arg: &Expr| Ok(Typed(arg.clone().unalias(), arg.get_type(schema)?));
         let args = raw.args.iter().map(typed).collect::<Result<Vec<_>>>()?;
         Ok(match self.function(raw.func.name(), &args)? {
             Some(planned) => PlannerResult::Planned(planned),
-            None => PlannerResult::Original(RawScalarExpr { args: self.arguments(raw.func.name(), args)?, ..raw }),
+            None => PlannerResult::Original(RawScalarExpr {
+                args: self.arguments(raw.func.name(), args)?,
+                ..raw
+            }),
         })
     }
 }
@@ -132,9 +148,13 @@ impl ExprPlanner for Dialect {
 impl TypePlanner for Dialect {
     fn plan_type_field(&self, named: &ast::DataType) -> Result<Option<FieldRef>> {
         let data_type = match named {
-            ast::DataType::Timestamp(_, TimezoneInfo::Tz | TimezoneInfo::WithTimeZone) => self.zone.data_type(),
+            ast::DataType::Timestamp(_, TimezoneInfo::Tz | TimezoneInfo::WithTimeZone) => {
+                self.zone.data_type()
+            }
             ast::DataType::Timestamp(..) => LOCAL,
-            ast::DataType::Time(_, TimezoneInfo::None | TimezoneInfo::WithoutTimeZone) => casts::TIME,
+            ast::DataType::Time(_, TimezoneInfo::None | TimezoneInfo::WithoutTimeZone) => {
+                casts::TIME
+            }
             ast::DataType::Float(ast::ExactNumberInfo::None) => DataType::Float64,
             ast::DataType::JSON | ast::DataType::JSONB | ast::DataType::Uuid => DataType::Utf8,
             ast::DataType::CharacterVarying(_) | ast::DataType::Character(_) => DataType::Utf8,

@@ -54,10 +54,21 @@ pub struct Latest {
 impl Latest {
     pub fn new(topic: Topic, memory: MemoryReservation) -> Latest {
         let class = Class::default();
-        Latest { topic, hasher: RandomState::new(), memory, class, waiting: vec![class], keys: HashMap::new() }
+        Latest {
+            topic,
+            hasher: RandomState::new(),
+            memory,
+            class,
+            waiting: vec![class],
+            keys: HashMap::new(),
+        }
     }
 
-    pub async fn send(mut self, parts: Vec<Part>, chunks: mpsc::Sender<Vec<ConsumedRecord>>) -> Result<()> {
+    pub async fn send(
+        mut self,
+        parts: Vec<Part>,
+        chunks: mpsc::Sender<Vec<ConsumedRecord>>,
+    ) -> Result<()> {
         while let Some(class) = self.waiting.pop() {
             self.class = class;
             self.keys.clear();
@@ -110,7 +121,12 @@ impl Latest {
 
     fn note(&mut self, hash: Hash, ConsumedRecord { partition, offset, record }: &ConsumedRecord) {
         let is_deleted = record.value.is_none();
-        let new = Newest { timestamp: record.timestamp.0, offset: offset.0, partition: *partition, is_deleted };
+        let new = Newest {
+            timestamp: record.timestamp.0,
+            offset: offset.0,
+            partition: *partition,
+            is_deleted,
+        };
         let known = self.keys.entry(hash).or_insert(new);
         let has_moved = known.partition != new.partition;
         if !has_moved || (known.timestamp, known.partition) < (new.timestamp, new.partition) {
@@ -142,13 +158,19 @@ impl Latest {
         self.keys.extend(kept);
     }
 
-    async fn read(&mut self, parts: &[Part], sender: &mpsc::Sender<Vec<ConsumedRecord>>) -> Result<()> {
+    async fn read(
+        &mut self,
+        parts: &[Part],
+        sender: &mpsc::Sender<Vec<ConsumedRecord>>,
+    ) -> Result<()> {
         let mut chunks = table::read(&self.topic, parts, table::READERS);
         while !self.keys.is_empty()
             && let Some(mut chunk) = chunks.try_next().await?
         {
             chunk.retain(|found| {
-                let is_it = |newest: &Newest| (newest.partition, newest.offset) == (found.partition, found.offset.0);
+                let is_it = |newest: &Newest| {
+                    (newest.partition, newest.offset) == (found.partition, found.offset.0)
+                };
                 let hash = self.hash(found).filter(|hash| self.keys.get(hash).is_some_and(is_it));
                 hash.is_some_and(|hash| self.keys.remove(&hash).is_some())
             });
@@ -162,8 +184,10 @@ impl Latest {
     async fn behind(&self, parts: &[Part]) -> Result<Vec<Part>> {
         let partitions = Vec::from_iter(parts.iter().map(|part| part.partition));
         let now = self.topic.offsets(&partitions, OffsetsQuery::default()).await?;
-        let rest =
-            parts.iter().zip(now).map(|(part, now)| Part { offsets: part.offsets.end..now.high_watermark, ..*part });
+        let rest = parts
+            .iter()
+            .zip(now)
+            .map(|(part, now)| Part { offsets: part.offsets.end..now.high_watermark, ..*part });
         Ok(rest.collect())
     }
 }

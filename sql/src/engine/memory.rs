@@ -25,9 +25,11 @@ pub struct Resources {
 impl Resources {
     pub fn new(args: &MemoryArgs) -> anyhow::Result<Resources> {
         let bytes = args.memory.unwrap_or_else(|| usable_bytes() / 4) as usize;
-        let mut builder = RuntimeEnvBuilder::new().with_memory_pool(Arc::new(FairSpillPool::new(bytes)));
+        let mut builder =
+            RuntimeEnvBuilder::new().with_memory_pool(Arc::new(FairSpillPool::new(bytes)));
         if let Some(dir) = &args.temp_dir {
-            fs::create_dir_all(dir).with_context(|| format!("can't use --temp-dir {}", dir.display()))?;
+            fs::create_dir_all(dir)
+                .with_context(|| format!("can't use --temp-dir {}", dir.display()))?;
             builder = builder.with_temp_file_path(dir);
         }
         let environment = builder.build_arc()?;
@@ -46,7 +48,11 @@ impl Resources {
     }
 
     pub fn remove_files(&self) {
-        self.environment.disk_manager.temp_dir_paths().iter().for_each(|dir| drop(fs::remove_dir_all(dir)));
+        self.environment
+            .disk_manager
+            .temp_dir_paths()
+            .iter()
+            .for_each(|dir| drop(fs::remove_dir_all(dir)));
     }
 }
 

@@ -21,7 +21,9 @@ const PARSER_DEPTH_MAX: usize = DEPTH_MAX + 3 * QUERIES_DEEP_MAX;
 
 pub fn parse(sql: &str) -> Result<Statement> {
     if sql.len() > STATEMENT_BYTES_MAX {
-        return Err(Kind::Syntax.error(format!("a statement has at most {STATEMENT_BYTES_MAX} bytes")));
+        return Err(
+            Kind::Syntax.error(format!("a statement has at most {STATEMENT_BYTES_MAX} bytes"))
+        );
     }
     let parse = |dialect: &dyn Dialect| {
         DFParserBuilder::new(sql)
@@ -31,12 +33,16 @@ pub fn parse(sql: &str) -> Result<Statement> {
             .parse_statements()
     };
     // Most dialects have a `COPY` of their own, which would be a mere syntax error here.
-    let is_copy = sql.trim_start().get(..5).is_some_and(|start| start.eq_ignore_ascii_case("copy "));
+    let is_copy =
+        sql.trim_start().get(..5).is_some_and(|start| start.eq_ignore_ascii_case("copy "));
     // Version 0.4 also takes the forms of other dialects, such as `FROM t SELECT x`.
-    let parsed = parse(&PostgreSqlDialect {}).or_else(|error| parse(&GenericDialect).map_err(|_| error));
+    let parsed =
+        parse(&PostgreSqlDialect {}).or_else(|error| parse(&GenericDialect).map_err(|_| error));
     let mut statements = parsed.map_err(|error| match error.find_root() {
         _ if is_copy => writes(),
-        DataFusionError::SQL(cause, _) if **cause == ParserError::RecursionLimitExceeded => too_deep(),
+        DataFusionError::SQL(cause, _) if **cause == ParserError::RecursionLimitExceeded => {
+            too_deep()
+        }
         _ => error.into(),
     })?;
     match statements.pop_front() {
@@ -50,7 +56,9 @@ pub fn writes() -> Error {
 }
 
 fn too_deep() -> Error {
-    Kind::Syntax.error(format!("expressions have at most {DEPTH_MAX} levels, and subqueries {QUERIES_DEEP_MAX}"))
+    Kind::Syntax.error(format!(
+        "expressions have at most {DEPTH_MAX} levels, and subqueries {QUERIES_DEEP_MAX}"
+    ))
 }
 
 /// The query of a statement, which may be explained. Any other statement is refused.
@@ -101,7 +109,8 @@ impl Visitor for Checker {
     fn pre_visit_expr(&mut self, expr: &ast::Expr) -> ControlFlow<Error> {
         self.copies += usize::from(copies_operand(expr));
         if self.copies > COPIES_DEEP_MAX {
-            let text = format!("BETWEEN, IN, ANY, rows and windows have at most {COPIES_DEEP_MAX} levels");
+            let text =
+                format!("BETWEEN, IN, ANY, rows and windows have at most {COPIES_DEEP_MAX} levels");
             return ControlFlow::Break(Kind::Syntax.error(text));
         }
         deepen(&mut self.expressions, DEPTH_MAX)

@@ -27,7 +27,10 @@ impl Rows {
         end: BoxFuture<'static, Result<()>>,
     ) -> Result<Rows> {
         let mut batches = sent_by(end, sent);
-        let header = batches.try_next().await?.ok_or_else(|| Kind::Internal.error("the statement has no result"))?;
+        let header = batches
+            .try_next()
+            .await?
+            .ok_or_else(|| Kind::Internal.error("the statement has no result"))?;
         Ok(Rows { schema: header.schema(), batches })
     }
 }
@@ -52,13 +55,18 @@ pub(super) fn plain(schema: &Schema) -> SchemaRef {
     fn plain_type(data_type: &DataType) -> DataType {
         match data_type {
             DataType::Utf8View | DataType::LargeUtf8 | DataType::Null => DataType::Utf8,
-            DataType::BinaryView | DataType::LargeBinary | DataType::FixedSizeBinary(_) => DataType::Binary,
+            DataType::BinaryView | DataType::LargeBinary | DataType::FixedSizeBinary(_) => {
+                DataType::Binary
+            }
             DataType::Dictionary(_, values) => plain_type(values),
             DataType::List(item) => DataType::new_list(plain_type(item.data_type()), true),
             other => other.clone(),
         }
     }
-    let fields = schema.fields().iter().map(|field| Field::new(field.name(), plain_type(field.data_type()), true));
+    let fields = schema
+        .fields()
+        .iter()
+        .map(|field| Field::new(field.name(), plain_type(field.data_type()), true));
     Schema::new(Vec::from_iter(fields)).into()
 }
 
@@ -66,20 +74,32 @@ pub(super) fn plain(schema: &Schema) -> SchemaRef {
 pub fn conform(batch: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch> {
     let strict = CastOptions { safe: false, ..CastOptions::default() };
     let columns = batch.columns().iter().zip(schema.fields()).map(|(array, field)| {
-        cast_with_options(array, field.data_type(), &strict).map_err(|error| match array.data_type() {
-            DataType::Decimal128(..) => Kind::Data
-                .error(format!("{} is out of range for bigint", field.name()))
-                .with_advice("cast it with ::decimal(38,0)"),
-            _ => error.into(),
+        cast_with_options(array, field.data_type(), &strict).map_err(|error| {
+            match array.data_type() {
+                DataType::Decimal128(..) => Kind::Data
+                    .error(format!("{} is out of range for bigint", field.name()))
+                    .with_advice("cast it with ::decimal(38,0)"),
+                _ => error.into(),
+            }
         })
     });
     let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-    Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns.collect::<Result<_>>()?, &options)?)
+    Ok(RecordBatch::try_new_with_options(
+        Arc::clone(schema),
+        columns.collect::<Result<_>>()?,
+        &options,
+    )?)
 }
 
 /// A batch with columns of text.
-pub fn texts<const N: usize>(names: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> RecordBatch {
+pub fn texts<const N: usize>(
+    names: [&str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) -> RecordBatch {
     let rows = Vec::from_iter(rows);
-    let column = |at: usize| Arc::new(StringArray::from_iter_values(rows.iter().map(|row| &row[at]))) as ArrayRef;
-    RecordBatch::try_from_iter(names.into_iter().zip((0..N).map(column))).expect("the columns have one length")
+    let column = |at: usize| {
+        Arc::new(StringArray::from_iter_values(rows.iter().map(|row| &row[at]))) as ArrayRef
+    };
+    RecordBatch::try_from_iter(names.into_iter().zip((0..N).map(column)))
+        .expect("the columns have one length")
 }

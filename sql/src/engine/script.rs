@@ -12,7 +12,8 @@ pub struct Script<'a> {
 
 pub fn split(text: &str) -> Script<'_> {
     let mut tokens = Vec::new();
-    let is_broken = Tokenizer::new(&GenericDialect, text).tokenize_with_location_into_buf(&mut tokens).is_err();
+    let is_broken =
+        Tokenizer::new(&GenericDialect, text).tokenize_with_location_into_buf(&mut tokens).is_err();
     let mut places = places(text);
     let mut statements = Vec::new();
     let mut start = 0;
@@ -21,7 +22,8 @@ pub fn split(text: &str) -> Script<'_> {
         match token.token {
             Token::Whitespace(_) => {}
             Token::SemiColon => {
-                let found = places.find(|(place, at)| *place >= token.span.start && text[*at..].starts_with(';'));
+                let found = places
+                    .find(|(place, at)| *place >= token.span.start && text[*at..].starts_with(';'));
                 let Some((_, end)) = found else { continue };
                 statements.extend(std::mem::take(&mut is_open).then(|| text[start..end].trim()));
                 start = end + 1;
@@ -44,14 +46,22 @@ pub fn tokens(statement: &str) -> Vec<Token> {
 /// What follows the first occurrence of a keyword.
 pub fn after<'a>(statement: &'a str, keyword: &str) -> Option<&'a str> {
     let tokens = Tokenizer::new(&GenericDialect, statement).tokenize_with_location().ok()?;
-    let end = tokens.into_iter().find(|token| token.token.to_string().eq_ignore_ascii_case(keyword))?.span.end;
+    let end = tokens
+        .into_iter()
+        .find(|token| token.token.to_string().eq_ignore_ascii_case(keyword))?
+        .span
+        .end;
     Some(places(statement).find(|(place, _)| *place >= end).map_or("", |(_, at)| &statement[at..]))
 }
 
 /// The line and column of each character, with its index.
 fn places(text: &str) -> impl Iterator<Item = (Location, usize)> {
     text.char_indices().scan(Location::new(1, 1), |next, (at, c)| {
-        let after = if c == '\n' { Location::new(next.line + 1, 1) } else { Location::new(next.line, next.column + 1) };
+        let after = if c == '\n' {
+            Location::new(next.line + 1, 1)
+        } else {
+            Location::new(next.line, next.column + 1)
+        };
         Some((std::mem::replace(next, after), at))
     })
 }
@@ -66,7 +76,10 @@ pub struct Words {
 impl Words {
     pub fn of(statement: &str) -> Words {
         let tokens = tokens(statement);
-        Words { lower: tokens.iter().map(|token| token.to_string().to_lowercase()).collect(), tokens }
+        Words {
+            lower: tokens.iter().map(|token| token.to_string().to_lowercase()).collect(),
+            tokens,
+        }
     }
 
     /// Where these words first follow each other.
@@ -85,13 +98,18 @@ impl Words {
     /// Whether it has this name other than as that of a function.
     pub fn has_name(&self, name: &str) -> bool {
         let is_it = |at: usize| matches!(&self.tokens[at], Token::Word(word) if word.value == name);
-        (0..self.tokens.len()).any(|at| is_it(at) && self.tokens.get(at + 1) != Some(&Token::LParen))
+        (0..self.tokens.len())
+            .any(|at| is_it(at) && self.tokens.get(at + 1) != Some(&Token::LParen))
     }
 
     /// The name that a token gives, which is in lower case unless it is quoted.
     pub fn name(&self, at: usize) -> Option<String> {
         let Token::Word(word) = self.tokens.get(at)? else { return None };
-        Some(if word.quote_style.is_some() { word.value.clone() } else { word.value.to_lowercase() })
+        Some(if word.quote_style.is_some() {
+            word.value.clone()
+        } else {
+            word.value.to_lowercase()
+        })
     }
 }
 
@@ -102,7 +120,10 @@ mod tests {
     #[test]
     fn only_a_bare_semicolon_ends_a_statement() {
         let script = split("select 'ä;', \"b;\" /* ; */;;\r\n select 2 -- ;\r\n; -- the end");
-        assert_eq!((script.statements, script.is_open), (vec!["select 'ä;', \"b;\" /* ; */", "select 2 -- ;"], false));
+        assert_eq!(
+            (script.statements, script.is_open),
+            (vec!["select 'ä;', \"b;\" /* ; */", "select 2 -- ;"], false)
+        );
         let script = split("select 1; 'open;");
         assert_eq!((script.statements, script.is_open), (vec!["select 1", "'open;"], true));
     }

@@ -44,7 +44,8 @@ const HARMLESS: [(&str, &str); 8] = [
     ("row_security", "on"),
     ("work_mem", "4MB"),
 ];
-const DEFAULTS: [(&str, &str); 3] = [(TIME_ZONE, "UTC"), ("search_path", PUBLIC), ("statement_timeout", "0")];
+const DEFAULTS: [(&str, &str); 3] =
+    [(TIME_ZONE, "UTC"), ("search_path", PUBLIC), ("statement_timeout", "0")];
 
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
@@ -75,22 +76,27 @@ impl Change {
         };
         let texts = Vec::from_iter(script::tokens(sql).iter().map(text));
         let words = Vec::from_iter(texts.iter().map(String::as_str));
-        let (verb, rest) = words.split_first().filter(|(verb, _)| ["set", "reset"].contains(*verb))?;
+        let (verb, rest) =
+            words.split_first().filter(|(verb, _)| ["set", "reset"].contains(*verb))?;
         let is_local = rest.first() == Some(&"local");
-        let (name, value) = match rest.strip_prefix(&["session"]).or(rest.strip_prefix(&["local"])).unwrap_or(rest) {
-            // This offset counts east of Greenwich, and one in a name west.
-            ["time", "zone", "interval", offset, ..] if offset.starts_with('-') => {
-                (TIME_ZONE, offset.replace('-', "+"))
-            }
-            ["time", "zone", "interval", offset, ..] => (TIME_ZONE, format!("-{}", offset.trim_start_matches('+'))),
-            ["time", "zone", "local"] => (TIME_ZONE, "default".to_owned()),
-            ["time", "zone", value @ ..] => (TIME_ZONE, value.concat()),
-            ["schema", value] => ("search_path", (*value).to_owned()),
-            ["names", value] => ("client_encoding", (*value).to_owned()),
-            [name, "=" | "to", value @ ..] => (*name, value.concat()),
-            [name, value @ ..] => (*name, value.join(" ")),
-            [] => return None,
-        };
+        let (name, value) =
+            match rest.strip_prefix(&["session"]).or(rest.strip_prefix(&["local"])).unwrap_or(rest)
+            {
+                // This offset counts east of Greenwich, and one in a name west.
+                ["time", "zone", "interval", offset, ..] if offset.starts_with('-') => {
+                    (TIME_ZONE, offset.replace('-', "+"))
+                }
+                ["time", "zone", "interval", offset, ..] => {
+                    (TIME_ZONE, format!("-{}", offset.trim_start_matches('+')))
+                }
+                ["time", "zone", "local"] => (TIME_ZONE, "default".to_owned()),
+                ["time", "zone", value @ ..] => (TIME_ZONE, value.concat()),
+                ["schema", value] => ("search_path", (*value).to_owned()),
+                ["names", value] => ("client_encoding", (*value).to_owned()),
+                [name, "=" | "to", value @ ..] => (*name, value.concat()),
+                [name, value @ ..] => (*name, value.join(" ")),
+                [] => return None,
+            };
         let value = Some(value).filter(|value| *verb == "set" && value != "default");
         Some(Change { name: name.to_lowercase(), value, is_local })
     }
@@ -114,11 +120,17 @@ impl Settings {
     /// The schema of names without one. Each has all topics, so only the first of the path counts.
     pub fn schema(&self) -> Option<&'static str> {
         let mut path = self.get("search_path").unwrap_or_default().split(',');
-        path.find_map(|name| SCHEMAS.into_iter().find(|known| *known == name.trim().trim_matches('"')))
+        path.find_map(|name| {
+            SCHEMAS.into_iter().find(|known| *known == name.trim().trim_matches('"'))
+        })
     }
 
     /// Returns `false` if the change can have no effect here.
-    pub fn apply(&mut self, Change { name, value, .. }: &Change, initial: &Settings) -> Result<bool> {
+    pub fn apply(
+        &mut self,
+        Change { name, value, .. }: &Change,
+        initial: &Settings,
+    ) -> Result<bool> {
         if name == "all" && value.is_none() {
             self.clone_from(initial);
             return Ok(true);
@@ -127,7 +139,10 @@ impl Settings {
         let mut value = value.as_deref().unwrap_or(first).to_owned();
         match name.as_str() {
             TIME_ZONE => {
-                let hours = value.parse::<f64>().ok().and_then(|hours| Zone::fixed((hours * 3_600.0) as i64));
+                let hours = value
+                    .parse::<f64>()
+                    .ok()
+                    .and_then(|hours| Zone::fixed((hours * 3_600.0) as i64));
                 self.zone = hours.map_or_else(|| Zone::parse(&value), Ok)?;
                 // Clients read this name by PostgreSQL's rules, and Arrow's offsets have the other
                 // sign.
@@ -135,12 +150,17 @@ impl Settings {
                     value = self.zone.name.to_string();
                 }
             }
-            "statement_timeout" => self.timeout = Some(timeout(&value)?).filter(|time| !time.is_zero()),
+            "statement_timeout" => {
+                self.timeout = Some(timeout(&value)?).filter(|time| !time.is_zero())
+            }
             "search_path" => {}
             _ if Settings::is_harmless(name) => {}
             _ => {
-                let letters = |text: &str| text.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "");
-                return Ok(letters(first).starts_with(&letters(&value)) || letters(&value) == "unicode");
+                let letters =
+                    |text: &str| text.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "");
+                return Ok(
+                    letters(first).starts_with(&letters(&value)) || letters(&value) == "unicode"
+                );
             }
         }
         self.texts.insert(name.clone(), value);
@@ -155,11 +175,24 @@ impl Settings {
 
 fn timeout(text: &str) -> Result<Duration> {
     let number = text.trim_end_matches(char::is_alphabetic);
-    let units = [("", 1e-3), ("us", 1e-6), ("ms", 1e-3), ("s", 1.0), ("min", 60.0), ("h", 3_600.0), ("d", 86_400.0)];
+    let units = [
+        ("", 1e-3),
+        ("us", 1e-6),
+        ("ms", 1e-3),
+        ("s", 1.0),
+        ("min", 60.0),
+        ("h", 3_600.0),
+        ("d", 86_400.0),
+    ];
     let unit = units.into_iter().find(|(unit, _)| *unit == &text[number.len()..]);
-    let seconds = unit.zip(number.trim().parse::<f64>().ok()).map(|((_, seconds), count)| seconds * count);
-    let time = seconds.filter(|seconds| *seconds < 1e9).and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    time.ok_or_else(|| Kind::Data.error(format!("statement_timeout can't be {text:?}; write it like '30s'")))
+    let seconds =
+        unit.zip(number.trim().parse::<f64>().ok()).map(|((_, seconds), count)| seconds * count);
+    let time = seconds
+        .filter(|seconds| *seconds < 1e9)
+        .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    time.ok_or_else(|| {
+        Kind::Data.error(format!("statement_timeout can't be {text:?}; write it like '30s'"))
+    })
 }
 
 #[derive(Clone, Copy, Default)]
@@ -169,7 +202,10 @@ impl Deadline {
     pub async fn limit<T>(self, work: impl Future<Output = Result<T>>) -> Result<T> {
         let Some((end, timeout)) = self.0 else { return work.await };
         let late = || {
-            Kind::Timeout.error(format!("canceling statement due to statement timeout of {}", show_duration(timeout)))
+            Kind::Timeout.error(format!(
+                "canceling statement due to statement timeout of {}",
+                show_duration(timeout)
+            ))
         };
         // Work that is always ready would never be stopped by the timer alone.
         if end < tokio::time::Instant::now() {
@@ -203,13 +239,23 @@ mod tests {
 
     #[test]
     fn a_setting_is_applied_or_refused_or_said_to_have_no_effect() {
-        assert_eq!(set("set statement_timeout = '2min'").expect("valid").1.timeout, Some(Duration::from_secs(120)));
-        assert_eq!(set("set search_path to \"$user\", raw, public").expect("valid").1.schema(), Some("raw"));
-        for (sql, has_effect) in
-            [("set datestyle to iso", true), ("set datestyle = german", false), ("set role x", false)]
-        {
+        assert_eq!(
+            set("set statement_timeout = '2min'").expect("valid").1.timeout,
+            Some(Duration::from_secs(120))
+        );
+        assert_eq!(
+            set("set search_path to \"$user\", raw, public").expect("valid").1.schema(),
+            Some("raw")
+        );
+        for (sql, has_effect) in [
+            ("set datestyle to iso", true),
+            ("set datestyle = german", false),
+            ("set role x", false),
+        ] {
             assert_eq!(set(sql).expect(sql).0, has_effect, "{sql}");
         }
-        assert!(set("set timezone = 'Mars'").is_err() && set("set statement_timeout = -1").is_err());
+        assert!(
+            set("set timezone = 'Mars'").is_err() && set("set statement_timeout = -1").is_err()
+        );
     }
 }

@@ -31,7 +31,9 @@ impl Slot {
     /// Sends a batch to the client, and lets other statements run while that waits. Returns whether
     /// it is still there.
     pub async fn send(&self, client: &mpsc::Sender<RecordBatch>, batch: RecordBatch) -> bool {
-        let Err(mpsc::error::SendTimeoutError::Timeout(batch)) = client.send_timeout(batch, PATIENCE).await else {
+        let Err(mpsc::error::SendTimeoutError::Timeout(batch)) =
+            client.send_timeout(batch, PATIENCE).await
+        else {
             return !client.is_closed();
         };
         self.hold(None);

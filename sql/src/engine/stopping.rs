@@ -18,12 +18,20 @@ use std::sync::{Arc, Weak};
 pub type Batches = BoxStream<'static, Result<RecordBatch>>;
 
 /// The statement counts as cancelled once the owner of `wanted` drops it.
-pub async fn execute(state: &SessionState, plan: &LogicalPlan, wanted: Weak<()>) -> Result<Batches> {
+pub async fn execute(
+    state: &SessionState,
+    plan: &LogicalPlan,
+    wanted: Weak<()>,
+) -> Result<Batches> {
     let guard = guard(wanted);
     // A join whose condition rejects all pairs does nothing but evaluate it.
     let guarded = state.optimize(plan)?.transform_up_with_subqueries(|node| match node {
         LogicalPlan::Join(mut join) => {
-            join.filter = join.filter.map(guards::in_turn).transpose()?.map(|condition| guard.call(vec![condition]));
+            join.filter = join
+                .filter
+                .map(guards::in_turn)
+                .transpose()?
+                .map(|condition| guard.call(vec![condition]));
             Ok(Transformed::yes(LogicalPlan::Join(join)))
         }
         filter @ LogicalPlan::Filter(_) => {
@@ -32,12 +40,17 @@ pub async fn execute(state: &SessionState, plan: &LogicalPlan, wanted: Weak<()>)
         other => Ok(Transformed::no(other)),
     })?;
     // Any other join makes rows, and can yield between them.
-    let yielding = state.query_planner().create_physical_plan(&guarded.data, state).await?.transform_up(|node| {
-        Ok(match node.children().len() {
-            0 | 1 => Transformed::no(node),
-            _ => Transformed::yes(Arc::new(CooperativeExec::new(node)) as Arc<dyn ExecutionPlan>),
-        })
-    })?;
+    let yielding =
+        state.query_planner().create_physical_plan(&guarded.data, state).await?.transform_up(
+            |node| {
+                Ok(match node.children().len() {
+                    0 | 1 => Transformed::no(node),
+                    _ => Transformed::yes(
+                        Arc::new(CooperativeExec::new(node)) as Arc<dyn ExecutionPlan>
+                    ),
+                })
+            },
+        )?;
     Ok(execute_stream(yielding.data, state.task_ctx())?.boxed())
 }
 
@@ -47,5 +60,11 @@ fn guard(wanted: Weak<()>) -> ScalarUDF {
         0 => Err(Kind::Cancelled.error("the statement was cancelled").into()),
         _ => Ok(args[0].clone()),
     };
-    create_udf("unless_cancelled", vec![DataType::Boolean], DataType::Boolean, Volatility::Stable, Arc::new(check))
+    create_udf(
+        "unless_cancelled",
+        vec![DataType::Boolean],
+        DataType::Boolean,
+        Volatility::Stable,
+        Arc::new(check),
+    )
 }

@@ -37,9 +37,14 @@ impl Relation {
         let mut relation = |schema, name: &String| {
             let [a, b, c, d, ..] = md5::compute(format!("{schema}.{name}")).0;
             let first = OID_MIN + i64::from(u32::from_be_bytes([a, b, c, d]) >> 2);
-            Relation { oid: (first..).find(|oid| taken.insert(*oid)).unwrap_or(first), schema, name: name.clone() }
+            Relation {
+                oid: (first..).find(|oid| taken.insert(*oid)).unwrap_or(first),
+                schema,
+                name: name.clone(),
+            }
         };
-        let pairs = SCHEMAS.into_iter().flat_map(|schema| topics.iter().map(move |name| (schema, name)));
+        let pairs =
+            SCHEMAS.into_iter().flat_map(|schema| topics.iter().map(move |name| (schema, name)));
         pairs.map(|(schema, name)| relation(schema, name)).collect()
     }
 }

@@ -67,8 +67,8 @@ impl Snapshots {
 impl Snapshot {
     /// The parts of the topic that can have rows for these conditions.
     async fn parts(&self, conditions: &[Expr]) -> Result<Vec<Part>> {
-        let [partitions, offsets, times] =
-            [Column::Partition, Column::Offset, Column::Timestamp].map(|column| bounds::of(column.name(), conditions));
+        let [partitions, offsets, times] = [Column::Partition, Column::Offset, Column::Timestamp]
+            .map(|column| bounds::of(column.name(), conditions));
         let first = (*offsets.start()).max(0) as u64;
         let limit = offsets.end().saturating_add(1).max(0) as u64;
         let part = |marks: &PartitionOffsets| Part {
@@ -77,10 +77,14 @@ impl Snapshot {
             limit,
         };
         let mut parts = Vec::from_iter(self.offsets.iter().map(part));
-        parts.retain(|part| partitions.contains(&part.partition.into()) && !part.offsets.is_empty());
+        parts
+            .retain(|part| partitions.contains(&part.partition.into()) && !part.offsets.is_empty());
         if *times.start() > 0 && !parts.is_empty() {
             let query = OffsetsQuery { at: Some(TimestampMs(*times.start())), last_records: None };
-            let found = self.topic.offsets(&Vec::from_iter(parts.iter().map(|part| part.partition)), query).await?;
+            let found = self
+                .topic
+                .offsets(&Vec::from_iter(parts.iter().map(|part| part.partition)), query)
+                .await?;
             for (part, marks) in parts.iter_mut().zip(found) {
                 part.offsets.start = part.offsets.start.max(marks.at_offset.unwrap_or(u64::MAX));
             }
@@ -101,8 +105,19 @@ pub struct Table {
 }
 
 impl Table {
-    pub fn new(snapshots: &Arc<Snapshots>, name: &str, columns: Vec<Column>, is_latest: bool) -> Table {
-        Table { snapshots: Arc::clone(snapshots), name: name.to_owned(), columns, is_latest, doubts: Doubts::default() }
+    pub fn new(
+        snapshots: &Arc<Snapshots>,
+        name: &str,
+        columns: Vec<Column>,
+        is_latest: bool,
+    ) -> Table {
+        Table {
+            snapshots: Arc::clone(snapshots),
+            name: name.to_owned(),
+            columns,
+            is_latest,
+            doubts: Doubts::default(),
+        }
     }
 
     /// A statement with `*` expects all fields, so it is told of those that a sample has missed.
@@ -112,13 +127,16 @@ impl Table {
     }
 
     fn converter(&self, projection: Option<&[usize]>) -> Converter {
-        let chosen = |places: &[usize]| places.iter().map(|place| self.columns[*place].clone()).collect();
+        let chosen =
+            |places: &[usize]| places.iter().map(|place| self.columns[*place].clone()).collect();
         let columns = projection.map_or_else(|| self.columns.clone(), chosen);
         let fields = |columns: &[Column]| columns.iter().filter_map(Column::field).count();
         let of_others = self.doubts.of_others && fields(&columns) == fields(&self.columns);
         let purpose = Purpose::Query(catalog::function(self.is_latest));
         let converter = Converter::new(&self.name, columns, purpose, &self.snapshots.warnings);
-        converter.with_doubts(Doubts { of_others, ..self.doubts.clone() }).in_zone(&self.snapshots.zone)
+        converter
+            .with_doubts(Doubts { of_others, ..self.doubts.clone() })
+            .in_zone(&self.snapshots.zone)
     }
 }
 
@@ -158,10 +176,18 @@ impl TableProvider for Table {
             let threads = threads.div_ceil(count);
             let topic = snapshot.topic.clone();
             let converter = Arc::clone(&converter);
-            Arc::new(Scan { topic, converter, parts, is_latest: self.is_latest, readers, threads }) as _
+            Arc::new(Scan { topic, converter, parts, is_latest: self.is_latest, readers, threads })
+                as _
         };
         let scans = (0..count).map(scan).collect();
-        Ok(Arc::new(StreamingTableExec::try_new(converter.schema.clone(), scans, None, [], false, limit)?))
+        Ok(Arc::new(StreamingTableExec::try_new(
+            converter.schema.clone(),
+            scans,
+            None,
+            [],
+            false,
+            limit,
+        )?))
     }
 }
 
@@ -176,26 +202,38 @@ pub struct Part {
 
 impl Part {
     fn chunks(self, topic: Topic) -> impl Stream<Item = Result<Vec<ConsumedRecord>>> {
-        stream::try_unfold((self, topic, None::<Reader>), |(mut part, topic, mut open)| async move {
-            while !part.offsets.is_empty() {
-                let mut reader = match open.take() {
-                    Some(reader) => reader,
-                    None => topic.read(part.partition, part.offsets.clone(), OnGap::Earliest).await?,
-                };
-                if let Some(chunk) = reader.next_chunk(&mut { u64::MAX }).await? {
-                    return Ok(Some((chunk, (part, topic, Some(reader)))));
+        stream::try_unfold(
+            (self, topic, None::<Reader>),
+            |(mut part, topic, mut open)| async move {
+                while !part.offsets.is_empty() {
+                    let mut reader = match open.take() {
+                        Some(reader) => reader,
+                        None => {
+                            topic
+                                .read(part.partition, part.offsets.clone(), OnGap::Earliest)
+                                .await?
+                        }
+                    };
+                    if let Some(chunk) = reader.next_chunk(&mut { u64::MAX }).await? {
+                        return Ok(Some((chunk, (part, topic, Some(reader)))));
+                    }
+                    // Meanwhile, compaction may have removed a record for a newer one behind the end.
+                    let now = topic.offsets(&[part.partition], OffsetsQuery::default()).await?;
+                    part.offsets = part.offsets.end
+                        ..now.first().map_or(0, |marks| marks.compacted_to).min(part.limit);
                 }
-                // Meanwhile, compaction may have removed a record for a newer one behind the end.
-                let now = topic.offsets(&[part.partition], OffsetsQuery::default()).await?;
-                part.offsets = part.offsets.end..now.first().map_or(0, |marks| marks.compacted_to).min(part.limit);
-            }
-            Ok(None)
-        })
+                Ok(None)
+            },
+        )
     }
 }
 
 /// The records of these parts, of which so many are read at once.
-pub fn read(topic: &Topic, parts: &[Part], readers: usize) -> BoxStream<'static, Result<Vec<ConsumedRecord>>> {
+pub fn read(
+    topic: &Topic,
+    parts: &[Part],
+    readers: usize,
+) -> BoxStream<'static, Result<Vec<ConsumedRecord>>> {
     let in_turn = |parts: &[Part]| {
         let topic = topic.clone();
         stream::iter(parts.to_vec()).flat_map(move |part| part.chunks(topic.clone())).boxed()
@@ -218,7 +256,9 @@ struct Scan {
 
 impl Scan {
     fn latest(&self, context: &TaskContext) -> BoxStream<'static, Result<Vec<ConsumedRecord>>> {
-        let memory = MemoryConsumer::new("the keys of latest").with_can_spill(true).register(context.memory_pool());
+        let memory = MemoryConsumer::new("the keys of latest")
+            .with_can_spill(true)
+            .register(context.memory_pool());
         let (sender, sent) = mpsc::channel(1);
         let work = Latest::new(self.topic.clone(), memory).send(self.parts.clone(), sender);
         rows::sent_by(work.boxed(), sent)
@@ -231,7 +271,11 @@ impl PartitionStream for Scan {
     }
 
     fn execute(&self, context: Arc<TaskContext>) -> SendableRecordBatchStream {
-        let chunks = if self.is_latest { self.latest(&context) } else { read(&self.topic, &self.parts, self.readers) };
+        let chunks = if self.is_latest {
+            self.latest(&context)
+        } else {
+            read(&self.topic, &self.parts, self.readers)
+        };
         let shared = (Arc::clone(&self.converter), Arc::new(self.topic.clone()));
         let convert = move |chunk: Vec<ConsumedRecord>| {
             let (converter, topic) = shared.clone();

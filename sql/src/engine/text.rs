@@ -4,7 +4,8 @@ use crate::error::Result;
 use crate::records::times::{self, DAY, SECOND, Zone};
 use datafusion::arrow::array::{Array, AsArray};
 use datafusion::arrow::datatypes::{
-    DataType, Float32Type, Float64Type, IntervalMonthDayNano, IntervalMonthDayNanoType, IntervalUnit, TimeUnit,
+    DataType, Float32Type, Float64Type, IntervalMonthDayNano, IntervalMonthDayNanoType,
+    IntervalUnit, TimeUnit,
 };
 use datafusion::arrow::util::display::array_value_to_string;
 use datafusion::common::ScalarValue;
@@ -19,7 +20,9 @@ pub fn of(array: &dyn Array, row: usize, zone: &Zone) -> Result<String> {
         DataType::Boolean => (if array.as_boolean().value(row) { "t" } else { "f" }).to_owned(),
         DataType::Float32 => float(format!("{:e}", array.as_primitive::<Float32Type>().value(row))),
         DataType::Float64 => float(format!("{:e}", array.as_primitive::<Float64Type>().value(row))),
-        unlimited if *unlimited == NUMERIC => without_zeros(&array_value_to_string(array, row)?).to_owned(),
+        unlimited if *unlimited == NUMERIC => {
+            without_zeros(&array_value_to_string(array, row)?).to_owned()
+        }
         DataType::Binary => format!("\\x{}", array_value_to_string(array, row)?),
         DataType::Timestamp(_, None) => timestamp(micros(array, row)?)?,
         DataType::Timestamp(..) => {
@@ -39,7 +42,9 @@ pub fn of(array: &dyn Array, row: usize, zone: &Zone) -> Result<String> {
 /// The microseconds of a time or a duration in any unit.
 fn micros(array: &dyn Array, row: usize) -> Result<i64> {
     let count = i64::try_from(ScalarValue::try_from_array(array, row)?.cast_to(&DataType::Int64)?)?;
-    let (DataType::Timestamp(unit, _) | DataType::Duration(unit) | DataType::Time64(unit)) = array.data_type() else {
+    let (DataType::Timestamp(unit, _) | DataType::Duration(unit) | DataType::Time64(unit)) =
+        array.data_type()
+    else {
         return Ok(count);
     };
     Ok(match unit {
@@ -57,7 +62,9 @@ pub fn interval_of(micros: i64) -> IntervalMonthDayNano {
 
 /// Takes a number in scientific notation.
 fn float(scientific: String) -> String {
-    let Some((mantissa, exponent)) = scientific.split_once('e') else { return scientific.replace("inf", "Infinity") };
+    let Some((mantissa, exponent)) = scientific.split_once('e') else {
+        return scientific.replace("inf", "Infinity");
+    };
     match exponent.parse::<i32>().unwrap_or_default() {
         -4..15 => scientific.parse::<f64>().unwrap_or_default().to_string(),
         exponent => format!("{mantissa}e{exponent:+03}"),
@@ -71,7 +78,13 @@ fn without_zeros(text: &str) -> &str {
 
 fn clock(micros: i64) -> String {
     let seconds = micros / SECOND;
-    let text = format!("{:02}:{:02}:{:02}.{:06}", seconds / 3_600, seconds / 60 % 60, seconds % 60, micros % SECOND);
+    let text = format!(
+        "{:02}:{:02}:{:02}.{:06}",
+        seconds / 3_600,
+        seconds / 60 % 60,
+        seconds % 60,
+        micros % SECOND
+    );
     without_zeros(&text).to_owned()
 }
 
@@ -80,16 +93,26 @@ fn timestamp(local: i64) -> Result<String> {
 }
 
 pub fn offset(seconds: i64) -> String {
-    format!("{}{}", if seconds < 0 { '-' } else { '+' }, clock(seconds.abs() * SECOND).trim_end_matches(":00"))
+    format!(
+        "{}{}",
+        if seconds < 0 { '-' } else { '+' },
+        clock(seconds.abs() * SECOND).trim_end_matches(":00")
+    )
 }
 
 fn interval(IntervalMonthDayNano { months, days, nanoseconds }: IntervalMonthDayNano) -> String {
-    let counts =
-        [(months / 12, "year"), (months % 12, "mon"), (days, "day")].into_iter().filter(|(count, _)| *count != 0);
-    let mut parts =
-        Vec::from_iter(counts.map(|(count, unit)| format!("{count} {unit}{}", if count == 1 { "" } else { "s" })));
+    let counts = [(months / 12, "year"), (months % 12, "mon"), (days, "day")]
+        .into_iter()
+        .filter(|(count, _)| *count != 0);
+    let mut parts = Vec::from_iter(
+        counts.map(|(count, unit)| format!("{count} {unit}{}", if count == 1 { "" } else { "s" })),
+    );
     if nanoseconds != 0 || parts.is_empty() {
-        parts.push(format!("{}{}", if nanoseconds < 0 { "-" } else { "" }, clock((nanoseconds / 1_000).abs())));
+        parts.push(format!(
+            "{}{}",
+            if nanoseconds < 0 { "-" } else { "" },
+            clock((nanoseconds / 1_000).abs())
+        ));
     }
     parts.join(" ")
 }
@@ -101,9 +124,14 @@ fn list(items: &dyn Array, zone: &Zone) -> Result<String> {
         }
         let text = of(items, row, zone)?;
         let is_special = |c: char| c.is_whitespace() || "{},\"\\".contains(c);
-        let is_plain = !text.is_empty() && !text.eq_ignore_ascii_case("null") && !text.contains(is_special);
+        let is_plain =
+            !text.is_empty() && !text.eq_ignore_ascii_case("null") && !text.contains(is_special);
         let is_bare = is_plain || matches!(items.data_type(), DataType::List(_));
-        Ok(if is_bare { text } else { format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")) })
+        Ok(if is_bare {
+            text
+        } else {
+            format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
+        })
     };
     Ok(format!("{{{}}}", (0..items.len()).map(item).collect::<Result<Vec<_>>>()?.join(",")))
 }
@@ -123,7 +151,8 @@ pub fn items(array: &str) -> Option<Vec<Option<String>>> {
             '{' | '}' if !is_open => return None,
             ',' if !is_open => {
                 let text = std::mem::take(&mut item);
-                let bare = Some(text.trim().to_owned()).filter(|bare| !bare.eq_ignore_ascii_case("null"));
+                let bare =
+                    Some(text.trim().to_owned()).filter(|bare| !bare.eq_ignore_ascii_case("null"));
                 items.push(if std::mem::take(&mut was_quoted) { Some(text) } else { bare });
             }
             ' ' if !is_open && (item.is_empty() || was_quoted) => {}

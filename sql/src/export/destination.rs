@@ -32,13 +32,20 @@ impl Destination {
         let url = if args.dest.contains("://") {
             args.dest.clone()
         } else {
-            format!("file://{}", std::path::absolute(&args.dest).context("DEST is invalid")?.display())
+            format!(
+                "file://{}",
+                std::path::absolute(&args.dest).context("DEST is invalid")?.display()
+            )
         };
-        let credentials = args.credentials.parse().map_err(|why| ExitError::usage(format!("--credentials: {why}")))?;
+        let credentials = args
+            .credentials
+            .parse()
+            .map_err(|why| ExitError::usage(format!("--credentials: {why}")))?;
         let location = Location::new(&url, args.endpoint.as_deref(), credentials);
         // The messages name the flags of a node.
-        let location =
-            location.map_err(|why| ExitError::usage(format!("can't use DEST: {}", why.replace("--tier-", "--"))))?;
+        let location = location.map_err(|why| {
+            ExitError::usage(format!("can't use DEST: {}", why.replace("--tier-", "--")))
+        })?;
         Ok(Destination { store: ObjectStore::open(&location)?, url })
     }
 
@@ -56,16 +63,30 @@ impl Destination {
 
     /// The offset at which the file after this one begins.
     pub async fn next_offset(&self, Listed { name, bytes, .. }: &Listed) -> anyhow::Result<u64> {
-        let damaged =
-            || format!("{name} is damaged, or not from an export\nnext: remove it, and its records are exported again");
+        let damaged = || {
+            format!(
+                "{name} is damaged, or not from an export\nnext: remove it, and its records are exported again"
+            )
+        };
         let end = bytes.saturating_sub(FOOTER_SIZE as u64);
         let tail = self.store.get(name, Some(end..*bytes)).await?;
-        let tail = tail.first_chunk().and_then(|tail| FooterTail::try_new(tail).ok()).with_context(damaged)?;
-        let footer = self.store.get(name, Some(end.saturating_sub(tail.metadata_length() as u64)..end)).await?;
+        let tail = tail
+            .first_chunk()
+            .and_then(|tail| FooterTail::try_new(tail).ok())
+            .with_context(damaged)?;
+        let footer = self
+            .store
+            .get(name, Some(end.saturating_sub(tail.metadata_length() as u64)..end))
+            .await?;
         let next = ParquetMetaDataReader::decode_metadata(&footer).ok().and_then(|footer| {
-            let pair = footer.file_metadata().key_value_metadata()?.iter().find(|pair| pair.key == NEXT_OFFSET)?;
+            let pair = footer
+                .file_metadata()
+                .key_value_metadata()?
+                .iter()
+                .find(|pair| pair.key == NEXT_OFFSET)?;
             pair.value.as_ref()?.parse().ok()
         });
-        next.filter(|next| parse_name(name).is_some_and(|(_, first)| first < *next)).with_context(damaged)
+        next.filter(|next| parse_name(name).is_some_and(|(_, first)| first < *next))
+            .with_context(damaged)
     }
 }

@@ -76,15 +76,26 @@ pub async fn settle(
     };
     let found = Manifest { is_new, ..decode(NAME, &bytes)? };
     Err(refusal(&match () {
-        () if found.cluster != cluster => format!("it holds an export of another cluster, {}", found.cluster),
+        () if found.cluster != cluster => {
+            format!("it holds an export of another cluster, {}", found.cluster)
+        }
         () if found.topic_id != topic.id.0 || found.topic != topic.name => {
-            format!("it holds an export of another topic: {} with the id {}", found.topic, found.topic_id)
+            format!(
+                "it holds an export of another topic: {} with the id {}",
+                found.topic, found.topic_id
+            )
         }
         () if found.decode != decodes => {
-            format!("its files were written {} --decode", if found.decode { "with" } else { "without" })
+            format!(
+                "its files were written {} --decode",
+                if found.decode { "with" } else { "without" }
+            )
         }
         () if found.typed != typed => {
-            format!("its files were written {} --typed", if found.typed { "with" } else { "without" })
+            format!(
+                "its files were written {} --typed",
+                if found.typed { "with" } else { "without" }
+            )
         }
         () if store.create(NAME, bytes).await? => {
             "the store creates an object twice, so records could be repeated".to_owned()
@@ -113,7 +124,9 @@ async fn with_added_columns(
         let name = format!("_export-{number}.json");
         match (store.get(&name, None).await, &wanted) {
             (Err(StoreError::NotFound(_)), None) => return Ok(manifest),
-            (Err(StoreError::NotFound(_)), Some(fields)) if fields.starts_with(&manifest.columns) => {
+            (Err(StoreError::NotFound(_)), Some(fields))
+                if fields.starts_with(&manifest.columns) =>
+            {
                 let longer = Manifest { columns: fields.clone(), ..manifest.clone() };
                 store.create(&name, serde_json::to_vec_pretty(&longer)?.into()).await?;
             }

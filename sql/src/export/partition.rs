@@ -101,7 +101,8 @@ impl Exporter {
         }
         // Without a file behind the gap, the next run would find it again.
         if marks.iter().any(|marks| self.next.max(self.start) < marks.lost_below()) {
-            self.finish_file(writer(self.export.converter.schema.clone())?, self.position, 0).await?;
+            self.finish_file(writer(self.export.converter.schema.clone())?, self.position, 0)
+                .await?;
         }
         self.may_begin_later = false;
         Ok(())
@@ -123,9 +124,13 @@ impl Exporter {
         if from < end {
             let _turn = self.export.files.acquire().await;
             let mut budget = u64::MAX;
-            let mut reader = self.export.topic.read(self.partition, from..end, self.on_gap()).await?;
-            if let Some(last) = reader.next_chunk(&mut budget).await?.and_then(|mut chunk| chunk.pop()) {
-                self.waiting += (u64::MAX - budget).saturating_mul(end - from) / (last.offset.0 + 1 - from);
+            let mut reader =
+                self.export.topic.read(self.partition, from..end, self.on_gap()).await?;
+            if let Some(last) =
+                reader.next_chunk(&mut budget).await?.and_then(|mut chunk| chunk.pop())
+            {
+                self.waiting +=
+                    (u64::MAX - budget).saturating_mul(end - from) / (last.offset.0 + 1 - from);
             }
             self.counted_to = end;
         }
@@ -134,7 +139,11 @@ impl Exporter {
 
     fn on_gap(&self) -> OnGap {
         let is_beginning = self.next == 0 && self.may_begin_later;
-        if is_beginning || self.export.args.on_gap == AtGap::Earliest { OnGap::Earliest } else { OnGap::Fail }
+        if is_beginning || self.export.args.on_gap == AtGap::Earliest {
+            OnGap::Earliest
+        } else {
+            OnGap::Fail
+        }
     }
 
     /// Checks that the log still has the next record, and returns its end.
@@ -152,7 +161,9 @@ impl Exporter {
             let name = self.name();
             let first = self.position;
             let last = lost_below - 1;
-            let text = format!("offsets {first} to {last} of {name} were deleted before they were exported");
+            let text = format!(
+                "offsets {first} to {last} of {name} were deleted before they were exported"
+            );
             if self.on_gap() == OnGap::Fail {
                 bail!(ExitError {
                     exit: Exit::Failed,
@@ -194,7 +205,8 @@ impl Exporter {
     async fn write_file(&mut self, end: u64) -> anyhow::Result<()> {
         let export = Arc::clone(&self.export);
         let _turn = export.files.acquire().await;
-        let mut reader = export.topic.read(self.partition, self.position..end, self.on_gap()).await?;
+        let mut reader =
+            export.topic.read(self.partition, self.position..end, self.on_gap()).await?;
         let mut file = writer(export.converter.schema.clone())?;
         let mut budget = export.args.file_size;
         let mut records = 0;
@@ -213,7 +225,10 @@ impl Exporter {
         }
         let next = reader.position();
         drop(reader);
-        ensure!(next > self.position, "the read has ended at offset {next}, before the end at {end}");
+        ensure!(
+            next > self.position,
+            "the read has ended at offset {next}, before the end at {end}"
+        );
         if records == 0 {
             self.move_to(next);
             return Ok(());
@@ -222,7 +237,12 @@ impl Exporter {
     }
 
     /// Stores a file whose successor begins at `next`.
-    async fn finish_file(&mut self, mut file: Writer, next: u64, records: u64) -> anyhow::Result<()> {
+    async fn finish_file(
+        &mut self,
+        mut file: Writer,
+        next: u64,
+        records: u64,
+    ) -> anyhow::Result<()> {
         file.append_key_value_metadata(KeyValue::new(NEXT_OFFSET.into(), next.to_string()));
         let bytes = bytes::Bytes::from(block_in_place(|| file.into_inner())?);
         if self.create(&bytes).await? {

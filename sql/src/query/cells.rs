@@ -26,7 +26,8 @@ impl<'a> Cells<'a> {
         if self.array.is_null(row) {
             return Ok(None);
         }
-        let mut text = String::from(if self.array.data_type() == &DataType::Binary { "\\x" } else { "" });
+        let mut text =
+            String::from(if self.array.data_type() == &DataType::Binary { "\\x" } else { "" });
         self.formatter.value(row).write(&mut text)?;
         Ok(Some(text))
     }
@@ -35,7 +36,10 @@ impl<'a> Cells<'a> {
         match self.array.data_type() {
             _ if self.array.is_null(row) => out.extend(b"null"),
             DataType::Binary => {
-                serde_json::to_writer(out, &Field(Some(self.array.as_binary::<i32>().value(row).to_vec().into())))?;
+                serde_json::to_writer(
+                    out,
+                    &Field(Some(self.array.as_binary::<i32>().value(row).to_vec().into())),
+                )?;
             }
             DataType::List(_) => {
                 let items = self.array.as_list::<i32>().value(row);
@@ -48,7 +52,8 @@ impl<'a> Cells<'a> {
                 out.push(b']');
             }
             bare if bare.is_numeric() || bare == &DataType::Boolean => {
-                let text = self.text(row)?.filter(|text| !["NaN", "inf", "-inf"].contains(&text.as_str()));
+                let text =
+                    self.text(row)?.filter(|text| !["NaN", "inf", "-inf"].contains(&text.as_str()));
                 out.extend(text.as_deref().unwrap_or("null").as_bytes());
             }
             _ => serde_json::to_writer(out, &self.text(row)?)?,

@@ -29,14 +29,23 @@ pub enum Output {
 
 impl Output {
     pub fn new(schema: &Schema, args: &QueryArgs) -> anyhow::Result<Output> {
-        let names = |schema: &Schema| Vec::from_iter(schema.fields().iter().map(|field| field.name().clone()));
+        let names = |schema: &Schema| {
+            Vec::from_iter(schema.fields().iter().map(|field| field.name().clone()))
+        };
         let unique = with_unique_names(schema);
         Ok(match args.output {
             Format::Table => Output::Table(Pages { names: names(schema), ..Pages::default() }),
-            Format::Json => Output::Json(names(&unique).iter().map(serde_json::to_string).collect::<Result<_, _>>()?),
+            Format::Json => Output::Json(
+                names(&unique).iter().map(serde_json::to_string).collect::<Result<_, _>>()?,
+            ),
             Format::Csv => {
-                let header = Vec::from_iter(names(schema).into_iter().map(|name| csv_cell(name, args.escape_formulas)));
-                Output::Csv { header: (header.join(",") + "\n").into(), escapes_formulas: args.escape_formulas }
+                let header = Vec::from_iter(
+                    names(schema).into_iter().map(|name| csv_cell(name, args.escape_formulas)),
+                );
+                Output::Csv {
+                    header: (header.join(",") + "\n").into(),
+                    escapes_formulas: args.escape_formulas,
+                }
             }
             Format::Parquet => Output::Parquet(unique.clone(), Box::new(parquet::writer(unique)?)),
         })
@@ -50,7 +59,9 @@ impl Output {
         match self {
             Output::Table(pages) => {
                 for row in rows {
-                    let cells = columns.iter().map(|cells| Ok(cells.text(row)?.unwrap_or_else(|| "NULL".into())));
+                    let cells = columns
+                        .iter()
+                        .map(|cells| Ok(cells.text(row)?.unwrap_or_else(|| "NULL".into())));
                     out.extend(pages.push(cells.collect::<anyhow::Result<_>>()?));
                 }
             }
@@ -71,7 +82,9 @@ impl Output {
                 for row in rows {
                     for (place, cells) in columns.iter().enumerate() {
                         out.extend((place > 0).then_some(b','));
-                        let text = cells.text(row)?.map(|text| csv_cell(text, *escapes_formulas && cells.is_text()));
+                        let text = cells
+                            .text(row)?
+                            .map(|text| csv_cell(text, *escapes_formulas && cells.is_text()));
                         out.extend(text.unwrap_or_default().as_bytes());
                     }
                     out.push(b'\n');
@@ -101,7 +114,10 @@ fn with_unique_names(schema: &Schema) -> SchemaRef {
     let mut taken = BTreeSet::new();
     let fields = schema.fields().iter().map(|field| {
         let numbered = (2..).map(|number: u32| format!("{}_{number}", field.name()));
-        let name = [field.name().clone()].into_iter().chain(numbered).find(|name| taken.insert(name.clone()));
+        let name = [field.name().clone()]
+            .into_iter()
+            .chain(numbered)
+            .find(|name| taken.insert(name.clone()));
         Field::new(name.unwrap_or_default(), field.data_type().clone(), true)
     });
     Schema::new(Vec::from_iter(fields)).into()
@@ -109,19 +125,21 @@ fn with_unique_names(schema: &Schema) -> SchemaRef {
 
 /// Whether a spreadsheet might read a text as a number, a date or a truth value.
 fn looks_like_value(text: &str) -> bool {
-    const WORDS: &str =
-        "e t z am pm january february march april may june july august september october november december";
+    const WORDS: &str = "e t z am pm january february march april may june july august september october november december";
     let text = text.trim().to_lowercase();
     let mut words = text.split(|c: char| !c.is_alphabetic());
-    let is_of_value =
-        |word: &str| WORDS.split(' ').any(|known| known == word || (word.len() != 1 && known.starts_with(word)));
+    let is_of_value = |word: &str| {
+        WORDS.split(' ').any(|known| known == word || (word.len() != 1 && known.starts_with(word)))
+    };
     ["true", "false"].contains(&text.as_str())
         || (text.contains(|c: char| c.is_ascii_digit()) && words.all(is_of_value))
 }
 
 /// An empty text is quoted, which tells it from NULL.
 fn csv_cell(mut text: String, escapes_formulas: bool) -> String {
-    if escapes_formulas && (text.starts_with(['=', '+', '-', '@', '\t', '\r', '\'']) || looks_like_value(&text)) {
+    if escapes_formulas
+        && (text.starts_with(['=', '+', '-', '@', '\t', '\r', '\'']) || looks_like_value(&text))
+    {
         text.insert(0, '\'');
     }
     let needs_quotes = text.is_empty() || text.contains([',', '"', '\r', '\n']);
@@ -141,7 +159,8 @@ impl Pages {
     /// Returns the page if it is full.
     fn push(&mut self, row: Vec<String>) -> Vec<u8> {
         let bytes = row.iter().map(String::len).sum();
-        let is_full = self.rows.len() == PAGE_ROWS || self.rows.len() * self.widest.max(bytes) > PAGE_BYTES;
+        let is_full =
+            self.rows.len() == PAGE_ROWS || self.rows.len() * self.widest.max(bytes) > PAGE_BYTES;
         let page = if is_full { self.render() } else { Vec::new() };
         self.widest = self.widest.max(bytes);
         self.rows.push(row);
@@ -149,7 +168,10 @@ impl Pages {
     }
 
     fn render(&mut self) -> Vec<u8> {
-        let text = table::render(&Vec::from_iter(self.names.iter().map(String::as_str)), &take(&mut self.rows));
+        let text = table::render(
+            &Vec::from_iter(self.names.iter().map(String::as_str)),
+            &take(&mut self.rows),
+        );
         let start = if self.has_header { text.find('\n').map_or(0, |end| end + 1) } else { 0 };
         (self.has_header, self.widest) = (true, 0);
         text[start..].into()

@@ -6,8 +6,7 @@ use rustyline::DefaultEditor;
 use rustyline::error::ReadlineError;
 use std::path::PathBuf;
 
-const HELP: &str =
-    "End a statement with a semicolon. SHOW TABLES lists the topics, DESCRIBE TOPIC the columns. \\q quits.";
+const HELP: &str = "End a statement with a semicolon. SHOW TABLES lists the topics, DESCRIBE TOPIC the columns. \\q quits.";
 
 pub struct Prompt {
     editor: DefaultEditor,
@@ -28,7 +27,8 @@ impl Prompt {
     pub fn read(&mut self) -> anyhow::Result<Option<String>> {
         let mut text = String::new();
         loop {
-            let line = match self.editor.readline(if text.is_empty() { "dlog> " } else { "   -> " }) {
+            let line = match self.editor.readline(if text.is_empty() { "dlog> " } else { "   -> " })
+            {
                 Err(ReadlineError::Eof) => return Ok(None),
                 Err(ReadlineError::Interrupted) => return Ok(Some(String::new())),
                 line => line?,
@@ -36,7 +36,9 @@ impl Prompt {
             match line.trim().trim_end_matches(';') {
                 "\\q" => return Ok(None),
                 "quit" | "exit" if text.is_empty() => return Ok(None),
-                word if text.is_empty() && (word == "help" || word.starts_with('\\')) => out::note(HELP),
+                word if text.is_empty() && (word == "help" || word.starts_with('\\')) => {
+                    out::note(HELP)
+                }
                 _ => text += &(line + "\n"),
             }
             if !script::split(&text).is_open {

@@ -5,8 +5,8 @@ use super::json;
 use super::numbers::Exact;
 use super::times::Zone;
 use datafusion::arrow::array::{
-    ArrayRef, BinaryBuilder, BooleanBuilder, Date32Builder, Decimal128Builder, Float64Builder, Int64Builder,
-    StringBuilder, Time64MicrosecondBuilder, TimestampMicrosecondBuilder,
+    ArrayRef, BinaryBuilder, BooleanBuilder, Date32Builder, Decimal128Builder, Float64Builder,
+    Int64Builder, StringBuilder, Time64MicrosecondBuilder, TimestampMicrosecondBuilder,
 };
 use std::sync::Arc;
 
@@ -28,14 +28,17 @@ impl Builder {
     pub fn new(kind: Type, rows: usize) -> Builder {
         match kind {
             Type::Bigint => Builder::Bigint(Int64Builder::with_capacity(rows)),
-            Type::Decimal(precision, scale) => {
-                Builder::Decimal(Decimal128Builder::with_capacity(rows).with_data_type(kind.arrow()), precision, scale)
-            }
+            Type::Decimal(precision, scale) => Builder::Decimal(
+                Decimal128Builder::with_capacity(rows).with_data_type(kind.arrow()),
+                precision,
+                scale,
+            ),
             Type::Double => Builder::Double(Float64Builder::with_capacity(rows)),
             Type::Boolean => Builder::Boolean(BooleanBuilder::with_capacity(rows)),
             Type::Date => Builder::Date(Date32Builder::with_capacity(rows)),
             Type::Timestamp | Type::Timestamptz => {
-                let times = TimestampMicrosecondBuilder::with_capacity(rows).with_data_type(kind.arrow());
+                let times =
+                    TimestampMicrosecondBuilder::with_capacity(rows).with_data_type(kind.arrow());
                 Builder::Time(times, Zone::default())
             }
             Type::Time => Builder::TimeOfDay(Time64MicrosecondBuilder::with_capacity(rows)),
@@ -52,23 +55,37 @@ impl Builder {
             is_some
         }
         let has_value = match self {
-            Builder::Bigint(to) => append(json.and_then(json::bigint), |value| to.append_option(value)),
+            Builder::Bigint(to) => {
+                append(json.and_then(json::bigint), |value| to.append_option(value))
+            }
             Builder::Decimal(to, precision, scale) => {
-                let units = json.and_then(|json| Exact::parse(json::bare(json))?.in_decimal(*precision, *scale));
+                let units = json.and_then(|json| {
+                    Exact::parse(json::bare(json))?.in_decimal(*precision, *scale)
+                });
                 append(units, |value| to.append_option(value))
             }
-            Builder::Double(to) => append(json.and_then(json::double), |value| to.append_option(value)),
+            Builder::Double(to) => {
+                append(json.and_then(json::double), |value| to.append_option(value))
+            }
             Builder::Boolean(to) => {
-                append(json.and_then(|json| json::bare(json).parse().ok()), |value| to.append_option(value))
+                append(json.and_then(|json| json::bare(json).parse().ok()), |value| {
+                    to.append_option(value)
+                })
             }
             Builder::Date(to) => append(json.and_then(json::date), |value| to.append_option(value)),
             Builder::Time(to, zone) => {
-                append(json.and_then(json::time).map(|time| time.instant(zone)), |value| to.append_option(value))
+                append(json.and_then(json::time).map(|time| time.instant(zone)), |value| {
+                    to.append_option(value)
+                })
             }
             Builder::TimeOfDay(to) => {
-                append(json.and_then(json::time_of_day).map(|nanos| nanos / 1_000), |value| to.append_option(value))
+                append(json.and_then(json::time_of_day).map(|nanos| nanos / 1_000), |value| {
+                    to.append_option(value)
+                })
             }
-            Builder::Bytes(to) => append(json.and_then(json::bytes), |value| to.append_option(value)),
+            Builder::Bytes(to) => {
+                append(json.and_then(json::bytes), |value| to.append_option(value))
+            }
             Builder::Text(to) => append(json.map(json::text), |value| to.append_option(value)),
         };
         has_value || json.is_none()

@@ -17,10 +17,17 @@ use std::fmt;
 pub const FIELDS_MAX: usize = 1_000;
 const BIGINT_DIGITS: u8 = 19;
 /// The columns that follow the fields in a table.
-pub const COMMON: [Column; 4] = [Column::Partition, Column::Offset, Column::Timestamp, Column::KeyText];
+pub const COMMON: [Column; 4] =
+    [Column::Partition, Column::Offset, Column::Timestamp, Column::KeyText];
 /// The columns that hold a whole record.
-pub const RAW: [Column; 6] =
-    [Column::Partition, Column::Offset, Column::Timestamp, Column::KeyBytes, Column::ValueBytes, Column::Headers];
+pub const RAW: [Column; 6] = [
+    Column::Partition,
+    Column::Offset,
+    Column::Timestamp,
+    Column::KeyBytes,
+    Column::ValueBytes,
+    Column::Headers,
+];
 /// Words that name a column only in quotes.
 const KEYWORDS: &str = "all and any array as asc between both by case cast ceil check collate column convert cross \
     current_catalog current_date current_schema current_time current_timestamp current_user default desc distinct \
@@ -89,10 +96,12 @@ impl Type {
     }
 
     fn decimal(name: &str) -> Option<Type> {
-        let sizes = name.strip_prefix("decimal(").or(name.strip_prefix("numeric("))?.strip_suffix(')')?;
+        let sizes =
+            name.strip_prefix("decimal(").or(name.strip_prefix("numeric("))?.strip_suffix(')')?;
         let (precision, scale) = sizes.split_once(',').unwrap_or((sizes, "0"));
         let (precision, scale) = precision.parse().ok().zip(scale.trim().parse().ok())?;
-        ((1..=DIGITS_MAX).contains(&precision) && scale <= precision).then_some(Type::Decimal(precision, scale))
+        ((1..=DIGITS_MAX).contains(&precision) && scale <= precision)
+            .then_some(Type::Decimal(precision, scale))
     }
 
     /// The type of a field of Avro or Protobuf. A decimal may be declared with more digits than SQL
@@ -103,7 +112,11 @@ impl Type {
         Some(match kind {
             FieldType::Boolean => Type::Boolean,
             FieldType::Integer => Type::Bigint,
-            FieldType::Decimal { precision, scale } if is_typed && precision > most && scale > most / 2 => return None,
+            FieldType::Decimal { precision, scale }
+                if is_typed && precision > most && scale > most / 2 =>
+            {
+                return None;
+            }
             FieldType::Decimal { precision, scale } if scale <= most => {
                 Type::Decimal(precision.min(most) as u8, scale as u8)
             }
@@ -206,8 +219,10 @@ pub fn schema(columns: &[Column], zone: &Zone) -> SchemaRef {
         DataType::Timestamp(unit, Some(_)) => DataType::Timestamp(unit, Some(zone.name.clone())),
         other => other,
     };
-    Schema::new(Vec::from_iter(columns.iter().map(|column| arrow::Field::new(column.name(), in_zone(column), true))))
-        .into()
+    Schema::new(Vec::from_iter(
+        columns.iter().map(|column| arrow::Field::new(column.name(), in_zone(column), true)),
+    ))
+    .into()
 }
 
 /// The name of a column's type in SQL.
@@ -236,14 +251,20 @@ pub fn is_reserved(name: &str) -> bool {
 /// Parses a list such as `origin text, "dep delay" double`.
 pub fn parse(list: &str) -> Result<Vec<Field>> {
     let mut parser = Parser::new(&GenericDialect).try_with_sql(list)?;
-    let pair = |parser: &mut Parser<'_>| Ok((parser.parse_identifier()?.value, parser.parse_data_type()?.to_string()));
+    let pair = |parser: &mut Parser<'_>| {
+        Ok((parser.parse_identifier()?.value, parser.parse_data_type()?.to_string()))
+    };
     let pairs = parser.parse_comma_separated0(pair, Token::EOF)?;
     parser.expect_token(&Token::EOF)?;
     let mut seen = BTreeSet::new();
     let field = |(name, kind): (String, String)| match () {
         () if is_reserved(&name) => Err(Kind::Syntax.error(format!("the name {name} is reserved"))),
-        () if !seen.insert(name.clone()) => Err(Kind::Syntax.error(format!("the field {name} is declared twice"))),
-        () if seen.len() > FIELDS_MAX => Err(Kind::Syntax.error(format!("a table has at most {FIELDS_MAX} fields"))),
+        () if !seen.insert(name.clone()) => {
+            Err(Kind::Syntax.error(format!("the field {name} is declared twice")))
+        }
+        () if seen.len() > FIELDS_MAX => {
+            Err(Kind::Syntax.error(format!("a table has at most {FIELDS_MAX} fields")))
+        }
         () => Ok(Field { name, kind: Type::named(&kind)? }),
     };
     pairs.into_iter().map(field).collect()
@@ -251,7 +272,8 @@ pub fn parse(list: &str) -> Result<Vec<Field>> {
 
 /// The list that [`parse`] reads.
 pub fn show(fields: &[Field]) -> String {
-    Vec::from_iter(fields.iter().map(|field| format!("{} {}", quote(&field.name), field.kind))).join(", ")
+    Vec::from_iter(fields.iter().map(|field| format!("{} {}", quote(&field.name), field.kind)))
+        .join(", ")
 }
 
 /// The call of `topic` or `latest` that reads these fields.
@@ -261,8 +283,8 @@ pub fn show_call(function: &str, topic: &str, fields: &[Field]) -> String {
 
 /// A name, in double quotes unless it is a plain word.
 pub fn quote(name: &str) -> String {
-    let is_word =
-        name.starts_with(|c: char| !c.is_ascii_digit()) && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    let is_word = name.starts_with(|c: char| !c.is_ascii_digit())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     let is_keyword = KEYWORDS.split(' ').any(|keyword| keyword.eq_ignore_ascii_case(name));
     if is_word && !is_keyword { name.to_owned() } else { in_double_quotes(name) }
 }

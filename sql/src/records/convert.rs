@@ -63,7 +63,12 @@ pub struct Converter {
 }
 
 impl Converter {
-    pub fn new(topic: &str, columns: Vec<Column>, purpose: Purpose, warnings: &Warnings) -> Converter {
+    pub fn new(
+        topic: &str,
+        columns: Vec<Column>,
+        purpose: Purpose,
+        warnings: &Warnings,
+    ) -> Converter {
         let fields = Vec::from_iter(columns.iter().filter_map(Column::field).cloned());
         Converter {
             schema: columns::schema(&columns, &Zone::default()),
@@ -90,13 +95,18 @@ impl Converter {
     }
 
     fn needs_text(&self) -> bool {
-        !self.fields.is_empty() || self.columns.contains(&Column::ValueText) || self.purpose == Purpose::Export
+        !self.fields.is_empty()
+            || self.columns.contains(&Column::ValueText)
+            || self.purpose == Purpose::Export
     }
 
     /// Decodes what the columns need of these records, so a count decodes nothing.
     pub async fn decode(&self, topic: &Topic, records: &[ConsumedRecord]) -> Result<Decoded> {
-        let is_scalar =
-            |part| self.columns.iter().any(|column| matches!(column, Column::Scalar(own, _) if *own == part));
+        let is_scalar = |part| {
+            self.columns
+                .iter()
+                .any(|column| matches!(column, Column::Scalar(own, _) if *own == part))
+        };
         let needs = [
             (self.columns.contains(&Column::KeyText) || is_scalar(Part::Key)).then_some(Part::Key),
             (self.needs_text() || is_scalar(Part::Value)).then_some(Part::Value),
@@ -104,12 +114,17 @@ impl Converter {
         let decodes_values = topic.decoder().is_some_and(|decoder| decoder.decodes(Part::Value));
         if self.needs_text()
             && !decodes_values
-            && let Some(format) = records.iter().find_map(|found| json::foreign_format_of(&found.record))
+            && let Some(format) =
+                records.iter().find_map(|found| json::foreign_format_of(&found.record))
         {
             sample::warn_of_format(&self.warnings, &self.topic, &format);
         }
         match topic.decoder() {
-            Some(decoder) => decoder.decode(&self.topic, records, &Vec::from_iter(needs.into_iter().flatten())).await,
+            Some(decoder) => {
+                decoder
+                    .decode(&self.topic, records, &Vec::from_iter(needs.into_iter().flatten()))
+                    .await
+            }
             None => Ok(Decoded::default()),
         }
     }
@@ -125,29 +140,47 @@ impl Converter {
             }));
         }
         let garbled = values.iter().filter(|value| matches!(value, Some(Cow::Owned(_)))).count();
-        self.count(&self.garbled, garbled as u64, "bytes that are no UTF-8, which are U+FFFD in text");
+        self.count(
+            &self.garbled,
+            garbled as u64,
+            "bytes that are no UTF-8, which are U+FFFD in text",
+        );
         let mut needs_value = vec![true; records.len()];
-        let mut fields = self.convert_fields(records, &values, decoded, &mut needs_value)?.into_iter();
+        let mut fields =
+            self.convert_fields(records, &values, decoded, &mut needs_value)?.into_iter();
         let array = |column: &Column| -> Result<ArrayRef> {
             Ok(match column {
                 Column::Field(_) => fields.next().expect("each field has a builder").finish(),
-                Column::Partition => Arc::new(Int32Array::from_iter_values(records.iter().map(|r| r.partition as i32))),
-                Column::Offset => Arc::new(Int64Array::from_iter_values(records.iter().map(|r| r.offset.0 as i64))),
+                Column::Partition => Arc::new(Int32Array::from_iter_values(
+                    records.iter().map(|r| r.partition as i32),
+                )),
+                Column::Offset => Arc::new(Int64Array::from_iter_values(
+                    records.iter().map(|r| r.offset.0 as i64),
+                )),
                 Column::Timestamp => Arc::new(Int64Array::from_iter(
                     each().map(|r| (r.timestamp != TimestampMs::NONE).then_some(r.timestamp.0)),
                 )),
-                Column::KeyText => Arc::new(StringArray::from_iter(each().enumerate().map(|(index, record)| {
-                    let stored = || record.key.as_deref().map(json::key);
-                    decoded.key(index).map(|json| json::text(&json.text)).or_else(stored)
-                }))),
-                Column::KeyBytes => Arc::new(BinaryArray::from_iter(each().map(|r| r.key.as_deref()))),
-                Column::ValueText => Arc::new(StringArray::from_iter(values.iter().map(Option::as_deref))),
+                Column::KeyText => {
+                    Arc::new(StringArray::from_iter(each().enumerate().map(|(index, record)| {
+                        let stored = || record.key.as_deref().map(json::key);
+                        decoded.key(index).map(|json| json::text(&json.text)).or_else(stored)
+                    })))
+                }
+                Column::KeyBytes => {
+                    Arc::new(BinaryArray::from_iter(each().map(|r| r.key.as_deref())))
+                }
+                Column::ValueText => {
+                    Arc::new(StringArray::from_iter(values.iter().map(Option::as_deref)))
+                }
                 Column::ValueBytes => {
-                    let values =
-                        each().zip(&needs_value).map(|(r, needed)| if *needed { r.value.as_deref() } else { None });
+                    let values = each()
+                        .zip(&needs_value)
+                        .map(|(r, needed)| if *needed { r.value.as_deref() } else { None });
                     Arc::new(BinaryArray::from_iter(values))
                 }
-                Column::Headers => Arc::new(StringArray::from_iter_values(each().map(headers_json))),
+                Column::Headers => {
+                    Arc::new(StringArray::from_iter_values(each().map(headers_json)))
+                }
                 Column::Scalar(part, kind) => self.scalars(records, decoded, *part, *kind)?,
             })
         };
@@ -160,7 +193,13 @@ impl Converter {
         Ok(RecordBatch::try_new_with_options(self.schema.clone(), arrays, &options)?)
     }
 
-    fn scalars(&self, records: &[ConsumedRecord], decoded: &Decoded, part: Part, kind: Type) -> Result<ArrayRef> {
+    fn scalars(
+        &self,
+        records: &[ConsumedRecord],
+        decoded: &Decoded,
+        part: Part,
+        kind: Type,
+    ) -> Result<ArrayRef> {
         let mut builder = Builder::new(kind, records.len());
         let mut undecoded = 0;
         for (index, found) in records.iter().enumerate() {
@@ -168,12 +207,18 @@ impl Converter {
             undecoded += u64::from(json.is_none() && part.readable(&found.record).is_some());
             let json = json.map(|json| json.text.as_str()).filter(|json| *json != "null");
             if !builder.push(json) {
-                let place = self.place(found, Column::Scalar(part, kind).name(), json.unwrap_or_default());
-                let error = Kind::Misfit.error(format!("{place}, which doesn't fit its type {kind}"));
+                let place =
+                    self.place(found, Column::Scalar(part, kind).name(), json.unwrap_or_default());
+                let error =
+                    Kind::Misfit.error(format!("{place}, which doesn't fit its type {kind}"));
                 return Err(error.with_advice("without --typed it is text"));
             }
         }
-        self.count(&self.undecoded, undecoded, "a key or value that wasn't decoded, and so is NULL with --typed");
+        self.count(
+            &self.undecoded,
+            undecoded,
+            "a key or value that wasn't decoded, and so is NULL with --typed",
+        );
         Ok(builder.finish())
     }
 
@@ -185,7 +230,8 @@ impl Converter {
         decoded: &Decoded,
         needs_value: &mut [bool],
     ) -> Result<Vec<Builder>> {
-        let mut builders = Vec::from_iter(self.fields.iter().map(|field| Builder::new(field.kind, records.len())));
+        let mut builders =
+            Vec::from_iter(self.fields.iter().map(|field| Builder::new(field.kind, records.len())));
         if builders.is_empty() {
             return Ok(builders);
         }
@@ -226,14 +272,25 @@ impl Converter {
             }
             if self.purpose == Purpose::Export && fits && matches!(value, Some(Cow::Borrowed(_))) {
                 let json = decoded.value(index);
-                let is_all = json.map_or(Part::Value.frame(&record.record).is_none(), |json| json.is_complete);
-                let has_fixed_fields = json.is_some_and(|json| json.schema.kind != Some(dlog_schema::Kind::Json));
-                let is_held = |members| is_all && self.holds_all(&finder.found, members, has_fixed_fields);
+                let is_all = json
+                    .map_or(Part::Value.frame(&record.record).is_none(), |json| json.is_complete);
+                let has_fixed_fields =
+                    json.is_some_and(|json| json.schema.kind != Some(dlog_schema::Kind::Json));
+                let is_held =
+                    |members| is_all && self.holds_all(&finder.found, members, has_fixed_fields);
                 needs_value[index] = !members.is_some_and(is_held);
             }
         }
-        self.count(&self.other_values, other_values, "a value that is no JSON object, and so NULL in all fields");
-        self.count(&self.misfits, misfits, "a field that doesn't fit its column; it is NULL, and _value has it");
+        self.count(
+            &self.other_values,
+            other_values,
+            "a value that is no JSON object, and so NULL in all fields",
+        );
+        self.count(
+            &self.misfits,
+            misfits,
+            "a field that doesn't fit its column; it is NULL, and _value has it",
+        );
         Ok(builders)
     }
 
@@ -244,7 +301,10 @@ impl Converter {
             "null" => has_fixed_fields,
             _ => !json::is_rounded(json, field.kind),
         };
-        let held = found.iter().zip(&self.fields).filter(|(json, field)| json.is_some_and(|json| is_held(json, field)));
+        let held = found
+            .iter()
+            .zip(&self.fields)
+            .filter(|(json, field)| json.is_some_and(|json| is_held(json, field)));
         found.iter().flatten().any(|json| *json != "null") && held.count() == members
     }
 
@@ -276,11 +336,16 @@ impl Converter {
         let (better, effect) = match kind {
             Type::Double if numbers::is_rounded(json::bare(json)) => {
                 let wider = json::widen(Type::Double, json::bare(json));
-                (if wider == Type::Double { Type::Text } else { wider }, "which its type double rounds")
+                (
+                    if wider == Type::Double { Type::Text } else { wider },
+                    "which its type double rounds",
+                )
             }
             Type::Text => match json::type_of(json) {
                 Some(Type::Text) | None => return false,
-                Some(own) => (own, "but the sample has made it text, so it is compared and ordered as text"),
+                Some(own) => {
+                    (own, "but the sample has made it text, so it is compared and ordered as text")
+                }
             },
             _ => return false,
         };
@@ -290,7 +355,8 @@ impl Converter {
 
     fn left_out(&self, record: &ConsumedRecord, name: &str, json: &str) {
         if !columns::is_reserved(name) {
-            let field = Field { name: name.to_owned(), kind: json::type_of(json).unwrap_or(Type::Text) };
+            let field =
+                Field { name: name.to_owned(), kind: json::type_of(json).unwrap_or(Type::Text) };
             self.warn(record, field, json, "but it is no column, and so left out");
         }
     }
@@ -310,12 +376,26 @@ impl Converter {
     /// A field that is no column has any name, so all of those share one warning.
     fn warn(&self, record: &ConsumedRecord, better: Field, json: &str, effect: &str) {
         let subject = format!("{} {:?} {effect}", self.topic, self.places.get(&better.name));
-        let text = || format!("{}, {effect}; {}", self.place(record, &better.name, json), self.advice(better.clone()));
+        let text = || {
+            format!(
+                "{}, {effect}; {}",
+                self.place(record, &better.name, json),
+                self.advice(better.clone())
+            )
+        };
         self.warnings.once(subject, text);
     }
 
-    fn place(&self, ConsumedRecord { partition, offset, .. }: &ConsumedRecord, name: &str, json: &str) -> String {
-        format!("the field {name} is {json:.SHOWN_MAX$} at offset {offset} in partition {partition} of {}", self.topic)
+    fn place(
+        &self,
+        ConsumedRecord { partition, offset, .. }: &ConsumedRecord,
+        name: &str,
+        json: &str,
+    ) -> String {
+        format!(
+            "the field {name} is {json:.SHOWN_MAX$} at offset {offset} in partition {partition} of {}",
+            self.topic
+        )
     }
 
     /// The declaration that has this field, in the place of any with its name.
@@ -328,8 +408,12 @@ impl Converter {
         }
         let flag = || dlog_core::text::flag("--columns", &columns::show(&fields));
         match self.purpose {
-            Purpose::Query(function) => format!("select from {}", columns::show_call(function, &self.topic, &fields)),
-            Purpose::Export if place.is_some() => format!("for another type, export to a new DEST with {}", flag()),
+            Purpose::Query(function) => {
+                format!("select from {}", columns::show_call(function, &self.topic, &fields))
+            }
+            Purpose::Export if place.is_some() => {
+                format!("for another type, export to a new DEST with {}", flag())
+            }
             Purpose::Export => format!("_value has it, and {} adds it to later files", flag()),
         }
     }
@@ -345,7 +429,10 @@ enum Watch {
 
 impl Watch {
     fn applies(self, json: &str) -> bool {
-        matches!((self, json.as_bytes()), (Watch::All, _) | (Watch::Numbers, [b'-' | b'0'..=b'9', ..]))
+        matches!(
+            (self, json.as_bytes()),
+            (Watch::All, _) | (Watch::Numbers, [b'-' | b'0'..=b'9', ..])
+        )
     }
 }
 
@@ -405,7 +492,11 @@ mod tests {
     fn keeps(value: &'static [u8]) -> bool {
         let fields = columns::parse("n bigint, x double, t timestamptz, s text").expect("valid");
         let columns = columns::of(&fields, &[Column::ValueBytes]);
-        let record = ConsumedRecord { partition: 0, offset: Offset(0), record: Record::new(TimestampMs(1), value) };
+        let record = ConsumedRecord {
+            partition: 0,
+            offset: Offset(0),
+            record: Record::new(TimestampMs(1), value),
+        };
         let converter = Converter::new("t", columns, Purpose::Export, &Warnings::default());
         let batch = converter.convert(&[record], &Decoded::default());
         batch.expect("an export fails at no value").column(4).is_valid(0)

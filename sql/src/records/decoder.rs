@@ -55,9 +55,19 @@ impl Decoding {
     /// The decoder of one statement, which asks the registry anew with this client's permissions.
     pub fn begin(&self, client: Client, runtime: Handle, warnings: &Warnings) -> Decoder {
         let of_registry = warnings.clone();
-        let schemas = self.registry.open(client, Some(self.timeout), Box::new(move |text| of_registry.add(text)));
+        let schemas = self.registry.open(
+            client,
+            Some(self.timeout),
+            Box::new(move |text| of_registry.add(text)),
+        );
         let undecodable = Mutex::new(Undecodable::new(self.policy));
-        Decoder { schemas: schemas.into(), flags: self.clone(), undecodable, warnings: warnings.clone(), runtime }
+        Decoder {
+            schemas: schemas.into(),
+            flags: self.clone(),
+            undecodable,
+            warnings: warnings.clone(),
+            runtime,
+        }
     }
 }
 
@@ -129,7 +139,12 @@ impl Decoder {
     }
 
     /// `None` if this part isn't framed.
-    pub async fn part(&self, topic: &str, part: Part, found: &ConsumedRecord) -> Result<Option<Result<Json, String>>> {
+    pub async fn part(
+        &self,
+        topic: &str,
+        part: Part,
+        found: &ConsumedRecord,
+    ) -> Result<Option<Result<Json, String>>> {
         let Some(frame @ Frame { id, .. }) = part.frame(&found.record) else { return Ok(None) };
         let codec = match self.schemas.cached(topic, part, id) {
             Some(known) => known,
@@ -154,7 +169,9 @@ impl Decoder {
             let reader = codec.resolved.get().map_or(&codec.codec, |resolved| &resolved.codec);
             let (decoded, schema) = codec.decode_by(reader, &frame, forms)?;
             if !decoded.is_complete || decoded.also_fits.is_some() {
-                self.tell(|undecodable| Ok(undecodable.meet_decoded((topic, found), part, &decoded)))?;
+                self.tell(|undecodable| {
+                    Ok(undecodable.meet_decoded((topic, found), part, &decoded))
+                })?;
             }
             let mut text = String::from_utf8(decoded.json).expect("JSON is text");
             if self.wraps_scalars() && scalar_type(reader).is_some() {
@@ -165,7 +182,12 @@ impl Decoder {
     }
 
     /// Decodes those of these parts that the flags name, up to the first failure.
-    pub async fn decode(&self, topic: &str, records: &[ConsumedRecord], parts: &[Part]) -> Result<Decoded> {
+    pub async fn decode(
+        &self,
+        topic: &str,
+        records: &[ConsumedRecord],
+        parts: &[Part],
+    ) -> Result<Decoded> {
         let mut decoded = Decoded::default();
         let mut bytes = 0;
         for (index, found) in records.iter().enumerate() {
@@ -177,7 +199,10 @@ impl Decoder {
                     None => (None, self.tell(|it| Ok(it.meet_unframed((topic, found), part)))),
                 };
                 if let Err(text) = passed {
-                    return Ok(Decoded { failure: Some((index, Kind::Data.error(text))), ..decoded });
+                    return Ok(Decoded {
+                        failure: Some((index, Kind::Data.error(text))),
+                        ..decoded
+                    });
                 }
                 bytes += json.as_ref().map_or(0, |json| json.text.len());
                 if part == Part::Key { &mut decoded.keys } else { &mut decoded.values }.push(json);
@@ -187,14 +212,18 @@ impl Decoder {
                 let offset = found.offset;
                 let most = CHUNK_JSON_BYTES_MAX >> 20;
                 let place = format!("up to offset {offset} in partition {partition} of {topic}");
-                return Err(Kind::Memory.error(format!("the records {place} stand for over {most} MiB of JSON")));
+                return Err(Kind::Memory
+                    .error(format!("the records {place} stand for over {most} MiB of JSON")));
             }
         }
         Ok(decoded)
     }
 
     /// Adds the warning about a part, and renews the count of those that have passed unchanged.
-    fn tell(&self, meet: impl FnOnce(&mut Undecodable) -> Result<Option<String>, String>) -> Result<(), String> {
+    fn tell(
+        &self,
+        meet: impl FnOnce(&mut Undecodable) -> Result<Option<String>, String>,
+    ) -> Result<(), String> {
         let mut undecodable = self.undecodable.lock().expect("no holder panics");
         meet(&mut undecodable)?.into_iter().for_each(|text| self.warnings.add(text));
         if let Some(summary) = undecodable.summary() {

@@ -18,7 +18,9 @@ const ID_DIGITS: u8 = 20;
 pub fn key(bytes: &[u8]) -> Cow<'_, str> {
     match str::from_utf8(bytes) {
         Ok(text) if !text.contains('\0') && !text.starts_with("\\x") => text.into(),
-        _ => bytes.iter().fold(String::from("\\x"), |hex, byte| hex + &format!("{byte:02x}")).into(),
+        _ => {
+            bytes.iter().fold(String::from("\\x"), |hex, byte| hex + &format!("{byte:02x}")).into()
+        }
     }
 }
 
@@ -69,12 +71,15 @@ fn without_halves(quoted: &str) -> String {
     let mut rest = bare(quoted);
     let mut units = Vec::new();
     while let Some((plain, escaped)) = rest.split_once('\\') {
-        let (escape, after) =
-            escaped.split_at_checked(if escaped.starts_with('u') { 5 } else { 1 }).unwrap_or((escaped, ""));
+        let (escape, after) = escaped
+            .split_at_checked(if escaped.starts_with('u') { 5 } else { 1 })
+            .unwrap_or((escaped, ""));
         units.extend(plain.encode_utf16());
         match escape.strip_prefix('u') {
             Some(digits) => units.extend(u16::from_str_radix(digits, 16)),
-            None => units.extend(json_text::unquote(&format!("\"\\{escape}\"")).unwrap_or_default().encode_utf16()),
+            None => units.extend(
+                json_text::unquote(&format!("\"\\{escape}\"")).unwrap_or_default().encode_utf16(),
+            ),
         }
         rest = after;
     }
@@ -88,12 +93,16 @@ pub fn bare(json: &str) -> &str {
 }
 
 pub fn bigint(json: &str) -> Option<i64> {
-    json.parse().ok().or_else(|| Exact::parse(bare(json)).filter(|exact| exact.scale == 0)?.units.try_into().ok())
+    json.parse().ok().or_else(|| {
+        Exact::parse(bare(json)).filter(|exact| exact.scale == 0)?.units.try_into().ok()
+    })
 }
 
 pub fn double(json: &str) -> Option<f64> {
     let text = bare(json);
-    text.parse().ok().filter(|number: &f64| number.is_finite() || text.ends_with("Infinity") || text == "NaN")
+    text.parse()
+        .ok()
+        .filter(|number: &f64| number.is_finite() || text.ends_with("Infinity") || text == "NaN")
 }
 
 pub fn time(json: &str) -> Option<Written> {
@@ -170,7 +179,9 @@ pub fn is_rounded(json: &str, kind: Type) -> bool {
     match kind {
         Type::Double if json.len() <= f64::DIGITS as usize && !json.contains(['e', 'E']) => false,
         Type::Double => double(json).is_some_and(|number| format!("{number:?}") != json),
-        Type::Timestamp | Type::Timestamptz => time(json).is_some_and(|time| time.local.nanosecond() % 1_000 != 0),
+        Type::Timestamp | Type::Timestamptz => {
+            time(json).is_some_and(|time| time.local.nanosecond() % 1_000 != 0)
+        }
         Type::Text => json.starts_with('"') && json_text::unquote(json).is_none(),
         Type::Time => time_of_day(json).is_some_and(|nanos| nanos % 1_000 != 0),
         Type::Bigint | Type::Decimal(..) | Type::Boolean | Type::Date | Type::Bytea => false,

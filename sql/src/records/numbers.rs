@@ -20,7 +20,9 @@ impl Exact {
             return None;
         }
         let fraction = fraction.trim_end_matches('0');
-        let append = |units: i128, digit: char| units.checked_mul(10)?.checked_add(digit.to_digit(10)?.into());
+        let append = |units: i128, digit: char| {
+            units.checked_mul(10)?.checked_add(digit.to_digit(10)?.into())
+        };
         let mut units = whole.chars().chain(fraction.chars()).try_fold(0, append)?;
         let mut scale = fraction.len() as i64 - i64::from(exponent.parse::<i16>().ok()?);
         while scale < 0 {
@@ -31,8 +33,10 @@ impl Exact {
             units /= 10;
             scale -= 1;
         }
-        let exact =
-            Exact { units: if signed.starts_with('-') { -units } else { units }, scale: scale.try_into().ok()? };
+        let exact = Exact {
+            units: if signed.starts_with('-') { -units } else { units },
+            scale: scale.try_into().ok()?,
+        };
         (exact.digits() <= DIGITS_MAX).then_some(exact)
     }
 
@@ -72,7 +76,8 @@ pub fn is_rounded(text: &str) -> bool {
         return false;
     }
     let significant = |text: &str| {
-        let digits = text.chars().take_while(|c| !matches!(c, 'e' | 'E')).filter(char::is_ascii_digit);
+        let digits =
+            text.chars().take_while(|c| !matches!(c, 'e' | 'E')).filter(char::is_ascii_digit);
         String::from_iter(digits).trim_matches('0').to_owned()
     };
     let digits = significant(text);
@@ -99,14 +104,25 @@ mod tests {
             assert_eq!(Exact::parse(text), None, "{text}");
         }
         let exact = Exact { units: -195, scale: 1 };
-        assert_eq!([exact.in_decimal(4, 2), exact.in_decimal(3, 2), exact.in_decimal(9, 0)], [Some(-1950), None, None]);
+        assert_eq!(
+            [exact.in_decimal(4, 2), exact.in_decimal(3, 2), exact.in_decimal(9, 0)],
+            [Some(-1950), None, None]
+        );
         assert_eq!([exact.rounded(0), exact.rounded(-1)], [Some(-20), Some(-2)]);
     }
 
     #[test]
     fn only_lost_digits_count_as_rounding() {
-        let rounded = ["9007199254740993", "18446744073709551615", "12345678901234567.89", "1e-999"];
-        let held = ["9007199254740992", "0.30000000000000004", "0.10000000000000001", "1e300", "0e0", "-Infinity"];
+        let rounded =
+            ["9007199254740993", "18446744073709551615", "12345678901234567.89", "1e-999"];
+        let held = [
+            "9007199254740992",
+            "0.30000000000000004",
+            "0.10000000000000001",
+            "1e300",
+            "0e0",
+            "-Infinity",
+        ];
         assert!(rounded.into_iter().all(is_rounded));
         assert!(!held.into_iter().any(is_rounded));
     }

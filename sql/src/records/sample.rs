@@ -58,10 +58,16 @@ impl Sample {
         let mut inference = Inference::default();
         let mut records = Vec::new();
         if let Some(each) = RECORDS_MAX.checked_div(count) {
-            let all = topic.offsets(&partitions, OffsetsQuery { at: None, last_records: Some(each) }).await?;
-            records = try_join_all(all.iter().map(|marks| last_records(topic, marks, BYTES_MAX / count))).await?;
+            let all = topic
+                .offsets(&partitions, OffsetsQuery { at: None, last_records: Some(each) })
+                .await?;
+            records =
+                try_join_all(all.iter().map(|marks| last_records(topic, marks, BYTES_MAX / count)))
+                    .await?;
         }
-        let records = Vec::from_iter(records.into_iter().flatten().filter(|found| found.record.value.is_some()));
+        let records = Vec::from_iter(
+            records.into_iter().flatten().filter(|found| found.record.value.is_some()),
+        );
         match topic.decoder().filter(|decoder| decoder.decodes(Part::Value)) {
             Some(decoder) => inference.add_decoded(decoder, &topic.name, &records).await?,
             None => records.iter().for_each(|found| inference.add_stored(&found.record)),
@@ -75,7 +81,11 @@ impl Sample {
     /// Warns of what the columns lack.
     pub fn warn(&self, Topic { name: topic, warnings, .. }: &Topic) {
         if let Some(name) = &self.left_out {
-            let why = if columns::is_reserved(name) { "its name is reserved" } else { "there are too many fields" };
+            let why = if columns::is_reserved(name) {
+                "its name is reserved"
+            } else {
+                "there are too many fields"
+            };
             warnings.add(format!(
                 "the field {name} is no column: {why}; json_get reads it from raw.{}",
                 columns::quote(topic)
@@ -89,7 +99,8 @@ impl Sample {
     /// The columns of the topic's table.
     pub fn columns(&self) -> Vec<Column> {
         let mut columns = columns::of(&self.fields, &COMMON);
-        columns.extend((self.has_other_values || self.fields.is_empty()).then_some(Column::ValueText));
+        columns
+            .extend((self.has_other_values || self.fields.is_empty()).then_some(Column::ValueText));
         for column in &mut columns {
             match (&column, self.scalars) {
                 (Column::KeyText, [Some(kind), _]) => *column = Column::Scalar(Part::Key, kind),
@@ -103,11 +114,17 @@ impl Sample {
 
 /// Says once for a topic that its values need `--decode`.
 pub fn warn_of_format(warnings: &Warnings, topic: &str, format: &str) {
-    warnings.once(format!("the format of {topic}"), || format!("values of {topic} seem to be {format}"));
+    warnings.once(format!("the format of {topic}"), || {
+        format!("values of {topic} seem to be {format}")
+    });
 }
 
 /// Steps back from the end, so that `bytes` are spent on the newest records.
-async fn last_records(topic: &Topic, marks: &PartitionOffsets, bytes: u64) -> Result<Vec<ConsumedRecord>> {
+async fn last_records(
+    topic: &Topic,
+    marks: &PartitionOffsets,
+    bytes: u64,
+) -> Result<Vec<ConsumedRecord>> {
     let first = marks.last_records_offset.unwrap_or(marks.log_start);
     let mut records = Vec::new();
     let mut end = marks.high_watermark;
@@ -124,7 +141,8 @@ async fn last_records(topic: &Topic, marks: &PartitionOffsets, bytes: u64) -> Re
         used += older.iter().map(source::size).sum::<u64>();
         records.splice(..0, older);
         end = start;
-        let affordable = bytes.saturating_sub(used).saturating_mul(marks.high_watermark - end) / used.max(1);
+        let affordable =
+            bytes.saturating_sub(used).saturating_mul(marks.high_watermark - end) / used.max(1);
         width = affordable.min(width.saturating_mul(GROWTH));
     }
     Ok(records)
@@ -151,13 +169,15 @@ impl Seen {
     fn add(&mut self, json: &str) {
         let Some(own) = json::type_of(json) else { return };
         self.has_times |= matches!(own, Type::Timestamp | Type::Timestamptz);
-        self.kind = Some(self.kind.filter(|kind| *kind != own).map_or(own, |kind| json::widen(kind, json)));
+        self.kind =
+            Some(self.kind.filter(|kind| *kind != own).map_or(own, |kind| json::widen(kind, json)));
         if own == Type::Bigint && json.len() <= f64::DIGITS as usize {
             self.whole_digits = self.whole_digits.max(json.len() as u8);
         } else if own.is_number() {
             let exact = Exact::parse(json);
-            self.whole_digits =
-                self.whole_digits.max(exact.map_or(DIGITS_MAX + 1, |exact| exact.digits() - exact.scale));
+            self.whole_digits = self
+                .whole_digits
+                .max(exact.map_or(DIGITS_MAX + 1, |exact| exact.digits() - exact.scale));
             self.scale = self.scale.max(exact.map_or(0, |exact| exact.scale));
             self.needs_digits |= numbers::is_rounded(json);
         }
@@ -166,7 +186,9 @@ impl Seen {
     fn kind(&self) -> Type {
         if self.has_open_scale && self.kind.is_none_or(Type::is_number) {
             let own = match DIGITS_MAX.checked_sub(self.whole_digits) {
-                Some(room) if room >= self.scale => Type::Decimal(DIGITS_MAX, OPEN_SCALE.clamp(self.scale, room)),
+                Some(room) if room >= self.scale => {
+                    Type::Decimal(DIGITS_MAX, OPEN_SCALE.clamp(self.scale, room))
+                }
                 _ => Type::Double,
             };
             return self.declared.map_or(own, |declared| declared.join(own));
@@ -182,7 +204,9 @@ impl Seen {
     fn sampled(&self) -> Type {
         match self.kind.unwrap_or(Type::Text) {
             Type::Decimal(..) if self.whole_digits + self.scale > DIGITS_MAX => Type::Double,
-            Type::Double if !self.needs_digits || self.whole_digits + self.scale > DIGITS_MAX => Type::Double,
+            Type::Double if !self.needs_digits || self.whole_digits + self.scale > DIGITS_MAX => {
+                Type::Double
+            }
             whole @ Type::Decimal(_, 0) if self.scale == 0 => whole,
             Type::Decimal(..) | Type::Double => Type::Decimal(DIGITS_MAX, self.scale),
             other => other,
@@ -206,7 +230,8 @@ struct Inference {
 impl Inference {
     fn add_stored(&mut self, record: &Record) {
         self.add(record.value.as_deref().unwrap_or_default());
-        self.foreign_format = self.foreign_format.take().or_else(|| json::foreign_format_of(record));
+        self.foreign_format =
+            self.foreign_format.take().or_else(|| json::foreign_format_of(record));
     }
 
     fn add(&mut self, bytes: &[u8]) {
@@ -246,14 +271,34 @@ impl Inference {
     }
 
     fn finish(self) -> Sample {
-        let Inference { fields, has_other_values, foreign_format, undecodable, left_out, scalars, caveats, .. } = self;
+        let Inference {
+            fields,
+            has_other_values,
+            foreign_format,
+            undecodable,
+            left_out,
+            scalars,
+            caveats,
+            ..
+        } = self;
         // Without fields, a statement fails before it scans anything.
-        let undecodable = if fields.is_empty() { undecodable.map(|why| format!("undecodable: {why}")) } else { None };
+        let undecodable = if fields.is_empty() {
+            undecodable.map(|why| format!("undecodable: {why}"))
+        } else {
+            None
+        };
         let foreign_format = foreign_format.or(undecodable);
-        let is_doubtful =
-            |seen: &Seen| seen.declared.is_none() && seen.kind.is_none_or(|kind| kind == Type::Text && seen.has_times);
-        let doubtful = fields.iter().filter(|(_, seen)| is_doubtful(seen)).map(|(name, _)| name.clone()).collect();
-        let fields = fields.into_iter().map(|(name, seen)| Field { name, kind: seen.kind() }).collect();
+        let is_doubtful = |seen: &Seen| {
+            seen.declared.is_none()
+                && seen.kind.is_none_or(|kind| kind == Type::Text && seen.has_times)
+        };
+        let doubtful = fields
+            .iter()
+            .filter(|(_, seen)| is_doubtful(seen))
+            .map(|(name, _)| name.clone())
+            .collect();
+        let fields =
+            fields.into_iter().map(|(name, seen)| Field { name, kind: seen.kind() }).collect();
         Sample { fields, has_other_values, doubtful, foreign_format, left_out, scalars, caveats }
     }
 }
@@ -275,7 +320,8 @@ mod tests {
             r#"{"a":1,"b":1,"c":null,"d":"2013-01-01T05:15:00-05:00","e":"2013-01-01T05:15:00","f":1}"#,
             r#"{"g":null,"b":NaN,"a":"replaced","\u0061":2,"c":true,"f":"1","_offset":1,"h":1e999}"#,
         ];
-        let list = "a bigint, b double, c boolean, d timestamptz, e timestamp, f text, g text, h text";
+        let list =
+            "a bigint, b double, c boolean, d timestamptz, e timestamp, f text, g text, h text";
         assert_eq!(infer(&values), (list.into(), false));
     }
 
@@ -289,7 +335,10 @@ mod tests {
             ("0.30000000000000004", "7", "double"),
         ] {
             let [a, b] = [a, b].map(|number| format!("{{\"n\":{number}}}"));
-            assert_eq!([infer(&[&a, &b]).0, infer(&[&b, &a]).0], [format!("n {kind}"), format!("n {kind}")]);
+            assert_eq!(
+                [infer(&[&a, &b]).0, infer(&[&b, &a]).0],
+                [format!("n {kind}"), format!("n {kind}")]
+            );
         }
     }
 

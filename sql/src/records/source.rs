@@ -7,7 +7,8 @@ use datafusion::common::runtime::SpawnedTask;
 use dlog_client::encryption::{Decryption, is_sealed};
 use dlog_client::v1::{Operation, PartitionOffsets, Resource};
 use dlog_client::{
-    Client, ConsumedRecord, Consumer, ConsumerOptions, End, HeldBack, Offset, OffsetsQuery, OnGap, Start,
+    Client, ConsumedRecord, Consumer, ConsumerOptions, End, HeldBack, Offset, OffsetsQuery, OnGap,
+    Start,
 };
 use dlog_core::{TopicId, text};
 use dlog_format::cli::similar;
@@ -69,7 +70,9 @@ impl Source {
 
     /// The source of one statement or export.
     pub fn begin(self, warnings: &Warnings) -> Source {
-        let begin = |decoding: &Decoding| decoding.begin(self.client.clone(), self.runtime.clone(), warnings).into();
+        let begin = |decoding: &Decoding| {
+            decoding.begin(self.client.clone(), self.runtime.clone(), warnings).into()
+        };
         Source { decoder: self.decoding.as_ref().map(begin), ..self }
     }
 
@@ -98,11 +101,16 @@ impl Source {
         let me = self.call(async |client| client.security().who_am_i().await).await?;
         let mut names = self.topic_names().await?;
         let reads = [Operation::Read, Operation::All];
-        let grants = me.grants.iter().filter(|it| it.resource() == Resource::Topic && reads.contains(&it.operation()));
+        let grants = me
+            .grants
+            .iter()
+            .filter(|it| it.resource() == Resource::Topic && reads.contains(&it.operation()));
         let covers = |pattern: &str, name: &str| {
             pattern.strip_suffix('*').map_or(pattern == name, |start| name.starts_with(start))
         };
-        names.retain(|name| !me.closed || me.role == "admin" || grants.clone().any(|it| covers(&it.pattern, name)));
+        names.retain(|name| {
+            !me.closed || me.role == "admin" || grants.clone().any(|it| covers(&it.pattern, name))
+        });
         Ok(names)
     }
 
@@ -117,8 +125,9 @@ impl Source {
             Err(error) if error.kind == Kind::Permission => {
                 let user = self.user().await?;
                 let grant = text::command("dlog user grant", &[&user], &text::flag("--read", name));
-                let why =
-                    format!("permission_denied: {user} may not read topic {name}. An admin can allow it: {grant}");
+                let why = format!(
+                    "permission_denied: {user} may not read topic {name}. An admin can allow it: {grant}"
+                );
                 Err(Kind::Permission.error(why))
             }
             result => result,
@@ -131,7 +140,9 @@ impl Source {
         let source = self.clone();
         self.call(|client| async move {
             let admin = client.admin();
-            let partitions = similar::explain(&admin, &name, admin.refresh_topic(&name, Duration::ZERO).await).await?;
+            let partitions =
+                similar::explain(&admin, &name, admin.refresh_topic(&name, Duration::ZERO).await)
+                    .await?;
             Ok(Topic { id: admin.topic_id(&name).await?, name, partitions, warnings, source })
         })
         .await
@@ -144,10 +155,16 @@ impl Topic {
     }
 
     /// The offsets of these partitions, or of all if there are none.
-    pub async fn offsets(&self, partitions: &[u32], query: OffsetsQuery) -> Result<Vec<PartitionOffsets>> {
+    pub async fn offsets(
+        &self,
+        partitions: &[u32],
+        query: OffsetsQuery,
+    ) -> Result<Vec<PartitionOffsets>> {
         let name = self.name.clone();
         let partitions = partitions.to_vec();
-        self.source.call(|client| async move { client.admin().offsets(&name, &partitions, query).await }).await
+        self.source
+            .call(|client| async move { client.admin().offsets(&name, &partitions, query).await })
+            .await
     }
 
     /// The same, after open transactions have had a moment to end.
@@ -159,8 +176,9 @@ impl Topic {
             return Ok(all);
         }
         let name = self.name.clone();
-        let wait =
-            |client: Client| async move { held.wait(&client.admin(), &name, HeldBack::WAIT).await.map(|()| held) };
+        let wait = |client: Client| async move {
+            held.wait(&client.admin(), &name, HeldBack::WAIT).await.map(|()| held)
+        };
         let held = self.source.call(wait).await?;
         if !held.is_empty() {
             self.warnings.add(held.warning(&self.name));
@@ -173,16 +191,25 @@ impl Topic {
         let name = self.name.clone();
         let partition = marks.partition;
         let end = marks.high_watermark;
-        let read = |client: Client| async move { client.admin().read_batches(&name, partition, end..end, 0).await };
+        let read = |client: Client| async move {
+            client.admin().read_batches(&name, partition, end..end, 0).await
+        };
         self.source.call(read).await.map(drop)
     }
 
     /// It only decides on a warning, so a cluster that is slow to tell is not awaited.
     pub async fn is_compacted(&self) -> bool {
         let name = self.name.clone();
-        let described = self.source.call(|client| async move { client.admin().describe_topic(&name).await });
-        let config = tokio::time::timeout(DESCRIBE_WAIT, described).await.ok().and_then(Result::ok).map(|it| it.config);
-        config.is_some_and(|config| config.get("cleanup.policy").is_some_and(|policy| policy.contains("compact")))
+        let described =
+            self.source.call(|client| async move { client.admin().describe_topic(&name).await });
+        let config = tokio::time::timeout(DESCRIBE_WAIT, described)
+            .await
+            .ok()
+            .and_then(Result::ok)
+            .map(|it| it.config);
+        config.is_some_and(|config| {
+            config.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+        })
     }
 
     /// The number of partitions now.
@@ -205,7 +232,8 @@ impl Topic {
             timeout: self.source.timeout,
             ..ConsumerOptions::new(&self.name)
         };
-        let mut consumer = self.source.call(|client| async move { client.consumer(options).await }).await?;
+        let mut consumer =
+            self.source.call(|client| async move { client.consumer(options).await }).await?;
         self.check_id(consumer.topic_id())?;
         if let Some(decryption) = &self.source.decryption {
             consumer = consumer.decrypting(decryption.clone())?;
@@ -235,7 +263,9 @@ impl Reader {
         let Topic { name, warnings, .. } = &self.topic;
         self.consumer.take_warnings().into_iter().for_each(|text| warnings.add(text));
         if records.iter().any(|found| is_sealed(&found.record)) {
-            warnings.add(format!("{name} has encrypted values, which stay sealed without `dlog sql --decrypt-with`"));
+            warnings.add(format!(
+                "{name} has encrypted values, which stay sealed without `dlog sql --decrypt-with`"
+            ));
         }
         Ok(Some(records).filter(|records| !records.is_empty()))
     }
@@ -244,6 +274,7 @@ impl Reader {
 /// The bytes of a record's key, value and headers; at least 1.
 pub fn size(ConsumedRecord { record, .. }: &ConsumedRecord) -> u64 {
     let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
-    let headers: usize = record.headers.iter().map(|header| header.key.len() + length(&header.value)).sum();
+    let headers: usize =
+        record.headers.iter().map(|header| header.key.len() + length(&header.value)).sum();
     (length(&record.key) + length(&record.value) + headers).max(1) as u64
 }

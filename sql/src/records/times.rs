@@ -32,7 +32,8 @@ impl Written {
         let mut local = date.into();
         if let Some(hour) = hour {
             local = date.and_hms_opt(hour, rest.number(":", 2)?, 0)?;
-            let second = rest.number(":", 2).map_or(Some(0), |second| (second <= 60).then_some(second))?;
+            let second =
+                rest.number(":", 2).map_or(Some(0), |second| (second <= 60).then_some(second))?;
             local += TimeDelta::new(second.into(), rest.nanoseconds()?)?;
         }
         let offset = match rest.0.trim_start_matches(' ') {
@@ -45,7 +46,10 @@ impl Written {
 
     /// Without an offset, it is a time of `zone`.
     pub fn instant(self, zone: &Zone) -> i64 {
-        self.offset.map_or_else(|| zone.instant(micros(self.local)), |offset| micros(self.local) - offset * SECOND)
+        self.offset.map_or_else(
+            || zone.instant(micros(self.local)),
+            |offset| micros(self.local) - offset * SECOND,
+        )
     }
 }
 
@@ -55,7 +59,8 @@ impl Digits<'_> {
     /// Takes nothing unless `sign` and so many digits follow.
     fn number(&mut self, sign: &str, count: usize) -> Option<u32> {
         let (digits, rest) = self.0.strip_prefix(sign)?.split_at_checked(count)?;
-        let number = digits.chars().try_fold(0, |number, digit| Some(number * 10 + digit.to_digit(10)?))?;
+        let number =
+            digits.chars().try_fold(0, |number, digit| Some(number * 10 + digit.to_digit(10)?))?;
         self.0 = rest;
         Some(number)
     }
@@ -74,7 +79,11 @@ fn offset(signed: &str) -> Option<i64> {
     let hours = rest.number("", 2).or_else(|| rest.number("", 1)).filter(|hours| *hours < 24)?;
     let minutes = rest.number(":", 2).or_else(|| rest.number("", 2)).unwrap_or(0);
     let seconds = i64::from(hours * 3_600 + minutes * 60 + rest.number(":", 2).unwrap_or(0));
-    (rest.0.is_empty() && minutes < 60).then_some(if signed.starts_with('-') { -seconds } else { seconds })
+    (rest.0.is_empty() && minutes < 60).then_some(if signed.starts_with('-') {
+        -seconds
+    } else {
+        seconds
+    })
 }
 
 pub fn micros(time: NaiveDateTime) -> i64 {
@@ -82,7 +91,8 @@ pub fn micros(time: NaiveDateTime) -> i64 {
 }
 
 pub fn civil(micros: i64) -> Result<NaiveDateTime> {
-    let time = DateTime::from_timestamp_micros(micros).ok_or_else(|| Kind::Data.error("a time is out of range"))?;
+    let time = DateTime::from_timestamp_micros(micros)
+        .ok_or_else(|| Kind::Data.error("a time is out of range"))?;
     Ok(time.naive_utc())
 }
 
@@ -103,16 +113,27 @@ impl Zone {
     /// Reads a name or an offset. As in PostgreSQL and POSIX, `+09:00` and `GMT+9` lie west of
     /// Greenwich.
     pub fn parse(text: &str) -> Result<Zone> {
-        let named = chrono_tz::TZ_VARIANTS.iter().map(|zone| zone.name()).find(|name| name.eq_ignore_ascii_case(text));
+        let named = chrono_tz::TZ_VARIANTS
+            .iter()
+            .map(|zone| zone.name())
+            .find(|name| name.eq_ignore_ascii_case(text));
         let signed = text.to_uppercase().replace("GMT", "").replace("UTC", "");
         let zone = named.and_then(Zone::of).or_else(|| Zone::fixed(-offset(&signed)?));
-        zone.ok_or_else(|| Kind::Data.error(format!("there is no time zone {text:?}; use a name like Europe/Berlin")))
+        zone.ok_or_else(|| {
+            Kind::Data
+                .error(format!("there is no time zone {text:?}; use a name like Europe/Berlin"))
+        })
     }
 
     /// The zone that is so many seconds east of Greenwich.
     pub fn fixed(seconds: i64) -> Option<Zone> {
         let minutes = seconds.unsigned_abs() / 60;
-        Zone::of(&format!("{}{:02}:{:02}", if seconds < 0 { '-' } else { '+' }, minutes / 60, minutes % 60))
+        Zone::of(&format!(
+            "{}{:02}:{:02}",
+            if seconds < 0 { '-' } else { '+' },
+            minutes / 60,
+            minutes % 60
+        ))
     }
 
     fn of(name: &str) -> Option<Zone> {
@@ -126,7 +147,9 @@ impl Zone {
 
     /// Its seconds east of Greenwich at an instant.
     pub fn offset(&self, instant: i64) -> i64 {
-        civil(instant).map_or(0, |utc| self.rules.offset_from_utc_datetime(&utc).fix().local_minus_utc().into())
+        civil(instant).map_or(0, |utc| {
+            self.rules.offset_from_utc_datetime(&utc).fix().local_minus_utc().into()
+        })
     }
 
     /// What its clocks show at an instant.
@@ -162,7 +185,14 @@ mod tests {
         for text in spellings.split('|') {
             assert_eq!(instant(text, UTC), Some(1_740_810_600 * SECOND), "{text}");
         }
-        for text in ["2025-02-30", "2025-03-01T", "2025-03-01 06", "2025-03-01 06:30:61", "2025-03-01 06:30 x", "é"] {
+        for text in [
+            "2025-02-30",
+            "2025-03-01T",
+            "2025-03-01 06",
+            "2025-03-01 06:30:61",
+            "2025-03-01 06:30 x",
+            "é",
+        ] {
             assert_eq!(instant(text, UTC), None, "{text}");
         }
     }

@@ -12,8 +12,8 @@ use arrow_flight::error::FlightError;
 use arrow_flight::flight_service_server::{FlightService, FlightServiceServer};
 use arrow_flight::utils::batches_to_flight_data;
 use arrow_flight::{
-    Action, ActionType, Criteria, Empty, FlightData, FlightDescriptor, FlightInfo, HandshakeRequest, HandshakeResponse,
-    PollInfo, PutResult, SchemaResult, Ticket,
+    Action, ActionType, Criteria, Empty, FlightData, FlightDescriptor, FlightInfo,
+    HandshakeRequest, HandshakeResponse, PollInfo, PutResult, SchemaResult, Ticket,
 };
 use datafusion::arrow::array::RecordBatch;
 use dlog_format::base64;
@@ -54,7 +54,8 @@ pub async fn serve(logins: Arc<Logins>, stream: TcpStream) -> anyhow::Result<()>
             Some(tls) => Either::Left(tls.accept(stream).await?),
             None => Either::Right(stream),
         };
-        let grpc = FlightServiceServer::from_arc(Arc::clone(&service)).max_decoding_message_size(REQUEST_BYTES_MAX);
+        let grpc = FlightServiceServer::from_arc(Arc::clone(&service))
+            .max_decoding_message_size(REQUEST_BYTES_MAX);
         let mut http = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
         Ok(http
             .max_concurrent_streams(CALLS_MAX)
@@ -72,7 +73,9 @@ impl Service {
         let session = match (self.logins.anonymous(), credentials(headers)) {
             (Some(session), _) => session,
             (None, Some((user, token))) => self.logins.log_in(user.as_deref(), &token).await?,
-            (None, None) => return Err(Kind::Login.error("send the header `authorization: Bearer TOKEN`")),
+            (None, None) => {
+                return Err(Kind::Login.error("send the header `authorization: Bearer TOKEN`"));
+            }
         };
         self.has_logged_in.store(true, Ordering::Relaxed);
         Ok(session)
@@ -82,7 +85,8 @@ impl Service {
 /// The user, if the header names one, and the token.
 fn credentials(headers: &MetadataMap) -> Option<(Option<String>, String)> {
     let (scheme, value) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
-    let (scheme, value) = value.strip_prefix(OF_HANDSHAKE).map_or((scheme, value), |pair| ("basic", pair));
+    let (scheme, value) =
+        value.strip_prefix(OF_HANDSHAKE).map_or((scheme, value), |pair| ("basic", pair));
     if !scheme.eq_ignore_ascii_case("basic") {
         return scheme.eq_ignore_ascii_case("bearer").then(|| (None, value.to_owned()));
     }
@@ -90,8 +94,12 @@ fn credentials(headers: &MetadataMap) -> Option<(Option<String>, String)> {
     let padded = value.to_owned() + &"=".repeat(value.len().next_multiple_of(4) - value.len());
     let pair = String::from_utf8(base64::decode(&padded)?).ok()?;
     // A name may have colons, and so may a password, but a token has none.
-    let of_token = pair.rsplit_once(':').filter(|(_, secret)| secret.starts_with("dlog_") || secret.starts_with("eyJ"));
-    of_token.or(pair.split_once(':')).map(|(user, secret)| (Some(user.to_owned()), secret.to_owned()))
+    let of_token = pair
+        .rsplit_once(':')
+        .filter(|(_, secret)| secret.starts_with("dlog_") || secret.starts_with("eyJ"));
+    of_token
+        .or(pair.split_once(':'))
+        .map(|(user, secret)| (Some(user.to_owned()), secret.to_owned()))
 }
 
 fn many<T: Send + 'static>(items: impl IntoIterator<Item = T>) -> Response<Many<T>> {
@@ -128,13 +136,19 @@ impl FlightService for Service {
     type DoActionStream = Many<arrow_flight::Result>;
     type ListActionsStream = Many<ActionType>;
 
-    async fn handshake(&self, request: Request<Streaming<HandshakeRequest>>) -> Answer<Self::HandshakeStream> {
+    async fn handshake(
+        &self,
+        request: Request<Streaming<HandshakeRequest>>,
+    ) -> Answer<Self::HandshakeStream> {
         let (headers, ..) = request.into_parts();
         self.session(&headers).await?;
         let mut response = many([HandshakeResponse::default()]);
         let bearer = |(user, secret): (Option<String>, String)| match user {
             Some(user) if !secret.starts_with("dlog_") => {
-                format!("Bearer {OF_HANDSHAKE}{}", base64::encode(format!("{user}:{secret}").as_bytes()))
+                format!(
+                    "Bearer {OF_HANDSHAKE}{}",
+                    base64::encode(format!("{user}:{secret}").as_bytes())
+                )
             }
             _ => format!("Bearer {secret}"),
         };
@@ -151,7 +165,9 @@ impl FlightService for Service {
 
     async fn get_flight_info(&self, request: Request<FlightDescriptor>) -> Answer<FlightInfo> {
         let session = self.session(request.metadata()).await?;
-        Ok(Response::new(requests::describe(&session, request.into_inner(), &Logged::default().0).await?))
+        Ok(Response::new(
+            requests::describe(&session, request.into_inner(), &Logged::default().0).await?,
+        ))
     }
 
     async fn poll_flight_info(&self, request: Request<FlightDescriptor>) -> Answer<PollInfo> {
@@ -170,10 +186,14 @@ impl FlightService for Service {
         // Not all readers take a message without a batch.
         let last = stream::once(async move {
             let metadata = logged.take()?;
-            Some(Ok(batches_to_flight_data(&empty.schema(), [&empty]).ok()?.pop()?.with_app_metadata(metadata)))
+            Some(Ok(batches_to_flight_data(&empty.schema(), [&empty])
+                .ok()?
+                .pop()?
+                .with_app_metadata(metadata)))
         });
         let batches = rows.batches.map_err(|error| FlightError::from(Status::from(error)));
-        let data = FlightDataEncoderBuilder::new().with_schema(rows.schema).build(batches).err_into();
+        let data =
+            FlightDataEncoderBuilder::new().with_schema(rows.schema).build(batches).err_into();
         Ok(Response::new(data.chain(last.filter_map(std::future::ready)).boxed()))
     }
 
@@ -181,13 +201,20 @@ impl FlightService for Service {
         Err(Kind::Write.error("SQL is read-only, and takes no parameters over Flight").into())
     }
 
-    async fn do_exchange(&self, _: Request<Streaming<FlightData>>) -> Answer<Self::DoExchangeStream> {
+    async fn do_exchange(
+        &self,
+        _: Request<Streaming<FlightData>>,
+    ) -> Answer<Self::DoExchangeStream> {
         Err(Kind::Unsupported.error("there is no DoExchange; use DoGet").into())
     }
 
     async fn do_action(&self, request: Request<Action>) -> Answer<Self::DoActionStream> {
         let session = self.session(request.metadata()).await?;
-        Ok(many(requests::act(&session, request.get_ref(), &Logged::default().0).await?.map(arrow_flight::Result::new)))
+        Ok(many(
+            requests::act(&session, request.get_ref(), &Logged::default().0)
+                .await?
+                .map(arrow_flight::Result::new),
+        ))
     }
 
     async fn list_actions(&self, _: Request<Empty>) -> Answer<Self::ListActionsStream> {
@@ -203,12 +230,16 @@ impl From<Error> for Status {
         let code = match kind {
             Kind::Login => Code::Unauthenticated,
             Kind::Permission => Code::PermissionDenied,
-            Kind::UnknownTopic | Kind::UnknownStatement | Kind::UnknownCursor | Kind::UnknownSavepoint => {
-                Code::NotFound
-            }
-            Kind::UnknownColumn | Kind::Syntax | Kind::Write | Kind::Misfit | Kind::Data | Kind::Protocol => {
-                Code::InvalidArgument
-            }
+            Kind::UnknownTopic
+            | Kind::UnknownStatement
+            | Kind::UnknownCursor
+            | Kind::UnknownSavepoint => Code::NotFound,
+            Kind::UnknownColumn
+            | Kind::Syntax
+            | Kind::Write
+            | Kind::Misfit
+            | Kind::Data
+            | Kind::Protocol => Code::InvalidArgument,
             Kind::Unsupported => Code::Unimplemented,
             Kind::Memory => Code::ResourceExhausted,
             Kind::Timeout => Code::DeadlineExceeded,

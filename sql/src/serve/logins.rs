@@ -37,10 +37,14 @@ impl Logins {
     /// Makes no request, so the server can start before the cluster.
     pub fn new(args: &ServeArgs, engine: Arc<Engine>) -> anyhow::Result<Logins> {
         if !matches!(args.client.login(), Ok(None)) {
-            return Err(ExitError::usage("the server takes no --login: with --certs, each user brings a token"));
+            return Err(ExitError::usage(
+                "the server takes no --login: with --certs, each user brings a token",
+            ));
         }
         let certs = args.certs.as_deref().map(read_certs).transpose();
-        let (tls, login) = certs.map_err(|error| ExitError::usage(format!("can't use --certs: {error:#}")))?.unzip();
+        let (tls, login) = certs
+            .map_err(|error| ExitError::usage(format!("can't use --certs: {error:#}")))?
+            .unzip();
         let timeout = args.client.timeout();
         let client = dlog_format::cli::args::ClientArgs::lazy(
             ClientOptions::new(args.client.servers()).with_timeout(timeout),
@@ -58,7 +62,8 @@ impl Logins {
     pub async fn log_in(&self, user: Option<&str>, secret: &str) -> Result<Session> {
         // A password may have the dots of a JWT, but not the beginning of a token or of a JWT's
         // header.
-        let is_bearer = secret.starts_with("dlog_") || (secret.starts_with("ey") && secret.split('.').count() == 3);
+        let is_bearer = secret.starts_with("dlog_")
+            || (secret.starts_with("ey") && secret.split('.').count() == 3);
         let client = match user {
             Some(user) if !is_bearer => self.client.as_user(user, secret)?,
             _ => self.client.as_bearer(secret).map_err(|error| Kind::Login.error(error))?,
@@ -71,21 +76,31 @@ impl Logins {
     }
 
     fn session(&self, client: Client) -> Session {
-        Session::new(Arc::clone(&self.engine), Source::new(client, None, self.decoding.clone(), self.timeout))
+        Session::new(
+            Arc::clone(&self.engine),
+            Source::new(client, None, self.decoding.clone(), self.timeout),
+        )
     }
 }
 
 fn read_certs(dir: &Path) -> anyhow::Result<(TlsAcceptor, Login)> {
-    let read = |name| std::fs::read_to_string(dir.join(name)).with_context(|| dir.join(name).display().to_string());
+    let read = |name| {
+        std::fs::read_to_string(dir.join(name))
+            .with_context(|| dir.join(name).display().to_string())
+    };
     let certificate = read(CERTIFICATE)?;
     if Chain::from_pem(certificate.as_bytes())?.covers(NODE_NAME) {
-        tracing::warn!("--certs has a node's key, which gives every right; `dlog cert server` makes one without any");
+        tracing::warn!(
+            "--certs has a node's key, which gives every right; `dlog cert server` makes one without any"
+        );
     }
     let chain = tls::certificates(CERTIFICATE, certificate.as_bytes())?;
     let key = PrivateKeyDer::from_pem_slice(read(KEY)?.as_bytes()).context(KEY)?;
     let config = ServerConfig::builder_with_provider(aws_lc_rs::default_provider().into());
-    let mut config =
-        config.with_safe_default_protocol_versions()?.with_no_client_auth().with_single_cert(chain, key)?;
+    let mut config = config
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth()
+        .with_single_cert(chain, key)?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"postgresql".to_vec()];
     Ok((Arc::new(config).into(), Login::new(&read(CA)?, None)?))
 }

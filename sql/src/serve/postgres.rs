@@ -42,7 +42,10 @@ impl Server {
 
     pub async fn serve(self: Arc<Self>, stream: TcpStream) -> anyhow::Result<()> {
         let deadline = Instant::now() + LOGIN_TIMEOUT;
-        let socket = timeout_at(deadline, pgwire::tokio::server::negotiate_tls(stream, self.logins.tls.clone()));
+        let socket = timeout_at(
+            deadline,
+            pgwire::tokio::server::negotiate_tls(stream, self.logins.tls.clone()),
+        );
         let Some(mut wire) = socket.await??.map(Wire::new) else { return Ok(()) };
         let result = match timeout_at(deadline, self.start(&mut wire)).await? {
             Ok(Some(session)) => self.converse(&mut wire, session).await,
@@ -68,11 +71,15 @@ impl Server {
             return Ok(Some(session));
         }
         if !wire.socket.is_secure() {
-            return Err(Kind::Login.error("this server requires TLS: connect with sslmode=verify-full"));
+            return Err(
+                Kind::Login.error("this server requires TLS: connect with sslmode=verify-full")
+            );
         }
         wire.socket.set_state(PgWireConnectionState::AuthenticationInProgress);
         wire.send(Backend::Authentication(Authentication::CleartextPassword)).await?;
-        let Some(Frontend::PasswordMessageFamily(message)) = wire.receive().await? else { return Ok(None) };
+        let Some(Frontend::PasswordMessageFamily(message)) = wire.receive().await? else {
+            return Ok(None);
+        };
         let user = wire.socket.metadata().get(METADATA_USER).cloned().unwrap_or_default();
         self.logins.log_in(Some(&user), &message.into_password()?.password).await.map(Some)
     }
@@ -89,9 +96,11 @@ impl Server {
             }
         }
         let mut told = DefaultServerParameterProvider::default();
-        (told.server_version, told.time_zone) = (VERSION.into(), session.settings.get(TIME_ZONE)?.into());
+        (told.server_version, told.time_zone) =
+            (VERSION.into(), session.settings.get(TIME_ZONE)?.into());
         (told.date_style, told.is_superuser) = ("ISO, MDY".into(), false);
-        (told.search_path, told.client_encoding) = (session.settings.get("search_path")?.into(), Some("UTF8".into()));
+        (told.search_path, told.client_encoding) =
+            (session.settings.get("search_path")?.into(), Some("UTF8".into()));
         auth::finish_authentication(&mut wire.socket, &told).await?;
         Connection::new(wire, Session { has_postgres_names: true, ..session }, &idle).run().await
     }
@@ -99,9 +108,11 @@ impl Server {
 
 /// The settings in the first message, also those in `options`, which is like `-c name=value`.
 fn asked_at_login(sent: &HashMap<String, String>) -> Vec<Change> {
-    let options = sent.get("options").map(|options| options.replace("\\ ", "\0")).unwrap_or_default();
-    let in_options =
-        options.split(' ').filter_map(|word| word.trim_start_matches("-c").trim_start_matches("--").split_once('='));
+    let options =
+        sent.get("options").map(|options| options.replace("\\ ", "\0")).unwrap_or_default();
+    let in_options = options
+        .split(' ')
+        .filter_map(|word| word.trim_start_matches("-c").trim_start_matches("--").split_once('='));
     let direct = sent.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     let direct = direct.filter(|(name, _)| !["user", "database", "options"].contains(name));
     let change = |(name, value): (&str, &str)| Change {

@@ -9,7 +9,8 @@ const TOP: usize = 44;
 /// Where the bars begin, and the length of the longer one of a pair.
 const LEFT: f64 = 270.0;
 const LONGEST: f64 = 360.0;
-const SYSTEMS: [(&str, &str); 2] = [("dlog, synced", "#1a66c2"), ("Kafka 4.4, not synced", "#a3a9b0")];
+const SYSTEMS: [(&str, &str); 2] =
+    [("dlog, synced", "#1a66c2"), ("Kafka 4.4, not synced", "#a3a9b0")];
 
 /// Each row has its own scale. Returns `None` unless all rows were measured.
 pub fn draw(rows: &[Row], samples: &Samples) -> Option<String> {
@@ -25,10 +26,19 @@ pub fn draw(rows: &[Row], samples: &Samples) -> Option<String> {
         let (y, values) = (TOP + ROW_HEIGHT * place, row.both(samples)?.map(median));
         let better = if row.unit.ends_with("/s") { "more" } else { "less" };
         svg += &format!("<text x='12' y='{}'>{}</text>\n", y + 12, row.label);
-        svg += &format!("<text x='12' y='{}' font-size='11' fill='#666'>{better} is better</text>\n", y + 27);
+        svg += &format!(
+            "<text x='12' y='{}' font-size='11' fill='#666'>{better} is better</text>\n",
+            y + 27
+        );
         for (side, (value, (_, colour))) in values.into_iter().zip(SYSTEMS).enumerate() {
             let length = LONGEST * value / values[0].max(values[1]);
-            svg += &bar(LEFT, y + 16 * side, length, colour, &format!("{} {}", number(value), row.unit));
+            svg += &bar(
+                LEFT,
+                y + 16 * side,
+                length,
+                colour,
+                &format!("{} {}", number(value), row.unit),
+            );
         }
     }
     Some(svg + "</svg>\n")
@@ -49,7 +59,8 @@ mod tests {
 
     #[test]
     fn bars_are_as_long_as_their_medians() {
-        let (rows, mut samples) = ([Row::new("Load", "ms", "a", Target::None).against("", "b")], Samples::default());
+        let (rows, mut samples) =
+            ([Row::new("Load", "ms", "a", Target::None).against("", "b")], Samples::default());
         [1.0, 2.0, 90.0].into_iter().for_each(|value| samples.add("a", value));
         assert_eq!(draw(&rows, &samples), None);
         samples.add("b", 8.0);

@@ -133,7 +133,9 @@ pub const AGAINST: &[Part] = &[
         rounds: 5,
         run: |bench, samples| {
             let other = other_binary(bench)?;
-            each_round(bench, samples, |scratch, scale, samples| pairs::versions(scratch, scale, other, samples))
+            each_round(bench, samples, |scratch, scale, samples| {
+                pairs::versions(scratch, scale, other, samples)
+            })
         },
     },
 ];
@@ -160,7 +162,12 @@ fn each_round(
 }
 
 fn other_binary<'a>(bench: &Bench<'a>) -> Result<&'a Path> {
-    Ok(bench.options.against.as_deref().filter(|other| other.is_file()).ok_or("--against must name a dlog binary")?)
+    Ok(bench
+        .options
+        .against
+        .as_deref()
+        .filter(|other| other.is_file())
+        .ok_or("--against must name a dlog binary")?)
 }
 
 /// Waits until earlier writes are on disk, and a moment longer.

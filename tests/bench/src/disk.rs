@@ -29,13 +29,21 @@ pub struct Writers<'a> {
 impl Writers<'_> {
     /// The median seconds for a write with its sync, when each writer makes `writes` of them.
     pub fn latency(self, write_bytes: usize, writes: usize) -> io::Result<f64> {
-        Ok(median(&self.run(write_bytes * writes, |_, file| write_synced(file, write_bytes, writes))?.concat()))
+        Ok(median(
+            &self
+                .run(write_bytes * writes, |_, file| write_synced(file, write_bytes, writes))?
+                .concat(),
+        ))
     }
 
     /// The bytes per second of all writers together.
     pub fn throughput(self, write_bytes: usize, writes: usize) -> io::Result<f64> {
-        let times = self.run(write_bytes * writes, |_, file| write_synced(file, write_bytes, writes))?;
-        Ok(times.iter().map(|times| (write_bytes * writes) as f64 / times.iter().sum::<f64>()).sum())
+        let times =
+            self.run(write_bytes * writes, |_, file| write_synced(file, write_bytes, writes))?;
+        Ok(times
+            .iter()
+            .map(|times| (write_bytes * writes) as f64 / times.iter().sum::<f64>())
+            .sum())
     }
 
     /// The median bytes per second of one writer that stores each byte twice, as a node does: in
@@ -50,9 +58,9 @@ impl Writers<'_> {
             std::thread::scope(|scope| {
                 let copier = scope.spawn(move || {
                     let buffer = vec![1; SYNC_BYTES];
-                    to_copy
-                        .iter()
-                        .try_for_each(|at| segment.write_all_at(&buffer, at).and_then(|()| segment.sync_data()))
+                    to_copy.iter().try_for_each(|at| {
+                        segment.write_all_at(&buffer, at).and_then(|()| segment.sync_data())
+                    })
                 });
                 for at in (0..bytes as u64).step_by(SYNC_BYTES) {
                     write_synced(journal, GROUP_BYTES, SYNC_BYTES / GROUP_BYTES)?;
@@ -71,13 +79,21 @@ impl Writers<'_> {
     /// until a majority of the writers had synced it, which no acknowledgement can beat.
     pub fn quorum_latencies(self, rate: u32, duration: Duration) -> io::Result<Vec<f64>> {
         let records = (duration.as_secs_f64() * f64::from(rate)) as usize;
-        let times = self.run(records * KIB, |_, file| write_paced(file, records, Duration::from_secs(1) / rate))?;
-        Ok((0..records).map(|record| median(&Vec::from_iter(times.iter().map(|times| times[record])))).collect())
+        let times = self.run(records * KIB, |_, file| {
+            write_paced(file, records, Duration::from_secs(1) / rate)
+        })?;
+        Ok((0..records)
+            .map(|record| median(&Vec::from_iter(times.iter().map(|times| times[record]))))
+            .collect())
     }
 
     /// Prepares a file of `bytes` for each writer, then starts all writers at once. The files are
     /// kept and reused, because removing them would stall the next measurement.
-    fn run<T: Send>(self, bytes: usize, write: impl Fn(usize, &File) -> io::Result<T> + Sync) -> io::Result<Vec<T>> {
+    fn run<T: Send>(
+        self,
+        bytes: usize,
+        write: impl Fn(usize, &File) -> io::Result<T> + Sync,
+    ) -> io::Result<Vec<T>> {
         let start = Barrier::new(self.count);
         let run = &|writer: usize| {
             let file = self.prepare(writer, bytes);
@@ -86,16 +102,26 @@ impl Writers<'_> {
             write(writer, &file?)
         };
         std::thread::scope(|scope| {
-            let threads = Vec::from_iter((0..self.count).map(|writer| scope.spawn(move || run(writer))));
-            threads.into_iter().map(|thread| thread.join().expect("a writer doesn't panic")).collect()
+            let threads =
+                Vec::from_iter((0..self.count).map(|writer| scope.spawn(move || run(writer))));
+            threads
+                .into_iter()
+                .map(|thread| thread.join().expect("a writer doesn't panic"))
+                .collect()
         })
     }
 
     fn prepare(self, writer: usize, bytes: usize) -> io::Result<File> {
         let path = self.scratch.path(&format!("raw-{:?}-{bytes}-{writer}", self.layout));
-        let file = File::options().write(true).create(true).truncate(self.layout != Layout::Overwritten).open(path)?;
+        let file = File::options()
+            .write(true)
+            .create(true)
+            .truncate(self.layout != Layout::Overwritten)
+            .open(path)?;
         match self.layout {
-            Layout::Allocated => rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, bytes as u64)?,
+            Layout::Allocated => {
+                rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, bytes as u64)?
+            }
             Layout::Overwritten => {
                 let zeros = vec![0; MIB];
                 for at in (0..bytes).step_by(MIB) {

@@ -10,7 +10,8 @@ use std::path::Path;
 /// Lines of a list in Markdown. `folder` is on the measured disk.
 pub fn describe(folder: impl AsRef<Path>, scale: Scale) -> Result<String> {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
-    let (cpus, release, load) = (read("/proc/cpuinfo"), read("/proc/sys/kernel/osrelease"), read("/proc/loadavg"));
+    let (cpus, release, load) =
+        (read("/proc/cpuinfo"), read("/proc/sys/kernel/osrelease"), read("/proc/loadavg"));
     let cpu = cpus.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
     let cpu = cpu.map_or(std::env::consts::ARCH, |(_, name)| name);
     let cores = std::thread::available_parallelism()?;
@@ -19,7 +20,8 @@ pub fn describe(folder: impl AsRef<Path>, scale: Scale) -> Result<String> {
 
     let (device, mounts) = (device(folder.as_ref())?, read("/proc/self/mountinfo"));
     let file_system = file_system(&mounts, &device).unwrap_or("an unknown file system");
-    let journal = if file_system == "ext4" && !has_ext4_journal(&device) { " without a journal" } else { "" };
+    let journal =
+        if file_system == "ext4" && !has_ext4_journal(&device) { " without a journal" } else { "" };
     let build = build_of(&binary::dlog());
     let warning = scale.pick("", "- Run with `--tiny`: the figures are meaningless\n");
     Ok(format!(
@@ -50,7 +52,9 @@ fn file_system<'a>(mounts: &'a str, device: &str) -> Option<&'a str> {
 /// Without a journal, ext4 syncs a growing file faster.
 fn has_ext4_journal(device: &str) -> bool {
     let Ok(target) = fs::read_link(format!("/sys/dev/block/{device}")) else { return true };
-    let (Some(name), Ok(journals)) = (target.file_name(), fs::read_dir("/proc/fs/jbd2")) else { return false };
+    let (Some(name), Ok(journals)) = (target.file_name(), fs::read_dir("/proc/fs/jbd2")) else {
+        return false;
+    };
     let prefix = format!("{}-", name.to_string_lossy());
     journals.flatten().any(|journal| journal.file_name().to_string_lossy().starts_with(&prefix))
 }

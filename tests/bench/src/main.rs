@@ -72,23 +72,30 @@ impl Bench<'_> {
 impl Options {
     fn parts(&self) -> Result<Vec<&'static Part>> {
         let all = if self.against.is_some() { cluster::AGAINST } else { cluster::PARTS };
-        if let Some(unknown) = self.only.iter().find(|name| all.iter().all(|part| part.name != **name)) {
+        if let Some(unknown) =
+            self.only.iter().find(|name| all.iter().all(|part| part.name != **name))
+        {
             return Err(format!("there is no part `{unknown}`; --help lists the parts").into());
         }
-        let is_selected = |part: &&Part| self.only.is_empty() || self.only.iter().any(|name| name == part.name);
+        let is_selected =
+            |part: &&Part| self.only.is_empty() || self.only.iter().any(|name| name == part.name);
         Ok(all.iter().filter(is_selected).collect())
     }
 }
 
 fn list_parts() -> String {
-    let line = |part: &Part| format!("  {:<12}{} ({} rounds)\n", part.name, part.about, part.rounds);
-    let [cluster, against] = [cluster::PARTS, cluster::AGAINST].map(|parts| String::from_iter(parts.iter().map(line)));
+    let line =
+        |part: &Part| format!("  {:<12}{} ({} rounds)\n", part.name, part.about, part.rounds);
+    let [cluster, against] =
+        [cluster::PARTS, cluster::AGAINST].map(|parts| String::from_iter(parts.iter().map(line)));
     format!("Parts:\n{cluster}\nWith --against:\n{against}")
 }
 
 fn main() -> ExitCode {
     let options = Options::parse();
-    let parts = options.parts().unwrap_or_else(|error| Options::command().error(ErrorKind::InvalidValue, error).exit());
+    let parts = options
+        .parts()
+        .unwrap_or_else(|error| Options::command().error(ErrorKind::InvalidValue, error).exit());
     match run(&options, &parts) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -99,7 +106,8 @@ fn main() -> ExitCode {
 }
 
 fn run(options: &Options, parts: &[&Part]) -> Result<()> {
-    let mut bench = Bench { options, scale: if options.tiny { Scale::Tiny } else { Scale::Usual }, rounds: 0 };
+    let mut bench =
+        Bench { options, scale: if options.tiny { Scale::Tiny } else { Scale::Usual }, rounds: 0 };
     let machine = machine::describe(bench.scratch()?.path(""), bench.scale)?;
     let (mut samples, mut rounds, mut results) = (Samples::default(), Vec::new(), String::new());
     for part in parts {
@@ -111,7 +119,11 @@ fn run(options: &Options, parts: &[&Part]) -> Result<()> {
         results = report::results(&conditions, &cluster::tables(), &samples);
         // Written after each part, so that a later failure doesn't lose the earlier results.
         if let Some(page) = &options.out {
-            let published = report::without_targets(&report::results(&conditions, &cluster::published(), &samples));
+            let published = report::without_targets(&report::results(
+                &conditions,
+                &cluster::published(),
+                &samples,
+            ));
             report::update_page(page, &published)?;
             if let Some(chart) = chart::draw(&cluster::chart(), &samples) {
                 std::fs::write(page.with_extension("svg"), chart)?;
@@ -135,7 +147,10 @@ mod tests {
     fn options_select_parts() {
         assert_eq!(parts("--tiny").expect("valid").len(), cluster::PARTS.len());
         assert_eq!(parts("--only tls,events").expect("valid"), ["events", "tls"]);
-        assert_eq!(parts("--against old").expect("valid"), ["versus", "pipeline", "production", "volumes", "against"]);
+        assert_eq!(
+            parts("--against old").expect("valid"),
+            ["versus", "pipeline", "production", "volumes", "against"]
+        );
     }
 
     #[test]

@@ -7,7 +7,8 @@ use std::path::Path;
 
 /// The harness writes this section of a page, and leaves the others unchanged.
 const HEADING: &str = "## Results\n";
-const COLUMNS: &str = "| Measurement | Median | Compared with | Ratio (range) | Target |\n|---|---|---|---|---|\n";
+const COLUMNS: &str =
+    "| Measurement | Median | Compared with | Ratio (range) | Target |\n|---|---|---|---|---|\n";
 
 /// What the median ratio should reach, or the median itself in a row without a reference.
 #[derive(Clone, Copy, Debug)]
@@ -32,7 +33,12 @@ pub struct Row {
 }
 
 impl Row {
-    pub fn new(label: impl Into<String>, unit: &'static str, sample: impl Into<String>, target: Target) -> Row {
+    pub fn new(
+        label: impl Into<String>,
+        unit: &'static str,
+        sample: impl Into<String>,
+        target: Target,
+    ) -> Row {
         Row { label: label.into(), unit, sample: sample.into(), reference: None, target }
     }
 
@@ -49,16 +55,21 @@ impl Row {
     fn render(&self, samples: &Samples) -> Option<String> {
         let (values, label, unit) = (samples.get(&self.sample)?, &self.label, self.unit);
         let Some((other, reference)) = &self.reference else {
-            let (value, range, verdict) = (number(median(values)), range(values, number), self.verdict(values));
+            let (value, range, verdict) =
+                (number(median(values)), range(values, number), self.verdict(values));
             return Some(format!("| {label} | {value} {unit}{range} | | | {verdict} |\n"));
         };
         let references = samples.get(reference)?;
         // Other systems are measured once, so their one value serves every round.
-        let ratios: Vec<f64> = values.iter().zip(references.iter().cycle()).map(|(a, b)| a / b).collect();
+        let ratios: Vec<f64> =
+            values.iter().zip(references.iter().cycle()).map(|(a, b)| a / b).collect();
         let [value, reference] = [values, references].map(|values| number(median(values)));
-        let ratio = format!("{:.2}{}", median(&ratios), range(&ratios, |ratio| format!("{ratio:.2}")));
+        let ratio =
+            format!("{:.2}{}", median(&ratios), range(&ratios, |ratio| format!("{ratio:.2}")));
         let verdict = self.verdict(&ratios);
-        Some(format!("| {label} | {value} {unit} | {other}: {reference} {unit} | {ratio} | {verdict} |\n"))
+        Some(format!(
+            "| {label} | {value} {unit} | {other}: {reference} {unit} | {ratio} | {verdict} |\n"
+        ))
     }
 
     fn verdict(&self, values: &[f64]) -> String {
@@ -100,7 +111,8 @@ pub fn results(conditions: &str, tables: &[Table], samples: &Samples) -> String 
 
 /// Removes the last column of all tables.
 pub fn without_targets(results: &str) -> String {
-    let shorten = |line: &str| match line.strip_suffix('|').and_then(|cells| cells.rsplit_once('|')) {
+    let shorten = |line: &str| match line.strip_suffix('|').and_then(|cells| cells.rsplit_once('|'))
+    {
         Some((others, _)) => format!("{others}|\n"),
         None => format!("{line}\n"),
     };
@@ -150,19 +162,26 @@ mod tests {
             (Target::AtLeast(2.1), "≥ 2.1: missed"),
             (Target::None, "no target"),
         ] {
-            let expected = format!("| Load | 4,000 MB/s | disk: 2,000 MB/s | 2.00 (1.00 to 9.00) | {verdict} |\n");
+            let expected = format!(
+                "| Load | 4,000 MB/s | disk: 2,000 MB/s | 2.00 (1.00 to 9.00) | {verdict} |\n"
+            );
             assert_eq!(row(target).render(&samples), Some(expected));
         }
     }
 
     #[test]
     fn numbers_are_rounded_and_grouped() {
-        assert_eq!([0.432, 72.04, 153.4, 1_216_403.0].map(number), ["0.43", "72.0", "153", "1,216,403"]);
+        assert_eq!(
+            [0.432, 72.04, 153.4, 1_216_403.0].map(number),
+            ["0.43", "72.0", "153", "1,216,403"]
+        );
     }
 
     #[test]
     fn new_results_keep_the_other_sections() {
-        let page = |results: &str| format!("# Page\n### Results\n\n{HEADING}\n### {results}\n\n## Method\n");
+        let page = |results: &str| {
+            format!("# Page\n### Results\n\n{HEADING}\n### {results}\n\n## Method\n")
+        };
         let new = format!("{HEADING}\n### New\n");
         assert_eq!(replace_results(&page("Old"), &new), page("New"));
         assert_eq!(replace_results(&replace_results("", &new), &new), new);

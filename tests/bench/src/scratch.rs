@@ -13,9 +13,14 @@ pub struct Scratch(PathBuf);
 
 impl Scratch {
     pub fn new(base: &Path) -> Result<Scratch> {
-        fs::create_dir_all(base).map_err(|error| format!("can't create {}: {error}", base.display()))?;
+        fs::create_dir_all(base)
+            .map_err(|error| format!("can't create {}: {error}", base.display()))?;
         if IN_MEMORY.contains(&(rustix::fs::statfs(base)?.f_type as u64)) {
-            return Err(format!("{} is in memory: name a folder on a disk with --dir", base.display()).into());
+            return Err(format!(
+                "{} is in memory: name a folder on a disk with --dir",
+                base.display()
+            )
+            .into());
         }
         let folder = base.join(format!("run-{}", std::process::id()));
         fs::create_dir(&folder)?;

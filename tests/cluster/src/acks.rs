@@ -32,15 +32,25 @@ impl Ack {
 /// the value of its line.
 #[track_caller]
 pub fn assert_kept(acks: &[Ack], rows: &[Row], value_of_line: impl Fn(usize) -> String) {
-    let found: HashMap<(u32, u64), &Row> = rows.iter().map(|row| ((row.partition, row.offset), row)).collect();
+    let found: HashMap<(u32, u64), &Row> =
+        rows.iter().map(|row| ((row.partition, row.offset), row)).collect();
     let mut places = BTreeSet::new();
     let mut lines = BTreeSet::new();
     for ack in acks {
-        assert!(places.insert((ack.partition, ack.offset)), "two records were acked at the place of {ack:?}");
+        assert!(
+            places.insert((ack.partition, ack.offset)),
+            "two records were acked at the place of {ack:?}"
+        );
         assert!(lines.insert(ack.line), "line {} was acked twice", ack.line);
         let row = found.get(&(ack.partition, ack.offset));
-        let row = row.unwrap_or_else(|| panic!("an acked record is lost: {ack:?}; there are {} rows", rows.len()));
-        assert_eq!(row.value, value_of_line(ack.line), "another record stands where {ack:?} was acked");
+        let row = row.unwrap_or_else(|| {
+            panic!("an acked record is lost: {ack:?}; there are {} rows", rows.len())
+        });
+        assert_eq!(
+            row.value,
+            value_of_line(ack.line),
+            "another record stands where {ack:?} was acked"
+        );
     }
 }
 
@@ -98,7 +108,10 @@ mod tests {
             ack(ms(30), 1, 0, 4),
             ack(ms(5000), 0, 3, 5),
         ];
-        assert_eq!(gaps(&acks, ms(10), Duration::from_millis(500), &[0]), [Duration::from_millis(880)]);
+        assert_eq!(
+            gaps(&acks, ms(10), Duration::from_millis(500), &[0]),
+            [Duration::from_millis(880)]
+        );
         assert_eq!(median_and_worst(vec![]), None);
     }
 

@@ -5,9 +5,14 @@ use std::process::Command;
 
 /// The folder that cargo builds into, such as `target/debug`: the test itself runs from its `deps`.
 pub fn build_dir() -> PathBuf {
-    let own = std::env::current_exe().unwrap_or_else(|e| panic!("can't tell where this test runs from: {e}"));
+    let own = std::env::current_exe()
+        .unwrap_or_else(|e| panic!("can't tell where this test runs from: {e}"));
     let deps = own.parent().unwrap_or(Path::new("."));
-    if deps.ends_with("deps") { deps.parent().unwrap_or(deps).to_path_buf() } else { deps.to_path_buf() }
+    if deps.ends_with("deps") {
+        deps.parent().unwrap_or(deps).to_path_buf()
+    } else {
+        deps.to_path_buf()
+    }
 }
 
 /// The binary: `DLOG_BIN` if it is set, else the one beside this test.
@@ -16,7 +21,11 @@ pub fn dlog() -> PathBuf {
         Some(path) => PathBuf::from(path),
         None => build_dir().join("dlog"),
     };
-    assert!(path.is_file(), "there is no dlog binary at {}: run `make build` first (or set DLOG_BIN)", path.display());
+    assert!(
+        path.is_file(),
+        "there is no dlog binary at {}: run `make build` first (or set DLOG_BIN)",
+        path.display()
+    );
     path
 }
 
@@ -35,7 +44,10 @@ pub fn released() -> Result<PathBuf, String> {
 /// As for [`released`].
 pub fn older(version: &str) -> Result<PathBuf, String> {
     let part = std::env::var("DLOG_TEST_PART").ok();
-    assert!(part.is_none_or(|part| part == "release"), "only the part `release` may compile version {version}");
+    assert!(
+        part.is_none_or(|part| part == "release"),
+        "only the part `release` may compile version {version}"
+    );
     of_release(&[version])
 }
 

@@ -48,11 +48,27 @@ impl Cloud {
     }
 
     fn seaweedfs(mut command: Command, dir: &Path) -> Cloud {
-        let keys = [("AWS_ACCESS_KEY_ID", ACCOUNT), ("AWS_SECRET_ACCESS_KEY", SECRET), ("AWS_REGION", "us-east-1")];
+        let keys = [
+            ("AWS_ACCESS_KEY_ID", ACCOUNT),
+            ("AWS_SECRET_ACCESS_KEY", SECRET),
+            ("AWS_REGION", "us-east-1"),
+        ];
         // Relative paths, because that of a socket must be short.
         command.current_dir(dir).envs(keys);
-        command.args(["server", "-dir=.", "-filer", "-filer.localSocket=filer.sock", "-s3", "-s3.localSocket=s3.sock"]);
-        command.args(["-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-s3.port.iceberg=0"]);
+        command.args([
+            "server",
+            "-dir=.",
+            "-filer",
+            "-filer.localSocket=filer.sock",
+            "-s3",
+            "-s3.localSocket=s3.sock",
+        ]);
+        command.args([
+            "-ip=127.0.0.1",
+            "-ip.bind=127.0.0.1",
+            "-master.telemetry=false",
+            "-s3.port.iceberg=0",
+        ]);
         command.args(["-volume.max=100", "-master.volumeSizeLimitMB=1024"]);
         // With an idle timeout, a connection often hangs for that long after an answer.
         command.args(["-s3.idleTimeout=0", "-idleTimeout=0"]);
@@ -68,9 +84,31 @@ impl Cloud {
         wait_for_page(&mut server, s3, "/", 403);
         // For some twenty seconds after its start it holds the first write to a bucket back.
         let mut write = Command::new("curl");
-        write.args(["--silent", "--show-error", "--fail", "--noproxy", "*", "--max-time", "60", "--retry", "3"]);
-        write.args(["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", &format!("{ACCOUNT}:{SECRET}")]);
-        write.args(["--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--request", "PUT", "--data", "ready"]);
+        write.args([
+            "--silent",
+            "--show-error",
+            "--fail",
+            "--noproxy",
+            "*",
+            "--max-time",
+            "60",
+            "--retry",
+            "3",
+        ]);
+        write.args([
+            "--aws-sigv4",
+            "aws:amz:us-east-1:s3",
+            "--user",
+            &format!("{ACCOUNT}:{SECRET}"),
+        ]);
+        write.args([
+            "--header",
+            "x-amz-content-sha256: UNSIGNED-PAYLOAD",
+            "--request",
+            "PUT",
+            "--data",
+            "ready",
+        ]);
         output(write.arg(format!("http://127.0.0.1:{s3}/history/ready")));
         let mut cloud = Cloud::new(server, s3, "s3://history/dlog", "", &keys);
         cloud.leftovers = sockets;
@@ -82,7 +120,14 @@ impl Cloud {
         let (modules, dir, port) = (install("azurite.sh")?, folder(turn), ports::free());
         let mut command = Command::new(modules.join(".bin/azurite-blob"));
         command.current_dir(&dir).env("AZURITE_ACCOUNTS", format!("{ACCOUNT}:{SECRET}"));
-        command.args(["--blobHost", "127.0.0.1", "--blobPort", &port.to_string(), "--disableTelemetry", "--silent"]);
+        command.args([
+            "--blobHost",
+            "127.0.0.1",
+            "--blobPort",
+            &port.to_string(),
+            "--disableTelemetry",
+            "--silent",
+        ]);
         let mut server = Process::start(&mut command, &dir.join("stderr"));
         wait_for_page(&mut server, port, "/", 400);
 
@@ -91,12 +136,23 @@ impl Cloud {
              const key = new azure.StorageSharedKeyCredential('{ACCOUNT}', '{SECRET}');
              new azure.ContainerClient('http://127.0.0.1:{port}/{ACCOUNT}/history', key).create();"
         );
-        output(Command::new("node").args(["--eval", &create]).env("NODE_PATH", modules).env("NO_PROXY", "127.0.0.1"));
+        output(
+            Command::new("node")
+                .args(["--eval", &create])
+                .env("NODE_PATH", modules)
+                .env("NO_PROXY", "127.0.0.1"),
+        );
         let keys = [("AZURE_STORAGE_ACCOUNT_NAME", ACCOUNT), ("AZURE_STORAGE_ACCOUNT_KEY", SECRET)];
         Some(Cloud::new(server, port, "az://history/dlog", &format!("/{ACCOUNT}"), &keys))
     }
 
-    fn new(server: Process, port: u16, url: &'static str, path: &str, keys: &[(&str, &str)]) -> Cloud {
+    fn new(
+        server: Process,
+        port: u16,
+        url: &'static str,
+        path: &str,
+        keys: &[(&str, &str)],
+    ) -> Cloud {
         let proxy = Proxy::start(port);
         let endpoint = format!("http://127.0.0.1:{}{path}", proxy.port());
         let env = keys.iter().chain(&[("NO_PROXY", "127.0.0.1")]);
@@ -113,7 +169,8 @@ impl Drop for Cloud {
 
 /// Runs a script that installs a server and prints where it is, or else why it can't.
 fn install(script: &str) -> Option<PathBuf> {
-    let (path, why) = output(&mut Command::new(crate::repository().join("scripts/fetch").join(script)));
+    let (path, why) =
+        output(&mut Command::new(crate::repository().join("scripts/fetch").join(script)));
     if path.is_empty() {
         crate::skip(std::thread::current().name().unwrap_or(script), &why);
         return None;
@@ -124,7 +181,8 @@ fn install(script: &str) -> Option<PathBuf> {
 /// Standard output and standard error of a command that must succeed.
 fn output(command: &mut Command) -> (String, String) {
     let ran = command.output().unwrap_or_else(|e| panic!("can't run {command:?}: {e}"));
-    let [stdout, stderr] = [ran.stdout, ran.stderr].map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
+    let [stdout, stderr] =
+        [ran.stdout, ran.stderr].map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
     assert!(ran.status.success(), "{command:?} failed: {stderr}");
     (stdout, stderr)
 }

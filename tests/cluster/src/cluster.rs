@@ -65,10 +65,13 @@ impl Cluster {
     pub fn form_closed(dir: &Path, mut options: Vec<NodeOptions>) -> Cluster {
         let certs = dir.join("certs");
         // The nodes get their real addresses by flags.
-        let list = Vec::from_iter((1..).zip(&options).map(|(at, node)| format!("{}={}:{at}0", node.name, node.host)));
+        let list = Vec::from_iter(
+            (1..).zip(&options).map(|(at, node)| format!("{}={}:{at}0", node.name, node.host)),
+        );
         Verb::new("", ["cert", "new", "--initial-cluster", &list.join(",")]).args([&certs]).ok();
         for node in &mut options {
-            node.flags.extend(["--certs".to_string(), certs.join(&node.name).display().to_string()]);
+            node.flags
+                .extend(["--certs".to_string(), certs.join(&node.name).display().to_string()]);
         }
         let mut cluster = Cluster::form(options);
         cluster.login = Some(certs.join("admin.login"));
@@ -78,9 +81,11 @@ impl Cluster {
     /// These nodes, which form a cluster; waits until all are ready.
     #[track_caller]
     pub fn form(mut options: Vec<NodeOptions>) -> Cluster {
-        let list: Vec<String> = options.iter().map(|o| format!("{}={}", o.name, o.peer_address())).collect();
+        let list: Vec<String> =
+            options.iter().map(|o| format!("{}={}", o.name, o.peer_address())).collect();
         options.iter_mut().for_each(|o| o.initial_cluster = Some(list.join(",")));
-        let mut cluster = Cluster { nodes: options.into_iter().map(Node::new).collect(), login: None };
+        let mut cluster =
+            Cluster { nodes: options.into_iter().map(Node::new).collect(), login: None };
         cluster.nodes.iter_mut().for_each(Node::start);
         cluster.nodes.iter_mut().for_each(Node::wait_ready);
         cluster
@@ -107,13 +112,15 @@ impl Cluster {
 
     /// Where nodes reach the nodes, comma-separated.
     pub fn peers(&self) -> String {
-        let addresses: Vec<String> = self.nodes.iter().map(|n| n.options().peer_address()).collect();
+        let addresses: Vec<String> =
+            self.nodes.iter().map(|n| n.options().peer_address()).collect();
         addresses.join(",")
     }
 
     /// Where clients reach the nodes, comma-separated.
     pub fn servers(&self) -> String {
-        let addresses: Vec<String> = self.nodes.iter().map(|n| n.options().client_address()).collect();
+        let addresses: Vec<String> =
+            self.nodes.iter().map(|n| n.options().client_address()).collect();
         addresses.join(",")
     }
 
@@ -153,8 +160,9 @@ impl Cluster {
             }
         }
         let peers = self.peers();
-        let addresses =
-            BTreeMap::from_iter(self.nodes.iter().map(|n| (n.name().to_owned(), n.options().peer_address())));
+        let addresses = BTreeMap::from_iter(
+            self.nodes.iter().map(|n| (n.name().to_owned(), n.options().peer_address())),
+        );
         let renewed = |entry: &str| {
             let name = entry.split_once('=').map_or(entry, |(name, _)| name);
             addresses.get(name).map_or(entry.to_owned(), |address| format!("{name}={address}"))
@@ -175,7 +183,9 @@ impl Cluster {
     /// Makes a topic, and waits until each partition has its leader and all replicas in sync.
     #[track_caller]
     pub fn create_topic(&self, name: &str, partitions: u32, flags: &[&str]) {
-        self.dlog(["topic", "create", name, "--partitions", &partitions.to_string()]).args(flags).ok();
+        self.dlog(["topic", "create", name, "--partitions", &partitions.to_string()])
+            .args(flags)
+            .ok();
         self.wait_in_sync(name);
     }
 
@@ -196,7 +206,9 @@ impl Cluster {
     pub fn leader_of(&self, topic: &str, partition: u32) -> String {
         wait::until_ok(&format!("{topic}/{partition} has a leader"), wait::LONG, || {
             let described = self.try_describe(topic)?;
-            let entry = partitions(&described).into_iter().find(|p| p["partition"].as_u64() == Some(partition.into()));
+            let entry = partitions(&described)
+                .into_iter()
+                .find(|p| p["partition"].as_u64() == Some(partition.into()));
             let leader = entry.and_then(|p| p["leader"].as_str().map(str::to_string));
             leader.ok_or_else(|| described.to_string())
         })
@@ -207,7 +219,8 @@ impl Cluster {
     pub fn leaders(&self, topic: &str) -> BTreeMap<String, Vec<u32>> {
         let mut leaders: BTreeMap<String, Vec<u32>> = BTreeMap::new();
         for p in partitions(&self.describe(topic)) {
-            let number = u32::try_from(p["partition"].as_u64().expect("a number")).expect("a small one");
+            let number =
+                u32::try_from(p["partition"].as_u64().expect("a number")).expect("a small one");
             if let Some(leader) = p["leader"].as_str() {
                 leaders.entry(leader.to_string()).or_default().push(number);
             }
@@ -223,9 +236,15 @@ impl Cluster {
             let all = partitions(&described);
             let good = |p: &Value| {
                 let count = |key: &str| p[key].as_array().map_or(0, Vec::len);
-                !p["leader"].is_null() && count("replicas") > 0 && count("in_sync") == count("replicas")
+                !p["leader"].is_null()
+                    && count("replicas") > 0
+                    && count("in_sync") == count("replicas")
             };
-            if !all.is_empty() && all.iter().all(good) { Ok(()) } else { Err(described.to_string()) }
+            if !all.is_empty() && all.iter().all(good) {
+                Ok(())
+            } else {
+                Err(described.to_string())
+            }
         });
     }
 
@@ -237,7 +256,8 @@ impl Cluster {
             if ran.code == Some(0) && ran.json()["healthy"] == Value::Bool(true) {
                 return Ok(());
             }
-            let said: Vec<&str> = self.nodes.iter().filter(|n| !n.is_started()).map(Node::name).collect();
+            let said: Vec<&str> =
+                self.nodes.iter().filter(|n| !n.is_started()).map(Node::name).collect();
             Err(format!("{ran}\nnot running: {said:?}"))
         });
     }
@@ -253,14 +273,17 @@ impl Cluster {
     /// Waits until `cluster health` has a reason with this code, and gives the first.
     #[track_caller]
     pub fn wait_reason(&self, code: &str) -> Value {
-        wait::until(&format!("health reports {code}"), wait::LONG, || self.reasons(code).into_iter().next())
+        wait::until(&format!("health reports {code}"), wait::LONG, || {
+            self.reasons(code).into_iter().next()
+        })
     }
 
     /// Everything in a topic, as rows, read from one node (by name) or from the leaders.
     #[track_caller]
     pub fn consume(&self, topic: &str, node: Option<&str>) -> Vec<crate::Row> {
-        let mut verb =
-            self.dlog(["consume", topic, "--format", crate::flights::ROW_FORMAT]).bound(Duration::from_secs(600));
+        let mut verb = self
+            .dlog(["consume", topic, "--format", crate::flights::ROW_FORMAT])
+            .bound(Duration::from_secs(600));
         if let Some(node) = node {
             verb = verb.args(["--node", node]);
         }
@@ -283,12 +306,23 @@ impl Cluster {
         self.assert_no_panic();
         for node in self.nodes.iter_mut().filter(|n| n.is_started()) {
             let ended = node.process().ended();
-            assert!(ended.is_none(), "{} ended by itself: {ended:?}; it said:\n{}", node.name(), node.stderr());
+            assert!(
+                ended.is_none(),
+                "{} ended by itself: {ended:?}; it said:\n{}",
+                node.name(),
+                node.stderr()
+            );
             node.process().signal(Signal::TERM);
         }
         for node in self.nodes.iter_mut().filter(|n| n.is_started()) {
             let code = node.wait_end();
-            assert_eq!(code, 0, "{} ended on SIGTERM with {code}; it said:\n{}", node.name(), node.stderr());
+            assert_eq!(
+                code,
+                0,
+                "{} ended on SIGTERM with {code}; it said:\n{}",
+                node.name(),
+                node.stderr()
+            );
         }
         self.assert_no_panic();
     }
@@ -298,9 +332,15 @@ impl Cluster {
     pub fn log_dirs(&self) -> BTreeMap<String, Vec<PathBuf>> {
         let mut found: BTreeMap<String, Vec<PathBuf>> = BTreeMap::new();
         for node in 0..self.nodes.len() {
-            for shard in entries(self.data_dir(node)).into_iter().filter(|p| name_of(p).starts_with("shard-")) {
+            for shard in entries(self.data_dir(node))
+                .into_iter()
+                .filter(|p| name_of(p).starts_with("shard-"))
+            {
                 for log in entries(&shard.join("logs")) {
-                    found.entry(name_of(&log)).or_default().extend(entries(&log).into_iter().filter(|p| p.is_dir()));
+                    found
+                        .entry(name_of(&log))
+                        .or_default()
+                        .extend(entries(&log).into_iter().filter(|p| p.is_dir()));
                 }
             }
         }
@@ -315,8 +355,14 @@ impl Cluster {
     /// `inspect log -o json` of a replica's folder.
     #[track_caller]
     pub fn inspect_log(&self, dir: &Path) -> Ran {
-        self.dlog([OsStr::new("inspect"), OsStr::new("log"), dir.as_os_str(), OsStr::new("-o"), OsStr::new("json")])
-            .run()
+        self.dlog([
+            OsStr::new("inspect"),
+            OsStr::new("log"),
+            dir.as_os_str(),
+            OsStr::new("-o"),
+            OsStr::new("json"),
+        ])
+        .run()
     }
 }
 
@@ -339,7 +385,10 @@ pub fn entries(dir: &Path) -> Vec<PathBuf> {
 
 /// The files in a folder and in all folders below it.
 pub fn files_below(dir: &Path) -> Vec<PathBuf> {
-    entries(dir).into_iter().flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect()
+    entries(dir)
+        .into_iter()
+        .flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] })
+        .collect()
 }
 
 fn name_of(path: &Path) -> String {
@@ -361,7 +410,11 @@ impl Drop for Cluster {
                 let said = node.stderr();
                 let lines: Vec<&str> = said.lines().collect();
                 let from = lines.len().saturating_sub(SHOWN_LINES);
-                eprintln!("--- {} said (the last lines) ---\n{}", node.name(), lines[from..].join("\n"));
+                eprintln!(
+                    "--- {} said (the last lines) ---\n{}",
+                    node.name(),
+                    lines[from..].join("\n")
+                );
             }
         }
     }

@@ -69,8 +69,14 @@ impl Input {
         assert!(path.is_file(), "there is no input at {}", path.display());
         let out = Command::new("gzip").arg("-dc").arg(path).output();
         let out = out.unwrap_or_else(|e| panic!("can't run gzip: {e}"));
-        assert!(out.status.success(), "gzip can't read {}: {}", path.display(), String::from_utf8_lossy(&out.stderr));
-        let text = String::from_utf8(out.stdout).unwrap_or_else(|e| panic!("{} is not UTF-8: {e}", path.display()));
+        assert!(
+            out.status.success(),
+            "gzip can't read {}: {}",
+            path.display(),
+            String::from_utf8_lossy(&out.stderr)
+        );
+        let text = String::from_utf8(out.stdout)
+            .unwrap_or_else(|e| panic!("{} is not UTF-8: {e}", path.display()));
         Input { events: text.lines().map(Event::parse).collect() }
     }
 
@@ -132,8 +138,12 @@ impl Input {
                 problems.add(format!("{at} follows offset {}", next.wrapping_sub(1)));
             }
             *next = row.offset + 1;
-            let Some(place) = places.get_mut(row.value.as_str()).and_then(VecDeque::pop_front) else {
-                problems.add(format!("{at} holds what was not sent, or once more than sent: {}", row.value));
+            let Some(place) = places.get_mut(row.value.as_str()).and_then(VecDeque::pop_front)
+            else {
+                problems.add(format!(
+                    "{at} holds what was not sent, or once more than sent: {}",
+                    row.value
+                ));
                 continue;
             };
             if place < *last_place {
@@ -142,12 +152,18 @@ impl Input {
             *last_place = place + 1;
             let event = &self.events[place];
             if event.time_ms != row.time_ms {
-                problems.add(format!("{at} has time stamp {}, its event {}", row.time_ms, event.time_ms));
+                problems.add(format!(
+                    "{at} has time stamp {}, its event {}",
+                    row.time_ms, event.time_ms
+                ));
             }
             if let Some(key) = &event.key
                 && *homes.entry(key).or_insert(row.partition) != row.partition
             {
-                problems.add(format!("{at} holds key {key}, which partition {} holds too", homes[key.as_str()]));
+                problems.add(format!(
+                    "{at} holds key {key}, which partition {} holds too",
+                    homes[key.as_str()]
+                ));
             }
         }
         let mut missing: Vec<usize> = places.into_values().flatten().collect();
@@ -162,7 +178,13 @@ impl Input {
     #[track_caller]
     pub fn assert_exact(&self, what: &str, rows: &[Row]) {
         let problems = self.problems(rows);
-        assert!(problems.is_empty(), "{what}: {} rows for {} events:\n{}", rows.len(), self.len(), problems.join("\n"));
+        assert!(
+            problems.is_empty(),
+            "{what}: {} rows for {} events:\n{}",
+            rows.len(),
+            self.len(),
+            problems.join("\n")
+        );
     }
 
     /// What each partition must hold, given where each key lives. Events without a key have no
@@ -171,7 +193,8 @@ impl Input {
         let mut parts: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
         for (place, event) in self.events.iter().enumerate() {
             let key = event.key.as_ref().expect("every event of this input has a key");
-            let home = homes.get(key).unwrap_or_else(|| panic!("nobody knows the partition of {key}"));
+            let home =
+                homes.get(key).unwrap_or_else(|| panic!("nobody knows the partition of {key}"));
             parts.entry(*home).or_default().push(place);
         }
         parts
@@ -181,13 +204,16 @@ impl Input {
     pub fn homes(&self, rows: &[Row]) -> BTreeMap<String, u32> {
         let keys: HashMap<&str, &String> =
             self.events.iter().filter_map(|e| Some((e.line.as_str(), e.key.as_ref()?))).collect();
-        rows.iter().filter_map(|row| Some(((*keys.get(row.value.as_str())?).clone(), row.partition))).collect()
+        rows.iter()
+            .filter_map(|row| Some(((*keys.get(row.value.as_str())?).clone(), row.partition)))
+            .collect()
     }
 }
 
 impl Event {
     fn parse(line: &str) -> Event {
-        let value: Value = serde_json::from_str(line).unwrap_or_else(|e| panic!("{line:?} is no JSON: {e}"));
+        let value: Value =
+            serde_json::from_str(line).unwrap_or_else(|e| panic!("{line:?} is no JSON: {e}"));
         let time = value["time"].as_str().unwrap_or_else(|| panic!("{line:?} has no time"));
         Event {
             line: line.to_string(),
@@ -235,7 +261,9 @@ pub fn parse_rows(out: &[u8]) -> Vec<Row> {
             value: parts.next()?.to_string(),
         })
     };
-    text.lines().map(|line| parse(line).unwrap_or_else(|| panic!("{line:?} is no row of {ROW_FORMAT:?}"))).collect()
+    text.lines()
+        .map(|line| parse(line).unwrap_or_else(|| panic!("{line:?} is no row of {ROW_FORMAT:?}")))
+        .collect()
 }
 
 /// Rows by partition, in order.
@@ -276,7 +304,8 @@ mod tests {
     use super::*;
 
     fn input() -> Input {
-        let events = [("a", Some("k")), ("b", Some("l")), ("c", None), ("d", Some("k")), ("b", Some("l"))];
+        let events =
+            [("a", Some("k")), ("b", Some("l")), ("c", None), ("d", Some("k")), ("b", Some("l"))];
         let event = |(i, (line, key)): (usize, &(&str, Option<&str>))| Event {
             line: (*line).to_string(),
             key: key.map(str::to_string),

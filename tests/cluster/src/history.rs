@@ -126,7 +126,8 @@ type Places = HashMap<u32, BTreeMap<u64, Value>>;
 /// Checks everything.
 pub fn check(history: &History) -> Verdict {
     let mut anomalies = Vec::new();
-    let by_value: HashMap<Value, &Write> = history.writes.iter().map(|write| (write.value, write)).collect();
+    let by_value: HashMap<Value, &Write> =
+        history.writes.iter().map(|write| (write.value, write)).collect();
     let seen = places(history, &by_value, &mut anomalies);
     let mut places = seen.clone();
     add_acks(&history.writes, &mut places, &mut anomalies);
@@ -136,9 +137,12 @@ pub fn check(history: &History) -> Verdict {
     history.readings.iter().for_each(|reading| check_reading(reading, &mut anomalies));
     anomalies.sort();
     anomalies.dedup();
-    let count = |kind: fn(&Told) -> bool| history.writes.iter().filter(|write| kind(&write.told)).count();
-    let read_values: std::collections::HashSet<Value> = seen.values().flat_map(|p| p.values().copied()).collect();
-    let unknown = |write: &&Write| write.told == Told::Unknown && read_values.contains(&write.value);
+    let count =
+        |kind: fn(&Told) -> bool| history.writes.iter().filter(|write| kind(&write.told)).count();
+    let read_values: std::collections::HashSet<Value> =
+        seen.values().flat_map(|p| p.values().copied()).collect();
+    let unknown =
+        |write: &&Write| write.told == Told::Unknown && read_values.contains(&write.value);
     Verdict {
         anomalies,
         told: [
@@ -152,7 +156,11 @@ pub fn check(history: &History) -> Verdict {
 }
 
 /// What all readers together saw, each record held against its write.
-fn places(history: &History, by_value: &HashMap<Value, &Write>, anomalies: &mut Vec<Anomaly>) -> Places {
+fn places(
+    history: &History,
+    by_value: &HashMap<Value, &Write>,
+    anomalies: &mut Vec<Anomaly>,
+) -> Places {
     let mut places = Places::new();
     for reading in &history.readings {
         let partition = reading.partition;
@@ -171,7 +179,13 @@ fn places(history: &History, by_value: &HashMap<Value, &Write>, anomalies: &mut 
     places
 }
 
-fn put(place: &mut BTreeMap<u64, Value>, partition: u32, offset: u64, value: Value, anomalies: &mut Vec<Anomaly>) {
+fn put(
+    place: &mut BTreeMap<u64, Value>,
+    partition: u32,
+    offset: u64,
+    value: Value,
+    anomalies: &mut Vec<Anomaly>,
+) {
     let known = *place.entry(offset).or_insert(value);
     if known != value {
         let values = [known.min(value), known.max(value)];
@@ -230,7 +244,8 @@ fn check_acks(writes: &[Write], seen: &Places, anomalies: &mut Vec<Anomaly>) {
         if place.is_some_and(|place| place.contains_key(&offset)) {
             continue;
         }
-        let passed = place.and_then(|place| place.last_key_value()).is_some_and(|(last, _)| *last > offset);
+        let passed =
+            place.and_then(|place| place.last_key_value()).is_some_and(|(last, _)| *last > offset);
         anomalies.push(match passed {
             true => Anomaly::LostWrite { partition, value, offset },
             false => Anomaly::Unseen { partition, value, offset },
@@ -243,7 +258,12 @@ fn check_reading(reading: &Reading, anomalies: &mut Vec<Anomaly>) {
     for pair in reading.records.windows(2) {
         let (before, then) = (pair[0].0, pair[1].0);
         if then <= before {
-            anomalies.push(Anomaly::NonMonotonicPoll { reader: reader.clone(), partition, before, then });
+            anomalies.push(Anomaly::NonMonotonicPoll {
+                reader: reader.clone(),
+                partition,
+                before,
+                then,
+            });
         } else if then > before + 1 {
             anomalies.push(Anomaly::PollSkip { reader: reader.clone(), partition, before, then });
         }

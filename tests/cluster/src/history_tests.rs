@@ -23,8 +23,10 @@ fn found(writes: &[Write], readings: &[Reading]) -> Vec<Anomaly> {
 fn a_good_history_passes() {
     let unknown = Write { told: Told::Unknown, ..acked(2, 0) };
     let rejected = Write { told: Told::Rejected, ..acked(3, 0) };
-    let writes = [acked(0, 0), acked(1, 1), unknown, rejected, Write { known: Some(2), ..acked(4, 3) }];
-    let readings = [reading(&[(0, 0), (1, 1), (2, 2), (3, 4)]), reading(&[(1, 1), (2, 2)]), reading(&[])];
+    let writes =
+        [acked(0, 0), acked(1, 1), unknown, rejected, Write { known: Some(2), ..acked(4, 3) }];
+    let readings =
+        [reading(&[(0, 0), (1, 1), (2, 2), (3, 4)]), reading(&[(1, 1), (2, 2)]), reading(&[])];
     let verdict = check(&History { writes: writes.to_vec(), readings: readings.to_vec() });
     assert_eq!(verdict, Verdict { anomalies: vec![], told: [3, 1, 1], unknown_read: 1, read: 6 });
 }
@@ -32,7 +34,8 @@ fn a_good_history_passes() {
 #[test]
 fn other_partitions_and_writers_are_told_apart() {
     let other = Value { writer: 2, counter: 0 };
-    let writes = [acked(5, 0), Write { value: other, ..acked(0, 1) }, Write { partition: 1, ..acked(0, 0) }];
+    let writes =
+        [acked(5, 0), Write { value: other, ..acked(0, 1) }, Write { partition: 1, ..acked(0, 0) }];
     let mut first = reading(&[(0, 5)]);
     first.records.push((1, other));
     let second = Reading { partition: 1, ..reading(&[(0, 0)]) };
@@ -45,7 +48,10 @@ fn two_values_at_one_offset() {
     let expected = Anomaly::InconsistentOffset { partition: 0, offset: 0, values };
     let unknown = Write { told: Told::Unknown, ..acked(1, 0) };
     // Seen by two readers, and seen where another was acked.
-    assert!(found(&[acked(0, 0), unknown], &[reading(&[(0, 0)]), reading(&[(0, 1)])]).contains(&expected));
+    assert!(
+        found(&[acked(0, 0), unknown], &[reading(&[(0, 0)]), reading(&[(0, 1)])])
+            .contains(&expected)
+    );
     assert!(found(&[acked(0, 0), unknown], &[reading(&[(0, 1)])]).contains(&expected));
     assert!(found(&[acked(0, 0), acked(1, 0)], &[reading(&[(0, 0)])]).contains(&expected));
 }
@@ -80,7 +86,8 @@ fn records_that_should_not_be() {
 #[test]
 fn a_writer_out_of_order() {
     let writes = [acked(0, 1), acked(1, 0)];
-    let expected = Anomaly::NonMonotonicSend { partition: 0, earlier: (value(0), 1), later: (value(1), 0) };
+    let expected =
+        Anomaly::NonMonotonicSend { partition: 0, earlier: (value(0), 1), later: (value(1), 0) };
     assert_eq!(found(&writes, &[reading(&[(0, 1), (1, 0)])]), std::slice::from_ref(&expected));
     // Also where the acks alone tell, or one of the two was never acked.
     assert!(found(&writes, &[]).contains(&expected));
@@ -93,7 +100,10 @@ fn a_reader_that_goes_back_or_leaps() {
     let writes = [acked(0, 0), acked(1, 1), acked(2, 2)];
     let whole = reading(&[(0, 0), (1, 1), (2, 2)]);
     let back = Anomaly::NonMonotonicPoll { reader: "r".into(), partition: 0, before: 1, then: 1 };
-    assert_eq!(found(&writes, &[whole.clone(), reading(&[(0, 0), (1, 1), (1, 1), (2, 2)])]), [back]);
+    assert_eq!(
+        found(&writes, &[whole.clone(), reading(&[(0, 0), (1, 1), (1, 1), (2, 2)])]),
+        [back]
+    );
     let skip = Anomaly::PollSkip { reader: "r".into(), partition: 0, before: 0, then: 2 };
     assert_eq!(found(&writes, &[whole, reading(&[(0, 0), (2, 2)])]), [skip]);
 }
@@ -101,7 +111,8 @@ fn a_reader_that_goes_back_or_leaps() {
 #[test]
 fn an_offset_that_was_taken_before_the_write_was_sent() {
     let late = Write { known: Some(1), ..acked(1, 1) };
-    let expected = Anomaly::OffsetFromThePast { partition: 0, value: value(1), offset: 1, known: 1 };
+    let expected =
+        Anomaly::OffsetFromThePast { partition: 0, value: value(1), offset: 1, known: 1 };
     assert_eq!(found(&[acked(0, 0), late], &[reading(&[(0, 0), (1, 1)])]), [expected]);
 }
 

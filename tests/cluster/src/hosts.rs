@@ -30,18 +30,28 @@ pub fn enter(test: &str) -> bool {
     if env::var_os(INSIDE).is_some() {
         return true;
     }
-    let missing =
-        |tool: &&&str| !env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|dir| dir.join(tool).is_file());
+    let missing = |tool: &&&str| {
+        !env::split_paths(&env::var_os("PATH").unwrap_or_default())
+            .any(|dir| dir.join(tool).is_file())
+    };
     let missing: Vec<&&str> = TOOLS.iter().filter(missing).collect();
     if !missing.is_empty() {
-        skip(test, &format!("{missing:?} are missing (packages iproute2, nftables and util-linux)"));
+        skip(
+            test,
+            &format!("{missing:?} are missing (packages iproute2, nftables and util-linux)"),
+        );
         return false;
     }
-    if !Command::new("unshare").args(["--net", "--mount", "true"]).output().is_ok_and(|ran| ran.status.success()) {
+    if !Command::new("unshare")
+        .args(["--net", "--mount", "true"])
+        .output()
+        .is_ok_and(|ran| ran.status.success())
+    {
         skip(test, "this user may not make a network namespace; run it as root");
         return false;
     }
-    let own = env::current_exe().unwrap_or_else(|e| panic!("can't tell where this test runs from: {e}"));
+    let own =
+        env::current_exe().unwrap_or_else(|e| panic!("can't tell where this test runs from: {e}"));
     let mut again = Command::new("unshare");
     again
         .args(["--net", "--mount", "--"])
@@ -49,18 +59,26 @@ pub fn enter(test: &str) -> bool {
         .args(["--exact", test, "--nocapture", "--include-ignored"])
         .env(INSIDE, "1");
     let ran = again.output().unwrap_or_else(|e| panic!("can't run {again:?}: {e}"));
-    let said = format!("{}{}", String::from_utf8_lossy(&ran.stdout), String::from_utf8_lossy(&ran.stderr));
-    assert!(ran.status.success() && said.contains("1 passed"), "{test} failed in its network:\n{said}");
+    let said =
+        format!("{}{}", String::from_utf8_lossy(&ran.stdout), String::from_utf8_lossy(&ran.stderr));
+    assert!(
+        ran.status.success() && said.contains("1 passed"),
+        "{test} failed in its network:\n{said}"
+    );
     eprintln!("{said}");
     false
 }
 
 /// Puts a file of the test in the place of one in `/etc`, for the test's own processes. Only inside.
 pub fn cover(dir: &Path, name: &str, text: &str) -> PathBuf {
-    assert!(env::var_os(INSIDE).is_some(), "files are covered among mounts of their own: ask `hosts::enter` first");
+    assert!(
+        env::var_os(INSIDE).is_some(),
+        "files are covered among mounts of their own: ask `hosts::enter` first"
+    );
     let file = dir.join(name);
     std::fs::write(&file, text).expect("a small file");
-    let mounted = Command::new("mount").arg("--bind").arg(&file).arg(Path::new("/etc").join(name)).status();
+    let mounted =
+        Command::new("mount").arg("--bind").arg(&file).arg(Path::new("/etc").join(name)).status();
     assert!(mounted.is_ok_and(|status| status.success()), "{name} can't be covered");
     file
 }
@@ -83,7 +101,10 @@ impl Hosts {
     /// [`enter`].
     #[track_caller]
     pub fn new(dir: &Path, count: u8) -> Hosts {
-        assert!(env::var_os(INSIDE).is_some(), "hosts are made in a network of their own: ask `hosts::enter` first");
+        assert!(
+            env::var_os(INSIDE).is_some(),
+            "hosts are made in a network of their own: ask `hosts::enter` first"
+        );
         run("ip", ["link", "set", "lo", "up"]);
         run("ip", ["link", "add", "br0", "type", "bridge"]);
         run("ip", ["addr", "add", &format!("{NETWORK}.{CLIENTS}/24"), "dev", "br0"]);
@@ -123,14 +144,16 @@ impl Hosts {
     /// What `from` sends doesn't reach `to` any more. The other way goes on.
     #[track_caller]
     pub fn cut(&self, from: usize, to: usize) {
-        self.hosts[to].rules(&format!("add rule ip cuts heard ip saddr {} drop", self.hosts[from].address));
+        self.hosts[to]
+            .rules(&format!("add rule ip cuts heard ip saddr {} drop", self.hosts[from].address));
     }
 
     /// Packets above 1,400 bytes from `from` don't reach `to` any more, as in a tunnel with a wrong MTU.
     #[track_caller]
     pub fn narrow(&self, from: usize, to: usize) {
         let from = &self.hosts[from].address;
-        self.hosts[to].rules(&format!("add rule ip cuts heard ip saddr {from} meta length > 1400 drop"));
+        self.hosts[to]
+            .rules(&format!("add rule ip cuts heard ip saddr {from} meta length > 1400 drop"));
     }
 
     /// Everybody hears everybody again.
@@ -158,12 +181,16 @@ impl Host {
         host.run(["ip", "addr", "add", &format!("{}/24", host.address), "dev", "eth0"]);
         host.run(["ip", "link", "set", "eth0", "up"]);
         host.run(["ip", "link", "set", "lo", "up"]);
-        host.rules("add table ip cuts\nadd chain ip cuts heard { type filter hook input priority 0; }");
+        host.rules(
+            "add table ip cuts\nadd chain ip cuts heard { type filter hook input priority 0; }",
+        );
         host
     }
 
     fn prefix(&self) -> Vec<String> {
-        ["nsenter", &format!("--net=/proc/{}/ns/net", self.keeper.pid()), "--"].map(str::to_owned).to_vec()
+        ["nsenter", &format!("--net=/proc/{}/ns/net", self.keeper.pid()), "--"]
+            .map(str::to_owned)
+            .to_vec()
     }
 
     #[track_caller]
@@ -179,7 +206,8 @@ impl Host {
         let mut command = Command::new(&prefix[0]);
         command.args(&prefix[1..]).args(["nft", "-f", "-"]).stdin(Stdio::piped());
         let mut child = command.spawn().unwrap_or_else(|e| panic!("can't run nft: {e}"));
-        writeln!(child.stdin.take().expect("piped"), "{rules}").unwrap_or_else(|e| panic!("nft takes no rules: {e}"));
+        writeln!(child.stdin.take().expect("piped"), "{rules}")
+            .unwrap_or_else(|e| panic!("nft takes no rules: {e}"));
         let status = child.wait().unwrap_or_else(|e| panic!("can't wait for nft: {e}"));
         assert!(status.success(), "nft ended with {status} on {rules:?}");
     }

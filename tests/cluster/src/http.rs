@@ -69,13 +69,18 @@ impl Http {
 
     fn send_bytes(&mut self, request: &str, headers: &str, body: &[u8]) {
         let (login, length) = (&self.authorization, body.len());
-        let head = format!("{request} HTTP/1.1\r\nHost: localhost\r\n{login}{headers}Content-Length: {length}\r\n\r\n");
+        let head = format!(
+            "{request} HTTP/1.1\r\nHost: localhost\r\n{login}{headers}Content-Length: {length}\r\n\r\n"
+        );
         self.socket.get_mut().write_all(&[head.as_bytes(), body].concat()).expect("sent");
     }
 
     fn line(&mut self) -> String {
         let mut line = String::new();
-        assert!(self.socket.read_line(&mut line).expect("an answer") > 0, "the connection has ended");
+        assert!(
+            self.socket.read_line(&mut line).expect("an answer") > 0,
+            "the connection has ended"
+        );
         line.trim_end().to_owned()
     }
 
@@ -87,7 +92,8 @@ impl Http {
 
     /// An answer without its body.
     pub fn head(&mut self) -> Reply {
-        let head: Vec<String> = std::iter::repeat_with(|| self.line()).take_while(|line| !line.is_empty()).collect();
+        let head: Vec<String> =
+            std::iter::repeat_with(|| self.line()).take_while(|line| !line.is_empty()).collect();
         Reply { status: head[0][9..12].parse().expect("a status"), head, body: Vec::new() }
     }
 
@@ -101,8 +107,10 @@ impl Http {
         if let Some(length) = reply.header("content-length") {
             reply.body = self.bytes(length.parse().expect("a number"));
         } else if reply.header("transfer-encoding").is_some() {
-            reply.body =
-                std::iter::repeat_with(|| self.chunk()).take_while(|chunk| !chunk.is_empty()).flatten().collect();
+            reply.body = std::iter::repeat_with(|| self.chunk())
+                .take_while(|chunk| !chunk.is_empty())
+                .flatten()
+                .collect();
         }
         reply
     }
@@ -128,6 +136,9 @@ impl Http {
         };
         let text = String::from_utf8(self.events.drain(..end).collect()).expect("text");
         let field = |name| text.lines().find_map(|line| line.strip_prefix(name));
-        (field("id: ").unwrap_or_default().to_owned(), field("data: ").unwrap_or("[]").parse().expect("JSON"))
+        (
+            field("id: ").unwrap_or_default().to_owned(),
+            field("data: ").unwrap_or("[]").parse().expect("JSON"),
+        )
     }
 }

@@ -6,8 +6,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use dlog_client::Login;
 use dlog_protocol::scram::{self, ClientExchange, Mechanism};
 use kafka_protocol::messages::{
-    MetadataRequest, RequestHeader, ResponseHeader, SaslAuthenticateRequest, SaslAuthenticateResponse,
-    SaslHandshakeRequest,
+    MetadataRequest, RequestHeader, ResponseHeader, SaslAuthenticateRequest,
+    SaslAuthenticateResponse, SaslHandshakeRequest,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 use std::io::{self, Read, Write};
@@ -31,14 +31,20 @@ impl Kafka {
     pub fn with_login(node: &Node, login: Option<&Login>) -> Kafka {
         let mut kafka = Kafka { socket: Socket::connect(&node.options().client_address(), login) };
         if let Some((user, token)) = login.and_then(|login| login.user().zip(login.token())) {
-            assert_eq!(kafka.log_in("PLAIN", user, token.reveal()), Ok(0), "{user} at {}", node.name());
+            assert_eq!(
+                kafka.log_in("PLAIN", user, token.reveal()),
+                Ok(0),
+                "{user} at {}",
+                node.name()
+            );
         }
         kafka
     }
 
     /// As [`Kafka::with_login`], for a node that may be down or refuse the login.
     pub fn try_at(address: &str, login: Option<&Login>) -> Option<Kafka> {
-        let mut kafka = Kafka { socket: Socket::over(std::net::TcpStream::connect(address).ok()?, login) };
+        let mut kafka =
+            Kafka { socket: Socket::over(std::net::TcpStream::connect(address).ok()?, login) };
         if let Some((user, token)) = login.and_then(|login| login.user().zip(login.token())) {
             kafka.log_in("PLAIN", user, token.reveal()).ok()?;
         }
@@ -51,25 +57,40 @@ impl Kafka {
             Some(scram) => {
                 let (exchange, first) = ClientExchange::begin(scram, user, scram::nonce());
                 let challenge = self.begin_sasl(mechanism, first)?.auth_bytes;
-                let (proof, signature) = exchange.prove(&challenge, secret).expect("a valid challenge");
+                let (proof, signature) =
+                    exchange.prove(&challenge, secret).expect("a valid challenge");
                 self.sasl(proof).inspect(|last| assert_eq!(last.auth_bytes, signature))
             }
-            None if mechanism == "PLAIN" => self.begin_sasl(mechanism, format!("\0{user}\0{secret}")),
+            None if mechanism == "PLAIN" => {
+                self.begin_sasl(mechanism, format!("\0{user}\0{secret}"))
+            }
             None => self.begin_sasl(mechanism, format!("n,,\x01auth=Bearer {secret}\x01\x01")),
         };
         Ok(last?.session_lifetime_ms)
     }
 
-    pub fn begin_sasl(&mut self, mechanism: &str, first: String) -> Result<SaslAuthenticateResponse, String> {
-        match self.try_ask(1, &SaslHandshakeRequest::default().with_mechanism(text(mechanism)))?.error_code {
+    pub fn begin_sasl(
+        &mut self,
+        mechanism: &str,
+        first: String,
+    ) -> Result<SaslAuthenticateResponse, String> {
+        match self
+            .try_ask(1, &SaslHandshakeRequest::default().with_mechanism(text(mechanism)))?
+            .error_code
+        {
             0 => self.sasl(first),
             code => Err(format!("error {code}")),
         }
     }
 
     fn sasl(&mut self, message: String) -> Result<SaslAuthenticateResponse, String> {
-        let answer = self.try_ask(2, &SaslAuthenticateRequest::default().with_auth_bytes(message.into()))?;
-        if answer.error_code == 0 { Ok(answer) } else { Err(answer.error_message.unwrap_or_default().to_string()) }
+        let answer =
+            self.try_ask(2, &SaslAuthenticateRequest::default().with_auth_bytes(message.into()))?;
+        if answer.error_code == 0 {
+            Ok(answer)
+        } else {
+            Err(answer.error_message.unwrap_or_default().to_string())
+        }
     }
 
     /// Sends a request, and doesn't wait for its answer.
@@ -90,12 +111,17 @@ impl Kafka {
         let mut bytes = vec![0; u32::from_be_bytes(length) as usize];
         self.socket.read_exact(&mut bytes)?;
         let mut bytes = Bytes::from(bytes);
-        ResponseHeader::decode(&mut bytes, R::Response::header_version(version)).expect("a valid header");
+        ResponseHeader::decode(&mut bytes, R::Response::header_version(version))
+            .expect("a valid header");
         Ok(R::Response::decode(&mut bytes, version).expect("a valid answer"))
     }
 
     /// As [`Kafka::ask`], but gives [`CLOSED`] if the connection ends.
-    pub fn try_ask<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response, String> {
+    pub fn try_ask<R: Request>(
+        &mut self,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, String> {
         self.socket
             .write_all(&encode(version, request))
             .and_then(|()| self.try_receive::<R>(version))
@@ -118,10 +144,14 @@ impl Kafka {
 /// A request as it is sent: its length, its header and its body.
 #[track_caller]
 pub fn encode<R: Request>(version: i16, request: &R) -> Bytes {
-    let header = RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
+    let header =
+        RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
     let mut bytes = BytesMut::new();
     bytes.put_u32(0);
-    header.with_client_id(Some(text("test"))).encode(&mut bytes, R::header_version(version)).expect("a valid header");
+    header
+        .with_client_id(Some(text("test")))
+        .encode(&mut bytes, R::header_version(version))
+        .expect("a valid header");
     request.encode(&mut bytes, version).expect("fields that this version has");
     let length = u32::try_from(bytes.len() - 4).expect("less than 4 GiB");
     bytes[..4].copy_from_slice(&length.to_be_bytes());

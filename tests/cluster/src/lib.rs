@@ -63,7 +63,8 @@ pub use verb::{Ran, Verb};
 /// The root of the clone that the tests run in, which need not be the one that compiled them.
 pub fn repository() -> std::path::PathBuf {
     // The benchmarks also run without cargo.
-    let package = std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
+    let package =
+        std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
     std::path::Path::new(&package).join("../..")
 }
 
@@ -81,5 +82,6 @@ pub fn short_or_full<T>(short: T, long: T) -> T {
 pub fn skip(test: &str, why: &str) {
     // Not by `eprintln!`, which the test harness hides if a test passes.
     let line = format!("\n*** SKIPPED {test}: {} ***\n", why.replace('\n', " "));
-    std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).expect("standard error is open");
+    std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes())
+        .expect("standard error is open");
 }

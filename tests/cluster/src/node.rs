@@ -63,7 +63,9 @@ impl NodeOptions {
     pub fn args(&self) -> Vec<String> {
         let mut args: Vec<String> = vec!["serve".into(), "--name".into(), self.name.clone()];
         args.extend(["--data-dir".into(), self.data_dir.display().to_string()]);
-        for (flag, port) in [("--listen", self.client), ("--peer-listen", self.peer), ("--ops-listen", self.ops)] {
+        for (flag, port) in
+            [("--listen", self.client), ("--peer-listen", self.peer), ("--ops-listen", self.ops)]
+        {
             args.extend([flag.to_string(), format!("{}:{port}", self.host)]);
         }
         if let Some(list) = &self.initial_cluster {
@@ -137,7 +139,10 @@ impl Node {
     pub fn start(&mut self) {
         assert!(self.process.is_none(), "{} runs already", self.name());
         let mut command = verb::command_behind(&self.options.prefix, &self.options.binary, "");
-        command.args(self.options.args()).env("RUST_BACKTRACE", "1").envs(self.options.env.iter().cloned());
+        command
+            .args(self.options.args())
+            .env("RUST_BACKTRACE", "1")
+            .envs(self.options.env.iter().cloned());
         self.process = Some(Process::start(&mut command, &self.stderr));
         self.paused = false;
         self.stalls = Stalls::of(self.process().pid());
@@ -180,7 +185,9 @@ impl Node {
     #[track_caller]
     pub fn wait_end(&mut self) -> i32 {
         let status = self.wait_status();
-        status.code().unwrap_or_else(|| panic!("{} ended by {status}; it said:\n{}", self.name(), self.stderr()))
+        status.code().unwrap_or_else(|| {
+            panic!("{} ended by {status}; it said:\n{}", self.name(), self.stderr())
+        })
     }
 
     /// Waits until the process has ended by itself, or by a signal of its own.

@@ -30,7 +30,8 @@ impl Process {
         fs::create_dir_all(dir).unwrap_or_else(|e| panic!("can't make {}: {e}", dir.display()));
         let file = OpenOptions::new().create(true).append(true).open(stderr);
         let file = file.unwrap_or_else(|e| panic!("can't open {}: {e}", stderr.display()));
-        let stderr_from = usize::try_from(file.metadata().map_or(0, |m| m.len())).expect("a small file");
+        let stderr_from =
+            usize::try_from(file.metadata().map_or(0, |m| m.len())).expect("a small file");
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(file).spawn();
         let child = child.unwrap_or_else(|e| panic!("can't start {command:?}: {e}"));
         Process { child, is_reaped: false, stderr: stderr.to_path_buf(), stderr_from }
@@ -72,7 +73,8 @@ impl Process {
 
     /// The status, if it has ended.
     pub fn ended(&mut self) -> Option<ExitStatus> {
-        let status = self.child.try_wait().unwrap_or_else(|e| panic!("can't wait for a child: {e}"));
+        let status =
+            self.child.try_wait().unwrap_or_else(|e| panic!("can't wait for a child: {e}"));
         self.is_reaped = status.is_some();
         status
     }

@@ -50,7 +50,13 @@ impl Producing {
     /// Produces the events of an input by tail number and time, so many lines a second, all of
     /// them.
     #[track_caller]
-    pub fn flights(cluster: &Cluster, topic: &str, input: &Input, rate: usize, flags: &[&str]) -> Producing {
+    pub fn flights(
+        cluster: &Cluster,
+        topic: &str,
+        input: &Input,
+        rate: usize,
+        flags: &[&str],
+    ) -> Producing {
         let lines = input.events.iter().map(|event| event.line.clone()).collect();
         let mut args = vec!["--key-json", "/tailnum", "--timestamp-json", "/time"];
         args.extend(flags);
@@ -59,7 +65,13 @@ impl Producing {
 
     /// Produces these lines, so many a second, all of them.
     #[track_caller]
-    pub fn lines(cluster: &Cluster, topic: &str, lines: Vec<String>, rate: usize, flags: &[&str]) -> Producing {
+    pub fn lines(
+        cluster: &Cluster,
+        topic: &str,
+        lines: Vec<String>,
+        rate: usize,
+        flags: &[&str],
+    ) -> Producing {
         let total = lines.len();
         let mut command = verb::command(&cluster.servers());
         command.args(["produce", topic, "-", "-v", "-o", "json"]).args(flags);
@@ -107,7 +119,9 @@ impl Producing {
             }
             if let Ok(Some(status)) = self.child.try_wait() {
                 let said = self.stderr.take().map(|t| t.join().unwrap_or_default());
-                panic!("the produce ended ({status}) after {acked} acks, {count} were awaited; it said: {said:?}");
+                panic!(
+                    "the produce ended ({status}) after {acked} acks, {count} were awaited; it said: {said:?}"
+                );
             }
             Err(format!("{acked} are"))
         });
@@ -126,7 +140,9 @@ impl Producing {
         self.allow(self.total);
         let start = Instant::now();
         let status = loop {
-            if let Some(status) = self.child.try_wait().unwrap_or_else(|e| panic!("can't wait for a produce: {e}")) {
+            if let Some(status) =
+                self.child.try_wait().unwrap_or_else(|e| panic!("can't wait for a produce: {e}"))
+            {
                 break status;
             }
             assert!(
@@ -137,10 +153,15 @@ impl Producing {
             thread::sleep(FEED_EVERY);
         };
         self.stdout.take().expect("joined once").join().expect("the reader doesn't panic");
-        let stderr = self.stderr.take().expect("joined once").join().expect("the reader doesn't panic");
+        let stderr =
+            self.stderr.take().expect("joined once").join().expect("the reader doesn't panic");
         assert!(!stderr.contains("panicked at"), "the produce panicked:\n{stderr}");
         let seen = std::mem::take(&mut *self.seen.lock().expect("no holder panics"));
-        assert!(seen.strange.is_empty(), "lines of `produce -v` that are no ack: {:?}", seen.strange);
+        assert!(
+            seen.strange.is_empty(),
+            "lines of `produce -v` that are no ack: {:?}",
+            seen.strange
+        );
         Produced { code: status.code(), acks: seen.acks, report: seen.report, stderr }
     }
 }
@@ -150,8 +171,14 @@ impl Produced {
     #[track_caller]
     pub fn assert_all_acked(&self, records: usize) {
         assert_eq!(self.code, Some(0), "the produce failed; it said:\n{}", self.stderr);
-        assert_eq!(self.acks.len(), records, "acks for {records} records; it said:\n{}", self.stderr);
-        let report = self.report.as_ref().unwrap_or_else(|| panic!("no report; it said:\n{}", self.stderr));
+        assert_eq!(
+            self.acks.len(),
+            records,
+            "acks for {records} records; it said:\n{}",
+            self.stderr
+        );
+        let report =
+            self.report.as_ref().unwrap_or_else(|| panic!("no report; it said:\n{}", self.stderr));
         assert_eq!(report["records"].as_u64(), Some(records as u64), "{report}");
         assert_eq!(report["unknown"].as_u64(), Some(0), "{report}");
         assert_eq!(report["rejected"].as_u64(), Some(0), "{report}");
@@ -177,7 +204,11 @@ fn feed(mut input: ChildStdin, lines: &[String], rate: usize, allowed: &AtomicUs
             // What was held back is not made up for in one burst.
             (start, base) = (Instant::now(), sent);
         }
-        let due = base + usize::try_from(start.elapsed().as_millis()).unwrap_or(usize::MAX).saturating_mul(rate) / 1000;
+        let due = base
+            + usize::try_from(start.elapsed().as_millis())
+                .unwrap_or(usize::MAX)
+                .saturating_mul(rate)
+                / 1000;
         let until = due.min(limit).min(lines.len());
         if sent < until {
             let mut chunk = lines[sent..until].join("\n");

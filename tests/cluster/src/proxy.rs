@@ -11,7 +11,8 @@ pub const OBJECTS: &str = ".dlog";
 /// The end of every path.
 pub const EVERYTHING: &str = "";
 
-const UNAVAILABLE: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+const UNAVAILABLE: &[u8] =
+    b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
 
 /// What happens to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +67,8 @@ impl Proxy {
     /// In front of the server at this port.
     pub fn start(server: u16) -> Proxy {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let proxy = Proxy { port: listener.local_addr().expect("bound").port(), state: Arc::default() };
+        let proxy =
+            Proxy { port: listener.local_addr().expect("bound").port(), state: Arc::default() };
         let state = Arc::clone(&proxy.state);
         thread::spawn(move || {
             for client in listener.incoming().flatten().take_while(|_| !lock(&state).is_closed) {
@@ -118,7 +120,9 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 impl State {
     /// Counts a request, and returns its fault and its delay.
     fn admit(&mut self, method: &str, path: &str) -> (Option<Fault>, Duration) {
-        let rule = self.rule.filter(|rule| self.traffic.hits < rule.times && path.ends_with(rule.path_end));
+        let rule = self
+            .rule
+            .filter(|rule| self.traffic.hits < rule.times && path.ends_with(rule.path_end));
         let fault = rule.map(|rule| rule.fault).filter(|fault| match fault {
             Fault::ChangeUpload => method == "PUT",
             Fault::ChangeDownload => method == "GET",
@@ -141,7 +145,9 @@ fn serve(mut client: &TcpStream, server: u16, state: &Mutex<State>) -> io::Resul
     let (fault, delay) = lock(state).admit(method, path);
     thread::sleep(delay);
 
-    let length = head.lines().find_map(|line| line.to_lowercase().strip_prefix("content-length: ")?.parse().ok());
+    let length = head
+        .lines()
+        .find_map(|line| line.to_lowercase().strip_prefix("content-length: ")?.parse().ok());
     let mut body = request.take(length.unwrap_or(0));
     match fault {
         Some(Fault::Hang) => return discard(body.into_inner()),

@@ -18,7 +18,9 @@ impl Random {
     /// Draws a seed, or takes the one that is set, and prints it.
     pub fn seed(test: &str) -> u64 {
         let given = std::env::var("DLOG_TEST_SEED").ok().map(|text| {
-            text.parse().unwrap_or_else(|_| panic!("DLOG_TEST_SEED is {text:?}, it must be a number of 64 bits"))
+            text.parse().unwrap_or_else(|_| {
+                panic!("DLOG_TEST_SEED is {text:?}, it must be a number of 64 bits")
+            })
         });
         let seed = given.unwrap_or_else(|| {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

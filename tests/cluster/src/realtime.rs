@@ -40,7 +40,8 @@ pub struct Stale {
 /// The reads that saw less than what was known when they began, in the order in which they began.
 pub fn stale_reads(acks: &[AckAt], reads: &[ReadAt]) -> Vec<Stale> {
     let acked = acks.iter().map(|ack| (ack.at, ack.offset + 1));
-    let mut known: Vec<(u64, u64)> = acked.chain(reads.iter().map(|read| (read.ended, read.end))).collect();
+    let mut known: Vec<(u64, u64)> =
+        acked.chain(reads.iter().map(|read| (read.ended, read.end))).collect();
     known.sort_unstable();
     let mut by_begin = reads.to_vec();
     by_begin.sort_unstable_by_key(|read| read.began);
@@ -75,7 +76,13 @@ mod tests {
     #[test]
     fn what_is_under_way_may_or_may_not_be_seen() {
         let acks = [ack(10, 0), ack(20, 1)];
-        assert_eq!(stale_reads(&acks, &[read(5, 30, 0), read(10, 30, 0), read(15, 30, 1), read(15, 30, 2)]), []);
+        assert_eq!(
+            stale_reads(
+                &acks,
+                &[read(5, 30, 0), read(10, 30, 0), read(15, 30, 1), read(15, 30, 2)]
+            ),
+            []
+        );
     }
 
     #[test]

@@ -22,7 +22,9 @@ impl Relay {
         let listener = TcpListener::bind(("127.0.0.1", relay.port)).expect("a free port");
         let is_closed = Arc::clone(&relay.is_closed);
         thread::spawn(move || {
-            for client in listener.incoming().flatten().take_while(|_| !is_closed.load(Ordering::Relaxed)) {
+            for client in
+                listener.incoming().flatten().take_while(|_| !is_closed.load(Ordering::Relaxed))
+            {
                 // An error ends the connection, which is all that the client can be told.
                 thread::spawn(move || serve(&client, server, round_trip));
             }

@@ -31,7 +31,8 @@ impl S3 {
     pub fn start(root: &Path) -> S3 {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let endpoint = format!("http://{}", listener.local_addr().expect("an address"));
-        let shared = Arc::new(Shared { root: root.to_owned(), rule: Mutex::new(Arc::new(|_, _| None)) });
+        let shared =
+            Arc::new(Shared { root: root.to_owned(), rule: Mutex::new(Arc::new(|_, _| None)) });
         let weak = Arc::downgrade(&shared);
         thread::spawn(move || {
             for socket in listener.incoming().flatten().take_while(|_| weak.strong_count() > 0) {
@@ -44,12 +45,18 @@ impl S3 {
 
     /// The variables with which nodes and commands find it.
     pub fn variables(&self) -> Vec<(String, String)> {
-        let all =
-            [("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "secret"), ("AWS_ENDPOINT_URL", &self.endpoint)];
+        let all = [
+            ("AWS_ACCESS_KEY_ID", "id"),
+            ("AWS_SECRET_ACCESS_KEY", "secret"),
+            ("AWS_ENDPOINT_URL", &self.endpoint),
+        ];
         all.map(|(name, value)| (name.to_owned(), value.to_owned())).into()
     }
 
-    pub fn set_rule(&self, rule: impl Fn(&str, &str) -> Option<(u16, &'static str)> + Send + Sync + 'static) {
+    pub fn set_rule(
+        &self,
+        rule: impl Fn(&str, &str) -> Option<(u16, &'static str)> + Send + Sync + 'static,
+    ) {
         *self.shared.rule.lock().expect("no holder panics") = Arc::new(rule);
     }
 }
@@ -58,13 +65,22 @@ fn serve(shared: &Weak<Shared>, mut socket: &TcpStream) -> io::Result<()> {
     socket.set_nodelay(true)?;
     let mut reader = BufReader::new(socket);
     loop {
-        let head = Vec::from_iter(reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()));
+        let head = Vec::from_iter(
+            reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()),
+        );
         let (Some(first), Some(shared)) = (head.first(), shared.upgrade()) else { return Ok(()) };
         let header = |name: &str| head.iter().find_map(|line| line.strip_prefix(name));
-        let mut body = vec![0; header("content-length: ").map_or(0, |length| length.parse().expect("a length"))];
+        let mut body = vec![
+            0;
+            header("content-length: ")
+                .map_or(0, |length| length.parse().expect("a length"))
+        ];
         reader.read_exact(&mut body)?;
         let (status, headers, body) = shared.answer(first, header("range: bytes="), &body);
-        let head = format!("HTTP/1.1 {status} X\r\netag: \"1\"\r\ncontent-length: {}\r\n{headers}\r\n", body.len());
+        let head = format!(
+            "HTTP/1.1 {status} X\r\netag: \"1\"\r\ncontent-length: {}\r\n{headers}\r\n",
+            body.len()
+        );
         socket.write_all(&[head.as_bytes(), &body].concat())?;
     }
 }
@@ -72,14 +88,19 @@ fn serve(shared: &Weak<Shared>, mut socket: &TcpStream) -> io::Result<()> {
 impl Shared {
     /// The status, further headers, and the body.
     fn answer(&self, line: &str, range: Option<&str>, body: &[u8]) -> (u16, String, Vec<u8>) {
-        let words = Vec::from_iter(line.split(' ').map(|word| word.replace("%2F", "/").replace("%3D", "=")));
+        let words = Vec::from_iter(
+            line.split(' ').map(|word| word.replace("%2F", "/").replace("%3D", "=")),
+        );
         let (path, query) = words[1].split_once('?').unwrap_or((&words[1], ""));
-        let parameter = |name| query.split('&').find_map(|pair| pair.strip_prefix(name)).unwrap_or_default();
+        let parameter =
+            |name| query.split('&').find_map(|pair| pair.strip_prefix(name)).unwrap_or_default();
         let (method, key) = match query {
             "" => (words[0].as_str(), path.trim_start_matches("/bucket/")),
             _ => ("LIST", parameter("prefix=")),
         };
-        let error = |status, code| (status, String::new(), format!("<Error><Code>{code}</Code></Error>").into_bytes());
+        let error = |status, code| {
+            (status, String::new(), format!("<Error><Code>{code}</Code></Error>").into_bytes())
+        };
         let rule = Arc::clone(&self.rule.lock().expect("no holder panics"));
         if let Some((status, code)) = rule(method, key) {
             return error(status, code);
@@ -94,11 +115,18 @@ impl Shared {
                 let Some((first, last)) = range.and_then(|range| range.split_once('-')) else {
                     return (200, String::new(), bytes);
                 };
-                let [first, last] = [first, last].map(|number| number.parse::<usize>().expect("a position"));
-                let Some(part) = bytes.get(first..bytes.len().min(last + 1)).filter(|part| !part.is_empty()) else {
+                let [first, last] =
+                    [first, last].map(|number| number.parse::<usize>().expect("a position"));
+                let Some(part) =
+                    bytes.get(first..bytes.len().min(last + 1)).filter(|part| !part.is_empty())
+                else {
                     return error(416, "InvalidRange");
                 };
-                let header = format!("content-range: bytes {first}-{}/{}\r\n", first + part.len() - 1, bytes.len());
+                let header = format!(
+                    "content-range: bytes {first}-{}/{}\r\n",
+                    first + part.len() - 1,
+                    bytes.len()
+                );
                 return (206, header, part.to_vec());
             }
         };

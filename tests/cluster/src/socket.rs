@@ -24,7 +24,8 @@ impl Socket {
     /// certificate if the key stands in the same text.
     #[track_caller]
     pub fn connect(address: &str, login: Option<&Login>) -> Socket {
-        let stream = TcpStream::connect(address).unwrap_or_else(|error| panic!("can't connect to {address}: {error}"));
+        let stream = TcpStream::connect(address)
+            .unwrap_or_else(|error| panic!("can't connect to {address}: {error}"));
         Socket::over(stream, login)
     }
 
@@ -34,10 +35,15 @@ impl Socket {
         stream.set_nodelay(true).expect("a TCP socket");
         let Some(login) = login else { return Socket::Plain(stream) };
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(CertificateDer::pem_slice_iter(login.ca().as_bytes()).flatten());
+        roots.add_parsable_certificates(
+            CertificateDer::pem_slice_iter(login.ca().as_bytes()).flatten(),
+        );
         let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
         let config = config.with_safe_default_protocol_versions().expect("the provider has them");
-        let (config, own) = (config.with_root_certificates(roots), login.certificate().unwrap_or_default().as_bytes());
+        let (config, own) = (
+            config.with_root_certificates(roots),
+            login.certificate().unwrap_or_default().as_bytes(),
+        );
         let config = match PrivateKeyDer::from_pem_slice(own) {
             Ok(key) => config
                 .with_client_auth_cert(CertificateDer::pem_slice_iter(own).flatten().collect(), key)

@@ -23,13 +23,19 @@ impl Stalls {
     pub fn of(pid: u32) -> Option<Stalls> {
         std::env::var_os("DLOG_TEST_STALLS")?;
         // Unlike its id, a handle never comes to mean another process.
-        let process = pidfd_open(Pid::from_raw(pid as i32)?, PidfdFlags::empty()).expect("a child of this test");
+        let process = pidfd_open(Pid::from_raw(pid as i32)?, PidfdFlags::empty())
+            .expect("a child of this test");
         let (stop, stopped) = mpsc::channel();
         let mut random = Random::of_seed(pid.into());
         let thread = thread::spawn(move || {
-            for (ms_max, signal) in [(RUN_MS_MAX, Signal::STOP), (PAUSE_MS_MAX, Signal::CONT)].into_iter().cycle() {
-                let waited = stopped.recv_timeout(Duration::from_millis(random.below(ms_max) as u64));
-                if waited != Err(RecvTimeoutError::Timeout) || pidfd_send_signal(&process, signal).is_err() {
+            for (ms_max, signal) in
+                [(RUN_MS_MAX, Signal::STOP), (PAUSE_MS_MAX, Signal::CONT)].into_iter().cycle()
+            {
+                let waited =
+                    stopped.recv_timeout(Duration::from_millis(random.below(ms_max) as u64));
+                if waited != Err(RecvTimeoutError::Timeout)
+                    || pidfd_send_signal(&process, signal).is_err()
+                {
                     break;
                 }
             }

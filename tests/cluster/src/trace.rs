@@ -14,7 +14,8 @@ use std::time::{Duration, Instant};
 const LET_GO: Duration = Duration::from_secs(5);
 
 /// What could make a record durable or tell of it.
-const CALLS: &str = "trace=fdatasync,fsync,sync_file_range,write,writev,pwrite64,pwritev,pwritev2,sendto,sendmsg";
+const CALLS: &str =
+    "trace=fdatasync,fsync,sync_file_range,write,writev,pwrite64,pwritev,pwritev2,sendto,sendmsg";
 /// Bytes of each buffer that are kept: a small journal group, a small message.
 const BUFFER_BYTES: &str = "16384";
 
@@ -57,8 +58,12 @@ impl Tracer {
     /// # Errors
     /// As [`Tracer::attach`].
     pub fn inject(pid: u32, out: &Path, files: &[PathBuf], fault: &str) -> Result<Tracer, String> {
-        let mut args =
-            vec!["-e".to_string(), "trace=fdatasync".into(), "-e".into(), format!("inject=fdatasync:{fault}")];
+        let mut args = vec![
+            "-e".to_string(),
+            "trace=fdatasync".into(),
+            "-e".into(),
+            format!("inject=fdatasync:{fault}"),
+        ];
         args.extend(files.iter().flat_map(|file| ["-P".to_string(), file.display().to_string()]));
         Tracer::start(pid, out, &args.iter().map(String::as_str).collect::<Vec<_>>())
     }
@@ -67,26 +72,30 @@ impl Tracer {
         let said = out.with_extension("said");
         let err = File::create(&said).map_err(|e| format!("can't make {}: {e}", said.display()))?;
         let mut command = Command::new("strace");
-        command.args(["-f", "-ttt", "-T", "-yy", "-xx", "-s", BUFFER_BYTES, "-e", "signal=none"]).args(what);
+        command
+            .args(["-f", "-ttt", "-T", "-yy", "-xx", "-s", BUFFER_BYTES, "-e", "signal=none"])
+            .args(what);
         command.arg("-o").arg(out).arg("-p").arg(pid.to_string());
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(err).spawn();
         let child = child.map_err(|e| format!("strace can't be run: {e}"))?;
         let mut tracer = Tracer { child, out: out.to_path_buf() };
-        let attached = wait::until("strace attaches, or says why not", Duration::from_secs(30), || {
-            let text = fs::read_to_string(&said).unwrap_or_default();
-            if text.contains("attached") {
-                return Some(Ok(()));
-            }
-            let ended = tracer.child.try_wait().ok().flatten().is_some();
-            ended.then(|| Err(format!("strace can't attach: {}", text.trim())))
-        });
+        let attached =
+            wait::until("strace attaches, or says why not", Duration::from_secs(30), || {
+                let text = fs::read_to_string(&said).unwrap_or_default();
+                if text.contains("attached") {
+                    return Some(Ok(()));
+                }
+                let ended = tracer.child.try_wait().ok().flatten().is_some();
+                ended.then(|| Err(format!("strace can't attach: {}", text.trim())))
+            });
         attached.map(|()| tracer)
     }
 
     /// Detaches, and parses what was seen.
     pub fn finish(mut self) -> Vec<Call> {
         self.detach();
-        let text = fs::read_to_string(&self.out).unwrap_or_else(|e| panic!("can't read {}: {e}", self.out.display()));
+        let text = fs::read_to_string(&self.out)
+            .unwrap_or_else(|e| panic!("can't read {}: {e}", self.out.display()));
         parse(&text)
     }
 
@@ -121,7 +130,9 @@ pub fn parse(text: &str) -> Vec<Call> {
         let mut parts = line.trim_start().splitn(2, ' ');
         let (Some(thread), Some(rest)) = (parts.next(), parts.next()) else { continue };
         let mut parts = rest.trim_start().splitn(2, ' ');
-        let (Some(time), Some(call)) = (parts.next().and_then(|t| t.parse::<f64>().ok()), parts.next()) else {
+        let (Some(time), Some(call)) =
+            (parts.next().and_then(|t| t.parse::<f64>().ok()), parts.next())
+        else {
             continue;
         };
         if let Some(beginning) = call.strip_suffix(" <unfinished ...>") {
@@ -143,7 +154,10 @@ pub fn parse(text: &str) -> Vec<Call> {
 fn parse_call(begin: f64, end: Option<f64>, text: &str) -> Option<Call> {
     let (name, rest) = text.split_once('(')?;
     let (args, outcome) = rest.rsplit_once(" = ")?;
-    let took: f64 = outcome.rsplit_once('<').and_then(|(_, t)| t.trim_end_matches('>').parse().ok()).unwrap_or(0.0);
+    let took: f64 = outcome
+        .rsplit_once('<')
+        .and_then(|(_, t)| t.trim_end_matches('>').parse().ok())
+        .unwrap_or(0.0);
     let result = outcome.split_ascii_whitespace().next()?.parse().ok()?;
     let target = args.split_once('<').map_or("", |(_, rest)| target_of(rest));
     Some(Call {
@@ -173,7 +187,8 @@ fn unhex(text: &str) -> String {
     let mut bytes = Vec::new();
     let mut rest = text.as_bytes();
     while let Some(first) = rest.first() {
-        let digits = rest.strip_prefix(b"\\x").and_then(|digits| std::str::from_utf8(digits.get(..2)?).ok());
+        let digits =
+            rest.strip_prefix(b"\\x").and_then(|digits| std::str::from_utf8(digits.get(..2)?).ok());
         match digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
             Some(byte) => {
                 bytes.push(byte);
@@ -213,9 +228,15 @@ mod tests {
             ["pwrite64", "sendto", "fdatasync", "fdatasync"]
         );
         assert_eq!(calls[0].target, "/d/journal/1.journal");
-        assert!((calls[0].end - 1_700_000_000.100_05).abs() < 1e-6 && calls[0].args.contains(&hex(b"ab")));
+        assert!(
+            (calls[0].end - 1_700_000_000.100_05).abs() < 1e-6
+                && calls[0].args.contains(&hex(b"ab"))
+        );
         assert_eq!(calls[1].target, "TCP:[127.0.0.1:7411->127.0.0.1:5000]");
-        assert_eq!((calls[2].begin, calls[2].end, calls[2].result), (1_700_000_000.2, 1_700_000_000.3, 0));
+        assert_eq!(
+            (calls[2].begin, calls[2].end, calls[2].result),
+            (1_700_000_000.2, 1_700_000_000.3, 0)
+        );
         assert_eq!(calls[3].result, -1);
     }
 }

@@ -45,7 +45,8 @@ impl Turn {
         fs::create_dir_all(&root).unwrap_or_else(|e| panic!("can't make {}: {e}", root.display()));
         let slots = lock_slots(&root, count);
         let dir = tempfile::Builder::new().prefix(&format!("{name}-")).tempdir_in(&root);
-        let mut dir = dir.unwrap_or_else(|e| panic!("can't make a folder in {}: {e}", root.display()));
+        let mut dir =
+            dir.unwrap_or_else(|e| panic!("can't make a folder in {}: {e}", root.display()));
         if std::env::var_os("DLOG_TEST_KEEP").is_some() {
             dir.disable_cleanup(true);
             eprintln!("{name}: its files stay in {}", dir.path().display());
@@ -66,13 +67,17 @@ impl Turn {
 }
 
 fn lock_slots(root: &Path, count: usize) -> Vec<File> {
-    let open = |name: String| File::create(root.join(&name)).unwrap_or_else(|e| panic!("can't open {name}: {e}"));
+    let open = |name: String| {
+        File::create(root.join(&name)).unwrap_or_else(|e| panic!("can't open {name}: {e}"))
+    };
     // One test collects slots at a time, so that a test that needs all of them isn't overtaken.
     let queue = open("queue.lock".to_owned());
     queue.lock().unwrap_or_else(|e| panic!("can't lock a file in {}: {e}", root.display()));
     let mut slots = Vec::new();
     wait::until("other tests end", Duration::MAX, || {
-        let free = (0..SLOTS).map(|slot| open(format!("slot-{slot}.lock"))).filter(|file| file.try_lock().is_ok());
+        let free = (0..SLOTS)
+            .map(|slot| open(format!("slot-{slot}.lock")))
+            .filter(|file| file.try_lock().is_ok());
         slots.extend(free.take(count - slots.len()));
         (slots.len() == count).then_some(())
     });
@@ -81,7 +86,9 @@ fn lock_slots(root: &Path, count: usize) -> Vec<File> {
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        if let Some(dir) = self.dir.as_mut().filter(|_| self.keep_if_failed && std::thread::panicking()) {
+        if let Some(dir) =
+            self.dir.as_mut().filter(|_| self.keep_if_failed && std::thread::panicking())
+        {
             dir.disable_cleanup(true);
             eprintln!("what the failed test leaves stays in {}", dir.path().display());
         }

@@ -19,7 +19,10 @@ impl Memory {
     #[track_caller]
     pub fn of(pid: u32) -> Memory {
         let text = read(&format!("/proc/{pid}/status"));
-        Memory { resident: kilobytes(&text, "VmRSS:") * 1024, peak: kilobytes(&text, "VmHWM:") * 1024 }
+        Memory {
+            resident: kilobytes(&text, "VmRSS:") * 1024,
+            peak: kilobytes(&text, "VmHWM:") * 1024,
+        }
     }
 }
 
@@ -50,7 +53,8 @@ pub fn children_cpu_time() -> Duration {
 fn user_and_system_time(pid: u32, field: usize) -> Duration {
     let text = read(&format!("/proc/{pid}/stat"));
     // The name may hold anything, and ends with the last bracket.
-    let fields: Vec<&str> = text.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
+    let fields: Vec<&str> =
+        text.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
     let ticks = |field: usize| fields.get(field - 3).and_then(|text| text.parse::<u64>().ok());
     let both = ticks(field).zip(ticks(field + 1)).unwrap_or_else(|| panic!("no ticks in {text}"));
     ticks_long(both.0 + both.1)
@@ -71,8 +75,12 @@ pub fn idle_time() -> Duration {
 /// Whether every thread of the process with this id is stopped, as by `kill -STOP`.
 pub fn all_stopped(pid: u32) -> bool {
     let Ok(threads) = fs::read_dir(format!("/proc/{pid}/task")) else { return false };
-    let stopped = |stat: String| stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('T'));
-    threads.flatten().all(|thread| fs::read_to_string(thread.path().join("stat")).is_ok_and(stopped))
+    let stopped = |stat: String| {
+        stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('T'))
+    };
+    threads
+        .flatten()
+        .all(|thread| fs::read_to_string(thread.path().join("stat")).is_ok_and(stopped))
 }
 
 /// The bytes that the process with this id has written to disks so far. A change of one block counts
@@ -80,7 +88,9 @@ pub fn all_stopped(pid: u32) -> bool {
 #[track_caller]
 pub fn bytes_written(pid: u32) -> u64 {
     let text = read(&format!("/proc/{pid}/io"));
-    text.lines().find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok()).expect("the system counts them")
+    text.lines()
+        .find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok())
+        .expect("the system counts them")
 }
 
 /// Removes the files below a folder from the page cache, as far as they are synced.
@@ -99,9 +109,15 @@ pub fn open_files(pid: u32) -> u64 {
 }
 
 fn kilobytes(status: &str, name: &str) -> u64 {
-    let line =
-        status.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_else(|| panic!("no {name} in {status}"));
-    line.trim().trim_end_matches(" kB").trim().parse().unwrap_or_else(|e| panic!("{name} {line:?}: {e}"))
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix(name))
+        .unwrap_or_else(|| panic!("no {name} in {status}"));
+    line.trim()
+        .trim_end_matches(" kB")
+        .trim()
+        .parse()
+        .unwrap_or_else(|e| panic!("{name} {line:?}: {e}"))
 }
 
 /// Disk use of a data directory, in bytes that the file system gave.

@@ -51,7 +51,9 @@ pub fn command_behind(prefix: &[String], binary: &Path, servers: &str) -> Comman
             command
         }
     };
-    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("DLOG_")) {
+    for (name, _) in
+        std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("DLOG_"))
+    {
         command.env_remove(name);
     }
     command.env_remove("RUST_LOG").env("NO_COLOR", "1");
@@ -68,7 +70,11 @@ impl Verb {
     }
 
     /// As [`Verb::new`], with another binary.
-    pub fn of<S: AsRef<OsStr>>(binary: &Path, servers: &str, args: impl IntoIterator<Item = S>) -> Verb {
+    pub fn of<S: AsRef<OsStr>>(
+        binary: &Path,
+        servers: &str,
+        args: impl IntoIterator<Item = S>,
+    ) -> Verb {
         let mut command = command_behind(&[], binary, servers);
         command.args(args);
         Verb { command, stdin: Vec::new(), bound: BOUND }
@@ -108,7 +114,8 @@ impl Verb {
         let line = format!("{:?}", self.command.get_args().collect::<Vec<_>>());
         let start = Instant::now();
         self.command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = self.command.spawn().unwrap_or_else(|e| panic!("can't run dlog {line}: {e}"));
+        let mut child =
+            self.command.spawn().unwrap_or_else(|e| panic!("can't run dlog {line}: {e}"));
         let mut input = child.stdin.take().expect("piped");
         let bytes = std::mem::take(&mut self.stdin);
         let writer = thread::spawn(move || {
@@ -118,14 +125,20 @@ impl Verb {
         let stdout = drain(child.stdout.take().expect("piped"));
         let stderr = drain(child.stderr.take().expect("piped"));
         let status = loop {
-            if let Some(status) = child.try_wait().unwrap_or_else(|e| panic!("can't wait for dlog {line}: {e}")) {
+            if let Some(status) =
+                child.try_wait().unwrap_or_else(|e| panic!("can't wait for dlog {line}: {e}"))
+            {
                 break status;
             }
             if start.elapsed() > self.bound {
                 let _ = child.kill();
                 let _ = child.wait();
                 let said = stderr.join().unwrap_or_default();
-                panic!("dlog {line} did not end within {:?}; it said:\n{}", self.bound, String::from_utf8_lossy(&said));
+                panic!(
+                    "dlog {line} did not end within {:?}; it said:\n{}",
+                    self.bound,
+                    String::from_utf8_lossy(&said)
+                );
             }
             thread::sleep(Duration::from_millis(3));
         };
@@ -166,7 +179,10 @@ impl Ran {
     /// Asks for one of these exit codes.
     #[track_caller]
     pub fn expect_codes(self, codes: &[i32]) -> Ran {
-        assert!(self.code.is_some_and(|code| codes.contains(&code)), "expected one of exit codes {codes:?}: {self}");
+        assert!(
+            self.code.is_some_and(|code| codes.contains(&code)),
+            "expected one of exit codes {codes:?}: {self}"
+        );
         self
     }
 
@@ -175,7 +191,10 @@ impl Ran {
     pub fn expect_says(self, parts: &[&str]) -> Ran {
         let said = self.stderr.to_lowercase();
         for part in parts {
-            assert!(said.contains(&part.to_lowercase()), "expected {part:?} on standard error: {self}");
+            assert!(
+                said.contains(&part.to_lowercase()),
+                "expected {part:?} on standard error: {self}"
+            );
         }
         self
     }
@@ -189,13 +208,17 @@ impl Ran {
     /// Standard output as one JSON document.
     #[track_caller]
     pub fn json(&self) -> Value {
-        serde_json::from_slice(&self.stdout).unwrap_or_else(|e| panic!("not one JSON document ({e}): {self}"))
+        serde_json::from_slice(&self.stdout)
+            .unwrap_or_else(|e| panic!("not one JSON document ({e}): {self}"))
     }
 
     /// Standard output as one JSON document a line.
     #[track_caller]
     pub fn json_lines(&self) -> Vec<Value> {
-        let parse = |line| serde_json::from_str(line).unwrap_or_else(|e| panic!("{line:?} is no JSON ({e}): {self}"));
+        let parse = |line| {
+            serde_json::from_str(line)
+                .unwrap_or_else(|e| panic!("{line:?} is no JSON ({e}): {self}"))
+        };
         self.text().lines().map(parse).collect()
     }
 }

@@ -32,7 +32,10 @@ pub fn until_ok<T>(what: &str, bound: Duration, mut look: impl FnMut() -> Result
         let look_began = Instant::now();
         match look() {
             Ok(found) => return found,
-            Err(missing) => assert!(start.elapsed() < bound, "waited {bound:?} in vain: {what}; at last: {missing}"),
+            Err(missing) => assert!(
+                start.elapsed() < bound,
+                "waited {bound:?} in vain: {what}; at last: {missing}"
+            ),
         }
         pause(look_began.elapsed());
     }

@@ -28,24 +28,39 @@ pub fn produce(cluster: &Cluster, numbers: Range<usize>) {
 #[track_caller]
 pub fn assert_found(cluster: &Cluster, count: usize) {
     let running = || cluster.nodes.iter().filter(|node| node.is_started()).map(Node::options);
-    let expected = BTreeSet::from_iter(running().map(|o| [o.name.clone(), o.client_address(), o.peer_address()]));
+    let expected = BTreeSet::from_iter(
+        running().map(|o| [o.name.clone(), o.client_address(), o.peer_address()]),
+    );
     for asked in running() {
-        wait::until_ok(&format!("{} knows all nodes and has all records", asked.name), wait::LONG, || {
-            let dlog = |args: &[&str]| cluster.dlog(args).args(["-s", &asked.client_address()]).run();
-            let (listed, read) =
-                (dlog(&["node", "list", "-o", "json"]), dlog(&["consume", TOPIC, "--node", &asked.name]));
-            if listed.code != Some(0) || read.code != Some(0) {
-                return Err(format!("{listed}\n{read}"));
-            }
-            let nodes = listed.json();
-            let alive = nodes.as_array().expect("a list").iter().filter(|node| node["alive"] == true);
-            let known = alive
-                .map(|node| ["name", "address", "peer_address"].map(|key| node[key].as_str().expect(key).to_owned()));
-            let mut numbers = Vec::from_iter(read.text().lines().map(|line| line.parse::<usize>().expect("a number")));
-            numbers.sort_unstable();
-            let is_right = BTreeSet::from_iter(known) == expected && numbers.iter().copied().eq(0..count);
-            if is_right { Ok(()) } else { Err(format!("{listed}\n{numbers:?}")) }
-        });
+        wait::until_ok(
+            &format!("{} knows all nodes and has all records", asked.name),
+            wait::LONG,
+            || {
+                let dlog =
+                    |args: &[&str]| cluster.dlog(args).args(["-s", &asked.client_address()]).run();
+                let (listed, read) = (
+                    dlog(&["node", "list", "-o", "json"]),
+                    dlog(&["consume", TOPIC, "--node", &asked.name]),
+                );
+                if listed.code != Some(0) || read.code != Some(0) {
+                    return Err(format!("{listed}\n{read}"));
+                }
+                let nodes = listed.json();
+                let alive =
+                    nodes.as_array().expect("a list").iter().filter(|node| node["alive"] == true);
+                let known = alive.map(|node| {
+                    ["name", "address", "peer_address"]
+                        .map(|key| node[key].as_str().expect(key).to_owned())
+                });
+                let mut numbers = Vec::from_iter(
+                    read.text().lines().map(|line| line.parse::<usize>().expect("a number")),
+                );
+                numbers.sort_unstable();
+                let is_right =
+                    BTreeSet::from_iter(known) == expected && numbers.iter().copied().eq(0..count);
+                if is_right { Ok(()) } else { Err(format!("{listed}\n{numbers:?}")) }
+            },
+        );
     }
 }
 
@@ -53,11 +68,14 @@ pub fn assert_found(cluster: &Cluster, count: usize) {
 #[track_caller]
 fn assert_clients_follow(cluster: &Cluster, login: &Login, first: usize) {
     let asked = &cluster.nodes[0];
-    let expected = BTreeSet::from_iter(cluster.nodes.iter().map(|node| node.options().client_address()));
+    let expected =
+        BTreeSet::from_iter(cluster.nodes.iter().map(|node| node.options().client_address()));
     let mut kafka = Kafka::with_login(asked, Some(login));
     wait::until_ok("Kafka's metadata has the new addresses", wait::LONG, || {
         let brokers = kafka.ask(9, &MetadataRequest::default()).brokers;
-        let told = BTreeSet::from_iter(brokers.iter().map(|broker| format!("{}:{}", broker.host, broker.port)));
+        let told = BTreeSet::from_iter(
+            brokers.iter().map(|broker| format!("{}:{}", broker.host, broker.port)),
+        );
         if told == expected { Ok(()) } else { Err(format!("{told:?}")) }
     });
     let mut http = Http::with_login(asked, Some(login));
@@ -80,8 +98,19 @@ fn one_node_moves_and_then_all_of_a_closed_cluster() {
     // A producer, a reader of this very node and n1's gateway have its old address. Its certificate
     // doesn't name the new host.
     let mut reader = verb::command(&cluster.servers());
-    reader.args(["consume", TOPIC, "--node", "n3", "--follow", "--count", "106", "--timeout", "60s"]);
-    let mut reader = reader.args(["--login", &login_file]).stdout(Stdio::piped()).spawn().expect("dlog runs");
+    reader.args([
+        "consume",
+        TOPIC,
+        "--node",
+        "n3",
+        "--follow",
+        "--count",
+        "106",
+        "--timeout",
+        "60s",
+    ]);
+    let mut reader =
+        reader.args(["--login", &login_file]).stdout(Stdio::piped()).spawn().expect("dlog runs");
     let mut read = BufReader::new(reader.stdout.take().expect("piped")).lines();
     assert!(read.next().is_some(), "the reader has begun");
     assert_eq!(cluster.nodes[2].terminate(), 0);
@@ -104,8 +133,10 @@ fn one_node_moves_and_then_all_of_a_closed_cluster() {
 /// Runs a copy of n3's directory as it is now, on ports of its own, once `between` is done.
 fn run_copy(cluster: &Cluster, turn: &Turn, between: impl FnOnce()) -> Ran {
     let n3 = cluster.nodes[2].options();
-    let options =
-        NodeOptions { initial_cluster: n3.initial_cluster.clone(), ..NodeOptions::new(&turn.dir().join("copy"), "n3") };
+    let options = NodeOptions {
+        initial_cluster: n3.initial_cluster.clone(),
+        ..NodeOptions::new(&turn.dir().join("copy"), "n3")
+    };
     wait::until_ok("the directory is copied", wait::LONG, || {
         let _ = std::fs::remove_dir_all(&options.data_dir);
         copy(&n3.data_dir, &options.data_dir).map_err(|error| error.to_string())
@@ -135,8 +166,15 @@ fn no_stranger_and_no_copy_takes_the_place_of_a_node() {
 
     // An empty directory, and the n3 of another cluster, which is given the list of this one.
     let list = cluster.nodes[2].options().initial_cluster.clone();
-    let empty = NodeOptions { initial_cluster: list.clone(), ..NodeOptions::new(&turn.dir().join("empty"), "n3") };
-    Verb::new("", empty.args()).bound(wait::LONG).run().expect_code(NEEDS_OPERATOR).expect_says(&["wiped or new"]);
+    let empty = NodeOptions {
+        initial_cluster: list.clone(),
+        ..NodeOptions::new(&turn.dir().join("empty"), "n3")
+    };
+    Verb::new("", empty.args())
+        .bound(wait::LONG)
+        .run()
+        .expect_code(NEEDS_OPERATOR)
+        .expect_says(&["wiped or new"]);
     let mut other = Cluster::start_in(&turn.dir().join("other"), 3, &[]);
     other.nodes.iter_mut().for_each(Node::kill);
     other.nodes[2].options_mut().initial_cluster = list;

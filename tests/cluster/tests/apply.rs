@@ -28,7 +28,10 @@ read = ["public*"]
 "#;
 
 fn apply(cluster: &Cluster, file: &str) -> Verb {
-    cluster.dlog(["apply", "-", "--timeout", "60s"]).stdin(file).env("SHOP_PASSWORD", "first secret")
+    cluster
+        .dlog(["apply", "-", "--timeout", "60s"])
+        .stdin(file)
+        .env("SHOP_PASSWORD", "first secret")
 }
 
 fn audit(cluster: &Cluster) -> String {
@@ -40,9 +43,12 @@ fn user(cluster: &Cluster, name: &str) -> Value {
 }
 
 fn logs_in(cluster: &Cluster, password: &str) -> bool {
-    let admin = Login::read(cluster.login.as_ref().expect("the cluster is closed")).expect("a login");
+    let admin =
+        Login::read(cluster.login.as_ref().expect("the cluster is closed")).expect("a login");
     let login = Login::new(admin.ca(), None).expect("the CA is valid");
-    Kafka::with_login(&cluster.nodes[0], Some(&login)).log_in("SCRAM-SHA-512", "shop", password).is_ok()
+    Kafka::with_login(&cluster.nodes[0], Some(&login))
+        .log_in("SCRAM-SHA-512", "shop", password)
+        .is_ok()
 }
 
 #[test]
@@ -50,7 +56,8 @@ fn creates_all_that_is_declared_and_a_second_run_changes_nothing() {
     let turn = Turn::take("apply");
     let cluster = Cluster::start_closed(turn.dir(), 1, &["--topic-defaults", "segment.ms=1h"]);
     let before = audit(&cluster);
-    let planned = apply(&cluster, FILE).env("SHOP_PASSWORD", "").args(["--dry-run"]).run().expect_code(5);
+    let planned =
+        apply(&cluster, FILE).env("SHOP_PASSWORD", "").args(["--dry-run"]).run().expect_code(5);
     for line in [
         "topic orders: create with partitions = 2, replicas = 1",
         "queue mailer: add topic orders, from earliest",
@@ -60,7 +67,11 @@ fn creates_all_that_is_declared_and_a_second_run_changes_nothing() {
         assert!(planned.text().lines().any(|it| it == line), "{line}: {planned}");
     }
     let unset = apply(&cluster, FILE).env("SHOP_PASSWORD", "").run();
-    unset.expect_code(1).expect_says(&["line 13", "SHOP_PASSWORD has no value", "nothing was changed"]);
+    unset.expect_code(1).expect_says(&[
+        "line 13",
+        "SHOP_PASSWORD has no value",
+        "nothing was changed",
+    ]);
     assert_eq!(audit(&cluster), before);
 
     let applied = apply(&cluster, FILE).ok();
@@ -78,7 +89,10 @@ fn creates_all_that_is_declared_and_a_second_run_changes_nothing() {
     assert!(!format!("{applied} {entries}").contains("first secret"));
 
     assert_eq!(apply(&cluster, FILE).args(["--dry-run"]).ok().text(), "");
-    apply(&cluster, FILE).env("SHOP_PASSWORD", "second secret").ok().expect_says(&["nothing to change"]);
+    apply(&cluster, FILE)
+        .env("SHOP_PASSWORD", "second secret")
+        .ok()
+        .expect_says(&["nothing to change"]);
     assert_eq!(audit(&cluster), entries);
     assert!(logs_in(&cluster, "first secret"));
 
@@ -109,7 +123,11 @@ fn undoes_changes_to_what_is_declared_and_keeps_the_rest() {
     ] {
         run(&cluster, line);
     }
-    let planned = apply(&cluster, FILE).args(["--dry-run"]).run().expect_code(5).expect_says(&["keeps topic other"]);
+    let planned = apply(&cluster, FILE)
+        .args(["--dry-run"])
+        .run()
+        .expect_code(5)
+        .expect_says(&["keeps topic other"]);
     assert_eq!(
         Vec::from_iter(planned.text().lines()),
         [
@@ -143,8 +161,16 @@ fn a_mistake_or_a_missing_yes_changes_nothing() {
         (partitions, 2, "needs --yes, for topic orders"),
         (compaction, 2, "records of topic orders"),
         ("[topics.orders]\npartitions = 1", 1, "line 2: can't apply topic orders"),
-        ("[topics.orders.config]\nretention.ms = '1w'\nsegment.byte = 1", 1, "line 4: can't apply topic orders"),
-        ("[topics.new.config]\nretention.ms = '1w'\nsegment.ms = 'soon'", 1, "line 4: can't apply topic new"),
+        (
+            "[topics.orders.config]\nretention.ms = '1w'\nsegment.byte = 1",
+            1,
+            "line 4: can't apply topic orders",
+        ),
+        (
+            "[topics.new.config]\nretention.ms = '1w'\nsegment.ms = 'soon'",
+            1,
+            "line 4: can't apply topic new",
+        ),
         ("[topics.new]\nreplicas = 3", 1, "line 2: can't apply topic new"),
         ("[queues.q]\ntopics = 'missing'", 1, "missing"),
         (
@@ -169,7 +195,8 @@ fn a_mistake_or_a_missing_yes_changes_nothing() {
         });
     }
 
-    let fewer = apply(&cluster, "[topics.orders]\nreplicas = 1\nconfig.min.insync.replicas = 1").args(["--dry-run"]);
+    let fewer = apply(&cluster, "[topics.orders]\nreplicas = 1\nconfig.min.insync.replicas = 1")
+        .args(["--dry-run"]);
     fewer.run().expect_code(5).expect_says(&["warning: topic orders loses replicas"]);
 
     // A team's login may declare its own topics, and no users.

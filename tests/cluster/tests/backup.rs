@@ -49,8 +49,7 @@ fn lines(random: &mut Random, count: usize) -> String {
             _ => json!([{"key": "h", "value": binary(&bytes(9))}, {"key": "h", "value": null}]),
         };
         let time = 1_372_636_800_000_u64 + (number as u64 * 7919) % 1_000_000;
-        let record =
-            json!({"partition": number % 3, "timestamp": time, "key": key, "value": value, "headers": headers});
+        let record = json!({"partition": number % 3, "timestamp": time, "key": key, "value": value, "headers": headers});
         lines.push_str(&format!("{record}\n"));
     }
     lines
@@ -59,7 +58,8 @@ fn lines(random: &mut Random, count: usize) -> String {
 pub fn base64(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let digits = |three: &[u8]| {
-        let bits = three.iter().fold(0u32, |bits, byte| bits << 8 | u32::from(*byte)) << (8 * (3 - three.len()));
+        let bits = three.iter().fold(0u32, |bits, byte| bits << 8 | u32::from(*byte))
+            << (8 * (3 - three.len()));
         let digit = |at: usize| DIGITS[(bits >> (18 - 6 * at)) as usize & 63] as char;
         (0..4).map(|at| if at <= three.len() { digit(at) } else { '=' }).collect::<String>()
     };
@@ -75,7 +75,11 @@ fn produce(cluster: &Cluster, topic: &str, lines: &str, flags: &[&str]) {
 /// Topics of each kind.
 fn fill(cluster: &Cluster, random: &mut Random, count: usize) {
     cluster.create_topic(MIXED, 3, &["--config", "retention.ms=7d"]);
-    cluster.create_topic(STAMPED, 2, &["--config", "timestamp.type=append", "--config", "max.batch.bytes=300KiB"]);
+    cluster.create_topic(
+        STAMPED,
+        2,
+        &["--config", "timestamp.type=append", "--config", "max.batch.bytes=300KiB"],
+    );
     let small = ["--config", "segment.bytes=64KiB", "--config", "retention.bytes=128KiB"];
     cluster.create_topic(TRIMMED, 1, &small);
     cluster.create_topic(EMPTY, 2, &[]);
@@ -83,11 +87,19 @@ fn fill(cluster: &Cluster, random: &mut Random, count: usize) {
     let half = all.lines().count() / 2;
     let half = all.match_indices('\n').nth(half).map_or(0, |(at, _)| at + 1);
     produce(cluster, MIXED, &all[..half], &["--keep-partitions"]);
-    produce(cluster, MIXED, &all[half..], &["--keep-partitions", "--compression", "zstd", "--batch-bytes", "2KiB"]);
+    produce(
+        cluster,
+        MIXED,
+        &all[half..],
+        &["--keep-partitions", "--compression", "zstd", "--batch-bytes", "2KiB"],
+    );
     produce(cluster, STAMPED, &all[..half], &["--compression", "lz4"]);
     produce(cluster, TRIMMED, &all, &["--batch-bytes", "20KiB"]);
     wait::until("retention takes some", wait::LONG, || {
-        partitions(&cluster.describe(TRIMMED)).iter().all(|partition| partition["log_start"] != 0).then_some(())
+        partitions(&cluster.describe(TRIMMED))
+            .iter()
+            .all(|partition| partition["log_start"] != 0)
+            .then_some(())
     });
     // Stop retention, so that the remaining records stay.
     cluster.dlog(["topic", "alter", TRIMMED, "--config", "retention.bytes="]).ok();
@@ -112,8 +124,17 @@ fn assert_equal(source: &Cluster, target: &Cluster) {
     for topic in [MIXED, STAMPED, TRIMMED, EMPTY] {
         let [ours, theirs] = [source, target].map(|cluster| records(cluster, topic));
         let differs = ours.iter().zip(&theirs).find(|(ours, theirs)| ours != theirs);
-        assert!(ours == theirs, "{topic}: {} records, and {}; first {differs:?}", ours.len(), theirs.len());
-        assert_eq!(source.describe(topic)["config"], target.describe(topic)["config"], "settings of {topic}");
+        assert!(
+            ours == theirs,
+            "{topic}: {} records, and {}; first {differs:?}",
+            ours.len(),
+            theirs.len()
+        );
+        assert_eq!(
+            source.describe(topic)["config"],
+            target.describe(topic)["config"],
+            "settings of {topic}"
+        );
         assert!(!ours.is_empty() || topic == EMPTY);
     }
 }
@@ -125,7 +146,12 @@ fn dlog(cluster: &Cluster, line: &str) -> Verb {
 
 #[track_caller]
 fn run(cluster: &Cluster, subcommand: &str, dir: &Path, flags: &[&str]) -> Ran {
-    let ran = cluster.dlog(["cluster", subcommand]).args([dir]).args(flags).bound(Duration::from_secs(600)).run();
+    let ran = cluster
+        .dlog(["cluster", subcommand])
+        .args([dir])
+        .args(flags)
+        .bound(Duration::from_secs(600))
+        .run();
     eprintln!("{ran}");
     ran
 }
@@ -154,9 +180,17 @@ fn a_cluster_comes_back_in_another_and_later_records_follow() {
     assert_eq!(told["topics"].as_array().map(Vec::len), Some(4), "{told}");
     assert_eq!(told["failed"], json!([]));
     let plan = run(&target, "restore", &dir, &["--dry-run", "-o", "json"]).expect_code(0).json();
-    assert!(plan["topics"].as_array().expect("topics").iter().all(|topic| topic["action"] == "create"), "{plan}");
-    assert_eq!(target.dlog(["topic", "list", "-o", "json"]).ok().json().as_array().map(Vec::len), Some(1));
-    run(&target, "restore", &dir, &["--topic", MIXED]).expect_code(0).expect_says(&["left out", STAMPED, TRIMMED]);
+    assert!(
+        plan["topics"].as_array().expect("topics").iter().all(|topic| topic["action"] == "create"),
+        "{plan}"
+    );
+    assert_eq!(
+        target.dlog(["topic", "list", "-o", "json"]).ok().json().as_array().map(Vec::len),
+        Some(1)
+    );
+    run(&target, "restore", &dir, &["--topic", MIXED])
+        .expect_code(0)
+        .expect_says(&["left out", STAMPED, TRIMMED]);
     run(&target, "restore", &dir, &[]).expect_code(0).expect_says(&["already present: 1 topic"]);
     assert_equal(&source, &target);
     assert_eq!(target.dlog(["consume", "other"]).ok().text(), "stays\n");
@@ -167,7 +201,9 @@ fn a_cluster_comes_back_in_another_and_later_records_follow() {
     produce(&source, STAMPED, &more, &[]);
     let told = run(&source, "backup", &dir, &["-o", "json"]).expect_code(0).json();
     assert_eq!(told["new_records"], 1000, "{told}");
-    run(&target, "restore", &dir, &[]).expect_code(0).expect_says(&["restored 1000 records of 2 topics"]);
+    run(&target, "restore", &dir, &[])
+        .expect_code(0)
+        .expect_says(&["restored 1000 records of 2 topics"]);
     assert_equal(&source, &target);
 
     // Once another producer has written to the topic, it can't be restored incrementally.
@@ -178,7 +214,11 @@ fn a_cluster_comes_back_in_another_and_later_records_follow() {
     run(&target, "restore", &dir, &[]).expect_code(0).expect_says(&["already present: 4 topics"]);
     produce(&source, MIXED, &more, &["--keep-partitions"]);
     run(&source, "backup", &dir, &[]).expect_code(0);
-    run(&target, "restore", &dir, &[]).expect_code(11).expect_says(&["nothing was restored", MIXED, "other content"]);
+    run(&target, "restore", &dir, &[]).expect_code(11).expect_says(&[
+        "nothing was restored",
+        MIXED,
+        "other content",
+    ]);
     source.finish();
     target.finish();
 }
@@ -191,7 +231,8 @@ fn cut_off(cluster: &Cluster, subcommand: &str, dir: &Path, random: &mut Random)
     for turn in 1.. {
         let mut command = crate::cli_verbs::command(cluster);
         let mut process = Process::start(command.args(["cluster", subcommand]).arg(dir), &said);
-        let (start, after) = (Instant::now(), Duration::from_millis(random.below(100 * turn) as u64));
+        let (start, after) =
+            (Instant::now(), Duration::from_millis(random.below(100 * turn) as u64));
         let ended = wait::until("its moment comes, or its end", wait::LONG, || {
             let ended = process.ended();
             (ended.is_some() || start.elapsed() >= after).then_some(ended)
@@ -254,8 +295,11 @@ fn damage_and_other_content_are_refused_in_words() {
     damage(&file, &whole);
     let told = run(&cluster, "restore", &dir, &["--dry-run", "-o", "json"]).expect_code(1).json();
     let path = dir.join("topics").join(MIXED).join("topic.json");
-    let mut topic: Value = serde_json::from_slice(&std::fs::read(&path).expect("our own file")).expect("JSON");
-    for (ours, theirs) in [("bytes", "byte"), ("records", "records"), ("next_offset", "next_offset")] {
+    let mut topic: Value =
+        serde_json::from_slice(&std::fs::read(&path).expect("our own file")).expect("JSON");
+    for (ours, theirs) in
+        [("bytes", "byte"), ("records", "records"), ("next_offset", "next_offset")]
+    {
         topic["partitions"][1][ours] = told["damaged"][0][theirs].clone();
     }
     std::fs::write(&path, topic.to_string()).expect("our own file");
@@ -270,8 +314,11 @@ fn damage_and_other_content_are_refused_in_words() {
     }
     cluster.create_topic(MIXED, 3, &[]);
     cluster.dlog(["produce", MIXED, "-p", "1"]).stdin("another\n").ok();
-    let refused =
-        ["nothing was restored", "topic mixed already exists with other content: partition 1", "another cluster"];
+    let refused = [
+        "nothing was restored",
+        "topic mixed already exists with other content: partition 1",
+        "another cluster",
+    ];
     run(&cluster, "restore", &dir, &[]).expect_code(11).expect_says(&refused);
     assert!(cluster.try_describe(STAMPED).is_err(), "nothing was written");
     let told = ["deleted and created again since its last backup"];
@@ -295,7 +342,8 @@ fn damage_and_other_content_are_refused_in_words() {
 fn a_group_goes_on_at_the_same_record_though_its_offset_is_another() {
     let turn = Turn::take("backup-groups");
     let mut random = Random::new("backup-groups");
-    let [source, target] = ["source", "target"].map(|name| closed_with_token(&turn.dir().join(name)));
+    let [source, target] =
+        ["source", "target"].map(|name| closed_with_token(&turn.dir().join(name)));
     let dir = turn.dir().join("backup");
     fill(&source, &mut random, 3_000);
     let read = |cluster: &Cluster, topic: &str, flags: &[&str]| {
@@ -307,18 +355,31 @@ fn a_group_goes_on_at_the_same_record_though_its_offset_is_another() {
     }
     run(&source, "backup", &dir, &[]).expect_code(0);
     run(&target, "restore", &dir, &["--dry-run"]).expect_code(0);
-    assert_eq!(target.dlog(["group", "ls", "-o", "json"]).ok().text().trim(), "[]", "a dry run moves nobody");
-    run(&target, "restore", &dir, &[]).expect_code(0).expect_says(&["committed offsets were restored: 1"]);
-    let log_start = |cluster: &Cluster| cluster.describe(TRIMMED)["partitions"][0]["log_start"].clone();
+    assert_eq!(
+        target.dlog(["group", "ls", "-o", "json"]).ok().text().trim(),
+        "[]",
+        "a dry run moves nobody"
+    );
+    run(&target, "restore", &dir, &[])
+        .expect_code(0)
+        .expect_says(&["committed offsets were restored: 1"]);
+    let log_start =
+        |cluster: &Cluster| cluster.describe(TRIMMED)["partitions"][0]["log_start"].clone();
     assert_ne!(log_start(&source), log_start(&target), "offsets differ");
     for topic in [MIXED, TRIMMED] {
         let [ours, theirs] = [&source, &target].map(|cluster| {
             let rest = read(cluster, topic, &[]);
-            let mut lines: Vec<Vec<u8>> = rest.split(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect();
+            let mut lines: Vec<Vec<u8>> =
+                rest.split(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect();
             lines.sort();
             lines
         });
-        assert!(ours.len() > 100 && ours == theirs, "{topic}: {} lines, and {}", ours.len(), theirs.len());
+        assert!(
+            ours.len() > 100 && ours == theirs,
+            "{topic}: {} lines, and {}",
+            ours.len(),
+            theirs.len()
+        );
     }
     run(&target, "restore", &dir, &[]).expect_code(0);
     assert!(read(&target, MIXED, &[]).is_empty(), "an earlier backup takes nobody back");

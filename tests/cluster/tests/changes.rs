@@ -7,7 +7,8 @@ use dlog_client::ErrorCode;
 use dlog_cluster_tests::{Cluster, Turn, wait};
 use dlog_protocol::v1::admin_client::AdminClient;
 use dlog_protocol::v1::{
-    AllocateProducerIdRequest, AlterTopicRequest, CreateTopicRequest, DeleteTopicRequest, ProduceRequest,
+    AllocateProducerIdRequest, AlterTopicRequest, CreateTopicRequest, DeleteTopicRequest,
+    ProduceRequest,
 };
 use dlog_protocol::{services, status};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +29,12 @@ fn code(status: &Status) -> ErrorCode {
 
 fn create(name: &str, id: Option<u8>) -> CreateTopicRequest {
     let request_id = id.map(|id| vec![id; 16].into());
-    CreateTopicRequest { name: name.into(), partitions: 2, request_id, ..CreateTopicRequest::default() }
+    CreateTopicRequest {
+        name: name.into(),
+        partitions: 2,
+        request_id,
+        ..CreateTopicRequest::default()
+    }
 }
 
 fn delete(name: &str, id: u8) -> DeleteTopicRequest {
@@ -47,15 +53,23 @@ fn a_repeated_request_is_carried_out_once() {
         let (mut first, mut second) = (admin(&cluster, 0).await, admin(&cluster, 1).await);
         let made = first.create_topic(create("a", Some(1))).await.expect("made").into_inner();
         let again = second.create_topic(create("a", Some(1))).await.expect("the same").into_inner();
-        assert!(made.created && again.created && made.topic_id == again.topic_id, "{made:?} {again:?}");
+        assert!(
+            made.created && again.created && made.topic_id == again.topic_id,
+            "{made:?} {again:?}"
+        );
         let refused = second.create_topic(create("a", Some(2))).await.expect_err("another request");
         assert_eq!(code(&refused), ErrorCode::TopicExists);
-        let refused = second.create_topic(create("b", Some(2))).await.expect_err("told the same as before");
+        let refused =
+            second.create_topic(create("b", Some(2))).await.expect_err("told the same as before");
         assert_eq!(code(&refused), ErrorCode::TopicExists);
-        let misused = first.delete_topic(delete("a", 1)).await.expect_err("the id is another request's");
+        let misused =
+            first.delete_topic(delete("a", 1)).await.expect_err("the id is another request's");
         assert_eq!(code(&misused), ErrorCode::InvalidArgument);
         let odd = CreateTopicRequest { request_id: Some(vec![1; 15].into()), ..create("c", None) };
-        assert_eq!(code(&first.create_topic(odd).await.expect_err("15 bytes")), ErrorCode::InvalidArgument);
+        assert_eq!(
+            code(&first.create_topic(odd).await.expect_err("15 bytes")),
+            ErrorCode::InvalidArgument
+        );
 
         // A late repeat of a delete leaves the successor alone.
         first.delete_topic(delete("a", 3)).await.expect("deleted");
@@ -73,7 +87,8 @@ fn a_repeated_request_is_carried_out_once() {
             let mut cut = admin(&cluster, cut % 3).await;
             let lost = tokio::time::timeout(bound, cut.create_topic(create(&name, Some(id)))).await;
             drop(cut);
-            let made = second.create_topic(create(&name, Some(id))).await.expect("made").into_inner();
+            let made =
+                second.create_topic(create(&name, Some(id))).await.expect("made").into_inner();
             assert!(made.created, "{name}: {made:?}");
             if let Ok(Ok(first)) = lost {
                 assert_eq!(first.into_inner().topic_id, made.topic_id, "{name}");
@@ -94,7 +109,10 @@ fn a_repeated_request_is_carried_out_once() {
     cluster.restart(2);
     wire::run(async {
         let again = admin(&cluster, 2).await.create_topic(create("cut-100", Some(100))).await;
-        assert!(again.expect("the same as before").into_inner().created, "a node that was killed knows it too");
+        assert!(
+            again.expect("the same as before").into_inner().created,
+            "a node that was killed knows it too"
+        );
     });
     cluster.finish();
 }
@@ -111,13 +129,15 @@ fn producer_ids_are_never_given_twice() {
                 let mut firsts = Vec::new();
                 for count in [1u32, 1, 600, 600] {
                     let request = AllocateProducerIdRequest { count };
-                    let got = admin.allocate_producer_id(request).await.expect("given").into_inner();
+                    let got =
+                        admin.allocate_producer_id(request).await.expect("given").into_inner();
                     assert_eq!(got.count, count);
                     firsts.push(got.first_producer_id);
                     let ids = got.first_producer_id..got.first_producer_id + i64::from(count);
                     assert!(ids.clone().all(|id| given.insert(id)), "{ids:?} was given before");
                 }
-                let many = admin.allocate_producer_id(AllocateProducerIdRequest { count: 1001 }).await;
+                let many =
+                    admin.allocate_producer_id(AllocateProducerIdRequest { count: 1001 }).await;
                 assert_eq!(code(&many.expect_err("more than a block")), ErrorCode::InvalidArgument);
                 firsts
             });
@@ -133,14 +153,18 @@ fn producer_ids_are_never_given_twice() {
 }
 
 fn alter(config: &[(&str, &str)]) -> AlterTopicRequest {
-    let config = config.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+    let config =
+        config.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     AlterTopicRequest { topic: wire::topic("a"), config, ..AlterTopicRequest::default() }
 }
 
 fn config(cluster: &Cluster) -> BTreeMap<String, String> {
     let described = cluster.describe("a");
     let config = described["config"].as_object().expect("settings");
-    config.iter().map(|(key, value)| (key.clone(), value.as_str().expect("text").to_owned())).collect()
+    config
+        .iter()
+        .map(|(key, value)| (key.clone(), value.as_str().expect("text").to_owned()))
+        .collect()
 }
 
 fn segments(dir: &Path) -> usize {
@@ -153,7 +177,8 @@ async fn produce(cluster: &Cluster, bytes: usize) -> Result<Option<i64>, ErrorCo
     let leader = cluster.index_of(&cluster.leader_of("a", 0));
     let mut log = wire::log(&cluster.nodes[leader].options().client_address()).await;
     let request: ProduceRequest = wire::request(1, "a", 0, wire::batch(&["x".repeat(bytes)]));
-    let mut answers = log.produce(tokio_stream::iter([request])).await.expect("a stream").into_inner();
+    let mut answers =
+        log.produce(tokio_stream::iter([request])).await.expect("a stream").into_inner();
     let answer = answers.message().await.expect("an answer").expect("one");
     match answer.error {
         None => Ok(answer.append_time_ms),
@@ -167,7 +192,10 @@ fn altered_settings_reach_every_running_replica() {
     let mut cluster = Cluster::start(&turn, 3);
     cluster.create_topic("a", 1, &["--replicas", "3"]);
     let before = config(&cluster);
-    assert_eq!((before["retention.ms"].as_str(), before["segment.bytes"].as_str()), ("unlimited", "67108864"));
+    assert_eq!(
+        (before["retention.ms"].as_str(), before["segment.bytes"].as_str()),
+        ("unlimited", "67108864")
+    );
     let altered = wire::run(async {
         assert_eq!(produce(&cluster, 10_000).await, Ok(None));
         let mut admin = admin(&cluster, 1).await;
@@ -180,7 +208,8 @@ fn altered_settings_reach_every_running_replica() {
         ];
         let dry = AlterTopicRequest { dry_run: true, ..alter(&wish) };
         let planned = admin.alter_topic(dry).await.expect("possible").into_inner().config;
-        let refused = admin.alter_topic(alter(&[("retention.ms", "soon")])).await.expect_err("no time");
+        let refused =
+            admin.alter_topic(alter(&[("retention.ms", "soon")])).await.expect_err("no time");
         assert!(refused.message().contains("36500d"), "{refused:?}");
         assert_eq!(config(&cluster), before, "a dry run and a refusal change nothing");
         let altered = admin.alter_topic(alter(&wish)).await.expect("altered").into_inner().config;
@@ -189,7 +218,8 @@ fn altered_settings_reach_every_running_replica() {
     });
     assert_eq!(config(&cluster), altered.into_iter().collect());
     wait::until_ok("the leader refuses large batches and stamps the others", wait::LONG, || {
-        let seen = wire::run(async { (produce(&cluster, 30_000).await, produce(&cluster, 10_000).await) });
+        let seen =
+            wire::run(async { (produce(&cluster, 30_000).await, produce(&cluster, 10_000).await) });
         let good = seen.0 == Err(ErrorCode::BatchTooLarge) && matches!(seen.1, Ok(Some(_)));
         if good { Ok(()) } else { Err(format!("{seen:?}")) }
     });
@@ -207,10 +237,17 @@ fn altered_settings_reach_every_running_replica() {
     wire::run(async {
         assert_eq!(produce(&cluster, 30_000).await, Err(ErrorCode::BatchTooLarge));
         let mut admin = admin(&cluster, 0).await;
-        admin.alter_topic(alter(&[("max.batch.bytes", ""), ("retention.ms", "default")])).await.expect("altered");
+        admin
+            .alter_topic(alter(&[("max.batch.bytes", ""), ("retention.ms", "default")]))
+            .await
+            .expect("altered");
     });
     let after = config(&cluster);
-    let shown = (after["max.batch.bytes"].as_str(), after["retention.ms"].as_str(), after["retention.bytes"].as_str());
+    let shown = (
+        after["max.batch.bytes"].as_str(),
+        after["retention.ms"].as_str(),
+        after["retention.bytes"].as_str(),
+    );
     assert_eq!(shown, ("1048588", "unlimited", "67108864"));
     cluster.finish();
 }

@@ -39,7 +39,9 @@ pub fn set_clock(file: &Path, off: &str) {
 /// Terms, leaders and log starts of all partitions.
 fn picture(cluster: &Cluster) -> Vec<(Value, Value, Value)> {
     let all = partitions(&cluster.describe(TOPIC));
-    all.into_iter().map(|p| (p["term"].clone(), p["leader"].clone(), p["log_start"].clone())).collect()
+    all.into_iter()
+        .map(|p| (p["term"].clone(), p["leader"].clone(), p["log_start"].clone()))
+        .collect()
 }
 
 /// What health says of clocks.
@@ -55,18 +57,22 @@ fn that_are_wrong_elect_nobody_and_drop_nothing() {
     let turn = Turn::take("clocks");
     let file = turn.dir().join("clock");
     set_clock(&file, "+0");
-    let mut options: Vec<NodeOptions> = (1..=3).map(|n| NodeOptions::new(turn.dir(), &format!("n{n}"))).collect();
+    let mut options: Vec<NodeOptions> =
+        (1..=3).map(|n| NodeOptions::new(turn.dir(), &format!("n{n}"))).collect();
     options[WRONG].env = variables(&library, &file);
     let cluster = Cluster::form(options);
     let flags = ["--replicas", "3", "--config", RETENTION, "--config", "segment.bytes=128KiB"];
     cluster.create_topic(TOPIC, PARTITIONS, &flags);
     let wrong = cluster.nodes[WRONG].name().to_owned();
-    wait::until("each node leads a partition", wait::LONG, || (cluster.leaders(TOPIC).len() == 3).then_some(()));
+    wait::until("each node leads a partition", wait::LONG, || {
+        (cluster.leaders(TOPIC).len() == 3).then_some(())
+    });
 
     let input = Input::sample();
     let share = input.len() / 3;
     let lines = input.events.iter().map(|event| event.line.clone()).collect();
-    let mut producing = Producing::lines(&cluster, TOPIC, lines, share / 5, &["--key-json", "/tailnum"]);
+    let mut producing =
+        Producing::lines(&cluster, TOPIC, lines, share / 5, &["--key-json", "/tailnum"]);
     producing.allow(share);
     producing.wait_acked(share);
     let before = picture(&cluster);
@@ -77,7 +83,11 @@ fn that_are_wrong_elect_nobody_and_drop_nothing() {
         });
         producing.allow(share * (round + 1));
         producing.wait_acked(share * (round + 1));
-        assert_eq!(picture(&cluster), before, "terms, leaders and log starts while {wrong} is {off} s off");
+        assert_eq!(
+            picture(&cluster),
+            before,
+            "terms, leaders and log starts while {wrong} is {off} s off"
+        );
     }
     set_clock(&file, "+0");
     wait::until("the clocks agree again", wait::LONG, || (complaints(&cluster) == 0).then_some(()));
@@ -95,8 +105,15 @@ fn that_are_wrong_elect_nobody_and_drop_nothing() {
 /// Gives the segments of a stopped node the times that a clock a month behind would have given them.
 fn make_a_month_old(cluster: &Cluster, node: usize) {
     let then = SystemTime::now() - Duration::from_secs(30 * 86_400);
-    let dirs = cluster.log_dirs().into_values().flatten().filter(|dir| dir.starts_with(cluster.data_dir(node)));
-    for file in dirs.flat_map(|dir| entries(&dir)).filter(|file| file.extension().is_some_and(|end| end == "segment")) {
+    let dirs = cluster
+        .log_dirs()
+        .into_values()
+        .flatten()
+        .filter(|dir| dir.starts_with(cluster.data_dir(node)));
+    for file in dirs
+        .flat_map(|dir| entries(&dir))
+        .filter(|file| file.extension().is_some_and(|end| end == "segment"))
+    {
         File::open(file).and_then(|file| file.set_modified(then)).expect("our own file");
     }
 }
@@ -137,7 +154,11 @@ fn that_were_wrong_before_a_restart_delete_nothing_even_through_a_copy() {
     const SHORT: &str = "short";
     let turn = Turn::take("clocks-restart");
     let mut cluster = Cluster::start(&turn, 3);
-    cluster.create_topic(TOPIC, 1, &["--config", "retention.ms=7d", "--config", "segment.bytes=64KiB"]);
+    cluster.create_topic(
+        TOPIC,
+        1,
+        &["--config", "retention.ms=7d", "--config", "segment.bytes=64KiB"],
+    );
     cluster.create_topic(SHORT, 1, &["--config", "retention.ms=1ms"]);
     cluster.wait_healthy();
     assert_eq!(cluster.nodes[2].terminate(), 0);

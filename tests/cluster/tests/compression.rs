@@ -15,18 +15,22 @@ fn dlog(cluster: &Cluster, line: &str) -> Verb {
 /// The codec of each stored batch, without markers.
 fn codecs(cluster: &Cluster, topic: &str) -> Vec<Codec> {
     let partition = FetchPartition::default().with_partition_max_bytes(1 << 20);
-    let topic = FetchTopic::default().with_topic(text(topic).into()).with_partitions(vec![partition]);
-    let mut answer = Kafka::to(&cluster.nodes[0]).ask(11, &FetchRequest::default().with_topics(vec![topic]));
+    let topic =
+        FetchTopic::default().with_topic(text(topic).into()).with_partitions(vec![partition]);
+    let mut answer =
+        Kafka::to(&cluster.nodes[0]).ask(11, &FetchRequest::default().with_topics(vec![topic]));
     let mut rest = answer.responses.remove(0).partitions.remove(0).records.expect("records");
-    let headers =
-        std::iter::from_fn(|| BatchHeader::decode(&rest).ok().inspect(|it| _ = rest.split_to(it.total_bytes())));
+    let headers = std::iter::from_fn(|| {
+        BatchHeader::decode(&rest).ok().inspect(|it| _ = rest.split_to(it.total_bytes()))
+    });
     headers.filter(|header| !header.is_control()).map(|header| header.codec()).collect()
 }
 
 #[test]
 fn every_producer_is_compressed_and_no_copy() {
     let turn = Turn::take("compression");
-    let [cluster, standby] = ["a", "b"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
+    let [cluster, standby] =
+        ["a", "b"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
     let (node, value) = (&cluster.nodes[0], "word ".repeat(20_000));
     cluster.create_topic("t", 1, &[]);
     let producer = ProducerSequence { id: ProducerId(7), epoch: 0, base_sequence: 0 };
@@ -34,14 +38,21 @@ fn every_producer_is_compressed_and_no_copy() {
     assert_eq!(by_kafka(node, "t", first.clone()).base_offset, 0);
     dlog(&cluster, "topic alter t --config compression.type=zstd").ok();
     let second = batch::stamp_producer(&first, ProducerSequence { base_sequence: 1, ..producer });
-    assert_eq!([&first, &second, &second].map(|batch| by_kafka(node, "t", batch.clone()).base_offset), [0, 1, 1]);
-    Http::to(node).ask("POST /v1/topics/t/records", "Content-Type: text/plain\r\n", &value).json(200);
+    assert_eq!(
+        [&first, &second, &second].map(|batch| by_kafka(node, "t", batch.clone()).base_offset),
+        [0, 1, 1]
+    );
+    Http::to(node)
+        .ask("POST /v1/topics/t/records", "Content-Type: text/plain\r\n", &value)
+        .json(200);
     for flags in ["--partition 0 --if-end 3", "--transaction", "--compression lz4"] {
         dlog(&cluster, &format!("produce t {flags}")).stdin(value.clone()).ok();
     }
     let stored = [Codec::None, Codec::Zstd, Codec::Zstd, Codec::Zstd, Codec::Zstd, Codec::Lz4];
     assert_eq!(codecs(&cluster, "t"), stored);
-    assert!(dlog(&cluster, "consume t --follow -n 6").ok().text() == format!("{value}\n").repeat(6));
+    assert!(
+        dlog(&cluster, "consume t --follow -n 6").ok().text() == format!("{value}\n").repeat(6)
+    );
 
     let backup = turn.dir().join("backup");
     dlog(&cluster, "cluster backup").args([&backup]).ok();

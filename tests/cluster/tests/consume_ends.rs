@@ -37,17 +37,34 @@ fn at_a_count_a_time_a_signal_and_a_closed_pipe() {
     let ten: String = (0..10).map(line).collect();
     produce(&cluster, &ten);
 
-    let consume = |args: &[&str]| cluster.dlog(["consume", TOPIC]).args(args).ok().text().to_owned();
-    assert_eq!(consume(&["-n", "3"]), ten.lines().take(3).map(|l| format!("{l}\n")).collect::<String>());
-    assert_eq!(consume(&["-n", "3", "-F", "--from", "5"]).lines().count(), 3, "a count ends a follower too");
+    let consume =
+        |args: &[&str]| cluster.dlog(["consume", TOPIC]).args(args).ok().text().to_owned();
+    assert_eq!(
+        consume(&["-n", "3"]),
+        ten.lines().take(3).map(|l| format!("{l}\n")).collect::<String>()
+    );
+    assert_eq!(
+        consume(&["-n", "3", "-F", "--from", "5"]).lines().count(),
+        3,
+        "a count ends a follower too"
+    );
     let four: String = (0..4).map(line).collect();
     assert_eq!(consume(&["--to", "@2020-01-01T00:00:04Z"]), four);
     assert_eq!(consume(&["--to", "4"]), four);
-    assert_eq!(consume(&["--to", "@2030-01-01T00:00:00Z"]), ten, "no record is so late: to the end");
-    assert_eq!(consume(&["--from", "@2020-01-01T00:00:02Z", "--to", "@2020-01-01T00:00:03Z"]), line(2));
-    assert_eq!(consume(&["--from", "-1", "-f", "%t %p %o %T %k %v%%\\t%h\\n"]).trim_end_matches(['\t', '\n']), {
-        format!("{TOPIC} 0 9 1577836809000  {}%", line(9).trim_end())
-    });
+    assert_eq!(
+        consume(&["--to", "@2030-01-01T00:00:00Z"]),
+        ten,
+        "no record is so late: to the end"
+    );
+    assert_eq!(
+        consume(&["--from", "@2020-01-01T00:00:02Z", "--to", "@2020-01-01T00:00:03Z"]),
+        line(2)
+    );
+    assert_eq!(
+        consume(&["--from", "-1", "-f", "%t %p %o %T %k %v%%\\t%h\\n"])
+            .trim_end_matches(['\t', '\n']),
+        { format!("{TOPIC} 0 9 1577836809000  {}%", line(9).trim_end()) }
+    );
 
     // A follower is to end before a time that no record has reached yet.
     let mut until = start(&cluster, &["-F", "--from", "9", "--to", "@2020-01-01T00:00:30Z"]);

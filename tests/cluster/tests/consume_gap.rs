@@ -25,25 +25,35 @@ fn is_an_error_unless_a_jump_was_asked_for_and_is_told() {
     });
     assert_eq!(end, input.len() as u64);
     let beyond = (end + 1000).to_string();
-    let consume =
-        |from: &str, flags: &[&str]| cluster.dlog(["consume", TOPIC, "--from", from, "-f", "%o\\n"]).args(flags).run();
+    let consume = |from: &str, flags: &[&str]| {
+        cluster.dlog(["consume", TOPIC, "--from", from, "-f", "%o\\n"]).args(flags).run()
+    };
     let offsets = |from: &str, flags: &[&str]| -> Vec<u64> {
         let ran = consume(from, flags).expect_code(0);
-        assert!(ran.stderr.contains("warning: ") && ran.stderr.contains(from), "a jump is told: {ran}");
+        assert!(
+            ran.stderr.contains("warning: ") && ran.stderr.contains(from),
+            "a jump is told: {ran}"
+        );
         ran.text().lines().map(|line| line.parse().expect("an offset")).collect()
     };
     for from in ["0", &beyond] {
         for flags in [&[][..], &["--on-gap", "fail"], &["--follow"], &["--node", "n2"]] {
-            let ran = consume(from, flags).expect_code(1).expect_says(&["offset_out_of_range", "next: `dlog offsets"]);
+            let ran = consume(from, flags)
+                .expect_code(1)
+                .expect_says(&["offset_out_of_range", "next: `dlog offsets"]);
             assert!(ran.stdout.is_empty() && ran.stderr.contains(from), "{ran}");
         }
-        for flags in
-            [&["--on-gap", "earliest"][..], &["--on-gap", "earliest", "--node", "n2", "--read", "linearizable"]]
-        {
+        for flags in [
+            &["--on-gap", "earliest"][..],
+            &["--on-gap", "earliest", "--node", "n2", "--read", "linearizable"],
+        ] {
             let kept = offsets(from, flags);
             // Retention may go on meanwhile, but never back.
             let first = kept[0];
-            assert!(first >= start && kept == (first..end).collect::<Vec<u64>>(), "{from} {flags:?}: {first} to {end}");
+            assert!(
+                first >= start && kept == (first..end).collect::<Vec<u64>>(),
+                "{from} {flags:?}: {first} to {end}"
+            );
         }
         assert_eq!(offsets(from, &["--on-gap", "latest"]), Vec::<u64>::new(), "from {from}");
     }

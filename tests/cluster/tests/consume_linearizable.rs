@@ -47,17 +47,22 @@ fn sees_all_that_was_acked_from_any_replica() {
     // Pause a node that leads nothing while the others continue. After it resumes, it must return
     // everything that was acknowledged.
     let leaders = cluster.leaders(TOPIC);
-    let asleep = NODES.iter().position(|node| !leaders.contains_key(*node)).expect("two partitions, three nodes");
+    let asleep = NODES
+        .iter()
+        .position(|node| !leaders.contains_key(*node))
+        .expect("two partitions, three nodes");
     cluster.nodes[asleep].pause();
     produce(&cluster, BATCH);
     acked += BATCH;
     cluster.nodes[asleep].resume();
     assert_all(consume(&cluster, &["--node", NODES[asleep]]), acked);
     // The newest of each partition: what is left out is not what came last.
-    let last = consume(&cluster, &["--node", NODES[asleep], "--from", "-1", "-o", "json"]).expect_code(0);
+    let last =
+        consume(&cluster, &["--node", NODES[asleep], "--from", "-1", "-o", "json"]).expect_code(0);
     let offsets = cluster.dlog(["offsets", TOPIC, "-o", "json"]).ok().json();
     for record in last.json_lines() {
-        let partition = usize::try_from(record["partition"].as_u64().expect("a number")).expect("small");
+        let partition =
+            usize::try_from(record["partition"].as_u64().expect("a number")).expect("small");
         let end = offsets[partition]["high_watermark"].as_u64().expect("a number");
         assert_eq!(record["offset"].as_u64(), Some(end - 1), "{last}");
     }
@@ -84,7 +89,10 @@ fn without_a_quorum_it_is_an_error_and_a_committed_read_is_not() {
     let committed = cluster.dlog(["consume", TOPIC, "--node", "n3", "--timeout", &timeout]).ok();
     assert_eq!(committed.text().lines().count(), 10);
     assert!(committed.stderr.contains("warning: no leader"), "{committed}");
-    assert!(committed.took < TIMEOUT + SLACK, "looking for leaders takes a part of the timeout: {committed}");
+    assert!(
+        committed.took < TIMEOUT + SLACK,
+        "looking for leaders takes a part of the timeout: {committed}"
+    );
     cluster.restart(0);
     cluster.restart(1);
     cluster.wait_healthy();

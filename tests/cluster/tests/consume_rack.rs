@@ -8,7 +8,9 @@ const RECORDS: usize = 500;
 
 /// Records that each node has given to readers.
 fn given(cluster: &Cluster) -> Vec<u64> {
-    let of = |node: &dlog_cluster_tests::Node| Scrape::of(node).sum("dlog_consume_records_total", "") as u64;
+    let of = |node: &dlog_cluster_tests::Node| {
+        Scrape::of(node).sum("dlog_consume_records_total", "") as u64
+    };
     cluster.nodes.iter().map(of).collect()
 }
 

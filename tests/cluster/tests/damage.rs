@@ -19,15 +19,18 @@ const VICTIM: usize = 2;
 fn ended_segments(cluster: &Cluster) -> Vec<PathBuf> {
     let victim = cluster.data_dir(VICTIM).to_path_buf();
     let of_victim = |dir: &PathBuf| dir.starts_with(&victim);
-    let all = cluster.log_dirs().into_values().flatten().filter(of_victim).map(|dir| segments(&dir));
+    let all =
+        cluster.log_dirs().into_values().flatten().filter(of_victim).map(|dir| segments(&dir));
     let mut most = all.max_by_key(Vec::len).unwrap_or_default();
     most.pop();
     most
 }
 
 fn segments(dir: &Path) -> Vec<PathBuf> {
-    let mut files: Vec<PathBuf> =
-        std::fs::read_dir(dir).expect("a replica's folder").map(|entry| entry.expect("an entry").path()).collect();
+    let mut files: Vec<PathBuf> = std::fs::read_dir(dir)
+        .expect("a replica's folder")
+        .map(|entry| entry.expect("an entry").path())
+        .collect();
     files.retain(|file| file.extension().is_some_and(|end| end == "segment"));
     files.sort();
     files
@@ -77,8 +80,13 @@ fn spoiled_segments_are_mended_from_other_replicas() {
     wait::until_ok("n3 gives everything again", wait::LONG, || {
         read_at_victim(&cluster, TOPIC)?;
         let scrape = Scrape::of(&cluster.nodes[VICTIM]);
-        let [found, repaired] = ["found", "mended"].map(|what| scrape.sum(&format!("dlog_faults_{what}_total"), ""));
-        if found >= 4.0 && found == repaired { Ok(()) } else { Err(format!("{found} faults found, {repaired} mended")) }
+        let [found, repaired] =
+            ["found", "mended"].map(|what| scrape.sum(&format!("dlog_faults_{what}_total"), ""));
+        if found >= 4.0 && found == repaired {
+            Ok(())
+        } else {
+            Err(format!("{found} faults found, {repaired} mended"))
+        }
     });
     input.assert_exact("what n3 gives", &cluster.consume(TOPIC, Some("n3")));
     cluster.wait_healthy();
@@ -86,8 +94,13 @@ fn spoiled_segments_are_mended_from_other_replicas() {
         wait::until_ok("all replicas are whole and equal", wait::LONG, || {
             let seen: Vec<_> = dirs.iter().map(|dir| cluster.inspect_log(dir)).collect();
             let whole = seen.iter().all(|ran| ran.code == Some(0) && ran.json()["damaged"] == 0);
-            let same = whole && seen.iter().all(|ran| ran.json()["digest"] == seen[0].json()["digest"]);
-            if same { Ok(()) } else { Err(format!("{:?}", seen.iter().map(ToString::to_string).collect::<Vec<_>>())) }
+            let same =
+                whole && seen.iter().all(|ran| ran.json()["digest"] == seen[0].json()["digest"]);
+            if same {
+                Ok(())
+            } else {
+                Err(format!("{:?}", seen.iter().map(ToString::to_string).collect::<Vec<_>>()))
+            }
         });
     }
     cluster.finish();
@@ -114,9 +127,13 @@ fn what_one_replica_alone_had_is_told_as_lost() {
     assert!(ran.code == Some(1) && ran.to_string().contains("corrupt_data"), "{ran}");
     let health = wait::until("health says so", wait::LONG, || {
         let ran = cluster.dlog(["cluster", "health", "--verbose"]).run();
-        (ran.code == Some(10) && ran.to_string().contains("no other replica has them")).then_some(ran)
+        (ran.code == Some(10) && ran.to_string().contains("no other replica has them"))
+            .then_some(ran)
     });
-    assert!(health.to_string().contains("replica_damaged") && health.to_string().contains(ALONE), "{health}");
+    assert!(
+        health.to_string().contains("replica_damaged") && health.to_string().contains(ALONE),
+        "{health}"
+    );
     produce(&cluster, ALONE, &input);
     let rows = cluster.dlog(["consume", ALONE, "--from=-1000", "-o", "json"]).ok();
     assert_eq!(rows.json_lines().len(), 1000, "the newest are read");

@@ -12,13 +12,18 @@ const MONITORING: &str = "docs/operating/monitoring.md";
 const HEALTH_CODES: &str = "docs/reference/health.md";
 
 fn read(path: &str) -> String {
-    std::fs::read_to_string(repository().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
+    std::fs::read_to_string(repository().join(path))
+        .unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
 /// The values that follow a key in a YAML file that has one a line.
 fn values(yaml: &str, key: &str) -> Vec<String> {
     let of_key = |line: &str| {
-        line.trim_start().trim_start_matches("- ").strip_prefix(key)?.strip_prefix(": ").map(str::to_string)
+        line.trim_start()
+            .trim_start_matches("- ")
+            .strip_prefix(key)?
+            .strip_prefix(": ")
+            .map(str::to_string)
     };
     yaml.lines().filter_map(of_key).collect()
 }
@@ -32,8 +37,13 @@ impl Page {
         for series in scrape::Scrape::parse(text).series() {
             let (name, labels) = series.split_once('{').unwrap_or((series, ""));
             let known = metrics.entry(name.to_string()).or_default();
-            for (label, value) in labels.trim_end_matches('}').split("\",").filter_map(|pair| pair.split_once("=\"")) {
-                known.entry(label.to_string()).or_default().insert(value.trim_end_matches('"').to_string());
+            for (label, value) in
+                labels.trim_end_matches('}').split("\",").filter_map(|pair| pair.split_once("=\""))
+            {
+                known
+                    .entry(label.to_string())
+                    .or_default()
+                    .insert(value.trim_end_matches('"').to_string());
             }
         }
         Page(metrics)
@@ -44,7 +54,10 @@ impl Page {
         let mut problems = Vec::new();
         let mut found = 0;
         let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
-        for (at, _) in expression.match_indices("dlog_").filter(|(at, _)| !expression[..*at].ends_with(is_name)) {
+        for (at, _) in expression
+            .match_indices("dlog_")
+            .filter(|(at, _)| !expression[..*at].ends_with(is_name))
+        {
             found += 1;
             let name: String = expression[at..].chars().take_while(|c| is_name(*c)).collect();
             let Some(labels) = self.0.get(&name) else {
@@ -53,7 +66,9 @@ impl Page {
             };
             let Some(matchers) = expression[at + name.len()..].strip_prefix('{') else { continue };
             let matchers = &matchers[..matchers.find('}').expect("a brace that ends")];
-            for (label, wanted) in matchers.split("\",").filter_map(|matcher| matcher.split_once('=')) {
+            for (label, wanted) in
+                matchers.split("\",").filter_map(|matcher| matcher.split_once('='))
+            {
                 let label = label.trim_end_matches('!');
                 if LABELS_OF_PROMETHEUS.contains(&label) {
                     continue;
@@ -63,15 +78,19 @@ impl Page {
                     continue;
                 };
                 let wanted = wanted.trim_start_matches(['~', '"']).trim_end_matches('"');
-                let strange = wanted.split('|').filter(|value| !value.contains('$') && !values.contains(*value));
+                let strange = wanted
+                    .split('|')
+                    .filter(|value| !value.contains('$') && !values.contains(*value));
                 problems.extend(strange.map(|value| format!("{label} of {name} is never {value}")));
             }
         }
-        let all: BTreeSet<&str> = self.0.values().flat_map(|labels| labels.keys().map(String::as_str)).collect();
+        let all: BTreeSet<&str> =
+            self.0.values().flat_map(|labels| labels.keys().map(String::as_str)).collect();
         for (at, _) in expression.match_indices("by (") {
             let list = &expression[at + 4..];
             let labels = list[..list.find(')').expect("a list that ends")].split(", ");
-            let strange = labels.filter(|label| !all.contains(label) && !LABELS_OF_PROMETHEUS.contains(label));
+            let strange = labels
+                .filter(|label| !all.contains(label) && !LABELS_OF_PROMETHEUS.contains(label));
             problems.extend(strange.map(|label| format!("no metric has a label {label}")));
         }
         if found == 0 && !expression.starts_with("up{") {
@@ -87,7 +106,9 @@ fn expressions(value: &Value, found: &mut Vec<String>) {
         Value::Object(fields) => {
             for (key, value) in fields {
                 match value.as_str() {
-                    Some(text) if key == "expr" || (key == "definition") => found.push(text.to_string()),
+                    Some(text) if key == "expr" || (key == "definition") => {
+                        found.push(text.to_string())
+                    }
                     _ => expressions(value, found),
                 }
             }
@@ -103,7 +124,11 @@ fn speak_of_what_a_node_tells() {
     // Only a node with certificates tells when they end.
     let cluster = crate::security::Secured::closed(&turn, 3).cluster;
     cluster.create_topic("measured", 3, &["--replicas", "3"]);
-    cluster.create_topic("copied", 1, &["--config", "mirror.source=elsewhere/AAAAAAAAAAAAAAAAAAAAAA"]);
+    cluster.create_topic(
+        "copied",
+        1,
+        &["--config", "mirror.source=elsewhere/AAAAAAAAAAAAAAAAAAAAAA"],
+    );
     // A node tells of the groups that it coordinates; a list has their lags measured at once.
     cluster.dlog(["group", "seek", "readers", "--topic", "measured", "--to", "earliest"]).ok();
     cluster.dlog(["queue", "create", "jobs", "--topic", "measured"]).ok();
@@ -111,7 +136,12 @@ fn speak_of_what_a_node_tells() {
     let mut page = Page(BTreeMap::new());
     wait::until("a node counts the queue's jobs", wait::LONG, || {
         for node in &cluster.nodes {
-            page.0.extend(Page::parse(&scrape::get(node.options().ops, "/metrics", "*/*").expect("a page").body).0);
+            page.0.extend(
+                Page::parse(
+                    &scrape::get(node.options().ops, "/metrics", "*/*").expect("a page").body,
+                )
+                .0,
+            );
         }
         page.0.contains_key("dlog_queue_jobs").then_some(())
     });
@@ -121,11 +151,17 @@ fn speak_of_what_a_node_tells() {
 
     let alerts = read("deploy/alerts.yml");
     let mut all = values(&alerts, "expr");
-    assert_eq!(all.len(), values(&alerts, "alert").len(), "each alert has one expression, on one line");
-    let dashboard: Value = serde_json::from_str(&read("deploy/grafana.json")).expect("the dashboard is JSON");
+    assert_eq!(
+        all.len(),
+        values(&alerts, "alert").len(),
+        "each alert has one expression, on one line"
+    );
+    let dashboard: Value =
+        serde_json::from_str(&read("deploy/grafana.json")).expect("the dashboard is JSON");
     expressions(&dashboard, &mut all);
     assert!(all.len() > 50, "{}", all.len());
-    let problems: Vec<String> = all.iter().flat_map(|expression| page.problems(expression)).collect();
+    let problems: Vec<String> =
+        all.iter().flat_map(|expression| page.problems(expression)).collect();
     assert!(problems.is_empty(), "{}", problems.join("\n"));
     cluster.finish();
 }
@@ -133,11 +169,17 @@ fn speak_of_what_a_node_tells() {
 #[test]
 fn are_what_prometheus_takes() {
     for (check, file) in [("rules", "deploy/alerts.yml"), ("config", "deploy/prometheus.yml")] {
-        let ran = Command::new("promtool").args(["check", check]).arg(repository().join(file)).output();
+        let ran =
+            Command::new("promtool").args(["check", check]).arg(repository().join(file)).output();
         let Ok(ran) = ran else {
-            return skip("promtool check rules", "there is no promtool (Debian has it in the package prometheus)");
+            return skip(
+                "promtool check rules",
+                "there is no promtool (Debian has it in the package prometheus)",
+            );
         };
-        let said = [ran.stdout, ran.stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
+        let said = [ran.stdout, ran.stderr]
+            .map(|text| String::from_utf8_lossy(&text).into_owned())
+            .concat();
         assert!(ran.status.success(), "promtool finds fault with {file}:\n{said}");
         eprintln!("{said}");
     }
@@ -156,9 +198,12 @@ fn name_sections_of_the_manual() {
     let (names, runbooks) = (values(&alerts, "alert"), values(&alerts, "runbook"));
     assert_eq!(names.len(), runbooks.len(), "each alert has a runbook");
     for (name, runbook) in names.iter().zip(&runbooks) {
-        let (page, section) = runbook.split_once('#').unwrap_or_else(|| panic!("{name}: {runbook}"));
-        let has_section =
-            read(page).lines().filter_map(|line| line.strip_prefix("## ")).any(|title| anchor(title) == section);
+        let (page, section) =
+            runbook.split_once('#').unwrap_or_else(|| panic!("{name}: {runbook}"));
+        let has_section = read(page)
+            .lines()
+            .filter_map(|line| line.strip_prefix("## "))
+            .any(|title| anchor(title) == section);
         assert!(has_section, "{name}: {page} has no section {section}");
         assert!(monitoring.contains(&format!("`{name}`")), "{MONITORING} doesn't list {name}");
     }
@@ -169,9 +214,13 @@ fn name_sections_of_the_manual() {
 fn every_reason_of_health_is_explained() {
     let manual = read(HEALTH_CODES);
     let mut codes = BTreeSet::new();
-    let parts = std::fs::read_dir(repository().join("dlog-replication/src/health")).expect("a folder");
-    let parts = parts.map(|file| file.expect("an entry").file_name().to_string_lossy().into_owned());
-    let parts = parts.filter(|name| name != "tests.rs").map(|name| format!("dlog-replication/src/health/{name}"));
+    let parts =
+        std::fs::read_dir(repository().join("dlog-replication/src/health")).expect("a folder");
+    let parts =
+        parts.map(|file| file.expect("an entry").file_name().to_string_lossy().into_owned());
+    let parts = parts
+        .filter(|name| name != "tests.rs")
+        .map(|name| format!("dlog-replication/src/health/{name}"));
     let others = [
         "dlog-replication/src/health.rs",
         "node/dlog-node/src/state/view.rs",
@@ -194,6 +243,7 @@ fn every_reason_of_health_is_explained() {
         }
     }
     assert!(codes.len() >= 16, "{codes:?}");
-    let missing: Vec<&String> = codes.iter().filter(|code| !manual.contains(&format!("| `{code}` |"))).collect();
+    let missing: Vec<&String> =
+        codes.iter().filter(|code| !manual.contains(&format!("| `{code}` |"))).collect();
     assert!(missing.is_empty(), "{HEALTH_CODES} doesn't explain {missing:?}");
 }

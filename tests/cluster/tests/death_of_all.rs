@@ -2,7 +2,9 @@
 //! what was not is wholly there or not at all, in order.
 
 use crate::wire;
-use dlog_cluster_tests::{Cluster, Input, Node, Producing, Random, Turn, acks, flights, short_or_full};
+use dlog_cluster_tests::{
+    Cluster, Input, Node, Producing, Random, Turn, acks, flights, short_or_full,
+};
 use dlog_protocol::v1;
 use rustix::process::Signal;
 use std::collections::BTreeMap;
@@ -41,15 +43,24 @@ fn keeps_what_was_acked_and_a_prefix_of_what_was_sent() {
         let topic = format!("{TOPIC}-{round}");
         cluster.create_topic(&topic, PARTITIONS, &[]);
         let rate = input.len() / 8;
-        let mut producing = Producing::flights(&cluster, &topic, &input, rate, &["--timeout", "3s"]);
+        let mut producing =
+            Producing::flights(&cluster, &topic, &input, rate, &["--timeout", "3s"]);
         producing.wait_acked(1 + random.below(input.len() / 2));
         kill_all(&mut cluster);
         let produced = producing.finish(Duration::from_secs(60));
-        assert!(matches!(produced.code, Some(1 | 3)), "a produce without nodes fails: {produced:?}");
+        assert!(
+            matches!(produced.code, Some(1 | 3)),
+            "a produce without nodes fails: {produced:?}"
+        );
         assert!(!produced.stderr.trim().is_empty(), "a produce without nodes says why it failed");
         let unknown = produced.report.as_ref().and_then(|report| report["unknown"].as_u64());
-        let unknown = unknown.unwrap_or_else(|| panic!("a produce reports at any end: {produced:?}"));
-        assert_eq!(produced.code == Some(3), unknown > 0, "3 means that something may have been applied: {produced:?}");
+        let unknown =
+            unknown.unwrap_or_else(|| panic!("a produce reports at any end: {produced:?}"));
+        assert_eq!(
+            produced.code == Some(3),
+            unknown > 0,
+            "3 means that something may have been applied: {produced:?}"
+        );
         assert!(produced.acks.len() < input.len(), "the nodes died in the middle");
         start_all(&mut cluster);
         cluster.wait_in_sync(&topic);
@@ -65,8 +76,14 @@ fn keeps_what_was_acked_and_a_prefix_of_what_was_sent() {
                     row.offset
                 );
             }
-            assert!(rows.len() <= expected[&partition].len(), "{topic}/{partition} has more than was sent");
-            assert!(rows.iter().zip(0..).all(|(row, offset)| row.offset == offset), "{topic}/{partition} has a gap");
+            assert!(
+                rows.len() <= expected[&partition].len(),
+                "{topic}/{partition} has more than was sent"
+            );
+            assert!(
+                rows.iter().zip(0..).all(|(row, offset)| row.offset == offset),
+                "{topic}/{partition} has a gap"
+            );
         }
         for node in ["n1", "n2", "n3"] {
             let mut of_node = cluster.consume(&topic, Some(node));
@@ -130,7 +147,10 @@ fn keeps_each_batch_whole_or_not_at_all() {
     }
     for (batch, records) in &found {
         let whole = (0..BATCH_RECORDS).map(|i| (records[0].0 + i as u64, i));
-        assert!(records.iter().copied().eq(whole), "batch {batch} is torn, doubled or mixed: {records:?}");
+        assert!(
+            records.iter().copied().eq(whole),
+            "batch {batch} is torn, doubled or mixed: {records:?}"
+        );
     }
     let last = found.keys().next_back().copied().unwrap_or_default();
     assert_eq!(found.len() as u64, last + 1, "what is there is a prefix of what was sent");

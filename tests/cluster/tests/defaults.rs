@@ -6,7 +6,9 @@ use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::{Cluster, Node, Turn, Verb, wait};
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
-use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -25,9 +27,13 @@ fn shape(cluster: &Cluster, topic: &str) -> Value {
 /// The request by which Kafka's tools remove a topic's own `retention.ms`.
 pub fn removal_of_retention(topic: &str) -> IncrementalAlterConfigsRequest {
     let (of_topic, delete) = (2, 1);
-    let config = AlterableConfig::default().with_name(text("retention.ms")).with_config_operation(delete);
-    let resource = AlterConfigsResource::default().with_resource_type(of_topic).with_resource_name(text(topic));
-    IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(vec![config])])
+    let config =
+        AlterableConfig::default().with_name(text("retention.ms")).with_config_operation(delete);
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(of_topic)
+        .with_resource_name(text(topic));
+    IncrementalAlterConfigsRequest::default()
+        .with_resources(vec![resource.with_configs(vec![config])])
 }
 
 /// Returns the error code.
@@ -48,7 +54,8 @@ fn kafkas_reset_takes_the_present_default_also_at_a_node_that_is_behind() {
     cluster.dlog(["cluster", "restore", "--topic", "own", "--as", "restored"]).args([&backup]).ok();
 
     // The request waits in the socket of a node that misses the new default.
-    let (mut behind, others) = (Kafka::to(&cluster.nodes[2]), cluster.nodes[0].options().client_address());
+    let (mut behind, others) =
+        (Kafka::to(&cluster.nodes[2]), cluster.nodes[0].options().client_address());
     assert!(behind.topics().is_some());
     cluster.nodes[2].process().signal(Signal::STOP);
     let raise = ["cluster", "defaults", "--config", "retention.ms=30d", "--timeout", "60s"];
@@ -84,18 +91,27 @@ fn every_way_to_create_a_topic_takes_them() {
     run(&cluster, "kv create table");
     cluster.dlog(["produce", "used"]).stdin("one\n").ok();
     let body = r#"{"name":"posted"}"#;
-    Http::to(&cluster.nodes[0]).ask("POST /v1/topics", "Content-Type: application/json\r\n", body).json(201);
+    Http::to(&cluster.nodes[0])
+        .ask("POST /v1/topics", "Content-Type: application/json\r\n", body)
+        .json(201);
 
     run(&cluster, "cluster defaults --config retention.ms=1s --config replicas=");
     run(&cluster, "cluster defaults --config partitions=9 --dry-run");
     for (pair, says) in [("replicas=4", "3 nodes"), ("remote.storage.enable=true", "--tier")] {
-        cluster.dlog(["cluster", "defaults", "--config", pair]).run().expect_code(1).expect_says(&[says]);
+        cluster
+            .dlog(["cluster", "defaults", "--config", pair])
+            .run()
+            .expect_code(1)
+            .expect_says(&[says]);
     }
     cluster.nodes.iter_mut().for_each(|node| node.kill());
     cluster.nodes.iter_mut().for_each(|node| node.start());
     cluster.nodes.iter_mut().for_each(|node| node.wait_ready());
     assert!(cluster.nodes[0].stderr().contains("--topic-defaults is ignored"));
-    assert_eq!(defaults(&cluster), json!({"partitions": "2", "retention.ms": "1000", "segment.bytes": "1048576"}));
+    assert_eq!(
+        defaults(&cluster),
+        json!({"partitions": "2", "retention.ms": "1000", "segment.bytes": "1048576"})
+    );
 
     run(&cluster, "topic create later --partitions 1 --timeout 60s");
     assert_eq!(shape(&cluster, "later"), json!([1, 3, "1000", "1048576"]));
@@ -111,10 +127,12 @@ fn every_way_to_create_a_topic_takes_them() {
 #[test]
 fn copies_take_none_and_backups_and_checks_carry_them() {
     let turn = Turn::take("defaults-copies");
-    let [source, target] = ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
+    let [source, target] =
+        ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
     run(&source, "topic create restored");
     run(&source, "cluster defaults --config partitions=3 --config retention.ms=1d");
-    let remove_all = "cluster defaults --config partitions= --config retention.ms= --config segment.bytes=";
+    let remove_all =
+        "cluster defaults --config partitions= --config retention.ms= --config segment.bytes=";
     for (name, flags) in [("whole", &[][..]), ("survivor", &["--node", "n1"])] {
         let folder = turn.dir().join(name);
         source.dlog(["cluster", "backup"]).args([&folder]).args(flags).ok();
@@ -132,8 +150,15 @@ fn copies_take_none_and_backups_and_checks_carry_them() {
     assert_eq!(shape(&target, "restored"), shape(&source, "restored"));
 
     run(&target, remove_all);
-    let checked = run(&target, &format!("mirror check -o json --source {}", source.servers())).json();
-    run(&target, checked["commands"][0].as_str().and_then(|line| line.strip_prefix("dlog ")).expect("a command"));
+    let checked =
+        run(&target, &format!("mirror check -o json --source {}", source.servers())).json();
+    run(
+        &target,
+        checked["commands"][0]
+            .as_str()
+            .and_then(|line| line.strip_prefix("dlog "))
+            .expect("a command"),
+    );
     assert_eq!(defaults(&target), defaults(&source));
     [source, target].into_iter().for_each(Cluster::finish);
 }
@@ -141,13 +166,18 @@ fn copies_take_none_and_backups_and_checks_carry_them() {
 #[test]
 fn a_default_tiers_the_first_topic_and_spares_compacted_ones() {
     let turn = Turn::take("defaults-tier");
-    let cluster = Cluster::start_closed(turn.dir(), 1, &tier::flags(&tier::Folder::new(turn.dir()).url()));
+    let cluster =
+        Cluster::start_closed(turn.dir(), 1, &tier::flags(&tier::Folder::new(turn.dir()).url()));
     run(&cluster, "cluster defaults --config remote.storage.enable=true");
-    for (topic, policy, is_tiered) in [("compacted", "compact", "false"), ("tiered", "delete", "true")] {
+    for (topic, policy, is_tiered) in
+        [("compacted", "compact", "false"), ("tiered", "delete", "true")]
+    {
         run(&cluster, &format!("topic create {topic} --config cleanup.policy={policy}"));
         assert_eq!(cluster.describe(topic)["config"]["remote.storage.enable"], is_tiered);
     }
-    assert!(run(&cluster, "audit").text().contains("defaults of topics: remote.storage.enable=true"));
+    assert!(
+        run(&cluster, "audit").text().contains("defaults of topics: remote.storage.enable=true")
+    );
     cluster.finish();
 }
 

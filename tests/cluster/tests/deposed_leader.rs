@@ -7,7 +7,9 @@ use dlog_cluster_tests::{Cluster, Node, Turn, Verb, wait};
 use dlog_core::{BatchBuilder, Codec, ProducerId, Record, TimestampMs};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
+use kafka_protocol::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
     InitProducerIdRequest, ListOffsetsRequest, OffsetForLeaderEpochRequest, ProduceRequest,
@@ -38,11 +40,20 @@ fn answers_nothing_from_its_old_log() {
     let term = described["partitions"][0]["term"].as_i64().expect("a term") as i32;
 
     let one = OffsetForLeaderPartition::default().with_leader_epoch(term);
-    let topic = OffsetForLeaderTopic::default().with_topic(text("t").into()).with_partitions(vec![one]);
-    epochs.send(4, &OffsetForLeaderEpochRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]));
+    let topic =
+        OffsetForLeaderTopic::default().with_topic(text("t").into()).with_partitions(vec![one]);
+    epochs.send(
+        4,
+        &OffsetForLeaderEpochRequest::default()
+            .with_replica_id((-1).into())
+            .with_topics(vec![topic]),
+    );
     let one = ListOffsetsPartition::default().with_timestamp(EARLIEST);
     let topic = ListOffsetsTopic::default().with_name(text("t").into()).with_partitions(vec![one]);
-    offsets.send(7, &ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]));
+    offsets.send(
+        7,
+        &ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]),
+    );
     cluster.nodes[old].resume();
 
     let end = &epochs.receive::<OffsetForLeaderEpochRequest>(4).topics[0].partitions[0];
@@ -55,14 +66,19 @@ fn answers_nothing_from_its_old_log() {
 /// Sends a batch whose value is its sequence number. Retries until the node leads.
 fn produce(node: &Node, topic: &str, id: i64, base_sequence: i32) -> Option<ResponseError> {
     let mut builder = BatchBuilder::new(Codec::None);
-    builder.push(&Record::new(TimestampMs(1_357_035_300_000), base_sequence.to_string())).expect("a small record");
+    builder
+        .push(&Record::new(TimestampMs(1_357_035_300_000), base_sequence.to_string()))
+        .expect("a small record");
     let batch = builder.producer(ProducerId(id), 0, base_sequence).build();
     let data = vec![PartitionProduceData::default().with_records(batch.ok())];
-    let topics = vec![TopicProduceData::default().with_name(text(topic).into()).with_partition_data(data)];
-    let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(60_000).with_topic_data(topics);
+    let topics =
+        vec![TopicProduceData::default().with_name(text(topic).into()).with_partition_data(data)];
+    let request =
+        ProduceRequest::default().with_acks(-1).with_timeout_ms(60_000).with_topic_data(topics);
     wait::until("the node leads", wait::LONG, || {
         let code = Kafka::to(node).ask(11, &request).responses[0].partition_responses[0].error_code;
-        Some(ResponseError::try_from_code(code)).filter(|error| *error != Some(ResponseError::NotLeaderOrFollower))
+        Some(ResponseError::try_from_code(code))
+            .filter(|error| *error != Some(ResponseError::NotLeaderOrFollower))
     })
 }
 
@@ -84,10 +100,18 @@ fn a_producers_second_batch_waits_for_its_first() {
     let errors = [1, 0, 1].map(|sequence| produce(leader, "t", id, sequence));
     assert_eq!(errors, [Some(ResponseError::NotEnoughReplicas), None, None]);
     assert_eq!(run(&cluster, "consume t").text(), "0\n1\n");
-    assert_eq!(produce(leader, "t", id - (1 << 40), 7), None, "a producer from another cluster goes on");
+    assert_eq!(
+        produce(leader, "t", id - (1 << 40), 7),
+        None,
+        "a producer from another cluster goes on"
+    );
 
     run(&cluster, "topic delete t --yes");
     cluster.create_topic("t", 1, &[]);
-    assert_eq!(produce(transfer(&cluster, "t"), "t", id, 2), None, "so does one of a deleted topic");
+    assert_eq!(
+        produce(transfer(&cluster, "t"), "t", id, 2),
+        None,
+        "so does one of a deleted topic"
+    );
     cluster.finish();
 }

@@ -19,10 +19,14 @@ fn shell(line: &str) -> (bool, String) {
     let mut path = std::ffi::OsString::from(binary::dlog().parent().expect("a folder"));
     path.push(":");
     path.push(std::env::var_os("PATH").unwrap_or_default());
-    let out =
-        Command::new("timeout").args(["60", "sh", "-c", line]).env("PATH", path).env_remove("DLOG_SERVER").output();
+    let out = Command::new("timeout")
+        .args(["60", "sh", "-c", line])
+        .env("PATH", path)
+        .env_remove("DLOG_SERVER")
+        .output();
     let out = out.unwrap_or_else(|e| panic!("can't run a shell: {e}"));
-    let said = format!("{}{}", String::from_utf8_lossy(&out.stdout), String::from_utf8_lossy(&out.stderr));
+    let said =
+        format!("{}{}", String::from_utf8_lossy(&out.stdout), String::from_utf8_lossy(&out.stderr));
     (out.status.success(), said)
 }
 
@@ -32,9 +36,13 @@ fn prints_commands_that_work_and_cleans_up() {
     let scratch = turn.dir().join("tmp");
     std::fs::create_dir(&scratch).expect("a folder");
     // Node i listens on base + 10(i-1) + 1 to 3.
-    let base = ports::free_run(31, |_| (0..3).flat_map(|i| [10 * i + 1, 10 * i + 2, 10 * i + 3]).collect());
+    let base = ports::free_run(31, |_| {
+        (0..3).flat_map(|i| [10 * i + 1, 10 * i + 2, 10 * i + 3]).collect()
+    });
     let mut command = verb::command("");
-    command.args(["dev", "--partitions", "2", "--port-base", &base.to_string()]).env("TMPDIR", &scratch);
+    command
+        .args(["dev", "--partitions", "2", "--port-base", &base.to_string()])
+        .env("TMPDIR", &scratch);
     command.env("DLOG_LISTEN", "0.0.0.0:9092");
     let mut dev = Process::start(&mut command, &turn.dir().join("dev.stderr"));
     dev.wait_ready("dlog dev");
@@ -49,8 +57,11 @@ fn prints_commands_that_work_and_cleans_up() {
         let address = format!("127.0.0.1:{}", base + 10 * node + 1);
         assert!(said.contains(&address), "it prints {address}:\n{said}");
     }
-    let commands: Vec<&str> =
-        said.lines().map(str::trim).filter(|l| l.starts_with("dlog ") || l.contains("| dlog ")).collect();
+    let commands: Vec<&str> = said
+        .lines()
+        .map(str::trim)
+        .filter(|l| l.starts_with("dlog ") || l.contains("| dlog "))
+        .collect();
     assert_eq!(commands.len(), 3, "it prints three commands to try:\n{said}");
     let mut out = String::new();
     for line in &commands {
@@ -59,7 +70,8 @@ fn prints_commands_that_work_and_cleans_up() {
         out.push_str(&said);
     }
     assert!(out.contains("hello"), "what went in comes out: {out}");
-    let topics = Verb::new(&format!("127.0.0.1:{}", base + 1), ["topic", "list", "-o", "json"]).ok().json();
+    let topics =
+        Verb::new(&format!("127.0.0.1:{}", base + 1), ["topic", "list", "-o", "json"]).ok().json();
     assert_eq!(topics[0]["partitions"], 2, "{topics}");
 
     dev.signal(Signal::INT);

@@ -27,7 +27,8 @@ impl Shell {
     }
 
     fn expand(&self, word: &str) -> String {
-        word.strip_prefix("./").map_or_else(|| word.to_owned(), |name| self.dir.join(name).display().to_string())
+        word.strip_prefix("./")
+            .map_or_else(|| word.to_owned(), |name| self.dir.join(name).display().to_string())
     }
 
     /// The standard output of a command that succeeds.

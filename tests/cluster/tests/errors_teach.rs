@@ -29,7 +29,8 @@ fn check(ran: Ran, mistake: &Mistake<'_>) {
         assert!(!ran.stderr.contains(part), "{part} says nothing to a user: {ran}");
     }
     if mistake.code != 2 {
-        let said = ran.stderr.split_inclusive('\n').skip_while(|line| line.starts_with("no answer from "));
+        let said =
+            ran.stderr.split_inclusive('\n').skip_while(|line| line.starts_with("no answer from "));
         assert!(said.collect::<String>().starts_with("error: "), "{ran}");
     }
     ran.expect_code(mistake.code).expect_says(&mistake.says);
@@ -41,16 +42,41 @@ fn of_names() -> Vec<Mistake<'static>> {
         mistake(
             "produce ordrs",
             1,
-            &["line 1 was not sent", "there is no topic ordrs", "did you mean orders?", NOT_APPLIED],
+            &[
+                "line 1 was not sent",
+                "there is no topic ordrs",
+                "did you mean orders?",
+                NOT_APPLIED,
+            ],
         ),
-        mistake("topic describe order", 1, &["can't describe topic order", "did you mean orders?", "dlog topic list"]),
-        mistake("topic delete Orders --yes", 1, &["can't delete topic Orders", "did you mean orders?"]),
-        mistake("topic alter oders --config retention.ms=1h", 1, &["can't alter topic oders", "did you mean orders?"]),
+        mistake(
+            "topic describe order",
+            1,
+            &["can't describe topic order", "did you mean orders?", "dlog topic list"],
+        ),
+        mistake(
+            "topic delete Orders --yes",
+            1,
+            &["can't delete topic Orders", "did you mean orders?"],
+        ),
+        mistake(
+            "topic alter oders --config retention.ms=1h",
+            1,
+            &["can't alter topic oders", "did you mean orders?"],
+        ),
         mistake("offsets odrers", 1, &["can't get the offsets", "did you mean orders?"]),
-        mistake("bench produce --topic odrers", 1, &["can't use topic odrers", "did you mean orders?"]),
+        mistake(
+            "bench produce --topic odrers",
+            1,
+            &["can't use topic odrers", "did you mean orders?"],
+        ),
         mistake("consume odrers", 1, &["can't consume topic odrers", "did you mean orders?"]),
         mistake("offsets payments", 1, &["there is no topic payments", "dlog topic create"]),
-        mistake("consume payments -o json", 1, &["there is no topic payments", "dlog topic create"]),
+        mistake(
+            "consume payments -o json",
+            1,
+            &["there is no topic payments", "dlog topic create"],
+        ),
         mistake("partition list payments", 1, &["there is no topic payments", "dlog topic list"]),
         mistake("produce orders -p 2", 1, &["orders", "2 partitions", "dlog topic describe"]),
         mistake("node describe n2", 1, &["there is no node", "n1", "dlog node list"]),
@@ -73,7 +99,11 @@ fn of_topics() -> Vec<Mistake<'static>> {
         ),
         mistake("topic create __audit", 1, &["__audit", "dlog's own"]),
         mistake("topic create a/b", 2, &["a/b", "A-Z a-z 0-9"]),
-        mistake("topic create odd --config retention.hours=3", 1, &["retention.hours", "retention.ms", NOT_APPLIED]),
+        mistake(
+            "topic create odd --config retention.hours=3",
+            1,
+            &["retention.hours", "retention.ms", NOT_APPLIED],
+        ),
         mistake("topic create odd --config segment.bytes=1", 1, &["segment.bytes", "64KiB"]),
         mistake("topic create odd --config segment.bytes", 2, &["segment.bytes", "KEY=VALUE"]),
         mistake("topic delete orders", 2, &["--yes", "dlog topic delete orders --yes"]),
@@ -114,7 +144,11 @@ fn at_a_node_that_runs() {
     let of_files = vec![
         mistake("produce orders no/such/file", 1, &["can't open no/such/file"]),
         mistake(&in_folder, 1, &["can't open", "directory"]),
-        mistake("verify --data-dir no/such/dir", 1, &["can't verify no/such/dir", "not a directory"]),
+        mistake(
+            "verify --data-dir no/such/dir",
+            1,
+            &["can't verify no/such/dir", "not a directory"],
+        ),
         mistake(&running, 1, &["can't verify", "in use", "stop that node"]),
         mistake(&no_log, 1, &["can't inspect", "DATA/shard-N/logs/LOG/REPLICA"]),
         mistake("inspect segment no/such.segment", 1, &["can't inspect no/such.segment"]),
@@ -128,7 +162,11 @@ fn at_a_node_that_runs() {
         check(ran, &mistake);
     }
     let topics = cluster.dlog(["topic", "list", "-o", "json"]).ok().json();
-    assert_eq!(topics.as_array().map(Vec::len), Some(1), "no mistake made or deleted anything: {topics}");
+    assert_eq!(
+        topics.as_array().map(Vec::len),
+        Some(1),
+        "no mistake made or deleted anything: {topics}"
+    );
     assert_eq!(cluster.dlog(["consume", "orders"]).ok().text(), "", "nor wrote a record");
     cluster.finish();
 }
@@ -140,9 +178,19 @@ fn a_line_too_long_names_itself_and_both_sizes() {
     cluster.create_topic("small", 1, &["--config", "max.batch.bytes=4KiB"]);
     let input = format!("one\ntwo\n{}\nfour\n", "x".repeat(5000));
     let ran = cluster.dlog(["produce", "small"]).stdin(input.clone()).run().expect_code(1);
-    let ran = ran.expect_says(&["line 3 was not sent", "5.0 KiB", "topic small", "at most 4.0 KiB", "max.batch.bytes"]);
+    let ran = ran.expect_says(&[
+        "line 3 was not sent",
+        "5.0 KiB",
+        "topic small",
+        "at most 4.0 KiB",
+        "max.batch.bytes",
+    ]);
     ran.expect_says(&["--compression", "dlog topic alter", "2 records acked", "1 rejected"]);
-    assert_eq!(cluster.dlog(["consume", "small"]).ok().text(), "one\ntwo\n", "the lines before it are there");
+    assert_eq!(
+        cluster.dlog(["consume", "small"]).ok().text(),
+        "one\ntwo\n",
+        "the lines before it are there"
+    );
     // Both ways that it names work.
     cluster.dlog(["produce", "small", "--compression", "zstd"]).stdin(input.clone()).ok();
     cluster.dlog(["topic", "alter", "small", "--config", "max.batch.bytes=8KiB"]).ok();
@@ -180,19 +228,26 @@ fn at_the_start_of_a_node() {
 
     let file = turn.dir().join("odd.toml");
     write(&file, "name = \"n1\"\nlistne = \"127.0.0.1:1\"\n");
-    let odd = NodeOptions { flags: vec!["--config".into(), file.display().to_string()], ..options("odd") };
+    let odd = NodeOptions {
+        flags: vec!["--config".into(), file.display().to_string()],
+        ..options("odd")
+    };
     serve(&odd).expect_code(2).expect_says(&["odd.toml", "listne", "listen"]);
     write(&file, "shards = 99\n");
     serve(&odd).expect_code(2).expect_says(&["shards", "99", "64"]);
-    let missing = NodeOptions { flags: vec!["--config".into(), "no/such.toml".into()], ..options("missing") };
+    let missing =
+        NodeOptions { flags: vec!["--config".into(), "no/such.toml".into()], ..options("missing") };
     serve(&missing).expect_code(2).expect_says(&["can't read the config file no/such.toml"]);
-    let open = NodeOptions { flags: vec!["--advertise".into(), "nonsense".into()], ..options("open") };
+    let open =
+        NodeOptions { flags: vec!["--advertise".into(), "nonsense".into()], ..options("open") };
     serve(&open).expect_code(2).expect_says(&["--advertise", "nonsense", "HOST:PORT"]);
     Verb::new("", ["serve", "--name", "n1"]).run().expect_code(2).expect_says(&["--data-dir"]);
 
     let blocked = options("blocked");
     write(&blocked.data_dir, "a file where the folder should be");
-    serve(&blocked).expect_code(1).expect_says(&["blocked can't start", "can't make the data directory"]);
+    serve(&blocked)
+        .expect_code(1)
+        .expect_says(&["blocked can't start", "can't make the data directory"]);
 
     let forbidden = NodeOptions { data_dir: "/proc/dlog".into(), ..options("forbidden") };
     serve(&forbidden)
@@ -201,7 +256,12 @@ fn at_the_start_of_a_node() {
 
     let cluster = Cluster::start(&turn, 1);
     let taken = NodeOptions { client: cluster.nodes[0].options().client, ..options("taken") };
-    serve(&taken).expect_code(1).expect_says(&["taken", &taken.client_address(), "in use", "--listen"]);
+    serve(&taken).expect_code(1).expect_says(&[
+        "taken",
+        &taken.client_address(),
+        "in use",
+        "--listen",
+    ]);
     let base = (cluster.nodes[0].options().client - 1).to_string();
     let dev = Verb::new("", ["dev", "--nodes", "1", "--port-base", &base]).run().expect_code(1);
     dev.expect_says(&["a port is taken", "--port-base", "in use"]);

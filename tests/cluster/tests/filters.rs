@@ -28,7 +28,12 @@ pub fn late(input: &Input) -> Vec<String> {
 pub fn committed(cluster: &Cluster, group: &str) -> u64 {
     let ran = cluster.dlog(["group", "describe", group, "-o", "json"]).run();
     let described = if ran.code == Some(0) { ran.json() } else { Value::Null };
-    described["positions"].as_array().into_iter().flatten().filter_map(|at| at["committed"].as_u64()).sum()
+    described["positions"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|at| at["committed"].as_u64())
+        .sum()
 }
 
 async fn connect(servers: &str, conditions: &[&str]) -> Client {

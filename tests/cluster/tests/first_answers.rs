@@ -27,14 +27,22 @@ fn by_kafka(node: &Node) -> Option<usize> {
 
 fn by_grpc(node: &Node) -> Option<usize> {
     wire::run(async {
-        let mut client = ClusterClient::connect(format!("http://{}", node.options().client_address())).await.ok()?;
-        let answer = client.metadata(v1::MetadataRequest { all_topics: true, ..Default::default() }).await.ok()?;
+        let mut client =
+            ClusterClient::connect(format!("http://{}", node.options().client_address()))
+                .await
+                .ok()?;
+        let answer = client
+            .metadata(v1::MetadataRequest { all_topics: true, ..Default::default() })
+            .await
+            .ok()?;
         Some(answer.into_inner().topics[0].partitions.len())
     })
 }
 
 fn by_http(node: &Node) -> Option<usize> {
-    let page = scrape::get(node.options().client, &format!("/v1/topics/{TOPIC}"), "application/json").ok()?;
+    let page =
+        scrape::get(node.options().client, &format!("/v1/topics/{TOPIC}"), "application/json")
+            .ok()?;
     Some(partitions(&serde_json::from_str(&page.body).ok()?).len()).filter(|count| *count > 0)
 }
 

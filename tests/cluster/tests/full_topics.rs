@@ -20,7 +20,8 @@ fn run(cluster: &Cluster, line: &str) -> Ran {
 /// The description of partition 0, once its leader has counted its bytes.
 fn partition(cluster: &Cluster) -> Value {
     wait::until("the leader has counted", wait::LONG, || {
-        Some(cluster.describe(TOPIC)["partitions"][0].clone()).filter(|found| found["held_bytes"].is_u64())
+        Some(cluster.describe(TOPIC)["partitions"][0].clone())
+            .filter(|found| found["held_bytes"].is_u64())
     })
 }
 
@@ -31,7 +32,11 @@ fn number(value: &Value) -> u64 {
 /// The codes of health's warnings about partition 0.
 fn warnings(cluster: &Cluster) -> Vec<String> {
     let health = run(cluster, "cluster health -o json").json();
-    let own = health["reasons"].as_array().into_iter().flatten().filter(|one| one["subject"] == format!("{TOPIC}/0"));
+    let own = health["reasons"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|one| one["subject"] == format!("{TOPIC}/0"));
     let own = own.filter(|one| one["warning"] == true);
     own.map(|one| one["code"].as_str().expect("a code").to_owned()).collect()
 }
@@ -57,9 +62,17 @@ impl Writers {
             [grpc.join().expect("no panic"), web.join().expect("no panic"), kafka]
         });
         all.map(|results| {
-            assert!(results.is_sorted_by_key(|(_, offset)| offset.unwrap_or(u64::MAX)), "a record overtook another");
-            let acked = Vec::from_iter(results.into_iter().filter_map(|(value, offset)| Some((offset?, value))));
-            assert!(acked.iter().all(|(offset, _)| !self.acked.contains_key(offset)), "an offset was given twice");
+            assert!(
+                results.is_sorted_by_key(|(_, offset)| offset.unwrap_or(u64::MAX)),
+                "a record overtook another"
+            );
+            let acked = Vec::from_iter(
+                results.into_iter().filter_map(|(value, offset)| Some((offset?, value))),
+            );
+            assert!(
+                acked.iter().all(|(offset, _)| !self.acked.contains_key(offset)),
+                "an offset was given twice"
+            );
             let has_written = !acked.is_empty();
             self.acked.extend(acked);
             has_written
@@ -69,9 +82,15 @@ impl Writers {
     /// Writes until all are refused. The log must then have exactly the acknowledged records from
     /// `start` on, and exceed its bound by less than a batch.
     fn fill(&mut self, cluster: &mut Cluster, start: u64) {
-        assert!((0..100).any(|_| self.round(cluster, None) == [false; 3]), "the topic never got full");
+        assert!(
+            (0..100).any(|_| self.round(cluster, None) == [false; 3]),
+            "the topic never got full"
+        );
         let rows = cluster.consume(TOPIC, None).into_iter().map(|row| (row.offset, row.value));
-        assert!(rows.eq(self.acked.clone().split_off(&start)), "the log has other records than were acknowledged");
+        assert!(
+            rows.eq(self.acked.clone().split_off(&start)),
+            "the log has other records than were acknowledged"
+        );
         let held = number(&partition(cluster)["held_bytes"]);
         assert!((BOUND..BOUND + BATCH_BYTES_MAX).contains(&held), "{held}");
     }
@@ -89,12 +108,19 @@ fn all_protocols_fill_a_topic_over_a_leaders_death() {
     let (grpc, web, kafka) = (Grpc::new(&cluster), Web::new(other), Pipeline::new(other));
     let mut writers = Writers { grpc, web, kafka, acked: BTreeMap::new() };
     for round in 0..16 {
-        assert_eq!(writers.round(&mut cluster, (round == 14).then_some(leader)), [true; 3], "round {round}");
+        assert_eq!(
+            writers.round(&mut cluster, (round == 14).then_some(leader)),
+            [true; 3],
+            "round {round}"
+        );
     }
     writers.fill(&mut cluster, 0);
     let full = partition(&cluster);
     let uncounted = number(&full["bytes"]) - number(&full["held_bytes"]);
-    assert!(uncounted < 1024, "only the segments' headers and the first entries don't count: {full}");
+    assert!(
+        uncounted < 1024,
+        "only the segments' headers and the first entries don't count: {full}"
+    );
     let described = run(&cluster, &format!("topic describe {TOPIC}")).expect_code(0);
     let percent = number(&full["held_bytes"]) * 100 / BOUND;
     assert!(described.text().ends_with(&format!(" {percent} %\n")), "{described}");
@@ -105,13 +131,16 @@ fn all_protocols_fill_a_topic_over_a_leaders_death() {
     let refused = cluster.dlog(["produce", TOPIC]).stdin("more\n").run().expect_code(1);
     refused.expect_says(&["topic_full", "dlog topic trim", "retention.bytes", "retention.ms"]);
     assert_eq!(warnings(&cluster), ["topic_full"]);
-    let page = Scrape::of(&cluster.nodes[cluster.index_of(full["leader"].as_str().expect("a leader"))]);
+    let page =
+        Scrape::of(&cluster.nodes[cluster.index_of(full["leader"].as_str().expect("a leader"))]);
     assert_eq!(page.value("dlog_full_partitions"), 1.0);
     assert_eq!(page.sum("dlog_partition_held_bytes", ""), number(&full["held_bytes"]) as f64);
 
     // The trim ends inside the first segment, and frees less than a tenth.
     run(&cluster, &format!("topic trim {TOPIC} --to 21 --yes")).expect_code(0);
-    wait::until("the warning changes", wait::LONG, || (warnings(&cluster) == ["topic_nearly_full"]).then_some(()));
+    wait::until("the warning changes", wait::LONG, || {
+        (warnings(&cluster) == ["topic_nearly_full"]).then_some(())
+    });
     assert_eq!(writers.round(&mut cluster, None), [true; 3]);
     writers.fill(&mut cluster, 21);
     cluster.restart(leader);
@@ -122,13 +151,20 @@ fn settings_that_contradict_are_refused(cluster: &Cluster) {
     for (line, why) in [
         ("topic create other --config retention.discard=new", "unlimited retention.bytes"),
         ("topic alter jobs --config retention.bytes=", "unlimited retention.bytes"),
-        ("topic alter jobs --config cleanup.policy=compact,delete", "cleanup.policy=compact,delete"),
+        (
+            "topic alter jobs --config cleanup.policy=compact,delete",
+            "cleanup.policy=compact,delete",
+        ),
         ("topic alter jobs --config remote.storage.enable=true", "remote.storage.enable=true"),
     ] {
-        run(cluster, line).expect_codes(&[1, 2]).expect_says(&["retention.discard can't be new", why]);
+        run(cluster, line)
+            .expect_codes(&[1, 2])
+            .expect_says(&["retention.discard can't be new", why]);
     }
-    run(cluster, "topic create once --config cleanup.policy=compact --config retention.bytes=1MiB").expect_code(0);
-    let refused = run(cluster, "topic alter once --config cleanup.policy= --config retention.discard=new");
+    run(cluster, "topic create once --config cleanup.policy=compact --config retention.bytes=1MiB")
+        .expect_code(0);
+    let refused =
+        run(cluster, "topic alter once --config cleanup.policy= --config retention.discard=new");
     refused.expect_codes(&[1, 2]).expect_says(&["once was tiered or compacted"]);
 }
 
@@ -143,16 +179,23 @@ fn a_topic_above_its_bound_survives_changes_a_restart_and_a_restore() {
     };
     cluster.create_topic(TOPIC, 1, &["--config", "segment.bytes=64KiB"]);
     produce(&cluster, "0", &lines).expect_code(0);
-    run(&cluster, "topic alter jobs --config retention.discard=new --config retention.bytes=2KiB").expect_code(0);
+    run(&cluster, "topic alter jobs --config retention.discard=new --config retention.bytes=2KiB")
+        .expect_code(0);
     produce(&cluster, "0", "a\n").expect_code(1);
     settings_that_contradict_are_refused(&cluster);
 
     run(&cluster, "topic alter jobs --partitions 2").expect_code(0);
     let body = r#"[{"value":"a","partition":0},{"value":"b","partition":1}]"#;
-    let reply =
-        Http::to(&cluster.nodes[0]).ask("POST /v1/topics/jobs/records", "Content-Type: application/json\r\n", body);
+    let reply = Http::to(&cluster.nodes[0]).ask(
+        "POST /v1/topics/jobs/records",
+        "Content-Type: application/json\r\n",
+        body,
+    );
     let problem = reply.json(507);
-    assert_eq!([&problem["outcome"], &problem["results"][0]["error"]["code"]], ["unknown", "topic_full"]);
+    assert_eq!(
+        [&problem["outcome"], &problem["results"][0]["error"]["code"]],
+        ["unknown", "topic_full"]
+    );
     assert_eq!(problem["results"][1]["offset"], 0, "an added partition has its own room");
 
     let held = number(&partition(&cluster)["held_bytes"]);
@@ -170,7 +213,8 @@ fn a_topic_above_its_bound_survives_changes_a_restart_and_a_restore() {
 
     run(&cluster, "topic alter jobs --config retention.bytes=1MiB").expect_code(0);
     produce(&cluster, "0", "a\n").expect_code(0);
-    run(&cluster, "topic alter jobs --config retention.discard=old --config retention.bytes=2KiB").expect_code(0);
+    run(&cluster, "topic alter jobs --config retention.discard=old --config retention.bytes=2KiB")
+        .expect_code(0);
     produce(&cluster, "0", &lines).expect_code(0);
     wait::until("retention deletes by size again", wait::LONG, || {
         (number(&cluster.describe(TOPIC)["partitions"][0]["log_start"]) > 0).then_some(())

@@ -26,11 +26,18 @@ pub fn create(cluster: &Cluster, topic: &str) {
 
 /// Appends records with these keys and values; `None` is a tombstone.
 #[track_caller]
-pub fn write<K: AsRef<str>>(cluster: &Cluster, topic: &str, records: impl IntoIterator<Item = (K, Option<u64>)>) {
+pub fn write<K: AsRef<str>>(
+    cluster: &Cluster,
+    topic: &str,
+    records: impl IntoIterator<Item = (K, Option<u64>)>,
+) {
     let line = |(key, value): (K, Option<u64>)| {
         format!("{}\n", json!({"key": key.as_ref(), "value": value.map(|value| value.to_string())}))
     };
-    cluster.dlog(["produce", topic, "--format", "json"]).stdin(String::from_iter(records.into_iter().map(line))).ok();
+    cluster
+        .dlog(["produce", topic, "--format", "json"])
+        .stdin(String::from_iter(records.into_iter().map(line)))
+        .ok();
 }
 
 /// Fills a new topic up to `end`, and compacts it so that these offsets remain, of which the last
@@ -38,7 +45,9 @@ pub fn write<K: AsRef<str>>(cluster: &Cluster, topic: &str, records: impl IntoIt
 #[track_caller]
 pub fn prepare(cluster: &Cluster, topic: &str, existing: &[u64], end: u64) {
     create(cluster, topic);
-    let key = |offset| existing.iter().find(|kept| **kept >= offset).expect("the last record stays").to_string();
+    let key = |offset| {
+        existing.iter().find(|kept| **kept >= offset).expect("the last record stays").to_string()
+    };
     write(cluster, topic, (0..end).map(|offset| (key(offset), Some(offset))));
     run(cluster, &format!("topic compact {topic} --wait"));
 }
@@ -65,16 +74,24 @@ fn table(cluster: &Cluster, topic: &str) -> BTreeMap<String, String> {
 #[test]
 fn every_reader_sees_exactly_the_records_that_exist() {
     let turn = Turn::take("gaps");
-    let [source, target] = ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
+    let [source, target] =
+        ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
     // A gap at the start, one of a single offset, long ones, and many short ones.
-    let existing = Vec::from_iter([2, 3, 5, 1000, 1001].into_iter().chain((3000..3100).step_by(7)).chain([END - 1]));
+    let existing = Vec::from_iter(
+        [2, 3, 5, 1000, 1001].into_iter().chain((3000..3100).step_by(7)).chain([END - 1]),
+    );
     prepare(&source, "t", &existing, END);
 
     commands::consume(&source, &existing);
     commands::groups(&source, &existing);
     pages::in_both_directions(&source, &existing);
     pages::single_records_and_streams(&source, &existing);
-    backups::keep_records_and_committed_offsets(&source, &target, &turn.dir().join("of-t"), &existing);
+    backups::keep_records_and_committed_offsets(
+        &source,
+        &target,
+        &turn.dir().join("of-t"),
+        &existing,
+    );
     commands::trim(&source, &existing);
     backups::never_bring_a_deleted_key_back(&source, &target, &turn.dir().join("of-deleting"));
     source.finish();

@@ -26,12 +26,21 @@ fn of_each_node_fails_no_write() {
         let at = Instant::now();
         let code = cluster.nodes[node].terminate();
         let took = at.elapsed();
-        assert_eq!(code, 0, "{name} ended on SIGTERM with {code}; it said:\n{}", cluster.nodes[node].stderr());
+        assert_eq!(
+            code,
+            0,
+            "{name} ended on SIGTERM with {code}; it said:\n{}",
+            cluster.nodes[node].stderr()
+        );
         producing.wait_acked(share * (stop + 1));
-        let others: Vec<u32> = (0..PARTITIONS).filter(|partition| !led.contains(partition)).collect();
-        let [own, other] =
-            [&led, &others].map(|of| acks::gaps(&producing.acks(), at, took + Duration::from_millis(500), of));
-        eprintln!("stop {}: {name}, which led {led:?}, took {took:?}; silent {own:?}, elsewhere {other:?}", stop + 1);
+        let others: Vec<u32> =
+            (0..PARTITIONS).filter(|partition| !led.contains(partition)).collect();
+        let [own, other] = [&led, &others]
+            .map(|of| acks::gaps(&producing.acks(), at, took + Duration::from_millis(500), of));
+        eprintln!(
+            "stop {}: {name}, which led {led:?}, took {took:?}; silent {own:?}, elsewhere {other:?}",
+            stop + 1
+        );
         gaps.extend(own);
         elsewhere.extend(other);
         cluster.restart(node);
@@ -39,9 +48,15 @@ fn of_each_node_fails_no_write() {
     }
     let produced = producing.finish(Duration::from_secs(300));
     produced.assert_all_acked(input.len());
-    eprintln!("longest silence of a partition around a stop, median and worst: {:?}", acks::median_and_worst(gaps));
+    eprintln!(
+        "longest silence of a partition around a stop, median and worst: {:?}",
+        acks::median_and_worst(gaps)
+    );
     // What the machine's own load does to those that have nothing to do with it.
-    eprintln!("the same of partitions that others led all the time: {:?}", acks::median_and_worst(elsewhere));
+    eprintln!(
+        "the same of partitions that others led all the time: {:?}",
+        acks::median_and_worst(elsewhere)
+    );
     let rows = cluster.consume(TOPIC, None);
     input.assert_exact("what the cluster gives", &rows);
     acks::assert_kept(&produced.acks, &rows, |line| input.events[line - 1].line.clone());

@@ -19,7 +19,9 @@ const NAME_BYTES: usize = 220;
 const SHORTENED: Duration = Duration::from_secs(120);
 
 async fn come_and_go(servers: String, task: usize) {
-    let client = Client::connect(ClientOptions::new(servers.split(',').map(str::to_owned))).await.expect("connected");
+    let client = Client::connect(ClientOptions::new(servers.split(',').map(str::to_owned)))
+        .await
+        .expect("connected");
     for number in (task..TOPICS).step_by(TASKS) {
         let name = format!("{:x<NAME_BYTES$}", format!("churn-{number}-"));
         let topic = NewTopic { name: name.clone(), partitions: 1, ..NewTopic::default() };
@@ -69,7 +71,8 @@ fn a_shortened_log_and_a_node_that_comes_back_behind_it() {
 
     let servers = [0, 1].map(|node| cluster.nodes[node].options().client_address()).join(",");
     wire::run(async {
-        let tasks: Vec<_> = (0..TASKS).map(|task| tokio::spawn(come_and_go(servers.clone(), task))).collect();
+        let tasks: Vec<_> =
+            (0..TASKS).map(|task| tokio::spawn(come_and_go(servers.clone(), task))).collect();
         for task in tasks {
             task.await.expect("every topic came and went");
         }
@@ -89,7 +92,11 @@ fn a_shortened_log_and_a_node_that_comes_back_behind_it() {
     cluster.nodes[2].start();
     wait::until_ok("the state has come", wait::LONG, || {
         let said = cluster.nodes[2].stderr();
-        if said.contains("installed a snapshot of the cluster metadata") { Ok(()) } else { Err(said) }
+        if said.contains("installed a snapshot of the cluster metadata") {
+            Ok(())
+        } else {
+            Err(said)
+        }
     });
     cluster.nodes[2].kill();
     cluster.restart(2);
@@ -110,12 +117,17 @@ fn a_shortened_log_and_a_node_that_comes_back_behind_it() {
         cluster.wait_in_sync(topic);
     }
     let listed = cluster.dlog(["topic", "list", "-o", "json"]).ok();
-    assert!(!String::from_utf8_lossy(&listed.stdout).contains("churn-"), "what was deleted stays deleted");
+    assert!(
+        !String::from_utf8_lossy(&listed.stdout).contains("churn-"),
+        "what was deleted stays deleted"
+    );
 
     // A new node joins a cluster whose log begins long after its founding.
     let fourth = cluster.add(turn.dir());
     cluster.nodes[fourth].wait_ready();
-    assert!(cluster.nodes[fourth].stderr().contains("installed a snapshot of the cluster metadata"));
+    assert!(
+        cluster.nodes[fourth].stderr().contains("installed a snapshot of the cluster metadata")
+    );
     cluster.create_topic("wide", 1, &["--replicas", "4"]);
     cluster.finish();
 }

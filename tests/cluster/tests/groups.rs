@@ -1,7 +1,9 @@
 //! `dlog consume --group` and `dlog group`: a group continues at its position after crashes of
 //! nodes and readers, and has one reader at a time.
 
-use dlog_cluster_tests::{Cluster, Input, Producing, Random, Turn, acks, short_or_full, verb, wait};
+use dlog_cluster_tests::{
+    Cluster, Input, Producing, Random, Turn, acks, short_or_full, verb, wait,
+};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +31,8 @@ impl Follower {
         command.args(["consume", TOPIC, "--group", GROUP, "-F"]).args(flags);
         let out = File::create(printed).expect("our own folder");
         let errors = File::create(printed.with_extension("stderr")).expect("our own folder");
-        let child = command.stdin(Stdio::null()).stdout(out).stderr(errors).spawn().expect("dlog starts");
+        let child =
+            command.stdin(Stdio::null()).stdout(out).stderr(errors).spawn().expect("dlog starts");
         Follower { child, printed: printed.to_path_buf() }
     }
 
@@ -51,8 +54,15 @@ impl Follower {
 
     pub fn end_with(mut self, signal: Signal) -> Vec<String> {
         self.signal(signal);
-        let status = wait::until("the consumer ends", wait::LONG, || self.child.try_wait().expect("it is ours"));
-        assert_eq!(status.code(), Some(130), "{:?}", std::fs::read_to_string(self.printed.with_extension("stderr")));
+        let status = wait::until("the consumer ends", wait::LONG, || {
+            self.child.try_wait().expect("it is ours")
+        });
+        assert_eq!(
+            status.code(),
+            Some(130),
+            "{:?}",
+            std::fs::read_to_string(self.printed.with_extension("stderr"))
+        );
         self.lines()
     }
 
@@ -80,7 +90,9 @@ pub fn describe(cluster: &Cluster) -> Option<Value> {
 fn positions(cluster: &Cluster) -> BTreeMap<u64, u64> {
     let described = describe(cluster).unwrap_or_default();
     let positions = described["positions"].as_array().into_iter().flatten();
-    positions.filter_map(|at| Some((at["partition"].as_u64()?, at["committed"].as_u64()?))).collect()
+    positions
+        .filter_map(|at| Some((at["partition"].as_u64()?, at["committed"].as_u64()?)))
+        .collect()
 }
 
 #[test]
@@ -106,16 +118,23 @@ fn misses_nothing_and_never_goes_back_while_readers_and_coordinators_die() {
         let lines = follower.lines().len();
         producing.allow(share * (restart + 1));
         producing.wait_acked(share * (restart + 1));
-        wait::until("it goes on", Duration::from_secs(60), || (follower.lines().len() > lines).then_some(()));
+        wait::until("it goes on", Duration::from_secs(60), || {
+            (follower.lines().len() > lines).then_some(())
+        });
         if dead.is_none() {
             wait::until("it commits", wait::LONG, || (positions(&cluster) != before).then_some(()));
         }
         seen.extend(follower.kill());
         // If the coordinator died too, the new one keeps the reader until its session ends.
-        wait::until("the group is free", wait::LONG, || (describe(&cluster)?["state"] == "empty").then_some(()));
+        wait::until("the group is free", wait::LONG, || {
+            (describe(&cluster)?["state"] == "empty").then_some(())
+        });
         let now = positions(&cluster);
         for (partition, offset) in &before {
-            assert!(now.get(partition) >= Some(offset), "partition {partition} went back: {before:?}, now {now:?}");
+            assert!(
+                now.get(partition) >= Some(offset),
+                "partition {partition} went back: {before:?}, now {now:?}"
+            );
         }
         before = now;
         if let Some(node) = dead {
@@ -133,7 +152,9 @@ fn misses_nothing_and_never_goes_back_while_readers_and_coordinators_die() {
     assert_eq!(seen.difference(&all).next(), None, "a reader printed a line that nobody wrote");
     let nothing = cluster.dlog(["consume", TOPIC, "--group", GROUP]).ok();
     assert_eq!(nothing.text(), "", "all was committed");
-    acks::assert_kept(&produced.acks, &cluster.consume(TOPIC, None), |line| input.events[line - 1].line.clone());
+    acks::assert_kept(&produced.acks, &cluster.consume(TOPIC, None), |line| {
+        input.events[line - 1].line.clone()
+    });
     cluster.finish();
 }
 
@@ -146,28 +167,46 @@ fn a_group_has_one_reader_and_whoever_comes_second_is_told_of_it() {
     let records: String = (0..100).map(|number| format!("{number}\n")).collect();
     dlog("produce flights -p 1").stdin(records).ok();
     assert_eq!(dlog("group list").ok().text().lines().count(), 1, "nobody has read as a group");
-    dlog("group describe board").run().expect_code(1).expect_says(&["no group board", "dlog group list"]);
+    dlog("group describe board")
+        .run()
+        .expect_code(1)
+        .expect_says(&["no group board", "dlog group list"]);
     assert_eq!(dlog("consume flights --group board -n 40").ok().text().lines().count(), 40);
 
     let first = Follower::start(&cluster, &turn.dir().join("first"));
-    wait::until("the first reads", Duration::from_secs(30), || (first.lines().len() == 60).then_some(()));
+    wait::until("the first reads", Duration::from_secs(30), || {
+        (first.lines().len() == 60).then_some(())
+    });
     assert_eq!(first.lines()[0], "40");
     let pid = first.child.id().to_string();
     let refused = dlog("consume flights --group board").run().expect_code(1);
     refused.expect_says(&["reads as this group", &pid, "127.0.0.1", "group_in_use"]);
-    dlog("group seek board --topic flights --to earliest").run().expect_code(1).expect_says(&["reads as it", &pid]);
+    dlog("group seek board --topic flights --to earliest")
+        .run()
+        .expect_code(1)
+        .expect_says(&["reads as it", &pid]);
     dlog("group delete board --yes").run().expect_code(1).expect_says(&["has members"]);
-    dlog("group delete board --topic flights --yes").run().expect_code(1).expect_says(&["reads the topic"]);
+    dlog("group delete board --topic flights --yes")
+        .run()
+        .expect_code(1)
+        .expect_says(&["reads the topic"]);
     let described = wait::until("all is committed", Duration::from_secs(30), || {
         let described = dlog("group describe board -o json").ok().json();
         (described["positions"][0]["lag"] == 0).then_some(described)
     });
-    assert_eq!((&described["kind"], &described["state"]), (&Value::from("dlog"), &Value::from("stable")));
+    assert_eq!(
+        (&described["kind"], &described["state"]),
+        (&Value::from("dlog"), &Value::from("stable"))
+    );
     assert_eq!(described["members"][0]["assignments"][0]["partitions"], serde_json::json!([0, 1]));
 
     let killed = Instant::now();
     drop(first);
-    assert_eq!(dlog("consume flights --group board").ok().text(), "", "the next has it as soon as the first is gone");
+    assert_eq!(
+        dlog("consume flights --group board").ok().text(),
+        "",
+        "the next has it as soon as the first is gone"
+    );
     eprintln!("taken over {:?} after the reader was killed", killed.elapsed());
 
     let planned = dlog("group seek board --topic flights:1 --to -3 --dry-run").ok();

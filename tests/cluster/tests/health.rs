@@ -27,7 +27,8 @@ fn warns_of_what_clients_and_disks_will_meet() {
     assert_eq!(cluster.nodes[0].terminate(), 0);
     let mut options = cluster.nodes[0].options().clone();
     let reserve = format!("{}B", (free / 2.0) as u64);
-    options.flags = ["--disk-reserve", &reserve, "--advertise", "127.0.0.1:1"].map(str::to_string).to_vec();
+    options.flags =
+        ["--disk-reserve", &reserve, "--advertise", "127.0.0.1:1"].map(str::to_string).to_vec();
     cluster.nodes[0] = dlog_cluster_tests::Node::new(options);
     cluster.restart(0);
 
@@ -35,7 +36,10 @@ fn warns_of_what_clients_and_disks_will_meet() {
     assert!(full["subject"] == "n1" && full["warning"] == true, "{full}");
     assert!(full["next"].as_str().is_some_and(|next| next.contains("retention")), "{full}");
     let address = warning(&cluster, "address_unreachable");
-    assert!(address["detail"].as_str().is_some_and(|detail| detail.contains("127.0.0.1:1")), "{address}");
+    assert!(
+        address["detail"].as_str().is_some_and(|detail| detail.contains("127.0.0.1:1")),
+        "{address}"
+    );
     assert!(address["next"].as_str().is_some_and(|next| next.contains("--advertise")), "{address}");
     let text = cluster.dlog(["cluster", "health"]).ok();
     assert!(text.text().starts_with("HEALTHY\nWARNING "), "{text}");
@@ -50,8 +54,13 @@ fn a_dead_node_fits_on_one_screen() {
     cluster.nodes[2].kill();
     let ran = wait::until_ok("the other nodes lead everything", wait::LONG, || {
         let ran = cluster.dlog(["cluster", "health"]).run();
-        let is_settled = ran.text().starts_with("UNHEALTHY\nWrites go on; one more failure may stop them.\n");
-        if is_settled && ran.text().contains("node_down n3") { Ok(ran) } else { Err(ran.to_string()) }
+        let is_settled =
+            ran.text().starts_with("UNHEALTHY\nWrites go on; one more failure may stop them.\n");
+        if is_settled && ran.text().contains("node_down n3") {
+            Ok(ran)
+        } else {
+            Err(ran.to_string())
+        }
     });
     // A busy machine may add warnings of its own.
     assert!(ran.text().lines().filter(|line| !line.starts_with("WARNING")).count() <= 6, "{ran}");
@@ -70,29 +79,36 @@ fn warns_of_a_slow_disk() {
     let turn = Turn::take("health-slow-disk");
     let mut cluster = Cluster::start(&turn, 1);
     cluster.create_topic("slow", 1, &[]);
-    let journal = std::fs::read_dir(cluster.data_dir(0).join("shard-0/journal")).expect("a journal");
+    let journal =
+        std::fs::read_dir(cluster.data_dir(0).join("shard-0/journal")).expect("a journal");
     let files: Vec<PathBuf> = journal.map(|file| file.expect("an entry").path()).collect();
     let pid = cluster.nodes[0].process().pid();
-    let tracer = match Tracer::inject(pid, &turn.dir().join("injected.trace"), &files, "delay_enter=250000") {
-        Ok(tracer) => tracer,
-        Err(why) => {
-            skip("health::warns_of_a_slow_disk", &why);
-            return cluster.finish();
-        }
-    };
+    let tracer =
+        match Tracer::inject(pid, &turn.dir().join("injected.trace"), &files, "delay_enter=250000")
+        {
+            Ok(tracer) => tracer,
+            Err(why) => {
+                skip("health::warns_of_a_slow_disk", &why);
+                return cluster.finish();
+            }
+        };
     // Enough for as many syncs as say what is usual.
     let lines: Vec<String> = (0..4_000).map(|line| format!("line {line}")).collect();
     let producing = Producing::lines(&cluster, "slow", lines, 200, &[]);
     let slow = warning(&cluster, "disk_slow");
     assert!(slow["subject"] == "n1" && slow["warning"] == true, "{slow}");
-    assert!(Scrape::of(&cluster.nodes[0]).sum("dlog_stalls_total", r#"cause="journal_sync""#) >= 10.0);
+    assert!(
+        Scrape::of(&cluster.nodes[0]).sum("dlog_stalls_total", r#"cause="journal_sync""#) >= 10.0
+    );
     wait::until("the log names the stall", wait::LONG, || {
         cluster.nodes[0].stderr().contains("writes stalled cause=journal_sync").then_some(())
     });
     drop(tracer);
     let bundle = turn.dir().join("bundle.tar.gz");
     cluster.dlog(["cluster", "bundle"]).args([&bundle]).ok();
-    assert!(crate::bundle::unpack(&bundle)["stalls/n1.json"].contains(r#""cause": "journal_sync""#));
+    assert!(
+        crate::bundle::unpack(&bundle)["stalls/n1.json"].contains(r#""cause": "journal_sync""#)
+    );
     producing.finish(Duration::from_secs(120)).assert_all_acked(4_000);
     cluster.finish();
 }

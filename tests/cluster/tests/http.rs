@@ -20,8 +20,11 @@ fn one_port_speaks_every_version_and_bad_clients_block_nobody() {
     let mut cluster = Cluster::start_with(&turn, 1, &["--http-origins", "https://app.example.com"]);
     let pid = cluster.nodes[0].process().pid();
     let (node, before) = (&cluster.nodes[0], Memory::of(pid).resident);
-    let halves =
-        ["GET /v1/he", "POST \0\u{ff}\r\n\r\n", "POST /v1/topics HTTP/1.1\r\nContent-Length: 16000000\r\n\r\n{"];
+    let halves = [
+        "GET /v1/he",
+        "POST \0\u{ff}\r\n\r\n",
+        "POST /v1/topics HTTP/1.1\r\nContent-Length: 16000000\r\n\r\n{",
+    ];
     let mut strangers = Vec::new();
     for half in halves.iter().cycle().take(300) {
         strangers.push(Http::to(node));
@@ -33,20 +36,29 @@ fn one_port_speaks_every_version_and_bad_clients_block_nobody() {
     old.write("GET / HTTP/1.0\r\n\r\n");
     assert!(old.reply().body.starts_with(b"<!doctype html>"));
     tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
-        let endpoint = tonic::transport::Endpoint::new(format!("http://{}", node.options().client_address()));
+        let endpoint =
+            tonic::transport::Endpoint::new(format!("http://{}", node.options().client_address()));
         let mut channel = endpoint.expect("an address").connect().await.expect("HTTP/2");
         std::future::poll_fn(|context| channel.poll_ready(context)).await.expect("ready");
-        let request = http::Request::get("/v1/topics").body(tonic::body::Body::empty()).expect("a request");
+        let request =
+            http::Request::get("/v1/topics").body(tonic::body::Body::empty()).expect("a request");
         assert_eq!(channel.call(request).await.expect("an answer").headers()["x-total-count"], "1");
     });
     assert!(
-        scrape::get(node.options().ops, "/", "*/*").expect("an answer").body.contains(&node.options().client_address())
+        scrape::get(node.options().ops, "/", "*/*")
+            .expect("an answer")
+            .body
+            .contains(&node.options().client_address())
     );
 
     let ask = |request, headers| Http::to(node).ask(request, headers, "");
     let packed = ask("GET /v1/openapi.json", "Accept-Encoding: gzip\r\n").body;
-    assert_eq!(Codec::Gzip.decompress(&packed, 1 << 20).expect("gzip"), ask("GET /v1/openapi.json", "").body);
-    let (friend, stranger) = ("Origin: https://app.example.com\r\n", "Origin: https://evil.example\r\n");
+    assert_eq!(
+        Codec::Gzip.decompress(&packed, 1 << 20).expect("gzip"),
+        ask("GET /v1/openapi.json", "").body
+    );
+    let (friend, stranger) =
+        ("Origin: https://app.example.com\r\n", "Origin: https://evil.example\r\n");
     for (request, headers, status) in [
         ("OPTIONS /v1/topics", friend, 204),
         ("GET /v1/topics/nosuch", friend, 404),
@@ -72,19 +84,30 @@ fn one_port_speaks_every_version_and_bad_clients_block_nobody() {
 #[test]
 fn lists_come_in_pages_and_say_what_is_in_trouble() {
     let turn = Turn::take("http-lists");
-    let mut cluster = Cluster::start_each(turn.dir(), &[&["--http", "api"], &["--http", "off"], &[]]);
+    let mut cluster =
+        Cluster::start_each(turn.dir(), &[&["--http", "api"], &["--http", "off"], &[]]);
     for topic in ["ab", "ac", "ad", "b"] {
         cluster.create_topic(topic, 3, &[]);
     }
     assert!(json_of(&cluster.nodes[0], "GET /", "", 404).to_string().contains("--http api"));
-    assert!(json_of(&cluster.nodes[1], "GET /v1/health", "", 404).to_string().contains("--http off"));
+    assert!(
+        json_of(&cluster.nodes[1], "GET /v1/health", "", 404).to_string().contains("--http off")
+    );
     cluster.dlog(["produce", "ad"]).stdin("x".repeat(10_000)).ok();
     let mut http = Http::to(&cluster.nodes[0]);
     let mut shows = |path: &str, key: &str, wanted: Value, total: &str| {
         wait::until_ok(path, Duration::from_secs(30), || {
             let reply = http.ask(&format!("GET /v1/{path}"), "", "");
-            let found: Value = reply.json(200).as_array().expect("a list").iter().map(|row| row[key].clone()).collect();
-            (found == wanted && reply.header("x-total-count") == Some(total)).then_some(()).ok_or(found.to_string())
+            let found: Value = reply
+                .json(200)
+                .as_array()
+                .expect("a list")
+                .iter()
+                .map(|row| row[key].clone())
+                .collect();
+            (found == wanted && reply.header("x-total-count") == Some(total))
+                .then_some(())
+                .ok_or(found.to_string())
         });
     };
     shows("topics?prefix=a&after=ab&limit=1", "name", json!(["ac"]), "3");

@@ -36,10 +36,13 @@ impl Instance {
 
     /// The batch of this number: the same bytes each time.
     fn batch(self, number: i32) -> Bytes {
-        let mut builder = BatchBuilder::new(Codec::None).producer(self.id, self.epoch, number * RECORDS);
+        let mut builder =
+            BatchBuilder::new(Codec::None).producer(self.id, self.epoch, number * RECORDS);
         for record in 0..RECORDS {
             let value = Bytes::from(format!("{} {number}.{record}", self.epoch));
-            builder.push(&Record::new(TimestampMs(1_357_035_300_000), value)).expect("a small record");
+            builder
+                .push(&Record::new(TimestampMs(1_357_035_300_000), value))
+                .expect("a small record");
         }
         builder.build().expect("a small batch")
     }
@@ -56,7 +59,9 @@ impl Instance {
             match answer {
                 Ok(response) => Ok(Ok(response.into_inner())),
                 // What an election brings; a client tries again.
-                Err(error) if status::from_status(&error).code.is_retryable() => Err(error.to_string()),
+                Err(error) if status::from_status(&error).code.is_retryable() => {
+                    Err(error.to_string())
+                }
                 Err(error) => Ok(Err(error)),
             }
         })
@@ -73,7 +78,11 @@ impl Instance {
     #[track_caller]
     fn repeats(self, cluster: &Cluster, number: i32, first: u64, after: &str) {
         let answer = self.send(cluster, number).unwrap_or_else(|error| panic!("{after}: {error}"));
-        assert_eq!((answer.base_offset, answer.duplicate), (first, true), "{after}: batch {number}");
+        assert_eq!(
+            (answer.base_offset, answer.duplicate),
+            (first, true),
+            "{after}: batch {number}"
+        );
     }
 
     #[track_caller]
@@ -91,7 +100,9 @@ fn kill_and_start_all(cluster: &mut Cluster) {
 }
 
 fn log_start(cluster: &Cluster) -> u64 {
-    dlog_cluster_tests::cluster::partitions(&cluster.describe(TOPIC))[0]["log_start"].as_u64().expect("a log start")
+    dlog_cluster_tests::cluster::partitions(&cluster.describe(TOPIC))[0]["log_start"]
+        .as_u64()
+        .expect("a log start")
 }
 
 #[test]
@@ -101,7 +112,14 @@ fn a_retry_is_never_a_second_copy() {
     cluster.create_topic(
         TOPIC,
         1,
-        &["--replicas", "3", "--config", "segment.bytes=128KiB", "--config", "retention.bytes=256KiB"],
+        &[
+            "--replicas",
+            "3",
+            "--config",
+            "segment.bytes=128KiB",
+            "--config",
+            "retention.bytes=256KiB",
+        ],
     );
     let producer = Instance::new(&cluster);
     let first: Vec<u64> = (0..4).map(|number| producer.appends(&cluster, number)).collect();

@@ -51,7 +51,9 @@ fn one_node_of_three_gives_them_even_after_its_start() {
     cluster.dlog(["user", "create", "user", "--save"]).args([&user]).ok();
     cluster.dlog(["user", "create", "gone", "--save"]).args([&gone]).ok();
     cluster.dlog(["user", "delete", "gone", "--yes"]).ok();
-    let by = |cluster: &Cluster, login: &Path, line: &str| cluster.dlog(line.split(' ')).env("DLOG_LOGIN", login);
+    let by = |cluster: &Cluster, login: &Path, line: &str| {
+        cluster.dlog(line.split(' ')).env("DLOG_LOGIN", login)
+    };
     let ceiling = cluster.data_dir(2).join("id-ceiling");
     assert!(!ceiling.exists(), "it is made on first use");
 
@@ -59,7 +61,10 @@ fn one_node_of_three_gives_them_even_after_its_start() {
     let first = lines(&by(&cluster, &user, "id").ok());
     let shown = by(&cluster, &user, &format!("id show {} -o json", first[0])).ok().json();
     // A client leaves a node that is slow for a moment, so any node may have answered.
-    assert_eq!(shown, json!({"time": parts(first[0]).time.0, "node": parts(first[0]).node, "sequence": 0}));
+    assert_eq!(
+        shown,
+        json!({"time": parts(first[0]).time.0, "node": parts(first[0]).node, "sequence": 0})
+    );
     assert!(first.len() == 1 && parts(first[0]).time.0 >= before, "{first:?}");
     by(&cluster, &gone, "id").run().expect_code(1).expect_says(&["is not valid"]);
     cluster.nodes[0].kill();
@@ -80,12 +85,16 @@ fn one_node_of_three_gives_them_even_after_its_start() {
     let inspected = cluster.dlog(["inspect", "ids", "-o", "json"]).args([&ceiling]).ok().json();
     assert!(inspected["time"].as_i64() > Some(parts(ids[105_006]).time.0), "{inspected}");
 
-    for (request, status) in [("POST /v1/ids?count=0", 400), ("POST /v1/ids?count=100001", 400), ("GET /v1/ids", 405)] {
+    for (request, status) in
+        [("POST /v1/ids?count=0", 400), ("POST /v1/ids?count=100001", 400), ("GET /v1/ids", 405)]
+    {
         http.ask(request, "", "").json(status);
     }
     // The node may have missed a revocation, so the token gets nothing else.
     assert!(http.ask("GET /v1/topics", "", "").json(503).to_string().contains("only admins"));
-    let only_here = |login: &Path, line| at(&cluster.nodes[2], line).env("DLOG_LOGIN", login).run().expect_code(1);
+    let only_here = |login: &Path, line| {
+        at(&cluster.nodes[2], line).env("DLOG_LOGIN", login).run().expect_code(1)
+    };
     only_here(&user, "topic list --timeout 500ms");
     only_here(&gone, "id --timeout 500ms");
     only_here(Path::new(""), "id").expect_says(&["requires authentication"]);
@@ -100,7 +109,10 @@ fn rise_while_the_clock_jumps_and_a_clock_that_is_decades_wrong_is_refused() {
     let turn = Turn::take("ids-clock");
     let file = turn.dir().join("clock");
     clocks::set_clock(&file, "+0");
-    let options = NodeOptions { env: clocks::variables(&library, &file), ..NodeOptions::new(turn.dir(), "n1") };
+    let options = NodeOptions {
+        env: clocks::variables(&library, &file),
+        ..NodeOptions::new(turn.dir(), "n1")
+    };
     let mut cluster = Cluster::form(vec![options]);
     let mut ids = Vec::new();
     for off in ["+0", "-3600", "+3600", "-3600"] {

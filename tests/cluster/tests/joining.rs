@@ -2,7 +2,9 @@
 //! of three that outlives its first node; one of three gets a fourth under load; and who may not
 //! come is told why, with exit code 12 where only an operator can help.
 
-use dlog_cluster_tests::{Cluster, Input, Node, NodeOptions, Producing, Ran, Random, Turn, Verb, wait};
+use dlog_cluster_tests::{
+    Cluster, Input, Node, NodeOptions, Producing, Ran, Random, Turn, Verb, wait,
+};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -24,7 +26,9 @@ fn roles(cluster: &Cluster) -> Result<Vec<(String, String)>, String> {
 fn wait_roles(cluster: &Cluster, voters: usize, learners: usize) {
     wait::until_ok(&format!("{voters} nodes vote, {learners} follow"), wait::LONG, || {
         let roles = roles(cluster)?;
-        let count = |wanted: &[&str]| roles.iter().filter(|(_, role)| wanted.contains(&role.as_str())).count();
+        let count = |wanted: &[&str]| {
+            roles.iter().filter(|(_, role)| wanted.contains(&role.as_str())).count()
+        };
         let good = count(&["leader", "voter"]) == voters && count(&["learner"]) == learners;
         if good { Ok(()) } else { Err(format!("{roles:?}")) }
     });
@@ -36,7 +40,8 @@ fn makes_a_cluster_of_one_a_cluster_of_three() {
     let mut random = Random::new("joining");
     let input = Input::sample().first(2_000);
     // Its own start has neither --initial-cluster nor --join.
-    let mut cluster = Cluster { nodes: vec![Node::new(NodeOptions::new(turn.dir(), "n1"))], login: None };
+    let mut cluster =
+        Cluster { nodes: vec![Node::new(NodeOptions::new(turn.dir(), "n1"))], login: None };
     cluster.restart(0);
     let produce = |cluster: &Cluster, topic: &str| {
         cluster
@@ -58,7 +63,8 @@ fn makes_a_cluster_of_one_a_cluster_of_three() {
     wait_roles(&cluster, 3, 0);
     cluster.wait_healthy();
     let listed = cluster.dlog(["node", "list", "-o", "json"]).ok().json();
-    let ids: BTreeSet<u64> = listed.as_array().expect("a list").iter().filter_map(|node| node["id"].as_u64()).collect();
+    let ids: BTreeSet<u64> =
+        listed.as_array().expect("a list").iter().filter_map(|node| node["id"].as_u64()).collect();
     assert_eq!(ids, [1, 2, 3].into(), "however often it asked, it is one node: {listed}");
 
     cluster.create_topic(TOPIC, 3, &["--replicas", "3"]);
@@ -98,7 +104,11 @@ fn adds_a_fourth_node_under_load() {
     cluster.wait_healthy();
     input.assert_exact("what the leaders give", &cluster.consume(TOPIC, None));
     cluster.wait_in_sync("wide");
-    assert!(cluster.leaders("wide").contains_key("n4"), "new topics are placed on it: {}", cluster.describe("wide"));
+    assert!(
+        cluster.leaders("wide").contains_key("n4"),
+        "new topics are placed on it: {}",
+        cluster.describe("wide")
+    );
     cluster.finish();
 }
 
@@ -118,7 +128,8 @@ fn takes_the_place_of_a_dead_one_under_its_name() {
     let mut options = cluster.nodes[2].options().clone();
     options.initial_cluster = None;
     let join = ["--join".to_string(), cluster.peers()];
-    refused(&options, &[&join[0], &join[1]], NEEDS_OPERATOR).expect_says(&["dlog node remove n3 --force"]);
+    refused(&options, &[&join[0], &join[1]], NEEDS_OPERATOR)
+        .expect_says(&["dlog node remove n3 --force"]);
     wait::until_ok("the dead node is removed", wait::LONG, || {
         let ran = cluster.dlog(["node", "remove", "n3", "--force"]).run();
         if ran.code == Some(0) { Ok(()) } else { Err(ran.to_string()) }
@@ -132,10 +143,14 @@ fn takes_the_place_of_a_dead_one_under_its_name() {
     cluster.wait_in_sync(TOPIC);
     input.assert_exact("what the new node gives", &cluster.consume(TOPIC, Some("n3")));
     // Whoever finds the old disk can't bring the dead node back.
-    let found = NodeOptions { data_dir: old, flags: Vec::new(), ..cluster.nodes[2].options().clone() };
+    let found =
+        NodeOptions { data_dir: old, flags: Vec::new(), ..cluster.nodes[2].options().clone() };
     let ports = NodeOptions::new(turn.dir(), "n3");
     let found = NodeOptions { client: ports.client, peer: ports.peer, ops: ports.ops, ..found };
-    assert_eq!(Verb::new("", found.args()).bound(Duration::from_secs(60)).run().code, Some(NEEDS_OPERATOR));
+    assert_eq!(
+        Verb::new("", found.args()).bound(Duration::from_secs(60)).run().code,
+        Some(NEEDS_OPERATOR)
+    );
     cluster.wait_healthy();
     cluster.finish();
 }
@@ -157,7 +172,8 @@ fn is_refused_with_what_helps() {
     let join = ["--join", peers.as_str()];
 
     // A taken name, with another directory: a new node, or the old one after its disk was lost.
-    refused(&other("n1"), &join, NEEDS_OPERATOR).expect_says(&["dlog node remove n1 --force", "another --name"]);
+    refused(&other("n1"), &join, NEEDS_OPERATOR)
+        .expect_says(&["dlog node remove n1 --force", "another --name"]);
     let both = ["--join", peers.as_str(), "--initial-cluster", "n2=127.0.0.1:1"];
     refused(&other("n2"), &both, 2).expect_says(&["--initial-cluster", "--join", "only one"]);
     refused(&other("n2"), &["--join", "nonsense"], 2).expect_says(&["--join", "HOST:PORT"]);
@@ -169,7 +185,8 @@ fn is_refused_with_what_helps() {
     let lists_two = format!("{peers},127.0.0.1:{}", alone.options().peer);
     refused(&other("n4"), &["--join", &lists_two], 1).expect_says(&["2 clusters"]);
     assert_eq!(alone.terminate(), 0);
-    refused(alone.options(), &join, NEEDS_OPERATOR).expect_says(&["without --join", "empty directory"]);
+    refused(alone.options(), &join, NEEDS_OPERATOR)
+        .expect_says(&["without --join", "empty directory"]);
     // It still is what it was.
     alone.start();
     alone.wait_ready();
@@ -180,13 +197,15 @@ fn is_refused_with_what_helps() {
     let own = options.peer;
     options.flags = ["--join", &format!("127.0.0.1:{own}")].map(str::to_string).to_vec();
     refused(&options, &[], 1).expect_says(&["no other node"]);
-    options.flags = ["--join", &peers, "--peer-advertise", "127.0.0.1:1"].map(str::to_string).to_vec();
+    options.flags =
+        ["--join", &peers, "--peer-advertise", "127.0.0.1:1"].map(str::to_string).to_vec();
     let mut hidden = Node::new(options);
     hidden.start();
     wait::until_ok("it says why it waits", wait::LONG, || {
         let said = hidden.stderr();
-        let good =
-            ["waiting to join", "n1 can't reach this node at 127.0.0.1:1"].iter().all(|part| said.contains(part));
+        let good = ["waiting to join", "n1 can't reach this node at 127.0.0.1:1"]
+            .iter()
+            .all(|part| said.contains(part));
         if good { Ok(()) } else { Err(said) }
     });
     hidden.kill();

@@ -3,11 +3,13 @@
 
 use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::{Cluster, Node, Turn, wait};
-use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest, MetadataRequest,
-    SaslHandshakeRequest,
+    AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest,
+    MetadataRequest, SaslHandshakeRequest,
 };
 use std::io::Write;
 use std::time::{Duration, Instant};
@@ -19,9 +21,14 @@ fn ids(nodes: &[BrokerId]) -> Vec<i32> {
 /// Of each partition: its leader, its replicas, those in sync, and those that are offline.
 fn metadata(node: &Node, topic: &str) -> Vec<(i32, [Vec<i32>; 3])> {
     let topic = MetadataRequestTopic::default().with_name(Some(text(topic).into()));
-    let answer = Kafka::to(node).ask(12, &MetadataRequest::default().with_topics(Some(vec![topic])));
+    let answer =
+        Kafka::to(node).ask(12, &MetadataRequest::default().with_topics(Some(vec![topic])));
     let partitions = answer.topics[0].partitions.iter();
-    partitions.map(|p| (p.leader_id.0, [&p.replica_nodes, &p.isr_nodes, &p.offline_replicas].map(|l| ids(l)))).collect()
+    partitions
+        .map(|p| {
+            (p.leader_id.0, [&p.replica_nodes, &p.isr_nodes, &p.offline_replicas].map(|l| ids(l)))
+        })
+        .collect()
 }
 
 /// Waits until a node lists these replicas of all three partitions of `wide` as in sync, and if
@@ -32,7 +39,9 @@ fn await_in_sync(node: &Node, in_sync: &[i32], offline: Option<&[i32]>) {
         partitions.iter_mut().for_each(|(_, lists)| lists[1].sort_unstable());
         let right = partitions
             .iter()
-            .filter(|(_, lists)| lists[1] == in_sync && offline.is_none_or(|nodes| lists[2] == nodes))
+            .filter(|(_, lists)| {
+                lists[1] == in_sync && offline.is_none_or(|nodes| lists[2] == nodes)
+            })
             .count();
         if right == 3 { Ok(()) } else { Err(format!("{partitions:?}")) }
     });
@@ -42,8 +51,10 @@ fn await_in_sync(node: &Node, in_sync: &[i32], offline: Option<&[i32]>) {
 fn reassign(node: &Node, to: Option<&[i32]>) -> i16 {
     let replicas = to.map(|nodes| nodes.iter().copied().map(BrokerId).collect());
     let partitions = vec![ReassignablePartition::default().with_replicas(replicas)];
-    let topic = ReassignableTopic::default().with_name(text("single").into()).with_partitions(partitions);
-    let answer = Kafka::to(node).ask(0, &AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]));
+    let topic =
+        ReassignableTopic::default().with_name(text("single").into()).with_partitions(partitions);
+    let answer = Kafka::to(node)
+        .ask(0, &AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]));
     answer.responses.first().map_or(answer.error_code, |topic| topic.partitions[0].error_code)
 }
 
@@ -51,25 +62,43 @@ fn reassign(node: &Node, to: Option<&[i32]>) -> i16 {
 fn moves(node: &Node) -> Vec<[Vec<i32>; 3]> {
     let answer = Kafka::to(node).ask(0, &ListPartitionReassignmentsRequest::default());
     let moves = answer.topics.iter().flat_map(|topic| &topic.partitions);
-    moves.map(|one| [&one.replicas, &one.adding_replicas, &one.removing_replicas].map(|list| ids(list))).collect()
+    moves
+        .map(|one| {
+            [&one.replicas, &one.adding_replicas, &one.removing_replicas].map(|list| ids(list))
+        })
+        .collect()
 }
 
 fn start_move(node: &Node, to: i32) {
-    wait::until("the move is accepted", wait::LONG, || (reassign(node, Some(&[to])) == 0).then_some(()));
+    wait::until("the move is accepted", wait::LONG, || {
+        (reassign(node, Some(&[to])) == 0).then_some(())
+    });
 }
 
 fn await_on(node: &Node, holder: i32) {
     let settled = [(holder, [vec![holder], vec![holder], vec![]])];
     let has_settled = || moves(node).is_empty() && metadata(node, "single") == settled;
-    wait::until(&format!("the partition is on node {holder}"), wait::LONG, || has_settled().then_some(()));
+    wait::until(&format!("the partition is on node {holder}"), wait::LONG, || {
+        has_settled().then_some(())
+    });
 }
 
 /// The log explains the clients that can't be served: one that is too old, and SASL without TLS.
 fn check_refusals(node: &Node) {
-    Kafka::to(node).socket.write_all(b"\0\0\0\x10\0\x01\0\x03\0\0\0\x01\0\x06pinned").expect("a Fetch in version 3");
-    assert_eq!(Kafka::to(node).ask(1, &SaslHandshakeRequest::default().with_mechanism(text("PLAIN"))).error_code, 33);
+    Kafka::to(node)
+        .socket
+        .write_all(b"\0\0\0\x10\0\x01\0\x03\0\0\0\x01\0\x06pinned")
+        .expect("a Fetch in version 3");
+    assert_eq!(
+        Kafka::to(node)
+            .ask(1, &SaslHandshakeRequest::default().with_mechanism(text("PLAIN")))
+            .error_code,
+        33
+    );
     for words in ["pinned", "api_version", "security.protocol=PLAINTEXT"] {
-        wait::until(&format!("the log has {words}"), wait::LONG, || node.stderr().contains(words).then_some(()));
+        wait::until(&format!("the log has {words}"), wait::LONG, || {
+            node.stderr().contains(words).then_some(())
+        });
     }
 }
 
@@ -120,10 +149,14 @@ fn metadata_waits_for_the_successor_of_a_killed_leader() {
     let killed = Instant::now();
     cluster.nodes[dead].kill();
     let (asked, dead) = (&cluster.nodes[(dead + 1) % 3], dead as i32 + 1);
-    let is_noticed = || metadata(asked, "wide").iter().any(|(_, [_, _, offline])| offline.contains(&dead));
+    let is_noticed =
+        || metadata(asked, "wide").iter().any(|(_, [_, _, offline])| offline.contains(&dead));
     wait::until("the death is noticed", wait::LONG, || is_noticed().then_some(()));
     let leader = metadata(asked, "wide")[0].0;
     // On a slow machine the election may take longer than the node waits.
-    assert!(![-1, dead].contains(&leader) || killed.elapsed() >= Duration::from_millis(500), "{leader}");
+    assert!(
+        ![-1, dead].contains(&leader) || killed.elapsed() >= Duration::from_millis(500),
+        "{leader}"
+    );
     cluster.finish();
 }

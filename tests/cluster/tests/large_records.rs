@@ -15,7 +15,8 @@ const LARGE: &str = "--config max.message.bytes=50000000";
 
 /// Text that stays above 8 MiB when it is compressed.
 fn text(seed: u64) -> String {
-    let part = Random::of_seed(seed).bytes(BYTES / 3).into_iter().map(|byte| char::from(b'#' + byte % 56));
+    let part =
+        Random::of_seed(seed).bytes(BYTES / 3).into_iter().map(|byte| char::from(b'#' + byte % 56));
     String::from_iter(part).repeat(3)
 }
 
@@ -28,25 +29,36 @@ fn dlog(cluster: &Cluster, line: &str) -> Verb {
 fn assert_reads(cluster: &Cluster, flags: &str, wanted: &[&str]) {
     let ran = dlog(cluster, &format!("consume {flags}")).ok();
     let found = Vec::from_iter(ran.text().lines());
-    assert!(found == wanted, "{flags} gives {:?} bytes", Vec::from_iter(found.iter().map(|line| line.len())));
+    assert!(
+        found == wanted,
+        "{flags} gives {:?} bytes",
+        Vec::from_iter(found.iter().map(|line| line.len()))
+    );
 }
 
 #[test]
 fn pass_every_protocol_a_backup_a_mirror_a_queue_and_compaction() {
     let turn = Turn::take("large-records");
-    let [cluster, standby] = ["a", "b"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
+    let [cluster, standby] =
+        ["a", "b"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
     let (node, large, same) = (&cluster.nodes[0], text(1), "z".repeat(BYTES));
     dlog(&cluster, &format!("topic create t {LARGE}")).ok();
     dlog(&cluster, "produce t --key-separator |").stdin(format!("a|{large}\n")).ok();
     for (codec, key, value) in [(Codec::None, "b", &large), (Codec::Zstd, "c", &same)] {
-        let batch = built(codec, &[record(0, value.clone()).with_key(key), record(0, "small").with_key("s")]);
+        let batch = built(
+            codec,
+            &[record(0, value.clone()).with_key(key), record(0, "small").with_key("s")],
+        );
         assert_eq!(by_kafka(node, "t", batch).error_code, 0, "{codec}");
     }
-    Http::to(node).ask("POST /v1/topics/t/records?key=a", "Content-Type: text/plain\r\n", &large).json(200);
+    Http::to(node)
+        .ask("POST /v1/topics/t/records?key=a", "Content-Type: text/plain\r\n", &large)
+        .json(200);
     let all = [&large, &large, "small", &same, "small", &large];
     assert_reads(&cluster, "t", &all);
     assert_reads(&cluster, "t --where key=b", &[&large]);
-    let page = Http::to(node).ask("GET /v1/topics/t/records?from=earliest&count=1", "", "").json(200);
+    let page =
+        Http::to(node).ask("GET /v1/topics/t/records?from=earliest&count=1", "", "").json(200);
     assert!(page["records"][0]["value"] == large);
 
     dlog(&standby, &format!("mirror run --once --source {}", cluster.servers())).ok();
@@ -68,7 +80,9 @@ fn pass_every_protocol_a_backup_a_mirror_a_queue_and_compaction() {
     let backup = turn.dir().join("backup");
     dlog(&cluster, "cluster backup --topic t").args([&backup]).ok();
     for (name, flags) in [("packed", ""), ("kept", " --keep-offsets")] {
-        dlog(&standby, &format!("cluster restore --topic t --as {name}{flags}")).args([&backup]).ok();
+        dlog(&standby, &format!("cluster restore --topic t --as {name}{flags}"))
+            .args([&backup])
+            .ok();
         assert_reads(&standby, name, &kept);
     }
     [cluster, standby].into_iter().for_each(Cluster::finish);
@@ -106,13 +120,23 @@ fn a_refusal_within_the_setting_is_in_the_log_and_in_health() {
     plain[8..12].copy_from_slice(&(17u32 << 20).to_be_bytes());
     for batch in [compressed, plain.into()] {
         for topic in ["t", "usual"] {
-            assert_eq!(by_kafka(&cluster.nodes[0], topic, batch.clone()).error_code, MessageTooLarge.code());
+            assert_eq!(
+                by_kafka(&cluster.nodes[0], topic, batch.clone()).error_code,
+                MessageTooLarge.code()
+            );
         }
     }
     let warnings = || dlog(&cluster, "cluster health -o json").run().json()["reasons"].to_string();
-    wait::until("health counts both", wait::LONG, || warnings().contains("were refused: 2,").then_some(()));
-    assert!(!warnings().contains("usual") && cluster.nodes[0].stderr().contains("refused a batch for topic t "));
+    wait::until("health counts both", wait::LONG, || {
+        warnings().contains("were refused: 2,").then_some(())
+    });
+    assert!(
+        !warnings().contains("usual")
+            && cluster.nodes[0].stderr().contains("refused a batch for topic t ")
+    );
     dlog(&cluster, "topic alter t --config max.batch.bytes=16MiB").ok();
-    wait::until("the advice ends the warning", wait::LONG, || (!warnings().contains("batches_refused")).then_some(()));
+    wait::until("the advice ends the warning", wait::LONG, || {
+        (!warnings().contains("batches_refused")).then_some(())
+    });
     cluster.finish();
 }

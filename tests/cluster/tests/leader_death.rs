@@ -46,8 +46,10 @@ fn loses_doubles_and_reorders_nothing() {
     let produced = producing.finish(Duration::from_secs(300));
     produced.assert_all_acked(input.len());
 
-    let gaps: Vec<Duration> =
-        killed.iter().flat_map(|(at, led)| acks::gaps(&produced.acks, *at, UNDER_WAY, led)).collect();
+    let gaps: Vec<Duration> = killed
+        .iter()
+        .flat_map(|(at, led)| acks::gaps(&produced.acks, *at, UNDER_WAY, led))
+        .collect();
     let (median, worst) = acks::median_and_worst(gaps.clone()).expect("gaps were seen");
     eprintln!(
         "{deaths} deaths; gap until the next ack of a partition that the dead node led: median {median:?}, worst {worst:?} of {}",

@@ -170,12 +170,15 @@ const COMPARE_EVERY: usize = 4;
 const LONG_ROUNDS: usize = 3;
 
 fn is_left_out(name: &str) -> bool {
-    std::env::var("DLOG_LIFECYCLE_WITHOUT").is_ok_and(|names| names.split(',').any(|one| one == name))
+    std::env::var("DLOG_LIFECYCLE_WITHOUT")
+        .is_ok_and(|names| names.split(',').any(|one| one == name))
 }
 
 /// All operations in a random order, so that even a short life has each of them.
 fn round(random: &mut Random) -> Vec<(&'static str, Action)> {
-    let each = OPERATIONS.iter().flat_map(|&(name, times, action)| std::iter::repeat_n((name, action), times));
+    let each = OPERATIONS
+        .iter()
+        .flat_map(|&(name, times, action)| std::iter::repeat_n((name, action), times));
     let mut all = Vec::from_iter(each);
     for last in (1..all.len()).rev() {
         all.swap(last, random.below(last + 1));
@@ -206,8 +209,11 @@ fn live(seed: u64, rounds: usize) {
     // Whatever the order was, a comparison reads from the store.
     steps.push(("tier-drop", tiering::wait_for_a_drop));
     // The loss of the store comes last, because it takes most records along.
-    let last: &[(&str, Action)] =
-        &[("jobs", jobs::work), ("schemas", schemas::write_and_decode), ("tier-reset", tiering::lose_the_store)];
+    let last: &[(&str, Action)] = &[
+        ("jobs", jobs::work),
+        ("schemas", schemas::write_and_decode),
+        ("tier-reset", tiering::lose_the_store),
+    ];
     for few in steps.chunks(COMPARE_EVERY).chain([last]) {
         few.iter().for_each(|&(name, action)| act(&mut life, name, action));
         READERS.iter().for_each(|&(name, action)| act(&mut life, name, action));
@@ -215,7 +221,10 @@ fn live(seed: u64, rounds: usize) {
     }
     eprintln!("lifecycle: {:#?}", life.seen);
     let missed = Vec::from_iter(CASES.iter().filter(|case| !life.seen.contains_key(**case)));
-    assert!(missed.is_empty() || std::env::var_os("DLOG_LIFECYCLE_WITHOUT").is_some(), "this life lacked {missed:?}");
+    assert!(
+        missed.is_empty() || std::env::var_os("DLOG_LIFECYCLE_WITHOUT").is_some(),
+        "this life lacked {missed:?}"
+    );
     life.end();
 }
 
@@ -247,12 +256,17 @@ mod slow {
 fn fresh_seeds() {
     let seconds = std::env::var("DLOG_LIFECYCLE_SECONDS").expect("DLOG_LIFECYCLE_SECONDS is set");
     let wanted = Duration::from_secs(seconds.parse().expect("DLOG_LIFECYCLE_SECONDS is a number"));
-    let rounds = std::env::var("DLOG_LIFECYCLE_ROUNDS").map_or(LONG_ROUNDS, |rounds| rounds.parse().expect("a number"));
+    let rounds = std::env::var("DLOG_LIFECYCLE_ROUNDS")
+        .map_or(LONG_ROUNDS, |rounds| rounds.parse().expect("a number"));
     let (began, first) = (Instant::now(), Random::seed("lifecycle"));
     let mut failed = Vec::new();
     for seed in first.. {
         let passed = catch_unwind(AssertUnwindSafe(|| live(seed, rounds))).is_ok();
-        eprintln!("lifecycle: seed {seed} {} after {:.0?}", if passed { "passed" } else { "FAILED" }, began.elapsed());
+        eprintln!(
+            "lifecycle: seed {seed} {} after {:.0?}",
+            if passed { "passed" } else { "FAILED" },
+            began.elapsed()
+        );
         failed.extend((!passed).then_some(seed));
         if began.elapsed() >= wanted {
             break;

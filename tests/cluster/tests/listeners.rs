@@ -13,12 +13,15 @@ fn clients_stay_in_their_network() {
     });
     let cluster = Cluster::form(options.into());
     let told = |host: &str| {
-        let addresses = cluster.nodes.iter().map(|node| format!("{host}:{}", node.options().client));
+        let addresses =
+            cluster.nodes.iter().map(|node| format!("{host}:{}", node.options().client));
         let addresses: Vec<String> = addresses.collect();
         wait::until_ok(&format!("clients of {host} are told its addresses"), wait::LONG, || {
             let nodes = Verb::new(&addresses[0], ["node", "list", "-o", "json"]).ok().json();
             let told = nodes.as_array().into_iter().flatten().map(|node| node["address"].as_str());
-            told.eq(addresses.iter().map(|address| Some(address.as_str()))).then_some(()).ok_or(nodes.to_string())
+            told.eq(addresses.iter().map(|address| Some(address.as_str())))
+                .then_some(())
+                .ok_or(nodes.to_string())
         });
     };
     ["127.0.0.1", "127.0.0.2"].into_iter().for_each(told);

@@ -28,6 +28,12 @@ fn log_start(cluster: &Cluster, topic: &str) -> u64 {
 
 /// A connection to the leader of a topic's first partition.
 fn at_leader(cluster: &Cluster, topic: &str) -> Kafka {
-    let login = cluster.login.as_ref().map(|file| Login::read(file.with_file_name(APP_LOGIN)).expect("a login"));
-    Kafka::with_login(&cluster.nodes[cluster.index_of(&cluster.leader_of(topic, 0))], login.as_ref())
+    let login = cluster
+        .login
+        .as_ref()
+        .map(|file| Login::read(file.with_file_name(APP_LOGIN)).expect("a login"));
+    Kafka::with_login(
+        &cluster.nodes[cluster.index_of(&cluster.leader_of(topic, 0))],
+        login.as_ref(),
+    )
 }

@@ -25,7 +25,9 @@ fn total(scrapes: &[Scrape], name: &str, labels: &str) -> f64 {
 fn check_form(page: &str) {
     let mut types: BTreeMap<&str, &str> = BTreeMap::new();
     for line in page.lines() {
-        if let Some((name, kind)) = line.strip_prefix("# TYPE ").and_then(|rest| rest.split_once(' ')) {
+        if let Some((name, kind)) =
+            line.strip_prefix("# TYPE ").and_then(|rest| rest.split_once(' '))
+        {
             assert!(types.insert(name, kind).is_none(), "{name} is described twice");
             assert!(page.contains(&format!("# HELP {name} ")), "{name} has no help");
         }
@@ -47,7 +49,8 @@ fn check_with_promtool(page: &str) {
     let Ok(mut child) = spawned else {
         return dlog_cluster_tests::skip("promtool check metrics", "there is no promtool");
     };
-    std::io::Write::write_all(&mut child.stdin.take().expect("piped"), page.as_bytes()).expect("it reads");
+    std::io::Write::write_all(&mut child.stdin.take().expect("piped"), page.as_bytes())
+        .expect("it reads");
     let status = child.wait().expect("it ends");
     assert!(status.success(), "promtool finds fault with the page: {status}");
 }
@@ -63,7 +66,10 @@ fn pages_have_the_form_that_prometheus_reads() {
     check_form(&older.body);
     check_with_promtool(&older.body);
     let newer = scrape::get(port, "/metrics", OPENMETRICS).expect("a page");
-    assert_eq!(newer.headers["content-type"], "application/openmetrics-text; version=1.0.0; charset=utf-8");
+    assert_eq!(
+        newer.headers["content-type"],
+        "application/openmetrics-text; version=1.0.0; charset=utf-8"
+    );
     check_form(&newer.body);
     assert!(newer.body.ends_with("# EOF\n"), "OpenMetrics wants its end mark");
     assert_eq!(scrape::get(port, "/livez", "*/*").expect("an answer").body, "ok\n");
@@ -83,11 +89,17 @@ fn values_move_with_the_work() {
     assert_eq!(cluster.dlog(["consume", TOPIC]).ok().text().lines().count(), RECORDS);
     wire::run(async {
         let mut log = wire::log(&cluster.nodes[0].options().client_address()).await;
-        log.produce_once(wire::once("nowhere", 0, wire::batch(&["x"]))).await.expect_err("no such topic");
+        log.produce_once(wire::once("nowhere", 0, wire::batch(&["x"])))
+            .await
+            .expect_err("no such topic");
     });
     let after = scrapes(&cluster);
     let records = RECORDS as f64;
-    for name in ["dlog_produce_records_total", "dlog_consume_records_total", "dlog_partition_read_records_total"] {
+    for name in [
+        "dlog_produce_records_total",
+        "dlog_consume_records_total",
+        "dlog_partition_read_records_total",
+    ] {
         assert_eq!(total(&after, name, ""), records, "{name}");
     }
     let batches = total(&after, "dlog_produce_batches_total", "");
@@ -119,7 +131,11 @@ fn values_move_with_the_work() {
         assert!(new.sum("dlog_disk_free_bytes", "") <= new.sum("dlog_disk_capacity_bytes", ""));
         assert_eq!(new.value("dlog_ready"), 1.0);
         assert_eq!(new.value("dlog_insecure"), 0.0);
-        assert_eq!(new.value("dlog_replicas"), f64::from(PARTITIONS + 1), "and the metadata group's");
+        assert_eq!(
+            new.value("dlog_replicas"),
+            f64::from(PARTITIONS + 1),
+            "and the metadata group's"
+        );
     }
     for node in &cluster.nodes {
         wait::until("the clocks agree: there is only one here", wait::LONG, || {
@@ -136,10 +152,11 @@ fn of_partitions(cluster: &Cluster) {
     let of_topic = format!("topic=\"{TOPIC}\"");
     wait::until_ok("every replica has all records", wait::LONG, || {
         let now = scrapes(cluster);
-        let ends = |name| now.iter().map(|scrape| scrape.sum(name, &of_topic)).collect::<Vec<f64>>();
+        let ends =
+            |name| now.iter().map(|scrape| scrape.sum(name, &of_topic)).collect::<Vec<f64>>();
         let all = [ends("dlog_partition_high_watermark"), ends("dlog_partition_log_end")];
-        let lags =
-            total(&now, "dlog_partition_lag_records", "") + total(&now, "dlog_partition_follower_lag_entries", "");
+        let lags = total(&now, "dlog_partition_lag_records", "")
+            + total(&now, "dlog_partition_follower_lag_entries", "");
         let good = all.iter().flatten().all(|end| *end == RECORDS as f64) && lags == 0.0;
         if good { Ok(()) } else { Err(format!("ends {all:?}, lags {lags}")) }
     });
@@ -164,7 +181,8 @@ fn of_a_dead_leader(cluster: &mut Cluster) {
     let count = |cluster: &Cluster, name: &str| -> f64 {
         others.iter().map(|node| Scrape::of(&cluster.nodes[*node]).sum(name, "")).sum()
     };
-    let (changes, won) = (count(cluster, "dlog_leader_changes_total"), count(cluster, "dlog_elections_won_total"));
+    let (changes, won) =
+        (count(cluster, "dlog_leader_changes_total"), count(cluster, "dlog_elections_won_total"));
     cluster.nodes[dead].kill();
     wait::until_ok("the others have elected", Duration::from_secs(60), || {
         let now = [
@@ -173,7 +191,11 @@ fn of_a_dead_leader(cluster: &mut Cluster) {
             count(cluster, "dlog_partitions_under_replicated"),
         ];
         // Both survivors see a new leader, one has won, and one replica is missed.
-        if now[0] >= 2.0 && now[1] >= 1.0 && now[2] >= 1.0 { Ok(()) } else { Err(format!("{now:?}")) }
+        if now[0] >= 2.0 && now[1] >= 1.0 && now[2] >= 1.0 {
+            Ok(())
+        } else {
+            Err(format!("{now:?}"))
+        }
     });
     cluster.restart(dead);
     cluster.wait_healthy();

@@ -36,7 +36,8 @@ fn produce(cluster: &Cluster, topic: &str, values: std::ops::Range<u64>) {
 }
 
 fn client(cluster: &Cluster) -> Client {
-    Client::lazy(ClientOptions::new(cluster.servers().split(',')).with_timeout(wait::LONG), None).expect("servers")
+    Client::lazy(ClientOptions::new(cluster.servers().split(',')).with_timeout(wait::LONG), None)
+        .expect("servers")
 }
 
 /// Makes a log that ends at `gap.start` end at `gap.end`.
@@ -44,8 +45,10 @@ fn skip(cluster: &Cluster, topic: &str, gap: std::ops::Range<u64>) {
     wire::run(async {
         let admin = client(cluster).admin();
         let topic_id = admin.topic_id(topic).await.expect("a topic");
-        let target = CopyTarget { topic: topic.into(), topic_id, partition: 0, source: String::new() };
-        let mut backlog = Backlog { end: Offset(gap.start), batches: [].into(), reach: Offset(gap.end) };
+        let target =
+            CopyTarget { topic: topic.into(), topic_id, partition: 0, source: String::new() };
+        let mut backlog =
+            Backlog { end: Offset(gap.start), batches: [].into(), reach: Offset(gap.end) };
         admin.copy(&target, &mut backlog).await.expect("the gap is appended");
     });
 }
@@ -53,7 +56,10 @@ fn skip(cluster: &Cluster, topic: &str, gap: std::ops::Range<u64>) {
 /// Makes topics with every kind of gap, and the group `g`.
 fn fill(source: &Cluster) {
     gaps::prepare(source, "compacted", &[2, 3, 5, 700, 999], 1000);
-    run(source, "topic create emptied ledger trimmed --config retention.ms=3d --config timestamp.type=append");
+    run(
+        source,
+        "topic create emptied ledger trimmed --config retention.ms=3d --config timestamp.type=append",
+    );
     gaps::create(source, "far");
     skip(source, "far", 0..FAR);
     for (topic, start) in [("emptied", 100), ("trimmed", 40), ("far", FAR)] {
@@ -65,7 +71,9 @@ fn fill(source: &Cluster) {
     writer.abort("ledger", 0, &["aborted"]);
     writer.commit("ledger", 0, &["5"]);
     writer.abort("ledger", 0, &["aborted"]);
-    wait::until("the last marker", wait::LONG, || (offsets(source, "ledger")[0]["last_stable"] == 9).then_some(()));
+    wait::until("the last marker", wait::LONG, || {
+        (offsets(source, "ledger")[0]["last_stable"] == 9).then_some(())
+    });
     run(source, "consume trimmed --group g -n 10");
 }
 
@@ -88,11 +96,18 @@ fn assert_same(source: &Cluster, target: &Cluster, topics: &[&str]) {
 }
 
 fn mirror(source: &Cluster, target: &Cluster, line: &str) -> Ran {
-    target.dlog(format!("mirror {line} -o json --timeout 30s --source {}", source.servers()).split(' ')).run()
+    target
+        .dlog(
+            format!("mirror {line} -o json --timeout 30s --source {}", source.servers()).split(' '),
+        )
+        .run()
 }
 
 fn start_mirror(source: &Cluster, target: &Cluster, log: &Path) -> Process {
-    Process::start(verb::command(&target.servers()).args(["mirror", "run", "--source", &source.servers()]), log)
+    Process::start(
+        verb::command(&target.servers()).args(["mirror", "run", "--source", &source.servers()]),
+        log,
+    )
 }
 
 /// The states of the topics in a report.
@@ -116,7 +131,8 @@ fn every_reader_finds_the_sources_offsets_and_a_group_goes_on() {
     mirror(&source, &target, "promote").expect_code(11).expect_says(&["absent"]);
     assert_eq!(run(&target, "topic list -o json").json(), json!([]));
 
-    let report = mirror(&source, &target, "run --once --config max.batch.bytes=2MiB").expect_code(0).json();
+    let report =
+        mirror(&source, &target, "run --once --config max.batch.bytes=2MiB").expect_code(0).json();
     let partition = json!({
         "partition": 0, "log_start": 40, "end": 100, "source_log_start": 40, "source_end": 100,
         "source_high_watermark": 100, "lag": 0,
@@ -153,7 +169,9 @@ fn every_reader_finds_the_sources_offsets_and_a_group_goes_on() {
 
     let mut writer = Writer::new(&source, "writer");
     let open = writer.open("ledger", 0, &["9"]);
-    mirror(&source, &target, "promote").expect_code(11).expect_says(&["ledger/0 has an open transaction"]);
+    mirror(&source, &target, "promote")
+        .expect_code(11)
+        .expect_says(&["ledger/0 has an open transaction"]);
     open.commit();
     run(&source, "consume ledger --read linearizable");
     run(&source, "consume trimmed --group g -n 5");
@@ -162,7 +180,10 @@ fn every_reader_finds_the_sources_offsets_and_a_group_goes_on() {
     assert_eq!(numbers(&run(&target, "consume trimmed --group g")), Vec::from_iter(55..110));
     Writer::new(&target, "writer").commit("ledger", 0, &["11"]);
     assert_eq!(numbers(&run(&target, "consume ledger --read linearizable")), [0, 1, 5, 9, 11]);
-    assert_eq!(mirror(&source, &target, "run --once").expect_code(0).json()["groups"][0]["state"], "ahead");
+    assert_eq!(
+        mirror(&source, &target, "run --once").expect_code(0).json()["groups"][0]["state"],
+        "ahead"
+    );
     [source, target].into_iter().for_each(Cluster::finish);
 }
 
@@ -171,13 +192,27 @@ fn other_readers(target: &Cluster) {
     let mut http = Http::to(&target.nodes[0]);
     for (topic, wanted) in [("ledger", &[0, 1, 5][..]), ("compacted", &[2, 3, 5, 700, 999])] {
         let page = http.ask(&format!("GET /v1/topics/{topic}/records?newest=9"), "", "").json(200);
-        let newest_first = page["records"].as_array().expect("a list").iter().filter_map(|it| it["offset"].as_u64());
+        let newest_first = page["records"]
+            .as_array()
+            .expect("a list")
+            .iter()
+            .filter_map(|it| it["offset"].as_u64());
         assert_eq!(Vec::from_iter(newest_first.rev()), wanted);
-        assert_eq!(numbers(&run(target, &format!("consume {topic} --from -2"))), wanted[wanted.len() - 2..]);
+        assert_eq!(
+            numbers(&run(target, &format!("consume {topic} --from -2"))),
+            wanted[wanted.len() - 2..]
+        );
         let end = offsets(target, topic)[0]["high_watermark"].as_u64().expect("an offset");
-        let filled = wire::run(async { client(target).admin().read_batches(topic, 0, 0..end, usize::MAX).await });
-        let mut headers = filled.expect("batches").into_iter().flat_map(|batch| BatchHeader::decode(&batch));
-        assert_eq!(headers.try_fold(0, |next, it| (it.base_offset.0 == next).then_some(it.next_offset().0)), Some(end));
+        let filled = wire::run(async {
+            client(target).admin().read_batches(topic, 0, 0..end, usize::MAX).await
+        });
+        let mut headers =
+            filled.expect("batches").into_iter().flat_map(|batch| BatchHeader::decode(&batch));
+        assert_eq!(
+            headers
+                .try_fold(0, |next, it| (it.base_offset.0 == next).then_some(it.next_offset().0)),
+            Some(end)
+        );
     }
     let refused = http.ask("POST /v1/topics/ledger/records", "Content-Type: text/plain\r\n", "x");
     assert_eq!(refused.json(409)["code"], "mirror_topic");
@@ -186,13 +221,17 @@ fn other_readers(target: &Cluster) {
 #[test]
 fn two_mirrors_copy_each_record_once_while_they_and_nodes_are_killed() {
     let turn = Turn::take("mirror-kills");
-    let [mut source, mut target] = ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 3, &[]));
+    let [mut source, mut target] =
+        ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 3, &[]));
     source.create_topic("t", 2, &[]);
-    let mut mirrors = ["one", "two"].map(|name| start_mirror(&source, &target, &turn.dir().join(name)));
+    let mut mirrors =
+        ["one", "two"].map(|name| start_mirror(&source, &target, &turn.dir().join(name)));
     let lines = (0..1_000_000).map(|number| number.to_string()).collect();
     let producing = Producing::lines(&source, "t", lines, 500, &["--timeout", "60s"]);
     let copied = |target: &Cluster| {
-        let ends = target.try_describe("t").map_or(Vec::new(), |topic| dlog_cluster_tests::cluster::partitions(&topic));
+        let ends = target
+            .try_describe("t")
+            .map_or(Vec::new(), |topic| dlog_cluster_tests::cluster::partitions(&topic));
         ends.iter().filter_map(|partition| partition["high_watermark"].as_u64()).sum::<u64>()
     };
     for round in 0..3 {
@@ -207,7 +246,11 @@ fn two_mirrors_copy_each_record_once_while_they_and_nodes_are_killed() {
     mirror(&source, &target, "promote").expect_code(11).expect_says(&["at the source"]);
     drop(producing);
 
-    for line in ["topic alter t --partitions 3", "topic alter t --config retention.ms=1h", "topic create new"] {
+    for line in [
+        "topic alter t --partitions 3",
+        "topic alter t --config retention.ms=1h",
+        "topic create new",
+    ] {
         run(&source, line);
     }
     source.dlog(["produce", "t", "-p", "2"]).stdin("trimmed\nkept\n").ok();
@@ -218,12 +261,21 @@ fn two_mirrors_copy_each_record_once_while_they_and_nodes_are_killed() {
     run(&source, "consume t --group g");
     wait::until_ok("all is followed", wait::LONG, || {
         let status = mirror(&source, &target, "status").expect_code(0);
-        let is_equal = states(&status) == ["mirroring"; 2] && status.json()["groups"][0]["state"] == "equal";
-        if is_equal && offsets(&target, "t") == offsets(&source, "t") { Ok(()) } else { Err(status.to_string()) }
+        let is_equal =
+            states(&status) == ["mirroring"; 2] && status.json()["groups"][0]["state"] == "equal";
+        if is_equal && offsets(&target, "t") == offsets(&source, "t") {
+            Ok(())
+        } else {
+            Err(status.to_string())
+        }
     });
     assert_same(&source, &target, &["t"]);
     assert_eq!(target.describe("t")["config"]["retention.ms"], "3600000");
-    assert!(mirrors.iter().all(|mirror| !mirror.stderr().contains("error")), "{}", mirrors[1].stderr());
+    assert!(
+        mirrors.iter().all(|mirror| !mirror.stderr().contains("error")),
+        "{}",
+        mirrors[1].stderr()
+    );
     drop(mirrors);
     [source, target].into_iter().for_each(Cluster::finish);
 }

@@ -16,7 +16,8 @@ impl Guard {
     /// Fills the topic.
     pub fn new(cluster: &Cluster) -> Guard {
         cluster.create_topic(GUARDED, PARTITIONS, &[]);
-        let lines: String = (0..RECORDS).map(|i| format!("{{\"k\":\"key-{}\",\"n\":{i}}}\n", i % 17)).collect();
+        let lines: String =
+            (0..RECORDS).map(|i| format!("{{\"k\":\"key-{}\",\"n\":{i}}}\n", i % 17)).collect();
         cluster.dlog(["produce", GUARDED, "--key-json", "/k"]).stdin(lines).ok();
         Guard { rows: sorted(cluster) }
     }
@@ -54,7 +55,11 @@ fn of_names_and_numbers() {
         dlog(args).stdin("x\n").run().expect_code(1).expect_says(&["nowhere", "topic"]);
     }
     let topics = dlog(&["topic", "list", "-o", "json"]).ok().json();
-    assert_eq!(topics.as_array().map(Vec::len), Some(1), "asking for a topic does not make it: {topics}");
+    assert_eq!(
+        topics.as_array().map(Vec::len),
+        Some(1),
+        "asking for a topic does not make it: {topics}"
+    );
 
     for args in [&["produce", GUARDED, "-p", "3"][..], &["consume", GUARDED, "-p", "3"]] {
         dlog(args).stdin("x\n").run().expect_code(1).expect_says(&["partition", "3", GUARDED]);
@@ -70,9 +75,18 @@ fn of_names_and_numbers() {
         dlog(&["topic", "create", name]).run().expect_codes(&[1, 2]).expect_says(&["topic"]);
     }
     dlog(&["topic", "create", GUARDED]).run().expect_code(1).expect_says(&[GUARDED, "exists"]);
-    dlog(&["topic", "create", "wide", "--replicas", "4"]).run().expect_codes(&[1, 2]).expect_says(&["replicas", "3"]);
-    dlog(&["topic", "create", "none", "--partitions", "0"]).run().expect_codes(&[1, 2]).expect_says(&["partitions"]);
-    dlog(&["topic", "create", "odd", "--config", "nonsense=1"]).run().expect_codes(&[1, 2]).expect_says(&["nonsense"]);
+    dlog(&["topic", "create", "wide", "--replicas", "4"])
+        .run()
+        .expect_codes(&[1, 2])
+        .expect_says(&["replicas", "3"]);
+    dlog(&["topic", "create", "none", "--partitions", "0"])
+        .run()
+        .expect_codes(&[1, 2])
+        .expect_says(&["partitions"]);
+    dlog(&["topic", "create", "odd", "--config", "nonsense=1"])
+        .run()
+        .expect_codes(&[1, 2])
+        .expect_says(&["nonsense"]);
     dlog(&["topic", "create", "odd", "--config", "max.batch.bytes=-1"])
         .run()
         .expect_codes(&[1, 2])
@@ -92,7 +106,9 @@ fn of_offsets() {
     let offsets = cluster.dlog(["offsets", GUARDED, "-o", "json"]).ok().json();
     let end = offsets[0]["high_watermark"].as_u64().expect("a number");
 
-    let from = |offset: u64| cluster.dlog(["consume", GUARDED, "-p", "0", "--from", &offset.to_string()]).run();
+    let from = |offset: u64| {
+        cluster.dlog(["consume", GUARDED, "-p", "0", "--from", &offset.to_string()]).run()
+    };
     assert_eq!(from(end).expect_code(0).stdout, b"", "the end itself is no error");
     from(end + 1).expect_code(1).expect_says(&["offset", &(end + 1).to_string(), &end.to_string()]);
     guard.assert_unchanged(&cluster, "offsets out of range");
@@ -105,7 +121,15 @@ fn of_lines() {
     let cluster = Cluster::start(&turn, 3);
     let guard = Guard::new(&cluster);
     cluster.create_topic("lines", 1, &[]);
-    let values = || cluster.dlog(["consume", "lines"]).ok().text().lines().map(str::to_string).collect::<Vec<_>>();
+    let values = || {
+        cluster
+            .dlog(["consume", "lines"])
+            .ok()
+            .text()
+            .lines()
+            .map(str::to_string)
+            .collect::<Vec<_>>()
+    };
     // Each: flags, a third line that is wrong, what the error says beside the line's number.
     let good = r#"{"k":"a","t":1357035300000}"#;
     let long = "x".repeat(1_500_000);
@@ -134,18 +158,28 @@ fn of_lines() {
     }
     // Only the node may notice that a line is too long, when the next line is already in flight.
     for (wrong, says) in [(&long, "max.batch.bytes"), (&very_long, "bytes")] {
-        let ran = cluster.dlog(["produce", "lines"]).stdin(format!("{good}\n{good}\n{wrong}\n{good}\n")).run();
+        let ran = cluster
+            .dlog(["produce", "lines"])
+            .stdin(format!("{good}\n{good}\n{wrong}\n{good}\n"))
+            .run();
         eprintln!("{} bytes: {}", wrong.len(), ran.stderr.trim());
         ran.expect_code(1).expect_says(&["line 3", says]);
         let seen = values();
-        assert!((expected + 2..=expected + 3).contains(&seen.len()), "{} records, there were {expected}", seen.len());
+        assert!(
+            (expected + 2..=expected + 3).contains(&seen.len()),
+            "{} records, there were {expected}",
+            seen.len()
+        );
         assert!(seen.iter().all(|value| value.len() < 100), "only good lines are there");
         expected = seen.len();
     }
     let packed = cluster.dlog(["produce", "lines"]).stdin(b"\x1f\x8b\x08\n\n".to_vec()).run();
     packed.expect_code(2).expect_says(&["gzip -dc | ", "dlog produce lines`", "--any-bytes"]);
     for pointer in ["k", "k/", "/~2"] {
-        let ran = cluster.dlog(["produce", "lines", "--key-json", pointer]).stdin(format!("{good}\n")).run();
+        let ran = cluster
+            .dlog(["produce", "lines", "--key-json", pointer])
+            .stdin(format!("{good}\n"))
+            .run();
         ran.expect_codes(&[1, 2]).expect_says(&["pointer"]);
     }
     let both = ["produce", "lines", "--key", "a", "--key-separator", ":"];
@@ -165,11 +199,16 @@ fn of_servers() {
     // No node at all: needs no cluster, and so no turn.
     let port = dlog_cluster_tests::ports::free();
     let servers = format!("127.0.0.1:{port}");
-    for args in [&["topic", "list"][..], &["produce", "t"], &["consume", "t"], &["cluster", "health"]] {
+    for args in
+        [&["topic", "list"][..], &["produce", "t"], &["consume", "t"], &["cluster", "health"]]
+    {
         let ran = Verb::new(&servers, args).args(["--timeout", "2s"]).stdin("x\n").run();
         ran.expect_code(1).expect_says(&[&servers]);
     }
     for nonsense in ["nonsense", "127.0.0.1:99999", "127.0.0.1"] {
-        Verb::new("", ["topic", "list", "--server", nonsense]).run().expect_codes(&[1, 2]).expect_says(&[nonsense]);
+        Verb::new("", ["topic", "list", "--server", nonsense])
+            .run()
+            .expect_codes(&[1, 2])
+            .expect_says(&[nonsense]);
     }
 }

@@ -29,7 +29,8 @@ fn a_directory_that_it_may_not_write_to_is_told_with_both_users() {
     std::fs::DirBuilder::new().mode(0o500).create(&closed).expect("a folder");
     let user = rustix::process::getuid();
     // Without these capabilities, modes hold for root too.
-    let prefix = ["setpriv", "--bounding-set=-dac_override,-dac_read_search", "--inh-caps=-all"].map(String::from);
+    let prefix = ["setpriv", "--bounding-set=-dac_override,-dac_read_search", "--inh-caps=-all"]
+        .map(String::from);
     let prefix = if user.is_root() { &prefix[..] } else { &[] };
     let open = NodeOptions::new(turn.dir(), "n1");
     let journal = vec!["--journal-dir".to_owned(), closed.display().to_string()];
@@ -38,7 +39,11 @@ fn a_directory_that_it_may_not_write_to_is_told_with_both_users() {
         let ran = command.args(options.args()).output().expect("it starts");
         let (said, user) = (String::from_utf8_lossy(&ran.stderr), user.as_raw());
         assert_eq!(ran.status.code(), Some(1), "{said}");
-        for part in [format!("runs as user {user}"), format!("closed belongs to user {user}"), "mode 0500".to_owned()] {
+        for part in [
+            format!("runs as user {user}"),
+            format!("closed belongs to user {user}"),
+            "mode 0500".to_owned(),
+        ] {
             assert!(said.contains(&part), "{part}: {said}");
         }
     }
@@ -58,7 +63,11 @@ fn of_names_directories_and_ports() {
     guard.assert_unchanged(&cluster, "a second n1");
 
     // A list that names a node twice, one that doesn't name this node, one that is nonsense.
-    for (list, says) in [("n1=127.0.0.1:1,n1=127.0.0.1:2", "n1"), ("n2=127.0.0.1:1", "n1"), ("nonsense", "nonsense")] {
+    for (list, says) in [
+        ("n1=127.0.0.1:1,n1=127.0.0.1:2", "n1"),
+        ("n2=127.0.0.1:1", "n1"),
+        ("nonsense", "nonsense"),
+    ] {
         let options = NodeOptions { initial_cluster: Some(list.to_string()), ..other("n1") };
         refused(&options).expect_code(2).expect_says(&["--initial-cluster", says]);
     }
@@ -83,7 +92,9 @@ fn of_names_directories_and_ports() {
     let mut stranger = Node::new(NodeOptions::new(&turn.dir().join("stranger"), "n3"));
     let dir = &stranger.options().data_dir;
     std::fs::create_dir_all(dir.join("lost+found")).expect("a folder");
-    for (name, bytes) in [("identity.tmp", &b"DLOGIDN"[..]), (".gitkeep", b""), (".DS_Store", b"Bud1")] {
+    for (name, bytes) in
+        [("identity.tmp", &b"DLOGIDN"[..]), (".gitkeep", b""), (".DS_Store", b"Bud1")]
+    {
         std::fs::write(dir.join(name), bytes).expect("written");
     }
     stranger.start();
@@ -111,7 +122,10 @@ fn of_flags_and_keys() {
     // No node gets so far as to open a directory: no turn is needed.
     let dir = tempfile::tempdir().expect("a folder");
     let node = || NodeOptions::new(dir.path(), "n1");
-    let with = |flags: &[&str]| NodeOptions { flags: flags.iter().map(|f| (*f).to_string()).collect(), ..node() };
+    let with = |flags: &[&str]| NodeOptions {
+        flags: flags.iter().map(|f| (*f).to_string()).collect(),
+        ..node()
+    };
     for (flags, says) in [
         (&["--nonsense", "1"][..], "--nonsense"),
         (&["--shards", "0"], "shards"),
@@ -123,25 +137,55 @@ fn of_flags_and_keys() {
         refused(&with(flags)).expect_code(2).expect_says(&[says]);
     }
     let file = dir.path().join("dlog.toml");
-    for (text, says) in
-        [("nonsense = 1\n", "nonsense"), ("shards = \"many\"\n", "shards"), ("shards = \n", "dlog.toml")]
-    {
+    for (text, says) in [
+        ("nonsense = 1\n", "nonsense"),
+        ("shards = \"many\"\n", "shards"),
+        ("shards = \n", "dlog.toml"),
+    ] {
         std::fs::write(&file, text).expect("a file");
-        refused(&with(&["--config", &file.display().to_string()])).expect_code(2).expect_says(&[says]);
+        refused(&with(&["--config", &file.display().to_string()]))
+            .expect_code(2)
+            .expect_says(&[says]);
     }
-    let environment = |name: &str, value: &str| Verb::new("", node().args()).env(name, value).bound(BOUND);
+    let environment =
+        |name: &str, value: &str| Verb::new("", node().args()).env(name, value).bound(BOUND);
     environment("DLOG_SHARDS", "many").run().expect_code(2).expect_says(&["shards", "many"]);
-    environment("DLOG_INSECURE", "maybe").run().expect_code(2).expect_says(&["'DLOG_INSECURE'", "true or false"]);
+    environment("DLOG_INSECURE", "maybe")
+        .run()
+        .expect_code(2)
+        .expect_says(&["'DLOG_INSECURE'", "true or false"]);
     environment("DLOG_RACK", "a/b").run().expect_code(2).expect_says(&["DLOG_RACK is \"a/b\""]);
     // Empty ones count as unset: all that is wrong is the name.
-    let empty = ["DLOG_JOIN", "DLOG_INITIAL_CLUSTER", "DLOG_INSECURE", "DLOG_SHARDS", "DLOG_CONFIG", "DLOG_ADVERTISE"];
+    let empty = [
+        "DLOG_JOIN",
+        "DLOG_INITIAL_CLUSTER",
+        "DLOG_INSECURE",
+        "DLOG_SHARDS",
+        "DLOG_CONFIG",
+        "DLOG_ADVERTISE",
+    ];
     let nameless = Verb::new("", ["serve", "--name", "a b", "--data-dir", "never-made"]);
     let nameless = empty.iter().fold(nameless, |verb, name| verb.env(name, "")).bound(BOUND);
     nameless.run().expect_code(2).expect_says(&["--name is \"a b\""]);
-    Verb::new("", ["topic", "delete", "t"]).env("DLOG_SERVER", "").run().expect_code(2).expect_says(&["--yes"]);
-    let beyond =
-        ["serve", "--name", "n1", "--data-dir", &node().data_dir.display().to_string(), "--listen", "0.0.0.0:7411"];
-    Verb::new("", beyond).args(["--advertise", "db1:7411"]).run().expect_code(2).expect_says(&["--insecure"]);
+    Verb::new("", ["topic", "delete", "t"])
+        .env("DLOG_SERVER", "")
+        .run()
+        .expect_code(2)
+        .expect_says(&["--yes"]);
+    let beyond = [
+        "serve",
+        "--name",
+        "n1",
+        "--data-dir",
+        &node().data_dir.display().to_string(),
+        "--listen",
+        "0.0.0.0:7411",
+    ];
+    Verb::new("", beyond)
+        .args(["--advertise", "db1:7411"])
+        .run()
+        .expect_code(2)
+        .expect_says(&["--insecure"]);
     Verb::new("", ["serve"]).run().expect_code(2).expect_says(&["--name"]);
     assert!(!node().data_dir.exists(), "a refused start leaves no directory behind");
 }
@@ -151,9 +195,14 @@ pub struct Tmpfs<'a>(pub &'a Path);
 
 impl Tmpfs<'_> {
     pub fn mount(dir: &Path, options: &str) -> Result<(), String> {
-        let out = Command::new("mount").args(["-t", "tmpfs", "-o", options, "tmpfs"]).arg(dir).output();
+        let out =
+            Command::new("mount").args(["-t", "tmpfs", "-o", options, "tmpfs"]).arg(dir).output();
         let out = out.map_err(|e| format!("mount can't be run: {e}"))?;
-        if out.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&out.stderr).trim().to_string()) }
+        if out.status.success() {
+            Ok(())
+        } else {
+            Err(String::from_utf8_lossy(&out.stderr).trim().to_string())
+        }
     }
 }
 
@@ -165,7 +214,8 @@ impl Drop for Tmpfs<'_> {
 
 /// A node whose standard error doesn't lie beside its data, once `/readyz` says this.
 fn start_with(turn: &Turn, options: &NodeOptions, says: &str) -> Process {
-    let mut process = Process::start(verb::command("").args(options.args()), &turn.dir().join("n1.stderr"));
+    let mut process =
+        Process::start(verb::command("").args(options.args()), &turn.dir().join("n1.stderr"));
     wait::until_ok(&format!("the node says {says:?}"), BOUND, || {
         assert!(process.ended().is_none(), "the node ended; it said:\n{}", process.stderr());
         let said = scrape::get(options.ops, "/readyz", "*/*")?.body;
@@ -189,7 +239,10 @@ fn without_space() {
     let small = turn.dir().join("small");
     std::fs::create_dir(&small).expect("a folder");
     if let Err(why) = Tmpfs::mount(&small, "size=1m") {
-        return skip("misuse_start::without_space", &format!("a small file system can't be mounted: {why}"));
+        return skip(
+            "misuse_start::without_space",
+            &format!("a small file system can't be mounted: {why}"),
+        );
     }
     let mounted = Tmpfs(&small);
     // Standard error goes beside the mount: it must not fill it.
@@ -224,7 +277,8 @@ fn on_a_disk_that_was_filled_meanwhile() {
     Verb::new(&address, ["topic", "create", "t"]).ok();
     Verb::new(&address, ["produce", "t"]).stdin("before\n").ok();
     // A quarter of the reserve, which is an eighth of so small a disk.
-    let ballast = || std::fs::metadata(options.data_dir.join("shard-0/ballast")).map_or(0, |file| file.len());
+    let ballast =
+        || std::fs::metadata(options.data_dir.join("shard-0/ballast")).map_or(0, |file| file.len());
     wait::until("the ballast stands", BOUND, || (ballast() >= 16 << 20).then_some(()));
     terminate(&mut process);
 

@@ -126,15 +126,33 @@ fn garbage(random: &mut Random) -> Vec<(&'static str, Vec<u8>)> {
         ("much noise", random.bytes(300_000)),
         ("HTTP/1.1", b"GET /no/such/page HTTP/1.1\r\nHost: x\r\n\r\n".to_vec()),
         ("an endless header", [b"GET / HTTP/1.1\r\nX: ".to_vec(), vec![b'a'; 200_000]].concat()),
-        ("a TLS hello", [&[0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3][..], &random.bytes(500)].concat()),
-        ("a Kafka request", [&[0, 0, 0, 20, 0, 18, 0, 4, 0, 0, 0, 1, 0, 4][..], b"test", &[0; 6]].concat()),
+        (
+            "a TLS hello",
+            [&[0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3][..], &random.bytes(500)].concat(),
+        ),
+        (
+            "a Kafka request",
+            [&[0, 0, 0, 20, 0, 18, 0, 4, 0, 0, 0, 1, 0, 4][..], b"test", &[0; 6]].concat(),
+        ),
         ("HTTP/2 and noise", after_preface(&random.bytes(4096))),
-        ("HTTP/2 with a frame that is too long", after_preface(&[0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 1])),
-        ("HTTP/2 with a window of nothing", after_preface(&[0, 0, 4, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0])),
+        (
+            "HTTP/2 with a frame that is too long",
+            after_preface(&[0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 1]),
+        ),
+        (
+            "HTTP/2 with a window of nothing",
+            after_preface(&[0, 0, 4, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0]),
+        ),
         ("half a preface", PREFACE[..10].to_vec()),
         ("a peer and noise", [&peer_stream::PREFACE[..], &random.bytes(4096)].concat()),
-        ("a peer with a message that is too long", [&peer_stream::PREFACE[..], &[0xff; 8]].concat()),
-        ("a peer with half a message", [&peer_stream::PREFACE[..], &[0, 0, 1, 0, 10, 200]].concat()),
+        (
+            "a peer with a message that is too long",
+            [&peer_stream::PREFACE[..], &[0xff; 8]].concat(),
+        ),
+        (
+            "a peer with half a message",
+            [&peer_stream::PREFACE[..], &[0, 0, 1, 0, 10, 200]].concat(),
+        ),
     ]
 }
 
@@ -148,8 +166,8 @@ fn of_ports() {
     for node in &cluster.nodes {
         for port in [node.options().client, node.options().peer, node.options().ops] {
             for (what, bytes) in garbage(&mut random) {
-                let mut stream =
-                    TcpStream::connect(("127.0.0.1", port)).unwrap_or_else(|e| panic!("{port}, {what}: {e}"));
+                let mut stream = TcpStream::connect(("127.0.0.1", port))
+                    .unwrap_or_else(|e| panic!("{port}, {what}: {e}"));
                 stream.set_read_timeout(Some(Duration::from_millis(200))).expect("a socket");
                 // The other side may close at any moment.
                 let _ = stream.write_all(&bytes);
@@ -179,7 +197,11 @@ async fn replicas(peer: &str, cluster_id: &Bytes) -> Vec<v1::ReplicaReport> {
 
 /// Messages to replicas, each said to come from another voter of its group, or from a replica of
 /// `node`.
-fn forged(victims: &[v1::ReplicaReport], node: Option<u64>, kind: v1::RaftMessageKind) -> Vec<v1::RaftMessage> {
+fn forged(
+    victims: &[v1::ReplicaReport],
+    node: Option<u64>,
+    kind: v1::RaftMessageKind,
+) -> Vec<v1::RaftMessage> {
     let forge = |victim: &v1::ReplicaReport| {
         let other = victim.voters.iter().copied().find(|voter| *voter != victim.replica);
         v1::RaftMessage {
@@ -254,8 +276,10 @@ impl Forger {
         let victim = metadata.nodes.iter().find(|n| n.name == "n1").expect("n1").id;
         let friend = metadata.nodes.iter().find(|n| n.id != victim).expect("another node").clone();
         let set = wire::peer(peer).await.bootstrap(v1::BootstrapRequest::default()).await;
-        let members = set.ok().and_then(|answer| answer.into_inner().known_set).unwrap_or_default().members;
-        let directory = members.into_iter().find(|m| m.node_id == friend.id).map(|m| m.directory_id);
+        let members =
+            set.ok().and_then(|answer| answer.into_inner().known_set).unwrap_or_default().members;
+        let directory =
+            members.into_iter().find(|m| m.node_id == friend.id).map(|m| m.directory_id);
         Forger { cluster: metadata.cluster_id, victim, friend, directory }
     }
 
@@ -280,7 +304,8 @@ impl Forger {
     /// Hellos that must not be let in at all.
     fn bad_hellos(&self) -> Vec<(&'static str, Option<v1::Hello>)> {
         let (friend, name) = (self.friend.id, self.friend.name.as_str());
-        let other = v1::Hello { cluster_id: Bytes::from_static(&[9; 16]), ..self.hello(friend, name) };
+        let other =
+            v1::Hello { cluster_id: Bytes::from_static(&[9; 16]), ..self.hello(friend, name) };
         let mut bad = vec![
             ("no hello", None),
             ("another cluster", Some(other)),
@@ -311,10 +336,15 @@ const KINDS: [v1::RaftMessageKind; 9] = [
 async fn send_all_forged(client: &str, peer: &str) {
     let forger = Forger::new(client, peer).await;
     let victims = replicas(peer, &forger.cluster).await;
-    eprintln!("forged hellos: {:?}", forger.bad_hellos().iter().map(|(what, _)| *what).collect::<Vec<_>>());
+    eprintln!(
+        "forged hellos: {:?}",
+        forger.bad_hellos().iter().map(|(what, _)| *what).collect::<Vec<_>>()
+    );
     for kind in KINDS {
         for (what, hello) in forger.bad_hellos() {
-            let said = send_forged(peer, hello, forged(&victims, None, kind), Duration::from_secs(10)).await;
+            let said =
+                send_forged(peer, hello, forged(&victims, None, kind), Duration::from_secs(10))
+                    .await;
             let refused = said.iter().any(|notice| notice.error.is_some());
             assert!(refused, "{what} was let in with {kind:?}: {said:?}");
         }
@@ -322,14 +352,24 @@ async fn send_all_forged(client: &str, peer: &str) {
         // nothing must come of it; a stream that is let in may stay open without a word.
         for speaks_for in [Some(99), None] {
             let messages = forged(&victims, speaks_for, kind);
-            send_forged(peer, Some(forger.hello(99, "stranger")), messages, Duration::from_millis(300)).await;
+            send_forged(
+                peer,
+                Some(forger.hello(99, "stranger")),
+                messages,
+                Duration::from_millis(300),
+            )
+            .await;
         }
     }
     let mut rpc = wire::peer(peer).await;
     let other_cluster = Bytes::from_static(&[9; 16]);
     let command = Bytes::from_static(b"\xff\xff forged");
-    let forward =
-        |cluster_id| v1::ForwardRequest { cluster_id, from_node: 99, command: command.clone(), timeout_ms: 1000 };
+    let forward = |cluster_id| v1::ForwardRequest {
+        cluster_id,
+        from_node: 99,
+        command: command.clone(),
+        timeout_ms: 1000,
+    };
     rpc.forward(forward(other_cluster.clone())).await.expect_err("another cluster's command");
     eprintln!("a command of noise: {:?}", rpc.forward(forward(forger.cluster.clone())).await);
     let report = v1::NodeReportRequest { cluster_id: other_cluster, ..Default::default() };

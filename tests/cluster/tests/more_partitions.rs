@@ -1,7 +1,10 @@
 //! A topic gets more partitions while it is written and read, and loses its oldest records on
 //! request.
 
-use dlog_client::{Client, ClientOptions, Consumer, ConsumerOptions, Producer, ProducerOptions, Record, TimestampMs};
+use dlog_client::{
+    Client, ClientOptions, Consumer, ConsumerOptions, Producer, ProducerOptions, Record,
+    TimestampMs,
+};
 use dlog_cluster_tests::{Cluster, Turn, wait};
 use std::collections::BTreeMap;
 
@@ -28,7 +31,9 @@ async fn read(consumer: &mut Consumer, count: u64) -> BTreeMap<(String, u32), Ve
     let mut found: BTreeMap<(String, u32), Vec<u64>> = BTreeMap::new();
     for _ in 0..count {
         let next = consumer.next().await.expect("it follows").expect("a record");
-        let text = |bytes: Option<bytes::Bytes>| String::from_utf8(bytes.expect("set").to_vec()).expect("text");
+        let text = |bytes: Option<bytes::Bytes>| {
+            String::from_utf8(bytes.expect("set").to_vec()).expect("text")
+        };
         let (key, value) = (text(next.record.key), text(next.record.value));
         found.entry((key, next.partition)).or_default().push(value.parse().expect("a number"));
     }
@@ -54,7 +59,10 @@ fn new_partitions_are_written_and_followed_and_nothing_is_lost() {
     let more = AFTER.to_string();
     let plan = cluster.dlog(["topic", "alter", TOPIC, "--partitions", &more, "--dry-run"]).ok();
     assert_eq!(plan.text().lines().count(), 1 + (AFTER - BEFORE) as usize, "{plan}");
-    cluster.dlog(["topic", "alter", TOPIC, "--partitions", &more]).ok().expect_says(&["5 partitions", "had 2"]);
+    cluster
+        .dlog(["topic", "alter", TOPIC, "--partitions", &more])
+        .ok()
+        .expect_says(&["5 partitions", "had 2"]);
     let to_the_end = async {
         // The producer finds them by itself, while it sends.
         while send(&producer, &mut sent).await < BEFORE {}
@@ -85,19 +93,27 @@ fn the_oldest_records_go_on_request() {
     let trim = |args: &[&str]| cluster.dlog([&["topic", "trim", TOPIC][..], args].concat()).run();
     let starts = || -> Vec<u64> {
         let offsets = cluster.dlog(["offsets", TOPIC, "-o", "json"]).ok().json();
-        (0..2).map(|partition| offsets[partition]["log_start"].as_u64().expect("a number")).collect()
+        (0..2)
+            .map(|partition| offsets[partition]["log_start"].as_u64().expect("a number"))
+            .collect()
     };
     trim(&["--to", "4"]).expect_code(2).expect_says(&["--yes"]);
     let plan = trim(&["--to", "-4", "-p", "1", "--dry-run"]).expect_code(0);
     assert_eq!(plan.text(), "grows/1: 6 records would go, 0 to 5\n");
     assert_eq!(starts(), [0, 0], "so far nothing went");
-    trim(&["--to", "-4", "-p", "1", "--yes"]).expect_code(0).expect_says(&["6 records of 1 partition"]);
+    trim(&["--to", "-4", "-p", "1", "--yes"])
+        .expect_code(0)
+        .expect_says(&["6 records of 1 partition"]);
     assert_eq!(starts(), [0, 6]);
-    trim(&["--to", "11", "--yes"]).expect_code(1).expect_says(&["ends at 10", "offset_out_of_range"]);
+    trim(&["--to", "11", "--yes"])
+        .expect_code(1)
+        .expect_says(&["ends at 10", "offset_out_of_range"]);
     trim(&["--to", "5", "--yes"]).expect_code(0).expect_says(&["5 records of 1 partition"]);
     assert_eq!(starts(), [5, 6], "what went before stays so");
     for node in ["n1", "n2", "n3"] {
-        let kept = cluster.dlog(["consume", TOPIC, "-p", "0", "--node", node, "--read", "linearizable"]).ok();
+        let kept = cluster
+            .dlog(["consume", TOPIC, "-p", "0", "--node", node, "--read", "linearizable"])
+            .ok();
         assert_eq!(kept.text(), "5\n6\n7\n8\n9\n", "on {node}");
     }
     trim(&["--to", "latest", "--yes"]).expect_code(0).expect_says(&["9 records of 2 partitions"]);

@@ -16,8 +16,12 @@ fn open_transactions_do_not_stop_the_compaction_of_other_topics() {
     let compacted = ["--config", "cleanup.policy=compact"];
     cluster.create_topic("state", PARTITIONS, &compacted);
     cluster.create_topic("other", 1, &compacted);
-    let mut writers = Vec::from_iter((0..PARTITIONS).map(|number| Writer::new(&cluster, &format!("job-{number}"))));
-    let open = Vec::from_iter((0..).zip(&mut writers).map(|(number, writer)| writer.open("state", number, &["a"])));
+    let mut writers = Vec::from_iter(
+        (0..PARTITIONS).map(|number| Writer::new(&cluster, &format!("job-{number}"))),
+    );
+    let open = Vec::from_iter(
+        (0..).zip(&mut writers).map(|(number, writer)| writer.open("state", number, &["a"])),
+    );
     run(&cluster, "topic compact state");
 
     cluster.dlog(["produce", "other", "--key", "k"]).stdin("1\n2\n3\n").ok();
@@ -44,12 +48,9 @@ fn objects_that_the_store_refuses_do_not_stop_the_uploads_of_other_topics() {
     // The first object is archived, and no object of the second log can be read back.
     let archived = folder.objects()[0].path.file_name().expect("a name").display().to_string();
     let of_log = |log: u32| {
-        Vec::from_iter(
-            folder
-                .objects()
-                .into_iter()
-                .filter(|object| object.path.parent().is_some_and(|folder| folder.ends_with(log.to_string()))),
-        )
+        Vec::from_iter(folder.objects().into_iter().filter(|object| {
+            object.path.parent().is_some_and(|folder| folder.ends_with(log.to_string()))
+        }))
     };
     server.set_rule(move |method, key| match method {
         "GET" if key.ends_with(&archived) => Some((403, "InvalidObjectState")),

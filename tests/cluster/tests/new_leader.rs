@@ -6,7 +6,9 @@ use dlog_cluster_tests::trace::Tracer;
 use dlog_cluster_tests::{Cluster, Ran, Turn, skip, wait};
 use dlog_core::{BatchBuilder, Codec, Record, TimestampMs};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsTopic,
+};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{DeleteRecordsRequest, FetchRequest, ProduceRequest};
@@ -23,10 +25,14 @@ type Question = fn(&Cluster, &str) -> i64;
 /// By the name of their topic and group. These groups' coordinators are in the shard that isn't slow.
 const QUESTIONS: [(&str, Question); 8] = [
     ("take", take),
-    ("counts", |cluster, name| number(&dlog(cluster, &format!("queue describe {name} -o json")).json()["ready"])),
+    ("counts", |cluster, name| {
+        number(&dlog(cluster, &format!("queue describe {name} -o json")).json()["ready"])
+    }),
     ("lags", lag),
     ("compact", compact),
-    ("consume", |cluster, name| dlog(cluster, &format!("consume {name}")).text().lines().count() as i64),
+    ("consume", |cluster, name| {
+        dlog(cluster, &format!("consume {name}")).text().lines().count() as i64
+    }),
     ("fetch", fetch),
     ("delete-all", |cluster, name| delete_records(cluster, name, -1)),
     ("delete-to", |cluster, name| delete_records(cluster, name, 1)),
@@ -52,7 +58,9 @@ fn compact(cluster: &Cluster, topic: &str) -> i64 {
 }
 
 fn take(cluster: &Cluster, queue: &str) -> i64 {
-    (0..PARTITIONS).map(|_| dlog(cluster, &format!("queue take {queue}")).json_lines().len() as i64).sum()
+    (0..PARTITIONS)
+        .map(|_| dlog(cluster, &format!("queue take {queue}")).json_lines().len() as i64)
+        .sum()
 }
 
 /// Adds up an offset of each partition. As Kafka's clients do, it asks again after a retriable error.
@@ -72,18 +80,24 @@ fn by_kafka(cluster: &Cluster, ask: impl Fn(&mut Kafka, i32) -> (i16, i64)) -> i
 
 fn fetch(cluster: &Cluster, topic: &str) -> i64 {
     by_kafka(cluster, |kafka, partition| {
-        let one = FetchPartition::default().with_partition(partition).with_partition_max_bytes(1 << 20);
+        let one =
+            FetchPartition::default().with_partition(partition).with_partition_max_bytes(1 << 20);
         let of = FetchTopic::default().with_topic(text(topic).into()).with_partitions(vec![one]);
-        let answer = &kafka.ask(11, &FetchRequest::default().with_topics(vec![of])).responses[0].partitions[0];
+        let answer = &kafka.ask(11, &FetchRequest::default().with_topics(vec![of])).responses[0]
+            .partitions[0];
         (answer.error_code, answer.high_watermark)
     })
 }
 
 fn delete_records(cluster: &Cluster, topic: &str, before: i64) -> i64 {
     by_kafka(cluster, |kafka, partition| {
-        let one = DeleteRecordsPartition::default().with_partition_index(partition).with_offset(before);
-        let of = DeleteRecordsTopic::default().with_name(text(topic).into()).with_partitions(vec![one]);
-        let answer = &kafka.ask(2, &DeleteRecordsRequest::default().with_topics(vec![of])).topics[0].partitions[0];
+        let one =
+            DeleteRecordsPartition::default().with_partition_index(partition).with_offset(before);
+        let of =
+            DeleteRecordsTopic::default().with_name(text(topic).into()).with_partitions(vec![one]);
+        let answer = &kafka.ask(2, &DeleteRecordsRequest::default().with_topics(vec![of])).topics
+            [0]
+        .partitions[0];
         (answer.error_code, answer.low_watermark)
     })
 }
@@ -91,12 +105,17 @@ fn delete_records(cluster: &Cluster, topic: &str, before: i64) -> i64 {
 /// Writes to all partitions in one request, so that they are acknowledged together.
 fn produce(cluster: &Cluster, topics: &[&str]) {
     let mut builder = BatchBuilder::new(Codec::None);
-    builder.push(&Record::new(TimestampMs(1_357_035_300_000), "v").with_key("k")).expect("a small record");
+    builder
+        .push(&Record::new(TimestampMs(1_357_035_300_000), "v").with_key("k"))
+        .expect("a small record");
     let data = PartitionProduceData::default().with_records(builder.build().ok());
     let partitions = (0..PARTITIONS).map(|index| data.clone().with_index(index));
     let topic = TopicProduceData::default().with_partition_data(partitions.collect());
     let topics = topics.iter().map(|name| topic.clone().with_name(text(name).into()));
-    let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(60_000).with_topic_data(topics.collect());
+    let request = ProduceRequest::default()
+        .with_acks(-1)
+        .with_timeout_ms(60_000)
+        .with_topic_data(topics.collect());
     let answer = Kafka::to(&cluster.nodes[0]).ask(11, &request);
     let mut partitions = answer.responses.iter().flat_map(|topic| &topic.partition_responses);
     assert!(partitions.all(|one| one.error_code == 0), "{answer:?}");
@@ -110,7 +129,8 @@ fn restart_with_slow_shard(cluster: &mut Cluster, turn: &Turn) -> Result<Tracer,
     let node = &mut cluster.nodes[0];
     node.start();
     node.pause();
-    let tracer = Tracer::inject(node.process().pid(), &turn.dir().join("injected.trace"), &files, SLOW_SYNC);
+    let tracer =
+        Tracer::inject(node.process().pid(), &turn.dir().join("injected.trace"), &files, SLOW_SYNC);
     node.resume();
     node.wait_ready();
     tracer
@@ -129,7 +149,8 @@ fn answers_with_all_acknowledged_records() {
     produce(&cluster, &names);
     // The commit index would be stored at the next tick.
     cluster.nodes[0].kill();
-    let tracer = restart_with_slow_shard(&mut cluster, &turn).inspect_err(|why| skip("new_leader", why));
+    let tracer =
+        restart_with_slow_shard(&mut cluster, &turn).inspect_err(|why| skip("new_leader", why));
     let answers = std::thread::scope(|scope| {
         let cluster = &cluster;
         let asking = QUESTIONS.map(|(name, ask)| scope.spawn(move || (name, ask(cluster, name))));

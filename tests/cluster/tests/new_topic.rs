@@ -16,7 +16,11 @@ fn avoids_a_node_that_does_not_answer() {
     cluster.create_topic(TOPIC, PARTITIONS, &["--replicas", "1"]);
     let leaders = cluster.leaders(TOPIC);
     assert!(!leaders.contains_key("n2"), "{leaders:?}");
-    assert_eq!(leaders.values().map(Vec::len).collect::<Vec<_>>(), [3, 3], "evenly over the others");
+    assert_eq!(
+        leaders.values().map(Vec::len).collect::<Vec<_>>(),
+        [3, 3],
+        "evenly over the others"
+    );
     for partition in 0..PARTITIONS {
         cluster.dlog(["produce", TOPIC, "-p", &partition.to_string()]).stdin("here\n").ok();
     }

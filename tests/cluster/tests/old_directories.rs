@@ -27,7 +27,13 @@ pub fn lock_ports() -> MutexGuard<'static, ()> {
 /// Unpacks what a release made.
 pub fn unpack(commit: &str, into: &Path) {
     let path = repository().join(format!("tests/data/directories/released-{commit}.tar.zst"));
-    let mut tar = Command::new("tar").arg("-x").arg("-C").arg(into).stdin(Stdio::piped()).spawn().expect("tar runs");
+    let mut tar = Command::new("tar")
+        .arg("-x")
+        .arg("-C")
+        .arg(into)
+        .stdin(Stdio::piped())
+        .spawn()
+        .expect("tar runs");
     let archive = File::open(path).expect("it is there");
     zstd::stream::copy_decode(archive, tar.stdin.take().expect("piped")).expect("an archive");
     assert!(tar.wait().expect("it ends").success());
@@ -36,7 +42,10 @@ pub fn unpack(commit: &str, into: &Path) {
 /// Starts the three nodes of a release's directories: their catalogue names these ports.
 #[track_caller]
 fn start_released(dir: &Path, flags: impl Fn(&str) -> Vec<String>) -> Cluster {
-    let nodes = (1..=3).map(|number| NodeOptions { flags: flags(&format!("n{number}")), ..released_node(dir, number) });
+    let nodes = (1..=3).map(|number| NodeOptions {
+        flags: flags(&format!("n{number}")),
+        ..released_node(dir, number)
+    });
     Cluster::form(nodes.collect())
 }
 
@@ -45,9 +54,16 @@ fn start_released(dir: &Path, flags: impl Fn(&str) -> Vec<String>) -> Cluster {
 fn released_node(dir: &Path, number: u16) -> NodeOptions {
     let client = 27_001 + 10 * number;
     wait::until("nobody else uses the ports", wait::LONG, || {
-        (client..=client + 2).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()).then_some(())
+        (client..=client + 2)
+            .all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok())
+            .then_some(())
     });
-    NodeOptions { client, peer: client + 1, ops: client + 2, ..NodeOptions::new(dir, &format!("n{number}")) }
+    NodeOptions {
+        client,
+        peer: client + 1,
+        ops: client + 2,
+        ..NodeOptions::new(dir, &format!("n{number}"))
+    }
 }
 
 /// SHA-256 of everything in a topic as JSON, its lines sorted by bytes.
@@ -92,7 +108,11 @@ fn of_version_0_1_hold_all_that_they_held() {
         let before: Value = serde_json::from_str(expected[1]).expect("offsets");
         let released = ["partition", "log_start", "high_watermark", "at"];
         assert_eq!(fields(&offsets(), &released), fields(&before, &released), "{topic}");
-        assert_eq!(expected[0].split(' ').next(), Some(digest(&cluster, topic).as_str()), "{topic}");
+        assert_eq!(
+            expected[0].split(' ').next(),
+            Some(digest(&cluster, topic).as_str()),
+            "{topic}"
+        );
         cluster.dlog(["produce", topic, "--partition", "1"]).stdin("one\ntwo\n").ok();
         let end = |offsets: &Value| offsets[1]["high_watermark"].as_u64().expect("a number");
         assert_eq!(end(&offsets()), end(&before) + 2, "{topic}");
@@ -109,10 +129,13 @@ fn fields(list: &Value, names: &[&str]) -> Value {
 /// SHA-256 of the newest value of each key, as Python's `json.dumps(…, sort_keys=True)` prints them.
 pub fn digest_of_newest(cluster: &Cluster, topic: &str) -> String {
     let records = cluster.dlog(["consume", topic, "-f", "json"]).ok().json_lines();
-    let mut newest = BTreeMap::from_iter(records.iter().map(|record| (record["key"].as_str(), &record["value"])));
+    let mut newest = BTreeMap::from_iter(
+        records.iter().map(|record| (record["key"].as_str(), &record["value"])),
+    );
     // A tombstone deletes its key.
     newest.retain(|_, value| !value.is_null());
-    let pairs = Vec::from_iter(newest.iter().map(|(key, value)| format!("{}: {value}", json!(key))));
+    let pairs =
+        Vec::from_iter(newest.iter().map(|(key, value)| format!("{}: {value}", json!(key))));
     sha256(&format!("{{{}}}", pairs.join(", ")))
 }
 
@@ -139,9 +162,13 @@ fn assert_holds(cluster: &Cluster, expected: &Value) {
         let offsets = cluster.dlog(["offsets", topic, "-o", "json"]).ok().json();
         assert_eq!(&fields(&offsets, &["log_start", "high_watermark"]), wanted, "{topic}");
     }
-    each("records").iter().for_each(|(topic, wanted)| assert_eq!(&digest(cluster, topic), wanted, "{topic}"));
+    each("records")
+        .iter()
+        .for_each(|(topic, wanted)| assert_eq!(&digest(cluster, topic), wanted, "{topic}"));
     if expected.get("groups").is_some() {
-        each("groups").iter().for_each(|(group, wanted)| assert_eq!(&committed(cluster, group), wanted, "{group}"));
+        each("groups")
+            .iter()
+            .for_each(|(group, wanted)| assert_eq!(&committed(cluster, group), wanted, "{group}"));
     }
 }
 
@@ -156,7 +183,8 @@ fn start_closed(commit: &str, dir: &Path) -> (Cluster, Value) {
     let certs = dir.join("certs");
     let members = "n1=127.0.0.1:27012,n2=127.0.0.1:27022,n3=127.0.0.1:27032";
     Verb::new("", ["cert", "new", "--initial-cluster", members]).args([&certs]).ok();
-    let mut cluster = start_released(dir, |name| vec!["--certs".into(), certs.join(name).display().to_string()]);
+    let mut cluster =
+        start_released(dir, |name| vec!["--certs".into(), certs.join(name).display().to_string()]);
     cluster.login = Some(certs.join("admin.login"));
     cluster.wait_healthy();
     (cluster, expectations(dir))
@@ -180,13 +208,18 @@ fn and_the_backup_of_version_0_2_hold_all_that_they_held() {
     assert_eq!(committed(&restored, "theirs"), expected["groups"]["theirs"]);
     assert_has_the_user(&restored);
     // Offsets begin at 0 there, and the group goes on with the same record.
-    let rest = |cluster: &Cluster| cluster.dlog(["consume", "trimmed", "--group", "ours"]).ok().stdout;
+    let rest =
+        |cluster: &Cluster| cluster.dlog(["consume", "trimmed", "--group", "ours"]).ok().stdout;
     assert_eq!(rest(&restored), rest(&cluster));
     restored.finish();
 
     // The new version goes on with the old backup.
     cluster.dlog(["produce", "grown", "--partition", "3"]).stdin("one\ntwo\n").ok();
-    let saved = cluster.dlog(["cluster", "backup", "-o", "json"]).args([turn.dir().join("backup")]).ok().json();
+    let saved = cluster
+        .dlog(["cluster", "backup", "-o", "json"])
+        .args([turn.dir().join("backup")])
+        .ok()
+        .json();
     assert_eq!(saved["new_records"], 2, "{saved}");
     let tiering = cluster.dlog(["topic", "alter", "grown"]).args(tier::settings()).run();
     tiering.expect_code(1).expect_says(&["unsupported", "finish-upgrade"]);
@@ -215,11 +248,19 @@ fn and_the_store_and_backup_of_version_0_3_hold_all_that_they_held() {
     let listed = cluster.dlog(["transaction", "list", "--all", "-o", "json"]).ok().json();
     assert_eq!(fields(&listed, &["id", "state"]), expected["transactions"]);
     let assert_opens = |cluster: &Cluster| {
-        let read = cluster.dlog(["consume", "sealed", "--decrypt-with"]).args([dir.join("reader.key")]).ok();
+        let read = cluster
+            .dlog(["consume", "sealed", "--decrypt-with"])
+            .args([dir.join("reader.key")])
+            .ok();
         assert_eq!(sha256(read.text()), expected["opened_sealed"]);
     };
     assert_opens(&cluster);
-    cluster.dlog(["produce", "jobs"]).stdin("one\n").run().expect_code(1).expect_says(&["topic_full"]);
+    cluster
+        .dlog(["produce", "jobs"])
+        .stdin("one\n")
+        .run()
+        .expect_code(1)
+        .expect_says(&["topic_full"]);
 
     let second_store = tier::Folder::new(&dir.join("restored")).url();
     let restored = Cluster::start_in(&dir.join("restored"), 1, &tier::flags(&second_store));
@@ -227,7 +268,8 @@ fn and_the_store_and_backup_of_version_0_3_hold_all_that_they_held() {
     for (topic, count) in expected["counts"].as_object().expect("an object") {
         let values = |cluster: &Cluster| {
             let records = cluster.dlog(["consume", topic, "-f", "json"]).ok().json_lines();
-            let mut values = Vec::from_iter(records.iter().map(|record| record["value"].to_string()));
+            let mut values =
+                Vec::from_iter(records.iter().map(|record| record["value"].to_string()));
             values.sort_unstable();
             values
         };
@@ -243,8 +285,11 @@ fn and_the_store_and_backup_of_version_0_3_hold_all_that_they_held() {
     cluster.dlog(["topic", "compact", "latest", "--wait"]).ok();
     assert_eq!(digest_of_newest(&cluster, "latest"), expected["newest_of_latest"]);
     tier::produce(&cluster, "history", &Input::sample().first(1_000));
-    tier::wait_status(&cluster, "history", "more is uploaded", |status| status.tiered_end > tiered.tiered_end);
-    let saved = cluster.dlog(["cluster", "backup", "-o", "json"]).args([dir.join("backup")]).ok().json();
+    tier::wait_status(&cluster, "history", "more is uploaded", |status| {
+        status.tiered_end > tiered.tiered_end
+    });
+    let saved =
+        cluster.dlog(["cluster", "backup", "-o", "json"]).args([dir.join("backup")]).ok().json();
     assert_eq!(saved["new_records"], 1_002, "{saved}");
     assert_level_5_is_refused(&cluster, dir);
     finish_and_verify(cluster);

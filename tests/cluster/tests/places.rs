@@ -20,7 +20,9 @@ fn run(cluster: &Cluster, line: &str) -> String {
 fn write(cluster: &Cluster, partition: u32, numbers: Range<u64>) {
     let records: Value = numbers.map(|number| serde_json::json!({"json": number})).collect();
     let request = format!("POST /v1/topics/t/records?partition={partition}");
-    Http::to(&cluster.nodes[0]).ask(&request, dlog_cluster_tests::http::JSON, &records.to_string()).json(200);
+    Http::to(&cluster.nodes[0])
+        .ask(&request, dlog_cluster_tests::http::JSON, &records.to_string())
+        .json(200);
 }
 
 fn recreate(cluster: &Cluster, partitions: u32) {
@@ -35,6 +37,7 @@ fn get(cluster: &Cluster, query: &str, headers: &str) -> Reply {
 
 /// The values of a list of records, which are numbers.
 fn numbers(records: &Value) -> Vec<u64> {
-    let number = |record: &Value| record["value"].as_str().expect("text").trim().parse().expect("a number");
+    let number =
+        |record: &Value| record["value"].as_str().expect("text").trim().parse().expect("a number");
     records.as_array().expect("a list").iter().map(number).collect()
 }

@@ -47,7 +47,8 @@ fn within_a_boot_is_refused_and_a_restart_is_not() {
     }
 
     let dir = cluster.data_dir(2).to_path_buf();
-    let [kept, taken] = ["kept", "copy"].map(|name| PathBuf::from(format!("{}.{name}", dir.display())));
+    let [kept, taken] =
+        ["kept", "copy"].map(|name| PathBuf::from(format!("{}.{name}", dir.display())));
     wait::until_ok("the directory is copied", wait::LONG, || {
         let _ = std::fs::remove_dir_all(&taken);
         copy(&dir, &taken).map_err(|error| error.to_string())
@@ -59,21 +60,38 @@ fn within_a_boot_is_refused_and_a_restart_is_not() {
     std::fs::rename(&taken, &dir).expect("put back");
 
     cluster.nodes[2].start();
-    assert_eq!(cluster.nodes[2].wait_end(), NEEDS_OPERATOR, "it said:\n{}", cluster.nodes[2].stderr());
+    assert_eq!(
+        cluster.nodes[2].wait_end(),
+        NEEDS_OPERATOR,
+        "it said:\n{}",
+        cluster.nodes[2].stderr()
+    );
     let said = cluster.nodes[2].stderr();
-    for part in ["refuses this start", "but had reported group", "replace the node with a new one"] {
+    for part in ["refuses this start", "but had reported group", "replace the node with a new one"]
+    {
         assert!(said.contains(part), "n3 doesn't say {part:?}:\n{said}");
     }
-    assert!((0..2).any(|node| cluster.nodes[node].stderr().contains("but had reported group")), "nobody refused it");
+    assert!(
+        (0..2).any(|node| cluster.nodes[node].stderr().contains("but had reported group")),
+        "nobody refused it"
+    );
     // However often it is started.
     for _ in 0..2 {
         let before = cluster.nodes[2].stderr().len();
         cluster.nodes[2].start();
-        assert_eq!(cluster.nodes[2].wait_end(), NEEDS_OPERATOR, "it said:\n{}", cluster.nodes[2].stderr());
+        assert_eq!(
+            cluster.nodes[2].wait_end(),
+            NEEDS_OPERATOR,
+            "it said:\n{}",
+            cluster.nodes[2].stderr()
+        );
         // The reason depends on whether its journal has meanwhile passed the group that it had reported.
         let said = cluster.nodes[2].stderr().split_off(before);
         let reasons = ["but had reported group", "does not follow its last known boot"];
-        assert!(reasons.iter().any(|reason| said.contains(reason)), "n3 says something else:\n{said}");
+        assert!(
+            reasons.iter().any(|reason| said.contains(reason)),
+            "n3 says something else:\n{said}"
+        );
     }
     for topic in [BEFORE, AFTER] {
         input.assert_exact("what the leaders give", &cluster.consume(topic, None));

@@ -17,10 +17,20 @@ const FAILED: i32 = 1;
 const UNSAFE: i32 = 11;
 
 /// Runs a command on a terminal, and `meanwhile` between its question and the answer. Returns the exit code.
-fn answer_late(turn: &Turn, cluster: &Cluster, line: &str, answer: &str, meanwhile: impl FnOnce()) -> i32 {
+fn answer_late(
+    turn: &Turn,
+    cluster: &Cluster,
+    line: &str,
+    answer: &str,
+    meanwhile: impl FnOnce(),
+) -> i32 {
     let screen = turn.dir().join("screen");
     let mut command = verb::command_behind(&[], "script".as_ref(), &cluster.servers());
-    command.args(["-qec", &format!("{} {line} --timeout 60s", binary::dlog().display()), "/dev/null"]);
+    command.args([
+        "-qec",
+        &format!("{} {line} --timeout 60s", binary::dlog().display()),
+        "/dev/null",
+    ]);
     command.stdin(Stdio::piped()).stdout(std::fs::File::create(&screen).expect("a file"));
     let mut child = command.spawn().expect("script runs");
     wait::until_ok(&format!("`{line}` asks"), wait::LONG, || {
@@ -29,7 +39,9 @@ fn answer_late(turn: &Turn, cluster: &Cluster, line: &str, answer: &str, meanwhi
     });
     meanwhile();
     writeln!(child.stdin.as_ref().expect("piped"), "{answer}").expect("it reads");
-    let ended = wait::until(&format!("`{line}` ends"), wait::LONG, || child.try_wait().expect("it was started"));
+    let ended = wait::until(&format!("`{line}` ends"), wait::LONG, || {
+        child.try_wait().expect("it was started")
+    });
     ended.code().expect("no signal")
 }
 
@@ -50,9 +62,13 @@ fn queue(cluster: &Cluster, name: &str) -> Value {
 /// The queue reads the topic of its name.
 fn let_die(cluster: &Cluster, name: &str, count: usize) {
     produce(cluster, name, count);
-    let jobs = run(cluster, &format!("queue take {name} -n {count} --max-wait 20s --timeout 60s")).json_lines();
+    let jobs = run(cluster, &format!("queue take {name} -n {count} --max-wait 20s --timeout 60s"))
+        .json_lines();
     assert_eq!(jobs.len(), count);
-    cluster.dlog(["queue", "reject", name]).args(jobs.iter().filter_map(|job| job["receipt"].as_str())).ok();
+    cluster
+        .dlog(["queue", "reject", name])
+        .args(jobs.iter().filter_map(|job| job["receipt"].as_str()))
+        .ok();
     wait::until("none is dying", wait::LONG, || (queue(cluster, name)["dying"] == 0).then_some(()));
 }
 
@@ -87,12 +103,20 @@ fn a_command_leaves_what_came_after_its_question() {
         assert_eq!(cluster.consume("t", None).len(), 3, "{line}");
     }
     assert_eq!(cluster.describe("t")["config"]["retention.ms"], "unlimited");
-    assert_eq!(["plain", "lettered"].map(|name| queue(cluster, name)["dead_waiting"].take()), [31, 30]);
-    assert_eq!(Api::of(&cluster.nodes[0]).call("GET /subjects/s/versions?deleted=true"), serde_json::json!([1, 2]));
+    assert_eq!(
+        ["plain", "lettered"].map(|name| queue(cluster, name)["dead_waiting"].take()),
+        [31, 30]
+    );
+    assert_eq!(
+        Api::of(&cluster.nodes[0]).call("GET /subjects/s/versions?deleted=true"),
+        serde_json::json!([1, 2])
+    );
 
-    for (line, answer) in
-        [("topic trim t --to latest", "t"), ("queue delete plain", "plain"), ("schema delete s --permanent", "s")]
-    {
+    for (line, answer) in [
+        ("topic trim t --to latest", "t"),
+        ("queue delete plain", "plain"),
+        ("schema delete s --permanent", "s"),
+    ] {
         assert_eq!(answer_late(&turn, cluster, line, answer, || {}), 0, "{line} without a change");
     }
 }
@@ -100,10 +124,12 @@ fn a_command_leaves_what_came_after_its_question() {
 #[test]
 fn an_abort_leaves_the_producers_next_transaction() {
     let turn = Turn::take("questions-abort");
-    let (cluster, runtime) = (Cluster::start(&turn, 1), tokio::runtime::Runtime::new().expect("a runtime"));
+    let (cluster, runtime) =
+        (Cluster::start(&turn, 1), tokio::runtime::Runtime::new().expect("a runtime"));
     run(&cluster, "topic create t");
     let mut producer = runtime.block_on(async {
-        let client = Client::connect(ClientOptions::new([cluster.servers()])).await.expect("it connects");
+        let client =
+            Client::connect(ClientOptions::new([cluster.servers()])).await.expect("it connects");
         client.transactional_producer("p", TransactionOptions::default()).await.expect("a producer")
     });
     let (ask, asked) = std::sync::mpsc::channel();
@@ -113,7 +139,10 @@ fn an_abort_leaves_the_producers_next_transaction() {
         for _ in 0..2 {
             let transaction = runtime.block_on(async {
                 let mut transaction = producer.begin();
-                transaction.send("t", Some(0), Record::new(TimestampMs(1), "record")).await.expect("sent");
+                transaction
+                    .send("t", Some(0), Record::new(TimestampMs(1), "record"))
+                    .await
+                    .expect("sent");
                 transaction.flush().await.expect("written");
                 transaction
             });
@@ -141,7 +170,9 @@ fn the_consoles_requests_leave_what_came_after_their_previews() {
     let turn = Turn::take("questions-http");
     let cluster = &Cluster::start(&turn, 1);
     let ask = |request: &str, body: &str, status| {
-        Http::to(&cluster.nodes[0]).ask(request, "Content-Type: application/json\r\n", body).json(status)
+        Http::to(&cluster.nodes[0])
+            .ask(request, "Content-Type: application/json\r\n", body)
+            .json(status)
     };
     run(cluster, "topic create t plain");
     run(cluster, "queue create plain --topic plain --timeout 60s");
@@ -162,7 +193,11 @@ fn the_consoles_requests_leave_what_came_after_their_previews() {
         let change = format!("POST /v1/queues/plain/{verb}?all&planned");
         let plan = ask(&format!("{change}&dry_run"), "", 200);
         let_die(cluster, "plain", 30);
-        assert_eq!([&plan[key], &ask(&change, &plan.to_string(), 200)[key]], [counted; 2], "{verb}");
+        assert_eq!(
+            [&plan[key], &ask(&change, &plan.to_string(), 200)[key]],
+            [counted; 2],
+            "{verb}"
+        );
         ask(&change, r#"{"plan":"all"}"#, 400);
     }
     assert_eq!(queue(cluster, "plain")["dead_waiting"], 30);

@@ -66,9 +66,15 @@ fn describe(cluster: &Cluster) -> Value {
 fn await_counts(cluster: &Cluster, counts: &[(&str, u64)]) {
     wait::until_ok(&format!("the queue has {counts:?}"), wait::LONG, || {
         let found = describe(cluster);
-        let wanted = |state: &str| counts.iter().find(|(name, _)| *name == state).map_or(0, |(_, count)| *count);
+        let wanted = |state: &str| {
+            counts.iter().find(|(name, _)| *name == state).map_or(0, |(_, count)| *count)
+        };
         let states = ["ready", "locked", "delayed", "dying", "dead", "lost"];
-        if states.iter().all(|state| found[state] == wanted(state)) { Ok(()) } else { Err(found.to_string()) }
+        if states.iter().all(|state| found[state] == wanted(state)) {
+            Ok(())
+        } else {
+            Err(found.to_string())
+        }
     });
 }
 
@@ -86,12 +92,17 @@ fn await_dead_waiting(cluster: &Cluster, count: u64) {
 fn reject_next(cluster: &Cluster, queue: &str, count: usize) {
     let mut jobs = Vec::new();
     wait::until("the jobs are taken", wait::LONG, || {
-        jobs.extend(ok(cluster, &format!("queue take {queue} -n {} --timeout 60s", count - jobs.len())).json_lines());
+        jobs.extend(
+            ok(cluster, &format!("queue take {queue} -n {} --timeout 60s", count - jobs.len()))
+                .json_lines(),
+        );
         (jobs.len() == count).then_some(())
     });
     ok(cluster, &format!("queue reject {queue} {} --timeout 60s", receipts(&jobs)));
     let line = format!("queue describe {queue} -o json --timeout 60s");
-    wait::until("no job is dying", wait::LONG, || (ok(cluster, &line).json()["dying"] == 0).then_some(()));
+    wait::until("no job is dying", wait::LONG, || {
+        (ok(cluster, &line).json()["dying"] == 0).then_some(())
+    });
 }
 
 fn take(cluster: &Cluster, flags: &str) -> Vec<Value> {
@@ -104,7 +115,9 @@ fn receipts(jobs: &[Value]) -> String {
 }
 
 fn numbers(jobs: &[Value]) -> Vec<u64> {
-    jobs.iter().map(|job| job["value"].as_str().and_then(|text| text.parse().ok()).expect("a number")).collect()
+    jobs.iter()
+        .map(|job| job["value"].as_str().and_then(|text| text.parse().ok()).expect("a number"))
+        .collect()
 }
 
 fn client(cluster: &Cluster) -> Client {
@@ -114,7 +127,8 @@ fn client(cluster: &Cluster) -> Client {
 
 fn coordinator(cluster: &Cluster) -> usize {
     wait::until("the queue has a coordinator", wait::LONG, || {
-        let found = Kafka::to(&cluster.nodes[0]).ask(3, &FindCoordinatorRequest::default().with_key(text("q")));
+        let found = Kafka::to(&cluster.nodes[0])
+            .ask(3, &FindCoordinatorRequest::default().with_key(text("q")));
         cluster.nodes.iter().position(|node| i32::from(node.options().client) == found.port)
     })
 }
@@ -138,10 +152,19 @@ async fn work(client: Client, seen: Arc<Mutex<Seen>>, total: usize) {
                 let mut seen = seen.lock().expect("no panic");
                 assert!(!seen.accepted.contains(&offset), "{offset} comes after its accept");
                 let before = seen.deliveries.insert(offset, job.delivery).unwrap_or(0);
-                assert!(job.delivery > before, "delivery {} of {offset} follows delivery {before}", job.delivery);
+                assert!(
+                    job.delivery > before,
+                    "delivery {} of {offset} follows delivery {before}",
+                    job.delivery
+                );
             }
-            let verdict = if offset % 10 == 0 && job.delivery == 1 { Verdict::Release } else { Verdict::Accept };
-            let settled = queue.settle([(job.receipt, verdict.clone())]).await.expect("a majority is left");
+            let verdict = if offset % 10 == 0 && job.delivery == 1 {
+                Verdict::Release
+            } else {
+                Verdict::Accept
+            };
+            let settled =
+                queue.settle([(job.receipt, verdict.clone())]).await.expect("a majority is left");
             if verdict == Verdict::Accept && settled == [dlog_client::queue::Settled::Ok] {
                 seen.lock().expect("no panic").accepted.insert(offset);
             }
@@ -162,18 +185,29 @@ fn eight_workers_share_a_partition_while_its_leader_and_the_coordinator_die() {
 
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let seen = Arc::<Mutex<Seen>>::default();
-    let workers = Vec::from_iter((0..8).map(|_| runtime.spawn(work(client(&cluster), Arc::clone(&seen), JOBS))));
+    let workers = Vec::from_iter(
+        (0..8).map(|_| runtime.spawn(work(client(&cluster), Arc::clone(&seen), JOBS))),
+    );
     let await_accepts = |count: usize| {
         let has = || {
-            workers.iter().any(|worker| worker.is_finished()) || seen.lock().expect("no panic").accepted.len() >= count
+            workers.iter().any(|worker| worker.is_finished())
+                || seen.lock().expect("no panic").accepted.len() >= count
         };
         wait::until("jobs are accepted", wait::LONG, || has().then_some(()));
     };
     for round in 1..3 {
-        let dead = if round == 1 { cluster.index_of(&cluster.leader_of("t", 0)) } else { coordinator(&cluster) };
+        let dead = if round == 1 {
+            cluster.index_of(&cluster.leader_of("t", 0))
+        } else {
+            coordinator(&cluster)
+        };
         await_accepts(JOBS * round / 3 - 250);
         cluster.nodes[dead].kill();
-        produce(&cluster, "t --timeout 60s", (JOBS * round / 3) as u64..(JOBS * (round + 1) / 3) as u64);
+        produce(
+            &cluster,
+            "t --timeout 60s",
+            (JOBS * round / 3) as u64..(JOBS * (round + 1) / 3) as u64,
+        );
         cluster.restart(dead);
     }
     await_accepts(JOBS);
@@ -196,19 +230,27 @@ fn a_partition_without_a_leader_stops_no_other_and_is_never_shown_as_empty() {
     let mut cluster = Cluster::start(&turn, 3);
     cluster.create_topic("t", 3, &["--replicas", "1"]);
     ok(&cluster, "queue create q --topic t");
-    (0..3).for_each(|partition| produce(&cluster, &format!("t -p {partition}"), partition..partition + 1));
+    (0..3).for_each(|partition| {
+        produce(&cluster, &format!("t -p {partition}"), partition..partition + 1)
+    });
     let dead = cluster.index_of(&cluster.leader_of("t", 0));
     cluster.nodes[dead].kill();
-    let mut taken =
-        [take(&cluster, "--timeout 60s"), take(&cluster, "--timeout 60s")].map(|jobs| numbers(&jobs)).concat();
+    let mut taken = [take(&cluster, "--timeout 60s"), take(&cluster, "--timeout 60s")]
+        .map(|jobs| numbers(&jobs))
+        .concat();
     taken.sort_unstable();
     assert_eq!(taken, [1, 2]);
     let failed = dlog(&cluster, "queue take q --timeout 2s").expect_code(1);
     assert!(failed.expect_says(&["taking jobs"]).stdout.is_empty());
     let mut command = verb::command(&cluster.servers());
-    let mut patient =
-        Process::start(command.args("queue describe q --timeout 5m".split(' ')), &turn.dir().join("said"));
-    assert_eq!(dlog(&cluster, "queue describe q -o json").expect_code(1).json()["ready"], Value::Null);
+    let mut patient = Process::start(
+        command.args("queue describe q --timeout 5m".split(' ')),
+        &turn.dir().join("said"),
+    );
+    assert_eq!(
+        dlog(&cluster, "queue describe q -o json").expect_code(1).json()["ready"],
+        Value::Null
+    );
     ok(&cluster, "topic delete t --dry-run").expect_says(&["warning: ", " queue "]);
     // On a busy machine, the timeout may cut an attempt short.
     let refused = wait::until_ok("the creation is refused", wait::LONG, || {
@@ -217,8 +259,18 @@ fn a_partition_without_a_leader_stops_no_other_and_is_never_shown_as_empty() {
     });
     refused.expect_says(&["t/0", "nothing was changed"]);
     cluster.restart(dead);
-    assert_eq!(patient.wait("the description ends", wait::LONG).code(), Some(0), "{}", patient.stderr());
-    assert_eq!(patient.stderr().matches("waiting for the leader of t/0").count(), 1, "{}", patient.stderr());
+    assert_eq!(
+        patient.wait("the description ends", wait::LONG).code(),
+        Some(0),
+        "{}",
+        patient.stderr()
+    );
+    assert_eq!(
+        patient.stderr().matches("waiting for the leader of t/0").count(),
+        1,
+        "{}",
+        patient.stderr()
+    );
     assert_eq!(numbers(&take(&cluster, "--timeout 60s")), [0]);
     cluster.finish();
 }

@@ -19,19 +19,35 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 /// Runs `dlog recover` for one of these survivors.
-fn recover_one(cluster: &Cluster, node: usize, survivors: &[usize], reports: &Path, flags: &str) -> Ran {
-    let verb = Verb::new("", format!("recover --accept-loss --yes -o json {flags} --data-dir").split_whitespace());
-    let (verb, names) =
-        (verb.args([cluster.data_dir(node)]), Vec::from_iter(survivors.iter().map(|it| cluster.nodes[*it].name())));
-    if names.len() == 1 { verb } else { verb.args(["--survivors", &names.join(","), "--reports"]).args([reports]) }
-        .run()
+fn recover_one(
+    cluster: &Cluster,
+    node: usize,
+    survivors: &[usize],
+    reports: &Path,
+    flags: &str,
+) -> Ran {
+    let verb = Verb::new(
+        "",
+        format!("recover --accept-loss --yes -o json {flags} --data-dir").split_whitespace(),
+    );
+    let (verb, names) = (
+        verb.args([cluster.data_dir(node)]),
+        Vec::from_iter(survivors.iter().map(|it| cluster.nodes[*it].name())),
+    );
+    if names.len() == 1 {
+        verb
+    } else {
+        verb.args(["--survivors", &names.join(","), "--reports"]).args([reports])
+    }
+    .run()
 }
 
 /// Runs it twice on each. Returns the last run, or the first that fails.
 pub fn recover(cluster: &Cluster, survivors: &[usize], flags: &str) -> Ran {
     let (reports, mut last) = (tempfile::tempdir().expect("a folder"), None);
     for node in survivors.repeat(2) {
-        if last.insert(recover_one(cluster, node, survivors, reports.path(), flags)).code != Some(0) {
+        if last.insert(recover_one(cluster, node, survivors, reports.path(), flags)).code != Some(0)
+        {
             break;
         }
     }
@@ -63,10 +79,15 @@ fn start(cluster: &mut Cluster, nodes: &[usize]) {
 fn add_nodes(cluster: &mut Cluster, dir: &Path, count: usize) {
     for _ in 0..count {
         let (name, certs) = (format!("n{}", cluster.nodes.len() + 1), dir.join("certs"));
-        let mut options =
-            NodeOptions { flags: vec!["--join".to_owned(), cluster.peers()], ..NodeOptions::new(dir, &name) };
+        let mut options = NodeOptions {
+            flags: vec!["--join".to_owned(), cluster.peers()],
+            ..NodeOptions::new(dir, &name)
+        };
         if cluster.login.is_some() {
-            Verb::new("", ["cert", "node"]).args([&certs]).args([format!("{name}={}", options.peer_address())]).ok();
+            Verb::new("", ["cert", "node"])
+                .args([&certs])
+                .args([format!("{name}={}", options.peer_address())])
+                .ok();
             options.flags.extend(["--certs".to_owned(), certs.join(name).display().to_string()]);
         }
         cluster.nodes.push(Node::new(options));
@@ -80,11 +101,17 @@ fn copy_folder(from: &Path, to: &Path) {
 }
 
 fn files(dir: &Path) -> Vec<PathBuf> {
-    entries(dir).into_iter().flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
+    entries(dir)
+        .into_iter()
+        .flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] })
+        .collect()
 }
 
 fn segments(dir: &Path) -> Vec<PathBuf> {
-    files(dir).into_iter().filter(|file| file.extension().is_some_and(|it| it == "segment")).collect()
+    files(dir)
+        .into_iter()
+        .filter(|file| file.extension().is_some_and(|it| it == "segment"))
+        .collect()
 }
 
 /// Where a text is in the first 20 MB of a file.
@@ -97,12 +124,17 @@ fn find(file: &Path, text: &str) -> Option<u64> {
 /// Waits until a segment below this folder has a text.
 pub fn in_segment(dir: &Path, text: &str) -> (PathBuf, u64) {
     let found = |file: PathBuf| find(&file, text).map(|at| (file, at));
-    wait::until(&format!("a segment has {text:.20}"), wait::LONG, || segments(dir).into_iter().find_map(found))
+    wait::until(&format!("a segment has {text:.20}"), wait::LONG, || {
+        segments(dir).into_iter().find_map(found)
+    })
 }
 
 fn flip((file, at): (PathBuf, u64)) {
-    let (file, mut byte) = (std::fs::File::options().read(true).write(true).open(file).expect("our own"), [0]);
-    file.read_exact_at(&mut byte, at).and_then(|()| file.write_all_at(&[byte[0] ^ 4], at)).expect("within the file");
+    let (file, mut byte) =
+        (std::fs::File::options().read(true).write(true).open(file).expect("our own"), [0]);
+    file.read_exact_at(&mut byte, at)
+        .and_then(|()| file.write_all_at(&[byte[0] ^ 4], at))
+        .expect("within the file");
 }
 
 /// Writes one batch, as it is.

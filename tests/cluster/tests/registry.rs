@@ -32,7 +32,11 @@ impl Api {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         wait::until_ok(request, wait::LONG, || {
             let reply = self.0.ask(request, "", &body);
-            if reply.status == 503 { Err(String::from_utf8_lossy(&reply.body).into_owned()) } else { Ok(reply) }
+            if reply.status == 503 {
+                Err(String::from_utf8_lossy(&reply.body).into_owned())
+            } else {
+                Ok(reply)
+            }
         })
     }
 
@@ -49,15 +53,24 @@ impl Api {
     /// Returns the id.
     #[track_caller]
     pub fn register(&mut self, subject: &str, body: &Value) -> u64 {
-        self.send(&format!("POST /subjects/{subject}/versions"), body)["id"].as_u64().expect("an id")
+        self.send(&format!("POST /subjects/{subject}/versions"), body)["id"]
+            .as_u64()
+            .expect("an id")
     }
 
     /// Checks the error's code and form, and that its message has this part.
     #[track_caller]
     pub fn refuses(&mut self, request: &str, body: &Value, code: u32, part: &str) {
         let error = self.ask(request, body).json(code.to_string()[..3].parse().expect("a status"));
-        assert_eq!((&error["error_code"], error.as_object().map(|it| it.len())), (&json!(code), Some(2)), "{error}");
-        assert!(error["message"].as_str().is_some_and(|text| text.contains(part)), "{request}: {error}");
+        assert_eq!(
+            (&error["error_code"], error.as_object().map(|it| it.len())),
+            (&json!(code), Some(2)),
+            "{error}"
+        );
+        assert!(
+            error["message"].as_str().is_some_and(|text| text.contains(part)),
+            "{request}: {error}"
+        );
     }
 }
 
@@ -68,7 +81,10 @@ fn compact(cluster: &Cluster) {
     wait::until("the tombstones are gone", wait::LONG, || {
         crate::gaps::run(cluster, "topic compact _schemas --wait --timeout 60s");
         let has_none = |node: &Node| {
-            let records = crate::gaps::run(cluster, &format!("consume _schemas -f json --node {}", node.name()));
+            let records = crate::gaps::run(
+                cluster,
+                &format!("consume _schemas -f json --node {}", node.name()),
+            );
             records.json_lines().iter().all(|record| !record["value"].is_null())
         };
         cluster.nodes.iter().all(has_none).then_some(())

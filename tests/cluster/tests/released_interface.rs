@@ -58,7 +58,8 @@ fn released() -> BTreeSet<String> {
 }
 
 fn add_to_list(observed: impl Iterator<Item = Interface>) {
-    let always_there = observed.map(|it| it.lines).reduce(|a, b| &a & &b).expect("some cluster ran");
+    let always_there =
+        observed.map(|it| it.lines).reduce(|a, b| &a & &b).expect("some cluster ran");
     let all = &released() | &always_there;
     let text: String = all.iter().map(|line| format!("{line}\n")).collect();
     std::fs::write(list_path(), text).expect("the list is written");
@@ -67,7 +68,8 @@ fn add_to_list(observed: impl Iterator<Item = Interface>) {
 #[test]
 fn all_that_was_released_is_still_there() {
     let turn = Turn::take("released-interface");
-    let observed = (0..CLUSTERS).map(|number| Interface::observe(&turn.dir().join(number.to_string())));
+    let observed =
+        (0..CLUSTERS).map(|number| Interface::observe(&turn.dir().join(number.to_string())));
     if std::env::var_os("DLOG_RELEASED_UPDATE").is_some() {
         return add_to_list(observed);
     }
@@ -89,7 +91,8 @@ fn the_list_has_the_keys_of_every_command_with_json() {
     // A query names its own columns, and the tests of SQL have the report of an export.
     let elsewhere = ["dlog sql", "dlog sql export"];
     let released = released();
-    let with_json = released.iter().filter_map(|line| line.strip_prefix("flag ")?.strip_suffix(": --output"));
+    let with_json =
+        released.iter().filter_map(|line| line.strip_prefix("flag ")?.strip_suffix(": --output"));
     let mut lacking = Vec::new();
     for command in with_json {
         let prefix = format!("json {command}: ");

@@ -7,8 +7,11 @@ use std::path::PathBuf;
 const TOPIC: &str = "cleaned";
 
 fn segments(cluster: &Cluster) -> Vec<PathBuf> {
-    let dirs = cluster.log_dirs().into_iter().filter(|(log, _)| log != "0").flat_map(|(_, dirs)| dirs);
-    dirs.flat_map(|dir| entries(&dir)).filter(|file| file.extension().is_some_and(|end| end == "segment")).collect()
+    let dirs =
+        cluster.log_dirs().into_iter().filter(|(log, _)| log != "0").flat_map(|(_, dirs)| dirs);
+    dirs.flat_map(|dir| entries(&dir))
+        .filter(|file| file.extension().is_some_and(|end| end == "segment"))
+        .collect()
 }
 
 #[test]
@@ -23,9 +26,14 @@ fn that_are_open_are_saved_with_what_was_acked_into_them() {
         });
     }
     let identities = (0..3).map(|node| cluster.data_dir(node).join("identity"));
-    segments(&cluster).into_iter().chain(identities).for_each(|file| std::fs::remove_file(file).expect("our own file"));
+    segments(&cluster)
+        .into_iter()
+        .chain(identities)
+        .for_each(|file| std::fs::remove_file(file).expect("our own file"));
     cluster.dlog(["produce", TOPIC]).stdin("after\n".repeat(100)).ok();
-    wait::until("all say so", wait::LONG, || (cluster.reasons("files_removed").len() == 3).then_some(()));
+    wait::until("all say so", wait::LONG, || {
+        (cluster.reasons("files_removed").len() == 3).then_some(())
+    });
     cluster.nodes.iter_mut().for_each(|node| assert_eq!(node.terminate(), 0));
     cluster.nodes.iter_mut().for_each(Node::start);
     cluster.wait_healthy();
@@ -40,14 +48,18 @@ fn of_a_new_journal_and_of_the_state_are_saved_or_reported() {
     let dir = cluster.data_dir(0).to_owned();
     let files = |folder: &str, kind: &str| {
         Vec::from_iter(
-            entries(&dir.join(folder)).into_iter().filter(|file| file.extension().is_some_and(|it| it == kind)),
+            entries(&dir.join(folder))
+                .into_iter()
+                .filter(|file| file.extension().is_some_and(|it| it == kind)),
         )
     };
     cluster.create_topic(TOPIC, 1, &[]);
     for (folder, kind) in [("shard-0/journal", "journal"), ("state", "log")] {
         let removed = files(folder, kind);
         removed.iter().for_each(|file| std::fs::remove_file(file).expect("our own file"));
-        wait::until("they are back", wait::LONG, || (files(folder, kind).len() >= removed.len()).then_some(()));
+        wait::until("they are back", wait::LONG, || {
+            (files(folder, kind).len() >= removed.len()).then_some(())
+        });
     }
     cluster.dlog(["produce", TOPIC]).stdin("after\n").ok();
     cluster.nodes[0].kill();
@@ -68,8 +80,11 @@ fn that_are_closed_come_back_from_other_replicas_before_anybody_reads_them() {
     cluster.wait_in_sync(TOPIC);
     assert_eq!(cluster.nodes[0].terminate(), 0);
     cluster.restart(0);
-    let oldest =
-        segments(&cluster).into_iter().filter(|file| file.starts_with(cluster.data_dir(0))).min().expect("one");
+    let oldest = segments(&cluster)
+        .into_iter()
+        .filter(|file| file.starts_with(cluster.data_dir(0)))
+        .min()
+        .expect("one");
     std::fs::remove_file(&oldest).expect("our own file");
     wait::until("it is back", wait::LONG, || oldest.exists().then_some(()));
     cluster.wait_healthy();
@@ -79,10 +94,19 @@ fn that_are_closed_come_back_from_other_replicas_before_anybody_reads_them() {
 #[test]
 fn a_limit_of_the_system_is_named_with_its_setting() {
     let turn = Turn::take("system-limits");
-    for (number, (limit, setting)) in [("-f 1024", "LimitFSIZE="), ("-t 1000", "LimitCPU=")].into_iter().enumerate() {
-        let prefix = ["bash", "-c", &format!("ulimit {limit} && exec \"$@\""), "bash"].map(str::to_owned).to_vec();
-        let mut node = Node::new(NodeOptions { prefix, ..NodeOptions::new(turn.dir(), &format!("n{number}")) });
+    for (number, (limit, setting)) in
+        [("-f 1024", "LimitFSIZE="), ("-t 1000", "LimitCPU=")].into_iter().enumerate()
+    {
+        let prefix = ["bash", "-c", &format!("ulimit {limit} && exec \"$@\""), "bash"]
+            .map(str::to_owned)
+            .to_vec();
+        let mut node = Node::new(NodeOptions {
+            prefix,
+            ..NodeOptions::new(turn.dir(), &format!("n{number}"))
+        });
         node.start();
-        wait::until(&format!("it names {setting}"), wait::LONG, || node.stderr().contains(setting).then_some(()));
+        wait::until(&format!("it names {setting}"), wait::LONG, || {
+            node.stderr().contains(setting).then_some(())
+        });
     }
 }

@@ -13,7 +13,10 @@ fn alter(cluster: &Cluster, line: &str) -> Verb {
 
 /// The number of replicas of each partition.
 fn sizes(cluster: &Cluster, topic: &str) -> Vec<usize> {
-    partitions(&cluster.describe(topic)).iter().map(|one| one["replicas"].as_array().map_or(0, Vec::len)).collect()
+    partitions(&cluster.describe(topic))
+        .iter()
+        .map(|one| one["replicas"].as_array().map_or(0, Vec::len))
+        .collect()
 }
 
 fn await_sizes(cluster: &Cluster, topic: &str, wanted: &[usize]) {
@@ -48,10 +51,18 @@ fn a_cluster_that_began_with_one_node_survives_its_loss() {
     let plan = alter(&cluster, "t --replicas 3 --dry-run").ok();
     assert_eq!((plan.text().lines().count(), sizes(&cluster, "t")), (3, vec![1, 1]), "{plan}");
     let value = |line: usize| format!("line {line}");
-    let mut producing = Producing::lines(&cluster, "t", (1..=LINES).map(value).collect(), 400, &["--timeout", "60s"]);
+    let mut producing = Producing::lines(
+        &cluster,
+        "t",
+        (1..=LINES).map(value).collect(),
+        400,
+        &["--timeout", "60s"],
+    );
     producing.allow(LINES - 50);
     producing.wait_acked(50);
-    alter(&cluster, "t --replicas 3 --partitions 3 --wait").ok().expect_says(&["3 replicas (it had 1)"]);
+    alter(&cluster, "t --replicas 3 --partitions 3 --wait")
+        .ok()
+        .expect_says(&["3 replicas (it had 1)"]);
     assert_eq!(sizes(&cluster, "t"), [3, 3, 3]);
     assert_eq!(cluster.reasons("topic_single_replica").first(), None);
 
@@ -62,15 +73,22 @@ fn a_cluster_that_began_with_one_node_survives_its_loss() {
     assert_eq!(unread.text().lines().count(), LINES, "the group's position has survived");
 
     let mut http = Http::to(&cluster.nodes[1]);
-    let changed = http.ask("PATCH /v1/topics/t", JSON, r#"{"replicas": 2, "retention.ms": "1d"}"#).json(200);
+    let changed =
+        http.ask("PATCH /v1/topics/t", JSON, r#"{"replicas": 2, "retention.ms": "1d"}"#).json(200);
     assert_eq!(changed["replicas"], 2, "{changed}");
     assert_eq!(http.ask("PATCH /v1/topics/t", JSON, r#"{"replicas": "all"}"#).status, 400);
     alter(&cluster, "t --replicas 2 --wait").ok();
-    assert!(!cluster.describe("t").to_string().contains("\"n1\""), "the replicas on the dead node have gone");
+    assert!(
+        !cluster.describe("t").to_string().contains("\"n1\""),
+        "the replicas on the dead node have gone"
+    );
     acks::assert_kept(&produced.acks, &cluster.consume("t", None), value);
     alter(&cluster, "t --replicas 3").run().expect_code(11).expect_says(&["start n1"]);
     let logged = String::from_iter(cluster.nodes.iter().map(Node::stderr));
-    assert!(logged.contains("alter topic t to 2 replicas retention.ms="), "the audit's line is missing");
+    assert!(
+        logged.contains("alter topic t to 2 replicas retention.ms="),
+        "the audit's line is missing"
+    );
     cluster.finish();
 }
 
@@ -83,7 +101,14 @@ mod slow {
         let turn = Turn::take("replicas-kills");
         let (mut cluster, _store) = tier::start(&turn);
         tier::create_topic(&cluster, "tiered", 1, &["--replicas", "1"]);
-        let compacts = ["--replicas", "1", "--config", "cleanup.policy=compact", "--config", "segment.bytes=65536"];
+        let compacts = [
+            "--replicas",
+            "1",
+            "--config",
+            "cleanup.policy=compact",
+            "--config",
+            "segment.bytes=65536",
+        ];
         cluster.create_topic("compacted", 10, &compacts);
         let input = Input::sample().keyed();
         TOPICS.iter().for_each(|topic| tier::produce(&cluster, topic, &input));
@@ -113,11 +138,15 @@ mod slow {
         let first = cluster.index_of(&cluster.leader_of("tiered", 0));
         cluster.nodes[first].kill();
         alter(&cluster, "tiered compacted --replicas 1 --wait").ok();
-        assert_eq!((sizes(&cluster, "tiered"), sizes(&cluster, "compacted")), (vec![1], vec![1; 10]));
+        assert_eq!(
+            (sizes(&cluster, "tiered"), sizes(&cluster, "compacted")),
+            (vec![1], vec![1; 10])
+        );
         assert!(read(&cluster, None) == before, "records have changed");
         cluster.restart(first);
         wait::until("the other replicas are deleted", wait::LONG, || {
-            (cluster.log_dirs().values().filter(|replicas| replicas.len() == 1).count() == 11).then_some(())
+            (cluster.log_dirs().values().filter(|replicas| replicas.len() == 1).count() == 11)
+                .then_some(())
         });
         cluster.finish();
     }

@@ -7,7 +7,9 @@ use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::{Cluster, Input, Node, Producing, Row, Turn, wait};
 use dlog_core::{BatchBuilder, Codec, Record, TimestampMs};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
+use kafka_protocol::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
 use kafka_protocol::messages::{ListOffsetsRequest, OffsetForLeaderEpochRequest};
 use serde_json::Value;
 use std::fs::File;
@@ -25,8 +27,10 @@ const OVER_BYTES: u64 = 3 * SEGMENT_BYTES;
 fn replica_dirs(cluster: &Cluster) -> Vec<PathBuf> {
     wait::until("each node has the log", wait::LONG, || {
         let logs = cluster.log_dirs().into_values();
-        let has_records = |dir: &PathBuf| look(cluster, dir).is_some_and(|log| number(&log, "log_end") > 0);
-        let mut found: Vec<Vec<PathBuf>> = logs.filter(|dirs| dirs.iter().any(has_records)).collect();
+        let has_records =
+            |dir: &PathBuf| look(cluster, dir).is_some_and(|log| number(&log, "log_end") > 0);
+        let mut found: Vec<Vec<PathBuf>> =
+            logs.filter(|dirs| dirs.iter().any(has_records)).collect();
         found.pop().filter(|dirs| dirs.len() == cluster.nodes.len() && found.is_empty())
     })
 }
@@ -54,8 +58,10 @@ fn wait_alike(cluster: &Cluster, dirs: &[PathBuf], what: impl Fn(&Value) -> bool
     wait::until("all replicas keep the same", wait::LONG, || {
         let logs: Vec<Value> = dirs.iter().map(|dir| look(cluster, dir)).collect::<Option<_>>()?;
         let same = ["log_start", "log_end", "last_index", "digest"];
-        let alike = logs.windows(2).all(|two| same.iter().all(|field| two[0][*field] == two[1][*field]));
-        (alike && logs.iter().all(|log| number(log, "damaged") == 0 && what(log))).then(|| logs[0].clone())
+        let alike =
+            logs.windows(2).all(|two| same.iter().all(|field| two[0][*field] == two[1][*field]));
+        (alike && logs.iter().all(|log| number(log, "damaged") == 0 && what(log)))
+            .then(|| logs[0].clone())
     })
 }
 
@@ -65,7 +71,11 @@ pub fn assert_rest(what: &str, rows: &[Row], input: &Input, from: u64) -> u64 {
     let offsets: Vec<u64> = rows.iter().map(|row| row.offset).collect();
     let start = offsets.first().copied().expect("retention leaves what is wanted");
     assert!(start >= from, "{what}: {start} is below the log start, {from}");
-    assert_eq!(offsets, (start..input.len() as u64).collect::<Vec<_>>(), "{what}: every offset from {start} on, once");
+    assert_eq!(
+        offsets,
+        (start..input.len() as u64).collect::<Vec<_>>(),
+        "{what}: every offset from {start} on, once"
+    );
     for row in rows {
         let line = &input.events[usize::try_from(row.offset).expect("small")].line;
         assert_eq!(&row.value, line, "{what}: offset {}", row.offset);
@@ -85,8 +95,13 @@ fn by_size_with_a_replica_away_past_the_start() {
     let turn = Turn::take("retention-size");
     let input = Input::sample();
     let mut cluster = Cluster::start(&turn, 3);
-    let (segment, retention) = (format!("segment.bytes={SEGMENT_BYTES}"), format!("retention.bytes={RETENTION_BYTES}"));
-    cluster.create_topic(TOPIC, 1, &["--replicas", "3", "--config", &segment, "--config", &retention]);
+    let (segment, retention) =
+        (format!("segment.bytes={SEGMENT_BYTES}"), format!("retention.bytes={RETENTION_BYTES}"));
+    cluster.create_topic(
+        TOPIC,
+        1,
+        &["--replicas", "3", "--config", &segment, "--config", &retention],
+    );
 
     // One producer with one producer id, from the first record to the last.
     let mut producing = Producing::flights(&cluster, TOPIC, &input, input.len() / 30, &[]);
@@ -94,14 +109,16 @@ fn by_size_with_a_replica_away_past_the_start() {
     let dirs = replica_dirs(&cluster);
     let leader = cluster.leader_of(TOPIC, 0);
     let away = (0..3).find(|node| cluster.nodes[*node].name() != leader).expect("two of three");
-    let place =
-        |node: usize| dirs.iter().find(|dir| dir.starts_with(cluster.data_dir(node))).expect("one each").clone();
+    let place = |node: usize| {
+        dirs.iter().find(|dir| dir.starts_with(cluster.data_dir(node))).expect("one each").clone()
+    };
     let its_dir = place(away);
     wait::until("the log starts later on the replica that goes away", wait::LONG, || {
         look(&cluster, &its_dir).filter(|log| number(log, "log_start") > 0)
     });
     cluster.nodes[away].kill();
-    let had = look(&cluster, &its_dir).map(|log| number(&log, "last_index")).expect("nobody writes it");
+    let had =
+        look(&cluster, &its_dir).map(|log| number(&log, "last_index")).expect("nobody writes it");
     let others: Vec<PathBuf> = dirs.iter().filter(|dir| **dir != its_dir).cloned().collect();
     for dir in &others {
         wait::until("what it lacks is gone elsewhere", wait::LONG, || {
@@ -117,7 +134,11 @@ fn by_size_with_a_replica_away_past_the_start() {
     let bound = RETENTION_BYTES + OVER_BYTES;
     for dir in &dirs {
         wait::until("its files go", wait::LONG, || (segment_bytes(dir) <= bound).then_some(()));
-        assert!(segment_bytes(dir) >= RETENTION_BYTES / 2, "not more than was wanted: {}", dir.display());
+        assert!(
+            segment_bytes(dir) >= RETENTION_BYTES / 2,
+            "not more than was wanted: {}",
+            dir.display()
+        );
     }
     let mut start = number(&log, "log_start");
     assert!(start > had, "{log}");
@@ -126,7 +147,10 @@ fn by_size_with_a_replica_away_past_the_start() {
     }
     let below = cluster.dlog(["consume", TOPIC, "--partition", "0", "--from", "0"]).run();
     let told = below.to_string();
-    assert!(below.code != Some(0) && told.contains("out_of_range") && told.contains("there are"), "{below}");
+    assert!(
+        below.code != Some(0) && told.contains("out_of_range") && told.contains("there are"),
+        "{below}"
+    );
 
     // After the power went everywhere it still starts there, or later.
     kill_and_start_all(&mut cluster);
@@ -139,12 +163,17 @@ fn by_size_with_a_replica_away_past_the_start() {
 fn wait_passes(cluster: &Cluster) {
     const GOES: &str = "goes-at-once";
     cluster.create_topic(GOES, 3, &["--replicas", "3", "--config", "retention.ms=1ms"]);
-    wait::until("each node leads a partition", wait::LONG, || (cluster.leaders(GOES).len() == 3).then_some(()));
+    wait::until("each node leads a partition", wait::LONG, || {
+        (cluster.leaders(GOES).len() == 3).then_some(())
+    });
     for partition in ["0", "1", "2"] {
         cluster.dlog(["produce", GOES, "-p", partition]).stdin("old in a moment\n").ok();
     }
     wait::until("it goes on every node", wait::LONG, || {
-        partitions(&cluster.describe(GOES)).iter().all(|partition| partition["log_start"] == 1).then_some(())
+        partitions(&cluster.describe(GOES))
+            .iter()
+            .all(|partition| partition["log_start"] == 1)
+            .then_some(())
     });
 }
 
@@ -157,7 +186,8 @@ fn make_old(cluster: &Cluster) {
     let then = SystemTime::now() - Duration::from_secs(7200);
     for dir in cluster.log_dirs().into_values().flatten() {
         let files = std::fs::read_dir(dir).expect("a replica's folder").flatten();
-        for file in files.filter(|file| file.path().extension().is_some_and(|end| end == "segment")) {
+        for file in files.filter(|file| file.path().extension().is_some_and(|end| end == "segment"))
+        {
             File::open(file.path()).and_then(|file| file.set_modified(then)).expect("our own file");
         }
     }
@@ -177,7 +207,9 @@ fn by_age_since_they_came() {
         .assert_all_acked(input.len());
     // Microseconds taken for milliseconds: the year 58,000.
     let mut builder = BatchBuilder::new(Codec::None);
-    builder.push(&Record::new(TimestampMs(1_767_225_600_000_000), "far ahead")).expect("a small record");
+    builder
+        .push(&Record::new(TimestampMs(1_767_225_600_000_000), "far ahead"))
+        .expect("a small record");
     let leader = cluster.leader_of(TOPIC, 0);
     let address = cluster.nodes[cluster.index_of(&leader)].options().client_address();
     let far_ahead = wire::once(TOPIC, 0, builder.build().expect("a small batch"));
@@ -186,7 +218,11 @@ fn by_age_since_they_came() {
     cluster.create_topic("compacted", 1, &compacted);
     cluster.dlog(["produce", "compacted"]).stdin("the newest of its key\n").ok();
     wait_passes(&cluster);
-    assert_eq!(partitions(&cluster.describe("compacted"))[0]["log_start"], 0, "retention has no say there");
+    assert_eq!(
+        partitions(&cluster.describe("compacted"))[0]["log_start"],
+        0,
+        "retention has no say there"
+    );
     assert_eq!(offsets(&cluster), (0..2001).collect::<Vec<u64>>(), "they have just come");
 
     // Two hours later another node gets them.
@@ -197,7 +233,8 @@ fn by_age_since_they_came() {
     make_old(&cluster);
     cluster.nodes.iter_mut().for_each(Node::start);
     cluster.nodes.iter_mut().for_each(Node::wait_ready);
-    let other = cluster.nodes.iter().map(Node::name).find(|name| *name != leader).expect("two of three");
+    let other =
+        cluster.nodes.iter().map(Node::name).find(|name| *name != leader).expect("two of three");
     cluster.dlog(["partition", "move", &format!("{TOPIC}/0"), "--replicas", other, "--wait"]).ok();
     assert_eq!(offsets(&cluster).len(), 2001);
     cluster.dlog(["topic", "alter", TOPIC, "--config", "retention.ms=1h"]).ok();
@@ -215,8 +252,10 @@ fn by_age_since_they_came() {
 /// The offset and leader epoch that ListOffsets gives for the start (-2) or the end (-1).
 fn listed(node: &Node, which: i64) -> (i64, i32) {
     let partition = ListOffsetsPartition::default().with_timestamp(which);
-    let topic = ListOffsetsTopic::default().with_name(text(TOPIC).into()).with_partitions(vec![partition]);
-    let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
+    let topic =
+        ListOffsetsTopic::default().with_name(text(TOPIC).into()).with_partitions(vec![partition]);
+    let request =
+        ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
     wait::until("the node leads", wait::LONG, || {
         let found = Kafka::to(node).ask(7, &request).topics.remove(0).partitions.remove(0);
         (found.error_code == 0).then_some((found.offset, found.leader_epoch))
@@ -225,9 +264,14 @@ fn listed(node: &Node, which: i64) -> (i64, i32) {
 
 /// The answer of OffsetForLeaderEpoch: an epoch and its end.
 fn epoch_end(node: &Node, epoch: i32) -> (i32, i64) {
-    let partition = OffsetForLeaderPartition::default().with_current_leader_epoch(-1).with_leader_epoch(epoch);
-    let topic = OffsetForLeaderTopic::default().with_topic(text(TOPIC).into()).with_partitions(vec![partition]);
-    let request = OffsetForLeaderEpochRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
+    let partition =
+        OffsetForLeaderPartition::default().with_current_leader_epoch(-1).with_leader_epoch(epoch);
+    let topic = OffsetForLeaderTopic::default()
+        .with_topic(text(TOPIC).into())
+        .with_partitions(vec![partition]);
+    let request = OffsetForLeaderEpochRequest::default()
+        .with_replica_id((-1).into())
+        .with_topics(vec![topic]);
     wait::until("the node leads", wait::LONG, || {
         let found = Kafka::to(node).ask(4, &request).topics.remove(0).partitions.remove(0);
         (found.error_code == 0).then_some((found.leader_epoch, found.end_offset))
@@ -246,7 +290,9 @@ fn a_committed_offset_stays_valid_when_the_records_of_its_epoch_are_gone() {
     assert_eq!(committed, 10);
     let dir = replica_dirs(&cluster).remove(0);
     cluster.dlog(["topic", "trim", TOPIC, "--to", "latest", "--yes"]).ok();
-    wait::until("the records' segment is removed", wait::LONG, || (segment_bytes(&dir) < 300).then_some(()));
+    wait::until("the records' segment is removed", wait::LONG, || {
+        (segment_bytes(&dir) < 300).then_some(())
+    });
     assert_eq!(epoch_end(&cluster.nodes[0], epoch), (epoch, 10), "without a record");
     assert_eq!(listed(&cluster.nodes[0], -2), (10, epoch));
 

@@ -27,8 +27,9 @@ async fn read(client: &Client, decryption: Decryption) -> Result<String, Error> 
 
 async fn transactions(client: &Client, key: &PrivateKey) -> Result<(), Error> {
     let encryption = Encryption::to([key.public()])?.signed_with(key.clone());
-    let mut producer =
-        client.transactional_producer("w", TransactionOptions::default().with_encryption(encryption)).await?;
+    let mut producer = client
+        .transactional_producer("w", TransactionOptions::default().with_encryption(encryption))
+        .await?;
     for value in ["a", "b", "aborted", "c", "dropped", "forgotten", "d", "e"] {
         let mut transaction = producer.begin();
         transaction.send("t", None, record(value)).await?.await?;
@@ -44,17 +45,23 @@ async fn transactions(client: &Client, key: &PrivateKey) -> Result<(), Error> {
     let uncommitted = client.clone().with_isolation(Isolation::Uncommitted);
     assert_eq!(read(&uncommitted, decryption).await?, "a b aborted c dropped forgotten d e");
 
-    let (mut sealed, mut envelopes) = (client.consumer(ConsumerOptions::new("t")).await?, BTreeSet::new());
+    let (mut sealed, mut envelopes) =
+        (client.consumer(ConsumerOptions::new("t")).await?, BTreeSet::new());
     while let Some(found) = sealed.next().await {
         envelopes.insert(found?.record.headers.remove(0).value);
     }
-    assert_eq!(envelopes.len(), 3, "a data key outlasts a commit, so that a missing transaction is noticed");
+    assert_eq!(
+        envelopes.len(),
+        3,
+        "a data key outlasts a commit, so that a missing transaction is noticed"
+    );
     Ok(())
 }
 
 /// What one run of a group gets: values, and the cause that ends it.
 async fn run_group(client: &Client, group: &str, decryption: Decryption) -> Result<String, Error> {
-    let mut consumer = client.group_consumer(group, ConsumerOptions::new("t")).await?.decrypting(decryption)?;
+    let mut consumer =
+        client.group_consumer(group, ConsumerOptions::new("t")).await?.decrypting(decryption)?;
     let mut told = Vec::new();
     while let Some(found) = consumer.next().await {
         told.push(match found {
@@ -68,19 +75,33 @@ async fn run_group(client: &Client, group: &str, decryption: Decryption) -> Resu
 
 async fn groups(client: &Client, key: &PrivateKey) -> Result<(), Error> {
     let plain = client.producer(ProducerOptions::default())?;
-    let encrypting = client.encrypting_producer(ProducerOptions::default(), Encryption::to([key.public()])?)?;
-    for (producer, value) in [(&encrypting, "f"), (&plain, "x"), (&encrypting, "g"), (&plain, "y")] {
+    let encrypting =
+        client.encrypting_producer(ProducerOptions::default(), Encryption::to([key.public()])?)?;
+    for (producer, value) in [(&encrypting, "f"), (&plain, "x"), (&encrypting, "g"), (&plain, "y")]
+    {
         producer.send("t", None, record(value)).await?.await?;
     }
     let strict = Decryption::with([key.clone()])?;
     assert_eq!(run_group(client, "all", strict.clone()).await?, "a b c d e f plain");
-    assert_eq!(run_group(client, "all", strict.clone()).await?, "plain", "it has not committed past the record");
+    assert_eq!(
+        run_group(client, "all", strict.clone()).await?,
+        "plain",
+        "it has not committed past the record"
+    );
     assert_eq!(run_group(client, "all", strict.clone().skip_unverified(|_| {})).await?, "g");
-    assert_eq!(run_group(client, "all", strict.clone()).await?, "", "it has committed past what it skipped");
+    assert_eq!(
+        run_group(client, "all", strict.clone()).await?,
+        "",
+        "it has committed past what it skipped"
+    );
 
     let only_b = strict.clone().filter(Filter::parse(["value*=b"]).expect("a condition"));
     assert_eq!(run_group(client, "some", only_b).await?, "b plain");
-    assert_eq!(run_group(client, "some", strict).await?, "plain", "it has committed past what didn't match");
+    assert_eq!(
+        run_group(client, "some", strict).await?,
+        "plain",
+        "it has committed past what didn't match"
+    );
     Ok(())
 }
 
@@ -90,7 +111,10 @@ fn aborts_leave_no_gap_and_groups_stop_at_a_bad_record() {
     let cluster = Cluster::start(&turn, 1);
     cluster.create_topic("t", 1, &[]);
     let all = async {
-        let client = Client::connect(ClientOptions::new(cluster.servers().split(',')).with_timeout(wait::LONG)).await?;
+        let client = Client::connect(
+            ClientOptions::new(cluster.servers().split(',')).with_timeout(wait::LONG),
+        )
+        .await?;
         let key = PrivateKey::generate()?;
         transactions(&client, &key).await?;
         groups(&client, &key).await

@@ -34,10 +34,14 @@ impl Secured {
 
     /// Makes certificates in `dir`, and starts nodes with or without them.
     pub(crate) fn start(dir: &Path, count: usize, is_closed: bool) -> Secured {
-        let options = Vec::from_iter((1..=count).map(|number| NodeOptions::new(dir, &format!("n{number}"))));
+        let options =
+            Vec::from_iter((1..=count).map(|number| NodeOptions::new(dir, &format!("n{number}"))));
         new_ca(&dir.join("certs"), count);
         let mut cluster = Cluster::form(
-            options.into_iter().map(|node| if is_closed { with_certs(dir, node) } else { node }).collect(),
+            options
+                .into_iter()
+                .map(|node| if is_closed { with_certs(dir, node) } else { node })
+                .collect(),
         );
         cluster.login = is_closed.then(|| dir.join("certs/admin.login"));
         Secured { cluster, dir: dir.to_owned() }
@@ -50,8 +54,11 @@ impl Secured {
 
     /// A command. A word that begins with `./` is a path in the cluster's folder.
     pub(crate) fn dlog(&self, line: &str) -> Verb {
-        self.cluster
-            .dlog(line.split(' ').map(|word| word.strip_prefix("./").map_or(word.to_owned(), |name| self.path(name))))
+        self.cluster.dlog(
+            line.split(' ').map(|word| {
+                word.strip_prefix("./").map_or(word.to_owned(), |name| self.path(name))
+            }),
+        )
     }
 
     /// Makes a user, whose login is then `./NAME.login`.
@@ -62,7 +69,8 @@ impl Secured {
 
     /// Trusts the cluster, and names nobody.
     fn anonymous(&self) -> Login {
-        Login::new(&std::fs::read_to_string(self.path("certs/ca.crt")).expect("the CA"), None).expect("valid")
+        Login::new(&std::fs::read_to_string(self.path("certs/ca.crt")).expect("the CA"), None)
+            .expect("valid")
     }
 
     /// A connection before its login.
@@ -81,20 +89,34 @@ impl Secured {
         self.dlog("cluster backup ./backup").ok();
         self.dlog("cluster bundle ./bundle.tar.gz").ok();
         let script = "gzip -dc bundle.tar.gz && find backup -type f -exec cat {} +";
-        let files = std::process::Command::new("sh").args(["-c", script]).current_dir(&self.dir).output().expect("sh");
+        let files = std::process::Command::new("sh")
+            .args(["-c", script])
+            .current_dir(&self.dir)
+            .output()
+            .expect("sh");
         assert!(files.status.success());
         let mut shown = String::from_utf8_lossy(&files.stdout).into_owned();
-        shown.extend(["audit -o json", "user list -o json"].map(|line| self.dlog(line).ok().text().to_owned()));
+        shown.extend(
+            ["audit -o json", "user list -o json"]
+                .map(|line| self.dlog(line).ok().text().to_owned()),
+        );
         shown.extend(self.cluster.nodes.iter().map(Node::stderr));
         assert_eq!(secrets.iter().find(|secret| shown.contains(*secret)), None);
     }
 
     /// A user's producer of `count` numbers, 100 a second. It holds the last one back.
     pub(crate) fn producing(&self, user: &str, topic: &str, count: usize) -> Producing {
-        let (lines, login) =
-            ((0..count).map(|number| number.to_string()).collect(), self.path(&format!("{user}.login")));
-        let mut producing =
-            Producing::lines(&self.cluster, topic, lines, 100, &["--login", &login, "--timeout", "60s"]);
+        let (lines, login) = (
+            (0..count).map(|number| number.to_string()).collect(),
+            self.path(&format!("{user}.login")),
+        );
+        let mut producing = Producing::lines(
+            &self.cluster,
+            topic,
+            lines,
+            100,
+            &["--login", &login, "--timeout", "60s"],
+        );
         producing.allow(count - 1);
         producing.wait_acked(1);
         producing
@@ -102,7 +124,8 @@ impl Secured {
 
     pub(crate) fn restart_with_certs(&mut self, node: usize) {
         assert_eq!(self.cluster.nodes[node].terminate(), 0);
-        self.cluster.nodes[node] = Node::new(with_certs(&self.dir, self.cluster.nodes[node].options().clone()));
+        self.cluster.nodes[node] =
+            Node::new(with_certs(&self.dir, self.cluster.nodes[node].options().clone()));
         self.cluster.restart(node);
     }
 
@@ -110,12 +133,15 @@ impl Secured {
     pub(crate) fn finish(self) {
         for node in self.cluster.nodes.iter().filter(|node| node.is_started()) {
             let page = scrape::get(node.options().ops, "/metrics", "").expect("metrics").body;
-            std::fs::write(self.dir.join(format!("{}.metrics", node.name())), page).expect("our own folder");
+            std::fs::write(self.dir.join(format!("{}.metrics", node.name())), page)
+                .expect("our own folder");
         }
         self.cluster.finish();
         let files = std::fs::read_dir(&self.dir).expect("our own folder").flatten();
         let logins = files.filter_map(|file| Login::read(file.path()).ok());
-        let secrets = Vec::from_iter(logins.filter_map(|login| Some(login.token()?.reveal()[16..59].to_owned())));
+        let secrets = Vec::from_iter(
+            logins.filter_map(|login| Some(login.token()?.reveal()[16..59].to_owned())),
+        );
         if !secrets.is_empty() {
             let found = std::process::Command::new("grep")
                 .args(["-rlaF", &secrets.join("\n")])
@@ -124,7 +150,8 @@ impl Secured {
                 .output();
             let found = String::from_utf8(found.expect("grep runs").stdout).expect("paths");
             assert!(
-                found.lines().count() >= secrets.len() && found.lines().all(|path| path.ends_with(".login")),
+                found.lines().count() >= secrets.len()
+                    && found.lines().all(|path| path.ends_with(".login")),
                 "{found}"
             );
         }
@@ -133,12 +160,15 @@ impl Secured {
 
 /// Makes a CA for the nodes n1, n2 and so on. The tests give their real addresses by flags.
 fn new_ca(dir: &Path, count: usize) {
-    let list = Vec::from_iter((1..=count).map(|number| format!("n{number}=127.0.0.1:{}", 10 * number))).join(",");
+    let list =
+        Vec::from_iter((1..=count).map(|number| format!("n{number}=127.0.0.1:{}", 10 * number)))
+            .join(",");
     Verb::new("", ["cert", "new", "--initial-cluster", &list]).args([dir]).ok();
 }
 
 fn with_certs(dir: &Path, mut node: NodeOptions) -> NodeOptions {
-    node.flags.extend(["--certs".to_owned(), dir.join("certs").join(&node.name).display().to_string()]);
+    node.flags
+        .extend(["--certs".to_owned(), dir.join("certs").join(&node.name).display().to_string()]);
     node
 }
 

@@ -12,7 +12,8 @@ const SEGMENT_BYTES: usize = 256 << 10;
 const SLACK_BYTES: usize = 256 << 10;
 
 fn segments(dir: &Path) -> Vec<u64> {
-    let files = std::fs::read_dir(dir).expect("a replica's folder").map(|entry| entry.expect("an entry"));
+    let files =
+        std::fs::read_dir(dir).expect("a replica's folder").map(|entry| entry.expect("an entry"));
     let segments = files.filter(|file| file.path().extension().is_some_and(|end| end == "segment"));
     segments.map(|file| file.metadata().expect("a file").len()).collect()
 }
@@ -22,7 +23,11 @@ fn roll_at_the_topics_size() {
     let turn = Turn::take("segments");
     let input = Input::sample();
     let mut cluster = Cluster::start(&turn, 3);
-    cluster.create_topic(TOPIC, 1, &["--replicas", "3", "--config", &format!("segment.bytes={SEGMENT_BYTES}")]);
+    cluster.create_topic(
+        TOPIC,
+        1,
+        &["--replicas", "3", "--config", &format!("segment.bytes={SEGMENT_BYTES}")],
+    );
     cluster
         .dlog(["produce", TOPIC, "-", "--key-json", "/tailnum", "--timestamp-json", "/time"])
         .stdin(input.bytes())
@@ -35,9 +40,15 @@ fn roll_at_the_topics_size() {
         if records == 0 {
             continue;
         }
-        let sizes = wait::until("segments rolled", wait::LONG, || Some(segments(&dir)).filter(|s| s.len() > 5));
+        let sizes = wait::until("segments rolled", wait::LONG, || {
+            Some(segments(&dir)).filter(|s| s.len() > 5)
+        });
         let most = sizes.iter().max().copied().unwrap_or(0);
-        assert!(most <= (SEGMENT_BYTES + SLACK_BYTES) as u64, "{}: a segment has {most} bytes", dir.display());
+        assert!(
+            most <= (SEGMENT_BYTES + SLACK_BYTES) as u64,
+            "{}: a segment has {most} bytes",
+            dir.display()
+        );
     }
     cluster.nodes[0].kill();
     cluster.restart(0);
@@ -51,14 +62,18 @@ fn a_deleted_topic_gives_its_space_back_in_steps() {
     let cluster = Cluster::start_with(&turn, 1, &["--disk-reserve", "1MiB"]);
     cluster.create_topic("t", 1, &[]);
     // Large writes would begin a second segment.
-    cluster.dlog(["produce", "t", "--batch-bytes", "64KiB"]).stdin(format!("{:1000}\n", 0).repeat(3000)).ok();
+    cluster
+        .dlog(["produce", "t", "--batch-bytes", "64KiB"])
+        .stdin(format!("{:1000}\n", 0).repeat(3000))
+        .ok();
     let segment = wait::until("the records are in a segment", wait::LONG, || {
         let mut files = cluster.log_files().into_iter().flat_map(std::fs::File::open);
         files.find(|file| file.metadata().is_ok_and(|found| found.len() > 3_000_000))
     });
     cluster.dlog(["topic", "delete", "t", "--yes"]).ok();
-    let removed =
-        wait::until("it is removed", wait::LONG, || segment.metadata().ok().filter(|found| found.nlink() == 0));
+    let removed = wait::until("it is removed", wait::LONG, || {
+        segment.metadata().ok().filter(|found| found.nlink() == 0)
+    });
     assert_eq!(removed.len(), 0, "it was shortened first");
     cluster.finish();
 }

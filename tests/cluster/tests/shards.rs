@@ -12,7 +12,9 @@ fn shards_in_use(cluster: &Cluster, node: usize) -> BTreeSet<String> {
     let root = cluster.data_dir(node);
     let dirs = cluster.log_dirs().into_values().flatten();
     let below = dirs.filter_map(|dir| dir.strip_prefix(root).map(Path::to_path_buf).ok());
-    below.filter_map(|dir| Some(dir.components().next()?.as_os_str().to_string_lossy().into_owned())).collect()
+    below
+        .filter_map(|dir| Some(dir.components().next()?.as_os_str().to_string_lossy().into_owned()))
+        .collect()
 }
 
 #[test]
@@ -41,7 +43,10 @@ fn two_a_node_carry_what_one_does() {
     cluster.restart(1);
     cluster.wait_in_sync(TOPIC);
     for node in ["n1", "n2", "n3"] {
-        input.assert_exact(&format!("what {node} gives after the restarts"), &cluster.consume(TOPIC, Some(node)));
+        input.assert_exact(
+            &format!("what {node} gives after the restarts"),
+            &cluster.consume(TOPIC, Some(node)),
+        );
     }
     cluster.wait_healthy();
     let dirs: Vec<_> = (0..3).map(|node| cluster.data_dir(node).to_path_buf()).collect();

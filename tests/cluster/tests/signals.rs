@@ -23,7 +23,8 @@ struct InTerminal {
 impl InTerminal {
     /// Once it is ready; `before` is what its shell does first. `None`: no terminal can be made.
     fn start(dir: &Path, name: &str, before: &str) -> Option<InTerminal> {
-        let can = Command::new("script").args(["--quiet", "--command", "true", "/dev/null"]).output();
+        let can =
+            Command::new("script").args(["--quiet", "--command", "true", "/dev/null"]).output();
         if !can.is_ok_and(|ran| ran.status.success()) {
             skip(
                 "signals",
@@ -35,12 +36,17 @@ impl InTerminal {
         let text = format!("{before}\necho $$ >'{}'\nexec \"$@\"\n", pid.display());
         std::fs::write(&line, text).expect("written");
         // `script` takes one command line.
-        let run = format!("exec script --quiet --return --command \"sh {} $*\" /dev/null", line.display());
-        let mut node = behind(dir, name, &[&DEFAULT_HANGUP[..], &["sh", "-c", &run, "sh"]].concat());
+        let run = format!(
+            "exec script --quiet --return --command \"sh {} $*\" /dev/null",
+            line.display()
+        );
+        let mut node =
+            behind(dir, name, &[&DEFAULT_HANGUP[..], &["sh", "-c", &run, "sh"]].concat());
         node.start();
         wait_ready(node.options());
         let pid = std::fs::read_to_string(pid).expect("written").trim().parse().expect("a number");
-        let process = pidfd_open(Pid::from_raw(pid).expect("an id"), PidfdFlags::empty()).expect("it runs");
+        let process =
+            pidfd_open(Pid::from_raw(pid).expect("an id"), PidfdFlags::empty()).expect("it runs");
         Some(InTerminal { node, process })
     }
 
@@ -70,7 +76,8 @@ fn stopped_in_order(node: &Node) -> bool {
 }
 
 fn assert_runs(node: &Node, after: &str) {
-    let answer = scrape::get(node.options().ops, "/readyz", "*/*").unwrap_or_else(|error| panic!("{after}: {error}"));
+    let answer = scrape::get(node.options().ops, "/readyz", "*/*")
+        .unwrap_or_else(|error| panic!("{after}: {error}"));
     assert_eq!(answer.status, 200, "{after}: {answer:?}");
 }
 

@@ -13,19 +13,24 @@ use tonic_health::pb::health_client::HealthClient;
 /// A page of the port for HTTP, as soon as that is bound: status and text.
 fn page(node: &Node, path: &str) -> (u16, String) {
     let answer = wait::until_ok("the port for HTTP is bound", wait::LONG, || {
-        scrape::get(node.options().ops, path, "*/*").map_err(|error| format!("{error}; it said:\n{}", node.stderr()))
+        scrape::get(node.options().ops, path, "*/*")
+            .map_err(|error| format!("{error}; it said:\n{}", node.stderr()))
     });
     (answer.status, answer.body)
 }
 
 /// Waits until `/readyz` says 503 with such a text, and checks what all else says meanwhile.
 fn assert_waits(node: &Node, says: &[&str], not: &[&str]) {
-    let text = wait::until_ok("it says what it waits for", wait::LONG, || match page(node, "/readyz") {
-        (503, text) if says.iter().all(|part| text.contains(part)) && !not.iter().any(|part| text.contains(part)) => {
-            Ok(text)
-        }
-        other => Err(format!("{other:?}")),
-    });
+    let text =
+        wait::until_ok("it says what it waits for", wait::LONG, || match page(node, "/readyz") {
+            (503, text)
+                if says.iter().all(|part| text.contains(part))
+                    && !not.iter().any(|part| text.contains(part)) =>
+            {
+                Ok(text)
+            }
+            other => Err(format!("{other:?}")),
+        });
     eprintln!("{}: {}", node.name(), text.trim());
     assert_eq!(page(node, "/livez").0, 200);
     assert_eq!(health(node), ServingStatus::NotServing);
@@ -42,22 +47,32 @@ fn health(node: &Node) -> ServingStatus {
 #[test]
 fn a_founder_lives_and_names_whom_it_waits_for() {
     let turn = Turn::take("starting");
-    let mut options: Vec<NodeOptions> = ["n1", "n2", "n3"].map(|name| NodeOptions::new(turn.dir(), name)).into();
-    let list: Vec<String> = options.iter().map(|o| format!("{}=127.0.0.1:{}", o.name, o.peer)).collect();
+    let mut options: Vec<NodeOptions> =
+        ["n1", "n2", "n3"].map(|name| NodeOptions::new(turn.dir(), name)).into();
+    let list: Vec<String> =
+        options.iter().map(|o| format!("{}=127.0.0.1:{}", o.name, o.peer)).collect();
     options.iter_mut().for_each(|o| o.initial_cluster = Some(list.join(",")));
     let mut cluster = Cluster { nodes: options.into_iter().map(Node::new).collect(), login: None };
     cluster.nodes[0].start();
     assert_waits(&cluster.nodes[0], &["n2", "n3"], &["n1"]);
     // A client is told at once, and why.
     let address = cluster.nodes[0].options().client_address();
-    Verb::new(&address, ["topic", "list", "--timeout", "1s"]).run().expect_code(1).expect_says(&["n2", "n3"]);
+    Verb::new(&address, ["topic", "list", "--timeout", "1s"])
+        .run()
+        .expect_code(1)
+        .expect_says(&["n2", "n3"]);
     cluster.nodes[1].start();
     assert_waits(&cluster.nodes[0], &["n3"], &["n2"]);
 
     cluster.nodes[2].start();
     cluster.nodes.iter_mut().for_each(Node::wait_ready);
     for node in &cluster.nodes {
-        assert_eq!((page(node, "/readyz").0, health(node)), (200, ServingStatus::Serving), "{}", node.name());
+        assert_eq!(
+            (page(node, "/readyz").0, health(node)),
+            (200, ServingStatus::Serving),
+            "{}",
+            node.name()
+        );
     }
     // Without a majority the last one lives, and isn't ready.
     cluster.nodes[1].kill();
@@ -91,7 +106,8 @@ fn behind_two_addresses(dir: &Path) -> Option<Vec<String>> {
     let line = format!("mount --bind '{}' /etc/hosts && exec \"$@\"", hosts.display());
     let prefix = ["unshare", "--mount", "sh", "-c", &line, "sh"].map(str::to_string);
     let tried = Command::new(&prefix[0]).args(&prefix[1..]).arg("true").output();
-    let can = tried.is_ok_and(|ran| ran.status.success()) && std::net::TcpListener::bind("[::1]:0").is_ok();
+    let can = tried.is_ok_and(|ran| ran.status.success())
+        && std::net::TcpListener::bind("[::1]:0").is_ok();
     if !can {
         skip(
             "starting::a_name_means_all_its_addresses",
@@ -106,8 +122,11 @@ fn a_name_means_all_its_addresses() {
     let turn = Turn::take("starting-localhost");
     let Some(prefix) = behind_two_addresses(turn.dir()) else { return };
     let started = |name: &str, host: &str| {
-        let options =
-            NodeOptions { host: host.to_string(), prefix: prefix.clone(), ..NodeOptions::new(turn.dir(), name) };
+        let options = NodeOptions {
+            host: host.to_string(),
+            prefix: prefix.clone(),
+            ..NodeOptions::new(turn.dir(), name)
+        };
         let mut node = Node::new(options);
         node.start();
         node.wait_ready();
@@ -120,7 +139,11 @@ fn a_name_means_all_its_addresses() {
             let taken = std::net::TcpStream::connect((host, port));
             taken.unwrap_or_else(|error| panic!("{host} port {port}: {error}"));
         }
-        let server = if host.contains(':') { format!("[{host}]:{client}") } else { format!("{host}:{client}") };
+        let server = if host.contains(':') {
+            format!("[{host}]:{client}")
+        } else {
+            format!("{host}:{client}")
+        };
         Verb::new(&server, ["topic", "create", &format!("t{number}")]).ok();
     }
     assert_eq!(node.terminate(), 0);
@@ -128,8 +151,11 @@ fn a_name_means_all_its_addresses() {
     // The other way round, a client tries the addresses of a name until one takes it.
     for (name, host) in [("n2", "127.0.0.1"), ("n3", "[::1]")] {
         let mut node = started(name, host);
-        let mut client =
-            verb::command_behind(&prefix, &binary::dlog(), &format!("localhost:{}", node.options().client));
+        let mut client = verb::command_behind(
+            &prefix,
+            &binary::dlog(),
+            &format!("localhost:{}", node.options().client),
+        );
         let ran = client.args(["topic", "create", "t"]).output().expect("dlog runs");
         assert!(ran.status.success(), "{host}: {}", String::from_utf8_lossy(&ran.stderr));
         assert_eq!(node.terminate(), 0);

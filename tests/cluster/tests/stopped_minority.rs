@@ -50,7 +50,9 @@ fn a_follower_catches_up_by_itself() {
         (!in_sync(&cluster).contains(&name)).then_some(())
     });
     cluster.nodes[follower].resume();
-    wait::until(&format!("{name} is in sync again"), wait::LONG, || in_sync(&cluster).contains(&name).then_some(()));
+    wait::until(&format!("{name} is in sync again"), wait::LONG, || {
+        in_sync(&cluster).contains(&name).then_some(())
+    });
 
     let produced = producing.finish(Duration::from_secs(300));
     produced.assert_all_acked(input.len());
@@ -78,16 +80,28 @@ fn a_leader_is_replaced_and_acks_nothing_when_it_wakes() {
         // A connection from before, so that the request lies in the sleeper's socket when it wakes.
         let mut log = wire::log(&address).await;
         cluster.nodes[old].pause();
-        let late =
-            tokio::spawn(async move { log.produce_once(wire::once(TOPIC, 0, wire::batch(&["too late"]))).await });
+        let late = tokio::spawn(async move {
+            log.produce_once(wire::once(TOPIC, 0, wire::batch(&["too late"]))).await
+        });
         // The request leaves while this thread waits for others.
-        tokio::time::timeout(Duration::from_millis(500), std::future::pending::<()>()).await.expect_err("a pause");
+        tokio::time::timeout(Duration::from_millis(500), std::future::pending::<()>())
+            .await
+            .expect_err("a pause");
         wait_while_stopped(&mut producing);
-        let others: Vec<String> =
-            (0..3).filter(|i| *i != old).map(|i| cluster.nodes[i].options().client_address()).collect();
-        let ran = dlog_cluster_tests::Verb::new(&others.join(","), ["topic", "describe", TOPIC, "-o", "json"]).ok();
+        let others: Vec<String> = (0..3)
+            .filter(|i| *i != old)
+            .map(|i| cluster.nodes[i].options().client_address())
+            .collect();
+        let ran = dlog_cluster_tests::Verb::new(
+            &others.join(","),
+            ["topic", "describe", TOPIC, "-o", "json"],
+        )
+        .ok();
         let now = ran.json()["partitions"][0]["leader"].as_str().map(str::to_string);
-        assert!(now.as_ref().is_some_and(|name| *name != leader), "another one leads while {leader} sleeps: {now:?}");
+        assert!(
+            now.as_ref().is_some_and(|name| *name != leader),
+            "another one leads while {leader} sleeps: {now:?}"
+        );
         cluster.nodes[old].resume();
         late.await.expect("the call doesn't panic")
     });
@@ -102,7 +116,10 @@ fn a_leader_is_replaced_and_acks_nothing_when_it_wakes() {
     cluster.wait_in_sync(TOPIC);
     for node in ["n1", "n2", "n3"] {
         let rows = cluster.consume(TOPIC, Some(node));
-        assert!(rows.iter().all(|row| row.value != "too late"), "{node} holds a record that nobody acked");
+        assert!(
+            rows.iter().all(|row| row.value != "too late"),
+            "{node} holds a record that nobody acked"
+        );
         input.assert_exact(&format!("what {node} gives"), &rows);
         acks::assert_kept(&produced.acks, &rows, |line| input.events[line - 1].line.clone());
     }

@@ -6,7 +6,9 @@ use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::{Cluster, Node, Turn, wait};
 use dlog_core::batch::{self, BATCH_HEADER_BYTES, BATCH_LENGTH_END, ProducerSequence};
-use dlog_core::{BatchBuilder, BatchHeader, Codec, ErrorCode, Header, ProducerId, Record, TimestampMs};
+use dlog_core::{
+    BatchBuilder, BatchHeader, Codec, ErrorCode, Header, ProducerId, Record, TimestampMs,
+};
 use dlog_protocol::status::from_status;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -65,22 +67,33 @@ fn claiming(codec: Codec, later_ms: i64, greatest: i64) -> Bytes {
 
 pub fn by_kafka(node: &Node, topic: &str, batch: Bytes) -> PartitionProduceResponse {
     let partition = PartitionProduceData::default().with_records(Some(batch));
-    let topic = TopicProduceData::default().with_name(text(topic).into()).with_partition_data(vec![partition]);
-    let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(60_000).with_topic_data(vec![topic]);
+    let topic = TopicProduceData::default()
+        .with_name(text(topic).into())
+        .with_partition_data(vec![partition]);
+    let request = ProduceRequest::default()
+        .with_acks(-1)
+        .with_timeout_ms(60_000)
+        .with_topic_data(vec![topic]);
     Kafka::to(node).ask(9, &request).responses.remove(0).partition_responses.remove(0)
 }
 
 fn by_grpc(node: &Node, topic: &str, batch: Bytes) -> Result<(), ErrorCode> {
-    let call =
-        async { wire::log(&node.options().client_address()).await.produce_once(wire::once(topic, 0, batch)).await };
+    let call = async {
+        wire::log(&node.options().client_address())
+            .await
+            .produce_once(wire::once(topic, 0, batch))
+            .await
+    };
     wire::run(call).map(|_| ()).map_err(|status| from_status(&status).code)
 }
 
 /// The offset that ListOffsets finds for a time, and the record's time after [`BEGIN`].
 fn found_at(node: &Node, topic: &str, time: i64) -> (i64, i64) {
     let partition = ListOffsetsPartition::default().with_timestamp(time);
-    let topic = ListOffsetsTopic::default().with_name(text(topic).into()).with_partitions(vec![partition]);
-    let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
+    let topic =
+        ListOffsetsTopic::default().with_name(text(topic).into()).with_partitions(vec![partition]);
+    let request =
+        ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
     wait::until("the node leads", wait::LONG, || {
         let found = Kafka::to(node).ask(7, &request).topics.remove(0).partitions.remove(0);
         (found.error_code == 0).then_some((found.offset, found.timestamp - BEGIN))
@@ -98,22 +111,33 @@ fn a_batch_that_a_reader_could_not_decode_is_refused_with_the_reason() {
     cluster.create_topic("t", 1, &[]);
     let node = &cluster.nodes[0];
     for (batch, kafka, reason, own) in [
-        (huge(0, 9_000_000), ResponseError::MessageTooLarge, "8388608 bytes", ErrorCode::BatchTooLarge),
+        (
+            huge(0, 9_000_000),
+            ResponseError::MessageTooLarge,
+            "8388608 bytes",
+            ErrorCode::BatchTooLarge,
+        ),
         (many_headers(0), ResponseError::InvalidRecord, "at most 1024", ErrorCode::BatchTooLarge),
         (malformed(), ResponseError::InvalidRecord, "record 1", ErrorCode::InvalidBatch),
     ] {
         let answer = by_kafka(node, "t", batch.clone());
         assert_eq!(answer.error_code, kafka.code(), "{reason}");
-        assert!(answer.error_message.as_ref().is_some_and(|message| message.contains(reason)), "{answer:?}");
+        assert!(
+            answer.error_message.as_ref().is_some_and(|message| message.contains(reason)),
+            "{answer:?}"
+        );
         assert_eq!(by_grpc(node, "t", batch), Err(own));
     }
 
     // In a stream, neither a small batch nor a refusal overtakes a batch that is being checked.
-    let batches = [huge(0, 4_000_000), malformed(), claiming(Codec::Lz4, 0, -1), wire::batch(&["plain"])];
+    let batches =
+        [huge(0, 4_000_000), malformed(), claiming(Codec::Lz4, 0, -1), wire::batch(&["plain"])];
     let answers = wire::run(async {
-        let requests: Vec<_> = (0..).zip(batches).map(|(id, batch)| wire::request(id, "t", 0, batch)).collect();
+        let requests: Vec<_> =
+            (0..).zip(batches).map(|(id, batch)| wire::request(id, "t", 0, batch)).collect();
         let mut log = wire::log(&node.options().client_address()).await;
-        let mut stream = log.produce(tokio_stream::iter(requests)).await.expect("a stream").into_inner();
+        let mut stream =
+            log.produce(tokio_stream::iter(requests)).await.expect("a stream").into_inner();
         let mut answers = Vec::new();
         while let Some(answer) = stream.message().await.expect("an answer") {
             answers.push((answer.request_id, answer.error.is_none().then_some(answer.base_offset)));
@@ -133,11 +157,16 @@ fn records_are_found_by_their_time_whatever_their_producer_put_into_the_header()
     let node = &cluster.nodes[0];
     let claims = [-1, BEGIN + 30, i64::MAX, 0, -1];
     for (number, (codec, greatest)) in (0..).zip(Codec::ALL.into_iter().zip(claims)) {
-        let producer = ProducerSequence { id: ProducerId(7), epoch: 0, base_sequence: 3 * number as i32 };
+        let producer =
+            ProducerSequence { id: ProducerId(7), epoch: 0, base_sequence: 3 * number as i32 };
         let batch = batch::stamp_producer(&claiming(codec, 30 * number, greatest), producer);
         for attempt in ["first", "retry"] {
             let answer = by_kafka(node, "t", batch.clone());
-            assert_eq!((answer.error_code, answer.base_offset), (0, 3 * number), "{codec} {attempt}");
+            assert_eq!(
+                (answer.error_code, answer.base_offset),
+                (0, 3 * number),
+                "{codec} {attempt}"
+            );
         }
     }
     assert_times_are_found(&cluster, "t");
@@ -149,7 +178,10 @@ fn records_are_found_by_their_time_whatever_their_producer_put_into_the_header()
 /// The topic has 15 records, 10 ms apart.
 fn assert_times_are_found(cluster: &Cluster, topic: &str) {
     for offset in 0..15 {
-        assert_eq!(found_at(&cluster.nodes[0], topic, BEGIN + 10 * offset - 5), (offset, 10 * offset));
+        assert_eq!(
+            found_at(&cluster.nodes[0], topic, BEGIN + 10 * offset - 5),
+            (offset, 10 * offset)
+        );
     }
     assert_eq!(found_at(&cluster.nodes[0], topic, -3), (14, 140), "the greatest time");
     assert_eq!(offsets(cluster, &[topic, "--from", &format!("@{}", BEGIN + 125)]), "13 14");
@@ -177,13 +209,21 @@ fn assert_large_records_are_read(cluster: &Cluster, value_bytes: &[usize]) {
         let later = 10 * offset as i64;
         assert_eq!(found_at(&cluster.nodes[0], "large", BEGIN + later - 5), (offset as i64, later));
     }
-    assert_eq!(http.ask("GET /v1/topics/large/records/0/1/value", "", "").body.len(), value_bytes[0]);
+    assert_eq!(
+        http.ask("GET /v1/topics/large/records/0/1/value", "", "").body.len(),
+        value_bytes[0]
+    );
 }
 
 fn assert_readers_end_at_the_malformed_record(cluster: &Cluster, group: &str) {
     let names = ["malformed/0: the record at offset 2", "--from 4", "--topic malformed:0 --to 4"];
     for flags in [&[][..], &["--follow"], &["--group", group]] {
-        let ran = cluster.dlog(["consume", "malformed"]).args(flags).run().expect_code(1).expect_says(&names);
+        let ran = cluster
+            .dlog(["consume", "malformed"])
+            .args(flags)
+            .run()
+            .expect_code(1)
+            .expect_says(&names);
         assert_eq!(ran.text(), "before\nintact\n");
         assert!(!ran.stderr.contains("dlog verify"), "{ran}");
     }
@@ -192,11 +232,16 @@ fn assert_readers_end_at_the_malformed_record(cluster: &Cluster, group: &str) {
     assert_eq!(offsets(cluster, &["malformed", "--group", group]), "4");
 
     let mut http = Http::to(&cluster.nodes[0]);
-    let mut get = |query: &str| http.ask(&format!("GET /v1/topics/malformed/records?partition=0&{query}"), "", "");
+    let mut get = |query: &str| {
+        http.ask(&format!("GET /v1/topics/malformed/records?partition=0&{query}"), "", "")
+    };
     assert_eq!(get("from=0").json(200)["records"].as_array().map(Vec::len), Some(2));
     assert_eq!(get("newest=9").json(200)["records"].as_array().map(Vec::len), Some(1));
     let problem = get("from=2").json(500).to_string();
-    assert!(problem.contains(names[0]) && problem.contains("from=4") && !problem.contains("verify"), "{problem}");
+    assert!(
+        problem.contains(names[0]) && problem.contains("from=4") && !problem.contains("verify"),
+        "{problem}"
+    );
     assert_eq!(get("from=4").json(200)["records"][0]["value"], "behind");
 }
 
@@ -218,8 +263,12 @@ fn stored_batches_that_admission_would_refuse_are_read_and_restored() {
     // Only a restore can still write such batches.
     let mut ids = (0..).map(|number| ProducerId(i64::MAX - number));
     store(&cluster, &value_bytes, |topic, batch| {
-        let producer = ProducerSequence { id: ids.next().expect("endless"), epoch: 0, base_sequence: 0 };
-        assert_eq!(by_grpc(&cluster.nodes[0], topic, batch::stamp_producer(&batch, producer)), Ok(()));
+        let producer =
+            ProducerSequence { id: ids.next().expect("endless"), epoch: 0, base_sequence: 0 };
+        assert_eq!(
+            by_grpc(&cluster.nodes[0], topic, batch::stamp_producer(&batch, producer)),
+            Ok(())
+        );
     });
     let backup = turn.dir().join("backup").display().to_string();
     cluster.dlog(["cluster", "backup", &backup]).ok();
@@ -247,8 +296,10 @@ mod slow {
             Err(why) => return skip("stored batches", &why),
         };
         let turn = Turn::take("stored-by-release");
-        let mut cluster =
-            Cluster::form(vec![NodeOptions { binary: old.clone(), ..NodeOptions::new(turn.dir(), "n1") }]);
+        let mut cluster = Cluster::form(vec![NodeOptions {
+            binary: old.clone(),
+            ..NodeOptions::new(turn.dir(), "n1")
+        }]);
         let append = |cluster: &Cluster, topic: &str, batch| {
             found_at(&cluster.nodes[0], topic, -1);
             assert_eq!(by_kafka(&cluster.nodes[0], topic, batch).error_code, 0);
@@ -265,7 +316,11 @@ mod slow {
         replace(&mut cluster, &old);
         assert_eq!(found_at(&cluster.nodes[0], "untimed", BEGIN + 5), (1, 10));
         for (number, codec) in (1..5).zip(Codec::ALL.into_iter().skip(1)) {
-            append(&cluster, "untimed", claiming(codec, 30 * number, if number == 2 { BEGIN + 80 } else { -1 }));
+            append(
+                &cluster,
+                "untimed",
+                claiming(codec, 30 * number, if number == 2 { BEGIN + 80 } else { -1 }),
+            );
         }
         let backup = turn.dir().join("backup").display().to_string();
         Verb::of(&old, &cluster.servers(), ["cluster", "backup", &backup]).ok();
@@ -277,8 +332,13 @@ mod slow {
             assert_readers_end_at_the_malformed_record(cluster, "g");
             cluster.dlog(["group", "seek", "late", "--topic", "untimed", "--to", "12"]).ok();
             let group = Http::to(&cluster.nodes[0]).ask("GET /v1/groups/late", "", "").json(200);
-            assert!(group["positions"][0]["lag_seconds"].as_u64().is_some_and(|seconds| seconds > 0), "{group}");
-            cluster.dlog(["topic", "trim", "untimed", "--to", &format!("@{}", BEGIN + 125), "--yes"]).ok();
+            assert!(
+                group["positions"][0]["lag_seconds"].as_u64().is_some_and(|seconds| seconds > 0),
+                "{group}"
+            );
+            cluster
+                .dlog(["topic", "trim", "untimed", "--to", &format!("@{}", BEGIN + 125), "--yes"])
+                .ok();
             assert_eq!(offsets(cluster, &["untimed"]), "13 14");
         };
         assert_all(&cluster);

@@ -15,10 +15,14 @@ const BEFORE: usize = 20_000;
 /// When fdatasync of the journal returned for the first write that holds the mark.
 fn synced(calls: &[Call]) -> Option<f64> {
     let mark = trace::hex(MARK.as_bytes());
-    let is_journal = |call: &Call| Path::new(&call.target).extension().is_some_and(|e| e == "journal");
-    let write = calls.iter().find(|c| c.name.contains("write") && is_journal(c) && c.args.contains(&mark))?;
-    let is_sync =
-        |c: &&Call| c.name == "fdatasync" && c.target == write.target && c.begin >= write.end && c.result == 0;
+    let is_journal =
+        |call: &Call| Path::new(&call.target).extension().is_some_and(|e| e == "journal");
+    let write = calls
+        .iter()
+        .find(|c| c.name.contains("write") && is_journal(c) && c.args.contains(&mark))?;
+    let is_sync = |c: &&Call| {
+        c.name == "fdatasync" && c.target == write.target && c.begin >= write.end && c.result == 0
+    };
     calls.iter().find(is_sync).map(|sync| sync.end)
 }
 
@@ -65,8 +69,15 @@ fn on_two_nodes() {
             }
         }
     }
-    let ran = cluster.dlog(["produce", TOPIC, "-p", "0", "-v", "--timeout", "60s"]).stdin(format!("{MARK}\n")).ok();
-    assert_eq!(ran.text().trim(), format!("0 {BEFORE} 1"), "the lone record follows the others: {ran}");
+    let ran = cluster
+        .dlog(["produce", TOPIC, "-p", "0", "-v", "--timeout", "60s"])
+        .stdin(format!("{MARK}\n"))
+        .ok();
+    assert_eq!(
+        ran.text().trim(),
+        format!("0 {BEFORE} 1"),
+        "the lone record follows the others: {ran}"
+    );
     let calls: Vec<Vec<Call>> = tracers.into_iter().map(Tracer::finish).collect();
 
     let ack = ack_left(&calls[leader]).expect("the trace of the leader shows the ack leave");

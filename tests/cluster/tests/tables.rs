@@ -24,7 +24,8 @@ fn fails(cluster: &Cluster, line: &str, code: i32, says: &str) -> Ran {
 }
 
 async fn connect(cluster: &Cluster, timeout: Duration) -> Client {
-    let options = ClientOptions::new(cluster.servers().split(',').map(str::to_owned)).with_timeout(timeout);
+    let options =
+        ClientOptions::new(cluster.servers().split(',').map(str::to_owned)).with_timeout(timeout);
     Client::connect(options).await.expect("connected")
 }
 
@@ -70,7 +71,8 @@ fn counters_are_exact_though_leaders_die_and_indexes_are_lost() {
     let mut cluster = Cluster::start(&turn, 3);
     run(&cluster, "kv create counters");
     KEYS.iter().for_each(|key| drop(run(&cluster, &format!("kv put counters {key} 0"))));
-    let (table, (done, count)) = (runtime.block_on(open(&cluster, "counters")), std::sync::mpsc::channel());
+    let (table, (done, count)) =
+        (runtime.block_on(open(&cluster, "counters")), std::sync::mpsc::channel());
     for client in 0..8 {
         let (table, done) = (table.clone(), done.clone());
         runtime.spawn(async move {
@@ -98,8 +100,17 @@ fn counters_are_exact_though_leaders_die_and_indexes_are_lost() {
     cluster.nodes.iter_mut().for_each(|node| node.wait_ready());
     for node in &cluster.nodes {
         assert_eq!(runtime.block_on(value_at(node, "counters", "d")), "200");
-        assert_eq!(node.stderr().contains("is built again"), node.name() != "n1", "{}", node.stderr());
-        assert!(Scrape::of(node).series().any(|series| series.starts_with("dlog_partition_index_lag_records")));
+        assert_eq!(
+            node.stderr().contains("is built again"),
+            node.name() != "n1",
+            "{}",
+            node.stderr()
+        );
+        assert!(
+            Scrape::of(node)
+                .series()
+                .any(|series| series.starts_with("dlog_partition_index_lag_records"))
+        );
     }
 
     cluster.nodes[1..].iter_mut().for_each(|node| node.kill());
@@ -107,13 +118,16 @@ fn counters_are_exact_though_leaders_die_and_indexes_are_lost() {
     cluster.dlog("kv get counters a --timeout 1s".split(' ')).run().expect_code(1);
     (1..3).for_each(|node| cluster.restart(node));
     run(&cluster, "topic delete counters --yes");
-    wait::until("the index is removed", wait::LONG, || (!cluster.data_dir(0).join("kv").exists()).then_some(()));
+    wait::until("the index is removed", wait::LONG, || {
+        (!cluster.data_dir(0).join("kv").exists()).then_some(())
+    });
     cluster.finish();
 }
 
 fn damage_a_block(index: &std::path::Path) {
-    for file in
-        dlog_cluster_tests::cluster::entries(index).iter().filter(|it| it.extension().is_some_and(|it| it == "sst"))
+    for file in dlog_cluster_tests::cluster::entries(index)
+        .iter()
+        .filter(|it| it.extension().is_some_and(|it| it == "sst"))
     {
         let mut bytes = std::fs::read(file).expect("a file");
         bytes[20] ^= 1;
@@ -124,9 +138,12 @@ fn damage_a_block(index: &std::path::Path) {
 /// A linearizable read of one node's own index.
 async fn value_at(node: &dlog_cluster_tests::Node, table: &str, key: &'static str) -> bytes::Bytes {
     use dlog_protocol::v1::{GetKeyRequest, kv_client::KvClient};
-    let mut client = KvClient::connect(format!("http://{}", node.options().client_address())).await.expect("connected");
+    let mut client = KvClient::connect(format!("http://{}", node.options().client_address()))
+        .await
+        .expect("connected");
     let topic = Some((&dlog_protocol::TopicRef::Name(table.parse().expect("a name"))).into());
-    let (request, began) = (GetKeyRequest { topic, key: key.into(), ..Default::default() }, std::time::Instant::now());
+    let (request, began) =
+        (GetKeyRequest { topic, key: key.into(), ..Default::default() }, std::time::Instant::now());
     loop {
         match client.get(request.clone()).await {
             Ok(answer) => return answer.into_inner().entry.expect("the key").value,

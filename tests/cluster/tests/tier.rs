@@ -54,7 +54,10 @@ pub fn variables(url: &str) -> Vec<(String, String)> {
 
 /// Three nodes for `Cluster::form`. A test may first add to the flags and environment of each.
 pub fn nodes(dir: &Path, url: &str) -> Vec<NodeOptions> {
-    let node = |name| NodeOptions { flags: flags(url).map(str::to_owned).into(), ..NodeOptions::new(dir, name) };
+    let node = |name| NodeOptions {
+        flags: flags(url).map(str::to_owned).into(),
+        ..NodeOptions::new(dir, name)
+    };
     ["n1", "n2", "n3"].map(node).into()
 }
 
@@ -76,15 +79,22 @@ pub fn start_on_s3(turn: &Turn) -> (Cluster, S3, Folder) {
 
 /// The flags of `topic create` or `topic alter` for a tiered topic that keeps little on disk.
 pub fn settings() -> Vec<String> {
-    let (segment, local) = (format!("segment.bytes={SEGMENT_BYTES}"), format!("local.retention.bytes={LOCAL_BYTES}"));
-    ["--config", "remote.storage.enable=true", "--config", &segment, "--config", &local].map(str::to_owned).into()
+    let (segment, local) =
+        (format!("segment.bytes={SEGMENT_BYTES}"), format!("local.retention.bytes={LOCAL_BYTES}"));
+    ["--config", "remote.storage.enable=true", "--config", &segment, "--config", &local]
+        .map(str::to_owned)
+        .into()
 }
 
 /// Creates a topic with [`settings`] and more flags.
 #[track_caller]
 pub fn create_topic(cluster: &Cluster, name: &str, partitions: u32, flags: &[&str]) {
     let settings = settings();
-    cluster.create_topic(name, partitions, &Vec::from_iter(settings.iter().map(String::as_str).chain(flags.to_vec())));
+    cluster.create_topic(
+        name,
+        partitions,
+        &Vec::from_iter(settings.iter().map(String::as_str).chain(flags.to_vec())),
+    );
 }
 
 /// Produces flights with their keys and times. A thousand of them fill about three segments.
@@ -97,11 +107,17 @@ pub fn produce(cluster: &Cluster, topic: &str, input: &Input) {
 
 /// Waits until `dlog tier status` gives this for every partition, and returns them in order.
 #[track_caller]
-pub fn wait_status(cluster: &Cluster, topic: &str, what: &str, holds: impl Fn(&Status) -> bool) -> Vec<Status> {
+pub fn wait_status(
+    cluster: &Cluster,
+    topic: &str,
+    what: &str,
+    holds: impl Fn(&Status) -> bool,
+) -> Vec<Status> {
     wait::until_ok(&format!("{topic}: {what}"), wait::LONG, || {
         let ran = cluster.dlog(["tier", "status", topic, "-o", "json"]).run();
         let lines = (ran.code == Some(0)).then(|| ran.json());
-        let all: Option<Vec<Status>> = lines.and_then(|lines| lines.as_array()?.iter().map(parse_status).collect());
+        let all: Option<Vec<Status>> =
+            lines.and_then(|lines| lines.as_array()?.iter().map(parse_status).collect());
         all.filter(|all| !all.is_empty() && all.iter().all(&holds)).ok_or_else(|| ran.to_string())
     })
 }

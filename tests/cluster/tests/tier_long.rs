@@ -17,7 +17,9 @@ const MIB: u64 = 1 << 20;
 /// A size or duration of the long form, cut to `DLOG_TIERING_PERCENT`.
 fn scaled(whole: u64) -> u64 {
     let given = std::env::var("DLOG_TIERING_PERCENT").ok();
-    let percent = given.map_or(short_or_full(2, 100), |text| text.parse().expect("DLOG_TIERING_PERCENT is a number"));
+    let percent = given.map_or(short_or_full(2, 100), |text| {
+        text.parse().expect("DLOG_TIERING_PERCENT is a number")
+    });
     whole * percent / 100
 }
 
@@ -32,13 +34,18 @@ fn start(turn: &Turn, cloud: &Cloud, count: usize, flags: &[&str]) -> Cluster {
 /// Turns tiering on for a topic, with more settings.
 fn enable(cluster: &Cluster, topic: &str, settings: &[&str]) {
     let settings = settings.iter().chain(&["remote.storage.enable=true"]);
-    cluster.dlog(["topic", "alter", topic]).args(settings.flat_map(|setting| ["--config", setting])).ok();
+    cluster
+        .dlog(["topic", "alter", topic])
+        .args(settings.flat_map(|setting| ["--config", setting]))
+        .ok();
 }
 
 /// Moves all records of a topic to the store.
 fn offload(cluster: &Cluster, topic: &str) -> Vec<Status> {
     enable(cluster, topic, &["local.retention.ms=1"]);
-    tier::wait_status(cluster, topic, "no record is local", |status| status.local_start == status.high_watermark)
+    tier::wait_status(cluster, topic, "no record is local", |status| {
+        status.local_start == status.high_watermark
+    })
 }
 
 #[test]

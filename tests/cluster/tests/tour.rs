@@ -22,13 +22,22 @@ fn the_clients_examples_run() {
     let cluster = Cluster::start(&turn, 3);
     let servers = cluster.servers();
     for round in 1..=2 {
-        wire::run(example::tour(servers.split(','))).unwrap_or_else(|error| panic!("round {round}: {error}"));
+        wire::run(example::tour(servers.split(',')))
+            .unwrap_or_else(|error| panic!("round {round}: {error}"));
         let records = cluster.dlog(["consume", "tour", "-o", "json"]).ok().json_lines();
         assert_eq!(records.len(), 100 * round, "each record once");
-        assert!(records.iter().all(|record| record["key"].as_str().is_some_and(|key| key.starts_with("sensor-"))));
+        assert!(
+            records
+                .iter()
+                .all(|record| record["key"].as_str().is_some_and(|key| key.starts_with("sensor-")))
+        );
 
         assert_eq!(wire::run(produce::produce(&servers)), Ok(100), "round {round}");
-        assert_eq!(wire::run(group::process_new_orders(&servers)), Ok(100), "round {round}: only the new records");
+        assert_eq!(
+            wire::run(group::process_new_orders(&servers)),
+            Ok(100),
+            "round {round}: only the new records"
+        );
     }
     cluster.finish();
 }

@@ -37,16 +37,31 @@ impl Writer {
     #[track_caller]
     pub fn with_timeout(cluster: &Cluster, id: &str, timeout: Duration) -> Writer {
         let login = cluster.login.as_ref().map(|path| Login::read(path).expect("a login"));
-        Writer::with_options(cluster, login, id, TransactionOptions::default().with_timeout(timeout))
+        Writer::with_options(
+            cluster,
+            login,
+            id,
+            TransactionOptions::default().with_timeout(timeout),
+        )
     }
 
     #[track_caller]
-    pub fn with_options(cluster: &Cluster, login: Option<Login>, id: &str, mut options: TransactionOptions) -> Writer {
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+    pub fn with_options(
+        cluster: &Cluster,
+        login: Option<Login>,
+        id: &str,
+        mut options: TransactionOptions,
+    ) -> Writer {
+        let runtime =
+            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.expect("a runtime");
-        let client = Client::lazy(ClientOptions::new(cluster.servers().split(',')).with_timeout(wait::LONG), login);
+        let client = Client::lazy(
+            ClientOptions::new(cluster.servers().split(',')).with_timeout(wait::LONG),
+            login,
+        );
         options.producer.timeout = wait::LONG;
-        let producer = runtime.block_on(client.expect("servers").transactional_producer(id, options));
+        let producer =
+            runtime.block_on(client.expect("servers").transactional_producer(id, options));
         Writer { producer: producer.expect("the id is taken over"), runtime }
     }
 
@@ -79,7 +94,12 @@ impl Writer {
 
 impl Open<'_> {
     /// Returns when the records are acknowledged.
-    pub fn try_send(&mut self, topic: &str, partition: u32, records: Vec<Record>) -> Result<(), Error> {
+    pub fn try_send(
+        &mut self,
+        topic: &str,
+        partition: u32,
+        records: Vec<Record>,
+    ) -> Result<(), Error> {
         let transaction = self.transaction.as_mut().expect("it is open");
         self.runtime.block_on(async {
             for record in records {
@@ -105,7 +125,9 @@ impl Open<'_> {
 
     #[track_caller]
     pub fn abort(mut self) {
-        self.runtime.block_on(self.transaction.take().expect("it is open").abort()).expect("it is aborted");
+        self.runtime
+            .block_on(self.transaction.take().expect("it is open").abort())
+            .expect("it is aborted");
     }
 }
 
@@ -147,7 +169,11 @@ fn wait_for_state(cluster: &Cluster, id: &str, state: &str) {
 #[track_caller]
 pub fn assert_they_need_the_upgrade(cluster: &Cluster, topic: &str) {
     let produce = || cluster.dlog(["produce", topic, "--transaction"]).stdin("one\n");
-    for refused in [produce(), cluster.dlog(["transaction", "list"]), cluster.dlog(["transaction", "describe", "id"])] {
+    for refused in [
+        produce(),
+        cluster.dlog(["transaction", "list"]),
+        cluster.dlog(["transaction", "describe", "id"]),
+    ] {
         refused.run().expect_code(1).expect_says(&["unsupported", "finish-upgrade"]);
     }
     cluster.dlog(["cluster", "finish-upgrade"]).ok();

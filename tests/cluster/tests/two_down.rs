@@ -26,21 +26,36 @@ fn stops_writes_but_not_reads_until_one_returns() {
 
     let timeout = format!("{}ms", TIMEOUT.as_millis());
     for partition in 0..PARTITIONS {
-        let args = ["produce", TOPIC, "-p", &partition.to_string(), "--timeout", &timeout, "-o", "json"];
+        let args =
+            ["produce", TOPIC, "-p", &partition.to_string(), "--timeout", &timeout, "-o", "json"];
         let ran = cluster.dlog(args).stdin("lost?\n").run().expect_codes(&[1, 3]);
         assert!(ran.took < TIMEOUT + SLACK, "a write without a quorum ends in time: {ran}");
-        assert!(!ran.stderr.trim().is_empty(), "a write without a quorum says why it failed: {ran}");
+        assert!(
+            !ran.stderr.trim().is_empty(),
+            "a write without a quorum says why it failed: {ran}"
+        );
         let report = ran.json();
         assert_eq!(report["records"].as_u64(), Some(0), "nothing was acked: {ran}");
         // Exit 3 says that something may have been applied, and only then.
         assert_eq!(ran.code == Some(3), report["unknown"].as_u64() != Some(0), "{ran}");
     }
 
-    let ran =
-        cluster.dlog(["consume", TOPIC, "--node", "n3", "--format", dlog_cluster_tests::flights::ROW_FORMAT]).ok();
+    let ran = cluster
+        .dlog([
+            "consume",
+            TOPIC,
+            "--node",
+            "n3",
+            "--format",
+            dlog_cluster_tests::flights::ROW_FORMAT,
+        ])
+        .ok();
     let rows = dlog_cluster_tests::flights::parse_rows(&ran.stdout);
     input.assert_exact("what the survivor gives", &rows);
-    assert!(!ran.stderr.trim().is_empty(), "without a leader the end is the survivor's own, with a warning: {ran}");
+    assert!(
+        !ran.stderr.trim().is_empty(),
+        "without a leader the end is the survivor's own, with a warning: {ran}"
+    );
 
     cluster.restart(0);
     // By itself: the same command that failed.
@@ -51,7 +66,8 @@ fn stops_writes_but_not_reads_until_one_returns() {
     for partition in 1..PARTITIONS {
         cluster.dlog(["produce", TOPIC, "-p", &partition.to_string()]).stdin("back again\n").ok();
     }
-    let values: Vec<String> = cluster.consume(TOPIC, None).into_iter().map(|row| row.value).collect();
+    let values: Vec<String> =
+        cluster.consume(TOPIC, None).into_iter().map(|row| row.value).collect();
     let back = values.iter().filter(|value| *value == "back again").count();
     assert!(back >= PARTITIONS as usize, "what was acked after the return is there: {back}");
     let lost = values.iter().filter(|value| *value == "lost?").count();

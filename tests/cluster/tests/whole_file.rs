@@ -11,25 +11,32 @@ const PARTITIONS: u32 = 6;
 /// hold records.
 fn assert_equal_digests(cluster: &Cluster) -> u64 {
     let logs = cluster.log_dirs();
-    assert!(logs.len() > PARTITIONS as usize, "the partitions and the metadata group have logs: {:?}", logs.keys());
+    assert!(
+        logs.len() > PARTITIONS as usize,
+        "the partitions and the metadata group have logs: {:?}",
+        logs.keys()
+    );
     let mut records = 0;
     for (log, dirs) in &logs {
         assert_eq!(dirs.len(), 3, "log {log} has three replicas: {dirs:?}");
         // A follower may learn the last commit a moment later than the leader.
-        let ends = wait::until_ok(&format!("the replicas of log {log} are equal"), wait::LONG, || {
-            let seen: Vec<_> = dirs.iter().map(|dir| cluster.inspect_log(dir)).collect();
-            if let Some(bad) = seen.iter().find(|ran| ran.code != Some(0)) {
-                return Err(bad.to_string());
-            }
-            let seen: Vec<_> = seen.iter().map(|ran| ran.json()).collect();
-            let same = |key: &str| seen.iter().all(|json| json[key] == seen[0][key]);
-            let whole = seen.iter().all(|json| json["damaged"].as_u64() == Some(0) && json["digest"].is_string());
-            if same("digest") && whole {
-                Ok(seen[0]["log_end"].as_u64().expect("a number"))
-            } else {
-                Err(format!("{seen:?}"))
-            }
-        });
+        let ends =
+            wait::until_ok(&format!("the replicas of log {log} are equal"), wait::LONG, || {
+                let seen: Vec<_> = dirs.iter().map(|dir| cluster.inspect_log(dir)).collect();
+                if let Some(bad) = seen.iter().find(|ran| ran.code != Some(0)) {
+                    return Err(bad.to_string());
+                }
+                let seen: Vec<_> = seen.iter().map(|ran| ran.json()).collect();
+                let same = |key: &str| seen.iter().all(|json| json[key] == seen[0][key]);
+                let whole = seen
+                    .iter()
+                    .all(|json| json["damaged"].as_u64() == Some(0) && json["digest"].is_string());
+                if same("digest") && whole {
+                    Ok(seen[0]["log_end"].as_u64().expect("a number"))
+                } else {
+                    Err(format!("{seen:?}"))
+                }
+            });
         records += ends;
     }
     records
@@ -46,13 +53,23 @@ fn assert_from_time(cluster: &Cluster, all: &[Row], time: &str) {
     let mut checked = 0;
     for (partition, rows) in flights::by_partition(all) {
         let Some(first) = late.get(&partition).and_then(|rows| rows.first()) else {
-            assert!(rows.iter().all(|row| row.time_ms < at), "partition {partition} has records at or after {time}");
+            assert!(
+                rows.iter().all(|row| row.time_ms < at),
+                "partition {partition} has records at or after {time}"
+            );
             continue;
         };
         assert!(first.time_ms >= at, "partition {partition} begins with {first:?}");
         let earlier = rows.iter().take_while(|row| row.offset < first.offset).collect::<Vec<_>>();
-        assert!(earlier.iter().all(|row| row.time_ms < at), "partition {partition} has a late record before {first:?}");
-        assert_eq!(earlier.len() + late[&partition].len(), rows.len(), "partition {partition} is read to its end");
+        assert!(
+            earlier.iter().all(|row| row.time_ms < at),
+            "partition {partition} has a late record before {first:?}"
+        );
+        assert_eq!(
+            earlier.len() + late[&partition].len(),
+            rows.len(),
+            "partition {partition} is read to its end"
+        );
         checked += 1;
     }
     assert!(checked > 0, "no partition has a record at or after {time}");
@@ -65,7 +82,17 @@ fn comes_out_of_each_node_as_it_went_in() {
     let cluster = Cluster::start(&turn, 3);
     cluster.create_topic(TOPIC, PARTITIONS, &["--replicas", "3"]);
 
-    let args = ["produce", TOPIC, "-", "--key-json", "/tailnum", "--timestamp-json", "/time", "-o", "json"];
+    let args = [
+        "produce",
+        TOPIC,
+        "-",
+        "--key-json",
+        "/tailnum",
+        "--timestamp-json",
+        "/time",
+        "-o",
+        "json",
+    ];
     let produced = cluster.dlog(args).stdin(input.bytes()).bound(Duration::from_secs(900)).ok();
     let report = produced.json();
     eprintln!("produced {} events in {:?}: {report}", input.len(), produced.took);
@@ -79,11 +106,18 @@ fn comes_out_of_each_node_as_it_went_in() {
         input.assert_exact(&format!("what {node} gives"), &rows);
         by_node.insert(node, flights::partitions_of(&rows));
     }
-    assert!(by_node.values().all(|partitions| partitions.len() == PARTITIONS as usize), "{by_node:?}");
+    assert!(
+        by_node.values().all(|partitions| partitions.len() == PARTITIONS as usize),
+        "{by_node:?}"
+    );
 
     let rows = cluster.consume(TOPIC, None);
     input.assert_exact("what the cluster gives", &rows);
-    assert_from_time(&cluster, &rows, short_or_full("2013-01-12T00:00:00-05:00", "2013-07-01T00:00:00-05:00"));
+    assert_from_time(
+        &cluster,
+        &rows,
+        short_or_full("2013-01-12T00:00:00-05:00", "2013-07-01T00:00:00-05:00"),
+    );
 
     assert!(assert_equal_digests(&cluster) >= input.len() as u64);
     let dirs = cluster.log_dirs();

@@ -19,8 +19,11 @@ const PRODUCE_TIMEOUT_MS: u32 = 10_000;
 
 /// Runs a future to its end, on this thread.
 pub fn run<T>(future: impl Future<Output = T>) -> T {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    runtime.block_on(async { tokio::time::timeout(2 * CALL_TIMEOUT, future).await.expect("the calls end in time") })
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    runtime.block_on(async {
+        tokio::time::timeout(2 * CALL_TIMEOUT, future).await.expect("the calls end in time")
+    })
 }
 
 async fn try_channel(address: &str) -> Result<Channel, tonic::transport::Error> {
@@ -55,7 +58,9 @@ pub async fn peer(address: &str) -> PeerClient<Channel> {
 
 /// A connection for consensus messages, as another node opens it.
 pub async fn peer_stream(address: &str) -> peer_stream::Halves {
-    let stream = TcpStream::connect(address).await.unwrap_or_else(|e| panic!("can't connect to {address}: {e}"));
+    let stream = TcpStream::connect(address)
+        .await
+        .unwrap_or_else(|e| panic!("can't connect to {address}: {e}"));
     peer_stream::begin(stream).await.expect("a connection takes some bytes")
 }
 

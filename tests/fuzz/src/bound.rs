@@ -44,7 +44,10 @@ pub fn check(target: &Target, input: &[u8]) -> bool {
         }
         if tries == TRIES {
             let bytes = input.len();
-            assert!(peak <= may, "an input of {bytes} bytes had {peak} bytes allocated at once, {may} are allowed");
+            assert!(
+                peak <= may,
+                "an input of {bytes} bytes had {peak} bytes allocated at once, {may} are allowed"
+            );
             panic!("an input of {bytes} bytes takes more than {TIME_MAX:?}");
         }
         std::thread::sleep(PAUSE);

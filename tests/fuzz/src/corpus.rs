@@ -26,7 +26,8 @@ impl Member {
 /// Where a target's corpus stands.
 pub fn folder(target: &Target) -> PathBuf {
     // The fuzzer also runs without cargo.
-    let package = std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
+    let package =
+        std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
     PathBuf::from(package).join("corpus").join(target.name)
 }
 

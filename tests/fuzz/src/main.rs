@@ -32,7 +32,8 @@ fn main() -> ExitCode {
 
 fn named(name: &str) -> Result<&'static Target, String> {
     let known: Vec<&str> = TARGETS.iter().map(|target| target.name).collect();
-    targets::named(name).ok_or_else(|| format!("there is no target {name}; there are: {}", known.join(", ")))
+    targets::named(name)
+        .ok_or_else(|| format!("there is no target {name}; there are: {}", known.join(", ")))
 }
 
 fn number(variable: &str, otherwise: u64) -> Result<u64, String> {
@@ -54,15 +55,20 @@ fn run(names: &[&str]) -> Result<(), String> {
     loop {
         let mut failed = Vec::new();
         for target in &chosen {
-            let members = corpus::load(target).map_err(|error| format!("{}: {error}", target.name))?;
+            let members =
+                corpus::load(target).map_err(|error| format!("{}: {error}", target.name))?;
             if let Err(failure) = replay(target, &members) {
                 failed.push(failure.to_string());
                 continue;
             }
             match random(target, &members, seed, target.runs) {
-                Ok(report) => println!("seed {seed} {}: {} inputs, {} taken", target.name, report.inputs, report.taken),
+                Ok(report) => println!(
+                    "seed {seed} {}: {} inputs, {} taken",
+                    target.name, report.inputs, report.taken
+                ),
                 Err(failure) => {
-                    let kept = corpus::keep(target, &failure.input).map_err(|error| error.to_string())?;
+                    let kept =
+                        corpus::keep(target, &failure.input).map_err(|error| error.to_string())?;
                     failed.push(format!("seed {seed}, kept as {}\n{failure}", kept.display()));
                 }
             }

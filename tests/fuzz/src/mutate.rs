@@ -65,7 +65,8 @@ fn width() -> impl Strategy<Value = Width> {
 fn number() -> impl Strategy<Value = u64> {
     let edges = [7u32, 8, 15, 16, 20, 24, 31, 32, 63].map(|bit| 1u64 << bit);
     let near = edges.into_iter().flat_map(|edge| [edge - 1, edge, edge + 1]);
-    let all: Vec<u64> = near.chain([0, 1, 2, u64::MAX, u64::MAX - 1, u64::from(u32::MAX) - 1]).collect();
+    let all: Vec<u64> =
+        near.chain([0, 1, 2, u64::MAX, u64::MAX - 1, u64::from(u32::MAX) - 1]).collect();
     prop_oneof![3 => prop::sample::select(all), 1 => any::<u64>()]
 }
 
@@ -95,8 +96,18 @@ fn mutation() -> impl Strategy<Value = Mutation> {
 pub fn recipe() -> impl Strategy<Value = Recipe> {
     let nothing = prop::bool::weighted(0.02);
     // Three of four fixed: that is where the decoders are.
-    (any::<Index>(), nothing, prop::collection::vec(mutation(), 1..=MUTATIONS_MAX), prop::bool::weighted(0.75))
-        .prop_map(|(base, from_nothing, mutations, fixed)| Recipe { base, from_nothing, mutations, fixed })
+    (
+        any::<Index>(),
+        nothing,
+        prop::collection::vec(mutation(), 1..=MUTATIONS_MAX),
+        prop::bool::weighted(0.75),
+    )
+        .prop_map(|(base, from_nothing, mutations, fixed)| Recipe {
+            base,
+            from_nothing,
+            mutations,
+            fixed,
+        })
 }
 
 impl Recipe {
@@ -130,7 +141,9 @@ impl Mutation {
                 bytes[at] = *byte;
             }
             Mutation::Number(at, width, number) => width.write(bytes, *at, |_| *number),
-            Mutation::Add(at, width, by) => width.write(bytes, *at, |number| number.wrapping_add(*by as u64)),
+            Mutation::Add(at, width, by) => {
+                width.write(bytes, *at, |number| number.wrapping_add(*by as u64))
+            }
             Mutation::Everywhere(at, number) => everywhere(bytes, *at, &number.to_le_bytes()),
             Mutation::Delete(at, count) => {
                 let at = at.index(bytes.len());
@@ -148,7 +161,10 @@ impl Mutation {
 impl Width {
     /// Replaces the number at a place; where fewer bytes are left, it is left alone.
     fn write(self, bytes: &mut [u8], at: Index, change: impl Fn(u64) -> u64) {
-        let Some(places) = (bytes.len() + 1).checked_sub(self.bytes).filter(|places| *places > 0) else { return };
+        let Some(places) = (bytes.len() + 1).checked_sub(self.bytes).filter(|places| *places > 0)
+        else {
+            return;
+        };
         let at = at.index(places);
         let field = &mut bytes[at..at + self.bytes];
         if self.big_endian {

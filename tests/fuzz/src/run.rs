@@ -25,7 +25,11 @@ pub struct Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "target {}: {}", self.target, self.reason)?;
-        writeln!(f, "the input, {} bytes; `make fuzz` with the same seed keeps it in the corpus:", self.input.len())?;
+        writeln!(
+            f,
+            "the input, {} bytes; `make fuzz` with the same seed keeps it in the corpus:",
+            self.input.len()
+        )?;
         self.input.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
     }
 }
@@ -46,7 +50,11 @@ pub struct RunReport {
 pub fn check(target: &Target, input: &[u8]) -> Result<[bool; 2], Failure> {
     let fixed = target.fix.fixed(input.to_vec());
     let one = |input: &[u8]| {
-        caught(target, input).map_err(|reason| Failure { target: target.name, input: input.to_vec(), reason })
+        caught(target, input).map_err(|reason| Failure {
+            target: target.name,
+            input: input.to_vec(),
+            reason,
+        })
     };
     Ok([one(input)?, one(&fixed)?])
 }
@@ -59,7 +67,10 @@ pub fn replay(target: &Target, members: &[Member]) -> Result<(), Failure> {
     for member in members {
         let [taken, _] = check(target, &member.bytes)?;
         if member.is_seed() && !taken {
-            let reason = format!("{} is no longer valid; if the format changed, `dlog-fuzz corpus`", member.name);
+            let reason = format!(
+                "{} is no longer valid; if the format changed, `dlog-fuzz corpus`",
+                member.name
+            );
             return Err(Failure { target: target.name, input: member.bytes.clone(), reason });
         }
     }
@@ -70,14 +81,25 @@ pub fn replay(target: &Target, members: &[Member]) -> Result<(), Failure> {
 ///
 /// # Errors
 /// The shortest failing input that was found.
-pub fn random(target: &Target, members: &[Member], seed: u64, runs: u32) -> Result<RunReport, Failure> {
+pub fn random(
+    target: &Target,
+    members: &[Member],
+    seed: u64,
+    runs: u32,
+) -> Result<RunReport, Failure> {
     let corpus: Vec<Vec<u8>> = members.iter().map(|member| member.bytes.clone()).collect();
-    let config = Config { cases: runs, failure_persistence: None, max_shrink_iters: 2000, ..Config::default() };
+    let config = Config {
+        cases: runs,
+        failure_persistence: None,
+        max_shrink_iters: 2000,
+        ..Config::default()
+    };
     let mut bytes = [0; 32];
     bytes[..8].copy_from_slice(&seed.to_le_bytes());
     // Each target has a run of its own, whichever others there are.
     bytes[8..12].copy_from_slice(&crc32c::crc32c(target.name.as_bytes()).to_le_bytes());
-    let mut runner = TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &bytes));
+    let mut runner =
+        TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &bytes));
     let (inputs, taken) = (Cell::new(0), Cell::new(0));
     let input_of = |recipe: &crate::mutate::Recipe| {
         let input = recipe.bytes(&corpus);
@@ -96,9 +118,11 @@ pub fn random(target: &Target, members: &[Member], seed: u64, runs: u32) -> Resu
             let (input, reason) = (input_of(&recipe), reason.message().to_string());
             Err(Failure { target: target.name, input, reason })
         }
-        Err(TestError::Abort(reason)) => {
-            Err(Failure { target: target.name, input: Vec::new(), reason: reason.message().to_string() })
-        }
+        Err(TestError::Abort(reason)) => Err(Failure {
+            target: target.name,
+            input: Vec::new(),
+            reason: reason.message().to_string(),
+        }),
     }
 }
 

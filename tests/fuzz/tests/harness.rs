@@ -5,8 +5,14 @@ use dlog_fuzz::corpus::Member;
 use dlog_fuzz::target::{Fix, Target};
 use dlog_fuzz::{bound, random, replay};
 
-const TARGET: Target =
-    Target { name: "own", seeds: || Vec::new(), fix: Fix::Nothing, check: |_| true, memory: 1 << 20, runs: 1 };
+const TARGET: Target = Target {
+    name: "own",
+    seeds: || Vec::new(),
+    fix: Fix::Nothing,
+    check: |_| true,
+    memory: 1 << 20,
+    runs: 1,
+};
 
 fn members(bytes: &[u8]) -> [Member; 1] {
     [Member { name: "seed-00".to_string(), bytes: bytes.to_vec() }]
@@ -16,7 +22,8 @@ fn members(bytes: &[u8]) -> [Member; 1] {
 fn a_panic_is_found_and_told_with_its_place() {
     let target = Target { check: |input| !input.contains(&0xee) || panic!("0xee"), ..TARGET };
     let _turn = bound::turn();
-    let failure = random(&target, &members(&[0; 20]), 1, 5000).expect_err("some input has this byte");
+    let failure =
+        random(&target, &members(&[0; 20]), 1, 5000).expect_err("some input has this byte");
     assert!(failure.input.contains(&0xee), "{failure}");
     assert!(failure.reason.contains("0xee") && failure.reason.contains("harness.rs"), "{failure}");
     let again = replay(&target, &members(&failure.input)).expect_err("it is kept and tried again");
@@ -65,5 +72,9 @@ fn the_same_seed_is_the_same_run() {
     let _turn = bound::turn();
     let run = |seed| random(&target, &members(b"some bytes"), seed, 500).expect("nothing breaks");
     assert_eq!(run(1), run(1));
-    assert_ne!(run(1), run(2), "half of the inputs are taken: two seeds take another number of them");
+    assert_ne!(
+        run(1),
+        run(2),
+        "half of the inputs are taken: two seeds take another number of them"
+    );
 }

@@ -6,7 +6,9 @@ use dlog_fuzz::{TARGETS, bound, random, replay, targets};
 
 fn number(variable: &str, otherwise: u64) -> u64 {
     let text = std::env::var(variable).ok();
-    text.map_or(otherwise, |text| text.parse().unwrap_or_else(|_| panic!("{variable}={text} is no number")))
+    text.map_or(otherwise, |text| {
+        text.parse().unwrap_or_else(|_| panic!("{variable}={text} is no number"))
+    })
 }
 
 fn short_run(name: &str) {
@@ -15,8 +17,8 @@ fn short_run(name: &str) {
     let _turn = bound::turn();
     replay(target, &members).unwrap_or_else(|failure| panic!("{failure}"));
     let runs = target.runs * number("DLOG_FUZZ_RUNS", 1) as u32;
-    let report =
-        random(target, &members, number("DLOG_FUZZ_SEED", 1), runs).unwrap_or_else(|failure| panic!("{failure}"));
+    let report = random(target, &members, number("DLOG_FUZZ_SEED", 1), runs)
+        .unwrap_or_else(|failure| panic!("{failure}"));
     // Else the mutations never get past the outermost check.
     assert!(report.taken > 0, "none of {} inputs was taken", report.inputs);
     assert!(report.taken < report.inputs, "each of {} inputs was taken", report.inputs);

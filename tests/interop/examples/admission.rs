@@ -14,7 +14,8 @@ const RECORDS_PER_ROUND: u32 = 200;
 fn microseconds(header: &BatchHeader, batch: &[u8]) -> f64 {
     let (repeats, began) = (RECORDS_PER_ROUND.div_ceil(header.record_count), Instant::now());
     for _ in 0..repeats {
-        black_box(check_records(header, black_box(batch), SizeClass::Standard, usize::MAX)).expect("valid records");
+        black_box(check_records(header, black_box(batch), SizeClass::Standard, usize::MAX))
+            .expect("valid records");
     }
     began.elapsed().as_secs_f64() * 1e6 / f64::from(repeats)
 }
@@ -24,7 +25,8 @@ fn main() {
     println!("|---|{}", "---:|".repeat(CLIENTS.len() + 2));
     for Recorded { codec, count, batches } in recorded::all() {
         // The clients take turns, so that a slow moment of the machine affects all.
-        let mut rounds = [(); ROUNDS].map(|()| batches.each_ref().map(|(header, batch)| microseconds(header, batch)));
+        let mut rounds = [(); ROUNDS]
+            .map(|()| batches.each_ref().map(|(header, batch)| microseconds(header, batch)));
         let (mut best, mut worst) = (f64::MAX, 0.0);
         print!("| {codec} | {count} |");
         for (client, (header, _)) in batches.iter().enumerate() {

@@ -53,21 +53,33 @@ impl BatchSet {
     /// # Panics
     /// If the folder can't be read, or a file in it says what the format doesn't have.
     pub fn all() -> Vec<BatchSet> {
-        let entries = std::fs::read_dir(golden()).unwrap_or_else(|e| panic!("can't list {}: {e}", golden().display()));
-        let paths =
-            entries.map(|entry| entry.unwrap_or_else(|e| panic!("can't list {}: {e}", golden().display())).path());
-        let mut sets: Vec<PathBuf> = paths.filter(|path| path.extension().is_some_and(|e| e == "txt")).collect();
+        let entries = std::fs::read_dir(golden())
+            .unwrap_or_else(|e| panic!("can't list {}: {e}", golden().display()));
+        let paths = entries.map(|entry| {
+            entry.unwrap_or_else(|e| panic!("can't list {}: {e}", golden().display())).path()
+        });
+        let mut sets: Vec<PathBuf> =
+            paths.filter(|path| path.extension().is_some_and(|e| e == "txt")).collect();
         sets.sort();
         sets.iter().map(|path| BatchSet::read(path)).collect()
     }
 
     fn read(path: &Path) -> BatchSet {
-        let text = std::fs::read_to_string(path).unwrap_or_else(|e| panic!("can't read {}: {e}", path.display()));
+        let text = std::fs::read_to_string(path)
+            .unwrap_or_else(|e| panic!("can't read {}: {e}", path.display()));
         let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        let mut set = BatchSet { name, producer: None, transactional: false, append_time: None, records: Vec::new() };
+        let mut set = BatchSet {
+            name,
+            producer: None,
+            transactional: false,
+            append_time: None,
+            records: Vec::new(),
+        };
         for (number, line) in text.lines().enumerate() {
             let words: Vec<&str> = line.split(' ').collect();
-            set.take(&words).unwrap_or_else(|| panic!("{}:{}: {line:?} is no such line", path.display(), number + 1));
+            set.take(&words).unwrap_or_else(|| {
+                panic!("{}:{}: {line:?} is no such line", path.display(), number + 1)
+            });
         }
         set
     }
@@ -103,7 +115,10 @@ impl BatchSet {
     /// The records as a reader is to see them.
     pub fn expected(&self) -> Vec<Record> {
         let timestamp = |record: &Record| self.append_time.unwrap_or(record.timestamp);
-        self.records.iter().map(|record| Record { timestamp: timestamp(record), ..record.clone() }).collect()
+        self.records
+            .iter()
+            .map(|record| Record { timestamp: timestamp(record), ..record.clone() })
+            .collect()
     }
 
     /// The batch that kafka-python made of it.

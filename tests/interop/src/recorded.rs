@@ -27,5 +27,7 @@ pub fn all() -> Vec<Recorded> {
         (header, rest.split_to(header.total_bytes()))
     };
     let cases = Codec::ALL.into_iter().flat_map(|codec| COUNTS.map(|count| (codec, count)));
-    cases.map(|(codec, count)| Recorded { codec, count, batches: CLIENTS.map(&mut next_batch) }).collect()
+    cases
+        .map(|(codec, count)| Recorded { codec, count, batches: CLIENTS.map(&mut next_batch) })
+        .collect()
 }

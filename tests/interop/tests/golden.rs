@@ -3,12 +3,15 @@
 
 use bytes::Bytes;
 use dlog_core::SizeClass::Standard;
-use dlog_core::batch::{BATCH_HEADER_BYTES, TimestampType, check_compressed, decode_records, stamp, validate_records};
+use dlog_core::batch::{
+    BATCH_HEADER_BYTES, TimestampType, check_compressed, decode_records, stamp, validate_records,
+};
 use dlog_core::{BatchBuilder, BatchError, BatchHeader, Codec, ErrorCode, Offset, Record, Term};
 use dlog_interop::{BatchSet, COMPRESSIONS, STREAMED};
 
 fn records_of(batch: &Bytes) -> Vec<Record> {
-    let read = decode_records(batch).expect("a valid header").collect::<Result<Vec<_>, BatchError>>();
+    let read =
+        decode_records(batch).expect("a valid header").collect::<Result<Vec<_>, BatchError>>();
     read.expect("valid records").into_iter().map(|read| read.record).collect()
 }
 
@@ -36,8 +39,13 @@ fn every_golden_batch_says_what_was_put_in() {
         assert_eq!(header.base_timestamp, set.records[0].timestamp, "{name}");
         let newest = set.expected().iter().map(|record| record.timestamp).max();
         assert_eq!(Some(header.max_timestamp), newest, "{name}");
-        let kind = if set.append_time.is_some() { TimestampType::Append } else { TimestampType::Create };
-        assert_eq!((header.timestamp_type(), header.is_transactional()), (kind, set.transactional), "{name}");
+        let kind =
+            if set.append_time.is_some() { TimestampType::Append } else { TimestampType::Create };
+        assert_eq!(
+            (header.timestamp_type(), header.is_transactional()),
+            (kind, set.transactional),
+            "{name}"
+        );
         assert_eq!(header.encode()[..], batch[..BATCH_HEADER_BYTES], "{name}");
         assert_eq!(records_of(&batch), set.expected(), "{name}");
     }
@@ -68,13 +76,23 @@ fn uncompressed_batches_are_encoded_to_the_same_bytes() {
             assert_eq!(built[BATCH_HEADER_BYTES..], golden[BATCH_HEADER_BYTES..], "{}", set.name);
             let theirs = BatchHeader::decode(&golden).expect("valid");
             let ours = BatchHeader::decode(&built).expect("valid");
-            let same = BatchHeader { leader_epoch: 0, crc: theirs.crc, attributes: theirs.attributes, ..ours };
+            let same = BatchHeader {
+                leader_epoch: 0,
+                crc: theirs.crc,
+                attributes: theirs.attributes,
+                ..ours
+            };
             assert_eq!(same, theirs, "{}", set.name);
         } else {
             assert_eq!(stamp(&built, Offset(0), Term(0), set.append_time), golden, "{}", set.name);
             if set.append_time.is_none() {
                 let again = BatchSet { records: records_of(&golden), ..set.clone() };
-                assert_eq!(stamp(&build(&again, Codec::None), Offset(0), Term(0), None), golden, "{}", set.name);
+                assert_eq!(
+                    stamp(&build(&again, Codec::None), Offset(0), Term(0), None),
+                    golden,
+                    "{}",
+                    set.name
+                );
             }
         }
     }
@@ -83,7 +101,9 @@ fn uncompressed_batches_are_encoded_to_the_same_bytes() {
 /// What a client may send is what kafka-python's producers send; append times are the leader's.
 #[test]
 fn golden_batches_are_admitted() {
-    for (set, (compression, _)) in BatchSet::all().iter().flat_map(|set| COMPRESSIONS.map(|c| (set, c))) {
+    for (set, (compression, _)) in
+        BatchSet::all().iter().flat_map(|set| COMPRESSIONS.map(|c| (set, c)))
+    {
         let header = validate_records(&set.batch(compression)).expect("valid");
         let refused = header.check_producible().err().map(|error| error.code());
         let expected = set.append_time.is_some().then_some(ErrorCode::Unsupported);
@@ -102,7 +122,8 @@ fn golden_batches_are_admitted() {
 #[test]
 fn own_batches_are_written_for_the_other_library() {
     let program = std::env::current_exe().expect("a path");
-    let folder = program.ancestors().nth(3).expect("it is in target/debug/deps").join("tmp/dlog-batches");
+    let folder =
+        program.ancestors().nth(3).expect("it is in target/debug/deps").join("tmp/dlog-batches");
     std::fs::create_dir_all(&folder).expect("target/tmp can be written");
     for set in BatchSet::all().iter().filter(|set| !set.transactional) {
         for codec in Codec::ALL {

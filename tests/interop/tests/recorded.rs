@@ -23,7 +23,11 @@ const READERS: [(&str, Reader); 3] = [
 ];
 
 fn values(batch: &Bytes) -> Vec<Option<Bytes>> {
-    decode_records(batch).expect("valid").flatten().map(|OffsetRecord { record, .. }| record.value).collect()
+    decode_records(batch)
+        .expect("valid")
+        .flatten()
+        .map(|OffsetRecord { record, .. }| record.value)
+        .collect()
 }
 
 /// The least of three tries, because the test harness allocates on another thread.
@@ -41,7 +45,8 @@ fn peak_bytes(work: impl Fn()) -> usize {
 fn memory_follows_the_records_with_each_client_and_codec() {
     let (all, mut too_much) = (recorded::all(), Vec::new());
     for Recorded { codec, count, batches } in &all {
-        let plain = all.iter().find(|it| (it.codec, it.count) == (Codec::None, *count)).expect("recorded");
+        let plain =
+            all.iter().find(|it| (it.codec, it.count) == (Codec::None, *count)).expect("recorded");
         let (_, plain) = &plain.batches[0];
         // Gzip's decoder has a window of 32 KiB and its tables.
         let allowed = 4 * plain.len() + if *codec == Codec::Gzip { 48 * KIB } else { 4 * KIB };
@@ -50,9 +55,12 @@ fn memory_follows_the_records_with_each_client_and_codec() {
             assert!(header.codec() == *codec || *count == 1, "{case} aren't compressed");
             assert!(values(batch) == values(plain), "{case}");
             for (way, read) in READERS {
-                let peak = peak_bytes(|| assert_eq!(read(header, batch), *count as usize, "{way} {case}"));
+                let peak =
+                    peak_bytes(|| assert_eq!(read(header, batch), *count as usize, "{way} {case}"));
                 if peak > allowed {
-                    too_much.push(format!("{way} {case} takes {peak} bytes, and {allowed} are allowed"));
+                    too_much.push(format!(
+                        "{way} {case} takes {peak} bytes, and {allowed} are allowed"
+                    ));
                 }
             }
         }

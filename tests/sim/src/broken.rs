@@ -66,10 +66,14 @@ impl Broken {
         match self {
             Broken::No => "Nothing is wrong.",
             Broken::NoSync => "Syncs do nothing.",
-            Broken::SyncLater => "Writes count as durable at once, and are synced in the background.",
+            Broken::SyncLater => {
+                "Writes count as durable at once, and are synced in the background."
+            }
             Broken::VotesForgotten => "Votes and terms aren't written.",
             Broken::UncommittedRead => "Readers are given what is in the log, committed or not.",
-            Broken::RetryWithoutSequence => "A producer that isn't idempotent sends again what may have been appended.",
+            Broken::RetryWithoutSequence => {
+                "A producer that isn't idempotent sends again what may have been appended."
+            }
             #[cfg(feature = "mutants")]
             Broken::Production(mutant) => mutant.wrong(),
         }

@@ -78,7 +78,12 @@ impl fmt::Display for Decayed {
 ///
 /// # Panics
 /// If the disk itself fails: the power must have come back.
-pub fn decay(disk: &SimDisk, shard: ShardIdentity, reach: Reach, random: &mut fastrand::Rng) -> Option<Decayed> {
+pub fn decay(
+    disk: &SimDisk,
+    shard: ShardIdentity,
+    reach: Reach,
+    random: &mut fastrand::Rng,
+) -> Option<Decayed> {
     let files = list(disk, shard, reach, random);
     for _ in 0..TRIES {
         // Small files get their share.
@@ -87,7 +92,13 @@ pub fn decay(disk: &SimDisk, shard: ShardIdentity, reach: Reach, random: &mut fa
         let (path, ranges) = &of_kind[random.usize(0..of_kind.len())];
         if let Some((position, bytes, how)) = draw(disk, &files, (kind, path), ranges, random) {
             disk.overwrite(path, position, &bytes);
-            return Some(Decayed { kind, path: path.clone(), position, length: bytes.len() as u64, how });
+            return Some(Decayed {
+                kind,
+                path: path.clone(),
+                position,
+                length: bytes.len() as u64,
+                how,
+            });
         }
     }
     None
@@ -113,7 +124,8 @@ fn draw(
             (at, vec![old[at] ^ mask], How::Flipped(mask))
         }
         2 => {
-            let (from, source, position) = draw_source(disk, files, (kind, path), place.start, random);
+            let (from, source, position) =
+                draw_source(disk, files, (kind, path), place.start, random);
             let new = source.get(position as usize..)?;
             (0, new[..new.len().min(old.len())].to_vec(), How::Misdirected { from, position })
         }
@@ -124,14 +136,19 @@ fn draw(
 
 /// A place of up to [`SECTORS_MAX`] whole sectors (the file's last may be shorter) within one of
 /// `ranges`; mostly one that holds something.
-fn draw_place(file: &[u8], ranges: &[Range<u64>], random: &mut fastrand::Rng) -> Option<Range<u64>> {
+fn draw_place(
+    file: &[u8],
+    ranges: &[Range<u64>],
+    random: &mut fastrand::Rng,
+) -> Option<Range<u64>> {
     let anywhere = random.u8(0..8) == 0;
     let holds = |start: u64| {
         let end = (start as usize + SECTOR_BYTES).min(file.len());
         file[start as usize..end].iter().any(|byte| *byte != 0)
     };
-    let sectors =
-        ranges.iter().flat_map(|range| (range.start..range.end).step_by(SECTOR_BYTES).map(|start| (start, range.end)));
+    let sectors = ranges.iter().flat_map(|range| {
+        (range.start..range.end).step_by(SECTOR_BYTES).map(|start| (start, range.end))
+    });
     let places: Vec<(u64, u64)> = sectors.filter(|(start, _)| anywhere || holds(*start)).collect();
     let (start, end) = random.choice(places)?;
     Some(start..end.min(start + SECTOR * random.u64(1..=SECTORS_MAX)))

@@ -42,21 +42,32 @@ fn it_says_what_it_did_and_does_nothing_else() {
         for (path, old) in &before {
             let (place, new) = (decayed.position as usize.., &after[path]);
             let same = |at: usize| !decayed.touches(path, &(at as u64..at as u64 + 1));
-            assert!((0..old.len()).filter(|at| same(*at)).all(|at| old[at] == new[at]), "{decayed} touched {path}");
+            assert!(
+                (0..old.len()).filter(|at| same(*at)).all(|at| old[at] == new[at]),
+                "{decayed} touched {path}"
+            );
             assert_eq!(old != new, *path == decayed.path, "{decayed}");
             if *path == decayed.path {
                 let new = &new[place][..decayed.length as usize];
                 match &decayed.how {
                     How::Flipped(mask) => assert_eq!(new, [old[decayed.position as usize] ^ mask]),
                     How::Misdirected { from, position } => {
-                        assert_eq!(new, &before[from][*position as usize..][..new.len()], "{decayed}");
+                        assert_eq!(
+                            new,
+                            &before[from][*position as usize..][..new.len()],
+                            "{decayed}"
+                        );
                     }
                     How::Zeroed => assert!(new.iter().all(|byte| *byte == 0)),
                 }
             }
         }
         disk.crash();
-        assert_eq!(content(&disk, &decayed.path), after[&decayed.path], "no crash takes {decayed} back");
+        assert_eq!(
+            content(&disk, &decayed.path),
+            after[&decayed.path],
+            "no crash takes {decayed} back"
+        );
         kinds.insert(decayed.kind);
         hows.insert(decayed.to_string().split_once(": ").map(|(_, how)| how[..4].to_owned()));
     }
@@ -73,7 +84,8 @@ fn last_group(disk: &SimDisk) -> (String, Range<u64>, bool) {
                 last = (at.number, path.clone(), at.position..at.position + at.bytes, false);
             }
         };
-        let report = inspect::journal(disk, &path, SHARD.shard, Some(SHARD.cluster), &mut visit).expect("read");
+        let report = inspect::journal(disk, &path, SHARD.shard, Some(SHARD.cluster), &mut visit)
+            .expect("read");
         if path == last.1 {
             last.3 = report.sealed;
         }
@@ -123,13 +135,25 @@ fn a_journal_is_damaged_once() {
         let (disk, _) = worked_on(seed % 10);
         let random = &mut fastrand::Rng::with_seed(seed);
         for _ in 0..10 {
-            let report = disk.tree().into_iter().filter(|(path, _)| path.ends_with(".journal")).any(|(path, _)| {
-                let report = inspect::journal(&disk, &path, SHARD.shard, Some(SHARD.cluster), &mut |_, _| {});
-                !report.expect("read").damage.is_empty()
-            });
+            let report =
+                disk.tree().into_iter().filter(|(path, _)| path.ends_with(".journal")).any(
+                    |(path, _)| {
+                        let report = inspect::journal(
+                            &disk,
+                            &path,
+                            SHARD.shard,
+                            Some(SHARD.cluster),
+                            &mut |_, _| {},
+                        );
+                        !report.expect("read").damage.is_empty()
+                    },
+                );
             let decayed = decay(&disk, SHARD, Reach::Proved, random).expect("there are files");
             twice += u64::from(report);
-            assert!(!report || decayed.kind != Kind::Journal, "{decayed}, though the journal is damaged already");
+            assert!(
+                !report || decayed.kind != Kind::Journal,
+                "{decayed}, though the journal is damaged already"
+            );
         }
     }
     assert!(twice > 0);

@@ -42,12 +42,22 @@ impl Place {
 
     /// The first seed that fails. The same on any number of threads: those before it are played to
     /// their end.
-    fn first_failure(self, broken: Broken, seeds: Range<u64>, threads: usize) -> Option<(u64, Failure)> {
+    fn first_failure(
+        self,
+        broken: Broken,
+        seeds: Range<u64>,
+        threads: usize,
+    ) -> Option<(u64, Failure)> {
         let shape = match self {
             Place::Cluster(shape) => shape,
             Place::Decay => {
-                let fails =
-                    |seed| Some((seed, guarded(broken, || decay::play(&mut fastrand::Rng::with_seed(seed))).err()?));
+                let fails = |seed| {
+                    Some((
+                        seed,
+                        guarded(broken, || decay::play(&mut fastrand::Rng::with_seed(seed)))
+                            .err()?,
+                    ))
+                };
                 return seeds.into_iter().find_map(fails);
             }
             Place::Scenario(name) => {
@@ -104,7 +114,8 @@ pub struct Right {
 
 /// Every trial, or those that few seeds decide.
 pub fn trials(short: bool, first: u64) -> Vec<Trial> {
-    let trial = |broken| bound(broken).map(|(place, within)| Trial { broken, place, within, first });
+    let trial =
+        |broken| bound(broken).map(|(place, within)| Trial { broken, place, within, first });
     let all = Broken::all().into_iter().filter_map(trial);
     all.filter(|trial| !short || trial.within <= SHORT_SEEDS).collect()
 }
@@ -140,7 +151,9 @@ impl fmt::Display for Verdict {
         let Trial { broken, place, within, first } = self.trial;
         write!(f, "{:<27} {:<14}", broken.name(), place.name())?;
         match &self.found {
-            Some((seed, failure)) => write!(f, "{:>4} of {within:<4} {}", seed + 1 - first, finders::finder(failure)),
+            Some((seed, failure)) => {
+                write!(f, "{:>4} of {within:<4} {}", seed + 1 - first, finders::finder(failure))
+            }
             None => write!(f, "NOT FOUND by {within} seeds: {}", broken.wrong()),
         }
     }

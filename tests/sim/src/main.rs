@@ -78,13 +78,20 @@ fn parse(arguments: impl Iterator<Item = String>) -> Result<Option<Arguments>, S
             other => return Err(format!("unknown argument {other}")),
         }
         let value = arguments.next().ok_or_else(|| format!("{name} needs a value"))?;
-        let number = || value.parse::<u64>().map_err(|_| format!("{name} needs a number, not {value}"));
+        let number =
+            || value.parse::<u64>().map_err(|_| format!("{name} needs a number, not {value}"));
         match name.as_str() {
             "--seed" => parsed.seeds.first = number()?,
             "--count" => parsed.seeds.count = number()?.max(1),
             "--threads" => parsed.seeds.threads = number()?.clamp(1, 256) as usize,
-            "--shape" => parsed.seeds.shape = Some(Shape::by_name(&value).ok_or(format!("unknown shape {value}"))?),
-            _ => parsed.seeds.broken = Broken::by_name(&value).ok_or(format!("unknown broken variant {value}"))?,
+            "--shape" => {
+                parsed.seeds.shape =
+                    Some(Shape::by_name(&value).ok_or(format!("unknown shape {value}"))?)
+            }
+            _ => {
+                parsed.seeds.broken =
+                    Broken::by_name(&value).ok_or(format!("unknown broken variant {value}"))?
+            }
         }
     }
     Ok(Some(parsed))
@@ -93,12 +100,19 @@ fn parse(arguments: impl Iterator<Item = String>) -> Result<Option<Arguments>, S
 /// What must be typed to see the same again.
 fn again(seeds: &Seeds, seed: u64) -> String {
     let shape = seeds.shape.map_or(String::new(), |shape| format!(" SHAPE={}", shape.name()));
-    let broken = if seeds.broken == Broken::No { String::new() } else { format!(" SIM='--broken {}'", seeds.broken) };
+    let broken = if seeds.broken == Broken::No {
+        String::new()
+    } else {
+        format!(" SIM='--broken {}'", seeds.broken)
+    };
     format!("reproduce: make sim SEED={seed}{shape}{broken}")
 }
 
 fn code(report: &Report) -> ExitCode {
-    report.failure.as_ref().map_or(ExitCode::SUCCESS, |failure| ExitCode::from(failure.kind.exit_code()))
+    report
+        .failure
+        .as_ref()
+        .map_or(ExitCode::SUCCESS, |failure| ExitCode::from(failure.kind.exit_code()))
 }
 
 fn show_timeline(options: &Options, report: &Report) {
@@ -122,7 +136,12 @@ fn one(arguments: &Arguments) -> ExitCode {
 }
 
 fn many(seeds: &Seeds) -> ExitCode {
-    println!("seeds {} to {}, on {} threads", seeds.first, seeds.first + seeds.count - 1, seeds.threads);
+    println!(
+        "seeds {} to {}, on {} threads",
+        seeds.first,
+        seeds.first + seeds.count - 1,
+        seeds.threads
+    );
     let mut failed: Vec<Report> = Vec::new();
     let (mut passed, mut events, mut virtual_ns) = (0u64, 0, 0);
     seeds.run(|report| {
@@ -144,7 +163,10 @@ fn many(seeds: &Seeds) -> ExitCode {
         }
         true
     });
-    println!("{events} events in {:.1} hours of the clusters' time", virtual_ns as f64 / NS_PER_HOUR);
+    println!(
+        "{events} events in {:.1} hours of the clusters' time",
+        virtual_ns as f64 / NS_PER_HOUR
+    );
     println!("{passed} of {} seeds passed", seeds.count);
     failed.sort_by_key(|report| report.seed);
     let Some(first) = failed.first() else { return ExitCode::SUCCESS };
@@ -162,8 +184,9 @@ fn gate(arguments: &Arguments) -> ExitCode {
     }
     println!("{:<27} {:<14}{:>4}    {:<4} found by", "wrong", "runs", "seed", "max");
     let mut verdicts = Vec::new();
-    let wanted =
-        gate::trials(*short, seeds.first).into_iter().filter(|trial| only == Broken::No || trial.broken == only);
+    let wanted = gate::trials(*short, seeds.first)
+        .into_iter()
+        .filter(|trial| only == Broken::No || trial.broken == only);
     for trial in wanted {
         let verdict = trial.judge(threads);
         println!("{verdict}");

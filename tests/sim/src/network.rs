@@ -76,7 +76,8 @@ impl Network {
     /// Whether small messages pass both ways between two nodes, but large ones don't.
     pub fn is_narrow(&self, one: usize, other: usize) -> bool {
         let ways = [(one, other), (other, one)];
-        ways.iter().any(|way| self.narrow.contains(way)) && !ways.iter().any(|(from, to)| self.is_cut(*from, *to))
+        ways.iter().any(|way| self.narrow.contains(way))
+            && !ways.iter().any(|(from, to)| self.is_cut(*from, *to))
     }
 
     /// Connects all.
@@ -135,7 +136,8 @@ mod tests {
 
     #[test]
     fn what_is_cut_is_not_delivered_and_what_is_healed_is() {
-        let mut network = Network::new(Options::draw(1, Shape::Mixed).network, 3, fastrand::Rng::with_seed(1));
+        let mut network =
+            Network::new(Options::draw(1, Shape::Mixed).network, 3, fastrand::Rng::with_seed(1));
         network.become_reliable();
         network.sever(&[(0, 2)]);
         assert_eq!(network.deliveries(0, 2), [None, None]);
@@ -150,7 +152,10 @@ mod tests {
         for round in 0..500 {
             let nodes = 2 + round % 6;
             let cuts = draw_cuts(&mut random, nodes, [None, Some(round % 2)][round % 3 / 2]);
-            assert!(cuts.iter().all(|(from, to)| from != to && *from < nodes && *to < nodes), "{cuts:?}");
+            assert!(
+                cuts.iter().all(|(from, to)| from != to && *from < nodes && *to < nodes),
+                "{cuts:?}"
+            );
         }
     }
 }

@@ -10,7 +10,8 @@ use dlog_consensus::{FetchError, FetchId, PeerMessage, Proposal, ReplicaProgress
 use dlog_core::error::ErrorDetail;
 use dlog_core::transaction::{AbortIndex, CheckId, Marker};
 use dlog_core::{
-    DiskState, Fault, Frame, LogId, LogIndex, LogKind, MonotonicTime, NodeId, Offset, Repaired, ReplicaId,
+    DiskState, Fault, Frame, LogId, LogIndex, LogKind, MonotonicTime, NodeId, Offset, Repaired,
+    ReplicaId,
 };
 use dlog_core::{Term, tier};
 use dlog_replication::leadership::Balancer;
@@ -175,7 +176,9 @@ impl Inbound {
     pub fn bytes(&self) -> usize {
         match self {
             Inbound::Propose { proposal, .. } => proposal.batch.len(),
-            Inbound::Command { command: bytes, .. } | Inbound::Compaction { entry: bytes, .. } => bytes.len(),
+            Inbound::Command { command: bytes, .. } | Inbound::Compaction { entry: bytes, .. } => {
+                bytes.len()
+            }
             Inbound::Peer(message) => message.entries.iter().map(|entry| entry.payload.len()).sum(),
             _ => 0,
         }

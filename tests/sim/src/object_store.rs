@@ -72,7 +72,12 @@ impl SimStore {
 
     /// An object keeps only its first bytes.
     pub fn cut(&mut self, log: LogId, object: &Object, bytes: u64) {
-        let stored = self.0.get_mut().objects.get_mut(&keys::object(log, &object.name)).expect("it is listed");
+        let stored = self
+            .0
+            .get_mut()
+            .objects
+            .get_mut(&keys::object(log, &object.name))
+            .expect("it is listed");
         stored.bytes.truncate(bytes as usize);
         (stored.object.bytes, stored.is_intact) = (bytes, false);
     }
@@ -82,7 +87,9 @@ impl State {
     /// The objects in a folder, with their names.
     fn folder<'a>(&'a self, folder: &'a str) -> impl Iterator<Item = (&'a str, &'a Stored)> {
         let named = self.objects.iter().filter(|(_, stored)| stored.object.modified <= self.now);
-        named.filter_map(move |(key, stored)| Some((key.strip_prefix(folder)?.strip_prefix('/')?, stored)))
+        named.filter_map(move |(key, stored)| {
+            Some((key.strip_prefix(folder)?.strip_prefix('/')?, stored))
+        })
     }
 
     fn goes_wrong(&mut self, per_mille: u32) -> bool {
@@ -115,9 +122,17 @@ impl Store for SimStore {
         let state = &mut *self.0.borrow_mut();
         state.deliver()?;
         let (bytes, answer) = (state.transfer(&sent), state.deliver());
-        let late_ms = if answer.is_err() && state.random.bool() { state.random.i64(0..LATE_MS_MAX) } else { 0 };
+        let late_ms = if answer.is_err() && state.random.bool() {
+            state.random.i64(0..LATE_MS_MAX)
+        } else {
+            0
+        };
         let name = key.rsplit('/').next().unwrap_or(key).to_owned();
-        let listed = Listed { name, bytes: bytes.len() as u64, modified: TimestampMs(state.now.0 + late_ms) };
+        let listed = Listed {
+            name,
+            bytes: bytes.len() as u64,
+            modified: TimestampMs(state.now.0 + late_ms),
+        };
         let object = Object::of(&listed).expect("leaders put only objects");
         let is_refused = state.goes_wrong(state.faults.refused_per_mille);
         let stored = Stored { object, is_intact: bytes == sent, bytes, is_refused };
@@ -151,7 +166,8 @@ impl Store for SimStore {
             bytes: object.bytes,
             modified: object.modified,
         };
-        let mut all: Vec<Listed> = state.folder(folder).filter(|(name, _)| *name > after).map(listed).collect();
+        let mut all: Vec<Listed> =
+            state.folder(folder).filter(|(name, _)| *name > after).map(listed).collect();
         state.random.shuffle(&mut all);
         Ok(all)
     }

@@ -18,7 +18,9 @@ use dlog_consensus::ReplicaOptions;
 use dlog_storage::StoreOptions;
 use dlog_storage::compaction::{CleanerOptions, CompactionSettings};
 use dlog_storage::log::retention::RetentionLimits;
-use draws::{draw_compaction, draw_faults, draw_network, draw_replica, draw_store, draw_tiering, draw_topics};
+use draws::{
+    draw_compaction, draw_faults, draw_network, draw_replica, draw_store, draw_tiering, draw_topics,
+};
 use std::fmt;
 use std::time::Duration;
 
@@ -214,11 +216,14 @@ impl Options {
         if random.u8(0..4) == 0 && options.takes_groups() {
             options.groups = random.u32(1..=4);
         }
-        if matches!(shape, Shape::Mixed | Shape::Compaction | Shape::Transactions | Shape::Tiering) {
+        if matches!(shape, Shape::Mixed | Shape::Compaction | Shape::Transactions | Shape::Tiering)
+        {
             options.overlaps = random.u8(0..4) == 0;
             // The catalogue allows no bound with compaction or tiering.
-            let is_bounded = random.u8(0..4) == 0 && options.compaction.is_none() && options.tiering.is_none();
-            options.full_at_bytes = is_bounded.then(|| random.u64(5..60) * options.value_bytes_max as u64);
+            let is_bounded =
+                random.u8(0..4) == 0 && options.compaction.is_none() && options.tiering.is_none();
+            options.full_at_bytes =
+                is_bounded.then(|| random.u64(5..60) * options.value_bytes_max as u64);
         }
         options
     }
@@ -234,7 +239,13 @@ impl Options {
             }
             Shape::Splits => {
                 let (split, slow) = ((Fault::Partition, 6), (Fault::SlowDisk, 3));
-                self.faults = vec![split, slow, (Fault::Transfer, 2), (Fault::Kill, 1), (Fault::PowerSoon, 1)];
+                self.faults = vec![
+                    split,
+                    slow,
+                    (Fault::Transfer, 2),
+                    (Fault::Kill, 1),
+                    (Fault::PowerSoon, 1),
+                ];
                 self.store.log.segment_bytes = 4 << 10;
                 self.retention_ms = random.u64(100..=400);
                 self.fault_ms = random.u64(300..=900);
@@ -253,7 +264,8 @@ impl Options {
             }
             Shape::BadDisks => {
                 let error = (Fault::CheckpointError, 4);
-                self.faults = vec![error, (Fault::Power, 3), (Fault::PowerSoon, 2), (Fault::SlowDisk, 3)];
+                self.faults =
+                    vec![error, (Fault::Power, 3), (Fault::PowerSoon, 2), (Fault::SlowDisk, 3)];
                 self.be_small(random.u32(1..=3), random.u32(1..=3));
                 self.fault_ms = random.u64(200..=600);
                 self.think_us = random.u64(5_000..=20_000);
@@ -264,13 +276,19 @@ impl Options {
                 self.be_small(1, 3);
                 self.think_us = random.u64(2_000..=8_000);
                 self.sync_us_max = 300;
-                self.network.latency_us_max = self.network.latency_us_min + [1_000, 4_000][random.usize(0..2)];
+                self.network.latency_us_max =
+                    self.network.latency_us_min + [1_000, 4_000][random.usize(0..2)];
                 (self.network.lost_per_mille, self.network.late_per_mille) = (100, 50);
             }
             Shape::LostDisks => {
                 self.nodes = random.usize(3..=5);
                 self.topics = vec![TopicOptions { partitions: random.u32(1..=3), replicas: 3 }];
-                self.faults = vec![(Fault::Kill, 5), (Fault::Power, 3), (Fault::Partition, 2), (Fault::Graceful, 1)];
+                self.faults = vec![
+                    (Fault::Kill, 5),
+                    (Fault::Power, 3),
+                    (Fault::Partition, 2),
+                    (Fault::Graceful, 1),
+                ];
                 self.faults.extend(Fault::LOSSES);
                 // Few copies can be put back so that other nodes notice it.
                 self.faults.push((Fault::RestoreDisk, 6));
@@ -300,7 +318,13 @@ impl Options {
         self.nodes = random.usize(3..=5);
         self.topics[0].replicas = [1, 3, 3][random.usize(0..3)];
         let soon = (Fault::PowerSoon, 2);
-        self.faults = vec![(Fault::Kill, 3), (Fault::Power, 3), soon, (Fault::Pause, 2), (Fault::Partition, 3)];
+        self.faults = vec![
+            (Fault::Kill, 3),
+            (Fault::Power, 3),
+            soon,
+            (Fault::Pause, 2),
+            (Fault::Partition, 3),
+        ];
         self.fault_ms = random.u64(200..=900);
         (self.operate_ms, self.moving) = (random.u64(100..=500), true);
         // What a node knows of the catalogue goes far back when its power goes.
@@ -311,7 +335,12 @@ impl Options {
     /// Coordinators lose the lead all the time, and few keep everybody busy.
     fn change_coordinators(&mut self, random: &mut fastrand::Rng) {
         self.be_small(1, 1);
-        self.faults = vec![(Fault::Transfer, 16), (Fault::Pause, 4), (Fault::Partition, 1), (Fault::Power, 1)];
+        self.faults = vec![
+            (Fault::Transfer, 16),
+            (Fault::Pause, 4),
+            (Fault::Partition, 1),
+            (Fault::Power, 1),
+        ];
         self.fault_ms = random.u64(100..=400);
         self.groups = random.u32(1..=2);
     }
@@ -322,7 +351,8 @@ impl Options {
         self.compaction = Some(draw_compaction(random));
         self.faults.retain(|(fault, _)| *fault != Fault::ClockJump);
         self.faults.extend([(Fault::Kill, 3), (Fault::Transfer, 3)]);
-        self.topics = vec![TopicOptions { partitions: random.u32(1..=2), replicas: self.topics[0].replicas }];
+        self.topics =
+            vec![TopicOptions { partitions: random.u32(1..=2), replicas: self.topics[0].replicas }];
         self.producers = random.u32(2..=3);
         self.think_us = random.u64(10_000..=60_000);
         self.value_bytes_max = 200;
@@ -335,7 +365,8 @@ impl Options {
         self.compact(random);
         self.faults.push((Fault::Transfer, 30));
         self.network.latency_us_max = self.network.latency_us_max.min(2_000);
-        (self.retention_ms, self.sync_us_max, self.fault_ms) = (0, self.sync_us_max.min(2_000), random.u64(100..=600));
+        (self.retention_ms, self.sync_us_max, self.fault_ms) =
+            (0, self.sync_us_max.min(2_000), random.u64(100..=600));
     }
 
     /// Network and disks are fast, since a transaction waits for them a dozen times.
@@ -346,7 +377,8 @@ impl Options {
             self.compact(random);
         }
         self.nodes = [3, 3, 3, 4][random.usize(0..4)];
-        self.topics = [(); 2].map(|()| TopicOptions { partitions: random.u32(1..=2), replicas: 3 }).into();
+        self.topics =
+            [(); 2].map(|()| TopicOptions { partitions: random.u32(1..=2), replicas: 3 }).into();
         (self.producers, self.readers, self.think_us) = (1, 1, random.u64(100_000..=300_000));
         self.network.latency_us_max = self.network.latency_us_max.min(2_000);
         self.sync_us_max = self.sync_us_max.min(2_000);
@@ -358,7 +390,8 @@ impl Options {
         self.replica.aborts_per_list = random.usize(1..=4);
         let old_percent = [0, 50, 50, 100][random.usize(0..4)];
         let timeout_ms = random.u64(500..=1_500);
-        self.transactions = Some(TransactionOptions { ids: random.usize(2..=3), old_percent, timeout_ms });
+        self.transactions =
+            Some(TransactionOptions { ids: random.usize(2..=3), old_percent, timeout_ms });
     }
 
     /// A short run with few logs, so that thousands can be played. Clocks don't jump, as with
@@ -380,7 +413,9 @@ impl Options {
                 (self.producers, self.think_us) = (1, 100_000);
                 self.add_transactions(random);
             }
-            1..=3 => (self.nodes, self.operate_ms, self.moving) = (4, random.u64(400..=1_200), true),
+            1..=3 => {
+                (self.nodes, self.operate_ms, self.moving) = (4, random.u64(400..=1_200), true)
+            }
             _ => {}
         }
     }
@@ -389,7 +424,12 @@ impl Options {
         self.be_small(random.u32(1..=3), 1);
         self.nodes = [3, 3, 5][random.usize(0..3)];
         self.topics[0].replicas = [3, self.nodes as u32][random.usize(0..2)];
-        self.faults = vec![(Fault::HalfBroken, 6), (Fault::Transfer, 2), (Fault::Kill, 1), (Fault::SlowDisk, 1)];
+        self.faults = vec![
+            (Fault::HalfBroken, 6),
+            (Fault::Transfer, 2),
+            (Fault::Kill, 1),
+            (Fault::SlowDisk, 1),
+        ];
         (self.fault_ms, self.core_first) = (random.u64(1_500..=6_000), true);
         self.think_us = random.u64(100_000..=300_000);
         self.value_bytes_max = self.value_bytes_max.min(2_000);
@@ -421,12 +461,22 @@ impl fmt::Display for Options {
         writeln!(f, "seed={} shape={} broken={}", self.seed, self.shape.name(), self.broken)?;
         write!(f, "  nodes={} topics=", self.nodes)?;
         for (number, topic) in self.topics.iter().enumerate() {
-            write!(f, "{}{}x{}", if number > 0 { "," } else { "" }, topic.partitions, topic.replicas)?;
+            write!(
+                f,
+                "{}{}x{}",
+                if number > 0 { "," } else { "" },
+                topic.partitions,
+                topic.replicas
+            )?;
         }
         write!(f, " producers={} lanes_percent={}", self.producers, self.lanes_percent)?;
         write!(f, " readers={} groups={}", self.readers, self.groups)?;
         write!(f, " think_us={} value_bytes_max={}", self.think_us, self.value_bytes_max)?;
-        writeln!(f, " safety_ms={} core_first={} retention_ms={}", self.safety_ms, self.core_first, self.retention_ms)?;
+        writeln!(
+            f,
+            " safety_ms={} core_first={} retention_ms={}",
+            self.safety_ms, self.core_first, self.retention_ms
+        )?;
         write!(f, "  operate_ms={} moving={}", self.operate_ms, self.moving)?;
         write!(f, " full_at_bytes={:?} overlaps={}", self.full_at_bytes, self.overlaps)?;
         writeln!(f, " state_sync_ms={}", self.state_sync_ms)?;
@@ -445,13 +495,25 @@ impl fmt::Display for Options {
         }
         let n = &self.network;
         write!(f, "\n  network: {}..{} us", n.latency_us_min, n.latency_us_max)?;
-        write!(f, ", lost {} twice {} late {} per mille", n.lost_per_mille, n.twice_per_mille, n.late_per_mille)?;
+        write!(
+            f,
+            ", lost {} twice {} late {} per mille",
+            n.lost_per_mille, n.twice_per_mille, n.late_per_mille
+        )?;
         writeln!(f, "; sync up to {} us", self.sync_us_max)?;
         let (journal, log) = (&self.store.journal, &self.store.log);
         write!(f, "  store: journal {} x {} bytes", journal.files_max, journal.file_bytes)?;
-        writeln!(f, ", segments {}, tail cache {}", log.segment_bytes, self.store.tail_cache_bytes)?;
+        writeln!(
+            f,
+            ", segments {}, tail cache {}",
+            log.segment_bytes, self.store.tail_cache_bytes
+        )?;
         let replica = &self.replica;
-        write!(f, "  replica: append {} in flight {}", replica.append_bytes_max, replica.in_flight_bytes_max)?;
+        write!(
+            f,
+            "  replica: append {} in flight {}",
+            replica.append_bytes_max, replica.in_flight_bytes_max
+        )?;
         write!(f, " uncommitted {}", replica.uncommitted_bytes_max)
     }
 }

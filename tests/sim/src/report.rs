@@ -276,29 +276,81 @@ impl fmt::Display for Report {
         write!(f, "{end} seed={} events={} lines={} ", self.seed, self.events, self.lines)?;
         write!(f, "seconds={:.1} hash={:016x}", self.virtual_ns as f64 / 1e9, self.hash)?;
         let c = &self.counts;
-        write!(f, " acked={} duplicates={} frames={} read={}", c.acked, c.duplicates, c.frames, c.batches_read)?;
-        write!(f, " elections={} deaths={} power_losses={}", c.elections, c.deaths, c.power_losses)?;
-        write!(f, " (all at once: {}) partitions={} cuts={}", c.all_power_losses, c.partitions, c.cuts)?;
-        write!(f, " checkpoints={} catch_up_reads={} ends={}", c.checkpoints, c.catch_up_reads, c.ends_told)?;
+        write!(
+            f,
+            " acked={} duplicates={} frames={} read={}",
+            c.acked, c.duplicates, c.frames, c.batches_read
+        )?;
+        write!(
+            f,
+            " elections={} deaths={} power_losses={}",
+            c.elections, c.deaths, c.power_losses
+        )?;
+        write!(
+            f,
+            " (all at once: {}) partitions={} cuts={}",
+            c.all_power_losses, c.partitions, c.cuts
+        )?;
+        write!(
+            f,
+            " checkpoints={} catch_up_reads={} ends={}",
+            c.checkpoints, c.catch_up_reads, c.ends_told
+        )?;
         write!(f, " ends_read={}", c.ends_read)?;
-        write!(f, " log_start_moves={} drops={} installs={}", c.log_start_moves, c.drops, c.installs)?;
-        write!(f, " passes={} resumed={} clean_reads={}", c.passes, c.resumed_passes, c.clean_reads)?;
-        write!(f, " uploads={} store_faults={} objects_lost={}", c.uploads, c.store_faults, c.objects_lost)?;
-        write!(f, " objects_deleted={} tiered_reads={} expiries={}", c.objects_deleted, c.tiered_reads, c.expiries)?;
+        write!(
+            f,
+            " log_start_moves={} drops={} installs={}",
+            c.log_start_moves, c.drops, c.installs
+        )?;
+        write!(
+            f,
+            " passes={} resumed={} clean_reads={}",
+            c.passes, c.resumed_passes, c.clean_reads
+        )?;
+        write!(
+            f,
+            " uploads={} store_faults={} objects_lost={}",
+            c.uploads, c.store_faults, c.objects_lost
+        )?;
+        write!(
+            f,
+            " objects_deleted={} tiered_reads={} expiries={}",
+            c.objects_deleted, c.tiered_reads, c.expiries
+        )?;
         write!(f, " skips={} rejected={}", c.skips, c.rejected)?;
         write!(f, " topic_full={} runs_stopped={}", c.topic_full, c.runs_stopped)?;
         write!(f, " commands={} catalogues={}", c.commands, c.published)?;
         write!(f, " deletions={} changes={} confirmed={}", c.deletions, c.changes, c.confirmed)?;
-        write!(f, " states={} copies={} restored={} wiped={}", c.states_installed, c.copies, c.restored, c.wiped)?;
+        write!(
+            f,
+            " states={} copies={} restored={} wiped={}",
+            c.states_installed, c.copies, c.restored, c.wiped
+        )?;
         write!(f, " offset_commits={} offset_fetches={}", c.offset_commits, c.offset_fetches)?;
         write!(f, " grants={} fenced_commits={}", c.grants, c.fenced_commits)?;
-        write!(f, " accepted={} dead_letters={} locks_lost={}", c.jobs_accepted, c.dead_letters, c.locks_lost)?;
-        write!(f, " group_states={} forgotten={}", c.group_states_installed, c.group_states_forgotten)?;
-        write!(f, " commits={} aborts={} timeouts={} fenced={}", c.commits, c.aborts, c.timeouts, c.fenced)?;
+        write!(
+            f,
+            " accepted={} dead_letters={} locks_lost={}",
+            c.jobs_accepted, c.dead_letters, c.locks_lost
+        )?;
+        write!(
+            f,
+            " group_states={} forgotten={}",
+            c.group_states_installed, c.group_states_forgotten
+        )?;
+        write!(
+            f,
+            " commits={} aborts={} timeouts={} fenced={}",
+            c.commits, c.aborts, c.timeouts, c.fenced
+        )?;
         write!(f, " faults={} repaired={} starts_held={}", c.faults, c.repaired, c.starts_held)?;
         write!(f, " decayed={} lost={} refused_starts={}", c.decayed, c.lost, c.refused_starts)?;
         write!(f, " full_disks={} no_room={} less_room={}", c.full_disks, c.no_room, c.less_room)?;
-        write!(f, " room_again={} disk_full={} ballasts={}", c.room_again, c.disk_full, c.ballasts)?;
+        write!(
+            f,
+            " room_again={} disk_full={} ballasts={}",
+            c.room_again, c.disk_full, c.ballasts
+        )?;
         write!(f, " stuck={} hopeless={}", c.stuck, c.hopeless)?;
         write!(f, " half_broken={}", c.half_broken)?;
         write!(f, " clock_jumps={} stamps_back={}", c.clock_jumps, c.stamps_back)?;

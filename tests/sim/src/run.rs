@@ -25,7 +25,8 @@ fn keep_panics() {
     HOOK.call_once(|| {
         let shown = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
-            let kept = PANIC.with_borrow_mut(|kept| kept.as_mut().map(|text| *text = info.to_string()));
+            let kept =
+                PANIC.with_borrow_mut(|kept| kept.as_mut().map(|text| *text = info.to_string()));
             if kept.is_none() {
                 shown(info);
             }

@@ -57,7 +57,9 @@ pub fn play(text: &str) -> Result<Played, String> {
         }
     }
     if script.steps.last().is_none_or(|step| !step.command.starts_with("check ")) {
-        failures.push("the last command is not a `check`: nothing says what must have come of it".to_owned());
+        failures.push(
+            "the last command is not a `check`: nothing says what must have come of it".to_owned(),
+        );
     }
     Ok(Played { text: script.render(), failures, unchecked })
 }
@@ -69,7 +71,8 @@ fn run(stage: &mut Stage, command: &str) -> (Result<(), String>, bool) {
         Ok(result) => (result, false),
         Err(panic) => {
             let text = panic.downcast_ref::<String>().map(String::as_str);
-            let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("it says nothing");
+            let text =
+                text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("it says nothing");
             (Err(format!("a panic: {text}")), true)
         }
     }

@@ -11,7 +11,9 @@ mod tests {
     fn decay_loses_nothing_unnoticed() {
         let failed: Vec<String> = (0..400)
             .filter_map(|seed| {
-                decay::play(&mut fastrand::Rng::with_seed(seed)).err().map(|failure| format!("seed {seed}: {failure}"))
+                decay::play(&mut fastrand::Rng::with_seed(seed))
+                    .err()
+                    .map(|failure| format!("seed {seed}: {failure}"))
             })
             .collect();
         assert!(failed.is_empty(), "{} of 400: {}", failed.len(), failed.join("\n"));

@@ -91,7 +91,10 @@ mod tests {
         assert_eq!(schedule.take(), Some("one"));
         assert_eq!(schedule.now(), 2);
         schedule.after(0, "three");
-        assert_eq!([schedule.take(), schedule.take(), schedule.take()], [Some("two"), Some("three"), Some("late")]);
+        assert_eq!(
+            [schedule.take(), schedule.take(), schedule.take()],
+            [Some("two"), Some("three"), Some("late")]
+        );
         assert_eq!((schedule.now(), schedule.take()), (5, None));
     }
 }

@@ -50,7 +50,9 @@ pub fn fingerprint(bytes: &[u8]) -> u64 {
         (product as u64) ^ ((product >> 64) as u64)
     };
     let (words, rest) = bytes.as_chunks::<8>();
-    let hash = words.iter().fold(FNV_OFFSET ^ bytes.len() as u64, |hash, word| mix(hash, u64::from_le_bytes(*word)));
+    let hash = words
+        .iter()
+        .fold(FNV_OFFSET ^ bytes.len() as u64, |hash, word| mix(hash, u64::from_le_bytes(*word)));
     let mut last = [0; 8];
     last[..rest.len()].copy_from_slice(rest);
     mix(hash, u64::from_le_bytes(last))
@@ -141,7 +143,8 @@ mod tests {
     #[test]
     fn the_last_lines_in_focus_are_kept() {
         let mut trace = Trace::new(false, Some(Focus { log: Some(LogId(2)), lines: 2 }));
-        for (log, line) in [(None, "a"), (Some(LogId(1)), "b"), (Some(LogId(2)), "c"), (None, "d")] {
+        for (log, line) in [(None, "a"), (Some(LogId(1)), "b"), (Some(LogId(2)), "c"), (None, "d")]
+        {
             trace.note(1_000_000_000, log, format_args!("{line}"));
         }
         assert_eq!(trace.lines(), 4);

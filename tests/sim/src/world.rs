@@ -245,7 +245,11 @@ impl World {
         let (fault_random, client_random) = (seeds.fork(), seeds.fork());
         let ignore_sync = options.broken == crate::Broken::NoSync;
         let node = |seeds: &mut fastrand::Rng| Node {
-            disk: SimDisk::new(SimDiskOptions { seed: seeds.u64(..), ignore_sync, ..SimDiskOptions::default() }),
+            disk: SimDisk::new(SimDiskOptions {
+                seed: seeds.u64(..),
+                ignore_sync,
+                ..SimDiskOptions::default()
+            }),
             state: MemoryStateStore::new(),
             states: States::default(),
             life: 0,
@@ -312,7 +316,9 @@ impl World {
     pub fn play(&mut self) -> Result<(), Failure> {
         self.begin();
         while self.phase != Phase::Over {
-            let Some(event) = self.schedule.take() else { return Err(Failure::liveness("nothing happens any more")) };
+            let Some(event) = self.schedule.take() else {
+                return Err(Failure::liveness("nothing happens any more"));
+            };
             self.set_disk_clocks();
             self.happen(event)?;
             if self.schedule.taken() > EVENTS_MAX {
@@ -373,24 +379,32 @@ impl World {
             Event::Disk { node, life, token } => self.on_disk(node, life, token)?,
             Event::Segments { node, life } => self.on_segments(node, life)?,
             Event::Read { node, life, fetch } => self.on_read(node, life, &fetch),
-            Event::Measure { node, life, replica, span } => self.on_measure(node, life, replica, span),
+            Event::Measure { node, life, replica, span } => {
+                self.on_measure(node, life, replica, span)
+            }
             Event::Tables => self.on_tables(),
             Event::Overlap => self.on_overlap(),
             Event::Arrive(bundle) => self.on_arrive(*bundle)?,
             Event::Start { node } => self.on_start(node)?,
             Event::Ask { node, inbound } => self.on_ask(node, *inbound),
-            Event::AskLate { node, life, inbound } if self.is_alive(node, life) => self.on_ask(node, *inbound),
+            Event::AskLate { node, life, inbound } if self.is_alive(node, life) => {
+                self.on_ask(node, *inbound)
+            }
             Event::AskLate { .. } => {}
             Event::Answer { asker, answer } => self.on_answer(asker, answer)?,
             Event::Produce { producer } => self.on_produce(producer),
             Event::Resend { producer, number } => self.send(producer, number),
-            Event::Timeout { producer, number, attempt } => self.on_timeout(producer, number, attempt)?,
+            Event::Timeout { producer, number, attempt } => {
+                self.on_timeout(producer, number, attempt)?
+            }
             Event::QueueGive { queue } => self.on_queue_give(queue)?,
             Event::QueueWake { queue, at } => self.on_queue_wake(queue, at)?,
             Event::QueueFind { queue } => self.on_queue_find(queue)?,
             Event::Poll { reader } => self.on_poll(reader)?,
             Event::AskEnd => self.on_ask_end(),
-            Event::ReadEnd { node, life, log, known } => self.on_read_end(node, life, log, known)?,
+            Event::ReadEnd { node, life, log, known } => {
+                self.on_read_end(node, life, log, known)?
+            }
             Event::Retain => self.on_retain(),
             Event::Clean => self.on_clean()?,
             Event::Tier => self.on_tier()?,
@@ -410,7 +424,9 @@ impl World {
             Event::Operate => self.on_operate(),
             Event::Evacuate => self.on_evacuate(),
             Event::ResendCommand { number } => self.send_command(number),
-            Event::CommandTimeout { number, attempt } => self.command_failed(number, attempt, &Answer::Broken),
+            Event::CommandTimeout { number, attempt } => {
+                self.command_failed(number, attempt, &Answer::Broken)
+            }
             Event::Fault => self.on_fault()?,
             Event::Room { node } => self.on_room(node),
             Event::Connect { partition } => self.on_connect(partition),
@@ -474,7 +490,8 @@ impl World {
             self.counts.deaths += 1;
             let applying = process.apply.waiting.into_iter().map(|(_, asker)| asker);
             let coordinated = process.coordinators.into_callers();
-            for asker in process.shard.replicator.into_callers().chain(applying).chain(coordinated) {
+            for asker in process.shard.replicator.into_callers().chain(applying).chain(coordinated)
+            {
                 self.answer(asker, Answer::Broken);
             }
             for other in (0..self.nodes.len()).filter(|other| *other != node) {

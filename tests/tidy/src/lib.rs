@@ -44,5 +44,10 @@ impl fmt::Display for Violation {
 /// Panics with all violations, one a line, if there are any.
 pub fn assert_none(rule: &str, violations: &[Violation]) {
     let list: Vec<String> = violations.iter().map(|v| format!("  {v}")).collect();
-    assert!(violations.is_empty(), "house rule `{rule}` is broken {} times:\n{}", list.len(), list.join("\n"));
+    assert!(
+        violations.is_empty(),
+        "house rule `{rule}` is broken {} times:\n{}",
+        list.len(),
+        list.join("\n")
+    );
 }

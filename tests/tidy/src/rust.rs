@@ -41,8 +41,17 @@ impl RustFile {
     pub fn scan(path: &str, text: &str) -> RustFile {
         let (code, uncommented) = blank(text);
         let (test_ranges, test_files) = test_parts(path, &code, text);
-        let is_test = path.starts_with("tests/") || path.contains("/tests/") || path.ends_with("tests.rs");
-        RustFile { path: path.into(), text: text.into(), code, uncommented, is_test, test_ranges, test_files }
+        let is_test =
+            path.starts_with("tests/") || path.contains("/tests/") || path.ends_with("tests.rs");
+        RustFile {
+            path: path.into(),
+            text: text.into(),
+            code,
+            uncommented,
+            is_test,
+            test_ranges,
+            test_files,
+        }
     }
 
     /// The line of a byte, from 1.
@@ -82,7 +91,11 @@ impl RustFile {
         let mut functions = Vec::new();
         for at in self.find_word("fn") {
             let rest = &self.code[at + 2..];
-            let name: String = rest.trim_start().chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
+            let name: String = rest
+                .trim_start()
+                .chars()
+                .take_while(|c| c.is_alphanumeric() || *c == '_')
+                .collect();
             // `fn(u8) -> u8` is a type.
             if name.is_empty() {
                 continue;
@@ -109,7 +122,9 @@ impl RustFile {
             for at in find_word(&self.code[open..close], name) {
                 let after = open + at + name.len();
                 let inside = match bytes.get(after) {
-                    Some(b'(') => matching(bytes, after).map(|end| self.code[after + 1..end].to_string()),
+                    Some(b'(') => {
+                        matching(bytes, after).map(|end| self.code[after + 1..end].to_string())
+                    }
                     _ => Some(String::new()),
                 };
                 found.push((open + at, inside.unwrap_or_default()));
@@ -213,7 +228,8 @@ fn module_paths(path: &str, name: &str, named: Option<&str>) -> Vec<String> {
     if let Some(named) = named {
         return vec![format!("{dir}/{named}")];
     }
-    let is_root = ["lib.rs", "main.rs", "mod.rs"].iter().any(|root| path.ends_with(&format!("/{root}")));
+    let is_root =
+        ["lib.rs", "main.rs", "mod.rs"].iter().any(|root| path.ends_with(&format!("/{root}")));
     let base = if is_root { dir } else { stem(path) };
     vec![format!("{base}/{name}.rs"), format!("{base}/{name}/mod.rs")]
 }
@@ -233,7 +249,9 @@ fn blank(text: &str) -> (String, String) {
             b'/' if rest.starts_with(b"/*") => (block_comment(rest), true),
             b'"' => (quoted(rest, b'"'), false),
             b'\'' => (char_literal(rest), false),
-            b'r' | b'b' | b'c' if !before.is_some_and(|b| b.is_ascii_alphanumeric() || b == b'_') => {
+            b'r' | b'b' | b'c'
+                if !before.is_some_and(|b| b.is_ascii_alphanumeric() || b == b'_') =>
+            {
                 (prefixed(rest), false)
             }
             _ => (0, false),

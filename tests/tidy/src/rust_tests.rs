@@ -29,8 +29,7 @@ fn lengths_and_lines_stay() {
 
 #[test]
 fn only_code_outside_test_modules_counts() {
-    let text =
-        "//! Doc.\n\nfn a() {}\n// why\nconst B: &str = \"\nx\n\";\n#[cfg(test)]\nmod tests {\n    fn c() {}\n}\n";
+    let text = "//! Doc.\n\nfn a() {}\n// why\nconst B: &str = \"\nx\n\";\n#[cfg(test)]\nmod tests {\n    fn c() {}\n}\n";
     let file = RustFile::scan("a/src/b.rs", text);
     assert_eq!(file.code_lines(), 4);
     assert!(file.in_test(text.find("fn c").expect("is there")));
@@ -39,7 +38,8 @@ fn only_code_outside_test_modules_counts() {
 
 #[test]
 fn test_modules_in_files_of_their_own_are_followed() {
-    let named = RustFile::scan("a/src/b.rs", "#[cfg(test)]\n#[path = \"b_cases.rs\"]\nmod tests;\n");
+    let named =
+        RustFile::scan("a/src/b.rs", "#[cfg(test)]\n#[path = \"b_cases.rs\"]\nmod tests;\n");
     assert_eq!(named.test_files, ["a/src/b_cases.rs"]);
     let plain = RustFile::scan("a/src/b.rs", "#[cfg(test)]\nmod cases;\n");
     assert_eq!(plain.test_files, ["a/src/b/cases.rs", "a/src/b/cases/mod.rs"]);
@@ -49,7 +49,8 @@ fn test_modules_in_files_of_their_own_are_followed() {
 
 #[test]
 fn functions_have_their_length() {
-    let text = "fn a(x: [u8; 3]) -> u8 {\n    1\n}\ntrait T {\n    fn b();\n}\ntype F = fn(u8) -> u8;\n";
+    let text =
+        "fn a(x: [u8; 3]) -> u8 {\n    1\n}\ntrait T {\n    fn b();\n}\ntype F = fn(u8) -> u8;\n";
     let functions = RustFile::scan("a/src/b.rs", text).functions();
     assert_eq!(functions, [Function { name: "a".into(), line: 1, lines: 3 }]);
 }
@@ -62,8 +63,11 @@ fn words_are_whole() {
 
 #[test]
 fn attributes_are_found_with_what_they_hold() {
-    let file =
-        RustFile::scan("a/src/b.rs", "#![allow(x)]\n#[cfg_attr(y, allow(z, reason = \"w\"))]\nfn f() { allow(1) }");
-    let inside: Vec<String> = file.attributes("allow").into_iter().map(|(_, inside)| inside).collect();
+    let file = RustFile::scan(
+        "a/src/b.rs",
+        "#![allow(x)]\n#[cfg_attr(y, allow(z, reason = \"w\"))]\nfn f() { allow(1) }",
+    );
+    let inside: Vec<String> =
+        file.attributes("allow").into_iter().map(|(_, inside)| inside).collect();
     assert_eq!(inside, ["x", "z, reason =    "]);
 }

@@ -61,10 +61,13 @@ impl Tree {
 
     /// The Rust files, scanned, with those marked that only tests include.
     pub fn rust(&self) -> Vec<RustFile> {
-        let mut files: Vec<RustFile> = self.ending(".rs").iter().map(|f| RustFile::scan(&f.path, &f.text)).collect();
+        let mut files: Vec<RustFile> =
+            self.ending(".rs").iter().map(|f| RustFile::scan(&f.path, &f.text)).collect();
         let test_only: Vec<String> = files.iter().flat_map(|f| f.test_files.clone()).collect();
         for file in &mut files {
-            let below = test_only.iter().any(|t| file.path == *t || file.path.starts_with(&format!("{}/", stem(t))));
+            let below = test_only
+                .iter()
+                .any(|t| file.path == *t || file.path.starts_with(&format!("{}/", stem(t))));
             file.is_test |= below;
         }
         files
@@ -80,7 +83,10 @@ fn tracked(root: &Path) -> Vec<String> {
     let ran = Command::new("git").current_dir(root).args(["ls-files", "-z"]).output();
     let ran = ran.unwrap_or_else(|e| panic!("the house rules need git: {e}"));
     let said = String::from_utf8_lossy(&ran.stderr);
-    assert!(ran.status.success() && !ran.stdout.is_empty(), "the house rules need a git clone: {said}");
+    assert!(
+        ran.status.success() && !ran.stdout.is_empty(),
+        "the house rules need a git clone: {said}"
+    );
     String::from_utf8_lossy(&ran.stdout).split_terminator('\0').map(str::to_owned).collect()
 }
 

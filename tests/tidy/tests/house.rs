@@ -3,8 +3,8 @@
 use dlog_tidy::assert_none;
 use dlog_tidy::rules::sizes::Ratchet;
 use dlog_tidy::rules::{
-    arrows, attributes, built_paths, docs, features, folders, markdown, mutants, named_files, paths, purity, runners,
-    sizes, wings, words,
+    arrows, attributes, built_paths, docs, features, folders, markdown, mutants, named_files,
+    paths, purity, runners, sizes, wings, words,
 };
 use dlog_tidy::tree::Tree;
 
@@ -13,7 +13,11 @@ fn the_tree_has_this_crate_and_no_build_output() {
     let tree = Tree::load();
     assert!(tree.file("tests/tidy/src/tree.rs").is_some());
     assert!(tree.file("Cargo.toml").is_some());
-    assert!(!tree.paths.iter().any(|p| p.starts_with("target/") || p.starts_with(".git/")), "{:?}", tree.paths);
+    assert!(
+        !tree.paths.iter().any(|p| p.starts_with("target/") || p.starts_with(".git/")),
+        "{:?}",
+        tree.paths
+    );
 }
 
 #[test]
@@ -23,7 +27,8 @@ fn untracked_files_have_no_rules() {
         std::fs::write(dir.path().join(name), "text").expect("written");
     }
     for line in ["init --quiet", "add tracked.md deleted.md"] {
-        let ran = std::process::Command::new("git").current_dir(&dir).args(line.split(' ')).status();
+        let ran =
+            std::process::Command::new("git").current_dir(&dir).args(line.split(' ')).status();
         assert!(ran.expect("git runs").success());
     }
     std::fs::remove_file(dir.path().join("deleted.md")).expect("removed");
@@ -44,11 +49,15 @@ fn neither_wing_uses_the_other() {
 fn one_crate_is_tested_with_the_features_of_all() {
     let tree = |packages: &str| {
         let arguments = ["tree", "--locked", "--prefix=none", "--format={p}|{f}", packages];
-        let ran = std::process::Command::new(env!("CARGO")).args(arguments).output().expect("cargo runs");
+        let ran =
+            std::process::Command::new(env!("CARGO")).args(arguments).output().expect("cargo runs");
         assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
         String::from_utf8(ran.stdout).expect("text")
     };
-    assert_none("features", &features::check(&tree("--workspace"), &tree("--package=dlog-features")));
+    assert_none(
+        "features",
+        &features::check(&tree("--workspace"), &tree("--package=dlog-features")),
+    );
 }
 
 #[test]
@@ -71,8 +80,10 @@ fn nothing_is_done_wrong_unless_the_simulator_is_asked_to() {
 #[test]
 fn files_and_functions_are_short() {
     let tree = Tree::load();
-    let ratchet = tree.file("tests/tidy/ratchet.toml").expect("the ratchet stands beside this crate");
-    let ratchet = Ratchet::parse(&ratchet.text).unwrap_or_else(|e| panic!("tests/tidy/ratchet.toml {e}"));
+    let ratchet =
+        tree.file("tests/tidy/ratchet.toml").expect("the ratchet stands beside this crate");
+    let ratchet =
+        Ratchet::parse(&ratchet.text).unwrap_or_else(|e| panic!("tests/tidy/ratchet.toml {e}"));
     assert_none("sizes", &sizes::check(&tree.rust(), &ratchet));
 }
 
@@ -128,7 +139,8 @@ fn no_path_of_one_build() {
 #[test]
 fn files_that_documents_name_are_there() {
     let tree = Tree::load();
-    let documents: Vec<_> = tree.ending(".md").into_iter().filter(|file| file.path != "CHANGELOG.md").collect();
+    let documents: Vec<_> =
+        tree.ending(".md").into_iter().filter(|file| file.path != "CHANGELOG.md").collect();
     assert_none("named files", &named_files::check(&documents, &tree.paths));
 }
 

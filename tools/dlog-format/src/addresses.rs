@@ -19,7 +19,8 @@ pub struct Address<'a> {
 impl<'a> Address<'a> {
     /// Takes a text apart, whatever its host is. `None` if it has no port.
     pub fn split(text: &'a str) -> Option<Address<'a>> {
-        let (listener, rest) = text.trim().split_once("://").map_or((None, text), |(name, rest)| (Some(name), rest));
+        let (listener, rest) =
+            text.trim().split_once("://").map_or((None, text), |(name, rest)| (Some(name), rest));
         let (host, port) = rest.trim().rsplit_once(':')?;
         let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
         Some(Address { listener, host, port: port.parse().ok()? })
@@ -32,7 +33,9 @@ impl<'a> Address<'a> {
     pub fn parse(flag: &str, text: &'a str) -> anyhow::Result<Address<'a>> {
         match Address::split(text) {
             Some(address) if !address.host.is_empty() && address.port > 0 => Ok(address),
-            _ => bail!("{flag} is {text:?}; it must be HOST:PORT with a port from 1 to 65535, like db1:7411"),
+            _ => bail!(
+                "{flag} is {text:?}; it must be HOST:PORT with a port from 1 to 65535, like db1:7411"
+            ),
         }
     }
 
@@ -40,7 +43,8 @@ impl<'a> Address<'a> {
     pub fn has_valid_host(&self) -> bool {
         let without_zone = self.host.split('%').next().unwrap_or_default();
         let is_of_name = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        without_zone.parse::<Ipv6Addr>().is_ok() || (!self.host.is_empty() && self.host.chars().all(is_of_name))
+        without_zone.parse::<Ipv6Addr>().is_ok()
+            || (!self.host.is_empty() && self.host.chars().all(is_of_name))
     }
 
     /// Whether a listener at this address takes connections on all interfaces.
@@ -96,7 +100,10 @@ pub fn parse_initial_cluster(list: &str) -> anyhow::Result<BTreeMap<String, Stri
         };
         check_name("a name in --initial-cluster", name).map_err(anyhow::Error::msg)?;
         let address = Address::parse("an address in --initial-cluster", address)?.to_string();
-        ensure!(!nodes.values().any(|a| *a == address), "--initial-cluster gives the address {address} to two nodes");
+        ensure!(
+            !nodes.values().any(|a| *a == address),
+            "--initial-cluster gives the address {address} to two nodes"
+        );
         ensure!(
             nodes.insert(name.to_string(), address).is_none(),
             "--initial-cluster names {name} twice: two nodes can't share a name"
@@ -122,7 +129,18 @@ mod tests {
             assert_eq!(Address::parse("--flag", text).expect(text).to_string(), plain);
             check_host_port("--flag", plain).expect(plain);
         }
-        for text in [":1", "h", "h:0", "h:1/", "a b:1", "u@h:1", "PLAINTEXT:h:1", "fd00::1", "${HOST}:1", "a:1;b:2"] {
+        for text in [
+            ":1",
+            "h",
+            "h:0",
+            "h:1/",
+            "a b:1",
+            "u@h:1",
+            "PLAINTEXT:h:1",
+            "fd00::1",
+            "${HOST}:1",
+            "a:1;b:2",
+        ] {
             let error = check_host_port("--flag", text).expect_err(text).to_string();
             assert!(error.contains("--flag") && error.contains("HOST:PORT"), "{error}");
         }

@@ -22,13 +22,21 @@ pub struct DeletionJson {
 
 impl DeletionJson {
     /// `None` if the change deletes nothing.
-    pub async fn of(admin: &Admin, topic: &str, config: &BTreeMap<String, String>) -> Option<DeletionJson> {
-        config
-            .keys()
-            .find(|key| ["retention.", "cleanup.", "compaction.", "mirror."].iter().any(|word| key.contains(word)))?;
+    pub async fn of(
+        admin: &Admin,
+        topic: &str,
+        config: &BTreeMap<String, String>,
+    ) -> Option<DeletionJson> {
+        config.keys().find(|key| {
+            ["retention.", "cleanup.", "compaction.", "mirror."]
+                .iter()
+                .any(|word| key.contains(word))
+        })?;
         match tokio::time::timeout(COUNT_WITHIN, admin.deletion_by(topic, config)).await {
-            Ok(Ok(it)) => (it.records > 0)
-                .then_some(DeletionJson { records: Some(it.records), is_upper_bound: it.is_upper_bound }),
+            Ok(Ok(it)) => (it.records > 0).then_some(DeletionJson {
+                records: Some(it.records),
+                is_upper_bound: it.is_upper_bound,
+            }),
             _ => Some(DeletionJson { records: None, is_upper_bound: true }),
         }
     }
@@ -37,10 +45,14 @@ impl DeletionJson {
         let up_to = if self.is_upper_bound { "up to " } else { "" };
         match self.records {
             Some(records) => {
-                format!("warning: this change permanently deletes {up_to}{records} records of topic {topic}")
+                format!(
+                    "warning: this change permanently deletes {up_to}{records} records of topic {topic}"
+                )
             }
             None => {
-                format!("warning: this change may delete records of topic {topic}; its leaders can't count them now")
+                format!(
+                    "warning: this change may delete records of topic {topic}; its leaders can't count them now"
+                )
             }
         }
     }

@@ -26,6 +26,7 @@ pub const RESTORING_MS: &str = "3153600000000";
 
 /// The command that gives a cluster these defaults for new topics.
 pub fn defaults_command(config: &BTreeMap<String, String>) -> String {
-    let flags = config.iter().map(|(key, value)| format!("--config {}={}", quote(key), quote(value)));
+    let flags =
+        config.iter().map(|(key, value)| format!("--config {}={}", quote(key), quote(value)));
     format!("dlog cluster defaults {}", Vec::from_iter(flags).join(" "))
 }

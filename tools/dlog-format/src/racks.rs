@@ -97,7 +97,8 @@ impl Layout {
                 other => other,
             }
         };
-        let (nodes, topics, coordinators) = tokio::try_join!(admin.nodes(), admin.list_partitions(None), coordinators)?;
+        let (nodes, topics, coordinators) =
+            tokio::try_join!(admin.nodes(), admin.list_partitions(None), coordinators)?;
         Ok(Layout::new(&nodes, &[topics, coordinators].concat()))
     }
 
@@ -105,9 +106,14 @@ impl Layout {
         let mut layout = Layout::default();
         let mut racks = Vec::new();
         let mut voters = Vec::new();
-        for (status, node) in nodes.iter().filter_map(|status| Some((status, status.node.as_ref()?))) {
+        for (status, node) in
+            nodes.iter().filter_map(|status| Some((status, status.node.as_ref()?)))
+        {
             let rack = Some(node.rack.clone()).filter(|rack| !rack.is_empty());
-            racks.push((NodeId(node.id), RackNode { rack, takes_replicas: status.state != "decommissioning" }));
+            racks.push((
+                NodeId(node.id),
+                RackNode { rack, takes_replicas: status.state != "decommissioning" },
+            ));
             layout.ids.insert(node.name.clone(), NodeId(node.id));
             if ["leader", "voter"].contains(&status.role.as_str()) {
                 voters.push(NodeId(node.id));
@@ -115,10 +121,19 @@ impl Layout {
         }
         layout.racks = racks.into_iter().collect();
         if !voters.is_empty() {
-            layout.logs.push(Log { kind: LogKind::Metadata, topic: String::new(), nodes: voters, moving_from: None });
+            layout.logs.push(Log {
+                kind: LogKind::Metadata,
+                topic: String::new(),
+                nodes: voters,
+                moving_from: None,
+            });
         }
         for topic in topics {
-            let kind = if topic.name == COORDINATOR_TOPIC { LogKind::Coordinator } else { LogKind::Records };
+            let kind = if topic.name == COORDINATOR_TOPIC {
+                LogKind::Coordinator
+            } else {
+                LogKind::Records
+            };
             for partition in &topic.partitions {
                 let voters = partition.moving.as_ref().map(|moving| layout.ids_of(&moving.voters));
                 let nodes = layout.ids_of(&partition.replicas);
@@ -143,8 +158,15 @@ impl Layout {
 
     pub fn losses(&self) -> Vec<RackLoss> {
         let loss = |(rack, members): (&str, Vec<NodeId>)| {
-            let nodes = self.ids.iter().filter(|(_, id)| members.contains(id)).map(|(name, _)| name.clone());
-            let stopped = self.logs.iter().filter(|log| log.sets().any(|set| self.racks.stops_without(rack, set)));
+            let nodes = self
+                .ids
+                .iter()
+                .filter(|(_, id)| members.contains(id))
+                .map(|(name, _)| name.clone());
+            let stopped = self
+                .logs
+                .iter()
+                .filter(|log| log.sets().any(|set| self.racks.stops_without(rack, set)));
             RackLoss { rack: rack.to_owned(), nodes: nodes.collect(), stopped: Logs::of(stopped) }
         };
         self.racks.members().into_iter().map(loss).collect()
@@ -155,8 +177,11 @@ impl Layout {
             return Missing::default();
         }
         let counts = BTreeSet::from_iter(self.logs.iter().map(|log| log.nodes.len()));
-        let protectable = BTreeSet::from_iter(counts.iter().copied().filter(|count| can_survive(&self.racks, *count)));
-        let mut missing = Missing { nodes: self.racks.additions(&Vec::from_iter(counts)), ..Missing::default() };
+        let protectable = BTreeSet::from_iter(
+            counts.iter().copied().filter(|count| can_survive(&self.racks, *count)),
+        );
+        let mut missing =
+            Missing { nodes: self.racks.additions(&Vec::from_iter(counts)), ..Missing::default() };
         for log in self.logs.iter().filter(|log| !log.survives_any_rack(&self.racks)) {
             if protectable.contains(&log.nodes.len()) {
                 missing.moves = true;
@@ -179,7 +204,8 @@ impl Layout {
         let voters = voter_count(after.takers().count());
         let count = |log: &Log| if log.kind == LogKind::Records { log.nodes.len() } else { voters };
         let counts = BTreeSet::from_iter(self.protected().map(count));
-        let exposed = BTreeSet::from_iter(counts.into_iter().filter(|count| !can_survive(&after, *count)));
+        let exposed =
+            BTreeSet::from_iter(counts.into_iter().filter(|count| !can_survive(&after, *count)));
         Logs::of(self.protected().filter(|log| exposed.contains(&count(log))))
     }
 

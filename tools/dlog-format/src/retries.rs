@@ -18,7 +18,10 @@ pub struct Retries {
 impl Retries {
     /// Time counts from the first failure.
     pub fn new(pauses: Pauses) -> Retries {
-        Retries { backoff: Backoff::new(pauses, RandomState::new().hash_one(())), failing_since: None }
+        Retries {
+            backoff: Backoff::new(pauses, RandomState::new().hash_one(())),
+            failing_since: None,
+        }
     }
 
     /// The time of the first attempt counts too.

@@ -76,7 +76,12 @@ pub struct Found {
 
 /// Gives the fingerprint of a schema, or `None` if it is invalid.
 pub type Fingerprinter = Box<
-    dyn Fn(Schema) -> Pin<Box<dyn Future<Output = Result<Option<Fingerprint>, RegistryError>> + Send>> + Send + Sync,
+    dyn Fn(
+            Schema,
+        )
+            -> Pin<Box<dyn Future<Output = Result<Option<Fingerprint>, RegistryError>> + Send>>
+        + Send
+        + Sync,
 >;
 
 pub struct Registry {
@@ -93,7 +98,10 @@ pub enum Source {
 impl Registry {
     /// Makes no request.
     pub fn new(config: RegistryConfig) -> Arc<Registry> {
-        Registry::parsing_by(config, Box::new(|schema| Box::pin(async move { Ok(schema.fingerprint().ok()) })))
+        Registry::parsing_by(
+            config,
+            Box::new(|schema| Box::pin(async move { Ok(schema.fingerprint().ok()) })),
+        )
     }
 
     /// For a node, which must not parse schemas in its own process.
@@ -113,7 +121,11 @@ impl Registry {
     }
 
     /// Whether these versions of one id are one schema. Some registries keep several spellings.
-    pub async fn are_alike(&self, view: &topic::View, versions: &[Arc<Registered>]) -> Result<bool, RegistryError> {
+    pub async fn are_alike(
+        &self,
+        view: &topic::View,
+        versions: &[Arc<Registered>],
+    ) -> Result<bool, RegistryError> {
         let Some((first, others)) = versions.split_first() else { return Ok(true) };
         for other in others {
             if (other.references(), other.rules()) != (first.references(), first.rules()) {
@@ -147,7 +159,12 @@ impl Registry {
     }
 
     /// `patience` is how long an outage is waited for; `None` is without end.
-    pub fn open(self: &Arc<Registry>, client: Client, patience: Option<Duration>, warn: Warn) -> Schemas {
+    pub fn open(
+        self: &Arc<Registry>,
+        client: Client,
+        patience: Option<Duration>,
+        warn: Warn,
+    ) -> Schemas {
         let client = client.with_selection(Default::default()).with_isolation(Default::default());
         let registry = Arc::clone(self);
         let has_read = AtomicBool::new(false);
@@ -193,10 +210,19 @@ impl Schemas {
     }
 
     /// What [`Schemas::codec`] would answer without a request.
-    pub fn cached(&self, topic: &str, part: Part, id: SchemaId) -> Option<Result<Arc<Compiled>, String>> {
+    pub fn cached(
+        &self,
+        topic: &str,
+        part: Part,
+        id: SchemaId,
+    ) -> Option<Result<Arc<Compiled>, String>> {
         let cache = self.cache();
-        let unknown =
-            || cache.unknown.get(&Name::in_topic(topic, part, id)).filter(|(_, until)| Instant::now() < *until);
+        let unknown = || {
+            cache
+                .unknown
+                .get(&Name::in_topic(topic, part, id))
+                .filter(|(_, until)| Instant::now() < *until)
+        };
         let known = cache.codecs.get(topic).and_then(|codecs| codecs.get(&(part, id)));
         known.cloned().or_else(|| unknown().map(|(why, _)| Err(why.clone())))
     }
@@ -212,7 +238,9 @@ impl Schemas {
         };
         let compiled = self.compiled(&found).map(Arc::new);
         let mut cache = self.cache();
-        if cache.codecs.values().map(Codecs::len).sum::<usize>() >= CODECS_MAX || cache.bytes > CODEC_BYTES_MAX {
+        if cache.codecs.values().map(Codecs::len).sum::<usize>() >= CODECS_MAX
+            || cache.bytes > CODEC_BYTES_MAX
+        {
             (cache.codecs, cache.newest, cache.bytes) = Default::default();
         }
         cache.bytes += found.schema.bytes();
@@ -228,8 +256,11 @@ impl Schemas {
             Source::Topic(_) => topic::UNKNOWN_FOR,
             Source::Url(_) if !is_full => url::UNKNOWN_FOR,
             Source::Url(_) => {
-                let text = format!("the registry lacks over {UNKNOWN_IDS_MAX} of the records' schemas");
-                return Err(Cause::Other.error(text + ": they have none, or those of another registry"));
+                let text =
+                    format!("the registry lacks over {UNKNOWN_IDS_MAX} of the records' schemas");
+                return Err(
+                    Cause::Other.error(text + ": they have none, or those of another registry")
+                );
             }
         };
         if is_full {
@@ -278,7 +309,10 @@ impl Schemas {
             }
         }
         for conflict in &references.conflicts {
-            (self.warn)(format!("{}; dlog and Java take the first, but other clients may not", escape(conflict)));
+            (self.warn)(format!(
+                "{}; dlog and Java take the first, but other clients may not",
+                escape(conflict)
+            ));
         }
         Ok(references.finish().map(|schema| Found { id, schema, registered: root }))
     }
@@ -302,14 +336,22 @@ impl Schemas {
             } else {
                 "name the schema by its subject"
             };
-            return Ok(Err(format!("different schemas have the id {}; {advice}", found[0].id.unwrap_or_default())));
+            return Ok(Err(format!(
+                "different schemas have the id {}; {advice}",
+                found[0].id.unwrap_or_default()
+            )));
         }
         let hint = match name {
-            Name::Id(SchemaId::Guid(_), _) => "; if a registry has other GUIDs, give its URL in --schema-registry",
+            Name::Id(SchemaId::Guid(_), _) => {
+                "; if a registry has other GUIDs, give its URL in --schema-registry"
+            }
             _ if view.state().has_moved_records() => "; a copy of Redpanda's must keep its offsets",
             _ => "",
         };
-        Ok(found.into_iter().next().ok_or_else(|| format!("topic {} has no {name}{hint}", topic.name())))
+        Ok(found
+            .into_iter()
+            .next()
+            .ok_or_else(|| format!("topic {} has no {name}{hint}", topic.name())))
     }
 
     /// The subjects that have a version, sorted.
@@ -318,8 +360,12 @@ impl Schemas {
             Source::Url(api) => return self.retrying(|| api.subjects()).await,
             Source::Topic(topic) => self.read(topic).await?,
         };
-        let mut subjects =
-            Vec::from_iter(view.state().versions().filter(|it| !it.is_deleted()).filter_map(|it| it.subject.clone()));
+        let mut subjects = Vec::from_iter(
+            view.state()
+                .versions()
+                .filter(|it| !it.is_deleted())
+                .filter_map(|it| it.subject.clone()),
+        );
         subjects.dedup();
         Ok(subjects)
     }
@@ -339,7 +385,11 @@ impl Schemas {
         let view = self.retrying(read).await?;
         if !self.has_read.swap(true, Ordering::Relaxed) {
             let passed_over = view.state().unreadable().map(|(name, why)| {
-                escape(&format!("the record of {name} in topic {} is ignored: {why:.200}", topic.name())).into_owned()
+                escape(&format!(
+                    "the record of {name} in topic {} is ignored: {why:.200}",
+                    topic.name()
+                ))
+                .into_owned()
             });
             topic.doubt(&self.client).await.into_iter().chain(passed_over).for_each(&self.warn);
         }
@@ -358,11 +408,16 @@ impl Schemas {
             match request().await {
                 Err(error)
                     if error.cause == Cause::Outage
-                        && self.patience.is_none_or(|most| retries.failing_for() + pause < most) =>
+                        && self
+                            .patience
+                            .is_none_or(|most| retries.failing_for() + pause < most) =>
                 {
                     if self.patience.is_none() && !has_warned {
                         has_warned = true;
-                        (self.warn)(format!("{}; still trying", error.message.lines().next().unwrap_or_default()));
+                        (self.warn)(format!(
+                            "{}; still trying",
+                            error.message.lines().next().unwrap_or_default()
+                        ));
                     }
                 }
                 result => return result,

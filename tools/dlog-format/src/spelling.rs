@@ -5,7 +5,9 @@ pub fn closest<'a>(wanted: &str, names: impl IntoIterator<Item = &'a String>) ->
     let allowed = (wanted.chars().count() / 3).clamp(1, 3);
     let near = names.into_iter().map(|name| (distance(wanted, name), name.as_str()));
     let letters = wanted.chars().count();
-    near.filter(|(distance, _)| *distance <= allowed && *distance < letters).min().map(|(_, name)| name)
+    near.filter(|(distance, _)| *distance <= allowed && *distance < letters)
+        .min()
+        .map(|(_, name)| name)
 }
 
 /// The edit distance, ignoring case. Swapping two adjacent letters counts as one edit.
@@ -19,7 +21,10 @@ mod tests {
 
     #[test]
     fn typos_are_near_and_other_names_are_not() {
-        assert_eq!((distance("orders", "ordres"), distance("Orders", "order"), distance("", "ab")), (1, 1, 2));
+        assert_eq!(
+            (distance("orders", "ordres"), distance("Orders", "order"), distance("", "ab")),
+            (1, 1, 2)
+        );
         let names = ["orders", "events", "e"].map(String::from);
         assert_eq!(closest("ordrs", &names), Some("orders"));
         assert_eq!(closest("event", &names), Some("events"));

@@ -46,7 +46,9 @@ pub fn rate(text: &str) -> Result<f64, String> {
     let number = text.strip_suffix("/s").unwrap_or(text);
     match number.parse::<f64>() {
         Ok(rate) if rate.is_finite() && rate > 0.0 => Ok(rate),
-        _ => Err(format!("{text:?} is not a rate: write a number above 0, with or without /s, like 200/s")),
+        _ => Err(format!(
+            "{text:?} is not a rate: write a number above 0, with or without /s, like 200/s"
+        )),
     }
 }
 
@@ -95,18 +97,22 @@ pub fn moment_ms(text: &str, now_ms: i64) -> Result<i64, String> {
     if is_date_and_time(text) {
         return timestamp_ms(text);
     }
-    timestamp_ms(text).map_err(|error| format!("{error}, nor a date, milliseconds since 1970, or an age like -1h30m"))
+    timestamp_ms(text).map_err(|error| {
+        format!("{error}, nor a date, milliseconds since 1970, or an age like -1h30m")
+    })
 }
 
 /// Parses milliseconds since the epoch. Rejects a number that looks like a time in another unit.
 fn epoch_ms(digits: &str) -> Result<i64, String> {
     let ms = digits.parse().ok().filter(|ms| Timestamp::from_millisecond(*ms).is_ok());
     match ms {
-        Some(seconds) if SECONDS.contains(&seconds) => {
-            Err(format!("{digits} looks like seconds since 1970; write milliseconds instead: {digits}000"))
-        }
+        Some(seconds) if SECONDS.contains(&seconds) => Err(format!(
+            "{digits} looks like seconds since 1970; write milliseconds instead: {digits}000"
+        )),
         Some(ms) => Ok(ms),
-        None => Err(format!("{digits} is not a time in milliseconds since 1970, like 1372636800000")),
+        None => {
+            Err(format!("{digits} is not a time in milliseconds since 1970, like 1372636800000"))
+        }
     }
 }
 
@@ -149,8 +155,14 @@ mod tests {
 
     #[test]
     fn switches() {
-        assert_eq!(["1", "TRUE", "Yes", "on"].map(switch), [Ok(true), Ok(true), Ok(true), Ok(true)]);
-        assert_eq!(["0", "False", "no", "OFF"].map(switch), [Ok(false), Ok(false), Ok(false), Ok(false)]);
+        assert_eq!(
+            ["1", "TRUE", "Yes", "on"].map(switch),
+            [Ok(true), Ok(true), Ok(true), Ok(true)]
+        );
+        assert_eq!(
+            ["0", "False", "no", "OFF"].map(switch),
+            [Ok(false), Ok(false), Ok(false), Ok(false)]
+        );
         assert!(["", "2", "maybe"].iter().all(|text| switch(text).is_err()));
     }
 
@@ -178,7 +190,11 @@ mod tests {
             ("-2d", NOW - 172_800_000),
             ("-1w", NOW - 604_800_000),
         ] {
-            assert_eq!((moment_ms(text, NOW), moment_ms(&format!("@{text}"), NOW)), (Ok(ms), Ok(ms)), "{text}");
+            assert_eq!(
+                (moment_ms(text, NOW), moment_ms(&format!("@{text}"), NOW)),
+                (Ok(ms), Ok(ms)),
+                "{text}"
+            );
         }
         for (text, says) in [
             ("2013-07-04T10:00:00", "no time zone: add Z"),

@@ -42,10 +42,17 @@ mod tests {
             ("Application/X-NDJSON, */*", LINES),
             ("application/json, text/event-stream", EVENTS),
             ("application/json, text/event-stream;q=0.1", JSON),
-            ("application/json;q=0.2, */*, application/x-ndjson; q=0.5, text/event-stream;q=0.3", LINES),
+            (
+                "application/json;q=0.2, */*, application/x-ndjson; q=0.5, text/event-stream;q=0.3",
+                LINES,
+            ),
             ("text/event-stream;q=0", JSON),
         ] {
-            assert_eq!(preferred(&HeaderMap::from_iter([(ACCEPT, accept.parse().expect("text"))])), wanted, "{accept}");
+            assert_eq!(
+                preferred(&HeaderMap::from_iter([(ACCEPT, accept.parse().expect("text"))])),
+                wanted,
+                "{accept}"
+            );
         }
     }
 }

@@ -36,7 +36,11 @@ pub trait Authenticator: Send + Sync {
     ///
     /// # Errors
     /// Why the request is refused.
-    fn authenticate_reader(&self, credentials: Credentials, _topic: &str) -> Result<Identity, ErrorDetail> {
+    fn authenticate_reader(
+        &self,
+        credentials: Credentials,
+        _topic: &str,
+    ) -> Result<Identity, ErrorDetail> {
         self.authenticate(credentials)
     }
 

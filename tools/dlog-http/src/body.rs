@@ -44,20 +44,39 @@ impl Upload {
     /// # Errors
     /// 415 if the body has another encoding than gzip.
     pub fn new(head: &Parts, body: Body, pool: &Pool) -> Result<Upload, Problem> {
+        let encodings = head
+            .headers
+            .get_all("content-encoding")
+            .iter()
+            .map(|value| value.as_bytes().to_ascii_lowercase());
         let encodings =
-            head.headers.get_all("content-encoding").iter().map(|value| value.as_bytes().to_ascii_lowercase());
-        let encodings = Vec::from_iter(encodings.filter(|name| !name.is_empty() && name != b"identity"));
+            Vec::from_iter(encodings.filter(|name| !name.is_empty() && name != b"identity"));
         let is_gzip = match encodings.as_slice() {
             [] => false,
             [name] if name == b"gzip" || name == b"x-gzip" => true,
-            _ => return Err(Problem::unsupported_body("the only Content-Encoding that a request may have is gzip")),
+            _ => {
+                return Err(Problem::unsupported_body(
+                    "the only Content-Encoding that a request may have is gzip",
+                ));
+            }
         };
-        let declared_bytes = header(&head.headers, "content-length").and_then(|bytes| bytes.parse().ok()).unwrap_or(0);
+        let declared_bytes = header(&head.headers, "content-length")
+            .and_then(|bytes| bytes.parse().ok())
+            .unwrap_or(0);
         let body = Mutex::new(body);
         let may_wait = head.version < Version::HTTP_2;
         let mut memory = pool.reservation();
         memory.announce(declared_bytes.min(BYTES_MAX));
-        Ok(Upload { body, declared_bytes, is_gzip, may_wait, uncounted: None, held: 0, pool: pool.clone(), memory })
+        Ok(Upload {
+            body,
+            declared_bytes,
+            is_gzip,
+            may_wait,
+            uncounted: None,
+            held: 0,
+            pool: pool.clone(),
+            memory,
+        })
     }
 
     /// Whether the body can be read in parts. A compressed one can't: its checksum is at its end,
@@ -73,12 +92,19 @@ impl Upload {
             self.uncounted = if self.held < UNCOUNTED_BYTES {
                 next.await?
             } else {
-                self.memory.wait_for_client_within(TIME_MAX, next).await.map_err(|_| too_slow())??
+                self.memory
+                    .wait_for_client_within(TIME_MAX, next)
+                    .await
+                    .map_err(|_| too_slow())??
             };
         }
         let Some(bytes) = self.uncounted.as_ref().map(Bytes::len) else { return Ok(None) };
         let counted = counted(self.held + bytes);
-        if self.may_wait { self.memory.resize(counted).await } else { self.memory.try_resize(counted) }?;
+        if self.may_wait {
+            self.memory.resize(counted).await
+        } else {
+            self.memory.try_resize(counted)
+        }?;
         self.held += bytes;
         self.memory.transferred(bytes);
         Ok(self.uncounted.take())
@@ -98,7 +124,9 @@ impl Upload {
     /// All of the body, unpacked.
     pub async fn whole(&mut self) -> Result<Bytes, Problem> {
         let too_large = || {
-            Problem::too_large("a request has at most 16 MiB; send several, or lines without compression or a sequence")
+            Problem::too_large(
+                "a request has at most 16 MiB; send several, or lines without compression or a sequence",
+            )
         };
         let length = match self.declared_bytes {
             0 => BYTES_MAX,
@@ -107,7 +135,9 @@ impl Upload {
         };
         let mut all = Arriving::new(length, self.pool.reservation());
         all.memory.announce(self.declared_bytes);
-        while let Some(part) = all.memory.wait_for_client(next(&mut self.body)).await.map_err(|_| too_slow())?? {
+        while let Some(part) =
+            all.memory.wait_for_client(next(&mut self.body)).await.map_err(|_| too_slow())??
+        {
             if part.len() > all.missing() {
                 return Err(too_large());
             }

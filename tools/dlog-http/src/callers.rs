@@ -28,7 +28,11 @@ pub struct HttpCaller {
 
 impl HttpCaller {
     pub fn new(client: Client) -> Arc<HttpCaller> {
-        let options = ProducerOptions { timeout: TIMEOUT, create_missing: true, ..ProducerOptions::default() };
+        let options = ProducerOptions {
+            timeout: TIMEOUT,
+            create_missing: true,
+            ..ProducerOptions::default()
+        };
         let producer = client.producer(options).expect("the options are valid");
         Arc::new(HttpCaller {
             client,
@@ -67,14 +71,23 @@ impl Callers {
     /// The caller for an authenticated request.
     pub fn find(&self, identity: Identity) -> Result<Arc<HttpCaller>, Error> {
         let Identity::User { token, ca } = identity else { return Ok(Arc::clone(&self.own)) };
-        let no_users =
-            || ErrorDetail::rejected(ErrorCode::Unauthenticated, Stage::Service, "this gateway has no users");
+        let no_users = || {
+            ErrorDetail::rejected(
+                ErrorCode::Unauthenticated,
+                Stage::Service,
+                "this gateway has no users",
+            )
+        };
         let (options, router) = self.options.as_ref().ok_or_else(|| Error::new(no_users()))?;
         let mut users = self.users.lock().expect("no holder panics");
         let users = match &mut *users {
             Some(users) if users.ca == ca => users,
             outdated => {
-                let base = Client::routed(options.clone(), Some(Login::new(&ca, None)?), Some(router.clone()))?;
+                let base = Client::routed(
+                    options.clone(),
+                    Some(Login::new(&ca, None)?),
+                    Some(router.clone()),
+                )?;
                 outdated.insert(Users { ca, base, known: HashMap::new() })
             }
         };

@@ -19,8 +19,13 @@ pub const OUTPUT_BYTES_MAX: u64 = 128 * MIB as u64;
 pub fn limit_itself() -> io::Result<()> {
     // If memory runs out, the system should end the child and not the node. Only Linux has this file.
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
-    let memory = std::env::var(MEMORY_VARIABLE).ok().and_then(|bytes| bytes.parse().ok()).unwrap_or(CHILD_BYTES_MAX);
-    for (resource, most) in [(Resource::Data, memory), (Resource::Cpu, CPU_SECONDS_MAX), (Resource::Core, 0)] {
+    let memory = std::env::var(MEMORY_VARIABLE)
+        .ok()
+        .and_then(|bytes| bytes.parse().ok())
+        .unwrap_or(CHILD_BYTES_MAX);
+    for (resource, most) in
+        [(Resource::Data, memory), (Resource::Cpu, CPU_SECONDS_MAX), (Resource::Core, 0)]
+    {
         let most = Some(getrlimit(resource).maximum.map_or(most, |allowed| allowed.min(most)));
         setrlimit(resource, Rlimit { current: most, maximum: most })?;
     }

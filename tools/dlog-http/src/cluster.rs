@@ -93,7 +93,9 @@ pub async fn racks(call: Call) -> HttpResult {
 pub async fn node(call: Call) -> HttpResult {
     call.query.end()?;
     let described = describe_one(&call.caller.client, call.name()).await.map_err(|error| {
-        let cause = error.downcast::<Error>().or_else(|error| error.downcast::<ErrorDetail>().map(Error::new));
+        let cause = error
+            .downcast::<Error>()
+            .or_else(|error| error.downcast::<ErrorDetail>().map(Error::new));
         cause.map_or_else(|other| Problem::unavailable(&format!("{other:#}")), Problem::from)
     })?;
     Ok(HttpResponse::json(&NodeJson::detailed(&described)))
@@ -112,10 +114,13 @@ async fn change(mut call: Call, change: NodeChange) -> HttpResult {
     call.query.end()?;
     let mut warning = None;
     if change == NodeChange::Drain {
-        warning = racks::warning(&Layout::ask(&call.admin()).await, |it| racks::warning_of_drain(it, call.name()));
+        warning = racks::warning(&Layout::ask(&call.admin()).await, |it| {
+            racks::warning_of_drain(it, call.name())
+        });
     }
     let changed = call.admin().change_node(call.name(), change, dry_run).await?;
-    let step = |NodeChangeStep { topic, partition, from, to, .. }| StepJson { topic, partition, from, to };
+    let step =
+        |NodeChangeStep { topic, partition, from, to, .. }| StepJson { topic, partition, from, to };
     let steps = changed.steps.into_iter().map(step).collect();
     Ok(HttpResponse::json(&NodeChangeJson {
         name: call.name(),
@@ -131,8 +136,13 @@ async fn change(mut call: Call, change: NodeChange) -> HttpResult {
 pub async fn moves(call: Call) -> HttpResult {
     call.query.end()?;
     let admin = call.admin();
-    let wanted = ListPartitionsRequest { moving: true, limit: MOVES_MAX, ..ListPartitionsRequest::default() };
-    let (mut nodes, found) = tokio::try_join!(admin.nodes(), admin.page_of_partitions(None, wanted))?;
+    let wanted = ListPartitionsRequest {
+        moving: true,
+        limit: MOVES_MAX,
+        ..ListPartitionsRequest::default()
+    };
+    let (mut nodes, found) =
+        tokio::try_join!(admin.nodes(), admin.page_of_partitions(None, wanted))?;
     nodes.retain(|node| node.state != "active" && node.leaders_to_move + node.replicas_to_move > 0);
     let mut partitions = Vec::new();
     for topic in &found.topics {
@@ -149,7 +159,11 @@ pub async fn moves(call: Call) -> HttpResult {
             })
         }));
     }
-    Ok(HttpResponse::json(&MovesJson { partitions, total: found.total, nodes: NodeJson::list(&nodes) }))
+    Ok(HttpResponse::json(&MovesJson {
+        partitions,
+        total: found.total,
+        nodes: NodeJson::list(&nodes),
+    }))
 }
 
 pub async fn groups(mut call: Call) -> HttpResult {
@@ -169,18 +183,24 @@ pub async fn groups(mut call: Call) -> HttpResult {
     let mut history = None;
     if recent {
         let names = groups.iter().map(|group| group.group.clone()).collect();
-        let wanted = NodeStatsRequest { groups: names, topics: Vec::new(), samples_max: LIST_SAMPLES };
+        let wanted =
+            NodeStatsRequest { groups: names, topics: Vec::new(), samples_max: LIST_SAMPLES };
         history = Some(History::gather(&call.admin(), wanted).await?);
     }
-    let lag = |group: &str| history.as_ref().map(|history| SeriesJson::integers(history.lag(group)));
-    let list = Vec::from_iter(groups.iter().map(|group| GroupSummaryJson::new(group, lag(&group.group))));
+    let lag =
+        |group: &str| history.as_ref().map(|history| SeriesJson::integers(history.lag(group)));
+    let list =
+        Vec::from_iter(groups.iter().map(|group| GroupSummaryJson::new(group, lag(&group.group))));
     Ok(HttpResponse::json(&list).with(TOTAL, total))
 }
 
 pub async fn group(mut call: Call) -> HttpResult {
     let name = call.name_in_path_or_query("group")?;
     call.query.end()?;
-    Ok(HttpResponse::json(&GroupJson::new(&call.admin().describe_group(&name).await?, units::now_ms())))
+    Ok(HttpResponse::json(&GroupJson::new(
+        &call.admin().describe_group(&name).await?,
+        units::now_ms(),
+    )))
 }
 
 pub async fn delete_group(mut call: Call) -> HttpResult {

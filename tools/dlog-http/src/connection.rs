@@ -16,7 +16,8 @@ use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 
 /// The first four bytes of HTTP/1 requests.
-const METHODS: [&[u8]; 9] = [b"GET ", b"HEAD", b"POST", b"PUT ", b"PATC", b"DELE", b"OPTI", b"TRAC", b"QUER"];
+const METHODS: [&[u8]; 9] =
+    [b"GET ", b"HEAD", b"POST", b"PUT ", b"PATC", b"DELE", b"OPTI", b"TRAC", b"QUER"];
 /// The most bytes that a connection buffers for headers and parts of bodies.
 const BUFFER_BYTES: usize = 16 * 1024;
 /// How long a client may take to send its headers. An idle connection is closed after the same
@@ -47,7 +48,8 @@ pub async fn serve(
         let answer = super::answer(phase(), Arc::clone(&authenticator), request);
         // hyper drops the answer's future when the client disconnects, maybe before its first poll.
         // A change that has arrived whole is made anyway, so its task starts here.
-        let answer = if may_drop { Either::Left(answer) } else { Either::Right(tokio::spawn(answer)) };
+        let answer =
+            if may_drop { Either::Left(answer) } else { Either::Right(tokio::spawn(answer)) };
         async move {
             match answer {
                 Either::Left(answer) => Ok(answer.await),

@@ -36,7 +36,8 @@ pub fn answer(method: &Method, path: &str, headers: &HeaderMap) -> Option<HttpRe
         _ => "text/javascript; charset=utf-8",
     };
     let contents = edited(name).unwrap_or(Bytes::from_static(built_in));
-    let digest: String = Sha256::digest(&contents)[..8].iter().map(|byte| format!("{byte:02x}")).collect();
+    let digest: String =
+        Sha256::digest(&contents)[..8].iter().map(|byte| format!("{byte:02x}")).collect();
     // The tag is weak since the file may be sent compressed or not.
     let tag = format!("W/\"{digest}\"");
     let answer = if headers.get(header::IF_NONE_MATCH).is_some_and(|known| *known == tag) {
@@ -92,7 +93,9 @@ mod tests {
     fn what_a_browser_has_is_not_sent_again() {
         let first = answer(&Method::GET, "/", &HeaderMap::new()).expect("a page");
         let tag = first.headers[header::ETAG].clone();
-        let again = answer(&Method::GET, "/", &HeaderMap::from_iter([(header::IF_NONE_MATCH, tag)])).expect("a page");
+        let again =
+            answer(&Method::GET, "/", &HeaderMap::from_iter([(header::IF_NONE_MATCH, tag)]))
+                .expect("a page");
         assert_eq!((first.status, again.status), (StatusCode::OK, StatusCode::NOT_MODIFIED));
         assert!(answer(&Method::POST, "/", &HeaderMap::new()).is_none());
         assert!(answer(&Method::GET, "/v1/health", &HeaderMap::new()).is_none());

@@ -124,23 +124,38 @@ impl Cursor {
         } else {
             self.unread.start
         };
-        let _ =
-            admin.read_stored_batches(&options.topic, self.partition, first..first + 1, 1, &options.selection).await;
+        let _ = admin
+            .read_stored_batches(
+                &options.topic,
+                self.partition,
+                first..first + 1,
+                1,
+                &options.selection,
+            )
+            .await;
     }
 
     /// Reads the next batches.
-    pub async fn fetch(&mut self, admin: &Admin, options: &ReadOptions) -> Result<Fetched, Problem> {
-        let selection = if options.selects_here { &Selection::default() } else { &options.selection };
+    pub async fn fetch(
+        &mut self,
+        admin: &Admin,
+        options: &ReadOptions,
+    ) -> Result<Fetched, Problem> {
+        let selection =
+            if options.selects_here { &Selection::default() } else { &options.selection };
         loop {
             let Range { start, end } = self.unread;
             let count = self.window.clamp(1, end - start);
-            let offsets = if options.newest_first { end - count..end } else { start..start + count };
+            let offsets =
+                if options.newest_first { end - count..end } else { start..start + count };
             let begun = Instant::now();
             let topic = &options.topic;
-            let mut read =
-                admin.read_stored_batches(topic, self.partition, offsets.clone(), FETCH_BYTES, selection).await?;
+            let mut read = admin
+                .read_stored_batches(topic, self.partition, offsets.clone(), FETCH_BYTES, selection)
+                .await?;
             let got = read.next.0.saturating_sub(offsets.start);
-            let is_slow = !selection.filter.is_empty() && begun.elapsed() >= StoredBatches::SCAN_TIME / 2;
+            let is_slow =
+                !selection.filter.is_empty() && begun.elapsed() >= StoredBatches::SCAN_TIME / 2;
             let is_small = read.bytes() < FETCH_BYTES / 4 && !is_slow;
             self.window = if got < count { got / 2 } else { count << u32::from(is_small) };
             if options.newest_first {
@@ -171,10 +186,17 @@ impl Cursor {
         let mut looked_at = 0;
         for (batch, is_selected) in &fetched.batches {
             let header = BatchHeader::decode(batch).map_err(corrupt)?;
-            self.skip_to(options, if options.newest_first { header.next_offset() } else { header.base_offset }.0);
+            self.skip_to(
+                options,
+                if options.newest_first { header.next_offset() } else { header.base_offset }.0,
+            );
             let mut records = Vec::new();
             let most = (*is_selected || !options.is_search()).then_some(count);
-            let decoded = if header.is_control() { Ok(()) } else { self.decode(batch, options, most, &mut records) };
+            let decoded = if header.is_control() {
+                Ok(())
+            } else {
+                self.decode(batch, options, most, &mut records)
+            };
             if options.newest_first {
                 records.reverse();
                 // The records before a bad one come after it.
@@ -184,14 +206,22 @@ impl Cursor {
                 let timestamp = record.timestamp.0;
                 self.reached = Some(timestamp);
                 looked_at += record.value.as_ref().map_or(0, Bytes::len) + 100;
-                if let Some(record) = if *is_selected { Some(record) } else { options.selection.apply(record) } {
+                if let Some(record) =
+                    if *is_selected { Some(record) } else { options.selection.apply(record) }
+                {
                     let text = shaped(options, self.partition, offset, &record);
-                    self.is_stuck = !self.is_stuck && (text.len() > room || self.found.len() >= count);
+                    self.is_stuck =
+                        !self.is_stuck && (text.len() > room || self.found.len() >= count);
                     if self.is_stuck {
                         return Ok(looked_at);
                     }
                     room = room.saturating_sub(text.len());
-                    self.found.push_back(EncodedRecord { offset, number: self.scanned, timestamp, text });
+                    self.found.push_back(EncodedRecord {
+                        offset,
+                        number: self.scanned,
+                        timestamp,
+                        text,
+                    });
                 }
                 self.scanned += 1;
                 self.pass(options, offset..offset + 1);
@@ -207,7 +237,10 @@ impl Cursor {
                 return Ok(looked_at);
             }
         }
-        self.skip_to(options, if options.newest_first { fetched.offsets.start } else { fetched.offsets.end });
+        self.skip_to(
+            options,
+            if options.newest_first { fetched.offsets.start } else { fetched.offsets.end },
+        );
         if !options.newest_first || looked_at == 0 {
             self.reached = fetched.scanned_until.or(self.reached);
         }
@@ -238,7 +271,12 @@ impl Cursor {
         Ok(())
     }
 
-    fn undecodable(&self, options: &ReadOptions, header: &BatchHeader, error: BatchError) -> Unreadable {
+    fn undecodable(
+        &self,
+        options: &ReadOptions,
+        header: &BatchHeader,
+        error: BatchError,
+    ) -> Unreadable {
         let topic = &options.topic;
         let partition = self.partition;
         let next = header.next_offset();
@@ -248,7 +286,8 @@ impl Cursor {
             (self.unread.start, format!("from={next}"))
         };
         let record = Undecodable { offset: Offset(offset), next, error };
-        let text = format!("{topic}/{partition}: {record}. Go on with `partition={partition}&{way}`");
+        let text =
+            format!("{topic}/{partition}: {record}. Go on with `partition={partition}&{way}`");
         Unreadable(ErrorCode::InvalidBatch, text)
     }
 
@@ -263,8 +302,11 @@ impl Cursor {
 
     fn pass(&mut self, options: &ReadOptions, done: Range<u64>) {
         let Range { start, end } = self.unread;
-        self.unread =
-            if options.newest_first { start..done.start.clamp(start, end) } else { done.end.clamp(start, end)..end };
+        self.unread = if options.newest_first {
+            start..done.start.clamp(start, end)
+        } else {
+            done.end.clamp(start, end)..end
+        };
     }
 }
 
@@ -301,7 +343,10 @@ fn shaped(options: &ReadOptions, partition: u32, offset: u64, record: &Record) -
     let json = if options.selection.omits_values {
         RecordJson::without_value(&view, value_bytes)
     } else {
-        RecordJson::new(&view, if matches!(options.shape, Shape::Truncated(_)) { value_bytes } else { None })
+        RecordJson::new(
+            &view,
+            if matches!(options.shape, Shape::Truncated(_)) { value_bytes } else { None },
+        )
     };
     let mut text = serde_json::to_vec(&json).expect("all keys are strings");
     text.shrink_to_fit();

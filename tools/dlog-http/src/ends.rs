@@ -108,14 +108,18 @@ impl Watcher {
     async fn watch(&self) -> Result<(), Error> {
         let admin = self.client.admin();
         let count = admin.refresh_topic(&self.topic, PARTITIONS_AGE).await?;
-        let partitions = if self.partitions.is_empty() { (0..count).collect() } else { self.partitions.clone() };
+        let partitions =
+            if self.partitions.is_empty() { (0..count).collect() } else { self.partitions.clone() };
         let offsets = admin.offsets(&self.topic, &partitions, OffsetsQuery::default()).await?;
-        let ranges = offsets.iter().map(|one| (one.partition, one.log_start..one.high_watermark)).collect();
+        let ranges =
+            offsets.iter().map(|one| (one.partition, one.log_start..one.high_watermark)).collect();
         self.news.send_modify(|news| *news = Ok(ranges));
         if (self.gateway.level)() < LEVEL_OF_OFFSETS_ONLY {
             return Ok(());
         }
-        let Ok(_permits) = self.gateway.watched.try_acquire_many(partitions.len() as u32) else { return Ok(()) };
+        let Ok(_permits) = self.gateway.watched.try_acquire_many(partitions.len() as u32) else {
+            return Ok(());
+        };
         tokio::select! {
             followed = self.follow(partitions) => followed,
             () = self.until_more_than(count), if self.partitions.is_empty() => Ok(()),
@@ -130,7 +134,8 @@ impl Watcher {
             on_gap: OnGap::Latest,
             ..ConsumerOptions::new(&self.topic)
         };
-        let mut consumer = self.client.clone().with_selection(Selection::offsets_only()).consumer(options).await?;
+        let mut consumer =
+            self.client.clone().with_selection(Selection::offsets_only()).consumer(options).await?;
         consumer.positions().into_iter().for_each(|position| self.publish(position));
         while let Some(position) = consumer.advance().await {
             self.publish(position?);
@@ -149,7 +154,11 @@ impl Watcher {
     /// Waits until the topic has more than `count` partitions. Errors are for the consumer to find.
     async fn until_more_than(&self, count: u32) {
         let admin = self.client.admin();
-        while !admin.refresh_topic(&self.topic, PARTITIONS_AGE / 2).await.is_ok_and(|now| now > count) {
+        while !admin
+            .refresh_topic(&self.topic, PARTITIONS_AGE / 2)
+            .await
+            .is_ok_and(|now| now > count)
+        {
             tokio::time::sleep(PARTITIONS_AGE / 2).await;
         }
     }

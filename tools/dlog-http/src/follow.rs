@@ -77,10 +77,13 @@ pub async fn events(mut call: Call, options: ReadOptions) -> HttpResult {
     // It gets the records of open transactions when they come.
     span.is_linearizable = false;
     if span.has_end() {
-        return Err(Problem::invalid("an event stream has no end: leave out `to`, or accept application/x-ndjson"));
+        return Err(Problem::invalid(
+            "an event stream has no end: leave out `to`, or accept application/x-ndjson",
+        ));
     }
     if let Some(last) = header(&call.headers, "last-event-id").filter(|last| !last.is_empty()) {
-        let last = Bookmark::parse(last).ok_or_else(|| Problem::invalid("Last-Event-ID isn't the id of an event"))?;
+        let last = Bookmark::parse(last)
+            .ok_or_else(|| Problem::invalid("Last-Event-ID isn't the id of an event"))?;
         // A partition that the id lacks was added since.
         (span.starts, span.from) = (last, From::Earliest);
     }
@@ -90,11 +93,16 @@ pub async fn events(mut call: Call, options: ReadOptions) -> HttpResult {
 async fn start(mut call: Call, options: ReadOptions, span: Span, form: Form) -> HttpResult {
     let count = call.query.number("count", 1..=usize::MAX)?.unwrap_or(usize::MAX);
     call.query.end()?;
-    let permit = Arc::clone(&call.gateway.followers).try_acquire_owned().map_err(|_| Problem::busy("streams"))?;
-    let (source, ranges) =
-        span.find(&call, if form == Form::Events { BOOKMARK_PARTITIONS_MAX } else { usize::MAX }).await?;
-    let (mut answer, sink) =
-        HttpResponse::stream(if form == Form::Events { EVENTS } else { LINES }, &call.gateway.memory);
+    let permit = Arc::clone(&call.gateway.followers)
+        .try_acquire_owned()
+        .map_err(|_| Problem::busy("streams"))?;
+    let (source, ranges) = span
+        .find(&call, if form == Form::Events { BOOKMARK_PARTITIONS_MAX } else { usize::MAX })
+        .await?;
+    let (mut answer, sink) = HttpResponse::stream(
+        if form == Form::Events { EVENTS } else { LINES },
+        &call.gateway.memory,
+    );
     // HTTP/1.0, which proxies often speak, can't tell the end of an answer from a broken
     // connection. The number of records is known unless they are filtered or have gaps.
     let is_known = form != Form::Events && !options.is_search() && !source.may_have_gaps(&ranges);
@@ -113,7 +121,9 @@ async fn start(mut call: Call, options: ReadOptions, span: Span, form: Form) -> 
         let send = async {
             match form {
                 Form::Events => stream.send_events(&sink, &warnings).await,
-                Form::Lines { with_summary } => stream.send_lines(&sink, with_summary, announced).await,
+                Form::Lines { with_summary } => {
+                    stream.send_lines(&sink, with_summary, announced).await
+                }
             }
         };
         tokio::select! {
@@ -129,7 +139,11 @@ impl Stream {
     /// The text of the next page of up to `most` records; empty if it has none. `frame` gets the
     /// ranges behind the page, and returns what [`Page::join`] needs. An error leaves the
     /// stream's position unchanged.
-    async fn next(&mut self, most: usize, frame: impl FnOnce(&Self, &Ranges) -> [String; 3]) -> Result<Text, Problem> {
+    async fn next(
+        &mut self,
+        most: usize,
+        frame: impl FnOnce(&Self, &Ranges) -> [String; 3],
+    ) -> Result<Text, Problem> {
         let mut rest = self.ranges.clone();
         let page = Page::read(&self.call, &self.options, &mut rest, most.min(self.count)).await;
         let page = self.source.confirm(&self.call, page).await?;
@@ -143,7 +157,10 @@ impl Stream {
     }
 
     async fn next_event(&mut self) -> Result<Text, Problem> {
-        self.next(EVENT_RECORDS, |stream, rest| [stream.id(rest) + "data: [", ",".into(), "]\n\n".into()]).await
+        self.next(EVENT_RECORDS, |stream, rest| {
+            [stream.id(rest) + "data: [", ",".into(), "]\n\n".into()]
+        })
+        .await
     }
 
     fn bookmark(&self, ranges: &Ranges) -> String {
@@ -172,7 +189,9 @@ impl Stream {
             }
             let frame = move |_: &Stream, _: &Ranges| [withheld, "\n", "\n"].map(String::from);
             let Ok(mut text) = self.next(LINES_AT_ONCE, frame).await else { return };
-            let Some(length) = text.bytes.strip_suffix(LINE_END.as_bytes()).map(<[u8]>::len) else { continue };
+            let Some(length) = text.bytes.strip_suffix(LINE_END.as_bytes()).map(<[u8]>::len) else {
+                continue;
+            };
             text.bytes.truncate(length);
             if !sink.send(text).await {
                 return;
@@ -181,7 +200,10 @@ impl Stream {
         }
         let mut end = withheld.to_owned();
         if with_summary {
-            end += &json_line(&Trailer::Summary { records: wanted - self.count, next: self.bookmark(&self.ranges) });
+            end += &json_line(&Trailer::Summary {
+                records: wanted - self.count,
+                next: self.bookmark(&self.ranges),
+            });
         }
         if sink.send(end).await {
             sink.finish();
@@ -195,7 +217,9 @@ impl Stream {
         let partitions = Vec::from_iter(self.ranges.keys().copied());
         let offsets = call.admin().offsets(call.name(), &partitions, OffsetsQuery::default()).await;
         for one in self.source.confirm(call, offsets.map_err(Problem::from)).await? {
-            self.ranges.entry(one.partition).and_modify(|range| range.end = range.end.max(one.compacted_to));
+            self.ranges
+                .entry(one.partition)
+                .and_modify(|range| range.end = range.end.max(one.compacted_to));
         }
         Ok(())
     }
@@ -212,7 +236,9 @@ impl Stream {
 
     async fn send_events(&mut self, sink: &Sink, warnings: &[String]) {
         // A browser's `EventSource` shows no headers.
-        if !warnings.is_empty() && !sink.send(format!("event: warning\ndata: {}\n", json_line(&warnings))).await {
+        if !warnings.is_empty()
+            && !sink.send(format!("event: warning\ndata: {}\n", json_line(&warnings))).await
+        {
             return;
         }
         let mut ends = Ends::of(&self.call, self.source.topic, &self.span.partitions);
@@ -228,7 +254,8 @@ impl Stream {
                     Text::default()
                 }
                 Err(problem) => {
-                    sink.send(format!("event: problem\ndata: {}\n", json_line(&problem.to_json()))).await;
+                    sink.send(format!("event: problem\ndata: {}\n", json_line(&problem.to_json())))
+                        .await;
                     break;
                 }
             };

@@ -27,13 +27,23 @@ pub struct Guard {
 
 /// The host of `host:port`, as it is compared.
 fn name_of(address: &str) -> String {
-    let host = address.rsplit_once(':').filter(|(_, port)| port.bytes().all(|digit| digit.is_ascii_digit()));
-    host.map_or(address, |(host, _)| host).trim_matches(['[', ']']).trim_end_matches('.').to_ascii_lowercase()
+    let host = address
+        .rsplit_once(':')
+        .filter(|(_, port)| port.bytes().all(|digit| digit.is_ascii_digit()));
+    host.map_or(address, |(host, _)| host)
+        .trim_matches(['[', ']'])
+        .trim_end_matches('.')
+        .to_ascii_lowercase()
 }
 
 /// The `host:port` that a request was sent to. HTTP/2 has it in the address.
 fn target(request: &Parts) -> &str {
-    request.uri.authority().map(|authority| authority.as_str()).or(header(&request.headers, "host")).unwrap_or_default()
+    request
+        .uri
+        .authority()
+        .map(|authority| authority.as_str())
+        .or(header(&request.headers, "host"))
+        .unwrap_or_default()
 }
 
 /// Whether it is a name that Compose or Kubernetes gives to a service. It can't be registered on the
@@ -69,18 +79,24 @@ impl Guard {
     /// `addresses` are those that the node advertises.
     pub fn new(origins: &Origins, addresses: &[&str]) -> Guard {
         let sites = origins.0.iter().filter_map(|origin| Some(origin.split_once("://")?.1));
-        Guard { origins: origins.0.clone(), hosts: sites.chain(addresses.iter().copied()).map(name_of).collect() }
+        Guard {
+            origins: origins.0.clone(),
+            hosts: sites.chain(addresses.iter().copied()).map(name_of).collect(),
+        }
     }
 
     fn allowed_origin<'a>(&self, request: &'a Parts) -> Option<&'a str> {
-        header(&request.headers, "origin").filter(|origin| self.origins.iter().any(|allowed| allowed == origin))
+        header(&request.headers, "origin")
+            .filter(|origin| self.origins.iter().any(|allowed| allowed == origin))
     }
 
     /// Whether a page of another origin has sent the request.
     pub fn is_foreign(request: &Parts) -> bool {
         match (header(&request.headers, "sec-fetch-site"), header(&request.headers, "origin")) {
             (Some(site), _) => !matches!(site, "same-origin" | "none"),
-            (None, Some(origin)) => origin.split_once("://").is_none_or(|(_, host)| host != target(request)),
+            (None, Some(origin)) => {
+                origin.split_once("://").is_none_or(|(_, host)| host != target(request))
+            }
             (None, None) => false,
         }
     }
@@ -92,7 +108,9 @@ impl Guard {
             return Ok(());
         }
         let origin = header(&request.headers, "origin").unwrap_or("another site");
-        refused(format!("the request is from a web page of {origin}; `dlog serve --http-origins` allows that"))
+        refused(format!(
+            "the request is from a web page of {origin}; `dlog serve --http-origins` allows that"
+        ))
     }
 
     /// Protects against DNS rebinding: a foreign host name can resolve to this machine. Its page then
@@ -105,11 +123,14 @@ impl Guard {
         let is_local = name == "localhost" || LOCAL_SUFFIXES.iter().any(|end| name.ends_with(end));
         let is_known = is_local || name.parse::<IpAddr>().is_ok() || self.hosts.contains(&name);
         // HTTP/1.0 needs no host, and no browser uses it.
-        if target(request).is_empty() || is_known || (is_service(&name) && !may_be_browser(request)) {
+        if target(request).is_empty() || is_known || (is_service(&name) && !may_be_browser(request))
+        {
             return Ok(());
         }
         let flag = text::flag("--http-origins", &own_origin(request));
-        refused(format!("{name} isn't known as this node's name: use its address, or start it with {flag}"))
+        refused(format!(
+            "{name} isn't known as this node's name: use its address, or start it with {flag}"
+        ))
     }
 
     /// The answer to a browser that asks whether an allowed page may send a request.
@@ -141,10 +162,12 @@ mod tests {
     use tonic::codegen::http::Request;
 
     fn allowed_at(address: &str, headers: &[(&str, &str)]) -> bool {
-        let request =
-            headers.iter().fold(Request::get(address), |request, (name, value)| request.header(*name, *value));
+        let request = headers
+            .iter()
+            .fold(Request::get(address), |request, (name, value)| request.header(*name, *value));
         let request = request.body(()).expect("a request").into_parts().0;
-        let guard = Guard::new(&"https://app.example.com".parse().expect("one"), &["db1.example.com:7411"]);
+        let guard =
+            Guard::new(&"https://app.example.com".parse().expect("one"), &["db1.example.com:7411"]);
         guard.check_site(&request).and(guard.check_host(&request)).is_ok()
     }
 
@@ -154,17 +177,25 @@ mod tests {
 
     #[test]
     fn named_origins_pass_and_http2_has_its_host_in_the_address() {
-        let from = |origin| allowed(&[("host", "localhost"), ("sec-fetch-site", "cross-site"), ("origin", origin)]);
+        let from = |origin| {
+            allowed(&[("host", "localhost"), ("sec-fetch-site", "cross-site"), ("origin", origin)])
+        };
         assert!(from("https://app.example.com") && allowed(&[("host", "app.example.com")]));
         assert!(!from("http://app.example.com") && !from("https://app.example.com.evil.example"));
-        assert!(allowed_at("http://localhost/v1/health", &[]) && !allowed_at("http://evil.example/v1/health", &[]));
+        assert!(
+            allowed_at("http://localhost/v1/health", &[])
+                && !allowed_at("http://evil.example/v1/health", &[])
+        );
     }
 
     #[test]
     fn only_programs_may_use_the_names_of_services() {
         for host in ["dlog", "dlog_n1:7411", "dlog.prod.svc.cluster.local.:7411"] {
             assert!(allowed(&[("host", host), ("user-agent", "curl/8.5.0")]), "{host}");
-            assert!(allowed(&[("host", host), ("accept-language", "*"), ("sec-fetch-mode", "cors")]), "{host}");
+            assert!(
+                allowed(&[("host", host), ("accept-language", "*"), ("sec-fetch-mode", "cors")]),
+                "{host}"
+            );
             let origin = format!("http://{host}");
             for mark in [
                 ("origin", origin.as_str()),

@@ -28,7 +28,8 @@ const COPIES_BYTES_MAX: usize = 16 * MIB;
 /// How a request names the unit of its timestamps.
 const UNIT_PARAMETER: &str = "?timestamp_unit=";
 /// What a record looks like, for the sender of other JSON.
-const RECORD_HINT: &str = "a record has value or json, and optionally key, headers, timestamp and partition";
+const RECORD_HINT: &str =
+    "a record has value or json, and optionally key, headers, timestamp and partition";
 
 /// A record, and its partition if the client chose one.
 pub type NewRecord = (Option<u32>, Record);
@@ -67,7 +68,9 @@ pub struct NewRecordJson<'a> {
 }
 
 /// Keeps `null`, which is a value, apart from a missing field.
-fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
+fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    deserializer: D,
+) -> Result<Option<T>, D::Error> {
     T::deserialize(deserializer).map(Some)
 }
 
@@ -98,7 +101,10 @@ pub fn decoded_bytes(text: &[u8], records_max: usize) -> usize {
     let brackets = memchr::memchr2_iter(b'{', b'[', text).take(records_max + HEADERS_MAX).count();
     let records = brackets.min(records_max).min(text.len() / RECORD_TEXT_BYTES_MIN + 1);
     // Keys and values are copied into records, and those into batches.
-    REQUEST_BYTES + 2 * text.len() + records * ELEMENT_BYTES + (brackets - records).min(HEADERS_MAX) * HEADER_BYTES
+    REQUEST_BYTES
+        + 2 * text.len()
+        + records * ELEMENT_BYTES
+        + (brackets - records).min(HEADERS_MAX) * HEADER_BYTES
 }
 
 /// Where the JSON of a record stands, which decides what helps if it is wrong.
@@ -111,7 +117,9 @@ enum Place {
 /// Parses one record. The error says what is wrong with it.
 fn record(text: &[u8], unit: Option<Unit>, place: Place) -> Result<NewRecord, String> {
     let other_way = match place {
-        Place::Document => "To store the body as one record, add ?raw; for a record of each line, ?lines",
+        Place::Document => {
+            "To store the body as one record, add ?raw; for a record of each line, ?lines"
+        }
         Place::Line => "To store each line as it is, add ?lines",
     };
     // serde would also take a list of the fields' values.
@@ -119,10 +127,13 @@ fn record(text: &[u8], unit: Option<Unit>, place: Place) -> Result<NewRecord, St
         return Err(format!("this is not a JSON object; {RECORD_HINT}. {other_way}"));
     }
     let input: NewRecordJson<'_> = serde_json::from_slice(text).map_err(|error| {
-        let why = if place == Place::Line { malformed::explain(&error, text) } else { error.to_string() };
+        let why =
+            if place == Place::Line { malformed::explain(&error, text) } else { error.to_string() };
         match envelope::wrong_field(&error, text) {
             Some("key") => format!("{why}; write the key as a string, in quotes"),
-            Some(_) => format!("{why}; to store other JSON, write `json` in place of `value`. {other_way}"),
+            Some(_) => {
+                format!("{why}; to store other JSON, write `json` in place of `value`. {other_way}")
+            }
             None => format!("{why}; {RECORD_HINT}. {other_way}"),
         }
     })?;
@@ -130,19 +141,26 @@ fn record(text: &[u8], unit: Option<Unit>, place: Place) -> Result<NewRecord, St
         (Some(Field(value)), None) => value,
         (None, Some(json)) => Some(Bytes::copy_from_slice(json.get().as_bytes())),
         (None, None) => {
-            return Err(format!("a record has value or json; a null value marks its key as deleted. {other_way}"));
+            return Err(format!(
+                "a record has value or json; a null value marks its key as deleted. {other_way}"
+            ));
         }
         (Some(_), Some(_)) => return Err("a record has value or json, not both".into()),
     };
     let was_read = input.offset.is_some();
-    let timestamp = input.timestamp.map(|json| time::of_record(json.get(), unit, was_read, UNIT_PARAMETER));
+    let timestamp =
+        input.timestamp.map(|json| time::of_record(json.get(), unit, was_read, UNIT_PARAMETER));
     let timestamp = timestamp.transpose()?.unwrap_or(TimestampMs::NONE);
     let headers = input.headers.into_iter().map(Header::from).collect();
     Ok((input.partition, Record { timestamp, key: input.key.0, value, headers }))
 }
 
 fn check_count(records: usize, most: usize) -> Result<(), Problem> {
-    let text = || format!("this request may have at most {most} records; send several, or lines without a sequence");
+    let text = || {
+        format!(
+            "this request may have at most {most} records; send several, or lines without a sequence"
+        )
+    };
     if records > most { Err(Problem::too_large(&text())) } else { Ok(()) }
 }
 
@@ -152,7 +170,10 @@ pub fn document(body: &[u8], unit: Option<Unit>) -> Result<Vec<NewRecord>, Probl
     let wrong = |error: serde_json::Error| Problem::invalid(error.to_string());
     let (all, place): (Vec<&RawValue>, _) = if malformed::is_array(body) {
         // Counting takes no memory.
-        check_count(serde_json::from_slice::<Vec<IgnoredAny>>(body).map_err(wrong)?.len(), RECORDS_MAX)?;
+        check_count(
+            serde_json::from_slice::<Vec<IgnoredAny>>(body).map_err(wrong)?.len(),
+            RECORDS_MAX,
+        )?;
         (serde_json::from_slice(body).map_err(wrong)?, Place::Document)
     } else {
         match record(body, unit, Place::Document) {
@@ -160,7 +181,10 @@ pub fn document(body: &[u8], unit: Option<Unit>) -> Result<Vec<NewRecord>, Probl
             Err(why) if !malformed::is_several_objects(body) => return Err(Problem::invalid(why)),
             Err(_) => {
                 let values = serde_json::Deserializer::from_slice(body).into_iter::<&RawValue>();
-                (values.take(RECORDS_MAX + 1).collect::<Result<_, _>>().map_err(wrong)?, Place::Line)
+                (
+                    values.take(RECORDS_MAX + 1).collect::<Result<_, _>>().map_err(wrong)?,
+                    Place::Line,
+                )
             }
         }
     };
@@ -175,7 +199,11 @@ pub fn document(body: &[u8], unit: Option<Unit>) -> Result<Vec<NewRecord>, Probl
 pub fn json_text(body: &[u8]) -> Result<&[u8], Problem> {
     let json = text::without_mark(body)?;
     str::from_utf8(json).map(|_| json).map_err(|error| {
-        Problem::invalid(format!("the body isn't UTF-8 (byte {}); {}", error.valid_up_to() + 1, malformed::CONVERT))
+        Problem::invalid(format!(
+            "the body isn't UTF-8 (byte {}); {}",
+            error.valid_up_to() + 1,
+            malformed::CONVERT
+        ))
     })
 }
 
@@ -183,7 +211,9 @@ impl From<Encoded> for Problem {
     fn from(what: Encoded) -> Problem {
         let (name, decode) = what.facts();
         let by_header = if what == Encoded::Gzip { "send Content-Encoding: gzip, or " } else { "" };
-        Problem::invalid(format!("the body is {name}, not UTF-8 text: {by_header}decode it with `{decode}`"))
+        Problem::invalid(format!(
+            "the body is {name}, not UTF-8 text: {by_header}decode it with `{decode}`"
+        ))
     }
 }
 
@@ -201,9 +231,11 @@ impl LineFormat {
     pub fn record(&self, line: &[u8]) -> Result<NewRecord, String> {
         let ended = line.strip_suffix(b"\n");
         if ended.is_none() && malformed::is_several_objects(line) {
-            return Err("it has several JSON objects and no line end; `curl -d` removes line ends, and \
+            return Err(
+                "it has several JSON objects and no line end; `curl -d` removes line ends, and \
                         `curl --data-binary` keeps them"
-                .into());
+                    .into(),
+            );
         }
         let text = ended.map_or(line, |text| text.strip_suffix(b"\r").unwrap_or(text));
         match self {
@@ -216,7 +248,9 @@ impl LineFormat {
 
     /// Parses all lines of a text.
     pub fn records(&self, text: &[u8]) -> Result<Vec<NewRecord>, Problem> {
-        let lines = text.split_inclusive(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty());
+        let lines = text
+            .split_inclusive(|byte| *byte == b'\n')
+            .filter(|line| !line.trim_ascii().is_empty());
         check_count(lines.clone().count(), self.records_max())?;
         numbered(lines.map(|line| self.record(line)))
     }
@@ -239,19 +273,24 @@ impl LineFormat {
     fn record_bytes(&self) -> usize {
         let LineFormat::Values(Record { key, headers, .. }) = self else { return ELEMENT_BYTES };
         let bytes = |field: &Option<Bytes>| field.as_ref().map_or(0, Bytes::len);
-        let of_header = |header: &Header| HEADER_BYTES + 2 * (header.key.len() + bytes(&header.value));
+        let of_header =
+            |header: &Header| HEADER_BYTES + 2 * (header.key.len() + bytes(&header.value));
         ELEMENT_BYTES + 2 * bytes(key) + headers.iter().map(of_header).sum::<usize>()
     }
 }
 
-fn numbered(parsed: impl Iterator<Item = Result<NewRecord, String>>) -> Result<Vec<NewRecord>, Problem> {
+fn numbered(
+    parsed: impl Iterator<Item = Result<NewRecord, String>>,
+) -> Result<Vec<NewRecord>, Problem> {
     let mut all = Vec::new();
     let mut headers = 0;
     for (given, number) in parsed.zip(1..) {
         let given = given.map_err(|why| Problem::invalid(format!("record {number}: {why}")))?;
         headers += given.1.headers.len();
         if headers > HEADERS_MAX {
-            return Err(Problem::too_large("the records of a request have at most 200,000 headers; send several"));
+            return Err(Problem::too_large(
+                "the records of a request have at most 200,000 headers; send several",
+            ));
         }
         all.push(given);
     }
@@ -261,11 +300,14 @@ fn numbered(parsed: impl Iterator<Item = Result<NewRecord, String>>) -> Result<V
 /// The record that the query describes. It lacks a value, which the body has.
 pub fn template(query: &mut Query, unit: Option<Unit>) -> Result<Record, Problem> {
     let header = |text: String| match text.split_once(':') {
-        Some((key, value)) => Ok(Header { key: key.to_owned(), value: Some(value.trim_start().to_owned().into()) }),
+        Some((key, value)) => {
+            Ok(Header { key: key.to_owned(), value: Some(value.trim_start().to_owned().into()) })
+        }
         None => Err(Problem::invalid(format!("header is {text:?}; write NAME:VALUE"))),
     };
     let headers = query.all("header").into_iter().map(header).collect::<Result<_, _>>()?;
-    let timestamp = query.one("timestamp")?.map(|number| time::of_record(&number, unit, false, UNIT_PARAMETER));
+    let timestamp =
+        query.one("timestamp")?.map(|number| time::of_record(&number, unit, false, UNIT_PARAMETER));
     let timestamp = timestamp.transpose().map_err(Problem::invalid)?.unwrap_or(TimestampMs::NONE);
     Ok(Record { timestamp, key: query.one("key")?.map(Bytes::from), value: None, headers })
 }
@@ -281,12 +323,20 @@ mod tests {
 
     #[test]
     fn values_are_stored_as_they_were_meant() {
-        let values = |given: Vec<NewRecord>| given.into_iter().map(|(_, record)| record.value).collect::<Vec<_>>();
+        let values = |given: Vec<NewRecord>| {
+            given.into_iter().map(|(_, record)| record.value).collect::<Vec<_>>()
+        };
         let some = |text: &'static str| Some(Bytes::from(text));
         let mixed = br#"[{"value":"a"},{"json":{"b": 2}},{"value":null},{"value":{"base64":"Yw=="}},{"json":null}]"#;
-        assert_eq!(values(list(mixed).expect("five")), [some("a"), some(r#"{"b": 2}"#), None, some("c"), some("null")]);
+        assert_eq!(
+            values(list(mixed).expect("five")),
+            [some("a"), some(r#"{"b": 2}"#), None, some("c"), some("null")]
+        );
         let two = b"{\"value\":\"a\"}\n\n{\"json\":1}\n";
-        assert_eq!(values(LineFormat::Records(None).records(two).expect("two")), [some("a"), some("1")]);
+        assert_eq!(
+            values(LineFormat::Records(None).records(two).expect("two")),
+            [some("a"), some("1")]
+        );
         assert_eq!(values(list(two).expect("two")), [some("a"), some("1")]);
         let mut query = Query::parse(Some("key=k&header=a:%20b&timestamp=7")).expect("text");
         let wanted = Record::new(TimestampMs(7), "[1]").with_key("k").with_header("a", some("b"));
@@ -310,7 +360,10 @@ mod tests {
     fn the_copies_of_a_key_in_short_lines_are_counted_and_limited() {
         let format = LineFormat::Values(Record::default().with_key(vec![b'k'; 16_000]));
         let (text, most) = ("a\n".repeat(RECORDS_MAX), format.records_max());
-        assert!((most * 16_000..COPIES_BYTES_MAX + MIB).contains(&format.decoded_bytes(text.as_bytes())));
+        assert!(
+            (most * 16_000..COPIES_BYTES_MAX + MIB)
+                .contains(&format.decoded_bytes(text.as_bytes()))
+        );
         assert_eq!(format.records(text.as_bytes()).expect_err("too many").status, 413);
     }
 
@@ -329,7 +382,8 @@ mod tests {
             (r#"{"key":17,"value":"a"}"#, "the key as a string"),
             (r#"{"value":"a","timestamp":1766400000}"#, "?timestamp_unit=s"),
         ] {
-            let error = to_value(list(body.as_bytes()).expect_err(body).to_json())["detail"].to_string();
+            let error =
+                to_value(list(body.as_bytes()).expect_err(body).to_json())["detail"].to_string();
             assert!(error.contains(says), "{body}: {error}");
         }
     }

@@ -86,13 +86,17 @@ pub async fn list(mut call: Call) -> HttpResult {
     }
     let client = &call.caller.client;
     let hidden = known.hidden;
-    let mut all =
-        if is_newest_first { Jobs::open_newest_first(client, known).await } else { Jobs::open(client, known).await };
+    let mut all = if is_newest_first {
+        Jobs::open_newest_first(client, known).await
+    } else {
+        Jobs::open(client, known).await
+    };
     all.skip(skip).await?;
     let page = all.page(limit as usize, Some(value_max as usize)).await?;
     let more = all.next().await?.is_some();
-    let reasons =
-        |Reasons { counts, .. }| counts.into_iter().map(|(reason, jobs)| ReasonJson { reason, jobs }).collect();
+    let reasons = |Reasons { counts, .. }| {
+        counts.into_iter().map(|(reason, jobs)| ReasonJson { reason, jobs }).collect()
+    };
     Ok(HttpResponse::json(&JobListJson {
         jobs: page.iter().map(ListedJobJson::new).collect(),
         more,
@@ -114,19 +118,24 @@ pub async fn discard(mut call: Call) -> HttpResult {
 
 async fn change(mut call: Call, goal: Goal, overwrites: bool) -> HttpResult {
     let queue = call.name_in_path_or_query("queue")?;
-    let chosen: Result<Vec<_>, _> = call.query.all("job").iter().map(|text| dlog_jobs::place(text)).collect();
+    let chosen: Result<Vec<_>, _> =
+        call.query.all("job").iter().map(|text| dlog_jobs::place(text)).collect();
     let chosen = chosen.map_err(|why| Problem::invalid(format!("job: {why}")))?;
     let is_all = call.query.switch("all")?;
     let is_dry_run = call.query.switch("dry_run")?;
     let is_planned = call.query.switch("planned")?;
     let reason = call.query.one("reason")?;
     if reason.is_some() && (!is_all || goal == Goal::DiscardDelayed) {
-        return Err(Problem::invalid("reason chooses among all dead jobs: it needs all=true, and no state=delayed"));
+        return Err(Problem::invalid(
+            "reason chooses among all dead jobs: it needs all=true, and no state=delayed",
+        ));
     }
     let mut plan = None;
     if is_planned && !is_dry_run {
         let body: PlanJson = parsed_within(&mut call, PLAN_BYTES_MAX).await?;
-        plan = Some(body.plan.parse::<Plan>().map_err(|why| Problem::invalid(format!("plan: {why}")))?);
+        plan = Some(
+            body.plan.parse::<Plan>().map_err(|why| Problem::invalid(format!("plan: {why}")))?,
+        );
     } else {
         call.end_without_body("its parameters after a ?").await?;
     }

@@ -49,10 +49,15 @@ struct Tag(Offset, Option<TopicId>);
 
 impl Tag {
     fn parse(text: &str) -> Option<Tag> {
-        let inner = text.strip_prefix('"')?.strip_suffix('"').filter(|inner| !inner.contains('+'))?;
-        let (revision, topic) =
-            inner.split_once('@').map_or((inner, None), |(revision, topic)| (revision, Some(topic)));
-        Some(Tag(Offset(revision.parse().ok()?), topic.map(str::parse).transpose().ok()?.map(TopicId)))
+        let inner =
+            text.strip_prefix('"')?.strip_suffix('"').filter(|inner| !inner.contains('+'))?;
+        let (revision, topic) = inner
+            .split_once('@')
+            .map_or((inner, None), |(revision, topic)| (revision, Some(topic)));
+        Some(Tag(
+            Offset(revision.parse().ok()?),
+            topic.map(str::parse).transpose().ok()?.map(TopicId),
+        ))
     }
 
     fn text(table: &Table, revision: Offset) -> String {
@@ -66,7 +71,8 @@ async fn with_table<T, F: Future<Output = Result<T, Error>>>(
     act: impl Fn(Table) -> F,
 ) -> Result<(Table, T), Error> {
     call.with_topic(|| async {
-        let table = call.caller.client.table_over(call.caller.producer.clone(), call.name()).await?;
+        let table =
+            call.caller.client.table_over(call.caller.producer.clone(), call.name()).await?;
         Ok((table.clone(), act(table).await?))
     })
     .await
@@ -74,8 +80,8 @@ async fn with_table<T, F: Future<Output = Result<T, Error>>>(
 
 fn key(call: &Call) -> Result<Bytes, Problem> {
     call.query.end()?;
-    let key =
-        percent_decoded_bytes(&call.names[1]).ok_or_else(|| Problem::invalid("the key isn't valid URL encoding"))?;
+    let key = percent_decoded_bytes(&call.names[1])
+        .ok_or_else(|| Problem::invalid("the key isn't valid URL encoding"))?;
     check_key(&key).map(|()| key.into()).map_err(Problem::invalid)
 }
 
@@ -91,13 +97,20 @@ pub async fn get(mut call: Call) -> HttpResult {
     let level = level(&mut call)?;
     let key = &key(&call)?;
     let (table, entry) =
-        with_table(&call, |table| async move { table.with_read(level).get(key.clone()).await }).await?;
+        with_table(&call, |table| async move { table.with_read(level).get(key.clone()).await })
+            .await?;
     let absent = || format!("table {} does not have this key", call.name());
-    let entry =
-        entry.ok_or_else(|| Problem::of_reason(ErrorCode::InvalidArgument, ErrorReason::KeyNotFound, absent()))?;
+    let entry = entry.ok_or_else(|| {
+        Problem::of_reason(ErrorCode::InvalidArgument, ErrorReason::KeyNotFound, absent())
+    })?;
     let current = [None, Some(table.topic_id())].map(|topic| Some(Tag(entry.revision, topic)));
-    let is_current = |tag: &str| tag == "*" || current.contains(&Tag::parse(tag.trim_start_matches("W/")));
-    let answer = if header(&call.headers, "if-none-match").unwrap_or_default().split(',').map(str::trim).any(is_current)
+    let is_current =
+        |tag: &str| tag == "*" || current.contains(&Tag::parse(tag.trim_start_matches("W/")));
+    let answer = if header(&call.headers, "if-none-match")
+        .unwrap_or_default()
+        .split(',')
+        .map(str::trim)
+        .any(is_current)
     {
         HttpResponse::empty().with_status(StatusCode::NOT_MODIFIED)
     } else {
@@ -119,7 +132,9 @@ async fn write(mut call: Call, is_put: bool) -> HttpResult {
     let key = &key(&call)?;
     let (condition, topic) = condition(&call.headers, is_put)?;
     if is_put && call.headers.contains_key("content-range") {
-        return Err(Problem::invalid("a put replaces the whole value, so it takes no Content-Range"));
+        return Err(Problem::invalid(
+            "a put replaces the whole value, so it takes no Content-Range",
+        ));
     }
     let value = &if is_put { Some(call.body.whole().await?) } else { None };
     call.body.reserve_decoded(value.as_ref().map_or(0, Bytes::len)).await?;
@@ -127,27 +142,34 @@ async fn write(mut call: Call, is_put: bool) -> HttpResult {
         if topic.is_some_and(|topic| topic != table.topic_id()) {
             return Ok(Err(table.get(key.clone()).await?.map(|entry| entry.revision)));
         }
-        Ok(table.change(key.clone(), value.clone(), condition).await?.map_err(|conflict| conflict.revision))
+        Ok(table
+            .change(key.clone(), value.clone(), condition)
+            .await?
+            .map_err(|conflict| conflict.revision))
     });
     let (table, result) = within(call.timeout, Outcome::Unknown, change).await?;
-    let revision =
-        result.map_err(|found| Problem::condition_failed(conflict_text(found), Extension::Revision(found)))?;
+    let revision = result.map_err(|found| {
+        Problem::condition_failed(conflict_text(found), Extension::Revision(found))
+    })?;
     let answer = HttpResponse::json(&KeyWrittenJson::new(&table, key.clone(), revision));
     Ok(if is_put { answer.with("etag", Tag::text(&table, revision)) } else { answer })
 }
 
 /// The condition of a write. Any other form is refused, since to ignore it could overwrite a value.
 fn condition(headers: &HeaderMap, is_put: bool) -> Result<(Option<If>, Option<TopicId>), Problem> {
-    let all = |name| Vec::from_iter(headers.get_all(name).iter().map(|value| value.to_str().unwrap_or_default()));
+    let all = |name| {
+        Vec::from_iter(headers.get_all(name).iter().map(|value| value.to_str().unwrap_or_default()))
+    };
     let condition = match (&all("if-match")[..], &all("if-none-match")[..]) {
         ([], []) => Some((None, None)),
         (["*"], []) => Some((Some(If::Exists), None)),
-        ([tag], []) => Tag::parse(tag).map(|Tag(revision, topic)| (Some(If::Revision(revision)), topic)),
+        ([tag], []) => {
+            Tag::parse(tag).map(|Tag(revision, topic)| (Some(If::Revision(revision)), topic))
+        }
         ([], ["*"]) if is_put => Some((Some(If::Absent), None)),
         _ => None,
     };
-    let forms =
-        "a write takes one condition: If-Match with an ETag, a revision in quotes or *, or for PUT If-None-Match: *";
+    let forms = "a write takes one condition: If-Match with an ETag, a revision in quotes or *, or for PUT If-None-Match: *";
     condition.ok_or_else(|| Problem::invalid(forms))
 }
 
@@ -164,7 +186,8 @@ pub async fn list(mut call: Call) -> HttpResult {
     let level = level(&mut call)?;
     call.query.end()?;
     let _permit = call.gateway.key_lists.acquire().await;
-    let (_, page) = with_table(&call, |table| page(table.with_read(level), &options, limit as usize)).await?;
+    let (_, page) =
+        with_table(&call, |table| page(table.with_read(level), &options, limit as usize)).await?;
     Ok(HttpResponse::json(&page))
 }
 
@@ -178,8 +201,14 @@ async fn page(table: Table, options: &ListOptions, limit: usize) -> Result<KeysJ
             page.next = Some(Field(last));
             break;
         }
-        let headers = entry.headers.iter().map(|header| header.key.len() + header.value.as_ref().map_or(0, Bytes::len));
-        (last, bytes) = (Some(entry.key.clone()), bytes + entry.key.len() + entry.value.len() + headers.sum::<usize>());
+        let headers = entry
+            .headers
+            .iter()
+            .map(|header| header.key.len() + header.value.as_ref().map_or(0, Bytes::len));
+        (last, bytes) = (
+            Some(entry.key.clone()),
+            bytes + entry.key.len() + entry.value.len() + headers.sum::<usize>(),
+        );
         page.entries.push(EntryJson::new(entry, options.values));
     }
     Ok(KeysJson {

@@ -148,13 +148,30 @@ pub struct Gateway {
 impl Gateway {
     /// Creates the gateway of a running node.
     pub fn of_node(host: Host, HttpConfig { mode, origins, registry }: &HttpConfig) -> Gateway {
-        let Host { address, router, advertised, cluster, cluster_name, level, memory, child_memory, closing } = host;
+        let Host {
+            address,
+            router,
+            advertised,
+            cluster,
+            cluster_name,
+            level,
+            memory,
+            child_memory,
+            closing,
+        } = host;
         let mut options = ClientOptions::new([address]).with_timeout(TIMEOUT);
         options.cluster_id = Some(cluster);
-        let own = Client::routed(options.clone(), None, Some(router.clone())).expect("it has a server");
+        let own =
+            Client::routed(options.clone(), None, Some(router.clone())).expect("it has a server");
         let callers = Callers::new(own, Some((options, router)));
         let guard = Guard::new(origins, &Vec::from_iter(advertised.iter().map(String::as_str)));
-        let gateway = Gateway::new(callers, Cookie::of_cluster(cluster), cluster_name, registry.clone(), child_memory);
+        let gateway = Gateway::new(
+            callers,
+            Cookie::of_cluster(cluster),
+            cluster_name,
+            registry.clone(),
+            child_memory,
+        );
         Gateway { mode: *mode, guard, level, closing, memory, ..gateway }
     }
 
@@ -162,9 +179,19 @@ impl Gateway {
     ///
     /// # Errors
     /// If the cluster doesn't answer.
-    pub async fn of_client(client: Client, port: u16, registry: RegistryConfig) -> Result<Gateway, Error> {
+    pub async fn of_client(
+        client: Client,
+        port: u16,
+        registry: RegistryConfig,
+    ) -> Result<Gateway, Error> {
         let name = client.admin().metadata(&[], false).await?.cluster_name;
-        Ok(Gateway::new(Callers::new(client, None), Cookie::of_console(port), name, registry, CHILD_BYTES_MAX))
+        Ok(Gateway::new(
+            Callers::new(client, None),
+            Cookie::of_console(port),
+            name,
+            registry,
+            CHILD_BYTES_MAX,
+        ))
     }
 
     fn new(
@@ -176,7 +203,8 @@ impl Gateway {
     ) -> Gateway {
         let limit = |most| Arc::new(Semaphore::new(most));
         let parser = Arc::new(ChildParser::new(child_memory));
-        let (registry, schemas) = SchemaRegistry::new(registry, parser, dlog_registry::Host::Gateway, 2 * TIMEOUT);
+        let (registry, schemas) =
+            SchemaRegistry::new(registry, parser, dlog_registry::Host::Gateway, 2 * TIMEOUT);
         Gateway {
             mode: HttpMode::On,
             guard: Guard::default(),
@@ -203,17 +231,31 @@ impl Gateway {
         }
     }
 
-    async fn handle(self: &Arc<Gateway>, authenticator: &dyn Authenticator, head: &Parts, body: Body) -> HttpResult {
+    async fn handle(
+        self: &Arc<Gateway>,
+        authenticator: &dyn Authenticator,
+        head: &Parts,
+        body: Body,
+    ) -> HttpResult {
         let is_open = authenticator.is_open();
         if is_open {
             authenticator.admitted();
         }
-        let switched_off = |text| Err(Problem::new(StatusCode::NOT_FOUND, ErrorCode::Unsupported, text));
+        let switched_off =
+            |text| Err(Problem::new(StatusCode::NOT_FOUND, ErrorCode::Unsupported, text));
         let is_registry = registry::is_asked(head);
-        let file = if is_registry { None } else { console::answer(&head.method, head.uri.path(), &head.headers) };
+        let file = if is_registry {
+            None
+        } else {
+            console::answer(&head.method, head.uri.path(), &head.headers)
+        };
         match (self.mode, file) {
-            (HttpMode::Off, _) => return switched_off("this node has HTTP switched off (--http off)"),
-            (HttpMode::Api, Some(_)) => return switched_off("this node has its console switched off (--http api)"),
+            (HttpMode::Off, _) => {
+                return switched_off("this node has HTTP switched off (--http off)");
+            }
+            (HttpMode::Api, Some(_)) => {
+                return switched_off("this node has its console switched off (--http api)");
+            }
             (HttpMode::On, Some(file)) => return Ok(file),
             (_, None) => {}
         }
@@ -221,12 +263,16 @@ impl Gateway {
             return Ok(allowed);
         }
         self.guard.check_site(head)?;
-        let route = (!is_registry).then(|| routes::find(&head.method, head.uri.path())).transpose()?;
+        let route =
+            (!is_registry).then(|| routes::find(&head.method, head.uri.path())).transpose()?;
         let mut credentials = session::credentials(head);
         // A page under a foreign host name has no cookie, so the name matters only without authentication.
         if is_open {
             self.guard.check_host(head)?;
-        } else if matches!(credentials.token, None | Some(Err(NotAToken::Other) | Ok(Bearer::Jwt(_)))) {
+        } else if matches!(
+            credentials.token,
+            None | Some(Err(NotAToken::Other) | Ok(Bearer::Jwt(_)))
+        ) {
             // A proxy may have a login of its own in that header.
             credentials.token = self.cookie.read(head).or(credentials.token);
         }
@@ -242,8 +288,18 @@ impl Gateway {
         let caller = found?;
         authenticator.admitted();
         match route {
-            Some((route, names)) => route.run(Call::new(Arc::clone(self), caller, is_open, names, head, body)?).await,
-            None => registry::answer(self, caller, head, body::Upload::new(head, body, &self.memory.uploads)?).await,
+            Some((route, names)) => {
+                route.run(Call::new(Arc::clone(self), caller, is_open, names, head, body)?).await
+            }
+            None => {
+                registry::answer(
+                    self,
+                    caller,
+                    head,
+                    body::Upload::new(head, body, &self.memory.uploads)?,
+                )
+                .await
+            }
         }
     }
 }
@@ -257,7 +313,11 @@ pub enum Phase {
 }
 
 /// Answers one request of any HTTP version.
-pub async fn answer<B>(phase: Phase, authenticator: Arc<dyn Authenticator>, request: Request<B>) -> Response<Body>
+pub async fn answer<B>(
+    phase: Phase,
+    authenticator: Arc<dyn Authenticator>,
+    request: Request<B>,
+) -> Response<Body>
 where
     B: hyper::body::Body<Data = Bytes> + Send + 'static,
     B::Error: Into<StdError>,
@@ -269,7 +329,9 @@ where
         Phase::Starting(config) => {
             // An allowed page must be able to read this too, or its event streams give up.
             let guard = Guard::new(&config.origins, &[]);
-            let problem = Problem::unavailable(authenticator.refusal().unwrap_or("the node is still starting"));
+            let problem = Problem::unavailable(
+                authenticator.refusal().unwrap_or("the node is still starting"),
+            );
             let answer = guard.preflight(&head).unwrap_or_else(|| refusal(&head, problem));
             return guard.share(&head, answer).into_http(&head, None).await;
         }
@@ -280,7 +342,9 @@ where
     };
     let mut answer = answered.unwrap_or_else(|problem| refusal(&head, problem));
     answer = if head.method.is_safe() {
-        answer.try_counted(&gateway.memory.answers).unwrap_or_else(|error| refusal(&head, error.into()))
+        answer
+            .try_counted(&gateway.memory.answers)
+            .unwrap_or_else(|error| refusal(&head, error.into()))
     } else {
         answer.counted(&gateway.memory.answers).await
     };
@@ -298,7 +362,10 @@ fn refusal(head: &Parts, problem: Problem) -> HttpResponse {
 
 /// A proxy that replaces `/dlog` by `/` turns `/dlog/app.js` into `//app.js`.
 fn drop_doubled_slash(uri: &mut Uri) {
-    let Some(rest) = uri.path_and_query().and_then(|target| target.as_str().strip_prefix("//")) else { return };
+    let Some(rest) = uri.path_and_query().and_then(|target| target.as_str().strip_prefix("//"))
+    else {
+        return;
+    };
     let mut parts = uri.clone().into_parts();
     parts.path_and_query = format!("/{rest}").parse().ok();
     if let Ok(shorter) = Uri::from_parts(parts) {

@@ -69,7 +69,9 @@ pub async fn records(mut call: Call, mut format: LineFormat, common: write::Comm
         }
     };
     progress.tally.unsent(&Ranges::all_from(1), progress.lines + 1, None);
-    Err(problem.after_writing(progress.has_written).with(Extension::Report(progress.tally.report(begun.elapsed()))))
+    Err(problem
+        .after_writing(progress.has_written)
+        .with(Extension::Report(progress.tally.report(begun.elapsed()))))
 }
 
 impl Progress {
@@ -79,7 +81,11 @@ impl Progress {
 
     /// Waits for the lines that are appended next, and for the memory that their records take, which
     /// it returns with them.
-    async fn receive_counted(&mut self, body: &mut Upload, format: &LineFormat) -> Result<(Bytes, usize), Problem> {
+    async fn receive_counted(
+        &mut self,
+        body: &mut Upload,
+        format: &LineFormat,
+    ) -> Result<(Bytes, usize), Problem> {
         if self.ready.is_empty() && body.has_parts() {
             self.ready = self.receive(body).await?;
         } else if self.ready.is_empty() {

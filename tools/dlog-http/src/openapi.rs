@@ -15,8 +15,8 @@ use utoipa::openapi::path::{OperationBuilder, Parameter};
 use utoipa::openapi::request_body::{RequestBody, RequestBodyBuilder};
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityRequirement, SecurityScheme};
 use utoipa::openapi::{
-    Array, Components, Content, HeaderBuilder, InfoBuilder, Object, OpenApiBuilder, Ref, RefOr, Required, Response,
-    ResponseBuilder, Schema, Type,
+    Array, Components, Content, HeaderBuilder, InfoBuilder, Object, OpenApiBuilder, Ref, RefOr,
+    Required, Response, ResponseBuilder, Schema, Type,
 };
 
 /// The names of the security schemes.
@@ -76,9 +76,18 @@ impl Operation {
         self.body_of(JSON, description, schema)
     }
 
-    fn body_of(self, media_type: &str, description: Option<&str>, schema: impl Into<RefOr<Schema>>) -> Self {
-        let body = RequestBodyBuilder::new().description(description).required(Some(Required::True));
-        Operation { body: Some(body.content(media_type, Content::new(Some(schema))).build()), ..self }
+    fn body_of(
+        self,
+        media_type: &str,
+        description: Option<&str>,
+        schema: impl Into<RefOr<Schema>>,
+    ) -> Self {
+        let body =
+            RequestBodyBuilder::new().description(description).required(Some(Required::True));
+        Operation {
+            body: Some(body.content(media_type, Content::new(Some(schema))).build()),
+            ..self
+        }
     }
 
     fn accepts<T: ToSchema>(mut self) -> Self {
@@ -102,14 +111,19 @@ impl Operation {
     }
 
     fn returns_page<T: ToSchema>(self) -> Self {
-        self.returns_list::<T>().header("X-Total-Count", Required::True, "The number of rows in all pages")
+        self.returns_list::<T>().header(
+            "X-Total-Count",
+            Required::True,
+            "The number of rows in all pages",
+        )
     }
 
     /// Adds a header with an integer value to the last response.
     fn header(mut self, name: &'static str, required: Required, description: &str) -> Self {
         let (status, response) = self.responses.last_mut().expect("a header follows its response");
         let kind = if name == "ETag" { Type::String } else { Type::Integer };
-        let header = HeaderBuilder::new().schema(Object::with_type(kind)).description(Some(description));
+        let header =
+            HeaderBuilder::new().schema(Object::with_type(kind)).description(Some(description));
         response.headers.insert(name.to_owned(), header.build());
         self.required_headers.extend((required == Required::True).then_some((*status, name)));
         self
@@ -128,7 +142,8 @@ fn describe(route: &Route, components: &mut Components) -> Value {
     components.responses.insert(ProblemJson::name().into(), problem.into());
     components.schemas.extend(operation.schemas);
 
-    let names = route.path.split('/').filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}'));
+    let names =
+        route.path.split('/').filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}'));
     let parameters = names
         .map(parameters::in_path)
         .chain(operation.common_parameters)
@@ -156,13 +171,15 @@ fn document() -> Value {
     let mut components = Components::new();
     let mut paths = Value::Null;
     for route in ROUTES {
-        paths[format!("/v1/{}", route.path)][route.method.to_lowercase()] = describe(route, &mut components);
+        paths[format!("/v1/{}", route.path)][route.method.to_lowercase()] =
+            describe(route, &mut components);
     }
     let token = HttpBuilder::new().scheme(HttpAuthScheme::Bearer);
     let token = token.description(Some("Required if authentication is on; accepted only over TLS"));
     components.add_security_scheme(TOKEN, SecurityScheme::Http(token.build()));
     let basic = HttpBuilder::new().scheme(HttpAuthScheme::Basic);
-    let basic = basic.description(Some("The same token as the password, with the name of its user"));
+    let basic =
+        basic.description(Some("The same token as the password, with the name of its user"));
     components.add_security_scheme(BASIC, SecurityScheme::Http(basic.build()));
     let [token, basic] = [TOKEN, BASIC].map(|scheme| SecurityRequirement::new(scheme, [""; 0]));
     let description = "The HTTP API of dlog, on the port for clients. docs/http.md is the guide.";
@@ -182,7 +199,8 @@ mod tests {
     #[test]
     fn every_reference_has_a_target_and_every_schema_is_used() {
         let document = document();
-        let references = DOCUMENT.split("\"$ref\":\"#").skip(1).filter_map(|rest| rest.split('"').next());
+        let references =
+            DOCUMENT.split("\"$ref\":\"#").skip(1).filter_map(|rest| rest.split('"').next());
         let references = Vec::from_iter(references);
         for reference in &references {
             assert!(document.pointer(reference).is_some(), "{reference}");
@@ -201,7 +219,8 @@ mod tests {
                         Queue QueueChange QueueSettings Racks Receipts Recent Record Report Result Series Session \
                         Settings Settlements Status Tier Topic TopicChange TopicSummary UsedSchema User Written";
         let document = document();
-        let names = Vec::from_iter(document["components"]["schemas"].as_object().expect("schemas").keys());
+        let names =
+            Vec::from_iter(document["components"]["schemas"].as_object().expect("schemas").keys());
         assert_eq!(names, Vec::from_iter(expected.split(' ')));
     }
 
@@ -210,9 +229,13 @@ mod tests {
     fn new_parameters_of_lists_follow_the_released_ones() {
         let document = document();
         for path in ["/v1/topics", "/v1/groups"] {
-            let parameters = document["paths"][path]["get"]["parameters"].as_array().expect("a list");
+            let parameters =
+                document["paths"][path]["get"]["parameters"].as_array().expect("a list");
             let names = Vec::from_iter(parameters.iter().take(8).map(|one| &one["name"]));
-            assert_eq!(names, ["prefix", "after", "limit", "recent", "fresh", "timeout", "sort", "contains"]);
+            assert_eq!(
+                names,
+                ["prefix", "after", "limit", "recent", "fresh", "timeout", "sort", "contains"]
+            );
         }
     }
 
@@ -220,13 +243,22 @@ mod tests {
     fn every_route_has_a_summary_a_response_and_the_parameters_of_its_kind() {
         let document = document();
         for route in ROUTES {
-            let operation = &document["paths"][format!("/v1/{}", route.path)][route.method.to_lowercase()];
+            let operation =
+                &document["paths"][format!("/v1/{}", route.path)][route.method.to_lowercase()];
             assert_eq!(operation["operationId"], route.operation_id);
             assert_ne!(operation["summary"], "", "{}", route.operation_id);
-            assert!(operation["responses"].as_object().expect("responses").keys().any(|code| code.starts_with('2')));
+            assert!(
+                operation["responses"]
+                    .as_object()
+                    .expect("responses")
+                    .keys()
+                    .any(|code| code.starts_with('2'))
+            );
         }
         let partitions = &document["paths"]["/v1/topics/{topic}/partitions"]["get"];
-        let names = Vec::from_iter(partitions["parameters"].as_array().expect("a list").iter().map(|one| &one["name"]));
+        let names = Vec::from_iter(
+            partitions["parameters"].as_array().expect("a list").iter().map(|one| &one["name"]),
+        );
         assert_eq!(names, ["topic", "troubled", "skip", "limit", "fresh", "timeout"]);
         assert_eq!(partitions["responses"]["200"]["headers"]["X-Total-Count"]["required"], true);
     }

@@ -72,21 +72,29 @@ pub async fn wait_for(all: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphore
 /// Whether batches are so small that scanning them needs neither a thread nor a permit.
 fn is_light(batches: &[(Bytes, bool)]) -> bool {
     let is_plain = |(batch, _): &(Bytes, bool)| {
-        BatchHeader::decode(batch).is_ok_and(|header| header.codec() == Codec::None || header.is_control())
+        BatchHeader::decode(batch)
+            .is_ok_and(|header| header.codec() == Codec::None || header.is_control())
     };
-    batches.iter().map(|(batch, _)| batch.len()).sum::<usize>() <= LIGHT_BYTES_MAX && batches.iter().all(is_plain)
+    batches.iter().map(|(batch, _)| batch.len()).sum::<usize>() <= LIGHT_BYTES_MAX
+        && batches.iter().all(is_plain)
 }
 
 /// A page needs the first record of every partition, and each may take several calls of the object store.
 async fn warm_up(cursors: &[Cursor], admin: &Admin, options: &ReadOptions) {
-    let cold = Vec::from_iter(cursors.iter().filter(|cursor| cursor.time().is_none() && !cursor.is_done()));
+    let cold = Vec::from_iter(
+        cursors.iter().filter(|cursor| cursor.time().is_none() && !cursor.is_done()),
+    );
     for some in cold.chunks(WARM_AT_ONCE) {
-        futures_util::future::join_all(some.iter().map(|cursor| cursor.warm_up(admin, options))).await;
+        futures_util::future::join_all(some.iter().map(|cursor| cursor.warm_up(admin, options)))
+            .await;
     }
 }
 
 /// Runs a scan that may take long and much memory, once a permit is free.
-async fn unpack<T: Send + 'static>(gateway: &Gateway, scan: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
+async fn unpack<T: Send + 'static>(
+    gateway: &Gateway,
+    scan: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Problem> {
     let permit = wait_for(&gateway.unpackers, "readers").await?;
     let scanning = tokio::task::spawn_blocking(move || {
         let _permit = permit;
@@ -98,7 +106,12 @@ async fn unpack<T: Send + 'static>(gateway: &Gateway, scan: impl FnOnce() -> T +
 impl Page {
     /// Waits until the page may be assembled. With `may_be_light` it also takes a permit for light
     /// pages. Returns the most bytes that it may have, which are fewer while memory is short.
-    async fn begin(&mut self, gateway: &Gateway, is_search: bool, may_be_light: bool) -> Result<usize, Problem> {
+    async fn begin(
+        &mut self,
+        gateway: &Gateway,
+        is_search: bool,
+        may_be_light: bool,
+    ) -> Result<usize, Problem> {
         if is_search {
             self.permits.push(wait_for(&gateway.searches, "searches").await?);
         }
@@ -124,7 +137,9 @@ impl Page {
     ) -> Result<Page, Problem> {
         let most = if options.is_search() { left(ranges) } else { left(ranges).min(count as u64) };
         let may_be_light = most <= LIGHT_RECORDS_MAX;
-        if may_be_light && let Some(page) = Page::try_read(call, options, ranges, count, true).await? {
+        if may_be_light
+            && let Some(page) = Page::try_read(call, options, ranges, count, true).await?
+        {
             return Ok(page);
         }
         Ok(Page::try_read(call, options, ranges, count, false).await?.unwrap_or_default())
@@ -148,11 +163,14 @@ impl Page {
         // Of too many partitions, those with the most records go first, so each gets its turn.
         open.sort_by_key(|(_, range)| Reverse(range.end - range.start));
         open.truncate(PARTITIONS_MAX);
-        let bytes_max = page.begin(gateway, options.is_search() && !may_be_light, may_be_light).await?;
+        let bytes_max =
+            page.begin(gateway, options.is_search() && !may_be_light, may_be_light).await?;
         let share = count.min(2 * count / open.len() + 1);
         let room = bytes_max / open.len();
-        let window = if options.is_search() { SEARCH_FIRST_OFFSETS.div_ceil(open.len()) } else { share };
-        let mut cursors: Vec<_> = open.into_iter().map(|(at, range)| Cursor::new(*at, range.clone(), window)).collect();
+        let window =
+            if options.is_search() { SEARCH_FIRST_OFFSETS.div_ceil(open.len()) } else { share };
+        let mut cursors: Vec<_> =
+            open.into_iter().map(|(at, range)| Cursor::new(*at, range.clone(), window)).collect();
         let begun = Instant::now();
         let mut bytes = 0;
         let mut looked_at = 0;
@@ -161,7 +179,11 @@ impl Page {
             (cursor.time().map(|ms| if options.newest_first { !ms } else { ms }), cursor.partition)
         };
         while page.records.len() < count {
-            let Some(cursor) = cursors.iter_mut().filter(|cursor| !cursor.is_done()).min_by_key(turn) else { break };
+            let Some(cursor) =
+                cursors.iter_mut().filter(|cursor| !cursor.is_done()).min_by_key(turn)
+            else {
+                break;
+            };
             page.reached = cursor.time();
             if let Some(next) = cursor.found.front() {
                 bytes += next.text.len();
@@ -177,7 +199,8 @@ impl Page {
                 begun.elapsed() >= TIMEOUT || bytes >= bytes_max - bytes_max / 8
             };
             // A page that ended before it got anywhere would be asked for again and again.
-            if is_spent && cursor.time().is_some() && !(cursor.is_stuck && page.records.is_empty()) {
+            if is_spent && cursor.time().is_some() && !(cursor.is_stuck && page.records.is_empty())
+            {
                 break;
             }
             // The records before one that can't be decoded get a page of their own.
@@ -195,8 +218,10 @@ impl Page {
             }
             let mut moved = std::mem::take(cursor);
             let shared = Arc::clone(options);
-            let scan = move || moved.scan(&fetched, &shared, most, room).map(|bytes| (moved, bytes));
-            let scanned = if is_light { scan() } else { unpack(gateway, scan).await? }.map_err(damaged)?;
+            let scan =
+                move || moved.scan(&fetched, &shared, most, room).map(|bytes| (moved, bytes));
+            let scanned =
+                if is_light { scan() } else { unpack(gateway, scan).await? }.map_err(damaged)?;
             (*cursor, looked_at) = (scanned.0, looked_at + scanned.1);
             page.reached = cursor.time();
             if is_cold && !std::mem::replace(&mut is_warm, true) {
@@ -209,8 +234,13 @@ impl Page {
     }
 
     /// The records with `between` them, inside `before` and `after`.
-    pub async fn join(self, call: &Call, [before, between, after]: [&str; 3]) -> Result<Text, Problem> {
-        let records: usize = self.records.iter().map(|found| found.text.len() + between.len()).sum();
+    pub async fn join(
+        self,
+        call: &Call,
+        [before, between, after]: [&str; 3],
+    ) -> Result<Text, Problem> {
+        let records: usize =
+            self.records.iter().map(|found| found.text.len() + between.len()).sum();
         let bytes = before.len() + records + after.len();
         let mut memory = self.memory.unwrap_or_else(|| call.gateway.memory.answers.reservation());
         memory.resize(bytes).await?;

@@ -112,7 +112,9 @@ impl From<Outcome> for OutcomeJson {
 impl ResultJson {
     pub fn new(result: &Result<Delivered, Problem>) -> Self {
         match result {
-            Ok(at) => ResultJson { partition: Some(at.partition), offset: Some(at.offset.0), error: None },
+            Ok(at) => {
+                ResultJson { partition: Some(at.partition), offset: Some(at.offset.0), error: None }
+            }
             Err(Problem { detail, .. }) => {
                 let code = detail.name();
                 let outcome = detail.outcome.into();
@@ -128,9 +130,10 @@ impl ResultJson {
 fn status(code: ErrorCode, outcome: Outcome) -> StatusCode {
     match code {
         _ if outcome == Outcome::Unknown => StatusCode::GATEWAY_TIMEOUT,
-        ErrorCode::UnknownTopic | ErrorCode::UnknownPartition | ErrorCode::UnknownNode | ErrorCode::UnknownGroup => {
-            StatusCode::NOT_FOUND
-        }
+        ErrorCode::UnknownTopic
+        | ErrorCode::UnknownPartition
+        | ErrorCode::UnknownNode
+        | ErrorCode::UnknownGroup => StatusCode::NOT_FOUND,
         ErrorCode::TopicExists
         | ErrorCode::GroupInUse
         | ErrorCode::UnsafeRefused
@@ -168,7 +171,9 @@ impl From<Error> for Problem {
         }
         let status = match (error.reason(), error.outcome()) {
             (Some(ErrorReason::TopicFull), Outcome::Rejected) => StatusCode::INSUFFICIENT_STORAGE,
-            (Some(ErrorReason::NotATable | ErrorReason::MirrorTopic), Outcome::Rejected) => StatusCode::CONFLICT,
+            (Some(ErrorReason::NotATable | ErrorReason::MirrorTopic), Outcome::Rejected) => {
+                StatusCode::CONFLICT
+            }
             (Some(ErrorReason::KeyNotFound), _) => StatusCode::NOT_FOUND,
             (Some(ErrorReason::ConditionFailed), _) => StatusCode::PRECONDITION_FAILED,
             (_, outcome) => status(error.code(), outcome),
@@ -200,7 +205,10 @@ impl Problem {
 
     /// The error at a limit of the gateway, which no setting of a topic raises.
     pub fn too_large(text: &str) -> Problem {
-        Problem { next: None, ..Problem::new(StatusCode::PAYLOAD_TOO_LARGE, ErrorCode::BatchTooLarge, text) }
+        Problem {
+            next: None,
+            ..Problem::new(StatusCode::PAYLOAD_TOO_LARGE, ErrorCode::BatchTooLarge, text)
+        }
     }
 
     /// The error for a body whose type or encoding can't be read.
@@ -210,7 +218,9 @@ impl Problem {
 
     /// An error for a client that has to wait because a limit is reached.
     pub fn busy(what: &str) -> Problem {
-        let text = format!("this node has reached its limit of {what}; try again in a moment, or ask another node");
+        let text = format!(
+            "this node has reached its limit of {what}; try again in a moment, or ask another node"
+        );
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Overloaded, text)
     }
 
@@ -231,7 +241,10 @@ impl Problem {
 
     /// Its message and its next step.
     pub fn text(&self) -> String {
-        self.next.map_or_else(|| self.detail.message.clone(), |next| format!("{}; {next}", self.detail.message))
+        self.next.map_or_else(
+            || self.detail.message.clone(),
+            |next| format!("{}; {next}", self.detail.message),
+        )
     }
 
     pub fn outcome(&self) -> Outcome {
@@ -293,7 +306,9 @@ impl Problem {
             Some(Extension::Results(results)) => json.results = Some(results),
             Some(Extension::Report(report)) => json.report = Some(report),
             Some(Extension::Allow(methods)) => json.allow = Some(methods),
-            Some(Extension::Revision(revision)) => json.revision = Some(revision.map(|revision| revision.0)),
+            Some(Extension::Revision(revision)) => {
+                json.revision = Some(revision.map(|revision| revision.0))
+            }
             Some(Extension::End(end)) => json.end = Some(end.0),
             None => {}
         }
@@ -343,11 +358,15 @@ mod tests {
     fn the_keys_of_an_error_with_results_are_the_contract() {
         let problem = rejected(ErrorCode::UnknownTopic);
         let results = [Ok(Delivered { partition: 1, offset: Offset(7) }), Err(problem.clone())];
-        let answer = problem.with(Extension::Results(results.iter().map(ResultJson::new).collect())).into_response();
+        let answer = problem
+            .with(Extension::Results(results.iter().map(ResultJson::new).collect()))
+            .into_response();
         let next = next_command(ErrorCode::UnknownTopic).expect("a hint");
         let expected = [
             r#"{"title":"unknown topic","status":404,"detail":"no","code":"unknown_topic","stage":"service","#,
-            &format!(r#""outcome":"rejected","next":"{next}","node":null,"results":[{{"partition":1,"offset":7}},"#),
+            &format!(
+                r#""outcome":"rejected","next":"{next}","node":null,"results":[{{"partition":1,"offset":7}},"#
+            ),
             r#"{"error":{"code":"unknown_topic","outcome":"rejected","detail":"no"}}]}"#,
             "\n",
         ];
@@ -375,7 +394,10 @@ mod tests {
         ] {
             assert_eq!(after(rejected(code)), answer);
         }
-        assert_eq!(after(Problem::new(StatusCode::REQUEST_TIMEOUT, ErrorCode::InvalidArgument, "")), "400 partial");
+        assert_eq!(
+            after(Problem::new(StatusCode::REQUEST_TIMEOUT, ErrorCode::InvalidArgument, "")),
+            "400 partial"
+        );
         for &code in ErrorCode::ALL.iter().filter(|code| code.is_retryable()) {
             assert_eq!(after(rejected(code)), "504 unknown", "{code}");
         }
@@ -387,8 +409,14 @@ mod tests {
 
     #[test]
     fn a_mistake_is_reported_before_a_temporary_error() {
-        let problems = [ErrorCode::NoLeader, ErrorCode::BatchTooLarge, ErrorCode::InvalidArgument].map(rejected);
-        let status = |problems: &[Problem]| Problem::of_request(problems).map(|problem| problem.status.as_u16());
-        assert_eq!([status(&problems), status(&problems[..1]), status(&[])], [Some(413), Some(503), None]);
+        let problems = [ErrorCode::NoLeader, ErrorCode::BatchTooLarge, ErrorCode::InvalidArgument]
+            .map(rejected);
+        let status = |problems: &[Problem]| {
+            Problem::of_request(problems).map(|problem| problem.status.as_u16())
+        };
+        assert_eq!(
+            [status(&problems), status(&problems[..1]), status(&[])],
+            [Some(413), Some(503), None]
+        );
     }
 }

@@ -33,7 +33,8 @@ fn decoded(text: &str) -> Option<String> {
 
 /// Decodes a segment of a path.
 pub fn segment(text: &str) -> Result<String, Problem> {
-    percent_decoded(text).ok_or_else(|| Problem::invalid(format!("{text:?} isn't valid URL encoding")))
+    percent_decoded(text)
+        .ok_or_else(|| Problem::invalid(format!("{text:?} isn't valid URL encoding")))
 }
 
 impl Query {
@@ -46,7 +47,9 @@ impl Query {
         for pair in query.unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let wrong = || Problem::invalid(format!("{pair:?} isn't valid URL encoding"));
-            let (name, value) = decoded(name).zip(percent_decoded_bytes(&value.replace('+', " "))).ok_or_else(wrong)?;
+            let (name, value) = decoded(name)
+                .zip(percent_decoded_bytes(&value.replace('+', " ")))
+                .ok_or_else(wrong)?;
             if !OF_BYTES.contains(&name.as_str()) {
                 str::from_utf8(&value).map_err(|_| wrong())?;
             }
@@ -57,7 +60,12 @@ impl Query {
 
     /// Takes all values of a name.
     pub fn all(&mut self, name: &str) -> Vec<String> {
-        self.0.remove(name).iter().flatten().map(|value| String::from_utf8_lossy(value).into_owned()).collect()
+        self.0
+            .remove(name)
+            .iter()
+            .flatten()
+            .map(|value| String::from_utf8_lossy(value).into_owned())
+            .collect()
     }
 
     /// Takes the value of a name.
@@ -91,8 +99,12 @@ impl Query {
         name: &str,
         allowed: RangeInclusive<T>,
     ) -> Result<Option<T>, Problem> {
-        let wrong = |text: &str| format!("{text:?} is not a number from {} to {}", allowed.start(), allowed.end());
-        self.read(name, |text| text.parse().ok().filter(|number| allowed.contains(number)).ok_or_else(|| wrong(text)))
+        let wrong = |text: &str| {
+            format!("{text:?} is not a number from {} to {}", allowed.start(), allowed.end())
+        };
+        self.read(name, |text| {
+            text.parse().ok().filter(|number| allowed.contains(number)).ok_or_else(|| wrong(text))
+        })
     }
 
     /// Takes one of these words; the first if there is none.
@@ -101,7 +113,9 @@ impl Query {
     /// If there are several, or another word.
     pub fn choice(&mut self, name: &str, words: &[&'static str]) -> Result<&'static str, Problem> {
         let wrong = |text: &str| format!("{text:?} is not one of {}", words.join(", "));
-        let find = |text: &str| words.iter().copied().find(|word| *word == text).ok_or_else(|| wrong(text));
+        let find = |text: &str| {
+            words.iter().copied().find(|word| *word == text).ok_or_else(|| wrong(text))
+        };
         Ok(self.read(name, find)?.unwrap_or(words[0]))
     }
 
@@ -109,9 +123,15 @@ impl Query {
     ///
     /// # Errors
     /// If there are several, or the value can't be parsed.
-    pub fn read<T>(&mut self, name: &str, read: impl Fn(&str) -> Result<T, String>) -> Result<Option<T>, Problem> {
+    pub fn read<T>(
+        &mut self,
+        name: &str,
+        read: impl Fn(&str) -> Result<T, String>,
+    ) -> Result<Option<T>, Problem> {
         let value = self.one(name)?;
-        value.map(|text| read(&text).map_err(|why| Problem::invalid(format!("{name}: {why}")))).transpose()
+        value
+            .map(|text| read(&text).map_err(|why| Problem::invalid(format!("{name}: {why}"))))
+            .transpose()
     }
 
     /// Takes a switch: `?dry_run` or `?dry_run=true`.
@@ -119,7 +139,8 @@ impl Query {
     /// # Errors
     /// If it has another value, or several.
     pub fn switch(&mut self, name: &str) -> Result<bool, Problem> {
-        let read = |text: &str| if text.is_empty() { Ok(true) } else { dlog_format::units::switch(text) };
+        let read =
+            |text: &str| if text.is_empty() { Ok(true) } else { dlog_format::units::switch(text) };
         Ok(self.read(name, read)?.unwrap_or(false))
     }
 

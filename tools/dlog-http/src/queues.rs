@@ -120,9 +120,14 @@ pub async fn list(mut call: Call) -> HttpResult {
     groups.truncate(listing.limit as usize);
     let mut queues = Vec::new();
     for some in groups.chunks(DESCRIBED_AT_ONCE) {
-        for described in join_all(some.iter().map(|group| admin.describe_queue(&group.group))).await {
+        for described in join_all(some.iter().map(|group| admin.describe_queue(&group.group))).await
+        {
             match described {
-                Err(error) if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse) => total -= 1,
+                Err(error)
+                    if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse) =>
+                {
+                    total -= 1
+                }
                 described => queues.push(described?),
             }
         }
@@ -137,11 +142,15 @@ pub async fn describe(mut call: Call) -> HttpResult {
 }
 
 pub async fn put(mut call: Call) -> HttpResult {
-    let ChangeJson { topics, from, settings: new } = parsed_within(&mut call, BODY_BYTES_MAX).await?;
+    let ChangeJson { topics, from, settings: new } =
+        parsed_within(&mut call, BODY_BYTES_MAX).await?;
     if from.is_some() && topics.is_empty() {
-        return Err(Problem::invalid("from says where to begin in the topics of the same request, and there are none"));
+        return Err(Problem::invalid(
+            "from says where to begin in the topics of the same request, and there are none",
+        ));
     }
-    let from = range::beginning(from.as_deref().unwrap_or("earliest"), units::now_ms()).map_err(Problem::invalid)?;
+    let from = range::beginning(from.as_deref().unwrap_or("earliest"), units::now_ms())
+        .map_err(Problem::invalid)?;
     let mut settings = QueueSettings::default();
     settings.lock = new.lock_ms.map(Duration::from_millis);
     settings.deliveries = new.deliveries;
@@ -174,7 +183,9 @@ pub async fn take(mut call: Call) -> HttpResult {
     let max_wait = call.query.read("max_wait", units::duration)?.unwrap_or_default();
     call.query.end()?;
     if max_wait > WAIT_MAX || max_wait >= call.timeout {
-        return Err(Problem::invalid(format!("max_wait is {WAIT_MAX:?} at most, and less than the timeout")));
+        return Err(Problem::invalid(format!(
+            "max_wait is {WAIT_MAX:?} at most, and less than the timeout"
+        )));
     }
     call.end_without_body("take?count=10&max_wait=5s").await?;
     let queue = call.caller.queues.get(&call.caller.client, call.name());

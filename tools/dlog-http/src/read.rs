@@ -67,7 +67,8 @@ fn json_options(call: &mut Call, filter: Filter) -> Result<ReadOptions, Problem>
     if no_values && value_max.is_some() {
         return Err(Problem::invalid("no_values and value_max contradict each other; give one"));
     }
-    let selection = if no_values { Selection::new(filter).without_values() } else { Selection::new(filter) };
+    let selection =
+        if no_values { Selection::new(filter).without_values() } else { Selection::new(filter) };
     let shape = value_max.map_or(Shape::Json, Shape::Truncated);
     Ok(ReadOptions { topic: call.name().to_owned(), selection, shape, ..ReadOptions::default() })
 }
@@ -82,10 +83,17 @@ pub async fn records(mut call: Call) -> HttpResult {
         _ => {}
     }
     let newest = call.query.number("newest", 1..=COUNT_MAX)?;
-    let count = call.query.number("count", 1..=COUNT_MAX)?.into_iter().chain(newest).min().unwrap_or(COUNT_DEFAULT);
+    let count = call
+        .query
+        .number("count", 1..=COUNT_MAX)?
+        .into_iter()
+        .chain(newest)
+        .min()
+        .unwrap_or(COUNT_DEFAULT);
     let span = Span::take(&mut call.query, From::Earliest)?;
     call.query.end()?;
-    let partitions_max = if newest.is_some() { page::PARTITIONS_MAX } else { BOOKMARK_PARTITIONS_MAX };
+    let partitions_max =
+        if newest.is_some() { page::PARTITIONS_MAX } else { BOOKMARK_PARTITIONS_MAX };
     let (source, all) = span.find(&call, partitions_max).await?;
     let selects_here = options.is_search() && source.may_have_gaps(&all);
     let options = Arc::new(ReadOptions { newest_first: newest.is_some(), selects_here, ..options });
@@ -94,8 +102,12 @@ pub async fn records(mut call: Call) -> HttpResult {
     let mut warnings = Vec::new();
     if page.records.is_empty() && page.scanned > 0 {
         let filter = &options.selection.filter;
-        let partitions = all.iter().filter(|(_, range)| !range.is_empty()).map(|(partition, _)| *partition);
-        let reading = ConsumerOptions { partitions: partitions.take(1).collect(), ..ConsumerOptions::new(call.name()) };
+        let partitions =
+            all.iter().filter(|(_, range)| !range.is_empty()).map(|(partition, _)| *partition);
+        let reading = ConsumerOptions {
+            partitions: partitions.take(1).collect(),
+            ..ConsumerOptions::new(call.name())
+        };
         warnings.extend(filter.conditions().iter().filter_map(doubts::of_spelling));
         warnings.extend(doubts::of_values(&call.caller.client, filter, reading).await);
     }
@@ -105,7 +117,11 @@ pub async fn records(mut call: Call) -> HttpResult {
     let remaining = left(&rest) - recoveries.skipped(&rest);
     let frame = json_line(&PageJson {
         records: Vec::new(),
-        next: if options.newest_first { end_of(&rest) } else { source.bookmark(&call, &rest, |range| range.start) },
+        next: if options.newest_first {
+            end_of(&rest)
+        } else {
+            source.bookmark(&call, &rest, |range| range.start)
+        },
         end: options.newest_first.then(|| end_of(&all)),
         left: (remaining > 0).then_some(remaining),
         compacted: source.may_have_gaps(&rest).then_some(true),
@@ -125,7 +141,9 @@ pub async fn records(mut call: Call) -> HttpResult {
 async fn one(call: Call, options: ReadOptions, kind: &'static str, after: &str) -> HttpResult {
     call.query.end()?;
     let (Ok(partition), Ok(offset)) = (call.names[1].parse(), call.names[2].parse::<u64>()) else {
-        return Err(Problem::invalid("a record's path ends with its partition and its offset, like records/0/17"));
+        return Err(Problem::invalid(
+            "a record's path ends with its partition and its offset, like records/0/17",
+        ));
     };
     let from = From::Offset(offset);
     let to = Some(To::Offset(offset.saturating_add(1)));
@@ -138,9 +156,11 @@ async fn one(call: Call, options: ReadOptions, kind: &'static str, after: &str) 
         let text = format!("{}/{partition} has no record at offset {offset}", call.name());
         return Err(Problem::new(StatusCode::NOT_FOUND, ErrorCode::OffsetOutOfRange, text));
     };
-    let answer = HttpResponse::of_text(kind, page.join(&call, ["", "", after]).await?).with("dlog-timestamp", ms);
+    let answer = HttpResponse::of_text(kind, page.join(&call, ["", "", after]).await?)
+        .with("dlog-timestamp", ms);
     Ok(
-        match Timestamp::from_millisecond(ms).and_then(|time| DateTimePrinter::new().timestamp_to_rfc9110_string(&time))
+        match Timestamp::from_millisecond(ms)
+            .and_then(|time| DateTimePrinter::new().timestamp_to_rfc9110_string(&time))
         {
             Ok(date) if ms >= 0 => answer.with("last-modified", date),
             _ => answer,
@@ -155,6 +175,10 @@ pub async fn record(mut call: Call) -> HttpResult {
 
 /// Returns the value of one record without changes. A browser saves it, and never shows it.
 pub async fn value(call: Call) -> HttpResult {
-    let options = ReadOptions { topic: call.name().to_owned(), shape: Shape::Value, ..ReadOptions::default() };
+    let options = ReadOptions {
+        topic: call.name().to_owned(),
+        shape: Shape::Value,
+        ..ReadOptions::default()
+    };
     Ok(one(call, options, BYTES, "").await?.with("content-disposition", "attachment"))
 }

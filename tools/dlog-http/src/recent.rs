@@ -89,7 +89,9 @@ impl History {
     pub async fn gather(admin: &Admin, wanted: NodeStatsRequest) -> Result<History, Problem> {
         let all = admin.nodes().await?;
         let mut asked = JoinSet::new();
-        for node in all.iter().filter(|status| status.alive).filter_map(|status| status.node.clone()) {
+        for node in
+            all.iter().filter(|status| status.alive).filter_map(|status| status.node.clone())
+        {
             let admin = admin.clone();
             let wanted = wanted.clone();
             let stats = async move { admin.node_stats_with(&node.name, wanted).await };
@@ -112,35 +114,52 @@ impl History {
 
     /// How many of the newest samples have the figures of every node.
     fn complete(&self) -> usize {
-        if self.is_whole { self.nodes.iter().map(|node| node.recent.len()).min().unwrap_or(0) } else { 0 }
+        if self.is_whole {
+            self.nodes.iter().map(|node| node.recent.len()).min().unwrap_or(0)
+        } else {
+            0
+        }
     }
 
-    fn series(&self, figure: fn(&RecentFigures) -> Option<u64>, join: fn(u64, u64) -> u64) -> Vec<Option<u64>> {
-        let at = |age: usize| self.nodes.iter().filter_map(|node| figure(node.recent.get(age)?)).reduce(join);
+    fn series(
+        &self,
+        figure: fn(&RecentFigures) -> Option<u64>,
+        join: fn(u64, u64) -> u64,
+    ) -> Vec<Option<u64>> {
+        let at = |age: usize| {
+            self.nodes.iter().filter_map(|node| figure(node.recent.get(age)?)).reduce(join)
+        };
         self.ages().map(at).collect()
     }
 
     pub fn topic(&self, name: &str, figure: fn(&RecentTopic) -> &[u32]) -> Vec<u64> {
         let lists = self.nodes.iter().map(|node| &node.recent_topics);
-        let found: Vec<_> =
-            lists.filter_map(|all| all.get(all.binary_search_by_key(&name, |one| &one.topic).ok()?)).collect();
+        let found: Vec<_> = lists
+            .filter_map(|all| all.get(all.binary_search_by_key(&name, |one| &one.topic).ok()?))
+            .collect();
         self.ages()
-            .map(|age| found.iter().filter_map(|one| figure(one).get(age).copied()).map(u64::from).sum())
+            .map(|age| {
+                found.iter().filter_map(|one| figure(one).get(age).copied()).map(u64::from).sum()
+            })
             .collect()
     }
 
     pub fn lag(&self, name: &str) -> Vec<Option<u64>> {
         let lists = self.nodes.iter().map(|node| &node.recent_groups);
-        let found: Vec<_> =
-            lists.filter_map(|all| all.get(all.binary_search_by_key(&name, |one| &one.group).ok()?)).collect();
-        self.ages().map(|age| found.iter().filter_map(|one| u64::try_from(*one.lag.get(age)?).ok()).max()).collect()
+        let found: Vec<_> = lists
+            .filter_map(|all| all.get(all.binary_search_by_key(&name, |one| &one.group).ok()?))
+            .collect();
+        self.ages()
+            .map(|age| found.iter().filter_map(|one| u64::try_from(*one.lag.get(age)?).ok()).max())
+            .collect()
     }
 
     /// Counts are summed; all other figures are those of the worst node.
     fn cluster(&self) -> RecentJson {
         let sum = |figure| Some(SeriesJson::integers(self.series(figure, u64::saturating_add)));
         let ms = |us: Option<u64>| us.map(|us| us as f64 / 1000.0);
-        let slowest = |figure| Some(SeriesJson::floats(self.series(figure, u64::max).into_iter().map(ms)));
+        let slowest =
+            |figure| Some(SeriesJson::floats(self.series(figure, u64::max).into_iter().map(ms)));
         let node = |node: &NodeStatsResponse| NodeFiguresJson {
             name: node.name.clone(),
             uptime_ms: node.uptime_ms,
@@ -158,7 +177,9 @@ impl History {
             ack_p99_ms: slowest(|one| one.ack_p99_us),
             sync_p99_ms: slowest(|one| one.sync_p99_us),
             memory_bytes: Some(SeriesJson::integers(self.series(|one| one.memory_bytes, u64::max))),
-            disk_free_bytes: Some(SeriesJson::integers(self.series(|one| one.disk_free_bytes, u64::min))),
+            disk_free_bytes: Some(SeriesJson::integers(
+                self.series(|one| one.disk_free_bytes, u64::min),
+            )),
             nodes: Some(self.nodes.iter().map(node).collect()),
             ..RecentJson::default()
         }
@@ -166,14 +187,20 @@ impl History {
 
     /// The series of the cluster, unless a topic or a group is named.
     fn to_json(&self, topic: Option<&str>, group: Option<&str>) -> RecentJson {
-        let of_topic = |figure| topic.map(|name| SeriesJson::integers(self.topic(name, figure).into_iter().map(Some)));
+        let of_topic = |figure| {
+            topic.map(|name| SeriesJson::integers(self.topic(name, figure).into_iter().map(Some)))
+        };
         RecentJson {
             every_seconds: 10,
             complete: self.complete(),
             topic_records_in: of_topic(|one| &one.records_in),
             topic_records_out: of_topic(|one| &one.records_out),
             lag: group.map(|name| SeriesJson::integers(self.lag(name))),
-            ..if topic.is_none() && group.is_none() { self.cluster() } else { RecentJson::default() }
+            ..if topic.is_none() && group.is_none() {
+                self.cluster()
+            } else {
+                RecentJson::default()
+            }
         }
     }
 }
@@ -202,16 +229,29 @@ mod tests {
         let node = |counts: &[u32], lag: &[i64]| NodeStatsResponse {
             recent: counts
                 .iter()
-                .map(|count| RecentFigures { records_in: (*count).into(), ..RecentFigures::default() })
+                .map(|count| RecentFigures {
+                    records_in: (*count).into(),
+                    ..RecentFigures::default()
+                })
                 .collect(),
-            recent_topics: vec![RecentTopic { topic: "t".into(), records_in: counts.into(), records_out: Vec::new() }],
+            recent_topics: vec![RecentTopic {
+                topic: "t".into(),
+                records_in: counts.into(),
+                records_out: Vec::new(),
+            }],
             recent_groups: vec![RecentGroup { group: "g".into(), lag: lag.into() }],
             ..NodeStatsResponse::default()
         };
-        let history = History { nodes: vec![node(&[3, 2, 1], &[-1, -1, 7]), node(&[10], &[9])], is_whole: true };
-        let text = |topic, group| serde_json::to_string(&history.to_json(topic, group)).expect("JSON");
+        let history = History {
+            nodes: vec![node(&[3, 2, 1], &[-1, -1, 7]), node(&[10], &[9])],
+            is_whole: true,
+        };
+        let text =
+            |topic, group| serde_json::to_string(&history.to_json(topic, group)).expect("JSON");
         assert!(text(None, None).starts_with(r#"{"records_in":[1,2,13],"records_out":[0,0,0],"#));
-        assert!(text(None, None).ends_with(r#""sync_p99_ms":null}],"every_seconds":10,"complete":1}"#));
+        assert!(
+            text(None, None).ends_with(r#""sync_p99_ms":null}],"every_seconds":10,"complete":1}"#)
+        );
         assert_eq!(
             text(Some("t"), Some("g")),
             r#"{"every_seconds":10,"complete":1,"records_in":[1,2,13],"records_out":[0,0,0],"lag":[7,null,9]}"#

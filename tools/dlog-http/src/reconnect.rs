@@ -13,7 +13,8 @@ const RETRY_SECONDS: u32 = 1;
 /// The response to a request that has failed. For an event stream, a temporary error becomes a
 /// stream that ends at once, with the error as a comment.
 pub fn response_to(request: &Parts, problem: Problem) -> HttpResponse {
-    let is_temporary = matches!(problem.status, StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS);
+    let is_temporary =
+        matches!(problem.status, StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS);
     if !is_temporary || !wants_events(request) {
         return problem.into_response();
     }
@@ -40,10 +41,14 @@ mod tests {
             let request = Request::get(path).header("accept", accept).body(()).expect("a request");
             response_to(&request.into_parts().0, problem)
         };
-        let (records, starting) = ("/v1/topics/t/records", || Problem::unavailable("still\n\nstarting"));
+        let (records, starting) =
+            ("/v1/topics/t/records", || Problem::unavailable("still\n\nstarting"));
         let response = respond(records, EVENTS, starting());
         let lines = Vec::from_iter(str::from_utf8(&response.bytes).expect("text").lines());
-        assert!(matches!(lines[..], [comment, "retry: 1000"] if comment.starts_with(": {")), "{lines:?}");
+        assert!(
+            matches!(lines[..], [comment, "retry: 1000"] if comment.starts_with(": {")),
+            "{lines:?}"
+        );
         assert_eq!(response.status, 200);
         assert_eq!(respond(records, "*/*", starting()).status, 503);
         assert_eq!(respond("/v1/health", EVENTS, starting()).status, 503);

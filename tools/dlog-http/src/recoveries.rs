@@ -13,8 +13,12 @@ pub struct Recoveries(BTreeMap<u32, RecoveryGaps>);
 impl Recoveries {
     pub async fn find(call: &Call, ranges: &Ranges) -> Result<Recoveries, Problem> {
         let mut gaps = BTreeMap::new();
-        for (partition, range) in ranges.iter().filter(|(_, range)| RecoveryGaps::may_end_in(range)) {
-            gaps.insert(*partition, call.admin().recovery_gaps(call.name(), *partition, range.clone()).await?);
+        for (partition, range) in ranges.iter().filter(|(_, range)| RecoveryGaps::may_end_in(range))
+        {
+            gaps.insert(
+                *partition,
+                call.admin().recovery_gaps(call.name(), *partition, range.clone()).await?,
+            );
         }
         Ok(Recoveries(gaps))
     }
@@ -29,6 +33,9 @@ impl Recoveries {
 
     /// How many offsets of these ranges are in gaps.
     pub fn skipped(&self, ranges: &Ranges) -> u64 {
-        self.0.iter().filter_map(|(partition, gaps)| Some(gaps.count_in(ranges.get(partition)?.clone()))).sum()
+        self.0
+            .iter()
+            .filter_map(|(partition, gaps)| Some(gaps.count_in(ranges.get(partition)?.clone())))
+            .sum()
     }
 }

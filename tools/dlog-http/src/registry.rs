@@ -37,7 +37,12 @@ pub fn topic(gateway: &Gateway) -> Result<&str, Problem> {
     Ok(gateway.schemas.as_ref().ok_or_else(off)?.topic().name())
 }
 
-pub async fn answer(gateway: &Arc<Gateway>, caller: Arc<HttpCaller>, head: &Parts, mut upload: Upload) -> HttpResult {
+pub async fn answer(
+    gateway: &Arc<Gateway>,
+    caller: Arc<HttpCaller>,
+    head: &Parts,
+    mut upload: Upload,
+) -> HttpResult {
     if (gateway.level)() < dlog_registry::LEVEL {
         return Ok(refusal(head, &Refusal::before_upgrade()));
     }
@@ -50,12 +55,18 @@ pub async fn answer(gateway: &Arc<Gateway>, caller: Arc<HttpCaller>, head: &Part
     let work = heavy::run_if(true, async move {
         let target = uri.path_and_query().map_or("", |target| target.as_str());
         let registry = gateway.schemas.as_ref().expect("it has a topic");
-        match registry.answer(&caller.client, Request { method: method.as_str(), target, body: &body }).await? {
+        match registry
+            .answer(&caller.client, Request { method: method.as_str(), target, body: &body })
+            .await?
+        {
             Body::Json(json) => Ok(json.to_string()),
             Body::Text(text) => Ok(text),
         }
     });
-    let late = |_| Err(Code::Unavailable.refusal("the cluster didn't answer in time; a change may still be made"));
+    let late = |_| {
+        Err(Code::Unavailable
+            .refusal("the cluster didn't answer in time; a change may still be made"))
+    };
     Ok(match tokio::time::timeout(TIME_MAX, work).await.unwrap_or_else(late) {
         Ok(text) => HttpResponse::new(media_type(head), text),
         Err(error) => refusal(head, &error),
@@ -69,7 +80,9 @@ fn media_type(head: &Parts) -> &'static str {
 
 fn refusal(head: &Parts, refusal: &Refusal) -> HttpResponse {
     let status = StatusCode::from_u16(refusal.status()).expect("each code begins with one");
-    HttpResponse::new(media_type(head), refusal.to_json().to_string()).with_status(status).with_advice()
+    HttpResponse::new(media_type(head), refusal.to_json().to_string())
+        .with_status(status)
+        .with_advice()
 }
 
 /// The answer to a request outside of `/v1` that the gateway itself refuses.

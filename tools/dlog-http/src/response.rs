@@ -71,9 +71,11 @@ impl Sink {
     fn new(memory: &Memory) -> (Sink, Body) {
         let (parts, receiver) = parts::channel(&memory.parts, UNREAD_MAX);
         let is_finished = Arc::<AtomicBool>::default();
-        let sink = Sink { parts, answers: memory.answers.clone(), is_finished: Arc::clone(&is_finished) };
+        let sink =
+            Sink { parts, answers: memory.answers.clone(), is_finished: Arc::clone(&is_finished) };
         let end = tokio_stream::once(()).filter_map(move |()| {
-            (!is_finished.load(Ordering::Acquire)).then(|| Err(io::Error::other("the response was aborted")))
+            (!is_finished.load(Ordering::Acquire))
+                .then(|| Err(io::Error::other("the response was aborted")))
         });
         let frames = UnboundedReceiverStream::new(receiver).map(|part| Ok(Frame::data(part)));
         (sink, Body::new(StreamBody::new(frames.chain(end))))
@@ -172,7 +174,8 @@ impl HttpResponse {
             self = HttpResponse { bytes: packed, ..self }.with("content-encoding", "gzip");
         }
         let HttpResponse { status, mut headers, bytes, memory: counted, stream } = self;
-        if stream.is_none() && ![StatusCode::NO_CONTENT, StatusCode::NOT_MODIFIED].contains(&status) {
+        if stream.is_none() && ![StatusCode::NO_CONTENT, StatusCode::NOT_MODIFIED].contains(&status)
+        {
             headers.insert(header::CONTENT_LENGTH, bytes.len().into());
         }
         let mut response = Response::new(match (stream, memory) {
@@ -215,17 +218,23 @@ mod tests {
     use tonic::codegen::http::Request;
 
     async fn sent(answer: HttpResponse, encodings: &str) -> Option<Bytes> {
-        let request = Request::get("/").header("accept-encoding", encodings).body(()).expect("a request");
-        let body = answer.into_http(&request.into_parts().0, Some(&Memory::new(1))).await.into_body();
+        let request =
+            Request::get("/").header("accept-encoding", encodings).body(()).expect("a request");
+        let body =
+            answer.into_http(&request.into_parts().0, Some(&Memory::new(1))).await.into_body();
         Some(body.collect().await.ok()?.to_bytes())
     }
 
     #[tokio::test]
     async fn only_large_answers_are_gzipped_and_only_if_asked() {
         let text = "x".repeat(5 * GZIP_HERE_BYTES_MAX);
-        let packed = sent(HttpResponse::new(JSON, text.clone()), "br, GZIP;q=0.5").await.expect("whole");
+        let packed =
+            sent(HttpResponse::new(JSON, text.clone()), "br, GZIP;q=0.5").await.expect("whole");
         assert_eq!(Codec::Gzip.decompress(&packed, text.len()).expect("gzip"), text.as_bytes());
-        assert_eq!(sent(HttpResponse::new(JSON, text.clone()), "gzip;q=0").await.expect("whole"), text);
+        assert_eq!(
+            sent(HttpResponse::new(JSON, text.clone()), "gzip;q=0").await.expect("whole"),
+            text
+        );
         assert_eq!(sent(HttpResponse::new(JSON, "small"), "gzip").await.expect("whole"), "small");
     }
 

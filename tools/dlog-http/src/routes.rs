@@ -6,7 +6,9 @@ use super::openapi::{self, Operation, operations};
 use super::problem::{Extension, Problem};
 use super::query::{Query, segment};
 use super::response::{HttpResponse, HttpResult};
-use super::{Gateway, cluster, decoded, ids, jobs, keys, queues, read, recent, session, topics, users, write};
+use super::{
+    Gateway, cluster, decoded, ids, jobs, keys, queues, read, recent, session, topics, users, write,
+};
 use dlog_client::{Admin, Error, Outcome};
 use dlog_core::error::ErrorCode;
 use dlog_format::units;
@@ -153,14 +155,26 @@ impl Call {
         body: Body,
     ) -> Result<Call, Problem> {
         let mut query = Query::parse(head.uri.query())?;
-        let timeout = query.read("timeout", units::duration)?.unwrap_or(TIMEOUT_DEFAULT).min(TIMEOUT_DEFAULT);
+        let timeout =
+            query.read("timeout", units::duration)?.unwrap_or(TIMEOUT_DEFAULT).min(TIMEOUT_DEFAULT);
         if timeout.is_zero() {
             return Err(Problem::invalid("timeout is 0; write it like 5s"));
         }
         let body = Upload::new(head, body, &gateway.memory.uploads)?;
         let headers = head.headers.clone();
         let target = head.uri.to_string();
-        Ok(Call { gateway, caller, is_open, names, query, headers, body, timeout, target, reports_age: Duration::ZERO })
+        Ok(Call {
+            gateway,
+            caller,
+            is_open,
+            names,
+            query,
+            headers,
+            body,
+            timeout,
+            target,
+            reports_age: Duration::ZERO,
+        })
     }
 
     pub fn admin(&self) -> Admin {
@@ -194,7 +208,10 @@ impl Call {
 
     /// Runs `act` for the path's topic, and retries once if the cached metadata was stale: the topic
     /// may have been recreated, or have more partitions.
-    pub async fn with_topic<T, F: Future<Output = Result<T, Error>>>(&self, act: impl Fn() -> F) -> Result<T, Error> {
+    pub async fn with_topic<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        act: impl Fn() -> F,
+    ) -> Result<T, Error> {
         // A missing topic is for `act` to report, or to create.
         match self.admin().refresh_topic(self.name(), TOPIC_AGE).await {
             Err(error) if error.code() == ErrorCode::UnknownTopic => return act().await,
@@ -258,7 +275,10 @@ pub async fn within<T, E: Into<Problem>>(
     outcome: Outcome,
     work: impl Future<Output = Result<T, E>>,
 ) -> Result<T, Problem> {
-    tokio::time::timeout(timeout, work).await.map_err(|_| Problem::timed_out(outcome))?.map_err(Into::into)
+    tokio::time::timeout(timeout, work)
+        .await
+        .map_err(|_| Problem::timed_out(outcome))?
+        .map_err(Into::into)
 }
 
 /// Finds the route of a request, and the names in its path. `HEAD` is handled like `GET`.
@@ -268,19 +288,27 @@ pub async fn within<T, E: Into<Problem>>(
 pub fn find(method: &Method, path: &str) -> Result<(&'static Route, Vec<String>), Problem> {
     let rest = path.strip_prefix("/v1/").unwrap_or_default();
     // A key is the rest of the path, with its slashes.
-    let parts = Vec::from_iter(rest.splitn(if rest.split('/').nth(2) == Some("keys") { 4 } else { usize::MAX }, '/'));
+    let parts = Vec::from_iter(
+        rest.splitn(if rest.split('/').nth(2) == Some("keys") { 4 } else { usize::MAX }, '/'),
+    );
     let method = if method == Method::HEAD { "GET" } else { method.as_str() };
     let mut allowed = Vec::new();
     for route in ROUTES {
         let pairs = route.path.split('/').zip(&parts);
-        let fits =
-            |(own, given): (&str, &&str)| own == *given || own == KEY || (own.starts_with('{') && !given.is_empty());
+        let fits = |(own, given): (&str, &&str)| {
+            own == *given || own == KEY || (own.starts_with('{') && !given.is_empty())
+        };
         if !pairs.clone().all(fits) || route.path.split('/').count() != parts.len() {
             continue;
         }
         if route.method == method {
             let names = pairs.filter(|(own, _)| own.starts_with('{'));
-            let names = names.map(|(own, given)| if own == KEY { Ok((*given).to_owned()) } else { segment(given) });
+            let names =
+                names.map(
+                    |(own, given)| {
+                        if own == KEY { Ok((*given).to_owned()) } else { segment(given) }
+                    },
+                );
             return Ok((route, names.collect::<Result<_, _>>()?));
         }
         allowed.push(if route.method == "GET" { "GET, HEAD" } else { route.method });
@@ -291,9 +319,14 @@ pub fn find(method: &Method, path: &str) -> Result<(&'static Route, Vec<String>)
     }
     let allowed = allowed.join(", ");
     // Proxies repeat a PUT, so it can't stand for a POST.
-    let hint = if method == "PUT" && allowed.contains("POST") { "; with `curl -T`, add `-X POST`" } else { "" };
+    let hint = if method == "PUT" && allowed.contains("POST") {
+        "; with `curl -T`, add `-X POST`"
+    } else {
+        ""
+    };
     let text = format!("{path} supports {allowed}, not {method}{hint}");
-    Err(Problem::new(StatusCode::METHOD_NOT_ALLOWED, ErrorCode::InvalidArgument, text).with(Extension::Allow(allowed)))
+    Err(Problem::new(StatusCode::METHOD_NOT_ALLOWED, ErrorCode::InvalidArgument, text)
+        .with(Extension::Allow(allowed)))
 }
 
 #[cfg(test)]
@@ -302,7 +335,8 @@ mod tests {
 
     #[test]
     fn unknown_paths_and_methods_are_refused() {
-        let refused = |method: Method, path: &str| find(&method, path).expect_err("none").into_response();
+        let refused =
+            |method: Method, path: &str| find(&method, path).expect_err("none").into_response();
         for path in ["/", "/health", "/v1/topics/", "/v1/health/more"] {
             assert_eq!(refused(Method::GET, path).status, 404, "{path}");
         }

@@ -17,7 +17,8 @@ pub fn filter(query: &mut Query) -> Result<Filter, Problem> {
         query.one("contains")?.map(Condition::value_contains),
     ];
     let invalid = |error: FilterError| Problem::invalid(error.to_string());
-    let written: Result<Vec<Condition>, _> = query.all("where").iter().map(|text| text.parse()).collect();
+    let written: Result<Vec<Condition>, _> =
+        query.all("where").iter().map(|text| text.parse()).collect();
     Filter::new(short.into_iter().flatten().chain(written.map_err(invalid)?)).map_err(invalid)
 }
 
@@ -37,8 +38,21 @@ mod tests {
     fn all_conditions_must_hold() {
         let mut record = Record::new(TimestampMs(1), "the value").with_key("key-1");
         record.headers.push(Header { key: "h=".into(), value: Some("a:bc".into()) });
-        let good = ["", "key=key-1", "key_prefix=key", "header=h=:a:b", "contains=e%20v&where=key^=k&where=value*=t"];
-        let bad = ["key=key", "key=+key-1", "key_prefix=y", "header=h=:b", "header=h:", "contains=val&where=key=no"];
+        let good = [
+            "",
+            "key=key-1",
+            "key_prefix=key",
+            "header=h=:a:b",
+            "contains=e%20v&where=key^=k&where=value*=t",
+        ];
+        let bad = [
+            "key=key",
+            "key=+key-1",
+            "key_prefix=y",
+            "header=h=:b",
+            "header=h:",
+            "contains=val&where=key=no",
+        ];
         assert_matches(&record, &good, &bad);
     }
 
@@ -46,6 +60,10 @@ mod tests {
     fn an_empty_prefix_matches_null_and_an_empty_key_does_not() {
         let mut record = Record::new(TimestampMs(1), "");
         (record.value, record.headers) = (None, vec![Header { key: "h".into(), value: None }]);
-        assert_matches(&record, &["key_prefix=", "contains=", "header=h:"], &["key=", "header=h:a"]);
+        assert_matches(
+            &record,
+            &["key_prefix=", "contains=", "header=h:"],
+            &["key=", "header=h:a"],
+        );
     }
 }

@@ -46,13 +46,15 @@ pub async fn seek(mut call: Call) -> HttpResult {
     let missing = || Problem::invalid("write group/seek?name=billing&topic=orders&to=earliest");
     let group = call.query.one("name")?.filter(|name| !name.is_empty()).ok_or_else(missing)?;
     let topic = call.query.one("topic")?.ok_or_else(missing)?;
-    let to = call.query.read("to", |text| From::parse(text, units::now_ms()))?.ok_or_else(missing)?;
+    let to =
+        call.query.read("to", |text| From::parse(text, units::now_ms()))?.ok_or_else(missing)?;
     let partition = call.query.number("partition", 0..=u32::MAX)?;
     let dry_run = call.query.switch("dry_run")?;
     let mut planned = None;
     if call.query.switch("planned")? {
         let body: PlanJson = parsed_within(&mut call, MIB).await?;
-        planned = Some(BTreeMap::from_iter(body.partitions.iter().map(|one| (one.partition, one.to))));
+        planned =
+            Some(BTreeMap::from_iter(body.partitions.iter().map(|one| (one.partition, one.to))));
     }
     call.query.end()?;
     let mut moves = seeking::plan(&call.admin(), &group, &topic, partition.as_slice(), to).await?;
@@ -69,7 +71,9 @@ pub async fn seek(mut call: Call) -> HttpResult {
     };
     let partitions = moves.iter().map(shown).collect();
     if !dry_run {
-        call.admin().set_positions(&group, moves.into_iter().map(|one| one.after).collect()).await?;
+        call.admin()
+            .set_positions(&group, moves.into_iter().map(|one| one.after).collect())
+            .await?;
     }
     Ok(HttpResponse::json(&SeekJson { group, topic, partitions, dry_run }))
 }

@@ -67,13 +67,20 @@ impl Cookie {
         }
         let lines = request.headers.get_all("cookie").into_iter();
         // Other programs' cookies for this host needn't be text.
-        let mut pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';')).flat_map(str::from_utf8);
-        pairs.find_map(|pair| pair.trim().strip_prefix(&self.name)?.strip_prefix('=')).map(str::parse)
+        let mut pairs = lines
+            .flat_map(|line| line.as_bytes().split(|byte| *byte == b';'))
+            .flat_map(str::from_utf8);
+        pairs
+            .find_map(|pair| pair.trim().strip_prefix(&self.name)?.strip_prefix('='))
+            .map(str::parse)
     }
 
     fn set(&self, value: &str, seconds: u32) -> String {
         let secure = if self.needs_tls { "; Secure" } else { "" };
-        format!("{}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}", self.name)
+        format!(
+            "{}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}",
+            self.name
+        )
     }
 }
 
@@ -96,7 +103,8 @@ fn bearer(headers: &HeaderMap) -> Option<Result<Bearer, NotAToken>> {
 /// Basic authentication, with a token as the password.
 fn basic(headers: &HeaderMap) -> Option<Credentials> {
     let value = header(headers, "authorization")?;
-    let (_, encoded) = value.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("basic"))?;
+    let (_, encoded) =
+        value.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("basic"))?;
     let pair = String::from_utf8(base64::decode(encoded.trim())?).ok()?;
     let (user, password) = pair.split_once(':')?;
     let token = password.parse().map(Bearer::Token);
@@ -131,9 +139,12 @@ pub async fn show(call: Call) -> HttpResult {
 
 /// Puts the token with which the request has come in into the cookie.
 pub async fn begin(call: Call) -> HttpResult {
-    let token = bearer(&call.headers).and_then(Result::ok).filter(|token| matches!(token, Bearer::Token(_)));
-    let token = token
-        .ok_or_else(|| Problem::invalid("a login needs the header Authorization: Bearer TOKEN, and takes no JWT"))?;
+    let token = bearer(&call.headers)
+        .and_then(Result::ok)
+        .filter(|token| matches!(token, Bearer::Token(_)));
+    let token = token.ok_or_else(|| {
+        Problem::invalid("a login needs the header Authorization: Bearer TOKEN, and takes no JWT")
+    })?;
     let cookie = call.gateway.cookie.set(token.reveal(), COOKIE_SECONDS);
     Ok(show(call).await?.with("set-cookie", cookie))
 }
@@ -154,8 +165,10 @@ mod tests {
         let token = Token::draw();
         let read = |port, site| {
             let request = Request::get("/").header("sec-fetch-site", site).header("cookie", "a=b");
-            let request = request.header("cookie", format!("c=ü; dlog-console-7400={}", token.reveal()));
-            let found = Cookie::of_console(port).read(&request.body(()).expect("a request").into_parts().0);
+            let request =
+                request.header("cookie", format!("c=ü; dlog-console-7400={}", token.reveal()));
+            let found =
+                Cookie::of_console(port).read(&request.body(()).expect("a request").into_parts().0);
             found.map(|found| found.expect("whole").hash())
         };
         assert_eq!(read(7400, "same-origin"), Some(token.hash()));
@@ -167,7 +180,8 @@ mod tests {
         let token = Token::draw();
         let read = |password: &str, site: &str| {
             let value = format!("basic {}", base64::encode(format!("shop:{password}").as_bytes()));
-            let request = Request::get("/").header("sec-fetch-site", site).header("authorization", value);
+            let request =
+                Request::get("/").header("sec-fetch-site", site).header("authorization", value);
             let found = credentials(&request.body(()).expect("a request").into_parts().0);
             (found.user, found.token.expect("a header").map(|token| token.hash()))
         };

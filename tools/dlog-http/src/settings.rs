@@ -63,8 +63,11 @@ impl FromStr for Origins {
 
     fn from_str(list: &str) -> Result<Origins, String> {
         let one = |text: &str| {
-            let wrong =
-                || format!("{text:?} is not an origin: write it like https://app.example.com, without a path or *");
+            let wrong = || {
+                format!(
+                    "{text:?} is not an origin: write it like https://app.example.com, without a path or *"
+                )
+            };
             let origin = text.trim().trim_end_matches('/').to_ascii_lowercase();
             let (host, default_port) = match origin.split_once("://") {
                 Some(("http", host)) => (host, ":80"),
@@ -86,12 +89,29 @@ mod tests {
 
     #[test]
     fn origins_are_written_as_browsers_send_them() {
-        let parsed: Origins = "https://App.example.com:443/, http://localhost:8080".parse().expect("two");
+        let parsed: Origins =
+            "https://App.example.com:443/, http://localhost:8080".parse().expect("two");
         assert_eq!(parsed.0, ["https://app.example.com", "http://localhost:8080"]);
-        for wrong in ["*", "null", "app.example.com", "https://*.example.com", "https://a.example/path", "http://"] {
+        for wrong in [
+            "*",
+            "null",
+            "app.example.com",
+            "https://*.example.com",
+            "https://a.example/path",
+            "http://",
+        ] {
             assert!(wrong.parse::<Origins>().is_err(), "{wrong}");
         }
         let modes = ["on", "api", "off", "false", "all"].map(|text| text.parse().ok());
-        assert_eq!(modes, [Some(HttpMode::On), Some(HttpMode::Api), Some(HttpMode::Off), Some(HttpMode::Off), None]);
+        assert_eq!(
+            modes,
+            [
+                Some(HttpMode::On),
+                Some(HttpMode::Api),
+                Some(HttpMode::Off),
+                Some(HttpMode::Off),
+                None
+            ]
+        );
     }
 }

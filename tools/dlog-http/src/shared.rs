@@ -46,7 +46,10 @@ impl<T: Clone + Send + Sync + 'static> Shared<T> {
             let old = Arc::downgrade(&slot);
             tokio::spawn(async move {
                 tokio::time::sleep(age).await;
-                slots.lock().expect("no holder panics").retain(|_, slot| Arc::as_ptr(slot) != old.as_ptr());
+                slots
+                    .lock()
+                    .expect("no holder panics")
+                    .retain(|_, slot| Arc::as_ptr(slot) != old.as_ptr());
             });
             made
         };
@@ -66,9 +69,14 @@ mod tests {
     #[tokio::test]
     async fn results_are_shared_until_they_are_old_and_errors_are_not_kept() {
         let (shared, long) = (Shared::default(), Duration::from_secs(3600));
-        let get = async |key, age, number: u32| shared.get(key, age, async { Ok(number) }).await.expect("made");
+        let get = async |key, age, number: u32| {
+            shared.get(key, age, async { Ok(number) }).await.expect("made")
+        };
         assert!(shared.get("a", long, async { Err(Problem::invalid("no")) }).await.is_err());
-        assert_eq!([get("a", long, 1).await, get("a", long, 2).await, get("b", Duration::ZERO, 3).await], [1, 1, 3]);
+        assert_eq!(
+            [get("a", long, 1).await, get("a", long, 2).await, get("b", Duration::ZERO, 3).await],
+            [1, 1, 3]
+        );
         while get("b", long, 4).await == 3 {
             tokio::task::yield_now().await;
         }

@@ -63,8 +63,11 @@ impl Source {
 
     /// Whether these ranges may have fewer records than offsets.
     pub fn may_have_gaps(&self, ranges: &Ranges) -> bool {
-        let is_sparse = |partition, offset| self.dense_from.get(partition).is_some_and(|from| offset < *from);
-        ranges.iter().any(|(partition, range)| !range.is_empty() && is_sparse(partition, range.start))
+        let is_sparse =
+            |partition, offset| self.dense_from.get(partition).is_some_and(|from| offset < *from);
+        ranges
+            .iter()
+            .any(|(partition, range)| !range.is_empty() && is_sparse(partition, range.start))
     }
 
     /// Passes on the result of a read, if the name still means this topic. Reads go by name, so
@@ -73,13 +76,18 @@ impl Source {
     /// # Errors
     /// 410 if the topic was deleted and created again.
     pub async fn confirm<T>(&self, call: &Call, read: Result<T, Problem>) -> Result<T, Problem> {
-        if call.admin().topic_id(call.name()).await? == self.topic { read } else { Err(recreated(call.name())) }
+        if call.admin().topic_id(call.name()).await? == self.topic {
+            read
+        } else {
+            Err(recreated(call.name()))
+        }
     }
 }
 
 fn recreated(topic: &str) -> Problem {
-    let text =
-        format!("topic {topic} was deleted and created again, so earlier offsets are invalid; read from=earliest");
+    let text = format!(
+        "topic {topic} was deleted and created again, so earlier offsets are invalid; read from=earliest"
+    );
     Problem::new(StatusCode::GONE, ErrorCode::UnknownTopic, text)
 }
 
@@ -106,7 +114,9 @@ impl Span {
         let (to, ends) = side(query, "to", To::parse)?;
         let named = || match &starts {
             Bookmark { is_of_all: true, .. } => Vec::new(),
-            Bookmark { offsets, .. } if offsets.is_empty() => ends.offsets.keys().copied().collect(),
+            Bookmark { offsets, .. } if offsets.is_empty() => {
+                ends.offsets.keys().copied().collect()
+            }
             Bookmark { offsets, .. } => offsets.keys().copied().collect(),
         };
         let partitions = query.read("partition", partitions)?.unwrap_or_else(named);
@@ -123,11 +133,16 @@ impl Span {
     /// 400 if there are more than `partitions_max` partitions, 410 if a bookmark is from a deleted
     /// topic, 416 if a start isn't in the log, 503 if a linearizable read has waited in vain for a
     /// transaction.
-    pub async fn find(&self, call: &Call, partitions_max: usize) -> Result<(Source, Ranges), Problem> {
+    pub async fn find(
+        &self,
+        call: &Call,
+        partitions_max: usize,
+    ) -> Result<(Source, Ranges), Problem> {
         // Cached metadata may lack added partitions. For named ones it either works or fails.
         if !self.partitions.is_empty() {
             match self.find_as_of(call, TOPIC_AGE, partitions_max).await {
-                Err(problem) if [StatusCode::NOT_FOUND, StatusCode::GONE].contains(&problem.status) => {}
+                Err(problem)
+                    if [StatusCode::NOT_FOUND, StatusCode::GONE].contains(&problem.status) => {}
                 found => return found,
             }
         }
@@ -135,11 +150,20 @@ impl Span {
     }
 
     /// As [`Span::find`], by metadata that is at most `age` old.
-    async fn find_as_of(&self, call: &Call, age: Duration, partitions_max: usize) -> Result<(Source, Ranges), Problem> {
+    async fn find_as_of(
+        &self,
+        call: &Call,
+        age: Duration,
+        partitions_max: usize,
+    ) -> Result<(Source, Ranges), Problem> {
         let partitions = self.partitions_as_of(call, age).await?;
         let topic = call.admin().topic_id(call.name()).await?;
-        let mut source = Source { topic, is_all: self.partitions.is_empty(), dense_from: BTreeMap::new() };
-        if [&self.starts, &self.ends].iter().any(|bookmark| bookmark.topic.is_some_and(|id| id != source.topic)) {
+        let mut source =
+            Source { topic, is_all: self.partitions.is_empty(), dense_from: BTreeMap::new() };
+        if [&self.starts, &self.ends]
+            .iter()
+            .any(|bookmark| bookmark.topic.is_some_and(|id| id != source.topic))
+        {
             return Err(recreated(call.name()));
         }
         if partitions.len() > partitions_max {
@@ -165,7 +189,12 @@ impl Span {
         self.to.is_some() || !self.ends.offsets.is_empty()
     }
 
-    async fn ranges(&self, call: &Call, partitions: &[u32], source: &mut Source) -> Result<Ranges, Problem> {
+    async fn ranges(
+        &self,
+        call: &Call,
+        partitions: &[u32],
+        source: &mut Source,
+    ) -> Result<Ranges, Problem> {
         let admin = call.admin();
         let topic = call.name();
         let options = ConsumerOptions {
@@ -176,7 +205,9 @@ impl Span {
             timeout: TIMEOUT,
             ..ConsumerOptions::new(topic)
         };
-        let offsets = |of: &Bookmark| of.offsets.iter().map(|(partition, at)| (*partition, Offset(*at))).collect();
+        let offsets = |of: &Bookmark| {
+            of.offsets.iter().map(|(partition, at)| (*partition, Offset(*at))).collect()
+        };
         let found = admin.ranges(&options, &offsets(&self.starts), &offsets(&self.ends)).await?;
         let mut ranges = Ranges::new();
         for (partition, range) in partitions.iter().zip(found) {
@@ -218,7 +249,8 @@ mod tests {
     #[test]
     fn a_bookmark_names_its_partitions_unless_it_is_of_all() {
         let taken = |text| {
-            let span = Span::take(&mut Query::parse(Some(text)).expect("text"), From::Latest).expect("valid");
+            let span = Span::take(&mut Query::parse(Some(text)).expect("text"), From::Latest)
+                .expect("valid");
             (span.partitions, span.from)
         };
         assert_eq!(taken("from=0:1,2:1"), (vec![0, 2], From::Latest));

@@ -9,7 +9,9 @@ use dlog_client::v1::{ListPartitionsRequest, ListTopicsRequest, NodeStatsRequest
 use dlog_client::{NewTopic, OffsetsQuery, TimestampMs};
 use dlog_format::deletion::DeletionJson;
 use dlog_format::show::tier::TierJson;
-use dlog_format::show::topic::{OffsetsJson, PartitionJson, SettingsJson, TopicJson, TopicSummaryJson};
+use dlog_format::show::topic::{
+    OffsetsJson, PartitionJson, SettingsJson, TopicJson, TopicSummaryJson,
+};
 use dlog_format::units;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -51,14 +53,18 @@ impl Listing {
             recent: query.switch("recent")?,
         };
         if listing.sort != orders[0] && !listing.after.is_empty() {
-            return Err(Problem::invalid("only a list sorted by name can be paged: leave out `sort` or `after`"));
+            return Err(Problem::invalid(
+                "only a list sorted by name can be paged: leave out `sort` or `after`",
+            ));
         }
         query.end().map(|()| listing)
     }
 
     /// Keeps the rows whose names fit and come after `after`. Returns the number of those that fit.
     pub fn select<T>(&self, rows: &mut Vec<T>, name: impl Fn(&T) -> &str) -> usize {
-        rows.retain(|row| name(row).starts_with(&self.prefix) && name(row).to_lowercase().contains(&self.part));
+        rows.retain(|row| {
+            name(row).starts_with(&self.prefix) && name(row).to_lowercase().contains(&self.part)
+        });
         let total = rows.len();
         rows.retain(|row| self.after.is_empty() || name(row) > self.after.as_str());
         total
@@ -67,7 +73,10 @@ impl Listing {
 
 #[derive(Deserialize, ToSchema)]
 #[schema(as = NewTopic)]
-#[serde(deny_unknown_fields, expecting = "a topic: {\"name\":…,\"partitions\":…,\"replicas\":…,\"config\":{…}}")]
+#[serde(
+    deny_unknown_fields,
+    expecting = "a topic: {\"name\":…,\"partitions\":…,\"replicas\":…,\"config\":{…}}"
+)]
 pub struct NewTopicJson {
     #[schema(pattern = "^[A-Za-z0-9._-]{1,249}$")]
     name: String,
@@ -89,7 +98,10 @@ impl PartialSchema for NewSettingsJson {
     fn schema() -> RefOr<Schema> {
         let types = SchemaType::from_iter([Type::String, Type::Number, Type::Boolean, Type::Null]);
         let value = ObjectBuilder::new().schema_type(types);
-        ObjectBuilder::new().description(Some("null restores the default")).additional_properties(Some(value)).into()
+        ObjectBuilder::new()
+            .description(Some("null restores the default"))
+            .additional_properties(Some(value))
+            .into()
     }
 }
 
@@ -133,7 +145,9 @@ fn settings(NewSettingsJson(config): NewSettingsJson) -> Result<BTreeMap<String,
             Value::Null => String::new(),
             Value::Number(_) | Value::Bool(_) => setting.to_string(),
             other => {
-                return Err(Problem::invalid(format!("{key} is {other}; a setting is text, a number or a boolean")));
+                return Err(Problem::invalid(format!(
+                    "{key} is {other}; a setting is text, a number or a boolean"
+                )));
             }
         };
         let text = units::setting(&key, &text);
@@ -147,13 +161,19 @@ async fn parsed<T: DeserializeOwned>(call: &mut Call) -> Result<T, Problem> {
 }
 
 /// The body of a call whose query is read.
-pub async fn parsed_within<T: DeserializeOwned>(call: &mut Call, bytes_max: usize) -> Result<T, Problem> {
+pub async fn parsed_within<T: DeserializeOwned>(
+    call: &mut Call,
+    bytes_max: usize,
+) -> Result<T, Problem> {
     call.query.end()?;
     let body = call.body.whole().await?;
     let body = super::input::json_text(&body)?;
     // Parsed JSON takes many times the memory of its text.
     if body.len() > bytes_max || !body.trim_ascii_start().starts_with(b"{") {
-        return Err(Problem::invalid(format!("the body must be a JSON object of at most {} KiB", bytes_max / 1024)));
+        return Err(Problem::invalid(format!(
+            "the body must be a JSON object of at most {} KiB",
+            bytes_max / 1024
+        )));
     }
     serde_json::from_slice(body).map_err(|error| Problem::invalid(error.to_string()))
 }
@@ -182,21 +202,33 @@ pub async fn list(mut call: Call) -> HttpResult {
     }
     let mut history = None;
     if recent || by_rate {
-        let topics =
-            if by_rate { vec!["*".to_owned()] } else { found.topics.iter().map(|topic| topic.name.clone()).collect() };
+        let topics = if by_rate {
+            vec!["*".to_owned()]
+        } else {
+            found.topics.iter().map(|topic| topic.name.clone()).collect()
+        };
         history = Some(
-            History::gather(&admin, NodeStatsRequest { topics, groups: Vec::new(), samples_max: LIST_SAMPLES }).await?,
+            History::gather(
+                &admin,
+                NodeStatsRequest { topics, groups: Vec::new(), samples_max: LIST_SAMPLES },
+            )
+            .await?,
         );
     }
-    let written =
-        |name: &str| history.as_ref().map_or_else(Vec::new, |history| history.topic(name, |one| &one.records_in));
+    let written = |name: &str| {
+        history.as_ref().map_or_else(Vec::new, |history| history.topic(name, |one| &one.records_in))
+    };
     if by_rate {
         // The last minute counts, so that rows don't change places with each sample.
-        found.topics.sort_by_cached_key(|topic| Reverse(written(&topic.name).iter().rev().take(6).sum::<u64>()));
+        found.topics.sort_by_cached_key(|topic| {
+            Reverse(written(&topic.name).iter().rev().take(6).sum::<u64>())
+        });
         found.topics.truncate(limit as usize);
     }
-    let rows =
-        found.topics.iter().map(|topic| TopicSummaryJson::with_health(topic, recent.then(|| written(&topic.name))));
+    let rows = found
+        .topics
+        .iter()
+        .map(|topic| TopicSummaryJson::with_health(topic, recent.then(|| written(&topic.name))));
     let list = Vec::from_iter(rows);
     Ok(HttpResponse::json(&list).with(TOTAL, found.total))
 }
@@ -205,8 +237,14 @@ pub async fn create(mut call: Call) -> HttpResult {
     let dry_run = call.query.switch("dry_run")?;
     let if_not_exists = call.query.switch("if_not_exists")?;
     let NewTopicJson { name, partitions, replicas, config } = parsed(&mut call).await?;
-    let topic =
-        NewTopic { name: name.clone(), partitions, replicas, config: settings(config)?, if_not_exists, dry_run };
+    let topic = NewTopic {
+        name: name.clone(),
+        partitions,
+        replicas,
+        config: settings(config)?,
+        if_not_exists,
+        dry_run,
+    };
     let made = call.admin().create_topic(topic).await?;
     let answer = HttpResponse::json(&TopicChangeJson {
         name: &name,
@@ -215,23 +253,34 @@ pub async fn create(mut call: Call) -> HttpResult {
         created: Some(made.created),
         dry_run,
     });
-    Ok(answer.with_status(if made.created && !dry_run { StatusCode::CREATED } else { StatusCode::OK }))
+    Ok(answer.with_status(if made.created && !dry_run {
+        StatusCode::CREATED
+    } else {
+        StatusCode::OK
+    }))
 }
 
 pub async fn describe(call: Call) -> HttpResult {
     call.query.end()?;
-    Ok(HttpResponse::json(&TopicJson::with_defaults(&call.admin().describe_topic(call.name()).await?)))
+    Ok(HttpResponse::json(&TopicJson::with_defaults(
+        &call.admin().describe_topic(call.name()).await?,
+    )))
 }
 
 pub async fn alter(mut call: Call) -> HttpResult {
     let dry_run = call.query.switch("dry_run")?;
     let admin = admin_for_id(&mut call)?;
     let mut wanted = settings(parsed(&mut call).await?)?;
-    let number = |text: String| text.parse().map_err(|_| Problem::invalid("replicas must be a number, such as 3"));
+    let number = |text: String| {
+        text.parse().map_err(|_| Problem::invalid("replicas must be a number, such as 3"))
+    };
     let replicas: Option<u32> = wanted.remove("replicas").map(number).transpose()?;
-    let would_delete = if dry_run { DeletionJson::of(&admin, call.name(), &wanted).await } else { None };
+    let would_delete =
+        if dry_run { DeletionJson::of(&admin, call.name(), &wanted).await } else { None };
     let config = match replicas {
-        Some(replicas) => admin.change_replicas(call.name(), replicas, wanted, dry_run).await?.config,
+        Some(replicas) => {
+            admin.change_replicas(call.name(), replicas, wanted, dry_run).await?.config
+        }
         None => admin.alter_topic(call.name(), wanted, dry_run).await?,
     };
     Ok(HttpResponse::json(&AlteredTopicJson {
@@ -258,7 +307,13 @@ pub async fn delete(mut call: Call) -> HttpResult {
     let deleted = admin.delete_topic(call.name(), dry_run).await?;
     let id = deleted.topic_id;
     let partitions = deleted.partitions as usize;
-    Ok(HttpResponse::json(&TopicChangeJson { name: call.name(), id, partitions, created: None, dry_run }))
+    Ok(HttpResponse::json(&TopicChangeJson {
+        name: call.name(),
+        id,
+        partitions,
+        created: None,
+        dry_run,
+    }))
 }
 
 /// The partitions of the path's topic, or of all topics.
@@ -270,7 +325,8 @@ pub async fn partitions(mut call: Call) -> HttpResult {
         ..ListPartitionsRequest::default()
     };
     call.query.end()?;
-    let found = call.admin().page_of_partitions(call.names.first().map(String::as_str), wanted).await?;
+    let found =
+        call.admin().page_of_partitions(call.names.first().map(String::as_str), wanted).await?;
     Ok(HttpResponse::json(&PartitionJson::list(&found.topics)).with(TOTAL, found.total))
 }
 

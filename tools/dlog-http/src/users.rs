@@ -32,7 +32,8 @@ struct GrantJson {
 pub async fn list(call: Call) -> HttpResult {
     call.query.end()?;
     let access = call.caller.client.security().describe().await?;
-    let mut users = BTreeMap::from_iter(access.users.iter().map(|name| (name, UserJson::default())));
+    let mut users =
+        BTreeMap::from_iter(access.users.iter().map(|name| (name, UserJson::default())));
     for given in &access.grants {
         let grant = Grant::from(given);
         let operation = grant.operation().name();
@@ -41,6 +42,11 @@ pub async fn list(call: Call) -> HttpResult {
         users.entry(&given.user).or_default().grants.push(json);
     }
     access.tokens.iter().for_each(|token| users.entry(&token.user).or_default().tokens += 1);
-    access.passwords.iter().for_each(|password| users.entry(&password.user).or_default().has_password = true);
-    Ok(HttpResponse::json(&Vec::from_iter(users.into_iter().map(|(name, user)| UserJson { name, ..user }))))
+    access
+        .passwords
+        .iter()
+        .for_each(|password| users.entry(&password.user).or_default().has_password = true);
+    Ok(HttpResponse::json(&Vec::from_iter(
+        users.into_iter().map(|(name, user)| UserJson { name, ..user }),
+    )))
 }

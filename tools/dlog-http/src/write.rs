@@ -66,7 +66,11 @@ pub async fn records(mut call: Call) -> HttpResult {
     let layout = Layout::of(&call.headers, &mut call.query)?;
     let query = &mut call.query;
     let partition = query.number("partition", 0..=u32::MAX)?;
-    let sequence = match (partition, query.number("producer", 0..=i64::MAX)?, query.number("sequence", 0..=i32::MAX)?) {
+    let sequence = match (
+        partition,
+        query.number("producer", 0..=i64::MAX)?,
+        query.number("sequence", 0..=i32::MAX)?,
+    ) {
         (_, None, None) => None,
         (Some(partition), Some(id), Some(base_sequence)) => {
             Some((partition, ProducerSequence { id: ProducerId(id), epoch: 0, base_sequence }))
@@ -78,9 +82,14 @@ pub async fn records(mut call: Call) -> HttpResult {
         }
     };
     let if_end = call.query.number("if_end", 0..=Offset::MAX.0)?.map(Offset);
-    let if_end = if_end.map(|end| partition.zip(Some(end)).ok_or_else(|| Problem::invalid("if_end needs partition")));
+    let if_end = if_end.map(|end| {
+        partition.zip(Some(end)).ok_or_else(|| Problem::invalid("if_end needs partition"))
+    });
     let if_end = if_end.transpose()?;
-    let schedule = match (call.query.read("delay", Schedule::after)?, call.query.read("deliver_at", Schedule::at)?) {
+    let schedule = match (
+        call.query.read("delay", Schedule::after)?,
+        call.query.read("deliver_at", Schedule::at)?,
+    ) {
         (Some(_), Some(_)) => return Err(Problem::invalid("give either delay or deliver_at")),
         (after, at) => after.or(at),
     };
@@ -97,7 +106,8 @@ pub async fn records(mut call: Call) -> HttpResult {
         Layout::Document(_) | Layout::Value(_) => {
             let body = call.body.whole().await?;
             let is_value = matches!(layout, Layout::Value(_));
-            let decoded = if is_value { body.len() } else { input::decoded_bytes(&body, input::RECORDS_MAX) };
+            let decoded =
+                if is_value { body.len() } else { input::decoded_bytes(&body, input::RECORDS_MAX) };
             (body, decoded)
         }
     };
@@ -105,7 +115,9 @@ pub async fn records(mut call: Call) -> HttpResult {
     let is_heavy = !matches!(layout, Layout::Value(_)) && heavy::is_heavy(decoded);
     // An error has a result for each record as well, so it is encoded there too.
     let work = async move {
-        let answered = append_body(&call, body, layout, Common { partition, schedule }, sequence, if_end).await;
+        let answered =
+            append_body(&call, body, layout, Common { partition, schedule }, sequence, if_end)
+                .await;
         // The call's reservation covers the results until they have their own.
         answered.unwrap_or_else(Problem::into_response).counted(&call.gateway.memory.answers).await
     };
@@ -128,14 +140,20 @@ async fn append_body(
     };
     common.apply(&mut given);
     if let Some(place) = if_end {
-        return answer(&append_if(call, given, place, sequence.map(|(_, sequence)| sequence)).await?);
+        return answer(
+            &append_if(call, given, place, sequence.map(|(_, sequence)| sequence)).await?,
+        );
     }
     answer(&match sequence {
         Some((partition, sequence)) if !given.is_empty() => {
             let count = given.len() as u64;
             let first = append_once(call, given, partition, sequence).await;
             (0..count)
-                .map(|number| first.clone().map(|first| Delivered { partition, offset: Offset(first + number) }))
+                .map(|number| {
+                    first
+                        .clone()
+                        .map(|first| Delivered { partition, offset: Offset(first + number) })
+                })
                 .collect()
         }
         _ => append(call, &given).await,
@@ -148,12 +166,17 @@ pub async fn append(call: &Call, given: &[NewRecord]) -> Results {
         let sent_to = call.admin().topic_id(call.name()).await.ok();
         let results = call.caller.producer.send_all(call.name(), given.to_vec()).await?.await;
         let Some(Err(first)) = results.first() else { return Ok(results) };
-        let all_have = |test: fn(&Error) -> bool| results.iter().all(|one| one.as_ref().is_err_and(test));
+        let all_have =
+            |test: fn(&Error) -> bool| results.iter().all(|one| one.as_ref().is_err_and(test));
         // The outcome of batches in flight is unknown, but whatever they wrote went with their topic.
         if all_have(is_outdated)
-            || (all_have(|error| error.code() == ErrorCode::UnknownTopic) && is_replaced(call, sent_to).await)
+            || (all_have(|error| error.code() == ErrorCode::UnknownTopic)
+                && is_replaced(call, sent_to).await)
         {
-            return Err(Error::new(ErrorDetail { outcome: Outcome::Rejected, ..first.detail().clone() }));
+            return Err(Error::new(ErrorDetail {
+                outcome: Outcome::Rejected,
+                ..first.detail().clone()
+            }));
         }
         Ok(results)
     };
@@ -197,15 +220,22 @@ async fn append_if(
     let records = || given.iter().map(|(_, record)| record.clone()).collect();
     let append = call.with_topic(|| async {
         match sequence {
-            Some(own) => admin.append_batch_if(call.name(), partition, end, batch_of(given.clone(), own)?).await,
+            Some(own) => {
+                admin
+                    .append_batch_if(call.name(), partition, end, batch_of(given.clone(), own)?)
+                    .await
+            }
             None => admin.append_if(call.name(), partition, end, records()).await,
         }
     });
     match within(call.timeout, Outcome::Unknown, append).await? {
-        Ok(first) => {
-            Ok((0..given.len() as u64).map(|at| Ok(Delivered { partition, offset: first.plus(at) })).collect())
-        }
-        Err(conflict) => Err(Problem::condition_failed(end_conflict_text(conflict.end), Extension::End(conflict.end))),
+        Ok(first) => Ok((0..given.len() as u64)
+            .map(|at| Ok(Delivered { partition, offset: first.plus(at) }))
+            .collect()),
+        Err(conflict) => Err(Problem::condition_failed(
+            end_conflict_text(conflict.end),
+            Extension::End(conflict.end),
+        )),
     }
 }
 
@@ -232,7 +262,9 @@ fn answer(results: &Results) -> HttpResult {
     let list = results.iter().map(ResultJson::new).collect();
     match Problem::of_request(results.iter().filter_map(|result| result.as_ref().err())) {
         None => Ok(HttpResponse::json(&WrittenJson { results: list })),
-        Some(problem) => Err(problem.after_writing(results.iter().any(may_be_written)).with(Extension::Results(list))),
+        Some(problem) => Err(problem
+            .after_writing(results.iter().any(may_be_written))
+            .with(Extension::Results(list))),
     }
 }
 
@@ -242,7 +274,8 @@ mod tests {
 
     #[test]
     fn the_status_is_503_only_if_no_record_was_written() {
-        let (acked, refused) = (Ok(Delivered { partition: 0, offset: Offset(0) }), Err(Problem::unavailable("no")));
+        let (acked, refused) =
+            (Ok(Delivered { partition: 0, offset: Offset(0) }), Err(Problem::unavailable("no")));
         let status = |results: [&Result<Delivered, Problem>; 2]| {
             answer(&results.map(Clone::clone).into()).unwrap_or_else(Problem::into_response).status
         };

@@ -13,7 +13,8 @@ async fn is_bookkeeping(admin: &Admin, name: &str) -> bool {
         return false;
     }
     let Ok(queue) = admin.describe_queue(name).await else { return false };
-    let is_unused = queue.jobs.locked + queue.jobs.delayed + queue.jobs.dying + queue.jobs.dead == 0;
+    let is_unused =
+        queue.jobs.locked + queue.jobs.delayed + queue.jobs.dying + queue.jobs.dead == 0;
     is_unused && reads_letters(&queue.topics, &owner.letter_topics)
 }
 

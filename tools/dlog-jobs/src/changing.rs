@@ -68,7 +68,8 @@ impl Change<'_> {
     /// can be repeated.
     pub async fn run(&self, report: &mut Report) -> Result<Plan, Error> {
         report.dry_run = self.is_dry_run;
-        let state = if self.goal == Goal::DiscardDelayed { JobState::Delayed } else { JobState::Dead };
+        let state =
+            if self.goal == Goal::DiscardDelayed { JobState::Delayed } else { JobState::Dead };
         let mut known = Known::find(&self.client.admin(), self.queue, state, u64::MAX).await?;
         if let Some(reason) = self.reason {
             report.problems.extend(known.keep_reason(reason));
@@ -83,9 +84,10 @@ impl Change<'_> {
         if let Some(names) = self.jobs {
             known = choose(self, known, names, &mut report.problems).await?;
         } else if known.hidden > 0 {
-            report
-                .problems
-                .push(format!("{} jobs are left out, since this login may not see their topics", known.hidden));
+            report.problems.push(format!(
+                "{} jobs are left out, since this login may not see their topics",
+                known.hidden
+            ));
         }
         if let Some(plan) = self.plan {
             plan.restrict(&mut known);
@@ -103,7 +105,11 @@ impl Change<'_> {
         needed.extend(&known.unread);
         partitions.ask(self.client, needed).await;
         let failure_of_unread = partitions.remove_failed(&mut known.unread);
-        known.unread = known.unread.iter().flat_map(|letters| inside(partitions.written.divide(letters))).collect();
+        known.unread = known
+            .unread
+            .iter()
+            .flat_map(|letters| inside(partitions.written.divide(letters)))
+            .collect();
         let plan = Plan::of(&known);
         let mut gone = Vec::new();
         if self.discards() {
@@ -114,7 +120,9 @@ impl Change<'_> {
         }
         let failures = [&mut gone, &mut known.counted].map(|it| partitions.remove_failed(it));
         let failure = failures.into_iter().flatten().next().or(failure_of_unread);
-        report.problems.extend(failure.iter().map(|error| format!("dead letters are left out: {error}")));
+        report
+            .problems
+            .extend(failure.iter().map(|error| format!("dead letters are left out: {error}")));
 
         let mut pass = Pass::new(self, known.old_progress, report);
         pass.run(gone, Kind::Remembered).await?;
@@ -128,7 +136,12 @@ impl Change<'_> {
         self.goal != Goal::Retry
     }
 
-    async fn discard_delayed(&self, known: &Known, includes_new: bool, report: &mut Report) -> Result<(), Error> {
+    async fn discard_delayed(
+        &self,
+        known: &Known,
+        includes_new: bool,
+        report: &mut Report,
+    ) -> Result<(), Error> {
         if self.is_dry_run {
             report.discarded += known.count();
             return Ok(());
@@ -137,7 +150,9 @@ impl Change<'_> {
         let discarded = self.client.admin().discard_jobs(self.queue, &jobs, includes_new).await?;
         report.discarded += discarded;
         if let missed @ 1.. = known.count().saturating_sub(discarded) {
-            report.problems.push(format!("{missed} jobs no longer waited, and may have been delivered"));
+            report
+                .problems
+                .push(format!("{missed} jobs no longer waited, and may have been delivered"));
         }
         Ok(())
     }
@@ -176,19 +191,25 @@ impl Change<'_> {
         if let Some(error) = failure {
             let has_failed = |jobs: &JobRange| partitions.failure(jobs).is_some();
             let count = known.ranges().filter(|jobs| has_failed(jobs)).map(length).sum::<u64>();
-            report.problems.push(format!("{count} dead jobs are left, since their partitions didn't answer: {error}"));
+            report.problems.push(format!(
+                "{count} dead jobs are left, since their partitions didn't answer: {error}"
+            ));
             known.jobs.retain(|jobs| !has_failed(jobs));
             known.remembered.retain(|range| !range.jobs.as_ref().is_some_and(has_failed));
         }
         let present = self.present(known, partitions).await?;
         let ([mut jobs, mut lost], [mut letters, mut gone]) = Default::default();
         known.jobs.iter().for_each(|range| extend([&mut jobs, &mut lost], present.divide(range)));
-        known.remembered.iter().for_each(|range| extend([&mut letters, &mut gone], present.divide_letters(range)));
-        report.in_place += self.apply((DeadJobsChange::Retry, LetterChange::Retry), &jobs, &letters).await?;
+        known
+            .remembered
+            .iter()
+            .for_each(|range| extend([&mut letters, &mut gone], present.divide_letters(range)));
+        report.in_place +=
+            self.apply((DeadJobsChange::Retry, LetterChange::Retry), &jobs, &letters).await?;
         if let count @ 1.. = lost.iter().map(length).sum::<u64>() {
-            report
-                .problems
-                .push(format!("{count} dead jobs have lost their records, and have no letters; discard them"));
+            report.problems.push(format!(
+                "{count} dead jobs have lost their records, and have no letters; discard them"
+            ));
         }
         Ok(gone.into_iter().filter_map(|range| range.letters).collect())
     }
@@ -196,7 +217,9 @@ impl Change<'_> {
     /// The offsets that still have the records of these jobs. Compacted ones have to be read.
     async fn present(&self, known: &Known, partitions: &Partitions) -> Result<Offsets, Error> {
         let mut present = partitions.intact.clone();
-        let doubtful = Vec::from_iter(known.ranges().flat_map(|jobs| inside(partitions.compacted.divide(jobs))));
+        let doubtful = Vec::from_iter(
+            known.ranges().flat_map(|jobs| inside(partitions.compacted.divide(jobs))),
+        );
         let mut records = Records::new(self.client, doubtful);
         while let Some(found) = records.next().await? {
             let JobRange { topic, partition, first, end, .. } = found.place();

@@ -39,7 +39,11 @@ pub async fn choose(
     names: &[Name],
     problems: &mut Vec<String>,
 ) -> Result<Known, Error> {
-    let mut chosen = Known { queue: known.queue.clone(), old_progress: known.old_progress.clone(), ..Known::default() };
+    let mut chosen = Known {
+        queue: known.queue.clone(),
+        old_progress: known.old_progress.clone(),
+        ..Known::default()
+    };
     let mut by_name = BTreeMap::from_iter(names.iter().map(|name| (name.clone(), Vec::new())));
     let mut candidates = Jobs::open(change.client, candidates(known, names)).await;
     while let Some(job) = candidates.next().await? {
@@ -56,7 +60,9 @@ pub async fn choose(
             [Job { letter: None, place, .. }] => chosen.jobs.push(place.clone()),
             // It was named in both ways.
             [Job { letter: Some(letter), .. }] if !letters.insert(name_of(letter)) => {}
-            [Job { letter: Some(letter), is_remembered: false, .. }] => chosen.unread.push(letter.clone()),
+            [Job { letter: Some(letter), is_remembered: false, .. }] => {
+                chosen.unread.push(letter.clone())
+            }
             [Job { letter: Some(letter), place, .. }] => {
                 chosen.remembered.push(pair(letter.clone(), Some(place.clone())))
             }
@@ -65,10 +71,13 @@ pub async fn choose(
     }
     match candidates.failure {
         _ if missing == 0 => {}
-        Some(error) => problems.push(format!("{missing} of these jobs may be in letters that can't be read: {error}")),
+        Some(error) => problems
+            .push(format!("{missing} of these jobs may be in letters that can't be read: {error}")),
         None => problems.push(match change.goal {
             Goal::Retry => format!("{missing} of these jobs are not dead"),
-            Goal::Discard => format!("{missing} of these jobs are not dead; --delayed discards those that wait"),
+            Goal::Discard => {
+                format!("{missing} of these jobs are not dead; --delayed discards those that wait")
+            }
             Goal::DiscardDelayed => format!("{missing} of these jobs are not delayed"),
         }),
     }
@@ -78,16 +87,20 @@ pub async fn choose(
 /// Leaves out what can't have any of the names.
 fn candidates(mut known: Known, names: &[Name]) -> Known {
     let named = Offsets::of_names(names);
-    let named_parts = |ranges: &[JobRange]| Vec::from_iter(ranges.iter().flat_map(|it| inside(named.divide(it))));
+    let named_parts =
+        |ranges: &[JobRange]| Vec::from_iter(ranges.iter().flat_map(|it| inside(named.divide(it))));
     let remembered = known.remembered.iter().filter_map(|range| range.letters.as_ref());
-    let letter_topics = BTreeSet::from_iter(remembered.chain(&known.counted).chain(&known.unread).map(|it| &it.topic));
+    let letter_topics = BTreeSet::from_iter(
+        remembered.chain(&known.counted).chain(&known.unread).map(|it| &it.topic),
+    );
     if names.iter().all(|(topic, ..)| letter_topics.contains(topic)) {
         (known.counted, known.unread) = (named_parts(&known.counted), named_parts(&known.unread));
     }
     known.jobs = named_parts(&known.jobs);
     for range in std::mem::take(&mut known.remembered) {
         let [by_job, others] = named.divide_letters(&range);
-        let by_letter = others.into_iter().flat_map(|other| inside(named.divide_letters(&swapped(other))));
+        let by_letter =
+            others.into_iter().flat_map(|other| inside(named.divide_letters(&swapped(other))));
         known.remembered.extend(by_job.into_iter().chain(by_letter.map(swapped)));
     }
     known
@@ -101,5 +114,9 @@ fn swapped(mut range: LetterRange) -> LetterRange {
 fn ambiguous(name: &Name, jobs: &[Job]) -> String {
     let letters = jobs.iter().filter_map(|job| job.letter.as_ref()).take(LETTERS_NAMED_MAX);
     let letters = Vec::from_iter(letters.map(|letter| text(&name_of(letter)))).join(", ");
-    format!("{} dead jobs have the place {}; name one by the place of its letter: {letters}", jobs.len(), text(name))
+    format!(
+        "{} dead jobs have the place {}; name one by the place of its letter: {letters}",
+        jobs.len(),
+        text(name)
+    )
 }

@@ -28,7 +28,12 @@ pub struct Known {
 
 impl Known {
     /// It stops once it has `enough` jobs.
-    pub async fn find(admin: &Admin, queue: &str, state: JobState, enough: u64) -> Result<Known, Error> {
+    pub async fn find(
+        admin: &Admin,
+        queue: &str,
+        state: JobState,
+        enough: u64,
+    ) -> Result<Known, Error> {
         let mut known = Known { queue: queue.to_owned(), ..Known::default() };
         // Letters come first, since their jobs join the others when they expire.
         let has_letters = state == JobState::Dead && known.find_letters(admin, enough).await?;
@@ -36,7 +41,9 @@ impl Known {
         let mut count = 0;
         loop {
             let page = match admin.page_of_jobs(queue, state, from).await {
-                Err(error) if error.code() == ErrorCode::Unsupported && has_letters => return Ok(known),
+                Err(error) if error.code() == ErrorCode::Unsupported && has_letters => {
+                    return Ok(known);
+                }
                 page => page?,
             };
             count += page.jobs.iter().map(length).sum::<u64>();
@@ -56,7 +63,9 @@ impl Known {
         let mut count = 0;
         loop {
             let page = match admin.list_letters(&self.queue, from).await {
-                Err(error) if error.code() == ErrorCode::Unsupported => return self.find_old_letters(admin).await,
+                Err(error) if error.code() == ErrorCode::Unsupported => {
+                    return self.find_old_letters(admin).await;
+                }
                 page => page?,
             };
             tails.extend(page.tails);
@@ -81,7 +90,9 @@ impl Known {
     fn add_tails(&mut self, tails: Vec<JobRange>, are_empty: bool) {
         // The first page has the tails, and a later one may have ranges that were counted in them since.
         let mut offsets = Offsets::default();
-        tails.iter().for_each(|tail| offsets.insert(&tail.topic, tail.partition, tail.first..tail.end));
+        tails
+            .iter()
+            .for_each(|tail| offsets.insert(&tail.topic, tail.partition, tail.first..tail.end));
         self.counted.retain(|range| !offsets.has_first_of(range));
         self.unread.retain(|range| !offsets.has_first_of(range));
         if are_empty { self.empty_tails = tails } else { self.unread.extend(tails) }

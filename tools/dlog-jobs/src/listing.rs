@@ -53,14 +53,19 @@ impl Job {
     fn shorten(&mut self, value_max: Option<usize>) {
         let Some((record, most)) = self.record.take().zip(value_max) else { return };
         let size = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
-        let others = size(&record.key) + record.headers.iter().map(|it| it.key.len() + size(&it.value)).sum::<usize>();
+        let others = size(&record.key)
+            + record.headers.iter().map(|it| it.key.len() + size(&it.value)).sum::<usize>();
         let copy = |bytes: Bytes| Bytes::copy_from_slice(&bytes);
         self.value_bytes = Some(size(&record.value));
         self.record = (others <= KEY_AND_HEADERS_MAX).then(|| Record {
             timestamp: record.timestamp,
             key: record.key.map(copy),
             value: record.value.map(|value| copy(dlog_core::text::cut(&value, most))),
-            headers: record.headers.into_iter().map(|it| Header { value: it.value.map(copy), ..it }).collect(),
+            headers: record
+                .headers
+                .into_iter()
+                .map(|it| Header { value: it.value.map(copy), ..it })
+                .collect(),
         });
     }
 
@@ -144,14 +149,27 @@ impl Jobs {
         let Some(Neighbours { jobs: mut place, letters: letter }) = self.take(1) else {
             return self.next_letter().await;
         };
-        let deaths = self.deaths.get(&(place.topic_id, place.partition)).filter(|(lowest, _)| *lowest <= place.first);
-        let has_it =
-            |death: &&Death| death.jobs.as_ref().is_some_and(|jobs| (jobs.first..jobs.end).contains(&place.first));
+        let deaths = self
+            .deaths
+            .get(&(place.topic_id, place.partition))
+            .filter(|(lowest, _)| *lowest <= place.first);
+        let has_it = |death: &&Death| {
+            death.jobs.as_ref().is_some_and(|jobs| (jobs.first..jobs.end).contains(&place.first))
+        };
         let death = deaths.and_then(|(_, all)| all.iter().find(has_it));
-        place.deliveries = place.deliveries.or(death.and_then(|death| death.jobs.as_ref()?.deliveries));
+        place.deliveries =
+            place.deliveries.or(death.and_then(|death| death.jobs.as_ref()?.deliveries));
         let reason = death.map(|death| death.reason.clone());
         let died_ms = death.map(|death| death.at_ms);
-        Ok(Some(Job { place, reason, died_ms, letter, is_remembered: true, record: None, value_bytes: None }))
+        Ok(Some(Job {
+            place,
+            reason,
+            died_ms,
+            letter,
+            is_remembered: true,
+            record: None,
+            value_bytes: None,
+        }))
     }
 
     async fn next_letter(&mut self) -> Result<Option<Job>, Error> {
@@ -164,11 +182,21 @@ impl Jobs {
                 found => found?,
             };
             let Some(found) = found else { return Ok(None) };
-            let Some(origin) = Origin::of(&found.record).filter(|origin| origin.queue == self.queue) else { continue };
+            let Some(origin) =
+                Origin::of(&found.record).filter(|origin| origin.queue == self.queue)
+            else {
+                continue;
+            };
             let topic = origin.topic.clone();
             let partition = origin.partition;
             let first = origin.offset;
-            let place = JobRange { topic, partition, first, end: first.saturating_add(1), ..JobRange::default() };
+            let place = JobRange {
+                topic,
+                partition,
+                first,
+                end: first.saturating_add(1),
+                ..JobRange::default()
+            };
             let letter = Some(found.place());
             let mut job = Job {
                 place,
@@ -186,7 +214,11 @@ impl Jobs {
 
     /// The next jobs. Letters give the reasons that the queue has forgotten. With `value_max`, the
     /// jobs have their records.
-    pub async fn page(&mut self, limit: usize, value_max: Option<usize>) -> Result<Vec<Job>, Error> {
+    pub async fn page(
+        &mut self,
+        limit: usize,
+        value_max: Option<usize>,
+    ) -> Result<Vec<Job>, Error> {
         let mut jobs = Vec::new();
         while jobs.len() < limit
             && let Some(mut job) = self.next().await?
@@ -196,8 +228,10 @@ impl Jobs {
         }
         if value_max.is_some() {
             // Otherwise records and letters could each wait for a timeout.
-            let places =
-                jobs.iter().filter(|job| job.is_remembered).flat_map(|job| job.letter.iter().chain([&job.place]));
+            let places = jobs
+                .iter()
+                .filter(|job| job.is_remembered)
+                .flat_map(|job| job.letter.iter().chain([&job.place]));
             self.partitions.ask(&self.client, places.collect()).await;
         }
         let own = |job: &Job| (job.is_remembered && value_max.is_some()).then(|| job.place.clone());
@@ -206,7 +240,8 @@ impl Jobs {
             job.shorten(value_max);
         };
         self.read_into(&mut jobs, own, keep).await?;
-        let is_lacking = |job: &Job| job.reason.is_none() || (value_max.is_some() && job.record.is_none());
+        let is_lacking =
+            |job: &Job| job.reason.is_none() || (value_max.is_some() && job.record.is_none());
         let note = |job: &mut Job, letter: Record| {
             let Some(origin) = Origin::of(&letter) else { return };
             let had_record = job.record.is_some();
@@ -232,7 +267,9 @@ impl Jobs {
         note: impl Fn(&mut Job, Record),
     ) -> Result<(), Error> {
         let mut by_topic = BTreeMap::<u64, BTreeMap<Key, (usize, JobRange)>>::new();
-        for (index, place) in jobs.iter().enumerate().filter_map(|(index, job)| Some((index, place(job)?))) {
+        for (index, place) in
+            jobs.iter().enumerate().filter_map(|(index, job)| Some((index, place(job)?)))
+        {
             by_topic.entry(place.topic_id).or_default().insert(key(&place), (index, place));
         }
         for places in by_topic.into_values() {
@@ -242,7 +279,9 @@ impl Jobs {
             let mut records = Records::new(&self.client, ranges);
             loop {
                 match records.next().await {
-                    Ok(Some(found)) => note(&mut jobs[places[&key(&found.place())].0], found.record),
+                    Ok(Some(found)) => {
+                        note(&mut jobs[places[&key(&found.place())].0], found.record)
+                    }
                     Err(error) if error.code() != ErrorCode::PermissionDenied => return Err(error),
                     _ => break,
                 }

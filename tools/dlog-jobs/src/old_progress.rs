@@ -40,7 +40,14 @@ impl OldProgress {
         let rest = |partition| {
             let start = starts.iter().find(|it| it.topic == *topic && it.partition == partition);
             let first = start.map_or(0, |it| it.start.0);
-            JobRange { topic: topic.clone(), topic_id, partition, first, end: Offset::MAX.0, ..JobRange::default() }
+            JobRange {
+                topic: topic.clone(),
+                topic_id,
+                partition,
+                first,
+                end: Offset::MAX.0,
+                ..JobRange::default()
+            }
         };
         Ok((0..partitions).map(rest).collect())
     }
@@ -77,7 +84,8 @@ mod tests {
         let batch = batch.map(|(partition, first, is_done)| {
             (JobRange { partition, first, end: first + 1, ..JobRange::default() }, is_done)
         });
-        let found = Vec::from_iter(positions(batch.into()).iter().map(|it| (it.partition, it.offset)));
+        let found =
+            Vec::from_iter(positions(batch.into()).iter().map(|it| (it.partition, it.offset)));
         assert_eq!(found, [(0, 2), (1, 8)]);
     }
 }

@@ -26,13 +26,21 @@ impl Partitions {
     /// Asks the partitions of these ranges, unless it has done so. A deleted one has no offsets.
     pub async fn ask(&mut self, client: &Client, ranges: Vec<&JobRange>) {
         let admin = client.clone().with_isolation(Isolation::Uncommitted).admin();
-        let named = ranges.into_iter().filter(|it| !it.topic.is_empty()).map(|it| (it.topic.clone(), it.partition));
+        let named = ranges
+            .into_iter()
+            .filter(|it| !it.topic.is_empty())
+            .map(|it| (it.topic.clone(), it.partition));
         let new = Vec::from_iter(named.filter(|partition| self.asked.insert(partition.clone())));
-        let answers = join_all(new.iter().map(|(topic, partition)| ask_one(&admin, topic, *partition))).await;
+        let answers =
+            join_all(new.iter().map(|(topic, partition)| ask_one(&admin, topic, *partition))).await;
         for ((topic, partition), answer) in new.into_iter().zip(answers) {
             match answer {
                 Ok((offsets, gaps)) => self.insert(&topic, &offsets, &gaps),
-                Err(error) if matches!(error.code(), ErrorCode::UnknownTopic | ErrorCode::UnknownPartition) => {}
+                Err(error)
+                    if matches!(
+                        error.code(),
+                        ErrorCode::UnknownTopic | ErrorCode::UnknownPartition
+                    ) => {}
                 // The read or change that follows is refused too, and says which permission it needs.
                 Err(error) if error.code() == ErrorCode::PermissionDenied => {
                     self.written.insert(&topic, partition, 0..u64::MAX);
@@ -72,8 +80,17 @@ impl Partitions {
     }
 }
 
-async fn ask_one(admin: &Admin, topic: &str, partition: u32) -> Result<(PartitionOffsets, RecoveryGaps), Error> {
-    let offsets = admin.offsets(topic, &[partition], OffsetsQuery::default()).await?.pop().unwrap_or_default();
-    let gaps = admin.recovery_gaps(topic, partition, offsets.log_start..offsets.high_watermark).await?;
+async fn ask_one(
+    admin: &Admin,
+    topic: &str,
+    partition: u32,
+) -> Result<(PartitionOffsets, RecoveryGaps), Error> {
+    let offsets = admin
+        .offsets(topic, &[partition], OffsetsQuery::default())
+        .await?
+        .pop()
+        .unwrap_or_default();
+    let gaps =
+        admin.recovery_gaps(topic, partition, offsets.log_start..offsets.high_watermark).await?;
     Ok((offsets, gaps))
 }

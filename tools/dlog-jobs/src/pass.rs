@@ -40,29 +40,48 @@ pub struct Pass<'a> {
 }
 
 impl<'a> Pass<'a> {
-    pub fn new(change: &'a Change<'a>, old_progress: Option<OldProgress>, report: &'a mut Report) -> Pass<'a> {
+    pub fn new(
+        change: &'a Change<'a>,
+        old_progress: Option<OldProgress>,
+        report: &'a mut Report,
+    ) -> Pass<'a> {
         let sender = Sender::new(change, old_progress.is_some());
-        Pass { change, old_progress, report, sender, failures: None, unclaimed: 0, is_stopped: false }
+        Pass {
+            change,
+            old_progress,
+            report,
+            sender,
+            failures: None,
+            unclaimed: 0,
+            is_stopped: false,
+        }
     }
 
     pub async fn run(&mut self, ranges: Vec<JobRange>, kind: Kind) -> Result<(), Error> {
         if self.old_progress.is_some() && !ranges.is_empty() && self.change.jobs.is_some() {
-            self.report.problems.push("single letters need `dlog cluster finish-upgrade`".to_owned());
+            self.report
+                .problems
+                .push("single letters need `dlog cluster finish-upgrade`".to_owned());
             return Ok(());
         }
-        let mut missing: u64 = if kind == Kind::Unread { 0 } else { ranges.iter().map(length).sum() };
+        let mut missing: u64 =
+            if kind == Kind::Unread { 0 } else { ranges.iter().map(length).sum() };
         let mut records = Records::new(self.change.client, ranges);
         while !self.is_stopped {
             let batch = match self.read(&mut records).await {
                 Err(error) if error.code() == ErrorCode::PermissionDenied => {
-                    self.report.problems.push(format!("dead letters are left out: {}", error.detail().message));
+                    self.report
+                        .problems
+                        .push(format!("dead letters are left out: {}", error.detail().message));
                     break;
                 }
                 batch => batch?,
             };
             if batch.is_empty() {
                 if missing > 0 {
-                    let text = format!("{missing} dead jobs had only their letters, and have lost those; discard them");
+                    let text = format!(
+                        "{missing} dead jobs had only their letters, and have lost those; discard them"
+                    );
                     self.report.problems.push(text);
                 }
                 break;
@@ -131,9 +150,9 @@ impl<'a> Pass<'a> {
         let mut settled = Ok(());
         loop {
             step = match step {
-                Step::Claim(letters) => {
-                    redrive.claimed(&admin.change_letters(queue, LetterChange::Claim, &letters).await?.claimed)
-                }
+                Step::Claim(letters) => redrive.claimed(
+                    &admin.change_letters(queue, LetterChange::Claim, &letters).await?.claimed,
+                ),
                 Step::Send(indexes) => redrive.sent(&self.send(batch, &indexes).await),
                 Step::Settle(change, letters) => {
                     settled = admin.change_letters(queue, change, &letters).await.map(drop);
@@ -142,16 +161,22 @@ impl<'a> Pass<'a> {
                 Step::Release(letters) => {
                     self.unclaimed += redrive.unclaimed();
                     self.report.discarded += redrive.discarded() as u64;
-                    let released = admin.change_letters(queue, LetterChange::Release, &letters).await;
+                    let released =
+                        admin.change_letters(queue, LetterChange::Release, &letters).await;
                     return settled.and(released.map(drop));
                 }
             };
         }
     }
 
-    async fn redrive_in_order(&mut self, batch: &[Read], progress: &OldProgress) -> Result<(), Error> {
+    async fn redrive_in_order(
+        &mut self,
+        batch: &[Read],
+        progress: &OldProgress,
+    ) -> Result<(), Error> {
         let own = own(batch);
-        let mut offsets = Vec::from_iter(batch.iter().map(|(found, _)| (found.covered.clone(), true)));
+        let mut offsets =
+            Vec::from_iter(batch.iter().map(|(found, _)| (found.covered.clone(), true)));
         if !self.change.discards() {
             for (index, is_acknowledged) in own.iter().zip(self.send(batch, &own).await) {
                 offsets[*index].1 = is_acknowledged;
@@ -179,7 +204,9 @@ impl<'a> Pass<'a> {
                 continue;
             };
             let JobRange { topic, partition, first, .. } = batch[indexes[at]].0.place();
-            let why = || format!("letter {first} of {topic}/{partition}: {}", unsent.text(self.change.queue));
+            let why = || {
+                format!("letter {first} of {topic}/{partition}: {}", unsent.text(self.change.queue))
+            };
             self.failures.get_or_insert_with(|| (0, why())).0 += 1;
             // After a timeout, each further batch would wait as long.
             self.is_stopped |= unsent.is_timeout() || self.old_progress.is_some();
@@ -191,7 +218,9 @@ impl<'a> Pass<'a> {
     pub async fn finish(self) {
         let Pass { change, report, sender, failures, unclaimed, .. } = self;
         if unclaimed > 0 {
-            report.problems.push(format!("{unclaimed} letters are left to another command, or are just being written"));
+            report.problems.push(format!(
+                "{unclaimed} letters are left to another command, or are just being written"
+            ));
         }
         if let Some((count, first)) = failures {
             report.problems.push(format!(
@@ -203,7 +232,9 @@ impl<'a> Pass<'a> {
                 report.other_readers.insert(format!("unknown readers of {topic}"));
                 continue;
             };
-            report.other_readers.extend(groups.into_iter().map(|it| it.group).filter(|name| name != change.queue));
+            report
+                .other_readers
+                .extend(groups.into_iter().map(|it| it.group).filter(|name| name != change.queue));
         }
     }
 }
@@ -215,6 +246,7 @@ fn own(batch: &[Read]) -> Vec<usize> {
 
 /// `None` if no job can have the offset in these headers.
 fn job_of(topic_id: u64, &Origin { partition, offset, .. }: &Origin) -> Option<JobRange> {
-    let job = || JobRange { topic_id, partition, first: offset, end: offset + 1, ..JobRange::default() };
+    let job =
+        || JobRange { topic_id, partition, first: offset, end: offset + 1, ..JobRange::default() };
     (offset < Offset::MAX.0).then(job)
 }

@@ -19,20 +19,37 @@ impl Plan {
     /// The ranges of unread letters must end where their partitions do now.
     pub(super) fn of(known: &Known) -> Plan {
         let letters = known.remembered.iter().filter_map(|range| range.letters.as_ref());
-        Plan(known.jobs.iter().chain(letters).chain(&known.counted).chain(&known.unread).cloned().collect())
+        Plan(
+            known
+                .jobs
+                .iter()
+                .chain(letters)
+                .chain(&known.counted)
+                .chain(&known.unread)
+                .cloned()
+                .collect(),
+        )
     }
 
     /// Leaves out the jobs that have died since the dry run.
     pub(super) fn restrict(&self, known: &mut Known) {
         let mut planned = Offsets::default();
-        self.0.iter().for_each(|it| planned.insert(&it.topic_id.to_string(), it.partition, it.first..it.end));
-        let planned_parts =
-            |range: &JobRange| inside(planned.divide(&by_id(range))).into_iter().map(|it| it.first..it.end);
+        self.0.iter().for_each(|it| {
+            planned.insert(&it.topic_id.to_string(), it.partition, it.first..it.end)
+        });
+        let planned_parts = |range: &JobRange| {
+            inside(planned.divide(&by_id(range))).into_iter().map(|it| it.first..it.end)
+        };
         for ranges in [&mut known.jobs, &mut known.counted, &mut known.unread] {
-            *ranges = ranges.iter().flat_map(|range| planned_parts(range).map(|it| part(range, it))).collect();
+            *ranges = ranges
+                .iter()
+                .flat_map(|range| planned_parts(range).map(|it| part(range, it)))
+                .collect();
         }
         for range in std::mem::take(&mut known.remembered) {
-            let Some((letters, jobs)) = range.letters.as_ref().zip(range.jobs.as_ref()) else { continue };
+            let Some((letters, jobs)) = range.letters.as_ref().zip(range.jobs.as_ref()) else {
+                continue;
+            };
             let job_of = |letter: u64| jobs.first + (letter - letters.first);
             for offsets in planned_parts(letters) {
                 let own_jobs = part(jobs, job_of(offsets.start)..job_of(offsets.end));
@@ -45,7 +62,8 @@ impl Plan {
 /// `TOPIC_ID:PARTITION:FIRST:END` for each range, with commas between.
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = |it: &JobRange| format!("{}:{}:{}:{}", it.topic_id, it.partition, it.first, it.end);
+        let text =
+            |it: &JobRange| format!("{}:{}:{}:{}", it.topic_id, it.partition, it.first, it.end);
         f.write_str(&Vec::from_iter(self.0.iter().map(text)).join(","))
     }
 }
@@ -55,7 +73,9 @@ impl FromStr for Plan {
 
     fn from_str(text: &str) -> Result<Plan, Self::Err> {
         let range = |text: &str| {
-            let [topic_id, partition, first, end] = Vec::from_iter(text.splitn(4, ':'))[..] else { return None };
+            let [topic_id, partition, first, end] = Vec::from_iter(text.splitn(4, ':'))[..] else {
+                return None;
+            };
             let topic_id = topic_id.parse().ok()?;
             let partition = partition.parse().ok()?;
             Some(JobRange {
@@ -78,7 +98,13 @@ mod tests {
     use std::ops::Range;
 
     fn range(topic_id: u64, offsets: Range<u64>) -> JobRange {
-        JobRange { topic: "t".into(), topic_id, first: offsets.start, end: offsets.end, ..JobRange::default() }
+        JobRange {
+            topic: "t".into(),
+            topic_id,
+            first: offsets.start,
+            end: offsets.end,
+            ..JobRange::default()
+        }
     }
 
     #[test]
@@ -99,7 +125,8 @@ mod tests {
         };
         plan.restrict(&mut now);
         assert_eq!(now.jobs, counted.jobs);
-        let letters = [(10..12, 50..52), (12..13, 52..53)].map(|(own, jobs)| pair(range(9, own), Some(range(1, jobs))));
+        let letters = [(10..12, 50..52), (12..13, 52..53)]
+            .map(|(own, jobs)| pair(range(9, own), Some(range(1, jobs))));
         assert_eq!(now.remembered, letters);
         assert_eq!((now.counted, now.unread), (vec![range(9, 13..14)], vec![]));
         assert!("".parse::<Plan>().is_ok() && "1:0:5".parse::<Plan>().is_err());

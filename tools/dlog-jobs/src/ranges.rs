@@ -12,18 +12,24 @@ pub struct Offsets(BTreeMap<String, BTreeMap<(u32, u64), u64>>);
 impl Offsets {
     pub fn of_names(names: &[(String, u32, u64)]) -> Offsets {
         let mut named = Offsets::default();
-        names.iter().for_each(|(topic, partition, at)| named.insert(topic, *partition, *at..at.saturating_add(1)));
+        names.iter().for_each(|(topic, partition, at)| {
+            named.insert(topic, *partition, *at..at.saturating_add(1))
+        });
         named
     }
 
     pub fn insert(&mut self, topic: &str, partition: u32, offsets: Range<u64>) {
         if !offsets.is_empty() {
-            self.0.entry(topic.to_owned()).or_default().insert((partition, offsets.start), offsets.end);
+            self.0
+                .entry(topic.to_owned())
+                .or_default()
+                .insert((partition, offsets.start), offsets.end);
         }
     }
 
     pub fn contains(&self, topic: &str, partition: u32, offset: u64) -> bool {
-        let before = self.0.get(topic).and_then(|ranges| ranges.range(..=(partition, offset)).next_back());
+        let before =
+            self.0.get(topic).and_then(|ranges| ranges.range(..=(partition, offset)).next_back());
         before.is_some_and(|((own, _), end)| *own == partition && offset < *end)
     }
 
@@ -37,9 +43,11 @@ impl Offsets {
         let mut outside = Vec::new();
         let mut next = jobs.first;
         if let Some(ranges) = self.0.get(&jobs.topic) {
-            let before = ranges.range((jobs.partition, 0)..(jobs.partition, jobs.first)).next_back();
-            for ((_, first), end) in
-                before.into_iter().chain(ranges.range((jobs.partition, jobs.first)..(jobs.partition, jobs.end)))
+            let before =
+                ranges.range((jobs.partition, 0)..(jobs.partition, jobs.first)).next_back();
+            for ((_, first), end) in before
+                .into_iter()
+                .chain(ranges.range((jobs.partition, jobs.first)..(jobs.partition, jobs.end)))
             {
                 let part = next.max(*first)..jobs.end.min(*end);
                 if !part.is_empty() {
@@ -50,14 +58,20 @@ impl Offsets {
             }
         }
         outside.push(next..jobs.end);
-        [inside, outside].map(|parts| parts.into_iter().filter(|it| !it.is_empty()).map(|it| part(jobs, it)).collect())
+        [inside, outside].map(|parts| {
+            parts.into_iter().filter(|it| !it.is_empty()).map(|it| part(jobs, it)).collect()
+        })
     }
 
     /// The same for letters, by their jobs.
     pub fn divide_letters(&self, range: &LetterRange) -> [Vec<LetterRange>; 2] {
-        let Some((letters, jobs)) = range.letters.as_ref().zip(range.jobs.as_ref()) else { return Default::default() };
+        let Some((letters, jobs)) = range.letters.as_ref().zip(range.jobs.as_ref()) else {
+            return Default::default();
+        };
         let letter_of = |job: u64| letters.first + (job - jobs.first);
-        let with_letters = |own: JobRange| pair(part(letters, letter_of(own.first)..letter_of(own.end)), Some(own));
+        let with_letters = |own: JobRange| {
+            pair(part(letters, letter_of(own.first)..letter_of(own.end)), Some(own))
+        };
         self.divide(jobs).map(|parts| parts.into_iter().map(with_letters).collect())
     }
 }
@@ -115,7 +129,10 @@ mod tests {
             Vec::from_iter(parts.into_iter().filter_map(|it| it.letters).map(|it| it.first..it.end))
         };
         let divided = set.divide_letters(&pair(part(&jobs, 102..110), Some(jobs.clone())));
-        assert_eq!(divided.map(letters), [vec![102..103, 105..106, 109..110], vec![103..105, 106..109]]);
+        assert_eq!(
+            divided.map(letters),
+            [vec![102..103, 105..106, 109..110], vec![103..105, 106..109]]
+        );
         assert!(set.contains("t", 0, 5) && !set.contains("t", 0, 6) && !set.contains("t", 2, 0));
     }
 }

@@ -22,7 +22,10 @@ impl Neighbours {
             let letter_of = |job: u64| letters.first + (job - self.jobs.first);
             part(letters, letter_of(offsets.start)..letter_of(offsets.end))
         };
-        Neighbours { letters: self.letters.as_ref().map(own_letters), jobs: part(&self.jobs, offsets) }
+        Neighbours {
+            letters: self.letters.as_ref().map(own_letters),
+            jobs: part(&self.jobs, offsets),
+        }
     }
 }
 
@@ -45,9 +48,12 @@ struct Matched<'a> {
 impl Known {
     /// The jobs that it knows without reading a letter, by their places.
     pub(crate) fn neighbours(&self) -> impl Iterator<Item = Neighbours> {
-        let without_letters = self.jobs.iter().map(|jobs| Neighbours { jobs: jobs.clone(), letters: None });
+        let without_letters =
+            self.jobs.iter().map(|jobs| Neighbours { jobs: jobs.clone(), letters: None });
         let remembered = self.remembered.iter().cloned();
-        without_letters.chain(remembered.filter_map(|it| Some(Neighbours { jobs: it.jobs?, letters: it.letters })))
+        without_letters.chain(
+            remembered.filter_map(|it| Some(Neighbours { jobs: it.jobs?, letters: it.letters })),
+        )
     }
 
     /// The same jobs, the newest first.
@@ -64,7 +70,10 @@ impl Known {
         }
         let mut counts = Vec::from_iter(by_reason);
         counts.sort_by_key(|(_, count)| Reverse(*count));
-        Reasons { counts, without: others.iter().map(|it| &it.jobs).chain(&self.counted).map(length).sum() }
+        Reasons {
+            counts,
+            without: others.iter().map(|it| &it.jobs).chain(&self.counted).map(length).sum(),
+        }
     }
 
     /// Leaves only the jobs that have died for this reason. Says what it has left out without knowing.
@@ -84,8 +93,12 @@ impl Known {
         }
         match (without, has_unread) {
             (0, false) => None,
-            (0, true) => Some("the jobs that the queue knows only by their letters are left out".to_owned()),
-            _ => Some(format!("{without} dead jobs are left out, since the queue doesn't have their reasons")),
+            (0, true) => {
+                Some("the jobs that the queue knows only by their letters are left out".to_owned())
+            }
+            _ => Some(format!(
+                "{without} dead jobs are left out, since the queue doesn't have their reasons"
+            )),
         }
     }
 
@@ -102,7 +115,9 @@ impl Known {
             let Some(died) = &death.jobs else { continue };
             let before_end = left.range(key(died, 0)..key(died, died.end)).rev();
             let overlapping = before_end.take_while(|(_, found)| found.jobs.end > died.first);
-            for (place, whole) in Vec::from_iter(overlapping.map(|(place, found)| (*place, found.clone()))) {
+            for (place, whole) in
+                Vec::from_iter(overlapping.map(|(place, found)| (*place, found.clone())))
+            {
                 left.remove(&place);
                 let offsets = whole.jobs.first.max(died.first)..whole.jobs.end.min(died.end);
                 for rest in [whole.jobs.first..offsets.start, offsets.end..whole.jobs.end] {
@@ -131,8 +146,9 @@ mod tests {
     /// Job 3 has died twice, 6 was retried, and the reasons of 0, 1 and 21 are gone.
     fn known() -> Known {
         let deaths = [(3..4, "again"), (20..21, "down"), (2..7, "down")];
-        let death =
-            |(offsets, reason): (_, &str)| message!(Death { jobs: Some(range(1, offsets)), reason: reason.into() });
+        let death = |(offsets, reason): (_, &str)| {
+            message!(Death { jobs: Some(range(1, offsets)), reason: reason.into() })
+        };
         Known {
             jobs: vec![range(1, 0..6)],
             remembered: vec![pair(range(9, 70..72), Some(range(1, 20..22)))],

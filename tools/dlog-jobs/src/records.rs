@@ -3,7 +3,8 @@
 use crate::ranges::{last_of, part};
 use dlog_client::v1::JobRange;
 use dlog_client::{
-    Client, Consumer, ConsumerOptions, End, Error, ErrorCode, Isolation, Offset, OnGap, ReadLevel, Record,
+    Client, Consumer, ConsumerOptions, End, Error, ErrorCode, Isolation, Offset, OnGap, ReadLevel,
+    Record,
 };
 use std::collections::VecDeque;
 
@@ -36,7 +37,10 @@ impl Records {
         Records::with_isolation_of(&client.clone().with_isolation(Isolation::Uncommitted), ranges)
     }
 
-    pub fn with_isolation_of(client: &Client, ranges: impl IntoIterator<Item = JobRange>) -> Records {
+    pub fn with_isolation_of(
+        client: &Client,
+        ranges: impl IntoIterator<Item = JobRange>,
+    ) -> Records {
         let mut ranges = Vec::from_iter(ranges.into_iter().filter(|range| !range.topic.is_empty()));
         ranges.sort_by_key(|range| (range.topic_id, range.partition, range.first));
         Records { client: client.clone(), ranges: ranges.into(), reading: None }
@@ -70,16 +74,27 @@ impl Records {
     async fn open(&mut self) -> Result<(), Error> {
         let JobRange { topic, topic_id, partition, first, .. } = self.ranges[0].clone();
         let is_near = |(one, next): &(&JobRange, &JobRange)| {
-            (next.topic_id, next.partition) == (topic_id, partition) && next.first <= one.end.saturating_add(GAP_MAX)
+            (next.topic_id, next.partition) == (topic_id, partition)
+                && next.first <= one.end.saturating_add(GAP_MAX)
         };
-        let count = 1 + self.ranges.iter().zip(self.ranges.iter().skip(1)).take_while(is_near).count();
+        let count =
+            1 + self.ranges.iter().zip(self.ranges.iter().skip(1)).take_while(is_near).count();
         let mut options = ConsumerOptions::new(topic);
         (options.partitions, options.read, options.on_gap) =
             (vec![partition], ReadLevel::Linearizable, OnGap::Earliest);
-        options.to = Some(Offset(self.ranges[count - 1].end)).filter(|end| *end < Offset::MAX).map(End::Offset);
+        options.to = Some(Offset(self.ranges[count - 1].end))
+            .filter(|end| *end < Offset::MAX)
+            .map(End::Offset);
         match self.client.consumer_at(options, &[(partition, Offset(first))].into()).await {
-            Ok(consumer) if consumer.topic_id().0 == topic_id => self.reading = Some((consumer, count)),
-            Err(error) if !matches!(error.code(), ErrorCode::UnknownTopic | ErrorCode::UnknownPartition) => {
+            Ok(consumer) if consumer.topic_id().0 == topic_id => {
+                self.reading = Some((consumer, count))
+            }
+            Err(error)
+                if !matches!(
+                    error.code(),
+                    ErrorCode::UnknownTopic | ErrorCode::UnknownPartition
+                ) =>
+            {
                 return Err(error);
             }
             _ => drop(self.ranges.drain(..count)),

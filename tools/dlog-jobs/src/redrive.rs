@@ -94,7 +94,8 @@ impl Redrive {
         let key = |letter: &JobRange| (letter.topic_id, letter.partition, letter.end);
         let granted = BTreeSet::from_iter(granted.iter().map(key));
         for (covered, state) in &mut self.letters {
-            let is_granted = granted.contains(&key(covered)) || mutants::is(Mutant::LetterSentUnclaimed);
+            let is_granted =
+                granted.contains(&key(covered)) || mutants::is(Mutant::LetterSentUnclaimed);
             if *state == State::Unclaimed && is_granted {
                 *state = State::Claimed;
             }
@@ -123,10 +124,13 @@ impl Redrive {
         self.stage = Stage::Settling;
         let (own, change) = match self.action {
             // Passing other queues' letters needs no entry in the audit log, and no admin.
-            Action::Discard if !self.indexes(State::Claimed).is_empty() => (State::Claimed, LetterChange::Discard),
+            Action::Discard if !self.indexes(State::Claimed).is_empty() => {
+                (State::Claimed, LetterChange::Discard)
+            }
             _ => (State::Sent, LetterChange::Sent),
         };
-        let done = self.letters.iter().filter(|(_, state)| *state == own || *state == State::Foreign);
+        let done =
+            self.letters.iter().filter(|(_, state)| *state == own || *state == State::Foreign);
         let ranges = joined(done.map(|(covered, _)| covered.clone()));
         Step::Settle(change, ranges.into_iter().map(|letters| pair(letters, None)).collect())
     }
@@ -175,7 +179,8 @@ mod tests {
     /// Offset 1 is another queue's, 2 has no record, and another retry has claimed 4.
     fn claimed(action: Action) -> (Redrive, Step) {
         let batch = [(0..1, true), (1..2, false), (2..4, true), (4..5, true), (5..6, true)];
-        let batch = batch.map(|(offsets, is_own)| Letter { covered: range(offsets), is_own, job: None });
+        let batch =
+            batch.map(|(offsets, is_own)| Letter { covered: range(offsets), is_own, job: None });
         let (mut redrive, step) = Redrive::begin(action, batch.into());
         assert_eq!(step, Step::Claim(letters([(0, 1), (3, 4), (4, 5), (5, 6)])));
         let step = redrive.claimed(&[range(0..1), range(3..4), range(5..6)]);
@@ -188,7 +193,10 @@ mod tests {
         for is_settled in [true, false] {
             let (mut redrive, step) = claimed(Action::Retry);
             assert_eq!(step, Step::Send(vec![0, 2, 4]));
-            assert_eq!(redrive.sent(&[true, true, false]), Step::Settle(LetterChange::Sent, letters([(0, 4)])));
+            assert_eq!(
+                redrive.sent(&[true, true, false]),
+                Step::Settle(LetterChange::Sent, letters([(0, 4)]))
+            );
             assert_eq!(redrive.settled(is_settled), Step::Release(letters([(5, 6)])));
         }
     }

@@ -1,7 +1,9 @@
 //! [`Sender`]: writes the jobs of dead letters to their topics again.
 
 use crate::changing::Change;
-use dlog_client::{Codec, Delivery, Error, ErrorCode, Producer, ProducerOptions, Record, TimestampMs};
+use dlog_client::{
+    Codec, Delivery, Error, ErrorCode, Producer, ProducerOptions, Record, TimestampMs,
+};
 use dlog_core::text::{command, flag};
 use dlog_protocol::dead_letter::{self, Origin};
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,10 +31,18 @@ impl Unsent {
     pub fn text(&self, queue: &str) -> String {
         match self {
             Unsent::NoRecord => "it lacks its job's record".to_owned(),
-            Unsent::NoTopic(topic) => format!("topic {topic:.250} doesn't exist, or this login may not use it"),
+            Unsent::NoTopic(topic) => {
+                format!("topic {topic:.250} doesn't exist, or this login may not use it")
+            }
             Unsent::NotSubscribed(topic) => {
-                let add = command("dlog queue alter", &[queue], &(flag("--topic", topic) + " --from latest"));
-                format!("the queue doesn't read topic {topic}, and wouldn't get the job; `{add}` adds it")
+                let add = command(
+                    "dlog queue alter",
+                    &[queue],
+                    &(flag("--topic", topic) + " --from latest"),
+                );
+                format!(
+                    "the queue doesn't read topic {topic}, and wouldn't get the job; `{add}` adds it"
+                )
             }
             Unsent::Compacted(topic) => {
                 format!(
@@ -102,7 +112,11 @@ impl<'a> Sender<'a> {
     }
 
     /// A dry run has no delivery.
-    async fn start(&mut self, origin: Origin, mut record: Record) -> Result<Option<Delivery>, Unsent> {
+    async fn start(
+        &mut self,
+        origin: Origin,
+        mut record: Record,
+    ) -> Result<Option<Delivery>, Unsent> {
         self.check(&origin)?;
         self.written.insert(origin.topic.clone());
         if self.change.is_dry_run {
@@ -111,7 +125,11 @@ impl<'a> Sender<'a> {
         dead_letter::strip(&mut record);
         let job = Record { timestamp: TimestampMs::NONE, ..record };
         let producer = self.producer().map_err(Unsent::Failed)?;
-        producer.send(&origin.topic, Some(origin.partition), job).await.map(Some).map_err(Unsent::Failed)
+        producer
+            .send(&origin.topic, Some(origin.partition), job)
+            .await
+            .map(Some)
+            .map_err(Unsent::Failed)
     }
 
     fn check(&self, Origin { topic, has_record, .. }: &Origin) -> Result<(), Unsent> {
@@ -130,7 +148,11 @@ impl<'a> Sender<'a> {
 
     fn producer(&mut self) -> Result<&Producer, Error> {
         // The topic may have taken a job only because it was compressed.
-        let options = ProducerOptions { create_missing: false, codec: Codec::Zstd, ..ProducerOptions::default() };
+        let options = ProducerOptions {
+            create_missing: false,
+            codec: Codec::Zstd,
+            ..ProducerOptions::default()
+        };
         let producer = match self.producer.take() {
             Some(known) => known,
             None if self.stops_at_failure => self.change.client.fail_stop_producer(options)?,

@@ -17,7 +17,11 @@ const BYTES_MAX: usize = 256 * MIB;
 impl Known {
     /// Adds these jobs to the delayed ones. With `names`, it reads only the named jobs. It returns a
     /// message if a part of the backlog was not searched.
-    pub async fn add_unexamined(&mut self, client: &Client, names: Option<&[Name]>) -> Result<Option<String>, Error> {
+    pub async fn add_unexamined(
+        &mut self,
+        client: &Client,
+        names: Option<&[Name]>,
+    ) -> Result<Option<String>, Error> {
         let described = client.admin().describe_queue(&self.queue).await?;
         if described.delay_max.is_zero() {
             return Ok(None);
@@ -44,7 +48,11 @@ impl Known {
     }
 
     /// The offsets that a take could get, and that it doesn't have as delayed ones.
-    async fn ready(&mut self, client: &Client, queue: &QueueDescription) -> Result<Vec<JobRange>, Error> {
+    async fn ready(
+        &mut self,
+        client: &Client,
+        queue: &QueueDescription,
+    ) -> Result<Vec<JobRange>, Error> {
         let admin = client.admin();
         // A job goes from new to ready to delayed. Asking in this order finds one that moves on meanwhile.
         let mut ready = admin.list_ready_jobs(&self.queue).await?;
@@ -58,15 +66,26 @@ impl Known {
                 let partition = end.partition;
                 let first = own.map_or(0, |one| one.next.0).max(end.log_start);
                 let end = end.high_watermark.max(first);
-                ready.push(JobRange { topic: topic.clone(), topic_id, partition, first, end, ..JobRange::default() });
+                ready.push(JobRange {
+                    topic: topic.clone(),
+                    topic_id,
+                    partition,
+                    first,
+                    end,
+                    ..JobRange::default()
+                });
             }
         }
         let mut seen = Offsets::default();
-        self.jobs.iter().for_each(|jobs| seen.insert(&jobs.topic, jobs.partition, jobs.first..jobs.end));
+        self.jobs
+            .iter()
+            .for_each(|jobs| seen.insert(&jobs.topic, jobs.partition, jobs.first..jobs.end));
         let mut distinct = Vec::new();
         for range in ready {
             let [_, unseen] = seen.divide(&range);
-            unseen.iter().for_each(|jobs| seen.insert(&jobs.topic, jobs.partition, jobs.first..jobs.end));
+            unseen
+                .iter()
+                .for_each(|jobs| seen.insert(&jobs.topic, jobs.partition, jobs.first..jobs.end));
             distinct.extend(unseen);
         }
         Ok(distinct)

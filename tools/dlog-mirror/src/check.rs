@@ -40,7 +40,8 @@ pub async fn run(source: &Kafka, options: &Options) -> anyhow::Result<Checked> {
         anyhow::Ok((facts, metadata))
     };
     let (mut facts, metadata) = retry(source.timeout(), read).await?;
-    selection.check_topics(metadata.topics.keys().map(String::as_str), "topic that the source shows")?;
+    selection
+        .check_topics(metadata.topics.keys().map(String::as_str), "topic that the source shows")?;
     facts
         .groups
         .all
@@ -57,7 +58,9 @@ pub async fn run(source: &Kafka, options: &Options) -> anyhow::Result<Checked> {
     }
     findings.extend(facts.topics.iter().flat_map(|topic| of_settings(topic, options)));
     let fetcher = Fetcher::new(None);
-    let mut unread = together(facts.topics.iter().map(|topic| read_first(source, &fetcher, &metadata, topic))).await;
+    let mut unread =
+        together(facts.topics.iter().map(|topic| read_first(source, &fetcher, &metadata, topic)))
+            .await;
     unread.sort_by_key(|finding| finding.as_ref().map(|finding| finding.topic.clone()));
     findings.extend(unread.into_iter().flatten());
     let access = source.access(&metadata).await;
@@ -74,7 +77,9 @@ pub async fn run(source: &Kafka, options: &Options) -> anyhow::Result<Checked> {
             findings.extend(refused);
         }
         Err(error) => {
-            let detail = format!("the source's defaults for new topics, and its super.users, are unknown: {error}");
+            let detail = format!(
+                "the source's defaults for new topics, and its super.users, are unknown: {error}"
+            );
             let next = "set them with `dlog cluster defaults`; otherwise new topics keep their records forever";
             findings.push(Finding::new("defaults_unknown", Severity::Warning, detail, next));
         }
@@ -96,8 +101,12 @@ fn of_settings(topic: &Topic, options: &Options) -> Vec<Finding> {
         let detail = format!("dlog has no topics with the name {name}");
         findings.push(Finding::new("topic_name", Severity::Obstacle, detail, &exclude));
     }
-    let Some(Ok(of_source)) = topic.source.as_ref().map(|source| &source.settings) else { return findings };
-    let value = |key: &str| of_source.iter().find(|setting| setting.name == key).map(|setting| setting.value.as_str());
+    let Some(Ok(of_source)) = topic.source.as_ref().map(|source| &source.settings) else {
+        return findings;
+    };
+    let value = |key: &str| {
+        of_source.iter().find(|setting| setting.name == key).map(|setting| setting.value.as_str())
+    };
     let too_large = value("max.message.bytes")
         .and_then(|bytes| bytes.parse::<usize>().ok())
         .filter(|bytes| *bytes > BATCH_BYTES_MAX);
@@ -105,15 +114,18 @@ fn of_settings(topic: &Topic, options: &Options) -> Vec<Finding> {
         && !options.config.contains_key("max.batch.bytes")
     {
         let [theirs, ours] = units::show_bytes_distinct([bytes as u64, BATCH_BYTES_MAX as u64]);
-        let detail =
-            format!("topic {name} takes records of {theirs} (max.message.bytes={bytes}), and dlog none above {ours}");
+        let detail = format!(
+            "topic {name} takes records of {theirs} (max.message.bytes={bytes}), and dlog none above {ours}"
+        );
         let next = "lower that setting if no producer needs it; `run --accept-loss` skips such records and lists them";
         findings.push(Finding::new("record_size", Severity::Obstacle, detail, next));
     }
-    let is_copied =
-        settings::of_source(of_source).contains_key(REMOTE_STORAGE) || options.config.contains_key(REMOTE_STORAGE);
+    let is_copied = settings::of_source(of_source).contains_key(REMOTE_STORAGE)
+        || options.config.contains_key(REMOTE_STORAGE);
     if value(REMOTE_STORAGE) == Some("true") && !is_copied {
-        let detail = format!("topic {name} is tiered at the source, and its whole copy would be on dlog's disks");
+        let detail = format!(
+            "topic {name} is tiered at the source, and its whole copy would be on dlog's disks"
+        );
         findings.push(Finding::new(
             "tiered",
             Severity::Warning,
@@ -125,13 +137,19 @@ fn of_settings(topic: &Topic, options: &Options) -> Vec<Finding> {
 }
 
 /// Reads a topic's oldest batch, which needs the permission, and shows a format that is too old.
-async fn read_first(source: &Kafka, fetcher: &Fetcher, metadata: &Metadata, topic: &Topic) -> Option<Finding> {
+async fn read_first(
+    source: &Kafka,
+    fetcher: &Fetcher,
+    metadata: &Metadata,
+    topic: &Topic,
+) -> Option<Finding> {
     let name = &topic.name;
     let found = |detail: String, next: &str| {
         let next = format!("{next}, or leave the topic out with {}", flag("--exclude", name));
         Some(Finding::new("unreadable", Severity::Obstacle, detail, next).of_topic(name))
     };
-    let silent = topic.partitions.iter().enumerate().filter(|(_, partition)| partition.source.is_none());
+    let silent =
+        topic.partitions.iter().enumerate().filter(|(_, partition)| partition.source.is_none());
     let silent = Vec::from_iter(silent.map(|(number, _)| number.to_string()));
     if !silent.is_empty() {
         return found(
@@ -145,7 +163,9 @@ async fn read_first(source: &Kafka, fetcher: &Fetcher, metadata: &Metadata, topi
     let from = Offset(bounds.log_start);
     match fetcher.fetch(source, route, from, false).await {
         Ok(fetched) => {
-            let unfit = copy::convert(&fetched.records, from, fetched.aborts, dlog_core::SizeClass::Large).err()?;
+            let unfit =
+                copy::convert(&fetched.records, from, fetched.aborts, dlog_core::SizeClass::Large)
+                    .err()?;
             found(
                 format!("{name}/{}: {unfit}", route.partition),
                 "let those records expire, skip them with `run --accept-loss`",

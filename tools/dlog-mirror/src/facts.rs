@@ -214,7 +214,8 @@ impl Facts {
     }
 
     pub fn has_dlog_as_source(&self) -> bool {
-        let mut settings = self.topics.iter().filter_map(|topic| topic.source.as_ref()?.settings.as_ref().ok());
+        let mut settings =
+            self.topics.iter().filter_map(|topic| topic.source.as_ref()?.settings.as_ref().ok());
         settings.next().is_some_and(|settings| super::settings::is_of_dlog(settings))
     }
 
@@ -223,25 +224,35 @@ impl Facts {
     pub fn relation(&self, topic: &Topic) -> Option<(State, String)> {
         let found = |state, why: &str| Some((state, why.to_owned()));
         let Some(cluster) = &self.cluster else {
-            return topic.mirrors().and(found(if topic.is_active() { State::Mirroring } else { State::Promoted }, ""));
+            return topic.mirrors().and(found(
+                if topic.is_active() { State::Mirroring } else { State::Promoted },
+                "",
+            ));
         };
-        let id_in = |source: &'_ str| Some(source.strip_prefix(cluster.as_str())?.strip_prefix('/')?.to_owned());
+        let id_in = |source: &'_ str| {
+            Some(source.strip_prefix(cluster.as_str())?.strip_prefix('/')?.to_owned())
+        };
         let copied_id = topic.mirrors().and_then(id_in);
-        let was_promoted = topic.notes.as_ref().is_some_and(|notes| id_in(&notes.promoted_from).is_some());
+        let was_promoted =
+            topic.notes.as_ref().is_some_and(|notes| id_in(&notes.promoted_from).is_some());
         if (copied_id.is_some() && !topic.is_active())
             || (was_promoted && copied_id.is_none() && topic.source.is_some())
         {
             return found(State::Promoted, "");
         }
         let Some(source) = &topic.source else {
-            return copied_id
-                .and(found(State::SourceDeleted, "the source has deleted it, or hides it from this login"));
+            return copied_id.and(found(
+                State::SourceDeleted,
+                "the source has deleted it, or hides it from this login",
+            ));
         };
         match (copied_id, topic.mirrors()) {
             (Some(_), _) if self.is_recreated(topic) => {
                 found(State::SourceRecreated, "the source has deleted it, and created it again")
             }
-            (None, Some(other)) => found(State::Conflict, &format!("dlog's topic is a copy of another one, {other}")),
+            (None, Some(other)) => {
+                found(State::Conflict, &format!("dlog's topic is a copy of another one, {other}"))
+            }
             (None, None) if topic.has_had_records() => {
                 found(State::Conflict, "dlog's topic has records from elsewhere")
             }
@@ -249,17 +260,22 @@ impl Facts {
                 found(State::Conflict, "dlog's topic has more partitions")
             }
             (None, None) => found(State::Absent, ""),
-            (Some(_), _) => topic.divergence().map_or(found(State::Mirroring, ""), |why| Some((State::Diverged, why))),
+            (Some(_), _) => topic
+                .divergence()
+                .map_or(found(State::Mirroring, ""), |why| Some((State::Diverged, why))),
         }
     }
 
     /// Whether the source's topic is another than the one that was copied, as far as ids show it.
     pub fn is_recreated(&self, topic: &Topic) -> bool {
-        let copied = topic.mirrors().or(topic.notes.as_ref().map(|notes| notes.promoted_from.as_str()));
-        let copied_id = copied.and_then(|source| source.strip_prefix(self.cluster.as_deref()?)?.strip_prefix('/'));
+        let copied =
+            topic.mirrors().or(topic.notes.as_ref().map(|notes| notes.promoted_from.as_str()));
+        let copied_id = copied
+            .and_then(|source| source.strip_prefix(self.cluster.as_deref()?)?.strip_prefix('/'));
         let Some((copied_id, source)) = copied_id.zip(topic.source.as_ref()) else { return false };
         // A source that is upgraded to Kafka 2.8 gives its topics their first ids.
-        !source.id.is_nil() && [source.id.as_bytes(), &[0; 16]].iter().all(|id| kafka_id(id) != copied_id)
+        !source.id.is_nil()
+            && [source.id.as_bytes(), &[0; 16]].iter().all(|id| kafka_id(id) != copied_id)
     }
 
     pub fn is(&self, topic: &Topic, state: State) -> bool {
@@ -268,7 +284,11 @@ impl Facts {
 
     /// The value of `mirror.source` for a copy of this topic.
     pub fn source_of(&self, topic: &Topic) -> Option<String> {
-        Some(format!("{}/{}", self.cluster.as_ref()?, kafka_id(topic.source.as_ref()?.id.as_bytes())))
+        Some(format!(
+            "{}/{}",
+            self.cluster.as_ref()?,
+            kafka_id(topic.source.as_ref()?.id.as_bytes())
+        ))
     }
 
     /// The time since a mirror's copy last had all of its source.
@@ -290,7 +310,9 @@ impl Topic {
 
     /// The notes, unless they are about an earlier topic.
     pub fn own_notes(&self) -> Option<&CopyDescription> {
-        self.notes.as_ref().filter(|notes| self.copy.as_ref().is_some_and(|copy| copy.id == notes.topic_id))
+        self.notes
+            .as_ref()
+            .filter(|notes| self.copy.as_ref().is_some_and(|copy| copy.id == notes.topic_id))
     }
 
     /// When a mirror's copy last had all of its source.
@@ -310,7 +332,11 @@ impl Topic {
     /// The source's offsets that the copy has yet to get, also those behind an open transaction.
     pub fn lag(&self, partition: usize, state: State) -> Option<u64> {
         let Partition { source, copy, .. } = &self.partitions[partition];
-        let end = if state == State::Promoted { self.promoted_end(partition)? } else { copy.as_ref()?.end };
+        let end = if state == State::Promoted {
+            self.promoted_end(partition)?
+        } else {
+            copy.as_ref()?.end
+        };
         Some(source.as_ref()?.high_watermark.saturating_sub(end))
     }
 
@@ -324,7 +350,9 @@ impl Topic {
     }
 
     pub fn has_had_records(&self) -> bool {
-        self.partitions.iter().any(|partition| partition.copy.as_ref().is_some_and(|copy| copy.end > 0))
+        self.partitions
+            .iter()
+            .any(|partition| partition.copy.as_ref().is_some_and(|copy| copy.end > 0))
     }
 
     pub fn has_same_history(&self) -> bool {
@@ -332,9 +360,11 @@ impl Topic {
     }
 
     fn divergence(&self) -> Option<String> {
-        self.partitions.iter().enumerate().find_map(|(number, partition)| match &partition.task.history {
-            History::Diverged(why) => Some(format!("partition {number}: {why}")),
-            _ => None,
+        self.partitions.iter().enumerate().find_map(|(number, partition)| {
+            match &partition.task.history {
+                History::Diverged(why) => Some(format!("partition {number}: {why}")),
+                _ => None,
+            }
         })
     }
 
@@ -346,7 +376,8 @@ impl Topic {
     /// Whether the copy has all records of a source with these ends.
     pub fn has_reached(&self, ends: &[u64]) -> bool {
         let reaches = |(partition, end): (&Partition, &u64)| {
-            partition.task.history == History::Same && partition.copy.as_ref().is_some_and(|copy| copy.end >= *end)
+            partition.task.history == History::Same
+                && partition.copy.as_ref().is_some_and(|copy| copy.end >= *end)
         };
         ends.len() <= self.partitions.len() && self.partitions.iter().zip(ends).all(reaches)
     }
@@ -354,7 +385,10 @@ impl Topic {
     /// The partitions of dlog's topic.
     pub fn targets(&self) -> impl Iterator<Item = CopyTarget> {
         let source = if self.is_active() { self.mirrors().unwrap_or_default() } else { "" };
-        let all = self.copy.iter().flat_map(|copy| (0..copy.partitions as u32).map(|number| (copy.id, number)));
+        let all = self
+            .copy
+            .iter()
+            .flat_map(|copy| (0..copy.partitions as u32).map(|number| (copy.id, number)));
         all.map(|(id, partition)| CopyTarget {
             topic: self.name.clone(),
             topic_id: TopicId(id),
@@ -365,7 +399,9 @@ impl Topic {
 
     /// Takes over what this process has found out about the same two topics.
     pub fn remember(&mut self, before: &Topic) {
-        let ids = |topic: &Topic| (topic.source.as_ref().map(|it| it.id), topic.copy.as_ref().map(|it| it.id));
+        let ids = |topic: &Topic| {
+            (topic.source.as_ref().map(|it| it.id), topic.copy.as_ref().map(|it| it.id))
+        };
         if ids(self).0 != ids(before).0 {
             return;
         }

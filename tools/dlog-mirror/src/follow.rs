@@ -21,8 +21,15 @@ const NOTE_INTERVAL: Duration = Duration::from_secs(10);
 /// A partition that is behind for this long without any progress gets a warning.
 const STANDSTILL: Duration = Duration::from_secs(60);
 /// Findings that come and go in a mirror that works, or that need exact offsets. `status` shows them.
-const UNTOLD: [&str; 7] =
-    ["unchecked", "missing", "expired", "skipped", "open_transaction", "tombstones_unknown", "ends_unknown"];
+const UNTOLD: [&str; 7] = [
+    "unchecked",
+    "missing",
+    "expired",
+    "skipped",
+    "open_transaction",
+    "tombstones_unknown",
+    "ends_unknown",
+];
 
 /// A finding's code, topic, partition and group.
 type Subject = (&'static str, Option<String>, Option<u32>, Option<String>);
@@ -96,16 +103,20 @@ impl Follower {
         let has_started = self.tend(&mut facts, since);
         mirror.read_groups(&mut facts, since).await?;
         let steps = plan(&facts, &mirror.options).steps;
-        for topic in facts.topics.iter_mut().filter(|topic| topic.is_active() && topic.has_same_history()) {
-            let is_due =
-                steps.iter().any(|step| matches!(step, Step::Alter { topic: name, .. } if *name == topic.name));
+        for topic in
+            facts.topics.iter_mut().filter(|topic| topic.is_active() && topic.has_same_history())
+        {
+            let is_due = steps
+                .iter()
+                .any(|step| matches!(step, Step::Alter { topic: name, .. } if *name == topic.name));
             topic.attempts.has_had_config |= !is_due;
         }
         let taken = mirror.take(&mut facts, steps, None).await;
         self.tell(&facts, &plan(&facts, &mirror.options).verdict);
         self.facts = facts;
         self.note_ages().await?;
-        Ok(has_started || taken.iter().any(|step| step.reshapes() && !matches!(step, Step::Alter { .. })))
+        Ok(has_started
+            || taken.iter().any(|step| step.reshapes() && !matches!(step, Step::Alter { .. })))
     }
 
     /// A name stays promoted for this process, even if dlog keeps no notes or `--recopy` is given.
@@ -113,9 +124,15 @@ impl Follower {
         for topic in &mut facts.topics {
             match (topic.mirrors(), self.promoted.get(&topic.name)) {
                 (Some(_), _) if topic.is_active() => _ = self.promoted.remove(&topic.name),
-                (Some(source), _) => _ = self.promoted.insert(topic.name.clone(), source.to_owned()),
+                (Some(source), _) => {
+                    _ = self.promoted.insert(topic.name.clone(), source.to_owned())
+                }
                 (None, Some(source)) => {
-                    topic.notes.get_or_insert_with(CopyDescription::default).promoted_from.clone_from(source);
+                    topic
+                        .notes
+                        .get_or_insert_with(CopyDescription::default)
+                        .promoted_from
+                        .clone_from(source);
                 }
                 (None, None) => {}
             }
@@ -132,7 +149,9 @@ impl Follower {
                 continue;
             }
             let mut kept = before.remove(&key(topic));
-            kept.take_if(|job| job.copying.has_ended() && job.began.elapsed() >= RETRY_STOPPED_AFTER);
+            kept.take_if(|job| {
+                job.copying.has_ended() && job.began.elapsed() >= RETRY_STOPPED_AFTER
+            });
             has_started |= kept.is_none();
             let mut job = kept.unwrap_or_else(|| Job {
                 copying: Copying::start(&self.mirror, facts, topic, Goal::Forever, since),
@@ -142,11 +161,15 @@ impl Follower {
                 behind: BTreeMap::new(),
             });
             let topic = &mut facts.topics[at];
-            let earlier = Vec::from_iter(topic.partitions.iter().map(|partition| partition.task.history.clone()));
+            let earlier = Vec::from_iter(
+                topic.partitions.iter().map(|partition| partition.task.history.clone()),
+            );
             job.copying.report(topic);
             for (partition, earlier) in topic.partitions.iter_mut().zip(earlier) {
                 // A topic stays stopped until a new check has passed.
-                if partition.task.history == History::Unchecked && matches!(earlier, History::Diverged(_)) {
+                if partition.task.history == History::Unchecked
+                    && matches!(earlier, History::Diverged(_))
+                {
                     partition.task.history = earlier;
                 }
             }
@@ -159,17 +182,29 @@ impl Follower {
     /// Prints what is new since the last round.
     fn tell(&mut self, facts: &Facts, verdict: &Verdict) {
         let progress = &self.mirror.progress;
-        let states =
-            BTreeMap::from_iter(facts.topics.iter().map(|it| it.name.clone()).zip(verdict.states.iter().copied()));
-        for (name, state) in states.iter().filter(|(name, state)| self.told_states.get(*name) != Some(state)) {
+        let states = BTreeMap::from_iter(
+            facts.topics.iter().map(|it| it.name.clone()).zip(verdict.states.iter().copied()),
+        );
+        for (name, state) in
+            states.iter().filter(|(name, state)| self.told_states.get(*name) != Some(state))
+        {
             if matches!(state, State::Mirroring | State::Promoted) {
                 progress.note(format!("topic {name}: {}", state.name()));
             }
         }
         let subject = |it: &Finding| (it.code, it.topic.clone(), it.partition, it.group.clone());
-        let told = verdict.findings.iter().filter(|it| it.severity != Severity::Lag && !UNTOLD.contains(&it.code));
-        for finding in told.clone().filter(|finding| !self.told_findings.contains(&subject(finding))) {
-            progress.note(finding.text(finding.severity == Severity::Loss || finding.code == State::Failed.name()));
+        let told = verdict
+            .findings
+            .iter()
+            .filter(|it| it.severity != Severity::Lag && !UNTOLD.contains(&it.code));
+        for finding in
+            told.clone().filter(|finding| !self.told_findings.contains(&subject(finding)))
+        {
+            progress.note(
+                finding.text(
+                    finding.severity == Severity::Loss || finding.code == State::Failed.name(),
+                ),
+            );
         }
         self.told_findings = told.map(subject).collect();
         self.told_states = states;
@@ -181,11 +216,14 @@ impl Follower {
         if self.facts.now_ms.is_some() {
             for topic in self.facts.topics.iter() {
                 let is_first = topic.own_notes().is_none_or(|notes| notes.current_ms == 0);
-                let current_at =
-                    self.jobs.get_mut(&key(topic)).and_then(|job| job.current_at.take_if(|_| is_due || is_first));
-                notes.extend(
-                    current_at.map(|at| CopyNote { age_ms: Some(at.elapsed().as_millis() as u64), ..topic.note() }),
-                );
+                let current_at = self
+                    .jobs
+                    .get_mut(&key(topic))
+                    .and_then(|job| job.current_at.take_if(|_| is_due || is_first));
+                notes.extend(current_at.map(|at| CopyNote {
+                    age_ms: Some(at.elapsed().as_millis() as u64),
+                    ..topic.note()
+                }));
             }
         }
         if is_due && !notes.is_empty() {
@@ -207,12 +245,19 @@ impl Job {
             None => {}
         }
         let before = std::mem::take(&mut self.behind);
-        for (number, partition) in topic.partitions.iter().enumerate().filter(|(_, it)| it.task.failure.is_none()) {
-            let Some((source, copy)) = partition.source.zip(partition.copy.as_ref()) else { continue };
+        for (number, partition) in
+            topic.partitions.iter().enumerate().filter(|(_, it)| it.task.failure.is_none())
+        {
+            let Some((source, copy)) = partition.source.zip(partition.copy.as_ref()) else {
+                continue;
+            };
             if copy.end >= source.high_watermark || partition.task.history != History::Same {
                 continue;
             }
-            let from = before.get(&number).filter(|(end, _)| *end == copy.end).map_or(since, |(_, from)| *from);
+            let from = before
+                .get(&number)
+                .filter(|(end, _)| *end == copy.end)
+                .map_or(since, |(_, from)| *from);
             self.behind.insert(number, (copy.end, from));
             if from.elapsed() >= STANDSTILL {
                 let why = if copy.end >= source.last_stable {
@@ -221,9 +266,13 @@ impl Job {
                     "although it ends later"
                 };
                 let name = format!("{}/{number}", topic.name);
-                mirror
-                    .progress
-                    .warn(&name, format!("the source has given nothing after offset {} for a minute, {why}", copy.end));
+                mirror.progress.warn(
+                    &name,
+                    format!(
+                        "the source has given nothing after offset {} for a minute, {why}",
+                        copy.end
+                    ),
+                );
             }
         }
     }

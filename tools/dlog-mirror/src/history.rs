@@ -30,9 +30,14 @@ pub struct Tail {
 
 impl Mirror {
     /// The batches of a copy that have records in this range.
-    pub(super) fn read_copy(&self, target: &CopyTarget, offsets: Range<u64>) -> anyhow::Result<BatchStream> {
+    pub(super) fn read_copy(
+        &self,
+        target: &CopyTarget,
+        offsets: Range<u64>,
+    ) -> anyhow::Result<BatchStream> {
         let topic = target.topic.parse()?;
-        let mut stream = BatchStream::new(&self.client, topic, target.topic_id, target.partition, self.timeout);
+        let mut stream =
+            BatchStream::new(&self.client, topic, target.topic_id, target.partition, self.timeout);
         stream.seek(offsets.start, Some(offsets.end));
         Ok(stream.patient(self.timeout))
     }
@@ -51,18 +56,32 @@ impl Mirror {
         let metadata = self.source.metadata(since).await?;
         let key = format!("{CONFIG_PREFIX}{}", target.partition);
         let mut found = self.source.settings(&metadata, &[&target.topic], &[&key]).await?;
-        let found = found.remove(&target.topic).context("the source hasn't told the topic's settings")??;
-        match found.first().and_then(|gaps| RecoveryGaps::parse(&gaps.value).lost_before(lacking.start)) {
-            Some(lost) => Err(Diverged(format!("the source has lost {} in a forced recovery", offsets(&lost))).into()),
+        let found = found
+            .remove(&target.topic)
+            .context("the source hasn't told the topic's settings")??;
+        match found
+            .first()
+            .and_then(|gaps| RecoveryGaps::parse(&gaps.value).lost_before(lacking.start))
+        {
+            Some(lost) => Err(Diverged(format!(
+                "the source has lost {} in a forced recovery",
+                offsets(&lost)
+            ))
+            .into()),
             None => Ok(()),
         }
     }
 
     /// Whether the source compacts a topic. The copy's own setting may come from `--config`.
-    pub(super) async fn source_compacts(&self, topic: &str, since: Instant) -> anyhow::Result<bool> {
+    pub(super) async fn source_compacts(
+        &self,
+        topic: &str,
+        since: Instant,
+    ) -> anyhow::Result<bool> {
         let metadata = self.source.metadata(since).await?;
         let mut found = self.source.settings(&metadata, &[topic], &["cleanup.policy"]).await?;
-        let policy = found.remove(topic).context("the source hasn't told the topic's settings")??;
+        let policy =
+            found.remove(topic).context("the source hasn't told the topic's settings")??;
         Ok(policy.iter().any(|setting| setting.value.contains("compact")))
     }
 }
@@ -71,7 +90,8 @@ impl Tail {
     pub async fn read(mirror: &Mirror, target: &CopyTarget) -> anyhow::Result<Tail> {
         let _turn = READING.acquire().await?;
         let query = OffsetsQuery { last_records: Some(1), ..OffsetsQuery::default() };
-        let marks = mirror.client.admin().offsets(&target.topic, &[target.partition], query).await?;
+        let marks =
+            mirror.client.admin().offsets(&target.topic, &[target.partition], query).await?;
         let marks = marks.first().context("dlog hasn't told the partition's offsets")?;
         let from = marks.last_records_offset.unwrap_or(marks.log_start);
         let end = marks.high_watermark;
@@ -89,7 +109,8 @@ impl Tail {
     /// if the source lacks it, which only compaction explains.
     pub async fn compare(&self, reader: &mut Reader<'_>) -> anyhow::Result<Option<u64>> {
         let mut expected = self.last.filter(|last| last.offset >= reader.bounds.log_start);
-        reader.position = self.last.map_or(self.log_start, |last| last.offset).max(reader.bounds.log_start);
+        reader.position =
+            self.last.map_or(self.log_start, |last| last.offset).max(reader.bounds.log_start);
         while reader.position < self.end {
             let mut chunk = reader.next().await?;
             // A large record may have been skipped with `--accept-loss` before the copy could take it.
@@ -97,13 +118,17 @@ impl Tail {
                 SizeClass::of(batch.len()) == SizeClass::Standard
                     || expected.is_some_and(|last| last.offset == header.base_offset.0)
             });
-            for found in chunk.batches.iter().flat_map(digests).take_while(|found| found.offset < self.end) {
+            for found in
+                chunk.batches.iter().flat_map(digests).take_while(|found| found.offset < self.end)
+            {
                 let why = match expected.take_if(|last| last.offset == found.offset) {
                     Some(last) if last != found => "another record than dlog",
                     None if found.offset >= self.compacted_to => "a record that dlog lacks",
                     _ => continue,
                 };
-                return Err(Diverged(format!("at offset {} the source has {why}", found.offset)).into());
+                return Err(
+                    Diverged(format!("at offset {} the source has {why}", found.offset)).into()
+                );
             }
         }
         Ok(expected.map(|last| last.offset))

@@ -52,12 +52,16 @@ impl Error {
 
 /// Checks the error code in the answer to a request.
 fn check(request: &str, code: i16) -> Result<(), Error> {
-    use ResponseError::{ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed};
+    use ResponseError::{
+        ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed,
+    };
     match ResponseError::try_from_code(code) {
         None => Ok(()),
-        Some(code @ (TopicAuthorizationFailed | GroupAuthorizationFailed | ClusterAuthorizationFailed)) => {
-            Err(Error::Denied { request: request.to_owned(), code })
-        }
+        Some(
+            code @ (TopicAuthorizationFailed
+            | GroupAuthorizationFailed
+            | ClusterAuthorizationFailed),
+        ) => Err(Error::Denied { request: request.to_owned(), code }),
         Some(code) => Err(Error::Answered { request: request.to_owned(), code }),
     }
 }
@@ -67,5 +71,9 @@ fn text<T: From<StrBytes>>(text: &str) -> T {
 }
 
 fn address(host: &str, port: i32) -> String {
-    if host.parse::<std::net::Ipv6Addr>().is_ok() { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    if host.parse::<std::net::Ipv6Addr>().is_ok() {
+        format!("[{host}]:{port}")
+    } else {
+        format!("{host}:{port}")
+    }
 }

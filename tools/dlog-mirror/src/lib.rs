@@ -81,9 +81,12 @@ impl Mirror {
     /// # Errors
     /// If it doesn't or isn't.
     pub async fn reach_source(&self) -> anyhow::Result<()> {
-        let metadata = retry(self.timeout, async || Ok(self.source.metadata(Instant::now()).await?)).await?;
+        let metadata =
+            retry(self.timeout, async || Ok(self.source.metadata(Instant::now()).await?)).await?;
         if self.client.cluster_id().is_some_and(|own| kafka_id(&own.0) == metadata.cluster_id) {
-            return Err(ExitError::usage("the source is this very cluster; --server names the one that gets the copy"));
+            return Err(ExitError::usage(
+                "the source is this very cluster; --server names the one that gets the copy",
+            ));
         }
         Ok(())
     }

@@ -41,16 +41,26 @@ pub async fn run(mirror: &Arc<Mirror>) -> anyhow::Result<Report> {
     }
     let mut facts = mirror.catch_up(first.clone(), began).await?;
     if facts.now_ms.is_some() && !mirror.options.dry_run {
-        let notes = facts.topics.iter().filter(|topic| facts.is(topic, State::Mirroring)).map(|topic| {
-            let ends = first.topic(&topic.name).and_then(|first| first.source_ends());
-            let age_ms = ends.filter(|ends| topic.has_reached(ends)).map(|_| began.elapsed().as_millis() as u64);
-            let losses = topic.own_notes().into_iter().flat_map(|notes| notes.losses.iter().copied());
-            // A skipped record stays on the list while the source has it.
-            let start =
-                |partition: u32| topic.partitions.get(partition as usize).and_then(|it| Some(it.source?.log_start));
-            let forgotten = losses.filter(|loss| mirror.options.accepts_loss && start(loss.partition) >= Some(loss.to));
-            CopyNote { age_ms, forgotten: forgotten.collect(), ..topic.note() }
-        });
+        let notes =
+            facts.topics.iter().filter(|topic| facts.is(topic, State::Mirroring)).map(|topic| {
+                let ends = first.topic(&topic.name).and_then(|first| first.source_ends());
+                let age_ms = ends
+                    .filter(|ends| topic.has_reached(ends))
+                    .map(|_| began.elapsed().as_millis() as u64);
+                let losses =
+                    topic.own_notes().into_iter().flat_map(|notes| notes.losses.iter().copied());
+                // A skipped record stays on the list while the source has it.
+                let start = |partition: u32| {
+                    topic
+                        .partitions
+                        .get(partition as usize)
+                        .and_then(|it| Some(it.source?.log_start))
+                };
+                let forgotten = losses.filter(|loss| {
+                    mirror.options.accepts_loss && start(loss.partition) >= Some(loss.to)
+                });
+                CopyNote { age_ms, forgotten: forgotten.collect(), ..topic.note() }
+            });
         // The topics that this login may not change are in the verdict already.
         match send_notes(&mirror.client, notes.collect()).await {
             Err(error) if error.code() == dlog_client::ErrorCode::PermissionDenied => {}
@@ -84,12 +94,15 @@ impl Mirror {
         let attempt = async || {
             let mut facts = self.survey(&Facts::default()).await?;
             let metadata = self.source.metadata(since).await?;
-            super::hidden::find(&mut facts, &self.source, &metadata, &self.options.selection).await?;
+            super::hidden::find(&mut facts, &self.source, &metadata, &self.options.selection)
+                .await?;
             anyhow::Ok((facts, metadata))
         };
         let (facts, metadata) = retry(self.timeout, attempt).await?;
         let names = facts.topics.iter().map(|topic| &topic.name).chain(metadata.topics.keys());
-        self.options.selection.check_topics(names.map(String::as_str), "topic that the source shows")?;
+        self.options
+            .selection
+            .check_topics(names.map(String::as_str), "topic that the source shows")?;
         Ok(facts)
     }
 
@@ -111,7 +124,11 @@ impl Mirror {
 
     /// Copies records and takes the plan's steps, and returns the facts after that. The source's last
     /// ends are read no earlier than `not_before`.
-    pub(super) async fn catch_up(self: &Arc<Self>, mut facts: Facts, not_before: Instant) -> anyhow::Result<Facts> {
+    pub(super) async fn catch_up(
+        self: &Arc<Self>,
+        mut facts: Facts,
+        not_before: Instant,
+    ) -> anyhow::Result<Facts> {
         // Nothing is checked yet, so these steps only create topics.
         let steps = plan(&facts, &self.options).steps;
         if !self.take(&mut facts, steps, Some(self.timeout)).await.is_empty() {
@@ -128,8 +145,10 @@ impl Mirror {
                 let before = facts;
                 facts = self.full_survey(&before).await?;
                 for group in &mut facts.groups.all {
-                    let earlier = before.groups.all.binary_search_by_key(&&group.name, |it| &it.name);
-                    group.failure = earlier.ok().and_then(|at| before.groups.all[at].failure.clone());
+                    let earlier =
+                        before.groups.all.binary_search_by_key(&&group.name, |it| &it.name);
+                    group.failure =
+                        earlier.ok().and_then(|at| before.groups.all[at].failure.clone());
                 }
             }
             let reshaped = taken.into_iter().filter(Step::reshapes).filter_map(Step::into_topic);
@@ -146,10 +165,15 @@ impl Mirror {
     async fn copy_records(self: &Arc<Self>, facts: &mut Facts, only: Option<&[String]>) {
         let since = Instant::now();
         let goal = if self.options.dry_run { Goal::Check } else { Goal::PresentEnd };
-        let chosen =
-            facts.topics.iter().enumerate().filter(|(_, topic)| only.is_none_or(|names| names.contains(&topic.name)));
+        let chosen = facts
+            .topics
+            .iter()
+            .enumerate()
+            .filter(|(_, topic)| only.is_none_or(|names| names.contains(&topic.name)));
         let chosen = chosen.filter(|(_, topic)| facts.is(topic, State::Mirroring));
-        let mut all = Vec::from_iter(chosen.map(|(at, topic)| (at, Copying::start(self, facts, topic, goal, since))));
+        let mut all = Vec::from_iter(
+            chosen.map(|(at, topic)| (at, Copying::start(self, facts, topic, goal, since))),
+        );
         let finished = join_all(all.iter_mut().map(|(_, copying)| copying.finish()));
         if goal == Goal::Check {
             finished.await;
@@ -162,15 +186,24 @@ impl Mirror {
 
 /// The topics with partitions that another mirror has made since the tasks began.
 fn unvisited(facts: &Facts) -> Vec<String> {
-    let is_new = |it: &Partition| it.task.history == History::Unchecked && it.task.failure.is_none();
+    let is_new =
+        |it: &Partition| it.task.history == History::Unchecked && it.task.failure.is_none();
     let mirroring = facts.topics.iter().filter(|topic| facts.is(topic, State::Mirroring));
-    mirroring.filter(|topic| topic.copied_partitions().iter().any(is_new)).map(|topic| topic.name.clone()).collect()
+    mirroring
+        .filter(|topic| topic.copied_partitions().iter().any(is_new))
+        .map(|topic| topic.name.clone())
+        .collect()
 }
 
 /// Whether something is unknown that another survey may find.
 fn has_gaps(facts: &Facts) -> bool {
-    let partitions =
-        facts.topics.iter().filter(|topic| facts.is(topic, State::Mirroring)).flat_map(|it| it.copied_partitions());
-    let mut healthy = partitions.filter(|it| it.task.history == History::Same && it.task.failure.is_none());
-    healthy.any(|partition| partition.source.is_none() || partition.copy.is_none()) || facts.groups.may_pass
+    let partitions = facts
+        .topics
+        .iter()
+        .filter(|topic| facts.is(topic, State::Mirroring))
+        .flat_map(|it| it.copied_partitions());
+    let mut healthy =
+        partitions.filter(|it| it.task.history == History::Same && it.task.failure.is_none());
+    healthy.any(|partition| partition.source.is_none() || partition.copy.is_none())
+        || facts.groups.may_pass
 }

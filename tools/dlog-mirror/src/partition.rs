@@ -49,7 +49,13 @@ pub struct Copying {
 
 impl Copying {
     /// Metadata of the source from before `since` is known to be wrong.
-    pub fn start(mirror: &Arc<Mirror>, facts: &Facts, topic: &Topic, goal: Goal, since: Instant) -> Copying {
+    pub fn start(
+        mirror: &Arc<Mirror>,
+        facts: &Facts,
+        topic: &Topic,
+        goal: Goal,
+        since: Instant,
+    ) -> Copying {
         let mut copying = Copying { tasks: JoinSet::new(), found: Vec::new() };
         let diverged = CancellationToken::new();
         let rules = Rules {
@@ -61,7 +67,8 @@ impl Copying {
             goal,
         };
         for (target, before) in topic.targets().zip(&topic.partitions) {
-            let found = Arc::new(Mutex::new(Task { history: History::Unchecked, ..before.task.clone() }));
+            let found =
+                Arc::new(Mutex::new(Task { history: History::Unchecked, ..before.task.clone() }));
             copying.found.push(Arc::clone(&found));
             let partition = Partition {
                 target,
@@ -75,7 +82,9 @@ impl Copying {
                 end: 0,
                 was_complete: topic.own_notes().is_some_and(|notes| notes.current_ms != 0),
             };
-            let task = diverged.clone().run_until_cancelled_owned(partition.run(Arc::clone(mirror), diverged.clone()));
+            let task = diverged
+                .clone()
+                .run_until_cancelled_owned(partition.run(Arc::clone(mirror), diverged.clone()));
             copying.tasks.spawn(async move { _ = task.await });
         }
         copying
@@ -89,7 +98,8 @@ impl Copying {
     }
 
     pub fn has_ended(&mut self) -> bool {
-        std::iter::from_fn(|| self.tasks.try_join_next()).for_each(|ended| ended.expect("no task panics"));
+        std::iter::from_fn(|| self.tasks.try_join_next())
+            .for_each(|ended| ended.expect("no task panics"));
         self.tasks.is_empty()
     }
 
@@ -144,7 +154,11 @@ impl Partition {
             if self.retries.failing_for() >= WARN_AFTER {
                 mirror.progress.warn(&self.name(), format!("{error:#}; trying again"));
             }
-            let patience = if runs_on || self.waits_for_source(&mirror).await { Duration::MAX } else { mirror.timeout };
+            let patience = if runs_on || self.waits_for_source(&mirror).await {
+                Duration::MAX
+            } else {
+                mirror.timeout
+            };
             let Err(error) = pause(&mut self.retries, error, patience).await else { continue };
             if let Some(Diverged(why)) = error.downcast_ref() {
                 self.found().history = History::Diverged(why.clone());
@@ -161,7 +175,8 @@ impl Partition {
 
     /// `run --once` waits out an outage of the whole source, but not that of one partition.
     async fn waits_for_source(&mut self, mirror: &Mirror) -> bool {
-        let is_run = self.rules.goal == Goal::PresentEnd && mirror.options.purpose == super::plan::Purpose::Run;
+        let is_run = self.rules.goal == Goal::PresentEnd
+            && mirror.options.purpose == super::plan::Purpose::Run;
         let is_down = is_run && mirror.source.metadata(self.since).await.is_err();
         if is_down {
             self.retries.forgive(FORGIVEN_TO);
@@ -197,7 +212,8 @@ impl Partition {
             for skipped in std::mem::take(&mut chunk.skipped) {
                 self.lose(mirror, skipped, true).await?;
             }
-            let mut backlog = Backlog { end, batches: std::mem::take(&mut chunk.batches).into(), reach };
+            let mut backlog =
+                Backlog { end, batches: std::mem::take(&mut chunk.batches).into(), reach };
             let appending = async {
                 let bytes = backlog.batches.iter().map(|(_, batch)| batch.len()).sum();
                 mirror.client.admin().copy(&self.target, &mut backlog).await?;
@@ -230,12 +246,22 @@ impl Partition {
         if std::mem::replace(&mut self.end, tail.end) != tail.end {
             self.retries.reset();
         }
-        let mut reader =
-            Reader::open(mirror, (&target.topic, self.rules.source_id), target.partition, self.since).await?;
+        let mut reader = Reader::open(
+            mirror,
+            (&target.topic, self.rules.source_id),
+            target.partition,
+            self.since,
+        )
+        .await?;
         let source = reader.bounds;
         if source.last_stable < tail.end {
-            let why = format!("the source ends at offset {}, and dlog at {}", source.last_stable, tail.end);
-            if self.lower_since.insert(lower_since.unwrap_or_else(Instant::now)).elapsed() >= LOWER_FOR {
+            let why = format!(
+                "the source ends at offset {}, and dlog at {}",
+                source.last_stable, tail.end
+            );
+            if self.lower_since.insert(lower_since.unwrap_or_else(Instant::now)).elapsed()
+                >= LOWER_FOR
+            {
                 bail!(Diverged(why));
             }
             self.retries.reset();
@@ -249,11 +275,15 @@ impl Partition {
         {
             bail!(Diverged(format!("at offset {offset} the source lacks a record that dlog has")));
         }
-        let counts =
-            self.rules.goal != Goal::Check && self.rules.loses_at_log_start && (tail.end > 0 || self.was_complete);
+        let counts = self.rules.goal != Goal::Check
+            && self.rules.loses_at_log_start
+            && (tail.end > 0 || self.was_complete);
         if counts && tail.end < source.log_start {
             // Another mirror may have copied them since the tail was read.
-            anyhow::ensure!(Tail::read(mirror, target).await?.end == tail.end, "another mirror is ahead");
+            anyhow::ensure!(
+                Tail::read(mirror, target).await?.end == tail.end,
+                "another mirror is ahead"
+            );
             self.lose(mirror, tail.end..source.log_start, false).await?;
         }
         reader.skips_unfit = mirror.options.accepts_loss;
@@ -263,12 +293,29 @@ impl Partition {
     }
 
     /// Records a loss before the copy passes it, after which nothing else would show it.
-    async fn lose(&self, mirror: &Mirror, range: Range<u64>, is_skipped: bool) -> anyhow::Result<()> {
-        let loss = CopyLoss { partition: self.target.partition, from: range.start, to: range.end, is_skipped };
+    async fn lose(
+        &self,
+        mirror: &Mirror,
+        range: Range<u64>,
+        is_skipped: bool,
+    ) -> anyhow::Result<()> {
+        let loss = CopyLoss {
+            partition: self.target.partition,
+            from: range.start,
+            to: range.end,
+            is_skipped,
+        };
         // What expires during the first copy would be gone from a complete one too.
-        if self.rules.keeps_notes && (is_skipped || self.was_complete || self.rules.has_own_retention) {
+        if self.rules.keeps_notes
+            && (is_skipped || self.was_complete || self.rules.has_own_retention)
+        {
             let topic = self.target.topic.clone();
-            let note = CopyNote { topic, topic_id: self.target.topic_id.0, losses: vec![loss], ..CopyNote::default() };
+            let note = CopyNote {
+                topic,
+                topic_id: self.target.topic_id.0,
+                losses: vec![loss],
+                ..CopyNote::default()
+            };
             mirror.client.admin().note_copies(vec![note]).await?;
         }
         if self.rules.goal == Goal::Forever {

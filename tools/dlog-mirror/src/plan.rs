@@ -109,9 +109,12 @@ pub fn plan(facts: &Facts, options: &Options) -> Plan {
 
 /// The topics that a promotion ends the mirror of: also stopped ones, but none of another source.
 pub fn promotable(facts: &Facts) -> impl Iterator<Item = usize> {
-    let is_of_source = |source: &str| facts.cluster.as_ref().is_none_or(|id| source.split('/').next() == Some(id));
+    let is_of_source =
+        |source: &str| facts.cluster.as_ref().is_none_or(|id| source.split('/').next() == Some(id));
     let topics = facts.topics.iter().enumerate();
-    topics.filter(move |(_, topic)| topic.is_active() && topic.mirrors().is_some_and(is_of_source)).map(|(at, _)| at)
+    topics
+        .filter(move |(_, topic)| topic.is_active() && topic.mirrors().is_some_and(is_of_source))
+        .map(|(at, _)| at)
 }
 
 /// Says what the facts don't cover.
@@ -122,22 +125,33 @@ fn passed_over(facts: &Facts, options: &Options, plan: &mut Plan) {
         plan.find(Finding::new("source_unknown", Severity::Unknown, detail, ""));
     }
     if !facts.passed_over.is_empty() && (!is_narrowed || options.purpose == Purpose::Promote) {
-        let detail = format!("the source has topics that aren't selected: {}", list(&facts.passed_over));
+        let detail =
+            format!("the source has topics that aren't selected: {}", list(&facts.passed_over));
         let next = "before you switch the source off, copy them with --topic, or leave them out with --exclude";
         plan.find(Finding::new("topics_passed_over", Severity::Warning, detail, next));
     }
     if facts.leaves_out_schemas {
-        let detail = "the topic _schemas isn't selected, and without it no Avro or Protobuf can be decoded".to_owned();
-        plan.find(Finding::new("schemas_left_out", Severity::Warning, detail, "copy it with --topic _schemas"));
+        let detail =
+            "the topic _schemas isn't selected, and without it no Avro or Protobuf can be decoded"
+                .to_owned();
+        plan.find(Finding::new(
+            "schemas_left_out",
+            Severity::Warning,
+            detail,
+            "copy it with --topic _schemas",
+        ));
     }
     if !facts.hidden.named.is_empty() {
         let names = list(&facts.hidden.named);
-        let detail = format!("the source's login may not see these topics, which its ACLs name: {names}");
+        let detail =
+            format!("the source's login may not see these topics, which its ACLs name: {names}");
         let next = "give it Read and DescribeConfigs on them, or leave them out with --exclude";
         plan.find(Finding::new("topics_hidden", Severity::Obstacle, detail, next));
     }
     if facts.hidden.is_unproven {
-        let detail = "the source's login may not read the ACLs, so it is unknown which topics they hide".to_owned();
+        let detail =
+            "the source's login may not read the ACLs, so it is unknown which topics they hide"
+                .to_owned();
         let next = "give it Describe on the cluster, or name each topic with --topic";
         plan.find(Finding::new("topics_hidden", Severity::Obstacle, detail, next));
     }
@@ -148,7 +162,12 @@ fn passed_over(facts: &Facts, options: &Options, plan: &mut Plan) {
     }
     for why in &facts.groups.failures {
         let detail = format!("the source hasn't listed all groups: {why}");
-        plan.find(Finding::new("groups_unknown", Severity::Unknown, detail, "remove the cause, or give --no-groups"));
+        plan.find(Finding::new(
+            "groups_unknown",
+            Severity::Unknown,
+            detail,
+            "remove the cause, or give --no-groups",
+        ));
     }
     for pattern in &facts.groups.hidden {
         let detail = format!("the source's login may not see every group that matches {pattern}");
@@ -156,11 +175,23 @@ fn passed_over(facts: &Facts, options: &Options, plan: &mut Plan) {
         plan.find(Finding::new("groups_hidden", Severity::Obstacle, detail, next));
     }
     for pattern in &facts.groups.unmatched {
-        let detail = format!("--group {pattern} matches no group that has committed offsets at the source");
-        plan.find(Finding::new("group_unmatched", Severity::Obstacle, detail, "give one --group for each name"));
+        let detail =
+            format!("--group {pattern} matches no group that has committed offsets at the source");
+        plan.find(Finding::new(
+            "group_unmatched",
+            Severity::Obstacle,
+            detail,
+            "give one --group for each name",
+        ));
     }
-    let is_ending = options.purpose == Purpose::Promote && facts.topics.iter().any(|it| facts.is(it, State::Mirroring));
+    let is_ending = options.purpose == Purpose::Promote
+        && facts.topics.iter().any(|it| facts.is(it, State::Mirroring));
     if is_ending && facts.now_ms.is_none() {
-        plan.find(Finding::new("upgrade_unfinished", Severity::Warning, dlog_format::COUNTED_PRODUCERS.into(), ""));
+        plan.find(Finding::new(
+            "upgrade_unfinished",
+            Severity::Warning,
+            dlog_format::COUNTED_PRODUCERS.into(),
+            "",
+        ));
     }
 }

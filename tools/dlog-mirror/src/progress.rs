@@ -33,9 +33,14 @@ pub struct Progress {
 
 impl Default for Progress {
     fn default() -> Progress {
-        let line =
-            ProgressBar::no_length().with_style(ProgressStyle::with_template("{msg}").expect("a valid template"));
-        Progress { line, bytes: AtomicU64::new(0), lags: Mutex::default(), warned: Mutex::default() }
+        let line = ProgressBar::no_length()
+            .with_style(ProgressStyle::with_template("{msg}").expect("a valid template"));
+        Progress {
+            line,
+            bytes: AtomicU64::new(0),
+            lags: Mutex::default(),
+            warned: Mutex::default(),
+        }
     }
 }
 
@@ -85,7 +90,13 @@ impl Progress {
         let mut lags = self.lags.lock().expect("no holder panics");
         lags.retain(|lag| lag.strong_count() > 0);
         let known = Vec::from_iter(lags.iter().filter_map(|lag| lag.upgrade()?.get()));
-        let offsets = known.iter().map(|lag| lag.end.saturating_sub(lag.start)).fold(0, u64::saturating_add);
-        format!("{} offsets to go in {} of {} partitions", HumanCount(offsets), known.len(), lags.len())
+        let offsets =
+            known.iter().map(|lag| lag.end.saturating_sub(lag.start)).fold(0, u64::saturating_add);
+        format!(
+            "{} offsets to go in {} of {} partitions",
+            HumanCount(offsets),
+            known.len(),
+            lags.len()
+        )
     }
 }

@@ -45,11 +45,23 @@ impl<'a> Reader<'a> {
     ) -> anyhow::Result<Reader<'a>> {
         let metadata = mirror.source.metadata(since).await?;
         let topic = metadata.topics.get(name).filter(|topic| topic.id == id);
-        let topic = topic.ok_or_else(|| Error::Refused("the source no longer shows the topic".into()))?;
-        let route =
-            topic.routes.get(partition as usize).cloned().flatten().context("it has no leader at the source")?;
+        let topic =
+            topic.ok_or_else(|| Error::Refused("the source no longer shows the topic".into()))?;
+        let route = topic
+            .routes
+            .get(partition as usize)
+            .cloned()
+            .flatten()
+            .context("it has no leader at the source")?;
         let bounds = mirror.source.bounds_of(&route).await?;
-        Ok(Reader { mirror, route, bounds, position: bounds.log_start, skips_unfit: false, copies_to: None })
+        Ok(Reader {
+            mirror,
+            route,
+            bounds,
+            position: bounds.log_start,
+            skips_unfit: false,
+            copies_to: None,
+        })
     }
 
     pub fn is_at_end(&self) -> bool {
@@ -58,10 +70,15 @@ impl<'a> Reader<'a> {
 
     /// Asks anew for each large fetch, since the copy's limit follows the source's.
     async fn class_for(&self, fetched_bytes: usize) -> anyhow::Result<SizeClass> {
-        let topic = if SizeClass::of(fetched_bytes) == SizeClass::Large { self.copies_to.as_deref() } else { None };
+        let topic = if SizeClass::of(fetched_bytes) == SizeClass::Large {
+            self.copies_to.as_deref()
+        } else {
+            None
+        };
         let Some(topic) = topic else { return Ok(SizeClass::Large) };
         let metadata = self.mirror.client.admin().metadata(&[topic], false).await?;
-        let limit = metadata.topics.first().map(|topic| topic.max_batch_bytes).filter(|bytes| *bytes > 0);
+        let limit =
+            metadata.topics.first().map(|topic| topic.max_batch_bytes).filter(|bytes| *bytes > 0);
         Ok(SizeClass::of(limit.context("dlog hasn't told the topic's limit")? as usize))
     }
 
@@ -74,21 +91,29 @@ impl<'a> Reader<'a> {
             let polls = self.is_at_end();
             let fetched = fetcher.fetch(source, &self.route, from, polls).await?;
             if fetched.was_throttled {
-                progress.warn("reading is slow", "the source throttles this login by a quota".to_owned());
+                progress.warn(
+                    "reading is slow",
+                    "the source throttles this login by a quota".to_owned(),
+                );
             }
             self.bounds.last_stable = self.bounds.last_stable.max(fetched.last_stable.0);
             let class = self.class_for(fetched.records.len()).await?;
-            let (Converted { batches, next }, skipped) = match convert(&fetched.records, from, fetched.aborts, class) {
-                // The end of a damaged batch may be wrong too.
-                Err(unfit) if self.skips_unfit => unfit.skip(Offset(self.bounds.last_stable)),
-                converted => (converted?, Vec::new()),
-            };
+            let (Converted { batches, next }, skipped) =
+                match convert(&fetched.records, from, fetched.aborts, class) {
+                    // The end of a damaged batch may be wrong too.
+                    Err(unfit) if self.skips_unfit => unfit.skip(Offset(self.bounds.last_stable)),
+                    converted => (converted?, Vec::new()),
+                };
             if next > from {
                 self.position = next.0;
                 return Ok(Chunk { batches, skipped, _memory: fetched.memory });
             }
-            let is_overdue = !polls && empty_since.get_or_insert_with(Instant::now).elapsed() >= *timeout;
-            ensure!(!is_overdue, "the source gives no records from offset {from} on, although it ends later");
+            let is_overdue =
+                !polls && empty_since.get_or_insert_with(Instant::now).elapsed() >= *timeout;
+            ensure!(
+                !is_overdue,
+                "the source gives no records from offset {from} on, although it ends later"
+            );
         }
     }
 }
@@ -113,9 +138,15 @@ pub fn digests((header, batch): &(BatchHeader, Bytes)) -> Vec<Digest> {
     let mut body = None;
     let digest = |offset| match records.next().map(|found| found.record) {
         Some(record) => {
-            let headers = Vec::from_iter(record.headers.iter().map(|header| (&header.key, &header.value)));
+            let headers =
+                Vec::from_iter(record.headers.iter().map(|header| (&header.key, &header.value)));
             let content = hash((&record.key, &record.value, headers, record.timestamp.0));
-            Digest { offset, content, key: record.key.map(hash), is_tombstone: record.value.is_none() }
+            Digest {
+                offset,
+                content,
+                key: record.key.map(hash),
+                is_tombstone: record.value.is_none(),
+            }
         }
         None => {
             let content = *body.get_or_insert_with(|| hash(&batch[BATCH_HEADER_BYTES..]));

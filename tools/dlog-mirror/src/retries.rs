@@ -38,16 +38,25 @@ pub fn is_permanent(error: &anyhow::Error) -> bool {
 }
 
 pub fn is_full(error: &anyhow::Error) -> bool {
-    error.downcast_ref::<dlog_client::Error>().is_some_and(|error| error.reason() == Some(ErrorReason::TopicFull))
+    error
+        .downcast_ref::<dlog_client::Error>()
+        .is_some_and(|error| error.reason() == Some(ErrorReason::TopicFull))
 }
 
 /// Waits before the next attempt, or returns the error if there is none.
-pub async fn pause(retries: &mut Retries, error: anyhow::Error, patience: Duration) -> anyhow::Result<()> {
+pub async fn pause(
+    retries: &mut Retries,
+    error: anyhow::Error,
+    patience: Duration,
+) -> anyhow::Result<()> {
     if is_permanent(&error) { Err(error) } else { retries.pause(error, patience).await }
 }
 
 /// Repeats an attempt for at most `patience`.
-pub async fn retry<T>(patience: Duration, mut attempt: impl AsyncFnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
+pub async fn retry<T>(
+    patience: Duration,
+    mut attempt: impl AsyncFnMut() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
     let mut retries = Retries::from_now(PAUSES);
     loop {
         match attempt().await {

@@ -22,7 +22,8 @@ impl Pattern {
     /// If it has a `*` elsewhere.
     pub fn parse(text: &str) -> Result<Pattern, String> {
         if text == ".*" || text.strip_suffix('*').unwrap_or(text).contains('*') {
-            Err("write a name, or a prefix and one * at the end; it is no regular expression".into())
+            Err("write a name, or a prefix and one * at the end; it is no regular expression"
+                .into())
         } else {
             Ok(Pattern(text.to_owned()))
         }
@@ -70,8 +71,11 @@ impl Selection {
     pub fn has_topic(&self, name: &str) -> bool {
         // An internal topic must be asked for as such.
         let is_internal = name.starts_with("__");
-        let names = |pattern: &Pattern| pattern.matches(name) && (!is_internal || pattern.0.starts_with("__"));
-        let is_named = if self.topics.is_empty() { !is_internal } else { self.topics.iter().any(names) };
+        let names = |pattern: &Pattern| {
+            pattern.matches(name) && (!is_internal || pattern.0.starts_with("__"))
+        };
+        let is_named =
+            if self.topics.is_empty() { !is_internal } else { self.topics.iter().any(names) };
         is_named && !self.excludes(name)
     }
 
@@ -91,7 +95,11 @@ impl Selection {
 
     /// # Errors
     /// If a `--topic` matches none of these names.
-    pub fn check_topics<'a>(&self, names: impl Iterator<Item = &'a str> + Clone, what: &str) -> anyhow::Result<()> {
+    pub fn check_topics<'a>(
+        &self,
+        names: impl Iterator<Item = &'a str> + Clone,
+        what: &str,
+    ) -> anyhow::Result<()> {
         match self.topics.iter().find(|pattern| !names.clone().any(|name| pattern.matches(name))) {
             Some(Pattern(pattern)) => anyhow::bail!("--topic {pattern} matches no {what}"),
             None => Ok(()),

@@ -5,7 +5,9 @@ use crate::kafka::{Origin, Setting as SourceSetting, kafka_value};
 use dlog_core::table::PARTITIONER;
 use dlog_core::{copy, inherited};
 use dlog_replication::TopicSettings;
-use dlog_replication::settings::{COMPRESSION, CleanupPolicy, DISCARD, PROTECTED, REMOTE_STORAGE, Setting};
+use dlog_replication::settings::{
+    COMPRESSION, CleanupPolicy, DISCARD, PROTECTED, REMOTE_STORAGE, Setting,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 const POLICY: &str = "cleanup.policy";
@@ -66,7 +68,11 @@ pub fn of_source(settings: &[SourceSetting]) -> Config {
             name if TIERING.contains(&name) && !is_of_dlog(settings) => return None,
             // dlog has defaults of its own for its files.
             "segment.bytes" | "segment.ms" if *origin == Origin::Default => String::new(),
-            "segment.bytes" | "segment.ms" if *origin == Origin::Broker && !is_of_dlog(settings) => String::new(),
+            "segment.bytes" | "segment.ms"
+                if *origin == Origin::Broker && !is_of_dlog(settings) =>
+            {
+                String::new()
+            }
             COMPRESSION if value == "producer" => String::new(),
             POLICY if value.is_empty() => "none".to_owned(),
             name => kafka_value(name, value),
@@ -79,12 +85,16 @@ pub fn of_source(settings: &[SourceSetting]) -> Config {
 /// What a copy notes of its source without applying it: its protection, and which of the `wanted` values
 /// are not the topic's own. `is_chosen` holds for the settings that don't follow the source.
 fn notes(settings: &[SourceSetting], wanted: &Config, is_chosen: impl Fn(&str) -> bool) -> Config {
-    let value_of = |name| settings.iter().find(|it| it.name == name).map_or("", |it| it.value.as_str());
-    let of_brokers = Vec::from_iter(settings.iter().filter(|it| it.origin != Origin::Topic).filter_map(|it| {
-        let name = Setting::named(&it.name).ok()?.name;
-        normal(name, wanted.get(name).filter(|value| !value.is_empty() && !is_chosen(name))?).ok()
-    }));
-    let mut values = BTreeMap::from_iter(of_brokers.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    let value_of =
+        |name| settings.iter().find(|it| it.name == name).map_or("", |it| it.value.as_str());
+    let of_brokers =
+        Vec::from_iter(settings.iter().filter(|it| it.origin != Origin::Topic).filter_map(|it| {
+            let name = Setting::named(&it.name).ok()?.name;
+            normal(name, wanted.get(name).filter(|value| !value.is_empty() && !is_chosen(name))?)
+                .ok()
+        }));
+    let mut values =
+        BTreeMap::from_iter(of_brokers.iter().map(|(name, value)| (name.as_str(), value.as_str())));
     let keys = inherited::keys_text(&values.keys().copied().collect());
     values.extend(inherited::values(value_of(inherited::VALUES)));
     let values = inherited::values_text(&values);
@@ -124,7 +134,11 @@ impl Topic {
     /// Whether records that the source drops at its log start are gone for good. Kafka moves the log
     /// start of a topic that only compacts over replaced records alone.
     pub fn loses_at_log_start(&self) -> bool {
-        let is_dlog = self.source.iter().flat_map(|source| &source.settings).any(|settings| is_of_dlog(settings));
+        let is_dlog = self
+            .source
+            .iter()
+            .flat_map(|source| &source.settings)
+            .any(|settings| is_of_dlog(settings));
         let policy = self.source_settings().cleanup_policy();
         is_dlog || policy.deletes() || !policy.compacts()
     }
@@ -146,13 +160,19 @@ pub struct Changes {
 ///
 /// # Errors
 /// The name of a setting that dlog refuses, and why.
-pub fn changes(topic: &Topic, settings: &[SourceSetting], flags: &Config) -> Result<Changes, (String, String)> {
+pub fn changes(
+    topic: &Topic,
+    settings: &[SourceSetting],
+    flags: &Config,
+) -> Result<Changes, (String, String)> {
     let present = topic.copy.as_ref().map(|copy| copy.config.clone()).unwrap_or_default();
     let chosen = topic.own_settings().unwrap_or_default();
     let mut wanted = of_source(settings);
     wanted.retain(|key, _| !chosen.contains(key.as_str()));
     let mut changes = Changes::default();
-    for (key, value) in flags.iter().filter(|(key, _)| !topic.attempts.has_had_config || !chosen.contains(key.as_str()))
+    for (key, value) in flags
+        .iter()
+        .filter(|(key, _)| !topic.attempts.has_had_config || !chosen.contains(key.as_str()))
     {
         wanted.insert(key.clone(), value.clone());
         changes.own.insert(key.clone());
@@ -171,8 +191,9 @@ pub fn changes(topic: &Topic, settings: &[SourceSetting], flags: &Config) -> Res
     }
     for (key, value) in wanted {
         let (_, normal_value) = normal(&key, &value).map_err(|why| (key.clone(), why))?;
-        let is_new =
-            topic.copy.is_none() && !TIERING.contains(&key.as_str()) && ![DISCARD, PARTITIONER].contains(&&*key);
+        let is_new = topic.copy.is_none()
+            && !TIERING.contains(&key.as_str())
+            && ![DISCARD, PARTITIONER].contains(&&*key);
         let present = present.get(&key).map_or("", String::as_str);
         if is_new || normal(&key, present).is_ok_and(|(_, present)| present != normal_value) {
             let is_apart = TIERING.contains(&key.as_str()) && !changes.own.contains(&key);
@@ -189,7 +210,11 @@ fn contradictions(settings: &TopicSettings) -> impl Iterator<Item = &'static str
     let all = [
         (PARTITIONER, settings.partitioner().is_some() && (policy.deletes() || !policy.compacts())),
         (DISCARD, settings.discards_new() && !can_be_full),
-        (REMOTE_STORAGE, settings.remote_storage() && (policy.compacts() || (settings.discards_new() && can_be_full))),
+        (
+            REMOTE_STORAGE,
+            settings.remote_storage()
+                && (policy.compacts() || (settings.discards_new() && can_be_full)),
+        ),
     ];
     all.into_iter().filter_map(|(key, contradicts)| contradicts.then_some(key))
 }
@@ -206,7 +231,11 @@ mod tests {
             ("segment.ms", "-1", "unlimited"),
             ("retention.bytes", "18446744073709551615", "unlimited"),
         ] {
-            let config = of_source(&[SourceSetting { name: name.into(), value: value.into(), origin: Origin::Topic }]);
+            let config = of_source(&[SourceSetting {
+                name: name.into(),
+                value: value.into(),
+                origin: Origin::Topic,
+            }]);
             assert_eq!(normal(name, &config[name]), Ok((name.to_owned(), expected.to_owned())));
         }
     }

@@ -10,15 +10,23 @@ use dlog_core::queue::{Begin, Settings};
 use std::collections::BTreeMap;
 
 /// The source's bounds in `facts` must be older than the group's starts. A lag of 0 then holds for all their records.
-pub(super) fn resolve(facts: &Facts, group: ShareGroup) -> Known<(Vec<GroupPosition>, SourceQueue)> {
+pub(super) fn resolve(
+    facts: &Facts,
+    group: ShareGroup,
+) -> Known<(Vec<GroupPosition>, SourceQueue)> {
     let from = Settings::parse(&group.settings)?.from;
     let mut queue = SourceQueue { settings: group.settings, ..SourceQueue::default() };
-    let mut starts = BTreeMap::from_iter(group.starts.iter().map(|it| ((&it.topic, it.partition), it.clone())));
+    let mut starts =
+        BTreeMap::from_iter(group.starts.iter().map(|it| ((&it.topic, it.partition), it.clone())));
     // Kafka has no row for a partition that was added since the last consumer left.
     for name in group.starts.iter().map(|it| &it.topic) {
-        let count = facts.topic(name).and_then(|topic| topic.source.as_ref()).map_or(0, |source| source.partitions);
+        let count = facts
+            .topic(name)
+            .and_then(|topic| topic.source.as_ref())
+            .map_or(0, |source| source.partitions);
         for partition in 0..count as u32 {
-            let unstarted = || ShareStart { topic: name.clone(), partition, offset: None, lag: None };
+            let unstarted =
+                || ShareStart { topic: name.clone(), partition, offset: None, lag: None };
             starts.entry((name, partition)).or_insert_with(unstarted);
         }
     }
@@ -28,7 +36,9 @@ pub(super) fn resolve(facts: &Facts, group: ShareGroup) -> Known<(Vec<GroupPosit
         let offset = match (found.map(|it| it.source), offset) {
             // The topic isn't selected, or the next survey has the partition.
             (None, offset) => offset.unwrap_or(0),
-            (Some(None), _) => return Err(format!("the source hasn't told where {topic}/{partition} ends")),
+            (Some(None), _) => {
+                return Err(format!("the source hasn't told where {topic}/{partition} ends"));
+            }
             (Some(Some(bounds)), None) => {
                 if from != Begin::Earliest && bounds.log_start < bounds.high_watermark {
                     queue.unstarted.push(format!("{topic}/{partition}"));
@@ -61,9 +71,13 @@ mod tests {
     /// The topic `t`, whose two partitions have the offsets 10 to 29.
     fn facts() -> Facts {
         let bounds = Bounds { log_start: 10, last_stable: 30, high_watermark: 30 };
-        let source = Some(SourceTopic { id: uuid::Uuid::nil(), partitions: 2, settings: Ok(Vec::new()) });
+        let source =
+            Some(SourceTopic { id: uuid::Uuid::nil(), partitions: 2, settings: Ok(Vec::new()) });
         let partitions = vec![Partition { source: Some(bounds), ..Partition::default() }; 2];
-        Facts { topics: vec![Topic { name: "t".into(), source, partitions, ..Topic::default() }], ..Facts::default() }
+        Facts {
+            topics: vec![Topic { name: "t".into(), source, partitions, ..Topic::default() }],
+            ..Facts::default()
+        }
     }
 
     fn group(from: &str, offset: Option<u64>, lag: Option<u64>) -> ShareGroup {
@@ -82,7 +96,11 @@ mod tests {
             ("earliest", Some(20), None, [20, 10], 10, 0),
         ] {
             let (positions, queue) = resolve(&facts(), group(from, offset, lag)).expect("known");
-            assert_eq!(Vec::from_iter(positions.iter().map(|at| at.offset)), wanted, "{from} {offset:?} {lag:?}");
+            assert_eq!(
+                Vec::from_iter(positions.iter().map(|at| at.offset)),
+                wanted,
+                "{from} {offset:?} {lag:?}"
+            );
             assert_eq!((queue.redelivered, queue.unstarted.len()), (redelivered, unstarted));
         }
     }
@@ -91,6 +109,9 @@ mod tests {
     fn a_partition_without_bounds_makes_the_group_unknown() {
         let mut facts = facts();
         facts.topics[0].partitions[1].source = None;
-        assert!(resolve(&facts, group("latest", Some(20), Some(0))).is_err_and(|why| why.contains("t/1")));
+        assert!(
+            resolve(&facts, group("latest", Some(20), Some(0)))
+                .is_err_and(|why| why.contains("t/1"))
+        );
     }
 }

@@ -31,7 +31,10 @@ impl Step {
 
     /// Whether it changes which partitions dlog has, or what they take.
     pub(super) fn reshapes(&self) -> bool {
-        matches!(self, Step::Create { .. } | Step::Adopt { .. } | Step::Alter { .. } | Step::Grow { .. })
+        matches!(
+            self,
+            Step::Create { .. } | Step::Adopt { .. } | Step::Alter { .. } | Step::Grow { .. }
+        )
     }
 }
 
@@ -47,13 +50,18 @@ fn has_code(error: &anyhow::Error, code: ErrorCode) -> bool {
 impl Mirror {
     /// Fails if no topic could be set up, because of the flags or an unfinished upgrade.
     pub(super) async fn check_options(&self, facts: &Facts) -> anyhow::Result<()> {
-        let first = facts.topics.iter().find(|topic| topic.source.is_some() && !topic.name.starts_with("__"));
+        let first = facts
+            .topics
+            .iter()
+            .find(|topic| topic.source.is_some() && !topic.name.starts_with("__"));
         let mut config = self.options.config.clone();
         config.retain(|_, value| !["", "default"].contains(&value.as_str()));
         config.insert(SOURCE.to_owned(), facts.cluster.clone().unwrap_or_default());
         let new = self.new_topic(first.map_or("mirror", |topic| &topic.name), 1, config);
         match self.client.admin().create_topic(NewTopic { dry_run: true, ..new }).await {
-            Err(error) if error.code() == ErrorCode::InvalidArgument => Err(ExitError::usage(&error.detail().message)),
+            Err(error) if error.code() == ErrorCode::InvalidArgument => {
+                Err(ExitError::usage(&error.detail().message))
+            }
             Err(error) if error.code() == ErrorCode::Unsupported => Err(error.into()),
             _ => Ok(()),
         }
@@ -73,10 +81,17 @@ impl Mirror {
 
     /// Returns the steps that were taken. In a dry run, changes of topics are only tried. Without
     /// `patience`, a failure that may pass is only a warning, since the next round tries again.
-    pub(super) async fn take(&self, facts: &mut Facts, steps: Vec<Step>, patience: Option<Duration>) -> Vec<Step> {
+    pub(super) async fn take(
+        &self,
+        facts: &mut Facts,
+        steps: Vec<Step>,
+        patience: Option<Duration>,
+    ) -> Vec<Step> {
         let known = &*facts;
         let take = async |step: Step| {
-            let result = retry(patience.unwrap_or_default(), async || self.take_one(known, &step).await).await;
+            let result =
+                retry(patience.unwrap_or_default(), async || self.take_one(known, &step).await)
+                    .await;
             (step, result)
         };
         // The first tiered topic chooses the cluster's object store, so those go one by one.
@@ -96,7 +111,8 @@ impl Mirror {
                 Ok(()) => taken.extend((!self.options.dry_run).then_some(step)),
                 // A reader may watch, although it couldn't take the steps.
                 Err(error)
-                    if self.options.purpose == Purpose::Watch && has_code(&error, ErrorCode::PermissionDenied) => {}
+                    if self.options.purpose == Purpose::Watch
+                        && has_code(&error, ErrorCode::PermissionDenied) => {}
                 Err(error) if patience.is_none() && !is_permanent(&error) => {
                     self.progress.warn("trying again", format!("{error:#}"))
                 }
@@ -119,7 +135,10 @@ impl Mirror {
             }
             Step::Adopt { topic, config } => {
                 let ends = admin.offsets(topic, &[], OffsetsQuery::default()).await?;
-                ensure!(ends.iter().all(|it| it.uncommitted_end == 0), "dlog's topic has just got records");
+                ensure!(
+                    ends.iter().all(|it| it.uncommitted_end == 0),
+                    "dlog's topic has just got records"
+                );
                 admin.alter_topic(topic, config.clone(), dry_run).await?;
             }
             Step::Alter { topic, config } | Step::AlterTiering { topic, config } => {
@@ -130,11 +149,19 @@ impl Mirror {
                     self.progress.note(format!("topic {topic}: set {}", list(&changed)));
                 }
             }
-            Step::Grow { topic, partitions } => _ = admin.add_partitions(topic, *partitions, dry_run).await?,
+            Step::Grow { topic, partitions } => {
+                _ = admin.add_partitions(topic, *partitions, dry_run).await?
+            }
             Step::Trim { .. } | Step::Commit { .. } if dry_run => {}
             Step::Trim { topic, starts } => {
                 admin
-                    .trim(topic, &starts.iter().map(|(partition, start)| (*partition, Offset(*start))).collect())
+                    .trim(
+                        topic,
+                        &starts
+                            .iter()
+                            .map(|(partition, start)| (*partition, Offset(*start)))
+                            .collect(),
+                    )
                     .await?;
             }
             Step::Commit { group, positions, queue } => {
@@ -173,7 +200,9 @@ impl Mirror {
             return Ok(());
         }
         if facts.now_ms.is_some() {
-            let id_of = |at: &GroupPosition| Some((at.topic.clone(), facts.topic(&at.topic)?.copy.as_ref()?.id));
+            let id_of = |at: &GroupPosition| {
+                Some((at.topic.clone(), facts.topic(&at.topic)?.copy.as_ref()?.id))
+            };
             let topic_ids = positions.iter().filter_map(id_of).collect();
             let request = CommitPositionsRequest {
                 group: group.to_owned(),
@@ -184,7 +213,9 @@ impl Mirror {
             return admin.commit_copied(request).await;
         }
         admin.set_positions(group, positions.to_vec()).await?;
-        let written = positions.iter().map(|at| ((group.to_owned(), at.topic.clone(), at.partition), at.offset));
+        let written = positions
+            .iter()
+            .map(|at| ((group.to_owned(), at.topic.clone(), at.partition), at.offset));
         self.committed.lock().expect("no holder panics").extend(written);
         Ok(())
     }
@@ -192,12 +223,21 @@ impl Mirror {
 
 fn note_failure(facts: &mut Facts, step: Step, why: String) {
     if let Step::Commit { group, .. } = &step {
-        facts.groups.all.iter_mut().filter(|it| it.name == *group).for_each(|it| it.failure = Some(why.clone()));
+        facts
+            .groups
+            .all
+            .iter_mut()
+            .filter(|it| it.name == *group)
+            .for_each(|it| it.failure = Some(why.clone()));
     }
     let is_tiering = matches!(step, Step::AlterTiering { .. });
     let name = step.into_topic();
     if let Some(topic) = facts.topics.iter_mut().find(|topic| Some(&topic.name) == name.as_ref()) {
-        *if is_tiering { &mut topic.attempts.tiering_failure } else { &mut topic.attempts.failure } = Some(why);
+        *if is_tiering {
+            &mut topic.attempts.tiering_failure
+        } else {
+            &mut topic.attempts.failure
+        } = Some(why);
     }
 }
 

@@ -1,6 +1,8 @@
 //! Asks both sides for the [`Facts`].
 
-use super::facts::{Committed, CopyTopic, Facts, Group, GroupCopy, Groups, Partition, SourceTopic, State, Topic};
+use super::facts::{
+    Committed, CopyTopic, Facts, Group, GroupCopy, Groups, Partition, SourceTopic, State, Topic,
+};
 use super::plan::Purpose;
 use super::reader::{Reader, digests};
 use super::selection::Selection;
@@ -31,10 +33,12 @@ pub async fn own_side(client: &Client, selection: &Selection) -> anyhow::Result<
         described => Some(described.context("can't read dlog's notes on its copies")?),
     };
     let now_ms = notes.as_ref().map(|notes| notes.now_ms);
-    let mut topics = BTreeMap::from_iter(copies.into_iter().map(|copy| (copy.name.clone(), topic_of(copy))));
+    let mut topics =
+        BTreeMap::from_iter(copies.into_iter().map(|copy| (copy.name.clone(), topic_of(copy))));
     for notes in notes.into_iter().flat_map(|notes| notes.copies) {
         let named = || Topic { name: notes.topic.clone(), ..Topic::default() };
-        topics.entry(notes.topic.clone()).or_insert_with(named).notes = Some(CopyDescription::clone(&notes));
+        topics.entry(notes.topic.clone()).or_insert_with(named).notes =
+            Some(CopyDescription::clone(&notes));
     }
     let topics = topics.into_values().filter(|topic| selection.has_topic(&topic.name)).collect();
     Ok(Facts { now_ms, topics, ..Facts::default() })
@@ -53,13 +57,17 @@ fn topic_of(TopicDescription { name, id, config, partitions, .. }: TopicDescript
 /// Replaces dlog's offsets with those that a majority has confirmed. A partition without a leader
 /// fails the request for all, so it is left out.
 pub(super) async fn read_offsets(client: &Client, topic: &mut Topic) {
-    let led =
-        Vec::from_iter((0..).zip(&mut topic.partitions).filter_map(|(number, it)| it.copy.take().map(|_| number)));
+    let led = Vec::from_iter(
+        (0..).zip(&mut topic.partitions).filter_map(|(number, it)| it.copy.take().map(|_| number)),
+    );
     if led.is_empty() {
         return;
     }
-    for found in client.admin().offsets(&topic.name, &led, OffsetsQuery::default()).await.unwrap_or_default() {
-        topic.partitions[found.partition as usize].copy = Some(found.log_start..found.uncommitted_end);
+    for found in
+        client.admin().offsets(&topic.name, &led, OffsetsQuery::default()).await.unwrap_or_default()
+    {
+        topic.partitions[found.partition as usize].copy =
+            Some(found.log_start..found.uncommitted_end);
     }
 }
 
@@ -70,31 +78,39 @@ pub(super) async fn add_source(
     metadata: &Metadata,
     selection: &Selection,
 ) -> anyhow::Result<()> {
-    let names = Vec::from_iter(metadata.topics.keys().map(String::as_str).filter(|name| selection.has_topic(name)));
+    let names = Vec::from_iter(
+        metadata.topics.keys().map(String::as_str).filter(|name| selection.has_topic(name)),
+    );
     let mut found = source.settings(metadata, &names, &settings::keys()).await?;
-    let mut topics = BTreeMap::from_iter(facts.topics.drain(..).map(|topic| (topic.name.clone(), topic)));
+    let mut topics =
+        BTreeMap::from_iter(facts.topics.drain(..).map(|topic| (topic.name.clone(), topic)));
     for name in names {
         let kafka::Topic { id, routes } = &*metadata.topics[name];
         let settings = found.remove(name).context("the source hasn't told a topic's settings")?;
-        let topic =
-            topics.entry(name.to_owned()).or_insert_with(|| Topic { name: name.to_owned(), ..Topic::default() });
-        topic.source =
-            Some(SourceTopic { id: *id, partitions: routes.len(), settings: settings.map_err(|it| it.to_string()) });
+        let topic = topics
+            .entry(name.to_owned())
+            .or_insert_with(|| Topic { name: name.to_owned(), ..Topic::default() });
+        topic.source = Some(SourceTopic {
+            id: *id,
+            partitions: routes.len(),
+            settings: settings.map_err(|it| it.to_string()),
+        });
         topic.partitions.resize(routes.len().max(topic.partitions.len()), Partition::default());
     }
     facts.topics = topics.into_values().collect();
     facts.cluster = Some(metadata.cluster_id.clone());
-    facts.passed_over = metadata.topics.keys().filter(|name| selection.passes_over(name)).cloned().collect();
-    facts.leaves_out_schemas = metadata.topics.contains_key(schemas::TOPIC) && !selection.has_topic(schemas::TOPIC);
+    facts.passed_over =
+        metadata.topics.keys().filter(|name| selection.passes_over(name)).cloned().collect();
+    facts.leaves_out_schemas =
+        metadata.topics.contains_key(schemas::TOPIC) && !selection.has_topic(schemas::TOPIC);
     Ok(())
 }
 
 /// Fills in the source's offsets, where their leaders answer.
 pub(super) async fn read_bounds(facts: &mut Facts, source: &Kafka, metadata: &Metadata) {
-    let pairs = facts
-        .topics
-        .iter_mut()
-        .filter_map(|it| Some(metadata.topics.get(&it.name)?.routes.iter().zip(&mut it.partitions)));
+    let pairs = facts.topics.iter_mut().filter_map(|it| {
+        Some(metadata.topics.get(&it.name)?.routes.iter().zip(&mut it.partitions))
+    });
     let (routes, places): (Vec<_>, Vec<_>) =
         pairs.flatten().filter_map(|(route, place)| Some((route.as_ref()?, place))).unzip();
     for (place, bounds) in places.into_iter().zip(source.bounds(&routes).await) {
@@ -115,15 +131,24 @@ pub(super) async fn source_groups(
     }
     let named = selection.groups.iter().filter(|it| it.prefix().is_none()).map(|it| it.as_str());
     let named = Vec::from_iter(named.filter(|name| selection.has_group(name)));
-    let (found, failures) = source.groups(metadata, |name| selection.has_group(name), &named, is_final).await;
-    let errors = failures.iter().chain(found.values().filter_map(|group| group.progress.as_ref().err()));
+    let (found, failures) =
+        source.groups(metadata, |name| selection.has_group(name), &named, is_final).await;
+    let errors =
+        failures.iter().chain(found.values().filter_map(|group| group.progress.as_ref().err()));
     let may_pass = errors.into_iter().any(|error| !error.is_permanent());
-    let mut all = Vec::from_iter(found.into_iter().map(|(name, group)| group_of(facts, name, group)));
+    let mut all =
+        Vec::from_iter(found.into_iter().map(|(name, group)| group_of(facts, name, group)));
     // A share group without starts still has its settings.
     all.retain(|group| group.queue.is_some() || !group.source.as_ref().is_ok_and(Vec::is_empty));
-    let unmatched = selection.groups.iter().filter(|pattern| !all.iter().any(|group| pattern.matches(&group.name)));
-    let unmatched =
-        if failures.is_empty() { unmatched.map(|pattern| pattern.as_str().to_owned()).collect() } else { Vec::new() };
+    let unmatched = selection
+        .groups
+        .iter()
+        .filter(|pattern| !all.iter().any(|group| pattern.matches(&group.name)));
+    let unmatched = if failures.is_empty() {
+        unmatched.map(|pattern| pattern.as_str().to_owned()).collect()
+    } else {
+        Vec::new()
+    };
     Groups {
         all,
         failures: failures.iter().map(ToString::to_string).collect(),
@@ -133,7 +158,11 @@ pub(super) async fn source_groups(
     }
 }
 
-fn group_of(facts: &Facts, name: String, kafka::Group { has_members, is_streams, progress }: kafka::Group) -> Group {
+fn group_of(
+    facts: &Facts,
+    name: String,
+    kafka::Group { has_members, is_streams, progress }: kafka::Group,
+) -> Group {
     let has_open_transaction = progress.as_ref().is_err_and(kafka::Error::is_unstable_commit);
     let (source, queue) = match progress {
         Ok(Progress::Committed(positions)) => (Ok(positions), None),
@@ -145,7 +174,16 @@ fn group_of(facts: &Facts, name: String, kafka::Group { has_members, is_streams,
     };
     let copy = Ok(GroupCopy::default());
     let failure = None;
-    Group { name, has_members_at_source: has_members, has_open_transaction, is_streams, source, queue, copy, failure }
+    Group {
+        name,
+        has_members_at_source: has_members,
+        has_open_transaction,
+        is_streams,
+        source,
+        queue,
+        copy,
+        failure,
+    }
 }
 
 impl Mirror {
@@ -185,12 +223,17 @@ impl Mirror {
         let mirrors = facts.topics.iter_mut().filter(|topic| topic.is_active());
         let partitions = mirrors.filter_map(|Topic { name, source, partitions, .. }| {
             let id = source.as_ref()?.id;
-            Some((0..).zip(partitions).map(move |(number, partition)| (name.clone(), id, number, partition)))
+            Some(
+                (0..)
+                    .zip(partitions)
+                    .map(move |(number, partition)| (name.clone(), id, number, partition)),
+            )
         });
         let probe = async |(name, id, number, partition): (String, _, u32, &mut Partition)| {
             let Some(start) = partition.copy.as_ref().map(|copy| copy.start) else { return };
             if partition.source.is_some_and(|source| source.log_start < start) {
-                partition.first_record = self.first_record((&name, id), number, start, since).await.ok();
+                partition.first_record =
+                    self.first_record((&name, id), number, start, since).await.ok();
             }
         };
         together(partitions.flatten().map(probe)).await;
@@ -206,7 +249,12 @@ impl Mirror {
     ) -> anyhow::Result<u64> {
         let mut reader = Reader::open(self, topic, partition, since).await?;
         while reader.position < limit && !reader.is_at_end() {
-            if let Some(first) = reader.next().await?.batches.first().and_then(|batch| digests(batch).first().copied())
+            if let Some(first) = reader
+                .next()
+                .await?
+                .batches
+                .first()
+                .and_then(|batch| digests(batch).first().copied())
             {
                 return Ok(first.offset.min(limit));
             }
@@ -216,14 +264,20 @@ impl Mirror {
 
     /// dlog counts a record's age from its arrival, which is no earlier than its time stamp or its topic.
     async fn find_aged(&self, topic: &mut Topic, now_ms: Option<i64>) {
-        let Some(limit) = topic.copy.as_ref().and_then(|copy| parsed(&copy.config).age_limit()) else { return };
-        let oldest_kept = now_ms.unwrap_or_else(dlog_format::units::now_ms).saturating_sub_unsigned(limit);
+        let Some(limit) = topic.copy.as_ref().and_then(|copy| parsed(&copy.config).age_limit())
+        else {
+            return;
+        };
+        let oldest_kept =
+            now_ms.unwrap_or_else(dlog_format::units::now_ms).saturating_sub_unsigned(limit);
         if topic.own_notes().is_some_and(|notes| notes.created_ms > oldest_kept + SOON_MS) {
             return;
         }
-        let query = OffsetsQuery { at: Some(TimestampMs(oldest_kept.max(0))), ..OffsetsQuery::default() };
+        let query =
+            OffsetsQuery { at: Some(TimestampMs(oldest_kept.max(0))), ..OffsetsQuery::default() };
         topic.partitions.iter_mut().for_each(|partition| partition.aged_below = u64::MAX);
-        for found in self.client.admin().offsets(&topic.name, &[], query).await.unwrap_or_default() {
+        for found in self.client.admin().offsets(&topic.name, &[], query).await.unwrap_or_default()
+        {
             if let Some(partition) = topic.partitions.get_mut(found.partition as usize) {
                 partition.aged_below = found.at_offset.unwrap_or(found.high_watermark);
             }
@@ -231,16 +285,24 @@ impl Mirror {
     }
 
     /// Adds both sides of the groups that have offsets in the topics.
-    pub(super) async fn read_groups(&self, facts: &mut Facts, since: Instant) -> anyhow::Result<()> {
+    pub(super) async fn read_groups(
+        &self,
+        facts: &mut Facts,
+        since: Instant,
+    ) -> anyhow::Result<()> {
         let metadata = self.source.metadata(since).await?;
         let is_final = self.options.purpose == Purpose::Promote;
-        let mut groups = source_groups(facts, &self.source, &metadata, &self.options.selection, is_final).await;
-        let copied = facts
-            .topics
-            .iter()
-            .filter(|it| [State::Absent, State::Mirroring, State::Promoted].iter().any(|state| facts.is(it, *state)));
+        let mut groups =
+            source_groups(facts, &self.source, &metadata, &self.options.selection, is_final).await;
+        let copied = facts.topics.iter().filter(|it| {
+            [State::Absent, State::Mirroring, State::Promoted]
+                .iter()
+                .any(|state| facts.is(it, *state))
+        });
         let copied = BTreeSet::from_iter(copied.map(|topic| &topic.name));
-        let is_needed = |all: &Vec<GroupPosition>| all.is_empty() || all.iter().any(|at| copied.contains(&at.topic));
+        let is_needed = |all: &Vec<GroupPosition>| {
+            all.is_empty() || all.iter().any(|at| copied.contains(&at.topic))
+        };
         groups.all.retain(|group| group.source.as_ref().map_or(true, is_needed));
         let describe = async |group: &mut Group| {
             let described = self.describe_group(group, facts.now_ms.is_some()).await;
@@ -259,12 +321,17 @@ impl Mirror {
             admin.describe_copied(name).await.map(|group| {
                 (
                     group.has_members,
-                    Vec::from_iter(group.positions.into_iter().map(|at| (at.position, at.copied_offset))),
+                    Vec::from_iter(
+                        group.positions.into_iter().map(|at| (at.position, at.copied_offset)),
+                    ),
                 )
             })
         } else {
             admin.describe_group(name).await.map(|group| {
-                (!group.members.is_empty(), Vec::from_iter(group.positions.into_iter().map(|lag| (lag.position, None))))
+                (
+                    !group.members.is_empty(),
+                    Vec::from_iter(group.positions.into_iter().map(|lag| (lag.position, None))),
+                )
             })
         };
         let (has_members, positions) = match described {
@@ -274,15 +341,24 @@ impl Mirror {
         let queue = match group.queue.as_ref().map(|_| admin.queue_definition(name)) {
             None => None,
             Some(definition) => match definition.await {
-                Err(error) if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse) => None,
+                Err(error)
+                    if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse) =>
+                {
+                    None
+                }
                 definition => Some(definition?.settings),
             },
         };
         let committed = self.committed.lock().expect("no holder panics");
         let positions = positions.into_iter().filter_map(|(position, copied)| {
             let at = position?;
-            let copied = copied.or_else(|| committed.get(&(name.to_owned(), at.topic.clone(), at.partition)).copied());
-            Some(((at.topic, at.partition), Committed { offset: at.offset, metadata: at.metadata, copied }))
+            let copied = copied.or_else(|| {
+                committed.get(&(name.to_owned(), at.topic.clone(), at.partition)).copied()
+            });
+            Some((
+                (at.topic, at.partition),
+                Committed { offset: at.offset, metadata: at.metadata, copied },
+            ))
         });
         Ok(GroupCopy { has_members, positions: positions.collect(), queue })
     }

@@ -69,7 +69,12 @@ pub struct Finding {
 }
 
 impl Finding {
-    pub fn new(code: &'static str, severity: Severity, detail: String, next: impl Into<String>) -> Finding {
+    pub fn new(
+        code: &'static str,
+        severity: Severity,
+        detail: String,
+        next: impl Into<String>,
+    ) -> Finding {
         Finding {
             code,
             severity,
@@ -84,9 +89,18 @@ impl Finding {
     }
 
     /// A topic is not copied in this state.
-    pub fn stopped(topic: &str, state: State, severity: Severity, cause: String, next: String) -> Finding {
+    pub fn stopped(
+        topic: &str,
+        state: State,
+        severity: Severity,
+        cause: String,
+        next: String,
+    ) -> Finding {
         let detail = format!("topic {topic} is not copied ({}): {cause}", state.name());
-        Finding { cause: Some(cause), ..Finding::new(state.name(), severity, detail, next).of_topic(topic) }
+        Finding {
+            cause: Some(cause),
+            ..Finding::new(state.name(), severity, detail, next).of_topic(topic)
+        }
     }
 
     #[must_use]
@@ -96,7 +110,11 @@ impl Finding {
 
     #[must_use]
     pub fn of_offsets(self, topic: &str, partition: usize, offsets: Range<u64>) -> Finding {
-        Finding { partition: Some(partition as u32), offsets: Some(offsets), ..self.of_topic(topic) }
+        Finding {
+            partition: Some(partition as u32),
+            offsets: Some(offsets),
+            ..self.of_topic(topic)
+        }
     }
 
     #[must_use]
@@ -135,14 +153,18 @@ impl Verdict {
 
     /// Makes this the verdict on switching the source off. All that still depends on it is then a loss.
     pub fn demand_promoted(&mut self, names: impl Iterator<Item = String>) {
-        for (name, state) in names.zip(&self.states).filter(|(_, state)| **state != State::Promoted) {
+        for (name, state) in names.zip(&self.states).filter(|(_, state)| **state != State::Promoted)
+        {
             let detail = format!("topic {name} is not promoted ({})", state.name());
             let next = "copy and promote it, or leave it out with --exclude";
-            self.findings.push(Finding::new("not_promoted", Severity::Loss, detail, next).of_topic(&name));
+            self.findings
+                .push(Finding::new("not_promoted", Severity::Loss, detail, next).of_topic(&name));
         }
         let doubts = ["group_at_source", "topics_hidden", "topics_passed_over", "ends_unknown"];
-        for finding in
-            self.findings.iter_mut().filter(|it| it.severity == Severity::Obstacle || doubts.contains(&it.code))
+        for finding in self
+            .findings
+            .iter_mut()
+            .filter(|it| it.severity == Severity::Obstacle || doubts.contains(&it.code))
         {
             finding.severity = Severity::Unknown;
         }
@@ -150,8 +172,9 @@ impl Verdict {
 
     /// Nobody can list what a source that still takes records will lose, so that can't be accepted.
     pub fn obstacles(&self, accepts_loss: bool) -> impl Iterator<Item = &Finding> {
-        let blocks =
-            move |it: &&Finding| if accepts_loss { it.code == GROWING } else { it.severity > Severity::Warning };
+        let blocks = move |it: &&Finding| {
+            if accepts_loss { it.code == GROWING } else { it.severity > Severity::Warning }
+        };
         self.findings.iter().filter(blocks)
     }
 }
@@ -162,7 +185,11 @@ pub const GROWING: &str = "growing";
 /// Names for a message: the first ones, and how many more there are.
 pub fn list(names: &[impl AsRef<str>]) -> String {
     let first = Vec::from_iter(names.iter().take(NAMES_MAX).map(AsRef::as_ref)).join(", ");
-    if names.len() > NAMES_MAX { format!("{first} and {} more", names.len() - NAMES_MAX) } else { first }
+    if names.len() > NAMES_MAX {
+        format!("{first} and {} more", names.len() - NAMES_MAX)
+    } else {
+        first
+    }
 }
 
 /// A range of offsets for a message.

@@ -30,15 +30,24 @@ pub async fn run(mirror: &Arc<Mirror>) -> anyhow::Result<(Report, BTreeMap<Strin
     let mut facts = mirror.catch_up(facts, Instant::now()).await?;
     let records = compare(mirror, &mut facts, |_| true).await;
     let mut report = Report::of(facts, mirror);
-    for finding in report.verdict.findings.iter_mut().filter(|finding| finding.code == State::Conflict.name()) {
+    for finding in
+        report.verdict.findings.iter_mut().filter(|finding| finding.code == State::Conflict.name())
+    {
         // A topic that is no mirror may still have all records, such as a restored one.
         let topic = finding.topic.as_ref().and_then(|name| report.facts.topic(name));
-        let is_whole = |topic: &Topic| (0..topic.partitions.len()).all(|at| topic.lag(at, State::Conflict) == Some(0));
+        let is_whole = |topic: &Topic| {
+            (0..topic.partitions.len()).all(|at| topic.lag(at, State::Conflict) == Some(0))
+        };
         if topic.is_some_and(is_whole) {
             finding.severity = Severity::Warning;
         }
     }
-    report.verdict.findings.iter_mut().filter(|it| it.code == "absent").for_each(|it| it.severity = Severity::Loss);
+    report
+        .verdict
+        .findings
+        .iter_mut()
+        .filter(|it| it.code == "absent")
+        .for_each(|it| it.severity = Severity::Loss);
     Ok((report, records))
 }
 
@@ -53,7 +62,9 @@ pub(super) async fn compare(
     for (at, topic) in facts.topics.iter_mut().enumerate().filter(|(_, topic)| is_chosen(topic)) {
         let Some((source, copy)) = topic.source.as_ref().zip(topic.copy.as_ref()) else { continue };
         // A topic that was made anew after its promotion has nothing to do with the source's.
-        if topic.mirrors().is_none() && topic.notes.as_ref().is_some_and(|notes| !notes.promoted_from.is_empty()) {
+        if topic.mirrors().is_none()
+            && topic.notes.as_ref().is_some_and(|notes| !notes.promoted_from.is_empty())
+        {
             continue;
         }
         let compacts = [super::settings::parsed(&copy.config), topic.source_settings()]
@@ -62,7 +73,8 @@ pub(super) async fn compare(
         let id = source.id;
         for target in topic.targets().take(source.partitions) {
             // Behind the promotion each side has records of its own.
-            let comparison = Comparison::new(compacts, topic.promoted_end(target.partition as usize));
+            let comparison =
+                Comparison::new(compacts, topic.promoted_end(target.partition as usize));
             jobs.push(async move { (at, verify(mirror, target, id, comparison, since).await) });
         }
         topic.attempts.differences = Some(Ok(Vec::new()));
@@ -74,7 +86,11 @@ pub(super) async fn compare(
         match (result, &mut topic.attempts.differences) {
             (Ok((partition, comparison)), Some(Ok(all))) => {
                 *count += comparison.records;
-                all.extend(comparison.finish().into_iter().map(|(offset, why)| Difference { partition, offset, why }));
+                all.extend(comparison.finish().into_iter().map(|(offset, why)| Difference {
+                    partition,
+                    offset,
+                    why,
+                }));
                 all.sort_unstable();
             }
             (Ok(_), _) => {}
@@ -119,9 +135,14 @@ async fn pass(
     since: Instant,
 ) -> anyhow::Result<()> {
     let lag = mirror.progress.new_lag();
-    let marks = mirror.client.admin().offsets(&target.topic, &[target.partition], OffsetsQuery::default()).await?;
+    let marks = mirror
+        .client
+        .admin()
+        .offsets(&target.topic, &[target.partition], OffsetsQuery::default())
+        .await?;
     let marks = marks.first().context("dlog hasn't told the partition's offsets")?;
-    let mut reader = Reader::open(mirror, (&target.topic, source_id), target.partition, since).await?;
+    let mut reader =
+        Reader::open(mirror, (&target.topic, source_id), target.partition, since).await?;
     // What the source has below dlog's log start is missing.
     let from = comparison.next.max(reader.position);
     let copy_from = from.max(marks.log_start);
@@ -130,8 +151,10 @@ async fn pass(
     reader.position = from;
     reader.skips_unfit = true;
     let mut source = Side::new(Batches::Source(reader), from..ends[0]);
-    let mut copy =
-        Side::new(Batches::Copy(Box::new(mirror.read_copy(target, copy_from..ends[1])?)), copy_from..ends[1]);
+    let mut copy = Side::new(
+        Batches::Copy(Box::new(mirror.read_copy(target, copy_from..ends[1])?)),
+        copy_from..ends[1],
+    );
     let mut heads = [source.next(mirror).await?, copy.next(mirror).await?];
     while let Some(offset) = heads.iter().flatten().map(|head| head.offset).min()
         && (offset < end || comparison.has_doubts())
@@ -169,7 +192,8 @@ impl<'a> Side<'a> {
 
     async fn next(&mut self, mirror: &Mirror) -> anyhow::Result<Option<Digest>> {
         loop {
-            if let Some(digest) = self.digests.find(|digest| self.offsets.contains(&digest.offset)) {
+            if let Some(digest) = self.digests.find(|digest| self.offsets.contains(&digest.offset))
+            {
                 return Ok(Some(digest));
             }
             if let Some(batch) = self.batches.next() {
@@ -190,7 +214,11 @@ impl<'a> Side<'a> {
                             is_tombstone: false,
                         };
                         let mut all = Vec::from_iter(
-                            chunk.skipped.iter().map(unfit).chain(chunk.batches.iter().flat_map(digests)),
+                            chunk
+                                .skipped
+                                .iter()
+                                .map(unfit)
+                                .chain(chunk.batches.iter().flat_map(digests)),
                         );
                         all.sort_by_key(|digest| digest.offset);
                         self.digests = all.into_iter();

@@ -44,14 +44,20 @@ impl SchemaRegistry {
                 let floor = match (next_id, place.standing()) {
                     (Some(id), _) if id <= state.highest_id() => {
                         let highest = state.highest_id();
-                        return Code::NotPermitted.refuse(format!("the ids up to {highest} may be in use"));
+                        return Code::NotPermitted
+                            .refuse(format!("the ids up to {highest} may be in use"));
                     }
                     (None, Standing::Whole) => None,
                     (Some(id), Standing::Whole) if id == state.highest_id() + 1 => None,
                     // The floor needs an id of its own.
-                    (id, _) => Some(place.raised_floor(id.map(|id| (id - 1).max(state.highest_id() + 1)))?),
+                    (id, _) => Some(
+                        place.raised_floor(id.map(|id| (id - 1).max(state.highest_id() + 1)))?,
+                    ),
                 };
-                let next_id = id_after(floor.as_ref().and_then(|floor| floor.id).unwrap_or(state.highest_id()), 1)?;
+                let next_id = id_after(
+                    floor.as_ref().and_then(|floor| floor.id).unwrap_or(state.highest_id()),
+                    1,
+                )?;
                 let adopted = Adopted { is_new: floor.is_some(), next_id, ..survey(&state)? };
                 (place.unchecked(Ok(Vec::from_iter(floor.map(Edit::Version)))), adopted)
             };
@@ -67,7 +73,10 @@ impl SchemaRegistry {
         for id in ids {
             let versions = Vec::from_iter(holders(&view.state(), id).cloned());
             if !self.reader.are_alike(view, &versions).await? {
-                conflicts.insert(id, versions.iter().map(|version| subject::name_of(version).to_string()).collect());
+                conflicts.insert(
+                    id,
+                    versions.iter().map(|version| subject::name_of(version).to_string()).collect(),
+                );
             }
         }
         Ok(conflicts)
@@ -80,8 +89,9 @@ async fn check_stopped(client: &Client) -> Result<()> {
         described => described?.members.len(),
     };
     if members > 0 {
-        return Code::NotPermitted
-            .refuse(format!("another registry still runs: the group {GROUP} has members\nnext: stop that registry"));
+        return Code::NotPermitted.refuse(format!(
+            "another registry still runs: the group {GROUP} has members\nnext: stop that registry"
+        ));
     }
     Ok(())
 }
@@ -89,13 +99,21 @@ async fn check_stopped(client: &Client) -> Result<()> {
 fn survey(state: &State) -> Result<Adopted> {
     // Serializers would choose other subjects without them.
     if state.settings().any(|(key, _)| matches!(key, Key::Association(_))) {
-        return unsupported("associations, which this topic has\nnext: delete them in the other registry");
+        return unsupported(
+            "associations, which this topic has\nnext: delete them in the other registry",
+        );
     }
-    let subjects =
-        BTreeSet::from_iter(state.versions().filter(|it| !it.is_deleted()).filter_map(|it| it.subject.as_ref()));
-    let configured = state.settings().filter_map(|(key, _)| if let Key::Config(it) = key { it.as_ref() } else { None });
-    let frozen =
-        subjects.iter().copied().chain(configured).filter_map(|it| Some((it.clone(), unsupported_in(state, it)?)));
+    let subjects = BTreeSet::from_iter(
+        state.versions().filter(|it| !it.is_deleted()).filter_map(|it| it.subject.as_ref()),
+    );
+    let configured = state
+        .settings()
+        .filter_map(|(key, _)| if let Key::Config(it) = key { it.as_ref() } else { None });
+    let frozen = subjects
+        .iter()
+        .copied()
+        .chain(configured)
+        .filter_map(|it| Some((it.clone(), unsupported_in(state, it)?)));
     let mode = settings::mode(state, None).to_owned();
     Ok(Adopted { subjects: subjects.len(), mode, frozen: frozen.collect(), ..Adopted::default() })
 }

@@ -18,8 +18,12 @@ pub const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 /// The first segments of its paths.
 const ROOTS: [&str; 6] = ["subjects", "schemas", "compatibility", "config", "mode", "contexts"];
 /// The first segments of the paths that dlog lacks, and their features.
-const UNSUPPORTED: [(&str, &str); 4] =
-    [("associations", "associations"), ("exporters", "exporters"), ("dek-registry", "keys"), ("catalog", "tags")];
+const UNSUPPORTED: [(&str, &str); 4] = [
+    ("associations", "associations"),
+    ("exporters", "exporters"),
+    ("dek-registry", "keys"),
+    ("catalog", "tags"),
+];
 
 pub enum Body {
     Json(Value),
@@ -41,7 +45,9 @@ impl SchemaRegistry {
         let path = Vec::from_iter(call.path.iter().map(String::as_str));
         let method = if request.method == "HEAD" { "GET" } else { request.method };
         let json = match (method, &path[..]) {
-            ("GET", ["schemas", "ids", id, "schema"]) => return reads::by_id(&call, id).await.map(text_of),
+            ("GET", ["schemas", "ids", id, "schema"]) => {
+                return reads::by_id(&call, id).await.map(text_of);
+            }
             ("GET", ["subjects", subject, "versions", version, "schema"]) => {
                 return reads::version(&call, subject, version).await.map(text_of);
             }
@@ -58,14 +64,18 @@ impl SchemaRegistry {
             ("DELETE", ["subjects", subject]) => changes::delete_subject(&call, subject).await,
             ("GET", ["subjects", subject, "versions"]) => reads::versions(&call, subject).await,
             ("POST", ["subjects", subject, "versions"]) => changes::register(&call, subject).await,
-            ("GET", ["subjects", subject, "versions", version]) => reads::version(&call, subject, version).await,
+            ("GET", ["subjects", subject, "versions", version]) => {
+                reads::version(&call, subject, version).await
+            }
             ("DELETE", ["subjects", subject, "versions", version]) => {
                 changes::delete_version(&call, subject, version).await
             }
             ("GET", ["subjects", subject, "versions", version, "referencedby"]) => {
                 reads::referrers(&call, subject, version).await
             }
-            ("POST", ["compatibility", "subjects", subject, "versions", version @ ..]) if version.len() < 2 => {
+            ("POST", ["compatibility", "subjects", subject, "versions", version @ ..])
+                if version.len() < 2 =>
+            {
                 reads::compatibility(&call, subject, version.first().copied()).await
             }
             ("GET", ["config"] | ["config", _]) => reads::config(&call).await,
@@ -101,13 +111,21 @@ fn refuse(method: &str, path: &[&str]) -> Result<Value> {
         | ["compatibility", "subjects", _, "versions"]
         | ["compatibility", "subjects", _, "versions", _]
         | ["config" | "mode"]
-        | ["config" | "mode", _] => return Code::WrongMethod.refuse(format!("this path doesn't take {method}")),
+        | ["config" | "mode", _] => {
+            return Code::WrongMethod.refuse(format!("this path doesn't take {method}"));
+        }
         ["subjects", _, "metadata"] => Some("metadata"),
         ["subjects", _, "versions", _, "tags"] => Some("tags"),
-        _ => UNSUPPORTED.iter().find(|(root, _)| path.first() == Some(root)).map(|(_, feature)| *feature),
+        _ => UNSUPPORTED
+            .iter()
+            .find(|(root, _)| path.first() == Some(root))
+            .map(|(_, feature)| *feature),
     };
     Code::NoSuchPath.refuse(match feature {
         Some(feature) => format!("dlog's registry doesn't support {feature}"),
-        None => format!("the registry has nothing at /{:.200}; write a / in a subject as %2F", path.join("/")),
+        None => format!(
+            "the registry has nothing at /{:.200}; write a / in a subject as %2F",
+            path.join("/")
+        ),
     })
 }

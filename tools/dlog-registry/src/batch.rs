@@ -75,13 +75,20 @@ impl Place<'_> {
             return if offsets.end == Offset(0) { Standing::Whole } else { Standing::Lost };
         };
         let find = |name: &str| headers.iter().find(|header| header.key == name);
-        let noted_start =
-            || str::from_utf8(find(PLACE_HEADER)?.value.as_deref()?).ok()?.split('/').nth(2)?.parse().ok();
+        let noted_start = || {
+            str::from_utf8(find(PLACE_HEADER)?.value.as_deref()?)
+                .ok()?
+                .split('/')
+                .nth(2)?
+                .parse()
+                .ok()
+        };
         if find(PLACE_HEADER).or(find(OLD_HEADER)).is_none() {
             Standing::Foreign
         } else if offsets.start != Offset(0) && noted_start() != Some(offsets.start.0) {
             Standing::Lost
-        } else if offset.plus(1) == offsets.end && find(PLACE_HEADER) == Some(&self.header(offset)) {
+        } else if offset.plus(1) == offsets.end && find(PLACE_HEADER) == Some(&self.header(offset))
+        {
             Standing::Whole
         } else {
             Standing::Uncertain
@@ -113,7 +120,8 @@ impl Place<'_> {
     /// The same whatever the topic's standing.
     pub fn unchecked(self, edits: Result<Vec<Edit>>) -> Batch {
         let end = self.state.offsets().end;
-        let mut records = edits.map(|edits| Vec::from_iter(edits.into_iter().flat_map(|edit| self.records(edit))));
+        let mut records = edits
+            .map(|edits| Vec::from_iter(edits.into_iter().flat_map(|edit| self.records(edit))));
         for (offset, record) in (end.0..).zip(records.iter_mut().flatten()) {
             let old = Header { key: OLD_HEADER.to_owned(), value: Some("1".into()) };
             record.headers.extend([old, self.header(Offset(offset))]);
@@ -129,14 +137,19 @@ impl Place<'_> {
             headers: Vec::from_iter(header),
         };
         match edit {
-            Edit::Tombstone(key) => self.state.spellings(&key).map(|key| record(key, None, None)).collect(),
+            Edit::Tombstone(key) => {
+                self.state.spellings(&key).map(|key| record(key, None, None)).collect()
+            }
             Edit::Setting(key, value) => vec![record(key.text(), Some(value), None)],
             Edit::Version(schema) => {
                 let (subject, version) = schema.place();
-                let mut value =
-                    json!({"subject": subject, "version": version, "id": schema.id, "deleted": schema.is_deleted()});
+                let mut value = json!({"subject": subject, "version": version, "id": schema.id, "deleted": schema.is_deleted()});
                 schema.write_members(&mut value);
-                vec![record(Key::Schema(subject, version).text(), Some(value), schema.fingerprint_header())]
+                vec![record(
+                    Key::Schema(subject, version).text(),
+                    Some(value),
+                    schema.fingerprint_header(),
+                )]
             }
         }
     }
@@ -153,7 +166,8 @@ impl Place<'_> {
     /// A floor with this id, or else with one far above the highest. It gets a new version, because
     /// dlog 0.6 expects the number of schemas to match the topic's end offset.
     pub fn raised_floor(self, id: Option<u32>) -> Result<Registered> {
-        let id = id.map_or_else(|| id_after(self.state.highest_id(), random().u32(SKIPPED_IDS)), Ok)?;
+        let id =
+            id.map_or_else(|| id_after(self.state.highest_id(), random().u32(SKIPPED_IDS)), Ok)?;
         Ok(floor(self.floor_version().saturating_add(1), id))
     }
 
@@ -173,8 +187,12 @@ pub fn floor_for_import(state: &State, id: u32) -> Result<Option<Registered>> {
     if raised.is_none() && displaced.is_none() {
         return Ok(None);
     }
-    let version = displaced.or_else(|| state.versions_of(FLOOR).next_back()).and_then(|floor| floor.version);
-    Ok(Some(floor(version.unwrap_or(1), raised.map_or_else(|| id_after(state.highest_id(), 1), Ok)?)))
+    let version =
+        displaced.or_else(|| state.versions_of(FLOOR).next_back()).and_then(|floor| floor.version);
+    Ok(Some(floor(
+        version.unwrap_or(1),
+        raised.map_or_else(|| id_after(state.highest_id(), 1), Ok)?,
+    )))
 }
 
 /// Each has its own text, since other registries give one id to equal schemas.

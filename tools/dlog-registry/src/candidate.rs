@@ -91,9 +91,15 @@ impl Candidate {
         let mut sent = self.sent.clone();
         sent.subject = Some(self.subject.clone());
         let pin = |reference: &Reference| {
-            let reference = Reference { subject: subject::qualified(".", &reference.subject), ..reference.clone() };
+            let reference = Reference {
+                subject: subject::qualified(".", &reference.subject),
+                ..reference.clone()
+            };
             let newest = || state.find(&sent.name_of(&reference), false).pop()?.version;
-            let version = (reference.version == -1).then(newest).flatten().map_or(reference.version, i64::from);
+            let version = (reference.version == -1)
+                .then(newest)
+                .flatten()
+                .map_or(reference.version, i64::from);
             Reference { version, ..reference }
         };
         let references = sent.references().iter().map(pin).collect();
@@ -110,11 +116,13 @@ impl Candidate {
 
     /// The first of the work, and its tasks after the one that prepares the candidate.
     fn batch(&mut self, state: &State, all: Vec<Work>) -> Result<(Vec<Work>, Vec<Task>)> {
-        let (schema, Rules { level, policy, validates, .. }) = self.basis.insert(self.basis_in(state)?).clone();
+        let (schema, Rules { level, policy, validates, .. }) =
+            self.basis.insert(self.basis_in(state)?).clone();
         let mut work = Vec::new();
         let mut bytes = 0;
         let is_import = self.imported_id(state).is_some();
-        let mut tasks = vec![Task::Prepare { schema, validates: validates && self.validates, is_import }];
+        let mut tasks =
+            vec![Task::Prepare { schema, validates: validates && self.validates, is_import }];
         for next in all.into_iter().take(BATCH_TASKS_MAX) {
             let (Work::Fingerprint(version) | Work::Compare(version)) = &next;
             let old = match state.resolve(version) {
@@ -128,7 +136,9 @@ impl Candidate {
             bytes += old.bytes();
             tasks.push(match next {
                 Work::Fingerprint(_) => Task::Fingerprint(old),
-                Work::Compare(_) => Task::Compare { old, backward: level.backward, forward: level.forward, policy },
+                Work::Compare(_) => {
+                    Task::Compare { old, backward: level.backward, forward: level.forward, policy }
+                }
             });
             work.push(next);
         }
@@ -150,17 +160,22 @@ impl Candidate {
         // A crash counts only against the first task. A later task may have lacked the time that
         // earlier ones used, so it is repeated at the start of the next batch.
         let first = outcomes.next().unwrap_or_else(|| Outcome::Failed(CRASHED.to_owned()));
-        work.iter().zip([first].into_iter().chain(outcomes)).for_each(|(work, outcome)| self.note_one(work, outcome));
+        work.iter()
+            .zip([first].into_iter().chain(outcomes))
+            .for_each(|(work, outcome)| self.note_one(work, outcome));
         Ok(())
     }
 
     fn note_one(&mut self, work: &Work, outcome: Outcome) {
         match (work, outcome) {
-            (Work::Fingerprint(version), Outcome::Fingerprint(found)) => drop(version.fingerprint.set(Some(found))),
+            (Work::Fingerprint(version), Outcome::Fingerprint(found)) => {
+                drop(version.fingerprint.set(Some(found)))
+            }
             // Only the identical text finds such a version.
             (Work::Fingerprint(version), _) => drop(version.fingerprint.set(None)),
             (Work::Compare(old), Outcome::Compared { backward, forward }) => {
-                self.verdicts.insert((old.id, old.version), Verdict::Compared { backward, forward });
+                self.verdicts
+                    .insert((old.id, old.version), Verdict::Compared { backward, forward });
             }
             (Work::Compare(old), other) => {
                 let why = if let Outcome::Failed(why) = other { why } else { CRASHED.to_owned() };
@@ -171,29 +186,46 @@ impl Candidate {
 
     /// The versions that its subject's level compares it with, the newest first.
     pub fn predecessors<'a>(&self, state: &'a State) -> Vec<&'a Arc<Registered>> {
-        let count = if Rules::of(state, &self.subject).level.is_transitive { usize::MAX } else { 1 };
-        state.versions_of(&self.subject).rev().filter(|version| !version.is_deleted()).take(count).collect()
+        let count =
+            if Rules::of(state, &self.subject).level.is_transitive { usize::MAX } else { 1 };
+        state
+            .versions_of(&self.subject)
+            .rev()
+            .filter(|version| !version.is_deleted())
+            .take(count)
+            .collect()
     }
 
     /// Why it is incompatible with these versions: the differences from the first one that has any.
-    pub fn differences(&self, state: &State, versions: &[&Arc<Registered>]) -> Step<Result<Vec<String>>> {
+    pub fn differences(
+        &self,
+        state: &State,
+        versions: &[&Arc<Registered>],
+    ) -> Step<Result<Vec<String>>> {
         let level = Rules::of(state, &self.subject).level;
         let versions = if level.backward || level.forward { versions } else { &[] };
         for (index, old) in versions.iter().enumerate() {
             let name = subject::name_of(old);
             let (backward, forward) = match self.verdicts.get(&(old.id, old.version)).cloned() {
-                None => return Step::Parse(versions[index..].iter().map(|it| Work::Compare(Arc::clone(it))).collect()),
+                None => {
+                    return Step::Parse(
+                        versions[index..].iter().map(|it| Work::Compare(Arc::clone(it))).collect(),
+                    );
+                }
                 Some(Verdict::Unknown(why)) => {
                     return Step::Done(
-                        Code::InvalidSchema.refuse(format!("the schema can't be compared with {name}: {why}")),
+                        Code::InvalidSchema
+                            .refuse(format!("the schema can't be compared with {name}: {why}")),
                     );
                 }
                 Some(Verdict::Compared { backward, forward }) => (backward, forward),
             };
             let found = Vec::from_iter(
                 [
-                    backward.map(|why| format!("the schema can't read the records of {name}: {why}")),
-                    forward.map(|why| format!("{name} can't read the records of the schema: {why}")),
+                    backward
+                        .map(|why| format!("the schema can't read the records of {name}: {why}")),
+                    forward
+                        .map(|why| format!("{name} can't read the records of the schema: {why}")),
                 ]
                 .into_iter()
                 .flatten(),
@@ -209,17 +241,22 @@ impl Candidate {
     pub fn check_new(&self, state: &State) -> Result<()> {
         let flaw = self.prepared.as_ref().and_then(|prepared| prepared.flaw.as_ref());
         // Earlier versions and other registries have taken more, and their producers must go on.
-        let is_stored = || state.versions_of(&self.subject).any(|old| old.is_identical(&self.pinned));
+        let is_stored =
+            || state.versions_of(&self.subject).any(|old| old.is_identical(&self.pinned));
         if let Some(flaw) = flaw
             && !is_stored()
         {
             let is_optional = self.sent.kind() == Ok(Kind::Avro);
-            let hint = if is_optional { "; the config validateNewSchemas=false allows that" } else { "" };
+            let hint =
+                if is_optional { "; the config validateNewSchemas=false allows that" } else { "" };
             return Code::InvalidSchema.refuse(format!("{flaw}{hint}"));
         }
-        let mut names = self.pinned.references().iter().map(|reference| self.pinned.name_of(reference));
+        let mut names =
+            self.pinned.references().iter().map(|reference| self.pinned.name_of(reference));
         match names.find(|name: &Name| state.find(name, false).is_empty()) {
-            Some(name) => Code::InvalidSchema.refuse(format!("the schema refers to {name}, which is deleted")),
+            Some(name) => {
+                Code::InvalidSchema.refuse(format!("the schema refers to {name}, which is deleted"))
+            }
             None => Ok(()),
         }
     }

@@ -28,7 +28,14 @@ pub struct Change<'a> {
 
 impl SchemaRegistry {
     pub(crate) fn begin<'a>(&'a self, client: &'a Client) -> Change<'a> {
-        Change { registry: self, client, turn: None, began: Instant::now(), last_end: None, adopts: false }
+        Change {
+            registry: self,
+            client,
+            turn: None,
+            began: Instant::now(),
+            last_end: None,
+            adopts: false,
+        }
     }
 
     pub(crate) fn place<'a>(&'a self, client: &Client, state: &'a State) -> Place<'a> {
@@ -75,7 +82,10 @@ impl Refusal {
 
 impl Change<'_> {
     /// Returns false if the change has to be judged again.
-    pub async fn append(&mut self, Batch { topic, end, records, has_change }: Batch) -> Result<bool> {
+    pub async fn append(
+        &mut self,
+        Batch { topic, end, records, has_change }: Batch,
+    ) -> Result<bool> {
         if !self.take_turn().await? {
             return Ok(false);
         }
@@ -94,7 +104,8 @@ impl Change<'_> {
             let records = records?;
             reader.refresh(self.client, topic).await?;
             if !records.is_empty() {
-                let Ok(first) = admin.append_if(reader.name(), 0, end, records.clone()).await? else {
+                let Ok(first) = admin.append_if(reader.name(), 0, end, records.clone()).await?
+                else {
                     return Ok(false);
                 };
                 reader.note_appended(topic, first, records);
@@ -103,7 +114,9 @@ impl Change<'_> {
             Ok(has_change)
         };
         match appended.await {
-            Err(Refusal { cause: Some(error), .. }) if error.code() == ErrorCode::UnknownTopic => Ok(false),
+            Err(Refusal { cause: Some(error), .. }) if error.code() == ErrorCode::UnknownTopic => {
+                Ok(false)
+            }
             result => result,
         }
     }
@@ -111,7 +124,8 @@ impl Change<'_> {
     /// Returns false if another change of this process has come first.
     async fn take_turn(&mut self) -> Result<bool> {
         if self.last_end.is_some() && self.began.elapsed() > self.registry.patience {
-            return Code::Unavailable.refuse("other changes of the registry have kept overtaking this one; try again");
+            return Code::Unavailable
+                .refuse("other changes of the registry have kept overtaking this one; try again");
         }
         self.turn = self.turn.take().or_else(|| self.registry.changing.try_lock().ok());
         if self.turn.is_some() {
@@ -124,10 +138,16 @@ impl Change<'_> {
     async fn create_topic(&self) -> Result<()> {
         let name = self.registry.topic().name();
         // The largest schema needs more than a default batch. After a deletion, ids would begin at 1 again.
-        let config = [("cleanup.policy", "compact"), ("max.batch.bytes", "8MiB"), (PROTECTED, "true")];
+        let config =
+            [("cleanup.policy", "compact"), ("max.batch.bytes", "8MiB"), (PROTECTED, "true")];
         let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let mut topic =
-            NewTopic { name: name.to_owned(), partitions: 1, config, if_not_exists: true, ..NewTopic::default() };
+        let mut topic = NewTopic {
+            name: name.to_owned(),
+            partitions: 1,
+            config,
+            if_not_exists: true,
+            ..NewTopic::default()
+        };
         let mut created = self.client.admin().create_topic(topic.clone()).await;
         // A cluster below level 7 protects no topic.
         if created.as_ref().is_err_and(|error| error.code() == ErrorCode::Unsupported) {
@@ -136,12 +156,19 @@ impl Change<'_> {
         }
         created.map(drop).map_err(|error: Error| {
             let is_denied = error.code() == ErrorCode::PermissionDenied;
-            let advice = if is_denied { "\nnext: an admin creates it with `dlog schema adopt`" } else { "" };
-            Refusal { message: format!("can't create topic {name}: {error}{advice}"), ..error.into() }
+            let advice =
+                if is_denied { "\nnext: an admin creates it with `dlog schema adopt`" } else { "" };
+            Refusal {
+                message: format!("can't create topic {name}: {error}{advice}"),
+                ..error.into()
+            }
         })
     }
 
-    fn check_topic(&self, TopicDescription { name, config, partitions, .. }: &TopicDescription) -> Result<()> {
+    fn check_topic(
+        &self,
+        TopicDescription { name, config, partitions, .. }: &TopicDescription,
+    ) -> Result<()> {
         let setting = |name: &str| config.get(name).map(String::as_str);
         let needs_compaction = self.adopts || self.registry.host == Host::Gateway;
         let why = if copy::active_source(config).is_some() {
@@ -154,7 +181,8 @@ impl Change<'_> {
              delete this one, if it is empty"
                 .to_owned()
         } else if needs_compaction && setting("cleanup.policy") != Some("compact") {
-            let alter = text::command("dlog topic alter", &[name], "--config cleanup.policy=compact");
+            let alter =
+                text::command("dlog topic alter", &[name], "--config cleanup.policy=compact");
             format!("isn't only compacted, so it could lose schemas\nnext: run `{alter}`")
         } else {
             return Ok(());
@@ -163,12 +191,19 @@ impl Change<'_> {
     }
 
     /// The caller may lack the permission, and an operator may have chosen otherwise.
-    async fn protect(&self, TopicDescription { name, id, config, config_defaults, .. }: &TopicDescription) {
-        let is_set = config.contains_key(PROTECTED) && !config_defaults.iter().any(|name| name == PROTECTED);
+    async fn protect(
+        &self,
+        TopicDescription { name, id, config, config_defaults, .. }: &TopicDescription,
+    ) {
+        let is_set =
+            config.contains_key(PROTECTED) && !config_defaults.iter().any(|name| name == PROTECTED);
         let is_wanted = !is_set && (self.adopts || self.registry.host == Host::Gateway);
         if is_wanted && self.registry.protected.swap(*id, Ordering::Relaxed) != *id {
-            let _ =
-                self.client.admin().alter_topic(name, [(PROTECTED.to_owned(), "true".to_owned())].into(), false).await;
+            let _ = self
+                .client
+                .admin()
+                .alter_topic(name, [(PROTECTED.to_owned(), "true".to_owned())].into(), false)
+                .await;
         }
     }
 }

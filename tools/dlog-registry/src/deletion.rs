@@ -10,13 +10,23 @@ use serde_json::json;
 use std::sync::Arc;
 
 /// Also returns the number of the version, which is by default the newest.
-pub fn of_version(state: &State, subject: &str, number: Option<u32>, is_permanent: bool) -> Result<(Vec<Edit>, u32)> {
+pub fn of_version(
+    state: &State,
+    subject: &str,
+    number: Option<u32>,
+    is_permanent: bool,
+) -> Result<(Vec<Edit>, u32)> {
     let version = subject::version(state, subject, number, is_permanent || number.is_some())?;
     settings::check_changeable(state, Some(subject))?;
     let name = subject::name_of(version);
     let edit = match (is_permanent, version.is_deleted()) {
-        (false, true) => return Code::VersionIsDeleted.refuse(format!("{name} is softly deleted already")),
-        (true, false) => return Code::VersionIsNotDeleted.refuse(format!("{name} has to be deleted softly first")),
+        (false, true) => {
+            return Code::VersionIsDeleted.refuse(format!("{name} is softly deleted already"));
+        }
+        (true, false) => {
+            return Code::VersionIsNotDeleted
+                .refuse(format!("{name} has to be deleted softly first"));
+        }
         (false, false) => Edit::Version(version.softly_deleted()),
         (true, true) => tombstone(version),
     };
@@ -25,14 +35,22 @@ pub fn of_version(state: &State, subject: &str, number: Option<u32>, is_permanen
 }
 
 /// Also returns the numbers of its versions. A permanent deletion takes its config and its mode along.
-pub fn of_subject(state: &State, subject: &str, is_permanent: bool) -> Result<(Vec<Edit>, Vec<u32>)> {
+pub fn of_subject(
+    state: &State,
+    subject: &str,
+    is_permanent: bool,
+) -> Result<(Vec<Edit>, Vec<u32>)> {
     let all = subject::versions(state, subject, true)?;
     settings::check_changeable(state, Some(subject))?;
     let live = Vec::from_iter(all.iter().copied().filter(|version| !version.is_deleted()));
     let (deleted, edits) = match (is_permanent, live.is_empty()) {
-        (false, true) => return Code::SubjectIsDeleted.refuse(format!("subject {subject} is softly deleted already")),
+        (false, true) => {
+            return Code::SubjectIsDeleted
+                .refuse(format!("subject {subject} is softly deleted already"));
+        }
         (true, false) => {
-            return Code::SubjectIsNotDeleted.refuse(format!("subject {subject} has to be deleted softly first"));
+            return Code::SubjectIsNotDeleted
+                .refuse(format!("subject {subject} has to be deleted softly first"));
         }
         (false, false) => {
             let value = json!({"subject": subject, "version": all.last().and_then(|newest| newest.version)});
@@ -40,7 +58,10 @@ pub fn of_subject(state: &State, subject: &str, is_permanent: bool) -> Result<(V
         }
         (true, true) => {
             let settings = [Key::Config, Key::Mode].map(|key| key(Some(subject.to_owned())));
-            let settings = settings.into_iter().filter(|key| state.setting(key).is_some()).map(Edit::Tombstone);
+            let settings = settings
+                .into_iter()
+                .filter(|key| state.setting(key).is_some())
+                .map(Edit::Tombstone);
             (&all, all.iter().map(|version| tombstone(version)).chain(settings).collect())
         }
     };
@@ -55,10 +76,19 @@ pub fn tombstone(version: &Registered) -> Edit {
 
 /// A softly deleted schema needs its references too: with others in their place, its id would
 /// mean another schema.
-pub fn check_unreferenced(state: &State, deleted: &[&Arc<Registered>], is_permanent: bool) -> Result<()> {
+pub fn check_unreferenced(
+    state: &State,
+    deleted: &[&Arc<Registered>],
+    is_permanent: bool,
+) -> Result<()> {
     let stays = |it: &&Arc<Registered>| !deleted.iter().any(|version| Arc::ptr_eq(version, it));
     let mut referrers = subject::referrers(state, deleted).into_iter().filter(stays);
-    let Some(referrer) = referrers.find(|it| is_permanent || !it.is_deleted()) else { return Ok(()) };
+    let Some(referrer) = referrers.find(|it| is_permanent || !it.is_deleted()) else {
+        return Ok(());
+    };
     let how = if is_permanent { "permanently " } else { "" };
-    Code::Referenced.refuse(format!("{} refers to it\nnext: delete that {how}first", subject::name_of(referrer)))
+    Code::Referenced.refuse(format!(
+        "{} refers to it\nnext: delete that {how}first",
+        subject::name_of(referrer)
+    ))
 }

@@ -80,8 +80,12 @@ impl From<Error> for Refusal {
             ErrorCode::Unauthenticated => Code::Unauthenticated,
             ErrorCode::PermissionDenied => Code::Forbidden,
             ErrorCode::BatchTooLarge => Code::TooLarge,
-            ErrorCode::UnsafeRefused | ErrorCode::SingleNotAllowed | ErrorCode::InvalidArgument => Code::NotPermitted,
-            ErrorCode::CorruptData | ErrorCode::InvalidBatch | ErrorCode::Internal => Code::Internal,
+            ErrorCode::UnsafeRefused | ErrorCode::SingleNotAllowed | ErrorCode::InvalidArgument => {
+                Code::NotPermitted
+            }
+            ErrorCode::CorruptData | ErrorCode::InvalidBatch | ErrorCode::Internal => {
+                Code::Internal
+            }
             _ => Code::Unavailable,
         };
         Refusal { code, message: error.to_string(), cause: Some(Box::new(error)) }

@@ -60,7 +60,14 @@ impl SchemaRegistry {
         let reader = Registry::parsing_by(config, parser::fingerprinter(Arc::clone(&parser)));
         let changing = tokio::sync::Mutex::default();
         let protected = AtomicU64::new(u64::MAX);
-        let registry = SchemaRegistry { reader: Arc::clone(&reader), parser, host, patience, changing, protected };
+        let registry = SchemaRegistry {
+            reader: Arc::clone(&reader),
+            parser,
+            host,
+            patience,
+            changing,
+            protected,
+        };
         (reader, registry.reader.is_topic().then_some(registry))
     }
 

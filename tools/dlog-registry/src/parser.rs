@@ -77,9 +77,15 @@ pub fn outcomes(tasks: Vec<Task>) -> impl Iterator<Item = Outcome> {
     let mut prepared = None;
     tasks.into_iter().map(move |task| {
         let outcome = match task {
-            Task::Prepare { schema, validates, is_import } => prepare(schema, validates, is_import, &mut prepared),
-            Task::Fingerprint(schema) => schema.fingerprint().map(Outcome::Fingerprint).map_err(text),
-            Task::Serialize(schema) => schema.serialized().map(|it| Outcome::Serialized(it.into_owned())).map_err(text),
+            Task::Prepare { schema, validates, is_import } => {
+                prepare(schema, validates, is_import, &mut prepared)
+            }
+            Task::Fingerprint(schema) => {
+                schema.fingerprint().map(Outcome::Fingerprint).map_err(text)
+            }
+            Task::Serialize(schema) => {
+                schema.serialized().map(|it| Outcome::Serialized(it.into_owned())).map_err(text)
+            }
             Task::Compare { old, backward, forward, policy } => match &prepared {
                 Some(new) => compare(new, &old, [backward, forward], policy),
                 None => Err("the new schema is invalid".to_owned()),
@@ -102,28 +108,43 @@ fn compile(schema: &Schema) -> Attempt<Codec> {
     })
 }
 
-fn prepare(mut schema: Schema, validates: bool, is_import: bool, prepared: &mut Option<Codec>) -> Attempt<Outcome> {
+fn prepare(
+    mut schema: Schema,
+    validates: bool,
+    is_import: bool,
+    prepared: &mut Option<Codec>,
+) -> Attempt<Outcome> {
     let codec = prepared.insert(compile(&schema)?);
     let flaw = validates.then(|| codec.check_new(&schema).err().map(text)).flatten();
     let standard = if is_import { None } else { schema.standard_text().map_err(text)? };
     let is_respelled = standard.is_some();
     schema.text = standard.unwrap_or(schema.text);
     let portable = schema.portable_text().map_err(text)?;
-    dlog_schema::limits::check_schema(schema.bytes() - schema.text.len() + portable.len(), 0).map_err(text)?;
+    dlog_schema::limits::check_schema(schema.bytes() - schema.text.len() + portable.len(), 0)
+        .map_err(text)?;
     let fingerprint = schema.fingerprint().map_err(text)?;
     let text = (is_respelled || portable != schema.text).then(|| portable.into_owned());
     Ok(Outcome::Prepared(Prepared { fingerprint, text, is_respelled, flaw }))
 }
 
-fn compare(new: &Codec, old: &Schema, [backward, forward]: [bool; 2], policy: JsonPolicy) -> Attempt<Outcome> {
+fn compare(
+    new: &Codec,
+    old: &Schema,
+    [backward, forward]: [bool; 2],
+    policy: JsonPolicy,
+) -> Attempt<Outcome> {
     let old = compile(old)?;
-    let check = |is_asked: bool, reader: &Codec, writer: &Codec| match is_asked.then(|| reader.can_read(writer, policy))
+    let check = |is_asked: bool, reader: &Codec, writer: &Codec| match is_asked
+        .then(|| reader.can_read(writer, policy))
     {
         None | Some(Ok(())) => Ok(None),
         Some(Err(Mismatch::Incompatible(why))) => Ok(Some(text(why))),
         Some(Err(why @ Mismatch::TooComplex)) => Err(text(why)),
     };
-    Ok(Outcome::Compared { backward: check(backward, new, &old)?, forward: check(forward, &old, new)? })
+    Ok(Outcome::Compared {
+        backward: check(backward, new, &old)?,
+        forward: check(forward, &old, new)?,
+    })
 }
 
 pub(crate) fn fingerprinter(parser: Arc<dyn Parser>) -> Fingerprinter {

@@ -47,7 +47,10 @@ impl FromStr for Level {
             "BACKWARD" => (true, false),
             "FORWARD" => (false, true),
             "FULL" => (true, true),
-            _ => return Err("a level is NONE, BACKWARD, FORWARD or FULL; the last three may end in _TRANSITIVE".into()),
+            _ => return Err(
+                "a level is NONE, BACKWARD, FORWARD or FULL; the last three may end in _TRANSITIVE"
+                    .into(),
+            ),
         };
         Ok(Level { backward, forward, is_transitive: plain.is_some() })
     }
@@ -105,13 +108,19 @@ pub fn is_blank(value: &Value) -> bool {
 pub fn own_config(state: &State, subject: Option<&str>) -> Option<Config> {
     let mut config = state.setting(&Key::Config(subject.map(str::to_owned)))?.clone();
     // Confluent's registry also stores where and when it wrote the record.
-    config.retain(|name, value| !value.is_null() && !["subject", "offset", "ts"].contains(&name.as_str()));
+    config.retain(|name, value| {
+        !value.is_null() && !["subject", "offset", "ts"].contains(&name.as_str())
+    });
     Some(config)
 }
 
 fn inherited(state: &State, subject: Option<&str>) -> Config {
     let context = subject.map(|subject| subject::qualified(subject::split(subject).0, ""));
-    [None, context.as_deref(), subject].into_iter().filter_map(|it| own_config(state, it)).flatten().collect()
+    [None, context.as_deref(), subject]
+        .into_iter()
+        .filter_map(|it| own_config(state, it))
+        .flatten()
+        .collect()
 }
 
 /// With what it inherits, and with the default level.
@@ -123,14 +132,22 @@ pub fn config(state: &State, subject: Option<&str>) -> Config {
 
 /// The first feature in a config that dlog lacks.
 pub fn unsupported_in(config: &Config) -> Option<&'static str> {
-    UNSUPPORTED.iter().find(|(name, _)| config.get(*name).is_some_and(|it| !is_blank(it))).map(|(_, feature)| *feature)
+    UNSUPPORTED
+        .iter()
+        .find(|(name, _)| config.get(*name).is_some_and(|it| !is_blank(it)))
+        .map(|(_, feature)| *feature)
 }
 
 /// The subject that an adopted alias stands for, or else the same.
 pub fn target(state: &State, subject: &str) -> String {
-    let alias = state.setting(&Key::Config(Some(subject.to_owned()))).and_then(|it| it.get("alias")?.as_str());
+    let alias = state
+        .setting(&Key::Config(Some(subject.to_owned())))
+        .and_then(|it| it.get("alias")?.as_str());
     let alias = alias.filter(|alias| !alias.is_empty());
-    alias.map_or_else(|| subject.to_owned(), |alias| subject::qualified(subject::split(subject).0, alias))
+    alias.map_or_else(
+        || subject.to_owned(),
+        |alias| subject::qualified(subject::split(subject).0, alias),
+    )
 }
 
 /// The members of a request that are stored, as it names them.
@@ -149,19 +166,26 @@ pub fn checked_config(request: &Config) -> Result<Config> {
             POLICY if ["STRICT", "LENIENT"].contains(&text.as_str()) => (POLICY, json!(text)),
             POLICY => return Code::InvalidLevel.refuse(format!("{POLICY} is STRICT or LENIENT")),
             VALIDATES | "normalize" if value.is_boolean() => (name.as_str(), value.clone()),
-            VALIDATES | "normalize" => return Code::BadRequest.refuse(format!("{name} is true or false")),
+            VALIDATES | "normalize" => {
+                return Code::BadRequest.refuse(format!("{name} is true or false"));
+            }
             _ => continue,
         };
         checked.insert(name.to_owned(), value);
     }
     if checked.is_empty() {
-        return Code::InvalidLevel.refuse(r#"the request sets nothing; write it like {"compatibility":"FULL"}"#);
+        return Code::InvalidLevel
+            .refuse(r#"the request sets nothing; write it like {"compatibility":"FULL"}"#);
     }
     Ok(checked)
 }
 
 fn with_subject(subject: Option<&str>, members: Config) -> Value {
-    subject.map(|subject| ("subject".to_owned(), json!(subject))).into_iter().chain(members).collect()
+    subject
+        .map(|subject| ("subject".to_owned(), json!(subject)))
+        .into_iter()
+        .chain(members)
+        .collect()
 }
 
 /// Members that the request lacks stay as they are.
@@ -204,7 +228,11 @@ pub fn own_mode<'a>(state: &'a State, subject: Option<&str>) -> Option<&'a str> 
 
 pub fn mode<'a>(state: &'a State, subject: Option<&str>) -> &'a str {
     let global = own_mode(state, None);
-    global.filter(|mode| *mode == OVERRIDE).or_else(|| own_mode(state, subject)).or(global).unwrap_or(READ_WRITE)
+    global
+        .filter(|mode| *mode == OVERRIDE)
+        .or_else(|| own_mode(state, subject))
+        .or(global)
+        .unwrap_or(READ_WRITE)
 }
 
 /// Refuses a change of a subject, or of the global config, that is read-only.
@@ -215,24 +243,35 @@ pub fn check_changeable(state: &State, subject: Option<&str>) -> Result<()> {
         return Ok(());
     }
     let owner = if mode != OVERRIDE && own_mode(state, subject).is_some() { subject } else { None };
-    let what = owner.map_or_else(|| "the registry".to_owned(), |subject| format!("subject {subject}"));
-    let command = dlog_core::text::command("dlog schema config", owner.as_slice(), "--mode READWRITE");
-    Code::NotPermitted.refuse(format!("{what} is in the mode {mode}\nnext: `{command}` allows changes"))
+    let what =
+        owner.map_or_else(|| "the registry".to_owned(), |subject| format!("subject {subject}"));
+    let command =
+        dlog_core::text::command("dlog schema config", owner.as_slice(), "--mode READWRITE");
+    Code::NotPermitted
+        .refuse(format!("{what} is in the mode {mode}\nnext: `{command}` allows changes"))
 }
 
 pub fn checked_mode(request: &Config) -> Result<String> {
     let mode = request.get("mode").and_then(Value::as_str).unwrap_or_default().to_ascii_uppercase();
     let is_known = [READ_WRITE, "READONLY", IMPORT].contains(&mode.as_str());
-    is_known.then_some(mode).ok_or_else(|| Code::InvalidMode.refusal("a mode is READWRITE, READONLY or IMPORT"))
+    is_known
+        .then_some(mode)
+        .ok_or_else(|| Code::InvalidMode.refusal("a mode is READWRITE, READONLY or IMPORT"))
 }
 
-pub fn set_mode(state: &State, subject: Option<&str>, new: &str, is_forced: bool) -> Result<Vec<Edit>> {
+pub fn set_mode(
+    state: &State,
+    subject: Option<&str>,
+    new: &str,
+    is_forced: bool,
+) -> Result<Vec<Edit>> {
     subject.map_or(Ok(()), subject::check_writable)?;
     if own_mode(state, subject) == Some(new) {
         return Ok(Vec::new());
     }
-    let mut live =
-        state.versions().filter(|it| !it.is_deleted() && (subject.is_none() || it.subject.as_deref() == subject));
+    let mut live = state
+        .versions()
+        .filter(|it| !it.is_deleted() && (subject.is_none() || it.subject.as_deref() == subject));
     if let Some(version) = live.next()
         && new == IMPORT
         && !is_forced
@@ -250,5 +289,8 @@ pub fn set_mode(state: &State, subject: Option<&str>, new: &str, is_forced: bool
 /// Also returns the mode that was in force.
 pub fn delete_mode(state: &State, subject: Option<&str>) -> Result<(Vec<Edit>, String)> {
     subject.map_or(Ok(()), subject::check_writable)?;
-    Ok((removal(state, Key::Mode(subject.map(str::to_owned)), "mode")?, mode(state, subject).to_owned()))
+    Ok((
+        removal(state, Key::Mode(subject.map(str::to_owned)), "mode")?,
+        mode(state, subject).to_owned(),
+    ))
 }

@@ -38,7 +38,8 @@ pub fn check_writable(subject: &str) -> Result<()> {
         return Code::InvalidSubject.refuse(format!("the subject {subject} is reserved"));
     }
     if subject.is_empty() || subject.len() > BYTES_MAX || subject.contains(char::is_control) {
-        return Code::InvalidSubject.refuse(format!("a subject has 1 to {BYTES_MAX} bytes, and no control characters"));
+        return Code::InvalidSubject
+            .refuse(format!("a subject has 1 to {BYTES_MAX} bytes, and no control characters"));
     }
     Ok(())
 }
@@ -47,8 +48,13 @@ pub fn check_writable(subject: &str) -> Result<()> {
 ///
 /// # Errors
 /// If it has none.
-pub fn versions<'a>(state: &'a State, subject: &str, with_deleted: bool) -> Result<Vec<&'a Arc<Registered>>> {
-    let all = Vec::from_iter(state.versions_of(subject).filter(|it| with_deleted || !it.is_deleted()));
+pub fn versions<'a>(
+    state: &'a State,
+    subject: &str,
+    with_deleted: bool,
+) -> Result<Vec<&'a Arc<Registered>>> {
+    let all =
+        Vec::from_iter(state.versions_of(subject).filter(|it| with_deleted || !it.is_deleted()));
     if all.is_empty() || subject == FLOOR {
         return Code::NoSuchSubject.refuse(format!("there is no subject {subject}"));
     }
@@ -62,10 +68,12 @@ pub fn version<'a>(
     number: Option<u32>,
     with_deleted: bool,
 ) -> Result<&'a Arc<Registered>> {
-    let found =
-        versions(state, subject, with_deleted)?.into_iter().rfind(|it| number.is_none() || it.version == number);
+    let found = versions(state, subject, with_deleted)?
+        .into_iter()
+        .rfind(|it| number.is_none() || it.version == number);
     found.ok_or_else(|| {
-        Code::NoSuchVersion.refusal(format!("there is no {}", Name::Subject(subject.to_owned(), number)))
+        Code::NoSuchVersion
+            .refusal(format!("there is no {}", Name::Subject(subject.to_owned(), number)))
     })
 }
 
@@ -77,6 +85,8 @@ pub fn name_of(version: &Registered) -> Name {
 /// The versions that refer to one of `targets`, which are of one subject. Some may be softly deleted.
 pub fn referrers<'a>(state: &'a State, targets: &[&Arc<Registered>]) -> Vec<&'a Arc<Registered>> {
     let names = std::collections::BTreeSet::from_iter(targets.iter().map(|it| name_of(it)));
-    let refers = |it: &&Arc<Registered>| it.references().iter().any(|reference| names.contains(&it.name_of(reference)));
+    let refers = |it: &&Arc<Registered>| {
+        it.references().iter().any(|reference| names.contains(&it.name_of(reference)))
+    };
     state.versions().filter(refers).collect()
 }

@@ -142,12 +142,17 @@ impl Avro {
     }
 
     pub fn record_name(&self) -> Option<&str> {
-        let record = self.branches(self.root).into_iter().find(|id| matches!(self.get(*id), Type::Record(..)));
+        let record = self
+            .branches(self.root)
+            .into_iter()
+            .find(|id| matches!(self.get(*id), Type::Record(..)));
         record.map(|id| self.name(id))
     }
 
     pub fn fields(&self, forms: Forms) -> Option<Vec<TopField>> {
-        let Type::Record(fields, _) = self.get_in(self.unless_null(self.root), forms) else { return None };
+        let Type::Record(fields, _) = self.get_in(self.unless_null(self.root), forms) else {
+            return None;
+        };
         let top = |it: &Field| TopField {
             name: it.name.clone(),
             former: it.former.clone(),
@@ -158,9 +163,13 @@ impl Avro {
 
     pub fn type_at(&self, path: &[String], forms: Forms) -> Option<FieldType> {
         let step = |id: Id, name: &String| match self.get_in(self.unless_null(id), forms) {
-            Type::Record(fields, _) => fields.iter().find(|field| field.name == *name).map(|field| field.kind),
+            Type::Record(fields, _) => {
+                fields.iter().find(|field| field.name == *name).map(|field| field.kind)
+            }
             Type::Array(inner) | Type::Map(inner) => Some(*inner),
-            Type::Union(branches) => branches.iter().copied().find(|branch| self.name(*branch) == name),
+            Type::Union(branches) => {
+                branches.iter().copied().find(|branch| self.name(*branch) == name)
+            }
             _ => None,
         };
         path.iter().try_fold(self.root, step).map(|id| self.type_of(id, forms))
@@ -180,7 +189,9 @@ impl Avro {
             Type::Uuid => FieldType::Uuid,
             Type::String(content) => *content,
             Type::Enum(..) => FieldType::Text,
-            Type::Null | Type::Record(..) | Type::Array(_) | Type::Map(_) | Type::Union(_) => FieldType::Other,
+            Type::Null | Type::Record(..) | Type::Array(_) | Type::Map(_) | Type::Union(_) => {
+                FieldType::Other
+            }
         }
     }
 }

@@ -15,7 +15,9 @@ impl fmt::Display for SchemaId {
             SchemaId::Number(id) => id.fmt(f),
             SchemaId::Guid(guid) => {
                 let hex = format!("{guid:032x}");
-                f.write_str(&[&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-"))
+                f.write_str(
+                    &[&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-"),
+                )
             }
         }
     }
@@ -40,8 +42,12 @@ impl<'a> Frame<'a> {
             Some((SchemaId::Guid(u128::from_be_bytes(*guid)), rest))
         };
         match header.and_then(|header| number(header).or_else(|| guid(header))) {
-            Some((id, rest)) => Some(Frame { id, in_header: Some(rest), message: None, data: bytes }),
-            None => number(bytes).map(|(id, data)| Frame { id, in_header: None, message: None, data }),
+            Some((id, rest)) => {
+                Some(Frame { id, in_header: Some(rest), message: None, data: bytes })
+            }
+            None => {
+                number(bytes).map(|(id, data)| Frame { id, in_header: None, message: None, data })
+            }
         }
     }
 
@@ -54,7 +60,9 @@ impl<'a> Frame<'a> {
     /// zero.
     pub fn looks_binary(&self) -> bool {
         let is_likely = self.in_header.is_some() || matches!(self.id, SchemaId::Number(1..));
-        is_likely && !self.data.starts_with(b"{") && !matches!(self.id, SchemaId::Number(0x100_0000..))
+        is_likely
+            && !self.data.starts_with(b"{")
+            && !matches!(self.id, SchemaId::Number(0x100_0000..))
     }
 }
 

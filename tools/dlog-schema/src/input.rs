@@ -39,7 +39,8 @@ pub fn sorted(value: &Value) -> Result<Vec<(&String, &Value)>> {
 
 /// Reads both alphabets of base64, with or without padding.
 pub fn bytes(value: &Value) -> Result<Vec<u8>> {
-    let plain = value.as_str().map(|text| text.trim_end_matches('=').replace('-', "+").replace('_', "/"));
+    let plain =
+        value.as_str().map(|text| text.trim_end_matches('=').replace('-', "+").replace('_', "/"));
     let bytes = plain.and_then(|text| BASE64_STANDARD_NO_PAD.decode(text).ok());
     bytes.ok_or_else(|| mismatch(value, "a string of base64"))
 }
@@ -48,7 +49,9 @@ pub fn bytes(value: &Value) -> Result<Vec<u8>> {
 pub fn number(value: &Value) -> Result<&str> {
     match value {
         Value::Number(number) => Ok(number.as_str()),
-        Value::String(word) if ["NaN", "Infinity", "-Infinity"].contains(&word.as_str()) => Ok(word),
+        Value::String(word) if ["NaN", "Infinity", "-Infinity"].contains(&word.as_str()) => {
+            Ok(word)
+        }
         _ => Err(mismatch(value, "a number")),
     }
 }

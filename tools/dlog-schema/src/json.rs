@@ -17,7 +17,8 @@ use crate::{Decoded, limits, nesting};
 use serde::de::IgnoredAny;
 
 pub fn decode(data: &[u8]) -> Result<Decoded> {
-    let is_json = str::from_utf8(data).is_ok_and(|text| serde_json::from_str::<IgnoredAny>(text).is_ok());
+    let is_json =
+        str::from_utf8(data).is_ok_and(|text| serde_json::from_str::<IgnoredAny>(text).is_ok());
     if !is_json {
         return Err(Error::new("the data is not JSON"));
     }
@@ -35,7 +36,11 @@ fn check_limits(json: &[u8]) -> Result<()> {
 
 /// A program that only reads can't compare patterns.
 #[cfg(not(feature = "validation"))]
-pub fn can_read(_: &crate::Schema, _: &crate::Schema, _: crate::JsonPolicy) -> crate::compatibility::Verdict {
+pub fn can_read(
+    _: &crate::Schema,
+    _: &crate::Schema,
+    _: crate::JsonPolicy,
+) -> crate::compatibility::Verdict {
     Err(crate::Mismatch::TooComplex)
 }
 

@@ -163,14 +163,20 @@ impl Codec {
     ///
     /// # Errors
     /// The first difference that it finds.
-    pub fn can_read(&self, writer: &Codec, policy: JsonPolicy) -> std::result::Result<(), Mismatch> {
+    pub fn can_read(
+        &self,
+        writer: &Codec,
+        policy: JsonPolicy,
+    ) -> std::result::Result<(), Mismatch> {
         match (&self.0, &writer.0) {
             (Compiled::Avro(own), Compiled::Avro(writer)) => own.can_read(writer),
             (Compiled::Protobuf(own), Compiled::Protobuf(writer)) => own.can_read(writer),
             (Compiled::Json(own), Compiled::Json(writer)) => json::can_read(own, writer, policy),
             _ => {
                 let [own, writer] = [self, writer].map(|codec| codec.kind().name());
-                compatibility::incompatible(format!("a schema of type {own} can't read data of type {writer}"))
+                compatibility::incompatible(format!(
+                    "a schema of type {own} can't read data of type {writer}"
+                ))
             }
         }
     }
@@ -185,7 +191,12 @@ impl Codec {
     }
 
     /// The type of what these members and indexes lead to in the JSON, if the schema fixes it.
-    pub fn type_at(&self, message: Option<&str>, path: &[String], forms: Forms) -> Option<FieldType> {
+    pub fn type_at(
+        &self,
+        message: Option<&str>,
+        path: &[String],
+        forms: Forms,
+    ) -> Option<FieldType> {
         match &self.0 {
             Compiled::Avro(avro) => avro.type_at(path, forms),
             Compiled::Protobuf(file) => file.type_at(file.message(message).ok()?, path, forms),
@@ -214,10 +225,14 @@ impl Codec {
     /// For what other clients can't parse, an invalid name, default or keyword, and a missing import.
     pub fn check_new(&self, schema: &Schema) -> Result<()> {
         let flaw = match &self.0 {
-            Compiled::Avro(_) => avro::judge(schema, true).map(|found| found.unparsable.or(found.invalid))?,
+            Compiled::Avro(_) => {
+                avro::judge(schema, true).map(|found| found.unparsable.or(found.invalid))?
+            }
             Compiled::Protobuf(file) => match file.missing.first() {
                 Some(name) => {
-                    return Err(Error::new(format!("the schema imports {name:.200}, which is none of its references")));
+                    return Err(Error::new(format!(
+                        "the schema imports {name:.200}, which is none of its references"
+                    )));
                 }
                 None => file.unparsable.clone(),
             },

@@ -32,7 +32,10 @@ pub const COMPARISON_LEVELS_MAX: usize = 3 * LEVELS_MAX;
 /// If a schema of so many bytes and references is too large.
 pub fn check_schema(bytes: usize, references: usize) -> Result<()> {
     if bytes > SCHEMA_BYTES_MAX {
-        return Err(Error::new(format!("the schema has more than {} MiB with its references", SCHEMA_BYTES_MAX >> 20)));
+        return Err(Error::new(format!(
+            "the schema has more than {} MiB with its references",
+            SCHEMA_BYTES_MAX >> 20
+        )));
     }
     if references > REFERENCES_MAX {
         return Err(Error::new(format!("the schema has more than {REFERENCES_MAX} references")));
@@ -48,7 +51,8 @@ pub(crate) fn check_declarations(count: usize) -> Result<()> {
 }
 
 pub(crate) fn check_name(bytes: usize) -> Result<()> {
-    let too_long = || Error::new(format!("the schema has a name of more than {NAME_BYTES_MAX} bytes"));
+    let too_long =
+        || Error::new(format!("the schema has a name of more than {NAME_BYTES_MAX} bytes"));
     (bytes <= NAME_BYTES_MAX).then_some(()).ok_or_else(too_long)
 }
 
@@ -59,14 +63,18 @@ pub(crate) fn deeper(level: usize) -> Result<usize> {
 }
 
 pub(crate) fn check_json(bytes: usize) -> Result<()> {
-    let too_large = || Error::new(format!("its JSON would have more than {} MiB", JSON_BYTES_MAX >> 20));
+    let too_large =
+        || Error::new(format!("its JSON would have more than {} MiB", JSON_BYTES_MAX >> 20));
     (bytes <= JSON_BYTES_MAX).then_some(()).ok_or_else(too_large)
 }
 
 /// Checks the bytes of the fields that a newer version adds to the records of an older one.
 pub(crate) fn check_added(bytes: usize) -> Result<()> {
     if bytes > SCHEMA_BYTES_MAX {
-        return Err(Error::new(format!("its defaults have more than {} MiB", SCHEMA_BYTES_MAX >> 20)));
+        return Err(Error::new(format!(
+            "its defaults have more than {} MiB",
+            SCHEMA_BYTES_MAX >> 20
+        )));
     }
     Ok(())
 }

@@ -27,7 +27,8 @@ pub fn measure(json: &[u8]) -> Nesting {
             (b'"', _) => in_string = !in_string,
             (b'[' | b'{', false) => {
                 level += 1;
-                found = Nesting { levels: found.levels.max(level), containers: found.containers + 1 };
+                found =
+                    Nesting { levels: found.levels.max(level), containers: found.containers + 1 };
             }
             (b']' | b'}', false) => level = level.saturating_sub(1),
             _ => {}

@@ -37,7 +37,11 @@ impl Exact {
         }
         let digits = all.trim_matches('0').to_owned();
         let zeros = all.len() - all.trim_end_matches('0').len();
-        let exponent = if digits.is_empty() { 0 } else { i64::from(exponent) + zeros as i64 - fraction.len() as i64 };
+        let exponent = if digits.is_empty() {
+            0
+        } else {
+            i64::from(exponent) + zeros as i64 - fraction.len() as i64
+        };
         Ok(Exact { is_negative: mantissa.starts_with('-') && !digits.is_empty(), digits, exponent })
     }
 
@@ -64,17 +68,24 @@ pub fn integer<T: FromStr + TryFrom<BigInt>>(text: &str) -> Result<T> {
     let fitting = exact.units(0, INTEGER_DIGITS_MAX).and_then(|units| T::try_from(units).ok());
     fitting.ok_or_else(|| {
         let sign = if T::try_from(BigInt::from(-1)).is_ok() { "" } else { "unsigned " };
-        Error::new(format!("{text:.60} is out of range for an {sign}integer of {} bits", 8 * size_of::<T>()))
+        Error::new(format!(
+            "{text:.60} is out of range for an {sign}integer of {} bits",
+            8 * size_of::<T>()
+        ))
     })
 }
 
 /// The nearest float. Few fractions have an exact one, but a whole number may be an id, and so must
 /// keep its digits.
 pub fn float<T: FromStr + LowerExp + Into<f64> + Copy>(text: &str) -> Result<T> {
-    let wrong = |what: &str| Error::new(format!("{text:.60} {what} a float of {} bits", 8 * size_of::<T>()));
+    let wrong = |what: &str| {
+        Error::new(format!("{text:.60} {what} a float of {} bits", 8 * size_of::<T>()))
+    };
     let number: T = text.parse().map_err(|_| wrong("is not"))?;
     let size = number.into().abs();
-    if (size > 0.0 && size < f64::from(1 << f32::MANTISSA_DIGITS)) || ["NaN", "Infinity", "-Infinity"].contains(&text) {
+    if (size > 0.0 && size < f64::from(1 << f32::MANTISSA_DIGITS))
+        || ["NaN", "Infinity", "-Infinity"].contains(&text)
+    {
         return Ok(number);
     }
     let exact = Exact::parse(text)?;
@@ -83,7 +94,10 @@ pub fn float<T: FromStr + LowerExp + Into<f64> + Copy>(text: &str) -> Result<T> 
     }
     if exact.exponent >= 0 && size > 0.0 && size <= u64::MAX as f64 {
         let printed = [format!("{number:e}"), format!("{number:.*e}", exact.digits.len() - 1)];
-        if !printed.iter().any(|printed| Exact::parse(printed).is_ok_and(|printed| printed == exact)) {
+        if !printed
+            .iter()
+            .any(|printed| Exact::parse(printed).is_ok_and(|printed| printed == exact))
+        {
             return Err(wrong("would be rounded in"));
         }
     }
@@ -94,10 +108,13 @@ pub fn float<T: FromStr + LowerExp + Into<f64> + Copy>(text: &str) -> Result<T> 
 pub fn decimal(text: &str, precision: u32, scale: i32) -> Result<Vec<u8>> {
     let exact = Exact::parse(text)?;
     if exact.exponent + i64::from(scale) < 0 && !exact.digits.is_empty() {
-        return Err(Error::new(format!("{text:.60} would be rounded to {scale} digits after the point")));
+        return Err(Error::new(format!(
+            "{text:.60} would be rounded to {scale} digits after the point"
+        )));
     }
     let digits_max = DECIMAL_DIGITS_MAX.min(precision as usize);
-    let too_large = || Error::new(format!("{text:.60} has more than {digits_max} digits at the scale {scale}"));
+    let too_large =
+        || Error::new(format!("{text:.60} has more than {digits_max} digits at the scale {scale}"));
     Ok(exact.units(scale, digits_max).ok_or_else(too_large)?.to_signed_bytes_be())
 }
 
@@ -131,5 +148,7 @@ pub fn show_decimal(units: &[u8], scale: i32) -> Result<String> {
 pub fn is_multiple(number: &str, divisor: &str) -> bool {
     let scale = scale_of(divisor);
     let units = |text| Exact::parse(text).ok()?.units(scale, DECIMAL_DIGITS_MAX);
-    units(number).zip(units(divisor)).is_some_and(|(number, by)| by != BigInt::ZERO && number % by == BigInt::ZERO)
+    units(number)
+        .zip(units(divisor))
+        .is_some_and(|(number, by)| by != BigInt::ZERO && number % by == BigInt::ZERO)
 }

@@ -77,7 +77,9 @@ impl Output {
             f64::INFINITY => self.scalar("Infinity"),
             f64::NEG_INFINITY => self.scalar("-Infinity"),
             wide if wide.is_nan() => self.scalar("NaN"),
-            wide if self.forms.has_exact_floats && wide.abs() >= f64::from(1 << f32::MANTISSA_DIGITS) => {
+            wide if self.forms.has_exact_floats
+                && wide.abs() >= f64::from(1 << f32::MANTISSA_DIGITS) =>
+            {
                 self.scalar(wide)
             }
             _ => self.scalar(number),

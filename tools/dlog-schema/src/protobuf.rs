@@ -112,7 +112,8 @@ struct Enum {
 
 impl Enum {
     fn name_of(&self, number: i32) -> Option<&str> {
-        let (found, name) = self.symbols.get(self.symbols.partition_point(|(known, _)| *known < number))?;
+        let (found, name) =
+            self.symbols.get(self.symbols.partition_point(|(known, _)| *known < number))?;
         (*found == number).then_some(name)
     }
 }
@@ -126,30 +127,45 @@ impl Message {
 impl Protobuf {
     pub fn compile(schema: &Schema, import: impl Fn(&str) -> Option<String>) -> Result<Protobuf> {
         let linked = files::parse(schema, import).and_then(|files| link::link(&files));
-        linked.map_err(|error| Error::new(format!("the schema is invalid: {:.500}", error.to_string())))
+        linked.map_err(|error| {
+            Error::new(format!("the schema is invalid: {:.500}", error.to_string()))
+        })
     }
 
     /// The message of this full name in the file itself, or else its first.
     pub fn message(&self, name: Option<&str>) -> Result<Id> {
         let Some(name) = name else {
-            return self.roots.first().copied().ok_or_else(|| Error::new("the schema has no message"));
+            return self
+                .roots
+                .first()
+                .copied()
+                .ok_or_else(|| Error::new("the schema has no message"));
         };
-        self.named.get(name.trim_start_matches('.')).copied().filter(|id| self.is_own(*id)).ok_or_else(|| {
-            let own = self.named.iter().filter(|(_, id)| self.is_own(**id)).take(100);
-            let names = Vec::from_iter(own.map(|(name, _)| &**name)).join(", ");
-            Error::new(format!("the schema has no message {name}, only {names:.500}"))
-        })
+        self.named
+            .get(name.trim_start_matches('.'))
+            .copied()
+            .filter(|id| self.is_own(*id))
+            .ok_or_else(|| {
+                let own = self.named.iter().filter(|(_, id)| self.is_own(**id)).take(100);
+                let names = Vec::from_iter(own.map(|(name, _)| &**name)).join(", ");
+                Error::new(format!("the schema has no message {name}, only {names:.500}"))
+            })
     }
 
     fn is_own(&self, id: Id) -> bool {
         let message = &self.messages[id];
-        !message.is_entry && message.parent.map_or(self.roots.binary_search(&id).is_ok(), |parent| self.is_own(parent))
+        !message.is_entry
+            && message
+                .parent
+                .map_or(self.roots.binary_search(&id).is_ok(), |parent| self.is_own(parent))
     }
 
     /// The entry, if the field is a map.
     fn entry_of(&self, field: &Field) -> Option<&Message> {
         match field.kind {
-            Kind::Message(id) if field.is_repeated && self.messages[id].is_entry => Some(&self.messages[id]),
+            Kind::Message(id) if field.is_repeated && self.messages[id].is_entry => {
+                Some(&self.messages[id])
+            }
             _ => None,
         }
     }
@@ -166,10 +182,12 @@ impl Protobuf {
     pub fn fields(&self, id: Id, forms: Forms) -> Option<Vec<TopField>> {
         let message = &self.messages[id];
         let top = |field: &Field| {
-            let kind = if field.is_repeated { FieldType::Other } else { self.type_of(field, forms) };
+            let kind =
+                if field.is_repeated { FieldType::Other } else { self.type_of(field, forms) };
             TopField { name: field.name.clone(), former: field.former.clone(), kind }
         };
-        (message.form.shown_in(forms) == Form::Plain).then(|| message.fields.iter().map(top).collect())
+        (message.form.shown_in(forms) == Form::Plain)
+            .then(|| message.fields.iter().map(top).collect())
     }
 
     pub fn type_at(&self, id: Id, path: &[String], forms: Forms) -> Option<FieldType> {
@@ -196,7 +214,9 @@ impl Protobuf {
         let message = match field.kind {
             Kind::Scalar(Type::Bool) => return FieldType::Boolean,
             Kind::Scalar(Type::Float | Type::Double) => return FieldType::Float,
-            Kind::Scalar(Type::Uint64 | Type::Fixed64) => return FieldType::Decimal { precision: 20, scale: 0 },
+            Kind::Scalar(Type::Uint64 | Type::Fixed64) => {
+                return FieldType::Decimal { precision: 20, scale: 0 };
+            }
             Kind::Scalar(Type::String) | Kind::Enum(_) => return FieldType::Text,
             Kind::Scalar(Type::Bytes) => return FieldType::Bytes,
             Kind::Scalar(_) => return FieldType::Integer,
@@ -206,11 +226,13 @@ impl Protobuf {
             Form::Timestamp => FieldType::Temporal(Temporal::Utc),
             Form::Date => FieldType::Temporal(Temporal::Date),
             Form::TimeOfDay => FieldType::Temporal(Temporal::TimeOfDay),
-            Form::Decimal { .. } => {
-                field.digits.map_or(FieldType::Number, |it| FieldType::decimal(it.precision, it.scale))
-            }
+            Form::Decimal { .. } => field
+                .digits
+                .map_or(FieldType::Number, |it| FieldType::decimal(it.precision, it.scale)),
             Form::DecimalText => FieldType::Number,
-            Form::Wrapper if !message.fields[0].is_repeated => self.type_of(&message.fields[0], forms),
+            Form::Wrapper if !message.fields[0].is_repeated => {
+                self.type_of(&message.fields[0], forms)
+            }
             _ => FieldType::Other,
         }
     }

@@ -30,10 +30,16 @@ impl Schema {
         let (text, indexes) = match self.kind {
             Kind::Avro => {
                 let found = avro::judge(self, false).map_err(invalid)?;
-                let mark = if found.unparsable.or(found.standard_text).is_some() { UNPARSABLE } else { "" };
+                let mark = if found.unparsable.or(found.standard_text).is_some() {
+                    UNPARSABLE
+                } else {
+                    ""
+                };
                 (canonical_json(avro::canonical(self).map_err(invalid)?) + mark, None)
             }
-            Kind::Json => (canonical_json(nesting::parse_schema(&self.text).map_err(invalid)?), None),
+            Kind::Json => {
+                (canonical_json(nesting::parse_schema(&self.text).map_err(invalid)?), None)
+            }
             Kind::Protobuf => protobuf::canonical(self).map_err(invalid)?,
         };
         let indexes = indexes.map_or(0, |indexes| self.hash(&indexes)[0]);
@@ -104,7 +110,9 @@ fn respell_numbers(json: &mut Value) {
         // As a default, this is not 0.0.
         Value::Number(number) if number.as_str() == "-0.0" => {}
         Value::Number(number) => {
-            if let Some(canonical) = numbers::canonical(number.as_str()).and_then(|text| text.parse().ok()) {
+            if let Some(canonical) =
+                numbers::canonical(number.as_str()).and_then(|text| text.parse().ok())
+            {
                 *number = canonical;
             }
         }

@@ -23,7 +23,10 @@ pub enum Temporal {
 
 /// `None` beyond the years 0 to 9999.
 pub fn civil(nanos: i128) -> Option<DateTime> {
-    let since = SignedDuration::new(nanos.div_euclid(SECOND).try_into().ok()?, nanos.rem_euclid(SECOND) as i32);
+    let since = SignedDuration::new(
+        nanos.div_euclid(SECOND).try_into().ok()?,
+        nanos.rem_euclid(SECOND) as i32,
+    );
     EPOCH.checked_add(since).ok().filter(|at| at.year() >= 0)
 }
 
@@ -32,10 +35,15 @@ impl Temporal {
     pub(crate) fn show(self, nanos: i128) -> Option<String> {
         let at = civil(nanos)?;
         let fraction = at.subsec_nanosecond();
-        let digits = [0, 3, 6].into_iter().find(|digits| fraction % 10_i32.pow(9 - digits) == 0).unwrap_or(9) as usize;
+        let digits = [0, 3, 6]
+            .into_iter()
+            .find(|digits| fraction % 10_i32.pow(9 - digits) == 0)
+            .unwrap_or(9) as usize;
         match self {
             Temporal::Date => Some(at.date().to_string()),
-            Temporal::TimeOfDay => (0..DAY).contains(&nanos).then(|| format!("{:.digits$}", at.time())),
+            Temporal::TimeOfDay => {
+                (0..DAY).contains(&nanos).then(|| format!("{:.digits$}", at.time()))
+            }
             Temporal::Local => Some(format!("{at:.digits$}")),
             Temporal::Utc => Some(format!("{at:.digits$}Z")),
         }
@@ -56,7 +64,9 @@ impl Temporal {
     pub fn position(self, text: &str) -> Option<i128> {
         self.parse(text).or_else(|| {
             let mut padded = String::new();
-            for run in text.trim().as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit()) {
+            for run in
+                text.trim().as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit())
+            {
                 if matches!(run, [b'0'..=b'9']) && !padded.ends_with(['.', ',']) {
                     padded.push('0');
                 }
@@ -78,7 +88,8 @@ impl Temporal {
         }
         if self == Temporal::TimeOfDay {
             let is_plain = text.bytes().all(|sign| b"0123456789:.".contains(&sign));
-            return is_plain.then(|| Some(text.parse::<Time>().ok()?.duration_since(Time::MIN).as_nanos()))?;
+            return is_plain
+                .then(|| Some(text.parse::<Time>().ok()?.duration_since(Time::MIN).as_nanos()))?;
         }
         let pieces = Pieces::parse(text).ok()?;
         let (time, offset) = match (self, pieces.time(), pieces.to_numeric_offset()) {
@@ -87,6 +98,9 @@ impl Temporal {
             (Temporal::Utc, Some(time), Some(offset)) => (time, offset.seconds()),
             _ => return None,
         };
-        Some(pieces.date().to_datetime(time).duration_since(EPOCH).as_nanos() - i128::from(offset) * SECOND)
+        Some(
+            pieces.date().to_datetime(time).duration_since(EPOCH).as_nanos()
+                - i128::from(offset) * SECOND,
+        )
     }
 }

@@ -42,7 +42,9 @@ impl FieldType {
     /// Databases have negative scales, and scales above the precision.
     pub(crate) fn decimal(precision: u32, scale: i32) -> FieldType {
         match u32::try_from(scale) {
-            Ok(scale) if precision > 0 && scale <= precision => FieldType::Decimal { precision, scale },
+            Ok(scale) if precision > 0 && scale <= precision => {
+                FieldType::Decimal { precision, scale }
+            }
             _ => FieldType::Number,
         }
     }

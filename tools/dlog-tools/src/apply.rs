@@ -109,7 +109,10 @@ impl Declared {
         }
         // A template that has failed leaves such a file.
         if declared.count() == 0 {
-            return Err(ExitError::usage(format!("{} declares no topic, queue or user", source.name)));
+            return Err(ExitError::usage(format!(
+                "{} declares no topic, queue or user",
+                source.name
+            )));
         }
         Ok(declared)
     }
@@ -120,17 +123,24 @@ impl Declared {
 }
 
 impl<'a> Plan<'a> {
-    async fn new(client: &Client, declared: &'a Declared, args: &ApplyArgs) -> anyhow::Result<Plan<'a>> {
+    async fn new(
+        client: &Client,
+        declared: &'a Declared,
+        args: &ApplyArgs,
+    ) -> anyhow::Result<Plan<'a>> {
         let mut plan = Plan::default();
         let listed = client.admin().list_topics().await.context("can't list the topics")?;
         let delaying = declared.queues.iter().filter(|queue| queue.settings.delay_max.is_some());
         let delaying = Vec::from_iter(delaying.map(|queue| queue.name.as_str()));
-        let compared = stream::iter(&declared.topics).map(|topic| topic.compare(client, &listed, &delaying));
+        let compared =
+            stream::iter(&declared.topics).map(|topic| topic.compare(client, &listed, &delaying));
         plan.add(compared.buffered(COMPARED_AT_ONCE).collect().await, Change::Topic);
-        let compared = stream::iter(&declared.queues).map(|queue| queue.compare(client, &declared.topics));
+        let compared =
+            stream::iter(&declared.queues).map(|queue| queue.compare(client, &declared.topics));
         plan.add(compared.buffered(COMPARED_AT_ONCE).collect().await, Change::Queue);
         if !declared.users.is_empty() {
-            let options = users::Options { resets_passwords: args.reset_passwords, is_dry_run: args.dry_run };
+            let options =
+                users::Options { resets_passwords: args.reset_passwords, is_dry_run: args.dry_run };
             plan.add(users::compare(client, &declared.users, options).await?, Change::User);
         }
         Ok(plan)
@@ -151,7 +161,9 @@ async fn apply(args: &ApplyArgs, declared: &Declared) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
     let Plan { differences, errors } = Plan::new(&client, declared, args).await?;
     if args.dry_run {
-        out::print(&String::from_iter(differences.iter().flat_map(Difference::lines).map(|line| line + "\n")))?;
+        out::print(&String::from_iter(
+            differences.iter().flat_map(Difference::lines).map(|line| line + "\n"),
+        ))?;
     }
     if !errors.is_empty() {
         errors.iter().for_each(|error| out::note(problem::text(error)));
@@ -159,10 +171,15 @@ async fn apply(args: &ApplyArgs, declared: &Declared) -> anyhow::Result<Exit> {
         return Ok(Exit::Failed);
     }
     if differences.is_empty() {
-        out::note(format!("nothing to change: all {} declared objects are as the file says", declared.count()));
+        out::note(format!(
+            "nothing to change: all {} declared objects are as the file says",
+            declared.count()
+        ));
         return Ok(Exit::Done);
     }
-    let risky = Vec::from_iter(differences.iter().filter(|it| it.needs_yes).map(|it| it.object.as_str())).join(", ");
+    let risky =
+        Vec::from_iter(differences.iter().filter(|it| it.needs_yes).map(|it| it.object.as_str()))
+            .join(", ");
     if args.dry_run {
         if !risky.is_empty() && !args.yes {
             out::note(format!("--yes is needed for {risky}"));

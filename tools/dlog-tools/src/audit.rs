@@ -27,11 +27,15 @@ pub struct AuditArgs {
 pub fn run(args: AuditArgs) -> anyhow::Result<Exit> {
     runtime::run_until_interrupted(async {
         let security = args.client.connect().await?.security();
-        let entries = security.audit(args.user.as_deref()).await.context("can't read the audit log")?;
+        let entries =
+            security.audit(args.user.as_deref()).await.context("can't read the audit log")?;
         if args.output.is_json() {
             out::json(&json!({"changes": Value::from_iter(entries.iter().map(entry_json))}))?;
         } else {
-            table::print(&["TIME", "USER", "LOGIN", "NODE", "WHAT"], &Vec::from_iter(entries.into_iter().map(row)))?;
+            table::print(
+                &["TIME", "USER", "LOGIN", "NODE", "WHAT"],
+                &Vec::from_iter(entries.into_iter().map(row)),
+            )?;
         }
         Ok(Exit::Done)
     })

@@ -166,13 +166,17 @@ pub struct TransactionArgs {
 fn record_bytes(text: &str) -> Result<usize, String> {
     match units::size(text)? {
         bytes if (1..=RECORD_VALUE_BYTES_MAX as u64).contains(&bytes) => Ok(bytes as usize),
-        _ => Err(format!("{text} is out of range: 1B to {RECORD_VALUE_BYTES_MAX} bytes are allowed")),
+        _ => {
+            Err(format!("{text} is out of range: 1B to {RECORD_VALUE_BYTES_MAX} bytes are allowed"))
+        }
     }
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
     match units::duration(text)? {
-        duration if duration.is_zero() => Err("the duration must be greater than zero, like 10s".into()),
+        duration if duration.is_zero() => {
+            Err("the duration must be greater than zero, like 10s".into())
+        }
         duration => Ok(duration),
     }
 }
@@ -185,9 +189,12 @@ pub fn run(command: BenchCommand) -> anyhow::Result<Exit> {
         }
         // At a low rate, filling a batch takes minutes, so `Spread::Batch` would measure only one
         // partition.
-        BenchCommand::Latency(args) => {
-            run_load(args.load, args.sending, (args.window, 1), (Pace::Open(args.rate), Spread::Record))
-        }
+        BenchCommand::Latency(args) => run_load(
+            args.load,
+            args.sending,
+            (args.window, 1),
+            (Pace::Open(args.rate), Spread::Record),
+        ),
         BenchCommand::Consume(args) => run_reading(args),
         BenchCommand::Transaction(args) => run_transactions(args),
         BenchCommand::Kv(args) => kv::run(args),
@@ -217,7 +224,9 @@ fn run_load(
         acks: args.acks,
         timeout: args.client.timeout(),
     };
-    measure(args, async move |client: &Client, stop: &CancellationToken| load.run(client, stop).await)
+    measure(args, async move |client: &Client, stop: &CancellationToken| {
+        load.run(client, stop).await
+    })
 }
 
 fn run_reading(args: ConsumeArgs) -> anyhow::Result<Exit> {
@@ -236,14 +245,18 @@ fn run_reading(args: ConsumeArgs) -> anyhow::Result<Exit> {
         acks: args.acks,
         timeout: args.client.timeout(),
     };
-    measure(args, async move |client: &Client, stop: &CancellationToken| reading.run(client, stop).await)
+    measure(args, async move |client: &Client, stop: &CancellationToken| {
+        reading.run(client, stop).await
+    })
 }
 
 fn run_transactions(
     TransactionArgs { producers, records, warm_up, load: args }: TransactionArgs,
 ) -> anyhow::Result<Exit> {
     if args.acks == Acks::Leader {
-        return Err(ExitError::usage("a transaction is always synced on a majority: remove --acks leader"));
+        return Err(ExitError::usage(
+            "a transaction is always synced on a majority: remove --acks leader",
+        ));
     }
     let load = TransactionLoad {
         topic: args.topic.as_ref().map(|topic| topic.as_str().to_string()),
@@ -253,9 +266,15 @@ fn run_transactions(
         record_bytes: args.record_bytes,
         warm_up,
         duration: args.duration,
-        options: ProducerOptions { acks: args.acks, timeout: args.client.timeout(), ..ProducerOptions::default() },
+        options: ProducerOptions {
+            acks: args.acks,
+            timeout: args.client.timeout(),
+            ..ProducerOptions::default()
+        },
     };
-    measure(args, async move |client: &Client, stop: &CancellationToken| load.run(client, stop).await)
+    measure(args, async move |client: &Client, stop: &CancellationToken| {
+        load.run(client, stop).await
+    })
 }
 
 /// Runs a measurement until its end or Ctrl-C, and prints what it found either way.

@@ -96,8 +96,12 @@ pub struct RevokeArgs {
 
 fn host(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
-        Some((name, host)) if !name.is_empty() && !host.is_empty() => Ok((name.to_owned(), host.to_owned())),
-        _ => Err(format!("{text:?} is not a valid host entry: write NAME=HOST, like n1=db1.example.com")),
+        Some((name, host)) if !name.is_empty() && !host.is_empty() => {
+            Ok((name.to_owned(), host.to_owned()))
+        }
+        _ => Err(format!(
+            "{text:?} is not a valid host entry: write NAME=HOST, like n1=db1.example.com"
+        )),
     }
 }
 
@@ -107,12 +111,15 @@ pub fn run(command: CertCommand) -> anyhow::Result<Exit> {
         CertCommand::Node(args) => node(&args),
         CertCommand::Server(args) => server(&args),
         CertCommand::Admin(args) => admin(&args),
-        CertCommand::Show(args) => runtime::run_until_interrupted(read::show(&args.of, args.output)),
+        CertCommand::Show(args) => {
+            runtime::run_until_interrupted(read::show(&args.of, args.output))
+        }
         CertCommand::Revoke(args) => {
             let revoke_certificates = vec![fingerprint(&args.certificate)?.0.to_vec().into()];
             runtime::run_change(
                 CHECK_COMMAND,
-                args.change.apply(ChangeAccessRequest { revoke_certificates, ..Default::default() }),
+                args.change
+                    .apply(ChangeAccessRequest { revoke_certificates, ..Default::default() }),
             )
         }
     }
@@ -181,7 +188,11 @@ fn admin(args: &AdminArgs) -> anyhow::Result<Exit> {
     let path = folder.login_path(&args.name);
     let old = path.exists().then(|| read::of_file(&path)).transpose()?;
     folder.write_admin(&args.name)?;
-    out::note(format!("wrote {}\nnext: export DLOG_LOGIN={}", path.display(), text::quote(&path.to_string_lossy())));
+    out::note(format!(
+        "wrote {}\nnext: export DLOG_LOGIN={}",
+        path.display(),
+        text::quote(&path.to_string_lossy())
+    ));
     note_replaced(old);
     Ok(Exit::Done)
 }
@@ -202,9 +213,11 @@ fn note_replaced(old: Option<Chain>) {
 
 fn fingerprint(given: &str) -> anyhow::Result<Fingerprint> {
     if !Path::new(given).exists() {
-        return given
-            .parse()
-            .map_err(|_| ExitError::usage(format!("{given} is neither a file nor a fingerprint of 64 hex digits")));
+        return given.parse().map_err(|_| {
+            ExitError::usage(format!(
+                "{given} is neither a file nor a fingerprint of 64 hex digits"
+            ))
+        });
     }
     let chain = read::of_file(Path::new(given))?;
     ensure!(
@@ -227,31 +240,49 @@ mod tests {
         let certs = dir.path().join("certs");
         let list = "n1=127.0.0.1:7412,n_2=db.example:7422".to_owned();
         let hosts = vec![("n1".to_owned(), "db1.example.com".to_owned())];
-        new(&NewArgs { dir: certs.clone(), initial_cluster: list.clone(), host: hosts }).expect("made");
-        node(&NodeArgs { dir: certs.clone(), node: "n4=[::1]:7442".to_owned(), host: Vec::new() }).expect("one more");
+        new(&NewArgs { dir: certs.clone(), initial_cluster: list.clone(), host: hosts })
+            .expect("made");
+        node(&NodeArgs { dir: certs.clone(), node: "n4=[::1]:7442".to_owned(), host: Vec::new() })
+            .expect("one more");
         for name in ["n1", "n_2", "n4"] {
             let file = |file| std::fs::read(certs.join(name).join(file)).expect("written");
             tls::check(&file(CA), &file(CERTIFICATE), NODE_NAME).expect(name);
-            tls::TlsServer::new(&file(CA), &file(CERTIFICATE), &file(KEY), tls::Callers::Nodes).expect(name);
-            assert!(read::of_file(&certs.join(name).join(CERTIFICATE)).expect("written").is_for(&name_of(name)));
+            tls::TlsServer::new(&file(CA), &file(CERTIFICATE), &file(KEY), tls::Callers::Nodes)
+                .expect(name);
+            assert!(
+                read::of_file(&certs.join(name).join(CERTIFICATE))
+                    .expect("written")
+                    .is_for(&name_of(name))
+            );
         }
         let again = new(&NewArgs { dir: certs.clone(), initial_cluster: list, host: Vec::new() });
         assert!(format!("{:#}", again.expect_err("there is one")).contains("has a CA already"));
         let settings = std::fs::read_to_string(certs.join("n4/dlog.toml")).expect("written");
-        assert!(settings.contains("join = \"127.0.0.1:7412,db.example:7422\"") && settings.contains("\"[::1]:7441\""));
+        assert!(
+            settings.contains("join = \"127.0.0.1:7412,db.example:7422\"")
+                && settings.contains("\"[::1]:7441\"")
+        );
         let login = dlog_client::Login::read(certs.join("admin.login")).expect("a login");
         assert_eq!(login.servers(), ["127.0.0.1:7411", "db.example:7421"]);
         let of_n1 = || read::of_file(&certs.join("n1").join(CERTIFICATE)).expect("written");
         let old = of_n1();
-        node(&NodeArgs { dir: certs.clone(), node: "n1".to_owned(), host: vec!["10.0.0.1".to_owned()] })
-            .expect("renewed");
+        node(&NodeArgs {
+            dir: certs.clone(),
+            node: "n1".to_owned(),
+            host: vec!["10.0.0.1".to_owned()],
+        })
+        .expect("renewed");
         assert_ne!(of_n1().fingerprint(), old.fingerprint());
         for name in ["n1.node.dlog.internal", "db1.example.com", "127.0.0.1", "10.0.0.1"] {
             assert!(of_n1().is_for(name), "{name}");
         }
         std::fs::remove_file(certs.join("admin.login")).expect("lost");
-        admin(&AdminArgs { dir: certs.clone(), name: "me".to_owned() }).expect("the CA's key is enough");
-        assert_eq!(dlog_client::Login::read(certs.join("me.login")).expect("a login").servers().len(), 3);
+        admin(&AdminArgs { dir: certs.clone(), name: "me".to_owned() })
+            .expect("the CA's key is enough");
+        assert_eq!(
+            dlog_client::Login::read(certs.join("me.login")).expect("a login").servers().len(),
+            3
+        );
         assert!(admin(&AdminArgs { dir: certs, name: "../me".to_owned() }).is_err());
     }
 }

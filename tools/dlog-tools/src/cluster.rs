@@ -85,10 +85,13 @@ pub fn run(command: ClusterCommand) -> anyhow::Result<Exit> {
         ClusterCommand::Defaults(args) => runtime::run_until_interrupted(defaults::run(args)),
         ClusterCommand::Status(args) => runtime::run_until_interrupted(status(args)),
         ClusterCommand::Health(args) => runtime::run_until_interrupted(health(args)),
-        ClusterCommand::FinishUpgrade(args) => {
-            runtime::run_change("`dlog cluster status -o json`", finish_upgrade::finish_upgrade(args))
+        ClusterCommand::FinishUpgrade(args) => runtime::run_change(
+            "`dlog cluster status -o json`",
+            finish_upgrade::finish_upgrade(args),
+        ),
+        ClusterCommand::Close(args) => {
+            runtime::run_change(access::CHECK_COMMAND, close::close(args))
         }
-        ClusterCommand::Close(args) => runtime::run_change(access::CHECK_COMMAND, close::close(args)),
         ClusterCommand::Open(args) => runtime::run_change(access::CHECK_COMMAND, close::open(args)),
         ClusterCommand::Backup(args) => runtime::run(create::backup(args)),
         ClusterCommand::Restore(args) => restore::run(args),
@@ -101,7 +104,9 @@ async fn status(args: StatusArgs) -> anyhow::Result<Exit> {
     loop {
         let status = client.admin().status().await.context("can't get the cluster's status");
         let text = match status {
-            Ok(status) if args.output.is_json() => format!("{}\n", show::cluster::status_json(&status)),
+            Ok(status) if args.output.is_json() => {
+                format!("{}\n", show::cluster::status_json(&status))
+            }
             Ok(status) => escape_lines(&show::cluster::status_text(&status)).into_owned(),
             // Keep watching, so that the user sees the cluster recover.
             Err(error) if args.watch => {
@@ -121,8 +126,11 @@ async fn status(args: StatusArgs) -> anyhow::Result<Exit> {
 }
 
 async fn health(args: HealthArgs) -> anyhow::Result<Exit> {
-    let health =
-        if args.wait { wait_for_health(&args.client).await? } else { ask(&args.client, args.client.timeout()).await? };
+    let health = if args.wait {
+        wait_for_health(&args.client).await?
+    } else {
+        ask(&args.client, args.client.timeout()).await?
+    };
     if args.output.is_json() {
         out::json(&show::cluster::health_json(&health))?;
     } else if args.verbose {
@@ -142,13 +150,20 @@ async fn warn_of_unreachable(health: &HealthResponse) {
     // In a node's container, its own address may be a port of the host.
     let own = LocalNode::find().map(|node| node.advertised).unwrap_or_default();
     let mut tries = tokio::task::JoinSet::new();
-    for node in health.nodes.iter().filter(|node| node.alive && !own.contains(&node.address)).cloned() {
+    for node in
+        health.nodes.iter().filter(|node| node.alive && !own.contains(&node.address)).cloned()
+    {
         tries.spawn(async move {
-            let connected = tokio::time::timeout(CONNECT_TIMEOUT, dlog_protocol::names::connect(&node.address)).await;
-            if let Err(why) = connected.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into())) {
+            let connected =
+                tokio::time::timeout(CONNECT_TIMEOUT, dlog_protocol::names::connect(&node.address))
+                    .await;
+            if let Err(why) = connected.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()))
+            {
                 let name = escape(&node.name);
                 let address = escape(&node.address);
-                out::note(format!("warning: clients on this machine can't connect to {name} at {address}: {why}"));
+                out::note(format!(
+                    "warning: clients on this machine can't connect to {name} at {address}: {why}"
+                ));
             }
         });
     }
@@ -166,14 +181,19 @@ async fn wait_for_health(args: &ClientArgs) -> anyhow::Result<HealthResponse> {
     let deadline = Instant::now() + args.timeout.unwrap_or(WAIT_DEFAULT);
     // Fail at once on a bad login file, because waiting can't fix it.
     args.login()?;
-    let is_refused = |error| [ErrorCode::Unauthenticated, ErrorCode::PermissionDenied].map(Some).contains(&error);
+    let is_refused = |error| {
+        [ErrorCode::Unauthenticated, ErrorCode::PermissionDenied].map(Some).contains(&error)
+    };
     let mut last_printed = String::new();
     let mut previous = None;
     loop {
         let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
         // A new client each time, because the set of running nodes may have changed completely.
         let answer = ask(args, left.min(TIMEOUT_DEFAULT)).await;
-        let code = answer.as_ref().err().and_then(|error| error.downcast_ref().map(dlog_client::Error::code));
+        let code = answer
+            .as_ref()
+            .err()
+            .and_then(|error| error.downcast_ref().map(dlog_client::Error::code));
         if answer.as_ref().is_ok_and(|health| health.healthy) || is_refused(code) {
             return answer;
         }
@@ -182,7 +202,9 @@ async fn wait_for_health(args: &ClientArgs) -> anyhow::Result<HealthResponse> {
             return answer.or_else(|error| previous.ok_or(error));
         }
         let state = match &answer {
-            Ok(health) => format!("waiting: {} reasons, first {}", health.reasons.len(), first_reason(health)),
+            Ok(health) => {
+                format!("waiting: {} reasons, first {}", health.reasons.len(), first_reason(health))
+            }
             Err(_) => "waiting: no node answers".to_string(),
         };
         if state != last_printed && std::io::stderr().is_terminal() {
@@ -195,5 +217,8 @@ async fn wait_for_health(args: &ClientArgs) -> anyhow::Result<HealthResponse> {
 }
 
 fn first_reason(health: &HealthResponse) -> String {
-    health.reasons.first().map_or_else(|| "none".into(), |reason| format!("{} {}", reason.code, reason.subject))
+    health
+        .reasons
+        .first()
+        .map_or_else(|| "none".into(), |reason| format!("{} {}", reason.code, reason.subject))
 }

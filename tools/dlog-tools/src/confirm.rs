@@ -18,7 +18,9 @@ pub fn check_terminal(command: &str, line: &str) -> anyhow::Result<()> {
     if has_terminal() {
         return Ok(());
     }
-    Err(ExitError::usage(format!("{command} asks for confirmation; to confirm without a terminal, say --yes: {line}")))
+    Err(ExitError::usage(format!(
+        "{command} asks for confirmation; to confirm without a terminal, say --yes: {line}"
+    )))
 }
 
 /// Waits for the user to type the name.

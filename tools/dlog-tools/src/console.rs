@@ -61,16 +61,24 @@ pub fn run(args: ConsoleArgs) -> anyhow::Result<Exit> {
 
 async fn serve(args: ConsoleArgs) -> anyhow::Result<Exit> {
     let registry = args.registry.read(dlog_http::TIMEOUT)?;
-    let taken = || format!("can't listen on 127.0.0.1:{}; `dlog console --port 0` chooses a free port", args.port);
+    let taken = || {
+        format!(
+            "can't listen on 127.0.0.1:{}; `dlog console --port 0` chooses a free port",
+            args.port
+        )
+    };
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.with_context(taken)?;
     // Other users of this machine reach the port too, and must not get this login's permissions.
     let address = listener.local_addr()?;
     let secret = Token::draw();
-    let gateway = Arc::new(Gateway::of_client(args.client.connect().await?, address.port(), registry).await?);
+    let gateway =
+        Arc::new(Gateway::of_client(args.client.connect().await?, address.port(), registry).await?);
     let authenticator: Arc<dyn Authenticator> = Arc::new(Secret(secret.hash()));
     // Browsers don't send the fragment after `#`, so the secret appears in no log.
     out::line(&format!("http://{address}/#secret={}", secret.reveal()))?;
-    out::note("Open this link. Anyone on this machine who has it can act with your login. Press Ctrl-C to stop.");
+    out::note(
+        "Open this link. Anyone on this machine who has it can act with your login. Press Ctrl-C to stop.",
+    );
     let mut connections = JoinSet::new();
     loop {
         if connections.len() == CONNECTIONS_MAX {

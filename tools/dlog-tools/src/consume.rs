@@ -80,15 +80,33 @@ pub struct ConsumeArgs {
     /// Read consistency. committed: the records that the replica knows to be committed.
     /// linearizable: all records acknowledged before the read began, from any replica, or else an
     /// error
-    #[arg(long, value_enum, default_value_t, value_name = "committed|linearizable", hide_possible_values = true)]
+    #[arg(
+        long,
+        value_enum,
+        default_value_t,
+        value_name = "committed|linearizable",
+        hide_possible_values = true
+    )]
     read: Read,
     /// Which records of transactions to print. committed: no aborted ones, and nothing behind the
     /// start of an open transaction. uncommitted: those too
-    #[arg(long, value_enum, default_value_t, value_name = "committed|uncommitted", hide_possible_values = true)]
+    #[arg(
+        long,
+        value_enum,
+        default_value_t,
+        value_name = "committed|uncommitted",
+        hide_possible_values = true
+    )]
     isolation: Transactions,
     /// What to do if the next offset is out of range: fail, or print a warning and continue at the
     /// earliest or latest offset. Gaps from compaction and transactions are always skipped
-    #[arg(long, value_enum, default_value_t, value_name = "fail|earliest|latest", hide_possible_values = true)]
+    #[arg(
+        long,
+        value_enum,
+        default_value_t,
+        value_name = "fail|earliest|latest",
+        hide_possible_values = true
+    )]
     on_gap: Gap,
     /// Record format: raw (the value and a newline), json, or a template with %t (topic), %p
     /// (partition), %o (offset), %T (timestamp), %k (key), %v (value), %S (value size), %h
@@ -154,7 +172,9 @@ impl ConsumeArgs {
     fn topics(&self) -> anyhow::Result<Vec<&str>> {
         let topics = Vec::from_iter(BTreeSet::from_iter(self.topics.iter().map(TopicName::as_str)));
         match topics.len() {
-            2.. if self.partition.is_some() => Err(ExitError::usage("--partition needs a single topic")),
+            2.. if self.partition.is_some() => {
+                Err(ExitError::usage("--partition needs a single topic"))
+            }
             2.. if self.group.is_some() && !self.share => {
                 Err(ExitError::usage("several topics in a group need --share"))
             }
@@ -188,7 +208,8 @@ impl ConsumeArgs {
     /// that decrypts needs all records to notice a gap, and its conditions would tell the nodes of
     /// the values.
     fn reading(&self) -> anyhow::Result<(Selection, Option<Decryption>, Option<Filter>)> {
-        let filter = Filter::parse(&self.conditions).map_err(|error| ExitError::usage(format!("--where: {error}")))?;
+        let filter = Filter::parse(&self.conditions)
+            .map_err(|error| ExitError::usage(format!("--where: {error}")))?;
         for doubt in filter.conditions().iter().filter_map(doubts::of_spelling) {
             out::note(format!("warning: {doubt}"));
         }
@@ -205,7 +226,9 @@ impl ConsumeArgs {
     fn format(&self) -> anyhow::Result<Format> {
         match (&self.format, self.output.is_json()) {
             (Format::Raw | Format::Json, true) => Ok(Format::Json),
-            (Format::Text(_), true) => Err(ExitError::usage("-o json and --format can't be used together")),
+            (Format::Text(_), true) => {
+                Err(ExitError::usage("-o json and --format can't be used together"))
+            }
             (format, false) => Ok(format.clone()),
         }
     }
@@ -216,10 +239,13 @@ impl ConsumeArgs {
 pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
     let format = args.format()?;
     let (selection, decryption, filter) = args.reading()?;
-    let registry = filter.as_ref().map(|_| args.decode.registry.read(args.client.timeout())).transpose()?;
+    let registry =
+        filter.as_ref().map(|_| args.decode.registry.read(args.client.timeout())).transpose()?;
     let registry = registry.map(Registry::new);
     let file = args.schema.as_deref().zip(registry.as_deref());
-    let file = file.map(|(path, registry)| FileSchema::read(path, args.message.clone(), registry)).transpose()?;
+    let file = file
+        .map(|(path, registry)| FileSchema::read(path, args.message.clone(), registry))
+        .transpose()?;
     runtime::run(async move {
         let stop = CancellationToken::new();
         let interrupted = stop.clone();
@@ -241,10 +267,16 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
             let doubt = doubts::of_values(&client, &selection.filter, args.options()).await;
             doubt.iter().for_each(|doubt| out::note(format!("warning: {doubt}")));
             let client = client.with_selection(selection.clone());
-            let consumer = Source::open(&client, args.group.as_deref(), args.share, &topics, args.options()).await;
+            let consumer =
+                Source::open(&client, args.group.as_deref(), args.share, &topics, args.options())
+                    .await;
             let consumer = consumer.and_then(|consumer| consumer.decrypting(decryption));
             let consumer = similar::explain(&client.admin(), topic, consumer).await;
-            anyhow::Ok((consumer.with_context(|| format!("can't consume topic {topic}"))?, client, doubt.is_some()))
+            anyhow::Ok((
+                consumer.with_context(|| format!("can't consume topic {topic}"))?,
+                client,
+                doubt.is_some(),
+            ))
         };
         let (mut consumer, client, has_doubted) = tokio::select! {
             consumer = opening => consumer?,
@@ -253,19 +285,20 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
         printer::warn(&mut consumer);
         let patience = (!args.follow).then(|| args.client.timeout());
         let schemas = registry.map(|registry| schema::open(&registry, &client, patience));
-        let mut decoder =
-            schemas.zip(filter).map(|(schemas, filter)| Decoder::new(&args.decode, schemas, file, &filter));
-        let mut printer = Printer::new(format, selection, std::io::stdout(), args.count.unwrap_or(u64::MAX));
+        let mut decoder = schemas
+            .zip(filter)
+            .map(|(schemas, filter)| Decoder::new(&args.decode, schemas, file, &filter));
+        let mut printer =
+            Printer::new(format, selection, std::io::stdout(), args.count.unwrap_or(u64::MAX));
         printer.hints_at_decoding = !args.decode.decode && !args.no_values && !has_doubted;
         let result = printer.print_all(&mut consumer, decoder.as_mut(), &stop).await;
         // Records are printed before any message.
         out::check(printer.sink.flush())?;
         printer::warn(&mut consumer);
         decoder.iter().for_each(Decoder::print_summary);
-        consumer
-            .close(printer.unprinted)
-            .await
-            .context("the printed records may not have been committed, and may be delivered again")?;
+        consumer.close(printer.unprinted).await.context(
+            "the printed records may not have been committed, and may be delivered again",
+        )?;
         result
             .with_context(|| format!("can't continue reading topic {topic}"))
             .inspect_err(|error| tell_gap(&args, error))
@@ -274,9 +307,16 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
 
 /// Every member that takes the partition over would end in the same way.
 fn tell_gap(args: &ConsumeArgs, error: &anyhow::Error) {
-    let code = error.chain().find_map(|cause| cause.downcast_ref::<dlog_client::Error>()).map(dlog_client::Error::code);
+    let code = error
+        .chain()
+        .find_map(|cause| cause.downcast_ref::<dlog_client::Error>())
+        .map(dlog_client::Error::code);
     if let (Some(group), Some(dlog_client::ErrorCode::OffsetOutOfRange)) = (&args.group, code) {
-        let seek = dlog_core::text::command("dlog group seek", &[group], "--topic TOPIC:PARTITION --to earliest");
+        let seek = dlog_core::text::command(
+            "dlog group seek",
+            &[group],
+            "--topic TOPIC:PARTITION --to earliest",
+        );
         out::note(format!(
             "the group's offset is outside the log: go on with --on-gap earliest, or move it with `{seek}`"
         ));
@@ -296,18 +336,37 @@ mod tests {
     }
 
     fn args(line: &[&str]) -> ConsumeArgs {
-        Line::try_parse_from([&["consume", "t"], line].concat()).map(|line| line.args).expect("a good line")
+        Line::try_parse_from([&["consume", "t"], line].concat())
+            .map(|line| line.args)
+            .expect("a good line")
     }
 
     #[test]
     fn flags_become_options() {
-        let options =
-            args(&["--from", "-3", "-p", "2", "--to", "9", "-F", "--node", "n2", "--timeout", "3s"]).options();
+        let options = args(&[
+            "--from",
+            "-3",
+            "-p",
+            "2",
+            "--to",
+            "9",
+            "-F",
+            "--node",
+            "n2",
+            "--timeout",
+            "3s",
+        ])
+        .options();
         assert_eq!((options.from, options.to), (Start::Last(3), Some(End::Offset(Offset(9)))));
         assert_eq!((options.partitions.as_slice(), options.follow), (&[2][..], true));
         assert_eq!((options.node.as_deref(), options.timeout.as_secs()), (Some("n2"), 3));
-        let options = args(&["--prefer-rack", "r1", "--read", "linearizable", "--on-gap", "latest"]).options();
-        assert_eq!((options.prefer_rack.as_deref(), options.read), (Some("r1"), ReadLevel::Linearizable));
+        let options =
+            args(&["--prefer-rack", "r1", "--read", "linearizable", "--on-gap", "latest"])
+                .options();
+        assert_eq!(
+            (options.prefer_rack.as_deref(), options.read),
+            (Some("r1"), ReadLevel::Linearizable)
+        );
         assert_eq!(options.on_gap, OnGap::Latest);
         let options = args(&[]).options();
         assert!(options.partitions.is_empty() && options.prefer_rack.is_none());
@@ -316,7 +375,11 @@ mod tests {
 
     #[test]
     fn contradictions_and_nonsense_are_refused() {
-        for bad in [&["--node", "n1", "--prefer-rack", "r"][..], &["--read", "dirty"], &["--on-gap", "skip"]] {
+        for bad in [
+            &["--node", "n1", "--prefer-rack", "r"][..],
+            &["--read", "dirty"],
+            &["--on-gap", "skip"],
+        ] {
             assert!(Line::try_parse_from([&["consume", "t"], bad].concat()).is_err(), "{bad:?}");
         }
     }
@@ -325,7 +388,10 @@ mod tests {
     fn a_member_needs_a_group_and_chooses_no_partition_end_or_node() {
         assert!(args(&["--share", "-g", "g"]).share);
         for bad in ["-F", "-g g -p 0", "-g g --to 5", "-g g --node n1"] {
-            assert!(Line::try_parse_from(format!("consume t --share {bad}").split(' ')).is_err(), "{bad}");
+            assert!(
+                Line::try_parse_from(format!("consume t --share {bad}").split(' ')).is_err(),
+                "{bad}"
+            );
         }
     }
 
@@ -333,7 +399,9 @@ mod tests {
     fn the_nodes_get_no_condition_of_a_reader_that_decrypts() {
         let dir = tempfile::tempdir().expect("a folder");
         let file = dir.path().join("key").display().to_string();
-        dlog_client::encryption::PrivateKey::generate().and_then(|key| key.write_new(&file)).expect("a key");
+        dlog_client::encryption::PrivateKey::generate()
+            .and_then(|key| key.write_new(&file))
+            .expect("a key");
         let selection = |line: &[&str]| args(line).reading().expect("good").0;
         assert!(!selection(&["--where", "key=a"]).is_everything());
         assert!(selection(&["--where", "key=a", "--decrypt-with", &file]).is_everything());

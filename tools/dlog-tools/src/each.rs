@@ -60,7 +60,9 @@ mod tests {
         let mut done = Vec::new();
         let exit = each(&["a", "missing", "late", "b"], async |name: &&str| match *name {
             "missing" => anyhow::bail!("not there"),
-            "late" => Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, "late").into()),
+            "late" => {
+                Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, "late").into())
+            }
             name => {
                 done.push(name);
                 Ok(())

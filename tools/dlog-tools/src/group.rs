@@ -84,11 +84,14 @@ impl Kind {
             return Ok(None);
         }
         let queue = admin.describe_queue(group).await?;
-        if let Some(foreign) = topics.iter().find(|topic| !queue.topics.iter().any(|own| own == *topic)) {
+        if let Some(foreign) =
+            topics.iter().find(|topic| !queue.topics.iter().any(|own| own == *topic))
+        {
             bail!("it has no topic {foreign}");
         }
         let is_meant = |topic: &str, index| {
-            (topics.is_empty() || topics.contains(&topic)) && partition.is_none_or(|only| only == index)
+            (topics.is_empty() || topics.contains(&topic))
+                && partition.is_none_or(|only| only == index)
         };
         Ok(queue_losses::unfinished(&queue, is_meant))
     }
@@ -102,14 +105,20 @@ pub(super) fn run_for(command: GroupCommand, kind: Kind) -> anyhow::Result<Exit>
     match command {
         GroupCommand::List(args) => runtime::run_until_interrupted(list(args, kind)),
         GroupCommand::Describe(args) => runtime::run_until_interrupted(describe(args)),
-        GroupCommand::Seek(args) => runtime::run_change("`dlog group describe GROUP`", seek::seek(args, kind)),
+        GroupCommand::Seek(args) => {
+            runtime::run_change("`dlog group describe GROUP`", seek::seek(args, kind))
+        }
         GroupCommand::Delete(args) => delete(args, kind),
     }
 }
 
 async fn list(args: ShowArgs, kind: Kind) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
-    let groups = client.admin().list_groups().await.with_context(|| format!("can't list the {}s", kind.word()))?;
+    let groups = client
+        .admin()
+        .list_groups()
+        .await
+        .with_context(|| format!("can't list the {}s", kind.word()))?;
     let mut groups = dlog_jobs::without_bookkeeping(&client.admin(), groups).await;
     groups.retain(|group| kind == Kind::Any || group.kind == dlog_core::queue::KIND);
     let mut json = show::group::list_json(&groups);
@@ -118,10 +127,13 @@ async fn list(args: ShowArgs, kind: Kind) -> anyhow::Result<Exit> {
     if kind == Kind::Queue {
         let admin = client.admin();
         let state = headings.iter().position(|it| *it == "STATE").unwrap_or_default();
-        let described = futures_util::future::join_all(groups.iter().map(|it| admin.describe_queue(&it.group))).await;
+        let described =
+            futures_util::future::join_all(groups.iter().map(|it| admin.describe_queue(&it.group)))
+                .await;
         headings.push("DEAD");
         for (index, queue) in described.into_iter().enumerate() {
-            let (dead, is_incomplete) = queue.map_or((None, true), |it| (it.dead_waiting, it.is_dead_incomplete));
+            let (dead, is_incomplete) =
+                queue.map_or((None, true), |it| (it.dead_waiting, it.is_dead_incomplete));
             json[index]["dead_waiting"] = dead.into();
             json[index]["dead_incomplete"] = is_incomplete.into();
             let more = if is_incomplete { "+" } else { "" };
@@ -161,12 +173,16 @@ fn delete(args: DeleteArgs, kind: Kind) -> anyhow::Result<Exit> {
     if !args.confirm.yes {
         let named: String = topics.iter().map(|topic| text::flag("--topic", topic) + " ").collect();
         let command = format!("{} delete", kind.word());
-        let line = text::command(&format!("dlog {command}"), &args.groups, &format!("{named}--yes"));
+        let line =
+            text::command(&format!("dlog {command}"), &args.groups, &format!("{named}--yes"));
         confirm::check_terminal(&command, &line)?;
     }
     runtime::run_change("`dlog group list`", async {
         let client = args.client.connect().await?;
-        each(&args.groups, async |group| delete_one(&client, (kind, group), &topics, args.confirm).await).await
+        each(&args.groups, async |group| {
+            delete_one(&client, (kind, group), &topics, args.confirm).await
+        })
+        .await
     })
 }
 
@@ -179,8 +195,11 @@ async fn delete_one(
     let of = if topics.is_empty() { String::new() } else { format!(" of {}", topics.join(", ")) };
     let word = kind.word();
     let shown = format!("{word} {}", escape(group));
-    let find =
-        async || Losses::of(client, (kind, group), topics).await.with_context(|| format!("can't delete {shown}"));
+    let find = async || {
+        Losses::of(client, (kind, group), topics)
+            .await
+            .with_context(|| format!("can't delete {shown}"))
+    };
     let mut losses = find().await?;
     if !confirm.yes {
         out::note(format!(

@@ -71,5 +71,8 @@ fn show(IdParts { time, node, sequence, .. }: IdParts, output: Output) -> anyhow
         return out::json(&json!({"time": time.0, "node": node, "sequence": sequence}));
     }
     let time = format!("{:.3}", jiff::Timestamp::from_millisecond(time.0)?);
-    table::print(&["TIME", "NODE", "SEQUENCE"], &[vec![time, node.to_string(), sequence.to_string()]])
+    table::print(
+        &["TIME", "NODE", "SEQUENCE"],
+        &[vec![time, node.to_string(), sequence.to_string()]],
+    )
 }

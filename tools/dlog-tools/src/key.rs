@@ -31,10 +31,16 @@ pub struct KeyArgs {
 /// If the file can't be created, or holds no private key.
 pub fn run(command: KeyCommand) -> anyhow::Result<Exit> {
     let (key, args) = match command {
-        KeyCommand::New(args) => (PrivateKey::generate().and_then(|key| key.write_new(&args.file).map(|()| key)), args),
+        KeyCommand::New(args) => {
+            (PrivateKey::generate().and_then(|key| key.write_new(&args.file).map(|()| key)), args)
+        }
         KeyCommand::Show(args) => (PrivateKey::read(&args.file), args),
     };
     let public = key.map_err(|error| anyhow!("{}", error.detail().message))?.public().to_string();
-    if args.output.is_json() { out::json(&json!({"public_key": public})) } else { out::line(&public) }?;
+    if args.output.is_json() {
+        out::json(&json!({"public_key": public}))
+    } else {
+        out::line(&public)
+    }?;
     Ok(Exit::Done)
 }

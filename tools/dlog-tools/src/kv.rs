@@ -132,8 +132,9 @@ pub struct WatchArgs {
 
 /// An argument of any bytes that pass a check.
 fn bytes(check: fn(&[u8]) -> Result<(), String>) -> impl TypedValueParser<Value = Bytes> {
-    OsStringValueParser::new()
-        .try_map(move |text| check(text.as_encoded_bytes()).map(|()| text.into_encoded_bytes().into()))
+    OsStringValueParser::new().try_map(move |text| {
+        check(text.as_encoded_bytes()).map(|()| text.into_encoded_bytes().into())
+    })
 }
 
 impl TableArgs {
@@ -143,9 +144,14 @@ impl TableArgs {
         let table = client.table(name).await;
         if table.as_ref().is_err_and(|error| error.code() == dlog_client::ErrorCode::UnknownTopic) {
             // The usual advice would create a topic that is no table.
-            let other = similar::topic(&client.admin(), name).await.map(|other| format!("; did you mean {other}?"));
+            let other = similar::topic(&client.admin(), name)
+                .await
+                .map(|other| format!("; did you mean {other}?"));
             let create = dlog_core::text::command("dlog kv create", &[name], "");
-            anyhow::bail!("unknown_topic: there is no table {name}{}\nnext: {create}", other.unwrap_or_default());
+            anyhow::bail!(
+                "unknown_topic: there is no table {name}{}\nnext: {create}",
+                other.unwrap_or_default()
+            );
         }
         table.with_context(|| format!("can't open table {name}"))
     }
@@ -162,7 +168,9 @@ pub fn run(command: KvCommand) -> anyhow::Result<Exit> {
         KvCommand::Create(args) => topic::run(TopicCommand::Create(
             args.with_defaults(&[("cleanup.policy", "compact"), (PARTITIONER, "murmur2")]),
         )),
-        KvCommand::Put(args) => write(args.write, Some(args.value.map_or_else(standard_input, Ok)?), args.if_absent),
+        KvCommand::Put(args) => {
+            write(args.write, Some(args.value.map_or_else(standard_input, Ok)?), args.if_absent)
+        }
         KvCommand::Delete(args) => write(args, None, false),
         KvCommand::Get(args) => runtime::run_until_interrupted(get(args)),
         KvCommand::List(args) => runtime::run_until_interrupted(list(args)),
@@ -183,11 +191,13 @@ fn standard_input() -> anyhow::Result<Bytes> {
 
 fn write(args: WriteArgs, value: Option<Bytes>, if_absent: bool) -> anyhow::Result<Exit> {
     let revision = args.if_revision.map(|revision| If::Revision(Offset(revision)));
-    let condition = revision.or(args.if_exists.then_some(If::Exists)).or(if_absent.then_some(If::Absent));
+    let condition =
+        revision.or(args.if_exists.then_some(If::Exists)).or(if_absent.then_some(If::Absent));
     runtime::run_change("`dlog kv get`", async {
         let table = args.table.open().await?;
         let key = args.key;
-        let result = table.change(key.clone(), value, condition).await.context("can't write the key")?;
+        let result =
+            table.change(key.clone(), value, condition).await.context("can't write the key")?;
         let printed = match (result, args.table.output.is_json()) {
             (Ok(revision), true) => out::json(&KeyWrittenJson::new(&table, key, revision)),
             (Ok(revision), false) => out::line(&revision.to_string()),
@@ -196,7 +206,10 @@ fn write(args: WriteArgs, value: Option<Bytes>, if_absent: bool) -> anyhow::Resu
         };
         // Scripts decide by the exit code whether to write again, so the output must not change it.
         printed.unwrap_or_else(|error| out::note(format!("warning: {error:#}")));
-        let failed = |revision| ExitError { exit: Exit::ConditionFailed, message: show::conflict_text(revision) };
+        let failed = |revision| ExitError {
+            exit: Exit::ConditionFailed,
+            message: show::conflict_text(revision),
+        };
         result.map(|_| Exit::Done).map_err(|conflict| failed(conflict.revision).into())
     })
 }
@@ -207,7 +220,10 @@ async fn get(args: GetArgs) -> anyhow::Result<Exit> {
         let message = format!("table {} has no key {}", args.table.name, escaped(&args.key));
         return Err(ExitError { exit: Exit::KeyNotFound, message }.into());
     };
-    if is_sealed(&Record { headers: entry.headers.clone(), ..Record::new(entry.timestamp, entry.value.clone()) }) {
+    if is_sealed(&Record {
+        headers: entry.headers.clone(),
+        ..Record::new(entry.timestamp, entry.value.clone())
+    }) {
         out::note("warning: the value is encrypted; `dlog consume --decrypt-with` reads it");
     }
     let mut stdout = std::io::stdout();
@@ -223,7 +239,14 @@ async fn list_tables(args: ListArgs) -> anyhow::Result<Exit> {
     if args.prefix.is_some() || args.after.is_some() || args.count.is_some() || args.values {
         return Err(ExitError::usage("--prefix, --after, --count and --values need a TABLE"));
     }
-    let topics = args.client.connect().await?.admin().list_partitions(None).await.context("can't list the tables")?;
+    let topics = args
+        .client
+        .connect()
+        .await?
+        .admin()
+        .list_partitions(None)
+        .await
+        .context("can't list the tables")?;
     for table in topics.iter().filter(|topic| topic::tables::partitioner(&topic.config).is_some()) {
         if args.output.is_json() {
             out::json(&serde_json::json!({ "table": table.name }))?
@@ -238,13 +261,16 @@ async fn list(args: ListArgs) -> anyhow::Result<Exit> {
     let Some(name) = args.name.clone() else { return list_tables(args).await };
     let table = TableArgs { name, client: args.client, output: args.output };
     let mut options = ListOptions::default();
-    (options.prefix, options.after) = (args.prefix.unwrap_or_default(), args.after.unwrap_or_default());
+    (options.prefix, options.after) =
+        (args.prefix.unwrap_or_default(), args.after.unwrap_or_default());
     (options.limit, options.values) = (args.count, args.values);
     let mut listing = table.open().await?.with_read(args.read.level()).list(options);
     while let Some(entry) = listing.next().await.context("can't list the keys")? {
         match (table.output.is_json(), args.values) {
             (true, values) => out::json(&EntryJson::new(entry, values))?,
-            (false, true) => out::raw(&format!("{}\t{}\n", escaped(&entry.key), escaped(&entry.value)))?,
+            (false, true) => {
+                out::raw(&format!("{}\t{}\n", escaped(&entry.key), escaped(&entry.value)))?
+            }
             (false, false) => out::line(&escaped(&entry.key))?,
         }
     }
@@ -260,7 +286,10 @@ async fn list(args: ListArgs) -> anyhow::Result<Exit> {
 async fn watch(args: WatchArgs) -> anyhow::Result<Exit> {
     let table = args.table.open().await?;
     let mut left = args.count.unwrap_or(u64::MAX);
-    let mut watch = table.watch(args.prefix.unwrap_or_default(), args.from).await.context("can't watch the table")?;
+    let mut watch = table
+        .watch(args.prefix.unwrap_or_default(), args.from)
+        .await
+        .context("can't watch the table")?;
     while left > 0 {
         let event = watch.next().await.context("the watch has ended")?;
         left -= u64::from(matches!(event, Event::Put(_) | Event::Delete(_)));
@@ -273,6 +302,12 @@ async fn watch(args: WatchArgs) -> anyhow::Result<Exit> {
 fn escaped(bytes: &[u8]) -> String {
     bytes
         .utf8_chunks()
-        .map(|chunk| format!("{}{}", text::escape(&chunk.valid().replace('\\', r"\\")), chunk.invalid().escape_ascii()))
+        .map(|chunk| {
+            format!(
+                "{}{}",
+                text::escape(&chunk.valid().replace('\\', r"\\")),
+                chunk.invalid().escape_ascii()
+            )
+        })
         .collect()
 }

@@ -48,11 +48,9 @@ enum Library {
 /// # Errors
 /// If there is no login, or `--for` or `--token` is used with an admin's login.
 pub fn run(LoginCommand::Show(args): LoginCommand) -> anyhow::Result<Exit> {
-    let path = args
-        .client
-        .login
-        .as_deref()
-        .ok_or_else(|| ExitError::usage("specify the login file with --login FILE or DLOG_LOGIN"))?;
+    let path = args.client.login.as_deref().ok_or_else(|| {
+        ExitError::usage("specify the login file with --login FILE or DLOG_LOGIN")
+    })?;
     let login = read(path)?;
     let servers = args.client.server.as_deref().unwrap_or(login.servers()).join(",");
     let settings = match args.library {
@@ -60,8 +58,10 @@ pub fn run(LoginCommand::Show(args): LoginCommand) -> anyhow::Result<Exit> {
         None if args.token => vec![("token", credentials(&login)?.1.to_owned())],
         None => {
             let token = login.token().map(|token| ("token_id", token.id().to_owned()));
-            let certificate = chain(&login)?.map(|chain| ("fingerprint", chain.fingerprint().to_string()));
-            let known = [("user", login.user().unwrap_or_default().to_owned()), ("servers", servers)];
+            let certificate =
+                chain(&login)?.map(|chain| ("fingerprint", chain.fingerprint().to_string()));
+            let known =
+                [("user", login.user().unwrap_or_default().to_owned()), ("servers", servers)];
             known.into_iter().chain(token).chain(certificate).collect()
         }
     };
@@ -101,7 +101,8 @@ fn credentials(login: &Login) -> anyhow::Result<(&str, &str)> {
 
 /// Whether the login has a self-signed certificate, without which OpenSSL trusts no chain.
 fn has_root(login: &Login) -> bool {
-    let certificates = [login.ca()].into_iter().chain(login.root()).flat_map(|pem| Fields::of_all(pem.as_bytes()));
+    let certificates =
+        [login.ca()].into_iter().chain(login.root()).flat_map(|pem| Fields::of_all(pem.as_bytes()));
     certificates.flatten().any(|fields| fields.is_self_signed())
 }
 
@@ -115,9 +116,18 @@ fn settings(
     let path = path.display().to_string();
     let own = match library {
         Library::Grpc => {
-            return Ok(vec![("targets", servers), ("ca_file", path), ("authorization", format!("Bearer {token}"))]);
+            return Ok(vec![
+                ("targets", servers),
+                ("ca_file", path),
+                ("authorization", format!("Bearer {token}")),
+            ]);
         }
-        Library::Curl => return Ok(vec![("cacert", path), ("header", format!("Authorization: Bearer {token}"))]),
+        Library::Curl => {
+            return Ok(vec![
+                ("cacert", path),
+                ("header", format!("Authorization: Bearer {token}")),
+            ]);
+        }
         Library::Librdkafka => {
             if !has_root(login) {
                 out::note(format!(
@@ -125,19 +135,29 @@ fn settings(
                      the file as root = '''PEM'''"
                 ));
             }
-            [("sasl.username", user.to_owned()), ("sasl.password", token.to_owned()), ("ssl.ca.location", path)]
+            [
+                ("sasl.username", user.to_owned()),
+                ("sasl.password", token.to_owned()),
+                ("ssl.ca.location", path),
+            ]
         }
         Library::Java => {
             let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
             let user = user.replace('\\', r"\\").replace('"', r#"\""#);
             [
-                ("sasl.jaas.config", format!("{module} required username=\"{user}\" password=\"{token}\";")),
+                (
+                    "sasl.jaas.config",
+                    format!("{module} required username=\"{user}\" password=\"{token}\";"),
+                ),
                 ("ssl.truststore.type", "PEM".to_owned()),
                 ("ssl.truststore.certificates", login.ca().trim().to_owned()),
             ]
         }
     };
-    let shared =
-        [("bootstrap.servers", servers), ("security.protocol", "SASL_SSL".into()), ("sasl.mechanism", "PLAIN".into())];
+    let shared = [
+        ("bootstrap.servers", servers),
+        ("security.protocol", "SASL_SSL".into()),
+        ("sasl.mechanism", "PLAIN".into()),
+    ];
     Ok([shared, own].concat())
 }

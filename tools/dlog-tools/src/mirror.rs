@@ -21,35 +21,52 @@ use std::sync::Arc;
 pub fn run(command: MirrorCommand) -> anyhow::Result<Exit> {
     match command {
         MirrorCommand::Check(args) => runtime::run_until_interrupted(check(args)),
-        MirrorCommand::Run(args) if args.once || args.dry_run => runtime::run_until_interrupted(run_once(args)),
+        MirrorCommand::Run(args) if args.once || args.dry_run => {
+            runtime::run_until_interrupted(run_once(args))
+        }
         MirrorCommand::Run(args) => runtime::run(run_on(args)),
         MirrorCommand::Status(args) => runtime::run_until_interrupted(status(args)),
-        MirrorCommand::Promote(args) if args.force => runtime::run_change("`dlog topic describe NAME`", force(args)),
+        MirrorCommand::Promote(args) if args.force => {
+            runtime::run_change("`dlog topic describe NAME`", force(args))
+        }
         MirrorCommand::Promote(args) => runtime::run_change("`dlog mirror status`", promote(args)),
         MirrorCommand::Verify(args) => runtime::run_until_interrupted(verify(args)),
     }
 }
 
 /// Connects to dlog. The source isn't asked yet.
-async fn open(args: &SourceArgs, options: Options, rate: Option<u64>) -> anyhow::Result<Arc<Mirror>> {
+async fn open(
+    args: &SourceArgs,
+    options: Options,
+    rate: Option<u64>,
+) -> anyhow::Result<Arc<Mirror>> {
     let source = Kafka::new(args.settings()?, args.client.timeout());
     Ok(Mirror::new(source, args.client.connect().await?, options, rate))
 }
 
-async fn connect(args: &SourceArgs, options: Options, rate: Option<u64>) -> anyhow::Result<Arc<Mirror>> {
+async fn connect(
+    args: &SourceArgs,
+    options: Options,
+    rate: Option<u64>,
+) -> anyhow::Result<Arc<Mirror>> {
     let mirror = open(args, options, rate).await?;
     mirror.reach_source().await.map(|()| mirror)
 }
 
 async fn check(args: CheckArgs) -> anyhow::Result<Exit> {
-    let options = Options { config: args.config.parsed()?, dry_run: true, ..args.source.options(Purpose::Run) };
+    let options = Options {
+        config: args.config.parsed()?,
+        dry_run: true,
+        ..args.source.options(Purpose::Run)
+    };
     let source = Kafka::new(args.source.settings()?, args.source.client.timeout());
     report::print_check(args.source.output, &check::run(&source, &options).await?)
 }
 
 async fn run_on(args: RunArgs) -> anyhow::Result<Exit> {
     let mut signals = StopSignals::listen()?;
-    let following = async { follow::run(connect(&args.source, args.options()?, args.rate).await?).await };
+    let following =
+        async { follow::run(connect(&args.source, args.options()?, args.rate).await?).await };
     tokio::select! {
         Err(error) = following => Err(error),
         exit = signals.stop() => Ok(exit),
@@ -58,18 +75,24 @@ async fn run_on(args: RunArgs) -> anyhow::Result<Exit> {
 
 async fn run_once(args: RunArgs) -> anyhow::Result<Exit> {
     let mut report = once::run(&connect(&args.source, args.options()?, args.rate).await?).await?;
-    let accepted =
-        report.verdict.findings.iter_mut().filter(|it| args.accept_loss && ["expired", "skipped"].contains(&it.code));
+    let accepted = report
+        .verdict
+        .findings
+        .iter_mut()
+        .filter(|it| args.accept_loss && ["expired", "skipped"].contains(&it.code));
     accepted.for_each(|finding| finding.severity = Severity::Obstacle);
     report::print_state(args.source.output, &report)
 }
 
 async fn status(StatusArgs { source: args, promoted }: StatusArgs) -> anyhow::Result<Exit> {
-    let mirror = open(&args, Options { dry_run: true, ..args.options(Purpose::Watch) }, None).await?;
+    let mirror =
+        open(&args, Options { dry_run: true, ..args.options(Purpose::Watch) }, None).await?;
     if let Err(error) = mirror.reach_source().await {
         if Exit::of_error(&error) == Exit::Failed {
             // The cause matters more than a failure to show dlog's side.
-            let _ = once::without_source(&mirror).await.and_then(|report| report::print(args.output, &report));
+            let _ = once::without_source(&mirror)
+                .await
+                .and_then(|report| report::print(args.output, &report));
         }
         return Err(error);
     }
@@ -101,7 +124,11 @@ async fn promote(args: PromoteArgs) -> anyhow::Result<Exit> {
         } else {
             "remove these causes, choose other topics with --topic, or give up what is listed with --accept-loss"
         };
-        return Err(ExitError { exit: Exit::Unsafe, message: format!("nothing was promoted\nnext: {next}") }.into());
+        return Err(ExitError {
+            exit: Exit::Unsafe,
+            message: format!("nothing was promoted\nnext: {next}"),
+        }
+        .into());
     }
     report::tell(&report.verdict.findings, |_| Some(false));
     finish(&args, mirror.client(), &mut report).await
@@ -123,7 +150,9 @@ async fn force(args: PromoteArgs) -> anyhow::Result<Exit> {
             "warning: the loss is unknown: what the mirror hasn't copied stays behind. A transaction may be here in \
              part, and offsets that are stored elsewhere may lie beyond the end",
         );
-        report::tell(&report.verdict.findings, |finding| (finding.code != "source_unknown").then_some(false));
+        report::tell(&report.verdict.findings, |finding| {
+            (finding.code != "source_unknown").then_some(false)
+        });
         if asks {
             confirm::agreed(&format!("Promote {}?", selection::list(&names))).await?;
         }
@@ -131,13 +160,20 @@ async fn force(args: PromoteArgs) -> anyhow::Result<Exit> {
     finish(&args, &client, &mut report).await
 }
 
-async fn finish(args: &PromoteArgs, client: &dlog_client::Client, report: &mut once::Report) -> anyhow::Result<Exit> {
+async fn finish(
+    args: &PromoteArgs,
+    client: &dlog_client::Client,
+    report: &mut once::Report,
+) -> anyhow::Result<Exit> {
     let count = promote::names(&report.facts).len();
     promote::finish(client, report, args.dry_run).await?;
     out::note(match count {
         _ if args.dry_run => "the topics can be promoted; nothing was changed".to_owned(),
         0 => "no topic was left to promote".to_owned(),
-        _ => format!("promoted {}; restart their clients with dlog's address", selection::topics(count)),
+        _ => format!(
+            "promoted {}; restart their clients with dlog's address",
+            selection::topics(count)
+        ),
     });
     report::print(args.source.output, report).map(|()| Exit::Done)
 }

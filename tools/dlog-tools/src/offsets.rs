@@ -44,7 +44,8 @@ pub fn run(args: OffsetsArgs) -> anyhow::Result<Exit> {
             let query = OffsetsQuery { at: args.at.map(TimestampMs), ..OffsetsQuery::default() };
             let offsets = client.admin().offsets(topic, &[], query).await;
             let offsets = similar::explain(&client.admin(), topic, offsets).await;
-            let offsets = offsets.with_context(|| format!("can't get the offsets of topic {topic}"))?;
+            let offsets =
+                offsets.with_context(|| format!("can't get the offsets of topic {topic}"))?;
             found.extend(offsets.into_iter().map(|offsets| (topic, offsets)));
             Ok(())
         });
@@ -53,7 +54,10 @@ pub fn run(args: OffsetsArgs) -> anyhow::Result<Exit> {
         if !found.is_empty() || several {
             if args.output.is_json() {
                 out::json(
-                    &found.iter().map(|(topic, offsets)| offsets_json(topic, offsets, several)).collect::<Value>(),
+                    &found
+                        .iter()
+                        .map(|(topic, offsets)| offsets_json(topic, offsets, several))
+                        .collect::<Value>(),
                 )?;
             } else {
                 print_table(&found, several, args.at.is_some())?;
@@ -75,12 +79,19 @@ fn print_table(found: &[(&str, PartitionOffsets)], several: bool, at: bool) -> a
     ];
     let row = |(topic, o): &(&str, PartitionOffsets)| {
         let at = o.at_offset.map_or_else(|| "-".into(), |offset| offset.to_string());
-        let offsets = [o.log_start, high_watermark(o), o.high_watermark].map(|offset| offset.to_string());
-        let cells = [(*topic).to_owned(), o.partition.to_string()].into_iter().chain(offsets).chain([at]);
+        let offsets =
+            [o.log_start, high_watermark(o), o.high_watermark].map(|offset| offset.to_string());
+        let cells =
+            [(*topic).to_owned(), o.partition.to_string()].into_iter().chain(offsets).chain([at]);
         cells.zip(columns).filter_map(|(cell, (_, is_shown))| is_shown.then_some(cell)).collect()
     };
     let rows: Vec<Vec<String>> = found.iter().map(row).collect();
-    table::print(&Vec::from_iter(columns.into_iter().filter_map(|(name, is_shown)| is_shown.then_some(name))), &rows)
+    table::print(
+        &Vec::from_iter(
+            columns.into_iter().filter_map(|(name, is_shown)| is_shown.then_some(name)),
+        ),
+        &rows,
+    )
 }
 
 #[cfg(test)]
@@ -90,7 +101,12 @@ mod tests {
 
     #[test]
     fn the_keys_are_the_contract() {
-        let mut offsets = PartitionOffsets { partition: 1, log_start: 2, high_watermark: 9, ..Default::default() };
+        let mut offsets = PartitionOffsets {
+            partition: 1,
+            log_start: 2,
+            high_watermark: 9,
+            ..Default::default()
+        };
         assert_eq!(
             offsets_json("t", &offsets, false).to_string(),
             "{\"partition\":1,\"log_start\":2,\"high_watermark\":9,\"last_stable\":9,\"at\":null}"

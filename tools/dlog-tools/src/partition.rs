@@ -37,8 +37,12 @@ pub struct ListArgs {
 pub fn run(command: PartitionCommand) -> anyhow::Result<Exit> {
     match command {
         PartitionCommand::List(args) => runtime::run_until_interrupted(list(args)),
-        PartitionCommand::Transfer(args) => runtime::run_change("`dlog partition list`", transfer::transfer(args)),
-        PartitionCommand::Move(args) => runtime::run_change("`dlog partition list`", relocate::relocate(args)),
+        PartitionCommand::Transfer(args) => {
+            runtime::run_change("`dlog partition list`", transfer::transfer(args))
+        }
+        PartitionCommand::Move(args) => {
+            runtime::run_change("`dlog partition list`", relocate::relocate(args))
+        }
     }
 }
 
@@ -93,7 +97,11 @@ mod tests {
             bytes: 77,
             ..PartitionDescription::default()
         };
-        let topics = [TopicDescription { name: "t".into(), partitions: vec![partition], ..Default::default() }];
+        let topics = [TopicDescription {
+            name: "t".into(),
+            partitions: vec![partition],
+            ..Default::default()
+        }];
         assert_eq!(
             partitions_json(&topics).to_string(),
             "[{\"topic\":\"t\",\"partition\":1,\"leader\":\"n2\",\"replicas\":[\"n1\",\"n2\"],\"in_sync\":[\"n2\"],\

@@ -17,7 +17,8 @@ pub fn run(args: ShowArgs) -> anyhow::Result<Exit> {
     runtime::run_until_interrupted(async {
         let client = args.client.connect().await?;
         let placement = client.admin().placement().await.context("can't get the placement")?;
-        let racks = RacksJson::new(&Layout::ask(&client.admin()).await.context("can't get the racks")?);
+        let racks =
+            RacksJson::new(&Layout::ask(&client.admin()).await.context("can't get the racks")?);
         if args.output.is_json() {
             out::json(&to_json(&placement, &racks))?;
         } else {
@@ -28,7 +29,10 @@ pub fn run(args: ShowArgs) -> anyhow::Result<Exit> {
 }
 
 /// Prints the warning that a change deserves, if any.
-pub(crate) fn warn(layout: &Result<Layout, Error>, of_change: impl FnOnce(&Layout) -> Option<String>) {
+pub(crate) fn warn(
+    layout: &Result<Layout, Error>,
+    of_change: impl FnOnce(&Layout) -> Option<String>,
+) {
     if let Some(text) = warning(layout, of_change) {
         out::note(format!("warning: {text}"));
     }
@@ -44,8 +48,11 @@ fn widths(placement: &PlacementResponse) -> (u32, f64, u32) {
 
 fn to_json(placement: &PlacementResponse, racks: &RacksJson) -> Value {
     let (_, mean, _) = widths(placement);
-    let scatter: Vec<Value> =
-        placement.scatter.iter().map(|scatter| json!({"node": scatter.node, "width": scatter.width})).collect();
+    let scatter: Vec<Value> = placement
+        .scatter
+        .iter()
+        .map(|scatter| json!({"node": scatter.node, "width": scatter.width}))
+        .collect();
     let loss: Vec<Value> = (1..)
         .zip(&placement.chance_of_loss)
         .map(|(failed, chance): (u32, _)| json!({"failed_nodes": failed, "chance": chance}))
@@ -64,8 +71,13 @@ fn to_json(placement: &PlacementResponse, racks: &RacksJson) -> Value {
 
 fn text(placement: &PlacementResponse) -> String {
     let (least, mean, most) = widths(placement);
-    let mut text = format!("{} nodes, up to {} replicas of a partition\n", placement.nodes, placement.replicas);
-    text.push_str(&format!("scatter width      {mean:.1}  (a node shares partitions with {least} to {most} others)\n"));
+    let mut text = format!(
+        "{} nodes, up to {} replicas of a partition\n",
+        placement.nodes, placement.replicas
+    );
+    text.push_str(&format!(
+        "scatter width      {mean:.1}  (a node shares partitions with {least} to {most} others)\n"
+    ));
     text.push_str(&format!("distinct copysets  {}\n\n", placement.distinct_copysets));
     let rows: Vec<Vec<String>> = (1..)
         .zip(&placement.chance_of_loss)
@@ -77,7 +89,11 @@ fn text(placement: &PlacementResponse) -> String {
 
 fn percent(chance: f64) -> String {
     let percent = chance * 100.0;
-    if percent == 0.0 || percent >= 1.0 { format!("{percent:.0} %") } else { format!("{percent:.4} %") }
+    if percent == 0.0 || percent >= 1.0 {
+        format!("{percent:.0} %")
+    } else {
+        format!("{percent:.4} %")
+    }
 }
 
 #[cfg(test)]
@@ -87,8 +103,10 @@ mod tests {
 
     #[test]
     fn the_chance_stands_beside_the_number_of_failed_nodes() {
-        let scatter =
-            (1..=4).map(|node| NodeScatter { node: format!("n{node}"), width: if node == 4 { 1 } else { 3 } });
+        let scatter = (1..=4).map(|node| NodeScatter {
+            node: format!("n{node}"),
+            width: if node == 4 { 1 } else { 3 },
+        });
         let placement = PlacementResponse {
             nodes: 4,
             replicas: 3,
@@ -97,8 +115,14 @@ mod tests {
             chance_of_loss: vec![0.0, 0.0015, 0.5],
         };
         let text = text(&placement);
-        assert!(text.contains("scatter width      2.5  (a node shares partitions with 1 to 3 others)"), "{text}");
-        assert!(text.contains("1             0 %\n2             0.1500 %\n3             50 %\n"), "{text}");
+        assert!(
+            text.contains("scatter width      2.5  (a node shares partitions with 1 to 3 others)"),
+            "{text}"
+        );
+        assert!(
+            text.contains("1             0 %\n2             0.1500 %\n3             50 %\n"),
+            "{text}"
+        );
         let json = to_json(&placement, &RacksJson::new(&Layout::default()));
         assert_eq!((&json["scatter_width"], &json["distinct_copysets"]), (&json!(2.5), &json!(2)));
         assert_eq!(json["chance_of_loss"][2], json!({"failed_nodes": 3, "chance": 0.5}));

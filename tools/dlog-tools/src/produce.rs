@@ -57,7 +57,13 @@ pub struct ProduceArgs {
     files: Vec<PathBuf>,
     /// Input format. lines: each line is a value. json: each line is a complete record with key,
     /// value, headers and timestamp, as printed by `dlog consume -f json` or `kcat -J`
-    #[arg(long, value_enum, default_value_t, value_name = "lines|json", hide_possible_values = true)]
+    #[arg(
+        long,
+        value_enum,
+        default_value_t,
+        value_name = "lines|json",
+        hide_possible_values = true
+    )]
     format: InputFormat,
     /// With --format json, send each record to its original partition. Records that are already
     /// encrypted go there by default, since readers accept them nowhere else
@@ -80,7 +86,13 @@ pub struct ProduceArgs {
     partition: Option<u32>,
     /// Hash function that maps keys to partitions: murmur2 (as in dlog and the Java Kafka client)
     /// or crc32 (the default of librdkafka)
-    #[arg(long, value_enum, default_value_t, value_name = "murmur2|crc32", hide_possible_values = true)]
+    #[arg(
+        long,
+        value_enum,
+        default_value_t,
+        value_name = "murmur2|crc32",
+        hide_possible_values = true
+    )]
     partitioner: Partitioner,
     /// Use this key for every record
     #[arg(short, long, value_name = "KEY")]
@@ -168,9 +180,10 @@ fn separator(text: &str) -> Result<String, String> {
 
 fn header(text: &str) -> Result<Header, String> {
     match text.split_once('=') {
-        Some((key, value)) if !key.is_empty() => {
-            Ok(Header { key: key.to_string(), value: Some(Bytes::copy_from_slice(value.as_bytes())) })
-        }
+        Some((key, value)) if !key.is_empty() => Ok(Header {
+            key: key.to_string(),
+            value: Some(Bytes::copy_from_slice(value.as_bytes())),
+        }),
         _ => Err(format!("{text:?} is not a valid header: write NAME=VALUE")),
     }
 }
@@ -185,7 +198,8 @@ pub(super) fn batch_bytes(text: &str) -> Result<usize, String> {
     if (BATCH_BYTES_MIN..=BATCH_BYTES_MAX).contains(&bytes) {
         return Ok(bytes);
     }
-    let [min, max] = [BATCH_BYTES_MIN, BATCH_BYTES_MAX].map(|bytes| units::show_bytes(bytes as u64));
+    let [min, max] =
+        [BATCH_BYTES_MIN, BATCH_BYTES_MAX].map(|bytes| units::show_bytes(bytes as u64));
     Err(format!("{text} is out of range: {min} to {max} are allowed"))
 }
 
@@ -200,7 +214,9 @@ impl ProduceArgs {
             return refuse("a transaction is always synced on a majority: remove --acks leader");
         }
         if self.encrypt.is_wanted() && self.acks == Acks::Leader {
-            return refuse("readers of encrypted records take a lost record for tampering: remove --acks leader");
+            return refuse(
+                "readers of encrypted records take a lost record for tampering: remove --acks leader",
+            );
         }
         let has_key = self.key.is_some() || self.key_separator.is_some() || self.key_json.is_some();
         match self.format {
@@ -208,21 +224,26 @@ impl ProduceArgs {
                 "--format json takes keys and timestamps from the records; remove the key and timestamp \
                      options",
             ),
-            InputFormat::Lines if self.encode.has_key_schema() && !has_key => {
-                refuse("--key-schema needs keys: give --key, --key-separator, --key-json or --format json")
-            }
+            InputFormat::Lines if self.encode.has_key_schema() && !has_key => refuse(
+                "--key-schema needs keys: give --key, --key-separator, --key-json or --format json",
+            ),
             InputFormat::Lines if self.keep_partitions => {
                 refuse("--keep-partitions needs --format json: plain lines have no partition")
             }
-            InputFormat::Lines if self.timestamp_unit.is_some() && self.timestamp_json.is_none() => {
-                refuse("--timestamp-unit needs --timestamp-json or --format json: plain lines have no timestamp")
+            InputFormat::Lines
+                if self.timestamp_unit.is_some() && self.timestamp_json.is_none() =>
+            {
+                refuse(
+                    "--timestamp-unit needs --timestamp-json or --format json: plain lines have no timestamp",
+                )
             }
             _ => Ok(()),
         }
     }
 
     fn line_format(&self, encoding: Option<Arc<Encoding>>) -> LineFormat {
-        let fixed = self.key.as_ref().map(|key| KeySource::Fixed(Bytes::copy_from_slice(key.as_bytes())));
+        let fixed =
+            self.key.as_ref().map(|key| KeySource::Fixed(Bytes::copy_from_slice(key.as_bytes())));
         let separator = || self.key_separator.clone().map(KeySource::Separator);
         let json = || self.key_json.clone().map(KeySource::Json);
         LineFormat {
@@ -230,7 +251,10 @@ impl ProduceArgs {
             is_record: self.format == InputFormat::Json,
             keeps_partition: self.keep_partitions,
             record_unit: self.timestamp_unit,
-            stamp: self.timestamp_json.clone().map(|pointer| Stamp { pointer, unit: self.timestamp_unit }),
+            stamp: self
+                .timestamp_json
+                .clone()
+                .map(|pointer| Stamp { pointer, unit: self.timestamp_unit }),
             headers: self.headers.clone(),
             schedule: self.delay.schedule(),
             encoding,
@@ -255,7 +279,8 @@ impl ProduceArgs {
         &self,
         encryption: Option<Encryption>,
         registry: Option<&Arc<Registry>>,
-    ) -> anyhow::Result<(Client, Target, Option<TransactionalProducer>, Option<Arc<Encoding>>)> {
+    ) -> anyhow::Result<(Client, Target, Option<TransactionalProducer>, Option<Arc<Encoding>>)>
+    {
         let client = self.client.connect().await?;
         let topic = self.topic.as_str().to_string();
         let encoding = self.encode.open(registry, (&client, &topic), &self.client).await?;
@@ -267,7 +292,12 @@ impl ProduceArgs {
             Partitioner::Crc32 => Some(client.admin().partition_count(&topic).await?),
         };
         let transactional = self.transaction.open(&client, self.options(), encryption).await?;
-        Ok((client, Target { topic, partition: self.partition, by_crc32, limit }, transactional, encoding))
+        Ok((
+            client,
+            Target { topic, partition: self.partition, by_crc32, limit },
+            transactional,
+            encoding,
+        ))
     }
 
     fn reads_stdin(&self) -> bool {
@@ -286,7 +316,13 @@ impl ProduceArgs {
 
     fn plan(&self, starts: FileStarts, encoding: Option<Arc<Encoding>>) -> Plan {
         let reading = input::InputOptions { any_bytes: self.any_bytes, keep_cr: self.keep_cr };
-        Plan { format: self.line_format(encoding), reading, asked: self.asked(), files: self.files.len(), starts }
+        Plan {
+            format: self.line_format(encoding),
+            reading,
+            asked: self.asked(),
+            files: self.files.len(),
+            starts,
+        }
     }
 
     /// Adds the file name to the error if there are several files, and a decoding command if the
@@ -337,7 +373,10 @@ pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
         Err(error) => return args.nothing_sent(Some(error)),
     };
     if let Some(place) = args.partition.zip(args.if_end) {
-        return runtime::run_change("`dlog consume`", if_end::produce(&args, place, input, registry));
+        return runtime::run_change(
+            "`dlog consume`",
+            if_end::produce(&args, place, input, registry),
+        );
     }
     runtime::run(async move {
         let connected = tokio::select! {
@@ -377,7 +416,8 @@ pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
                 let (counting, task) = start();
                 let mut open = producer.begin();
                 let (mut ended, ()) = tokio::join!(counting, task.run(&mut open));
-                let transaction = transaction::end(id, open, interrupts, (&mut ended, &args.asked())).await;
+                let transaction =
+                    transaction::end(id, open, interrupts, (&mut ended, &args.asked())).await;
                 (ended, Some(transaction))
             }
         };
@@ -443,7 +483,9 @@ mod tests {
         for known in Codec::ALL {
             assert_eq!(codec(known.name()), Ok(known));
         }
-        assert!(codec("lzma").expect_err("refused").contains("use none, gzip, snappy, lz4 or zstd"));
+        assert!(
+            codec("lzma").expect_err("refused").contains("use none, gzip, snappy, lz4 or zstd")
+        );
     }
 
     #[test]

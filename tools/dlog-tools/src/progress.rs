@@ -32,9 +32,9 @@ impl Progress {
     fn on(total: u64, terminal: bool) -> Progress {
         let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::hidden());
         // The template is a constant: if it were wrong, the default would do.
-        if let Ok(style) =
-            ProgressStyle::with_template("{bar:30} {bytes} of {total_bytes}, {bytes_per_sec}, {eta} left")
-        {
+        if let Ok(style) = ProgressStyle::with_template(
+            "{bar:30} {bytes} of {total_bytes}, {bytes_per_sec}, {eta} left",
+        ) {
             bar.set_style(style);
         }
         Progress { bar, began: Instant::now(), waits: terminal }
@@ -131,7 +131,9 @@ mod tests {
     fn a_bar_comes_late_and_only_on_a_terminal() {
         let terminal = Progress::on(10, true);
         assert!(!terminal.is_due(Duration::from_millis(900)) && terminal.is_due(SHOW_AFTER));
-        assert!(!Progress::on(10, false).is_due(SHOW_AFTER) && !Progress::none().is_due(SHOW_AFTER));
+        assert!(
+            !Progress::on(10, false).is_due(SHOW_AFTER) && !Progress::none().is_due(SHOW_AFTER)
+        );
         let mut ended = Progress::on(10, true);
         ended.finish();
         assert!(!ended.is_due(SHOW_AFTER), "nothing comes after the end");

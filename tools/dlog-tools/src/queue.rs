@@ -157,7 +157,11 @@ pub struct DescribeArgs {
 }
 
 pub(super) fn name(text: &str) -> Result<String, String> {
-    if (1..=1024).contains(&text.len()) { Ok(text.to_owned()) } else { Err("a name has 1 to 1024 bytes".to_owned()) }
+    if (1..=1024).contains(&text.len()) {
+        Ok(text.to_owned())
+    } else {
+        Err("a name has 1 to 1024 bytes".to_owned())
+    }
 }
 
 pub(super) fn from(text: &str) -> Result<From, String> {
@@ -176,9 +180,15 @@ pub fn run(command: QueueCommand) -> anyhow::Result<Exit> {
     match command {
         QueueCommand::Create(args) => change(&args, v1::QueueMode::Create),
         QueueCommand::Alter(args) => change(&args, v1::QueueMode::Alter),
-        QueueCommand::List(args) => group::run_for(group::GroupCommand::List(args), group::Kind::Queue),
-        QueueCommand::Seek(args) => group::run_for(group::GroupCommand::Seek(args), group::Kind::Queue),
-        QueueCommand::Delete(args) => group::run_for(group::GroupCommand::Delete(args), group::Kind::Queue),
+        QueueCommand::List(args) => {
+            group::run_for(group::GroupCommand::List(args), group::Kind::Queue)
+        }
+        QueueCommand::Seek(args) => {
+            group::run_for(group::GroupCommand::Seek(args), group::Kind::Queue)
+        }
+        QueueCommand::Delete(args) => {
+            group::run_for(group::GroupCommand::Delete(args), group::Kind::Queue)
+        }
         QueueCommand::Describe(args) => runtime::run_until_interrupted(describe(args)),
         QueueCommand::Jobs(args) => runtime::run_until_interrupted(dead::list(args)),
         QueueCommand::Retry { dead, overwrite } => dead::retry(&dead, overwrite),
@@ -186,7 +196,9 @@ pub fn run(command: QueueCommand) -> anyhow::Result<Exit> {
         QueueCommand::Work(args) => runtime::run(work::work(args)),
         QueueCommand::Take(args) => runtime::run_until_interrupted(jobs::take(args)),
         QueueCommand::Accept(receipts) => receipts.settle(&Verdict::Accept),
-        QueueCommand::Release { receipts, delay, reason } => receipts.settle(&Verdict::release(delay, reason)),
+        QueueCommand::Release { receipts, delay, reason } => {
+            receipts.settle(&Verdict::release(delay, reason))
+        }
         QueueCommand::Reject { receipts, reason } => receipts.settle(&Verdict::Reject(reason)),
         QueueCommand::Renew(receipts) => receipts.settle(&Verdict::Renew),
     }
@@ -205,7 +217,8 @@ impl ChangeArgs {
         settings.ordered = self.ordered;
         settings.delay_max = self.delay_max;
         // An earlier `--from` was meant for the topics of its own command.
-        settings.from = (!self.topic.is_empty()).then(|| self.from.unwrap_or(From::Earliest).start());
+        settings.from =
+            (!self.topic.is_empty()).then(|| self.from.unwrap_or(From::Earliest).start());
         settings.check().map_err(|error| ExitError::usage(&error.detail().message))?;
         dlog_core::queue::check_topics(self.topic.len()).map_err(ExitError::usage)?;
         if settings == QueueSettings::default() {
@@ -222,9 +235,12 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
     let shown = escape(queue);
     runtime::run_change("`dlog queue describe QUEUE`", async {
         let admin = args.client.connect().await?.admin();
-        let positions = admin.describe_group(queue).await.map(|group| group.positions).unwrap_or_default();
+        let positions =
+            admin.describe_group(queue).await.map(|group| group.positions).unwrap_or_default();
         let started = positions.into_iter().filter_map(|lag| Some(lag.position?.topic));
-        let started = std::collections::BTreeSet::from_iter(started.filter(|topic| topics.contains(&topic.as_str())));
+        let started = std::collections::BTreeSet::from_iter(
+            started.filter(|topic| topics.contains(&topic.as_str())),
+        );
         if mode == v1::QueueMode::Create {
             admin
                 .create_queue(queue, &topics, &settings)
@@ -234,13 +250,19 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
         } else {
             let needs_before = args.dead_letter.is_some() || args.delay_max.is_some();
             let before = if needs_before { admin.describe_queue(queue).await.ok() } else { None };
-            admin.alter_queue(queue, &topics, &settings).await.with_context(|| format!("can't alter queue {shown}"))?;
+            admin
+                .alter_queue(queue, &topics, &settings)
+                .await
+                .with_context(|| format!("can't alter queue {shown}"))?;
             out::note(format!("altered queue {shown}"));
             if let Some((before, delay_max)) = before.as_ref().zip(args.delay_max) {
                 queue_losses::warn_of_lower_limit(before, delay_max);
             }
-            let before = before.filter(|it| it.dead_waiting.is_none() && args.dead_letter.is_some());
-            if let Some(old) = before.and_then(|it| it.dead_letter).filter(|old| Some(old) != args.dead_letter.as_ref())
+            let before =
+                before.filter(|it| it.dead_waiting.is_none() && args.dead_letter.is_some());
+            if let Some(old) = before
+                .and_then(|it| it.dead_letter)
+                .filter(|old| Some(old) != args.dead_letter.as_ref())
             {
                 out::note(format!(
                     "warning: `dlog queue retry` misses the letters in {old}, until that is the dead-letter topic again"
@@ -249,10 +271,14 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
         }
         for topic in started {
             let seek = text::command("dlog queue seek", &[queue], &text::flag("--topic", &topic));
-            out::note(format!("in {topic} it goes on at the offsets that {shown} had; `{seek} --to START` moves them"));
+            out::note(format!(
+                "in {topic} it goes on at the offsets that {shown} had; `{seek} --to START` moves them"
+            ));
         }
         if matches!(args.from, Some(From::At(time)) if time > units::now_ms()) {
-            out::note("warning: --from is in the future, so the queue begins at the end, and each new record is a job");
+            out::note(
+                "warning: --from is in the future, so the queue begins at the end, and each new record is a job",
+            );
         }
         warn_of_topics(&admin, queue, &topics, args.dead_letter.as_deref()).await;
         if args.delay_max.is_some() || !topics.is_empty() {
@@ -260,20 +286,32 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
         }
         // Until the upgrade is finished, only a topic keeps dead jobs.
         if args.dead_letter.as_deref().map_or(mode == v1::QueueMode::Create, str::is_empty)
-            && !admin.list_jobs(queue, v1::JobState::Dying).await.is_ok_and(|listed| listed.keeps_dead)
+            && !admin
+                .list_jobs(queue, v1::JobState::Dying)
+                .await
+                .is_ok_and(|listed| listed.keeps_dead)
         {
             let alter = text::command("dlog queue alter", &[queue], "--dead-letter TOPIC");
-            out::note(format!("warning: jobs that keep failing will be dropped; `{alter}` keeps them"));
+            out::note(format!(
+                "warning: jobs that keep failing will be dropped; `{alter}` keeps them"
+            ));
         }
         if args.output.is_json() {
-            out::json(&QueueJson::new(&admin.describe_queue(queue).await.context("can't describe the queue")?))?;
+            out::json(&QueueJson::new(
+                &admin.describe_queue(queue).await.context("can't describe the queue")?,
+            ))?;
         }
         Ok(Exit::Done)
     })
 }
 
 /// Warns of the settings by which a queue's topics lose its jobs or dead letters.
-pub(super) async fn warn_of_topics(admin: &Admin, queue: &str, topics: &[&str], dead_letter: Option<&str>) {
+pub(super) async fn warn_of_topics(
+    admin: &Admin,
+    queue: &str,
+    topics: &[&str],
+    dead_letter: Option<&str>,
+) {
     for topic in topics {
         if admin.describe_topic(topic).await.is_ok_and(|it| dlog_jobs::compacts(&it.config)) {
             out::note(queue_losses::of_replaced_jobs(queue, topic));
@@ -286,16 +324,26 @@ pub(super) async fn warn_of_topics(admin: &Admin, queue: &str, topics: &[&str], 
 async fn note_retention(admin: &Admin, topic: &str) {
     let Ok(described) = admin.describe_topic(topic).await else { return };
     for name in ["retention.ms", "retention.bytes"] {
-        if let Some(limit) = described.config.get(name).filter(|limit| !["unlimited", "-1"].contains(&limit.as_str())) {
+        if let Some(limit) = described
+            .config
+            .get(name)
+            .filter(|limit| !["unlimited", "-1"].contains(&limit.as_str()))
+        {
             out::note(format!("retention deletes the letters in {topic}: {name}={limit}"));
         }
     }
 }
 
 /// Describes a queue, and waits until `deadline` for partitions that have no leader, as after a restart.
-async fn count_jobs(admin: &Admin, queue: &str, deadline: Instant) -> Result<QueueDescription, Error> {
+async fn count_jobs(
+    admin: &Admin,
+    queue: &str,
+    deadline: Instant,
+) -> Result<QueueDescription, Error> {
     let mut found = admin.describe_queue(queue).await?;
-    let Some(first) = found.partitions.iter().find(|one| one.jobs.ready.is_none()) else { return Ok(found) };
+    let Some(first) = found.partitions.iter().find(|one| one.jobs.ready.is_none()) else {
+        return Ok(found);
+    };
     out::note(format!("waiting for the leader of {}/{}", first.topic, first.partition));
     let mut retries = Retries::new(ELECTION_PAUSES);
     let repeat = async {
@@ -320,7 +368,13 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
         Ok(())
     });
     let exit = exit.await?;
-    each::print(args.output, args.queues.len(), &found, |queue| to_value(QueueJson::new(queue)), describe_text)?;
+    each::print(
+        args.output,
+        args.queues.len(),
+        &found,
+        |queue| to_value(QueueJson::new(queue)),
+        describe_text,
+    )?;
     if found.iter().any(|queue| queue.jobs.ready.is_none()) {
         out::note(
             "the leaders of some partitions didn't answer, so their ready jobs are unknown; see `dlog cluster health`",

@@ -31,7 +31,8 @@ struct Unknown {
 impl Queues {
     pub async fn find(client: &Client) -> Queues {
         let admin = &client.admin();
-        let list = async { Ok(dlog_jobs::without_bookkeeping(admin, admin.list_groups().await?).await) };
+        let list =
+            async { Ok(dlog_jobs::without_bookkeeping(admin, admin.list_groups().await?).await) };
         let mut groups = match in_time(list).await {
             Ok(groups) => groups,
             Err(why) => return Queues(vec![Err(Unknown { who: "a queue".into(), why })]),
@@ -45,19 +46,27 @@ impl Queues {
                     Ok(queue) => Ok(Some(Known { queue, dead: dead_jobs(admin, name).await? })),
                 }
             };
-            in_time(described).await.map_err(|why| Unknown { who: format!("queue {}", escape(name)), why }).transpose()
+            in_time(described)
+                .await
+                .map_err(|why| Unknown { who: format!("queue {}", escape(name)), why })
+                .transpose()
         };
-        let mut all =
-            Vec::from_iter(join_all(groups.iter().map(|group| describe(&group.group))).await.into_iter().flatten());
+        let mut all = Vec::from_iter(
+            join_all(groups.iter().map(|group| describe(&group.group))).await.into_iter().flatten(),
+        );
         if let Ok(Ok(false)) = tokio::time::timeout(WAIT, sees_all(client)).await {
-            all.push(Err(Unknown { who: "somebody else's queue".into(), why: "this login has no role".into() }));
+            all.push(Err(Unknown {
+                who: "somebody else's queue".into(),
+                why: "this login has no role".into(),
+            }));
         }
         Queues(all)
     }
 
     /// All queues, or an error if any is unknown.
     pub fn all(self) -> anyhow::Result<Vec<QueueDescription>> {
-        let unknown = |Unknown { who, why }| anyhow::anyhow!("the topics of {who} are unknown: {why}");
+        let unknown =
+            |Unknown { who, why }| anyhow::anyhow!("the topics of {who} are unknown: {why}");
         self.0.into_iter().map(|queue| queue.map(|known| known.queue).map_err(unknown)).collect()
     }
 
@@ -75,7 +84,11 @@ impl Queues {
             (lost > 0)
                 .then(|| format!("warning: queue {name} loses up to {lost} unfinished jobs; --finished keeps them"))
         });
-        [unfinished, self.of_dead_jobs(topic, |partition| cuts.get(&partition).cloned().unwrap_or_default())].concat()
+        [
+            unfinished,
+            self.of_dead_jobs(topic, |partition| cuts.get(&partition).cloned().unwrap_or_default()),
+        ]
+        .concat()
     }
 
     /// The warnings for a topic that is about to be deleted.
@@ -83,31 +96,46 @@ impl Queues {
         let unfinished = self.warnings(topic, |queue| {
             let name = escape(&queue.queue);
             if queue.dead_letter.as_deref() == Some(topic) {
-                return Some(format!("warning: without {topic}, queue {name} can't finish its dead jobs"));
+                return Some(format!(
+                    "warning: without {topic}, queue {name} can't finish its dead jobs"
+                ));
             }
             let jobs = unfinished(queue, |of, _| of == topic)?;
             Some(format!("warning: with {topic}, queue {name} loses {jobs}"))
         });
-        [unfinished, self.of_dead_jobs(topic, |_| 0..u64::MAX), self.of_letters(client, topic, |_| 0..u64::MAX).await]
-            .concat()
+        [
+            unfinished,
+            self.of_dead_jobs(topic, |_| 0..u64::MAX),
+            self.of_letters(client, topic, |_| 0..u64::MAX).await,
+        ]
+        .concat()
     }
 
     /// The warnings for the waiting letters among the offsets that each partition loses.
-    pub async fn of_letters(&self, client: &Client, topic: &str, cut: impl Fn(u32) -> Range<u64>) -> Vec<String> {
+    pub async fn of_letters(
+        &self,
+        client: &Client,
+        topic: &str,
+        cut: impl Fn(u32) -> Range<u64>,
+    ) -> Vec<String> {
         let mut warnings = Vec::new();
-        for Known { queue, .. } in self.0.iter().flatten().filter(|it| has_letters_in(&it.queue, topic)) {
+        for Known { queue, .. } in
+            self.0.iter().flatten().filter(|it| has_letters_in(&it.queue, topic))
+        {
             let name = escape(&queue.queue);
             let letters = in_time(waiting_letters(client, &queue.queue, topic)).await;
-            match letters
-                .map(|all| all.into_iter().filter(|(partition, offset)| cut(*partition).contains(offset)).count())
-            {
+            match letters.map(|all| {
+                all.into_iter()
+                    .filter(|(partition, offset)| cut(*partition).contains(offset))
+                    .count()
+            }) {
                 Ok(0) => {}
-                Ok(count) => {
-                    warnings.push(format!("warning: queue {name} loses {count} dead letters that were never retried"))
-                }
-                Err(why) => {
-                    warnings.push(format!("warning: queue {name} may lose dead letters that were never retried: {why}"))
-                }
+                Ok(count) => warnings.push(format!(
+                    "warning: queue {name} loses {count} dead letters that were never retried"
+                )),
+                Err(why) => warnings.push(format!(
+                    "warning: queue {name} may lose dead letters that were never retried: {why}"
+                )),
             }
         }
         warnings
@@ -115,8 +143,14 @@ impl Queues {
 
     /// The warnings for a topic whose retention becomes shorter.
     pub fn of_retention(&self, topic: &str) -> Vec<String> {
-        let count =
-            |known: &Known| known.dead.iter().filter(|it| it.topic == topic).map(|it| it.end - it.first).sum::<u64>();
+        let count = |known: &Known| {
+            known
+                .dead
+                .iter()
+                .filter(|it| it.topic == topic)
+                .map(|it| it.end - it.first)
+                .sum::<u64>()
+        };
         let affected = self.0.iter().flatten().filter(|known| count(known) > 0);
         let warning = |it: &Known| {
             format!(
@@ -126,24 +160,34 @@ impl Queues {
             )
         };
         let letters = self.warnings(topic, |queue| {
-            let may_have = has_letters_in(queue, topic) && (queue.dead_waiting != Some(0) || queue.is_dead_incomplete);
+            let may_have = has_letters_in(queue, topic)
+                && (queue.dead_waiting != Some(0) || queue.is_dead_incomplete);
             let name = escape(&queue.queue);
-            may_have.then(|| format!("warning: queue {name} may lose dead letters that were never retried"))
+            may_have.then(|| {
+                format!("warning: queue {name} may lose dead letters that were never retried")
+            })
         });
         affected.map(warning).chain(letters).collect()
     }
 
     /// The warnings for a topic that gets these settings. Health warns of the queues that are unknown here.
     /// The `excepted` queues are about to get another limit.
-    pub fn of_delays(&self, topic: &str, config: &BTreeMap<String, String>, excepted: &[&str]) -> Vec<String> {
-        let queues = self.0.iter().flatten().filter(|known| !excepted.contains(&known.queue.queue.as_str()));
+    pub fn of_delays(
+        &self,
+        topic: &str,
+        config: &BTreeMap<String, String>,
+        excepted: &[&str],
+    ) -> Vec<String> {
+        let queues =
+            self.0.iter().flatten().filter(|known| !excepted.contains(&known.queue.queue.as_str()));
         queues.filter_map(|known| of_delays(&known.queue, topic, config)).collect()
     }
 
     /// The warnings for a topic that gets more partitions.
     pub fn of_added_partitions(&self, topic: &str) -> Vec<String> {
         let queues = self.0.iter().flatten().map(|known| &known.queue);
-        let ordered = queues.filter(|queue| queue.is_ordered && queue.topics.iter().any(|own| own == topic));
+        let ordered =
+            queues.filter(|queue| queue.is_ordered && queue.topics.iter().any(|own| own == topic));
         let warning = |queue: &QueueDescription| {
             let name = escape(&queue.queue);
             format!(
@@ -162,7 +206,9 @@ impl Queues {
         let warning = |Known { queue, dead }: &Known| {
             let lost = dead.iter().filter(|jobs| jobs.topic == topic).map(in_cut).sum::<u64>();
             let name = escape(&queue.queue);
-            (lost > 0).then(|| format!("warning: queue {name} loses {lost} dead jobs, which then can't be retried"))
+            (lost > 0).then(|| {
+                format!("warning: queue {name} loses {lost} dead jobs, which then can't be retried")
+            })
         };
         self.0.iter().flatten().filter_map(warning).collect()
     }
@@ -181,7 +227,12 @@ impl Queues {
     }
 
     /// The warnings for a topic that gets so many records from a backup, which `has_start` for some queues.
-    pub fn of_restore(&self, topic: &str, records: u64, has_start: impl Fn(&str) -> bool) -> Vec<String> {
+    pub fn of_restore(
+        &self,
+        topic: &str,
+        records: u64,
+        has_start: impl Fn(&str) -> bool,
+    ) -> Vec<String> {
         self.warnings(topic, |queue| {
             let name = escape(&queue.queue);
             (queue.topics.iter().any(|own| own == topic) && !has_start(&queue.queue)).then(|| {
@@ -192,10 +243,16 @@ impl Queues {
         })
     }
 
-    fn warnings(&self, topic: &str, warning: impl Fn(&QueueDescription) -> Option<String>) -> Vec<String> {
+    fn warnings(
+        &self,
+        topic: &str,
+        warning: impl Fn(&QueueDescription) -> Option<String>,
+    ) -> Vec<String> {
         let of_queue = |queue: &Result<_, _>| match queue {
             Ok(Known { queue, .. }) => warning(queue),
-            Err(Unknown { who, why }) => Some(format!("warning: it is unknown whether {who} uses {topic}: {why}")),
+            Err(Unknown { who, why }) => {
+                Some(format!("warning: it is unknown whether {who} uses {topic}: {why}"))
+            }
         };
         self.0.iter().filter_map(of_queue).collect()
     }
@@ -209,7 +266,9 @@ pub async fn warn_of_delays(admin: &Admin, queue: &str) {
     }
     for topic in &queue.topics {
         if let Ok(described) = admin.describe_topic(topic).await {
-            of_delays(&queue, topic, &described.config).into_iter().for_each(dlog_format::out::note);
+            of_delays(&queue, topic, &described.config)
+                .into_iter()
+                .for_each(dlog_format::out::note);
         }
     }
 }
@@ -219,7 +278,11 @@ pub fn warn_of_lower_limit(queue: &QueueDescription, delay_max: Duration) {
     if delay_max >= queue.delay_max || (queue.jobs.delayed == 0 && queue.jobs.ready == Some(0)) {
         return;
     }
-    let fate = if delay_max.is_zero() { "may come before their time" } else { "may die if they ask for more" };
+    let fate = if delay_max.is_zero() {
+        "may come before their time"
+    } else {
+        "may die if they ask for more"
+    };
     let name = escape(&queue.queue);
     dlog_format::out::note(format!(
         "warning: with the lower limit, the delayed jobs that queue {name} has already {fate}"
@@ -233,7 +296,8 @@ pub fn changes_retention(changed: &BTreeMap<String, String>) -> bool {
 
 /// Whether a topic with these settings keeps its records for too short a time.
 pub fn is_retention_short(delay_max: Duration, config: &BTreeMap<String, String>) -> bool {
-    let retention = config.get("retention.ms").and_then(|ms| ms.parse().ok()).map(Duration::from_millis);
+    let retention =
+        config.get("retention.ms").and_then(|ms| ms.parse().ok()).map(Duration::from_millis);
     deletes(config) && retention.is_some_and(|retention| outlasts_retention(delay_max, retention))
 }
 
@@ -242,20 +306,29 @@ fn deletes(config: &BTreeMap<String, String>) -> bool {
     config.get("cleanup.policy").is_none_or(|policy| policy.contains("delete"))
 }
 
-fn of_delays(queue: &QueueDescription, topic: &str, config: &BTreeMap<String, String>) -> Option<String> {
+fn of_delays(
+    queue: &QueueDescription,
+    topic: &str,
+    config: &BTreeMap<String, String>,
+) -> Option<String> {
     let value = |key: &str| config.get(key).map_or("", String::as_str);
-    if queue.delay_max.is_zero() || !deletes(config) || !queue.topics.iter().any(|own| own == topic) {
+    if queue.delay_max.is_zero() || !deletes(config) || !queue.topics.iter().any(|own| own == topic)
+    {
         return None;
     }
     let (key, cure) = if is_retention_short(queue.delay_max, config) {
         ("retention.ms", format!("keep it at {} or more", 2 * queue.delay_max.as_millis()))
-    } else if value("retention.bytes").parse::<u64>().is_ok() && value("retention.discard") != "new" {
+    } else if value("retention.bytes").parse::<u64>().is_ok() && value("retention.discard") != "new"
+    {
         ("retention.bytes", "retention.discard=new refuses new records instead".to_owned())
     } else {
         return None;
     };
     let name = escape(&queue.queue);
-    Some(format!("warning: with {key}={}, {topic} may delete the delayed jobs of queue {name}; {cure}", value(key)))
+    Some(format!(
+        "warning: with {key}={}, {topic} may delete the delayed jobs of queue {name}; {cure}",
+        value(key)
+    ))
 }
 
 pub fn has_letters_in(queue: &QueueDescription, topic: &str) -> bool {
@@ -263,8 +336,13 @@ pub fn has_letters_in(queue: &QueueDescription, topic: &str) -> bool {
 }
 
 /// The partitions and offsets of a queue's letters in a topic that are not settled.
-pub async fn waiting_letters(client: &Client, queue: &str, topic: &str) -> Result<Vec<(u32, u64)>, Error> {
-    let mut known = dlog_jobs::Known::find(&client.admin(), queue, JobState::Dead, u64::MAX).await?;
+pub async fn waiting_letters(
+    client: &Client,
+    queue: &str,
+    topic: &str,
+) -> Result<Vec<(u32, u64)>, Error> {
+    let mut known =
+        dlog_jobs::Known::find(&client.admin(), queue, JobState::Dead, u64::MAX).await?;
     known.jobs.clear();
     // The letters of dying jobs are needed too.
     known.unread.append(&mut known.empty_tails);
@@ -272,10 +350,15 @@ pub async fn waiting_letters(client: &Client, queue: &str, topic: &str) -> Resul
     let mut all = Jobs::open(client, known).await;
     let mut letters = Vec::new();
     while let Some(job) = all.next().await? {
-        letters.extend(job.letter.filter(|it| it.topic == topic).map(|it| (it.partition, it.first)));
+        letters
+            .extend(job.letter.filter(|it| it.topic == topic).map(|it| (it.partition, it.first)));
     }
     let text = "this login may not read all of its letters";
-    let forbidden = dlog_core::ErrorDetail::rejected(ErrorCode::PermissionDenied, dlog_core::Stage::Client, text);
+    let forbidden = dlog_core::ErrorDetail::rejected(
+        ErrorCode::PermissionDenied,
+        dlog_core::Stage::Client,
+        text,
+    );
     match all.failure {
         Some(error) => Err(error),
         None if is_whole => Ok(letters),
@@ -288,7 +371,10 @@ pub async fn waiting_letters(client: &Client, queue: &str, topic: &str) -> Resul
 pub async fn dead_jobs(admin: &Admin, queue: &str) -> Result<Vec<JobRange>, Error> {
     match admin.list_jobs(queue, JobState::Dead).await {
         Err(error)
-            if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported) =>
+            if matches!(
+                error.code(),
+                ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported
+            ) =>
         {
             Ok(Vec::new())
         }
@@ -297,7 +383,8 @@ pub async fn dead_jobs(admin: &Admin, queue: &str) -> Result<Vec<JobRange>, Erro
 }
 
 async fn in_time<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
-    let answer = tokio::time::timeout(WAIT, call).await.map_err(|_| format!("no answer within {WAIT:?}"))?;
+    let answer =
+        tokio::time::timeout(WAIT, call).await.map_err(|_| format!("no answer within {WAIT:?}"))?;
     answer.map_err(|error| error.to_string())
 }
 
@@ -310,7 +397,12 @@ pub struct Unfinished {
 
 impl std::fmt::Display for Unfinished {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}{} unfinished jobs", if self.is_known { "" } else { "at least " }, self.count)?;
+        write!(
+            f,
+            "{}{} unfinished jobs",
+            if self.is_known { "" } else { "at least " },
+            self.count
+        )?;
         if self.dying > 0 {
             write!(f, ", {} of them dead and not yet copied", self.dying)?;
         }
@@ -319,8 +411,12 @@ impl std::fmt::Display for Unfinished {
 }
 
 /// The unfinished jobs in the partitions that `is_meant` chooses, if there are any.
-pub fn unfinished(queue: &QueueDescription, is_meant: impl Fn(&str, u32) -> bool) -> Option<Unfinished> {
-    let all = Vec::from_iter(queue.partitions.iter().filter(|one| is_meant(&one.topic, one.partition)));
+pub fn unfinished(
+    queue: &QueueDescription,
+    is_meant: impl Fn(&str, u32) -> bool,
+) -> Option<Unfinished> {
+    let all =
+        Vec::from_iter(queue.partitions.iter().filter(|one| is_meant(&one.topic, one.partition)));
     let sum = |count: fn(&JobCounts) -> u64| all.iter().map(|one| count(&one.jobs)).sum::<u64>();
     let count = sum(|jobs| jobs.ready.unwrap_or(0) + jobs.locked + jobs.delayed + jobs.dying);
     let is_known = all.iter().all(|one| one.jobs.ready.is_some());
@@ -346,7 +442,10 @@ mod tests {
         let client = Client::lazy(options, None).expect("it has a server");
         let queues = Queues::find(&client).await;
         for warnings in [queues.of_deletion(&client, "t").await, queues.of_compaction("t")] {
-            assert!(warnings.concat().contains("it is unknown whether a queue uses t"), "{warnings:?}");
+            assert!(
+                warnings.concat().contains("it is unknown whether a queue uses t"),
+                "{warnings:?}"
+            );
         }
     }
 }

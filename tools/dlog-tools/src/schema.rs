@@ -66,7 +66,11 @@ pub fn run(command: SchemaCommand) -> anyhow::Result<Exit> {
 }
 
 /// The registry as a command sees it.
-pub(super) fn open(registry: &std::sync::Arc<Registry>, client: &Client, patience: Option<Duration>) -> Schemas {
+pub(super) fn open(
+    registry: &std::sync::Arc<Registry>,
+    client: &Client,
+    patience: Option<Duration>,
+) -> Schemas {
     registry.open(client.clone(), patience, Box::new(|text| out::note(format!("warning: {text}"))))
 }
 
@@ -82,7 +86,8 @@ async fn list(args: SchemaArgs) -> anyhow::Result<Exit> {
 
 async fn show(name: Name, args: SchemaArgs) -> anyhow::Result<Exit> {
     let found = Session::open(&args).await?.schemas.find(&name).await?;
-    let found = found.map_err(|why| anyhow!("{why}\nnext: `dlog schema list` shows the subjects"))?;
+    let found =
+        found.map_err(|why| anyhow!("{why}\nnext: `dlog schema list` shows the subjects"))?;
     if !args.output.is_json() {
         return out::line(found.schema.trim_end()).map(|()| Exit::Done);
     }

@@ -53,7 +53,14 @@ pub fn run(command: TierCommand) -> anyhow::Result<Exit> {
 }
 
 async fn check(args: ShowArgs) -> anyhow::Result<Exit> {
-    let nodes = args.client.connect().await?.admin().check_tier().await.context("can't check the object store")?;
+    let nodes = args
+        .client
+        .connect()
+        .await?
+        .admin()
+        .check_tier()
+        .await
+        .context("can't check the object store")?;
     anyhow::ensure!(
         !nodes.is_empty(),
         "the cluster is still forming, so no node was checked; see `dlog cluster health`"
@@ -69,12 +76,15 @@ async fn check(args: ShowArgs) -> anyhow::Result<Exit> {
 async fn status(StatusArgs { topic, show: args }: StatusArgs) -> anyhow::Result<Exit> {
     let admin = args.client.connect().await?.admin();
     let topic = topic.as_ref().map(TopicName::as_str);
-    let found = similar::explain(&admin, topic.unwrap_or_default(), admin.describe_tier(topic).await).await;
+    let found =
+        similar::explain(&admin, topic.unwrap_or_default(), admin.describe_tier(topic).await).await;
     let partitions = found.context("can't get the status of tiered partitions")?;
     if args.output.is_json() {
         out::json(&Vec::from_iter(partitions.iter().map(TierJson::new)))?;
     } else if partitions.is_empty() {
-        out::note("nothing is tiered; the topic setting remote.storage.enable=true turns tiering on");
+        out::note(
+            "nothing is tiered; the topic setting remote.storage.enable=true turns tiering on",
+        );
     } else {
         out::print(&show::status_text(&partitions))?;
     }
@@ -86,22 +96,31 @@ fn tell_unknown(partitions: &[PartitionTier]) -> Exit {
     if count == 0 {
         return Exit::Done;
     }
-    out::note(format!("error: the state of {count} partitions is unknown\nnext: see `dlog cluster health`"));
+    out::note(format!(
+        "error: the state of {count} partitions is unknown\nnext: see `dlog cluster health`"
+    ));
     Exit::Unhealthy
 }
 
 async fn reset(args: ResetArgs) -> anyhow::Result<Exit> {
     let admin = args.client.connect().await?.admin();
     if !args.confirm.yes && !args.dry_run {
-        confirm::agreed("Is the old store lost for good? A missing mount or a wrong URL looks the same.").await?;
+        confirm::agreed(
+            "Is the old store lost for good? A missing mount or a wrong URL looks the same.",
+        )
+        .await?;
     }
     let answer = admin.reset_tier(args.dry_run).await.context("can't reset the object store")?;
     if let Some(error) = answer.nodes.into_iter().find_map(|node| node.error) {
-        let message = format!("nothing was changed: {error}\nnext: `dlog tier check` shows the result of every node");
+        let message = format!(
+            "nothing was changed: {error}\nnext: `dlog tier check` shows the result of every node"
+        );
         return Err(ExitError { exit: Exit::Unsafe, message }.into());
     }
     if !answer.is_new_store {
-        out::note("nothing was changed: the nodes have the cluster's store already, or no topic needs one");
+        out::note(
+            "nothing was changed: the nodes have the cluster's store already, or no topic needs one",
+        );
         return Ok(Exit::Done);
     }
     out::note(if args.dry_run {
@@ -109,12 +128,16 @@ async fn reset(args: ResetArgs) -> anyhow::Result<Exit> {
     } else {
         "the store is accepted; the leaders upload what they still have"
     });
-    let partitions = admin.describe_tier(None).await.context("can't get the status of tiered partitions")?;
+    let partitions =
+        admin.describe_tier(None).await.context("can't get the status of tiered partitions")?;
     tell_unknown(&partitions);
     for PartitionTier { topic, partition, log_start, local_start, .. } in partitions {
         if let Some(last) = (log_start..local_start).next_back() {
-            let trim =
-                text::command("dlog topic trim", &[&topic], &format!("--partition {partition} --to {local_start}"));
+            let trim = text::command(
+                "dlog topic trim",
+                &[&topic],
+                &format!("--partition {partition} --to {local_start}"),
+            );
             let lost = format!("offsets {log_start} to {last} were only in the old store");
             out::line(&format!("{topic}/{partition}: {lost}; give them up with: {trim}"))?;
         }

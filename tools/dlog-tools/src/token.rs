@@ -67,13 +67,18 @@ pub struct RevokeArgs {
 
 pub fn run(command: TokenCommand) -> anyhow::Result<Exit> {
     match command {
-        TokenCommand::Create(args) => runtime::run_change(CHECK_COMMAND, create(&args, ChangeAccessRequest::default())),
+        TokenCommand::Create(args) => {
+            runtime::run_change(CHECK_COMMAND, create(&args, ChangeAccessRequest::default()))
+        }
         TokenCommand::List(args) => runtime::run_until_interrupted(list(args)),
         TokenCommand::Revoke(args) => {
             // Of a whole token that was pasted, only the id is sent.
-            let id = |text: &str| text.trim_start_matches("dlog_").split('_').next().unwrap_or_default().to_owned();
+            let id = |text: &str| {
+                text.trim_start_matches("dlog_").split('_').next().unwrap_or_default().to_owned()
+            };
             let after_ms = args.after.map_or(0, millis);
-            let revoke_tokens = args.ids.iter().map(|text| TokenRevocation { id: id(text), after_ms }).collect();
+            let revoke_tokens =
+                args.ids.iter().map(|text| TokenRevocation { id: id(text), after_ms }).collect();
             runtime::run_change(
                 CHECK_COMMAND,
                 args.change.apply(ChangeAccessRequest { revoke_tokens, ..Default::default() }),
@@ -87,7 +92,10 @@ fn millis(duration: Duration) -> u64 {
 }
 
 /// Adds a new token to a change, makes the change, and saves the login.
-pub(super) async fn create(args: &CreateArgs, mut change: ChangeAccessRequest) -> anyhow::Result<Exit> {
+pub(super) async fn create(
+    args: &CreateArgs,
+    mut change: ChangeAccessRequest,
+) -> anyhow::Result<Exit> {
     let user = &args.user;
     let token = Token::draw();
     let client = &args.change.client;
@@ -101,19 +109,33 @@ pub(super) async fn create(args: &CreateArgs, mut change: ChangeAccessRequest) -
         life_ms: args.expires.map(millis),
         note: args.note.clone().unwrap_or_default(),
     });
-    let servers =
-        if client.server.is_some() || own.servers().is_empty() { client.servers() } else { own.servers().to_vec() };
-    let entries = Vec::from_iter([("token", token.reveal())].into_iter().chain(own.root().map(|root| ("root", root))));
+    let servers = if client.server.is_some() || own.servers().is_empty() {
+        client.servers()
+    } else {
+        own.servers().to_vec()
+    };
+    let entries = Vec::from_iter(
+        [("token", token.reveal())].into_iter().chain(own.root().map(|root| ("root", root))),
+    );
     let text = login_file::text(&servers, own.ca(), user, &entries);
     // A name such as `team/app` must not choose a folder.
     let stem = user.replace(|sign: char| !sign.is_alphanumeric() && !"_-.@".contains(sign), "_");
     let usual = Some(PathBuf::from(format!("{stem}.login"))).filter(|path| !path.exists());
-    let path = args.save.clone().or(usual).unwrap_or_else(|| format!("{stem}-{}.login", token.id()).into());
-    ensure!(!path.exists(), "{} exists, and may be the only copy of a login: choose another file", path.display());
+    let path = args
+        .save
+        .clone()
+        .or(usual)
+        .unwrap_or_else(|| format!("{stem}-{}.login", token.id()).into());
+    ensure!(
+        !path.exists(),
+        "{} exists, and may be the only copy of a login: choose another file",
+        path.display()
+    );
     // The file comes first, so that the cluster never has a token that nobody got.
     let file = (path != Path::new("-")).then(|| NewFile::write(&path, &text, true)).transpose()?;
     let applied = args.change.apply(change).await;
-    let may_exist = applied.as_ref().err().is_none_or(|error| Exit::of_error(error) == Exit::OutcomeUnknown);
+    let may_exist =
+        applied.as_ref().err().is_none_or(|error| Exit::of_error(error) == Exit::OutcomeUnknown);
     match file {
         _ if args.change.dry_run || !may_exist => {}
         None => out::raw(&text)?,
@@ -142,7 +164,8 @@ async fn list(args: ListArgs) -> anyhow::Result<Exit> {
 }
 
 pub(super) fn token_json(token: &TokenDescription) -> Value {
-    let (last_used, address) = token.last_use.as_ref().map(|used| (used.at_ms, &used.address)).unzip();
+    let (last_used, address) =
+        token.last_use.as_ref().map(|used| (used.at_ms, &used.address)).unzip();
     json!({
         "id": token.id, "user": token.user, "made": token.made_ms, "expires": token.expires_ms, "note": token.note,
         "last_used": last_used, "last_address": address,
@@ -151,11 +174,20 @@ pub(super) fn token_json(token: &TokenDescription) -> Value {
 
 pub(super) fn tokens_text<'a>(tokens: impl IntoIterator<Item = &'a TokenDescription>) -> String {
     let row = |token: &TokenDescription| {
-        let used =
-            token.last_use.as_ref().map(|used| format!("{} from {}", units::show_time(used.at_ms), used.address));
+        let used = token
+            .last_use
+            .as_ref()
+            .map(|used| format!("{} from {}", units::show_time(used.at_ms), used.address));
         let made = units::show_time(token.made_ms);
         let expires = token.expires_ms.map_or("never".to_owned(), units::show_time);
-        vec![token.id.clone(), token.user.clone(), made, expires, cell(&used.unwrap_or_default()), token.note.clone()]
+        vec![
+            token.id.clone(),
+            token.user.clone(),
+            made,
+            expires,
+            cell(&used.unwrap_or_default()),
+            token.note.clone(),
+        ]
     };
     table::render(
         &["ID", "USER", "MADE", "EXPIRES", "LAST LOGIN", "NOTE"],

@@ -113,7 +113,9 @@ pub fn run(command: TopicCommand) -> anyhow::Result<Exit> {
         TopicCommand::Create(args) => runtime::run_change("`dlog topic list`", create(args)),
         TopicCommand::List(args) => runtime::run_until_interrupted(list(args)),
         TopicCommand::Describe(args) => runtime::run_until_interrupted(describe(args)),
-        TopicCommand::Alter(args) => runtime::run_change("`dlog topic describe NAME`", alter::alter(args)),
+        TopicCommand::Alter(args) => {
+            runtime::run_change("`dlog topic describe NAME`", alter::alter(args))
+        }
         TopicCommand::Trim(args) => trim::trim(args),
         TopicCommand::Compact(args) => compact::compact(args),
         TopicCommand::Delete(args) => delete(args),
@@ -160,22 +162,34 @@ async fn create_one(client: &Client, topic: NewTopic) -> anyhow::Result<()> {
     let dry_run = topic.dry_run;
     let config = topic.config.clone();
     let may_exist = topic.if_not_exists;
-    let answer = client.admin().create_topic(topic).await.with_context(|| format!("can't create topic {name}"))?;
+    let answer = client
+        .admin()
+        .create_topic(topic)
+        .await
+        .with_context(|| format!("can't create topic {name}"))?;
     // Only a topic that is planned has no id.
-    if may_exist && !answer.created && answer.topic_id != 0 && tables::partitioner(&config).is_some() {
+    if may_exist
+        && !answer.created
+        && answer.topic_id != 0
+        && tables::partitioner(&config).is_some()
+    {
         client.table(&name).await.with_context(|| format!("can't create table {name}"))?;
     }
     tables::warn_of_retention(&name, &config, &config);
     if dry_run {
         out::print(&show::topic::placement_text(&answer.placements))?;
-        out::note(format!("nothing was changed; without --dry-run topic {name} would be created like this"));
+        out::note(format!(
+            "nothing was changed; without --dry-run topic {name} would be created like this"
+        ));
         return Ok(());
     }
     if !answer.created {
         out::note(format!("topic {name} exists (id {}); it was left as it is", answer.topic_id));
         return Ok(());
     }
-    let replicas = replicas::count(answer.placements.first().map_or(0, |placement| placement.nodes.len() as u32));
+    let replicas = replicas::count(
+        answer.placements.first().map_or(0, |placement| placement.nodes.len() as u32),
+    );
     let partitions = match answer.placements.len() {
         1 => "1 partition".to_owned(),
         count => format!("{count} partitions"),
@@ -217,7 +231,13 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
         Ok(())
     });
     let exit = exit.await?;
-    each::print(args.output, args.names.len(), &found, show::topic::describe_json, show::topic::describe_text)?;
+    each::print(
+        args.output,
+        args.names.len(),
+        &found,
+        show::topic::describe_json,
+        show::topic::describe_text,
+    )?;
     Ok(exit)
 }
 
@@ -239,7 +259,10 @@ fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
         });
     }
     let names: Vec<&str> = args.names.iter().map(TopicName::as_str).collect();
-    confirm::check_terminal("topic delete", &dlog_core::text::command("dlog topic delete", &names, "--yes"))?;
+    confirm::check_terminal(
+        "topic delete",
+        &dlog_core::text::command("dlog topic delete", &names, "--yes"),
+    )?;
     runtime::run_until_interrupted(async {
         let client = args.client.connect().await?;
         each(&args.names, async |name| ask_and_delete(&client, name.as_str()).await).await
@@ -248,9 +271,15 @@ fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
 
 async fn ask_and_delete(client: &Client, name: &str) -> anyhow::Result<()> {
     let plan = client.admin().delete_topic(name, true).await;
-    let plan =
-        similar::explain(&client.admin(), name, plan).await.with_context(|| format!("can't delete topic {name}"))?;
-    queue_losses::Queues::find(client).await.of_deletion(client, name).await.into_iter().for_each(out::note);
+    let plan = similar::explain(&client.admin(), name, plan)
+        .await
+        .with_context(|| format!("can't delete topic {name}"))?;
+    queue_losses::Queues::find(client)
+        .await
+        .of_deletion(client, name)
+        .await
+        .into_iter()
+        .for_each(out::note);
     out::note(format!(
         "Topic {name}, its {} partitions and all their records will be permanently deleted. Type its name \
          to confirm:",
@@ -261,14 +290,23 @@ async fn ask_and_delete(client: &Client, name: &str) -> anyhow::Result<()> {
 }
 
 /// Prints the `warnings` only if the cluster agrees.
-async fn delete_now(admin: &Admin, name: &str, dry_run: bool, warnings: Vec<String>) -> anyhow::Result<()> {
+async fn delete_now(
+    admin: &Admin,
+    name: &str,
+    dry_run: bool,
+    warnings: Vec<String>,
+) -> anyhow::Result<()> {
     let answer = admin.delete_topic(name, dry_run).await;
-    let answer = similar::explain(admin, name, answer).await.with_context(|| format!("can't delete topic {name}"))?;
+    let answer = similar::explain(admin, name, answer)
+        .await
+        .with_context(|| format!("can't delete topic {name}"))?;
     warnings.into_iter().for_each(out::note);
     let id = answer.topic_id;
     let partitions = answer.partitions;
     if dry_run {
-        out::line(&format!("topic {name} (id {id}) with {partitions} partitions would be deleted"))?;
+        out::line(&format!(
+            "topic {name} (id {id}) with {partitions} partitions would be deleted"
+        ))?;
         out::note("nothing was changed");
     } else {
         out::note(format!("deleted topic {name} (id {id}) with {partitions} partitions"));
@@ -287,6 +325,9 @@ mod tests {
         assert!(setting("a").is_err() && setting("=b").is_err());
         let pair = |key: &str| (key.to_string(), "1".to_string());
         assert_eq!(settings(&[pair("a"), pair("b")]).expect("good").len(), 2);
-        assert_eq!(Exit::of_error(&settings(&[pair("a"), pair("a")]).expect_err("twice")), Exit::Usage);
+        assert_eq!(
+            Exit::of_error(&settings(&[pair("a"), pair("a")]).expect_err("twice")),
+            Exit::Usage
+        );
     }
 }

@@ -76,14 +76,18 @@ async fn list(ListArgs { all, show: args }: ListArgs) -> anyhow::Result<Exit> {
     if args.output.is_json() {
         out::json(&Value::from_iter(transactions.iter().map(show::json)))?;
     } else {
-        table::print(&show::LIST_HEADINGS, &Vec::from_iter(transactions.iter().map(show::list_row)))?;
+        table::print(
+            &show::LIST_HEADINGS,
+            &Vec::from_iter(transactions.iter().map(show::list_row)),
+        )?;
     }
     Ok(Exit::Done)
 }
 
 async fn describe(DescribeArgs { id, show: args }: DescribeArgs) -> anyhow::Result<Exit> {
     let admin = args.client.connect().await?.admin();
-    let transaction = admin.describe_transaction(&id).await.map_err(|error| explain(error, "describe", &id))?;
+    let transaction =
+        admin.describe_transaction(&id).await.map_err(|error| explain(error, "describe", &id))?;
     if args.output.is_json() {
         out::json(&show::json(&transaction))?;
     } else {
@@ -96,11 +100,15 @@ async fn abort(args: AbortArgs) -> anyhow::Result<Exit> {
     let id = &args.id;
     let shown = escape(&args.id);
     let admin = args.client.connect().await?.admin();
-    let found = admin.describe_transaction(id).await.map_err(|error| explain(error, "abort", id))?;
+    let found =
+        admin.describe_transaction(id).await.map_err(|error| explain(error, "abort", id))?;
     match found.state() {
         TransactionState::Committing | TransactionState::Committed => return Err(too_late(id)),
         TransactionState::Empty | TransactionState::Aborted => {
-            out::note(format!("nothing to abort: transaction {shown} is {}", state_name(found.state())));
+            out::note(format!(
+                "nothing to abort: transaction {shown} is {}",
+                state_name(found.state())
+            ));
             return Ok(Exit::Done);
         }
         TransactionState::Open | TransactionState::Aborting | TransactionState::Unspecified => {}
@@ -113,13 +121,17 @@ async fn abort(args: AbortArgs) -> anyhow::Result<Exit> {
     if !args.confirm.yes {
         let described = std::time::Instant::now();
         out::note(show::describe_text(&found).trim_end());
-        confirm::agreed(&format!("Abort transaction {shown}? Readers will never get its records.")).await?;
+        confirm::agreed(&format!("Abort transaction {shown}? Readers will never get its records."))
+            .await?;
         let waited = described.elapsed();
-        let now = admin.describe_transaction(id).await.map_err(|error| explain(error, "abort", id))?;
+        let now =
+            admin.describe_transaction(id).await.map_err(|error| explain(error, "abort", id))?;
         // A producer can keep its epoch from one transaction to the next, so their ages must tell them apart.
         let is_younger = now.age_ms.is_some_and(|age| u128::from(age) < waited.as_millis());
         if now.state() == TransactionState::Open && (now.producer != found.producer || is_younger) {
-            return Err(confirm::outdated(&format!("that transaction has ended, and {shown} has begun another")));
+            return Err(confirm::outdated(&format!(
+                "that transaction has ended, and {shown} has begun another"
+            )));
         }
     }
     let aborted = admin.abort_transaction(id).await.map_err(|error| explain(error, "abort", id))?;
@@ -139,14 +151,20 @@ fn result_text(transaction: &TransactionDescription) -> String {
 }
 
 fn too_late(id: &str) -> anyhow::Error {
-    let message = format!("can't abort transaction {}: it is committed, so readers may have its records", escape(id));
+    let message = format!(
+        "can't abort transaction {}: it is committed, so readers may have its records",
+        escape(id)
+    );
     ExitError { exit: Exit::Unsafe, message }.into()
 }
 
 fn explain(error: Error, verb: &str, id: &str) -> anyhow::Error {
     match error.code() {
         ErrorCode::UnknownProducerId => {
-            anyhow!("there is no transactional id {}; `dlog transaction list --all` shows the ids", escape(id))
+            anyhow!(
+                "there is no transactional id {}; `dlog transaction list --all` shows the ids",
+                escape(id)
+            )
         }
         ErrorCode::UnsafeRefused => too_late(id),
         _ => anyhow::Error::new(error).context(format!("can't {verb} transaction {}", escape(id))),

@@ -6,7 +6,9 @@ pub mod show;
 use super::access::{self, CHECK_COMMAND, ChangeArgs};
 use super::token;
 use anyhow::ensure;
-use dlog_client::v1::{ChangeAccessRequest, DescribeAccessResponse, Grant, Operation, Quota, Resource};
+use dlog_client::v1::{
+    ChangeAccessRequest, DescribeAccessResponse, Grant, Operation, Quota, Resource,
+};
 use dlog_core::grant::EVERY_USER;
 use dlog_format::cli::args::{Confirm, ShowArgs};
 use dlog_format::cli::runtime;
@@ -145,14 +147,26 @@ impl Permissions {
             Role::Operator => Operation::Alter,
             Role::Admin => Operation::All,
         });
-        let mut grants = Vec::from_iter(role.map(|operation| grant(operation, Resource::Cluster, "")));
-        grants.extend(self.read.iter().map(|pattern| grant(Operation::Read, Resource::Topic, pattern)));
-        grants.extend(self.write.iter().map(|pattern| grant(Operation::Write, Resource::Topic, pattern)));
-        grants.extend(self.admin.iter().map(|pattern| grant(Operation::All, Resource::Topic, pattern)));
-        grants.extend(self.group.iter().map(|pattern| grant(Operation::Read, Resource::Group, pattern)));
-        grants.extend(self.group_admin.iter().map(|pattern| grant(Operation::All, Resource::Group, pattern)));
+        let mut grants =
+            Vec::from_iter(role.map(|operation| grant(operation, Resource::Cluster, "")));
+        grants.extend(
+            self.read.iter().map(|pattern| grant(Operation::Read, Resource::Topic, pattern)),
+        );
+        grants.extend(
+            self.write.iter().map(|pattern| grant(Operation::Write, Resource::Topic, pattern)),
+        );
+        grants.extend(
+            self.admin.iter().map(|pattern| grant(Operation::All, Resource::Topic, pattern)),
+        );
+        grants.extend(
+            self.group.iter().map(|pattern| grant(Operation::Read, Resource::Group, pattern)),
+        );
+        grants.extend(
+            self.group_admin.iter().map(|pattern| grant(Operation::All, Resource::Group, pattern)),
+        );
         let ids = self.transactional_id.iter();
-        grants.extend(ids.map(|pattern| grant(Operation::Write, Resource::TransactionalId, pattern)));
+        grants
+            .extend(ids.map(|pattern| grant(Operation::Write, Resource::TransactionalId, pattern)));
         grants
     }
 }
@@ -186,11 +200,16 @@ pub fn run(command: UserCommand) -> anyhow::Result<Exit> {
             }
             (change, token.change)
         }
-        UserCommand::Grant(args) => (ChangeAccessRequest { create_grants: args.grants()?, ..none }, args.change),
-        UserCommand::Revoke(args) => (ChangeAccessRequest { revoke_grants: args.grants()?, ..none }, args.change),
-        UserCommand::Quota(QuotaArgs { user, produce, consume, change }) => {
-            (ChangeAccessRequest { set_quotas: vec![Quota { user, produce, consume }], ..none }, change)
+        UserCommand::Grant(args) => {
+            (ChangeAccessRequest { create_grants: args.grants()?, ..none }, args.change)
         }
+        UserCommand::Revoke(args) => {
+            (ChangeAccessRequest { revoke_grants: args.grants()?, ..none }, args.change)
+        }
+        UserCommand::Quota(QuotaArgs { user, produce, consume, change }) => (
+            ChangeAccessRequest { set_quotas: vec![Quota { user, produce, consume }], ..none },
+            change,
+        ),
     };
     runtime::run_change(CHECK_COMMAND, args.apply(change))
 }
@@ -198,9 +217,15 @@ pub fn run(command: UserCommand) -> anyhow::Result<Exit> {
 /// Asks only on a terminal: no records are lost, and a script that locks someone out must not fail.
 async fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
     if !args.confirm.yes && !args.change.dry_run && super::confirm::has_terminal() {
-        super::confirm::agreed(&format!("Delete {}, and revoke all their tokens?", args.users.join(", "))).await?;
+        super::confirm::agreed(&format!(
+            "Delete {}, and revoke all their tokens?",
+            args.users.join(", ")
+        ))
+        .await?;
     }
-    args.change.apply(ChangeAccessRequest { delete_users: args.users, ..ChangeAccessRequest::default() }).await
+    args.change
+        .apply(ChangeAccessRequest { delete_users: args.users, ..ChangeAccessRequest::default() })
+        .await
 }
 
 pub(super) fn check_known(all: &DescribeAccessResponse, user: &str) -> anyhow::Result<()> {
@@ -215,7 +240,9 @@ async fn list(args: ShowArgs) -> anyhow::Result<Exit> {
     let all = access::describe(&args.client).await?;
     let users = User::all(&all);
     if args.output.is_json() {
-        out::json(&json!({"closed": all.closed, "users": Value::from_iter(users.iter().map(User::json))}))?;
+        out::json(
+            &json!({"closed": all.closed, "users": Value::from_iter(users.iter().map(User::json))}),
+        )?;
     } else {
         out::print(&show::users_text(&users))?;
     }
@@ -239,7 +266,9 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
     };
     check_known(&all, &args.user)?;
     let users = User::all(&all);
-    let find = |name: &str| users.iter().find(|user| user.name == name).cloned().unwrap_or_else(|| User::named(name));
+    let find = |name: &str| {
+        users.iter().find(|user| user.name == name).cloned().unwrap_or_else(|| User::named(name))
+    };
     if args.show.output.is_json() {
         out::json(&find(&args.user).json())?;
     } else {

@@ -104,7 +104,8 @@ mod tests {
         wait(&args, async || Ok(answers.next().expect("it stops in time"))).await.expect("done");
         assert!(answers.next().is_none());
         let late = ClientArgs { timeout: Some(Duration::ZERO), ..args };
-        let error = wait(&late, async || Err("nobody answers".to_owned())).await.expect_err("too late");
+        let error =
+            wait(&late, async || Err("nobody answers".to_owned())).await.expect_err("too late");
         assert!(error.to_string().contains("nobody answers"), "{error}");
     }
 }

@@ -14,14 +14,19 @@ impl<W> PartitionQueue<W> {
     /// Takes the answer to an attempt, or the error if the link closed before the answer came.
     /// Answers to abandoned attempts are ignored.
     pub fn answered(&mut self, now: MonotonicTime, attempt: u64, result: Result<Placed, Refused>) {
-        let Some(at) = self.in_flight_batches.iter().position(|in_flight| in_flight.attempt == Some(attempt)) else {
+        let Some(at) =
+            self.in_flight_batches.iter().position(|in_flight| in_flight.attempt == Some(attempt))
+        else {
             return;
         };
         let Some(node) = self.way.map(|way| way.node) else { return };
         match result {
             Ok(placed) => {
-                if let Some((way, sent_at)) = self.way.as_mut().zip(self.in_flight_batches[at].sent_at) {
-                    way.fastest = Some(now.since(sent_at).min(way.fastest.unwrap_or(Duration::MAX)));
+                if let Some((way, sent_at)) =
+                    self.way.as_mut().zip(self.in_flight_batches[at].sent_at)
+                {
+                    way.fastest =
+                        Some(now.since(sent_at).min(way.fastest.unwrap_or(Duration::MAX)));
                 }
                 self.on_ack(at, placed);
             }
@@ -32,8 +37,10 @@ impl<W> PartitionQueue<W> {
     fn on_ack(&mut self, at: usize, placed: Placed) {
         let records = self.in_flight_batches[at].waiters.len() as u64;
         if placed.last.0.checked_sub(placed.first.0) != Some(records - 1) {
-            let error =
-                Error::rejected(ErrorCode::Internal, "the leader acked another number of records than were sent");
+            let error = Error::rejected(
+                ErrorCode::Internal,
+                "the leader acked another number of records than were sent",
+            );
             return self.give_up(at, &error);
         }
         let in_flight = self.in_flight_batches.remove(at).expect("found just now");
@@ -50,7 +57,9 @@ impl<W> PartitionQueue<W> {
         }
         let of_sequence = matches!(
             refused.error.code(),
-            ErrorCode::OutOfOrderSequence | ErrorCode::UnknownProducerId | ErrorCode::InvalidProducerEpoch
+            ErrorCode::OutOfOrderSequence
+                | ErrorCode::UnknownProducerId
+                | ErrorCode::InvalidProducerEpoch
         );
         if self.options.idempotent && of_sequence {
             return self.on_sequence_error(now, at, node, refused);

@@ -28,7 +28,8 @@ impl<W> PartitionQueue<W> {
         let Some((_, since)) = self.queue.front() else { return false };
         let ready = self.is_open() && self.retry_at.is_none();
         let has_id = self.sequence.is_some() || !self.options.idempotent;
-        let window = if self.options.idempotent && !self.renew { PRODUCER_WINDOW_BATCHES } else { 1 };
+        let window =
+            if self.options.idempotent && !self.renew { PRODUCER_WINDOW_BATCHES } else { 1 };
         if !ready || !has_id || self.in_flight_batches.len() >= window {
             return false;
         }
@@ -37,24 +38,38 @@ impl<W> PartitionQueue<W> {
         // the leader has work while the answer travels. Fewer records wait, since each batch has a
         // fixed cost.
         let on_its_way = self.in_flight_batches.front().map_or(0, |in_flight| in_flight.cost);
-        let follows = lingered && self.in_flight_batches.len() < 2 && self.queued_bytes >= on_its_way;
+        let follows =
+            lingered && self.in_flight_batches.len() < 2 && self.queued_bytes >= on_its_way;
         let waited = !self.options.linger.is_zero() && lingered;
         let flushes = self.settled_below() < self.flush_below;
         let is_spaced = lingered && self.spaced_at().is_some_and(|at| at <= now);
-        follows || is_spaced || waited || flushes || self.closing || self.queued_bytes >= self.options.batch_bytes
+        follows
+            || is_spaced
+            || waited
+            || flushes
+            || self.closing
+            || self.queued_bytes >= self.options.batch_bytes
     }
 
     /// When a small batch may follow the last one on a long link. The window is spread evenly over a
     /// round trip, so a record waits for a fifth of one at most.
     pub(super) fn spaced_at(&self) -> Option<MonotonicTime> {
         let round_trip = self.way?.fastest.filter(|time| *time >= FAR)?;
-        Some(self.in_flight_batches.back()?.sent_at?.plus(round_trip / PRODUCER_WINDOW_BATCHES as u32))
+        Some(
+            self.in_flight_batches
+                .back()?
+                .sent_at?
+                .plus(round_trip / PRODUCER_WINDOW_BATCHES as u32),
+        )
     }
 
     /// Begins a new epoch with the next batch. Returns `false` if the queue needs a new producer id
     /// first. Call it only while no batch is in flight.
     fn begin_epoch(&mut self) -> bool {
-        debug_assert!(self.in_flight_batches.is_empty(), "an epoch ends when all of its batches are settled");
+        debug_assert!(
+            self.in_flight_batches.is_empty(),
+            "an epoch ends when all of its batches are settled"
+        );
         debug_assert!(!self.is_transactional, "a queue in a transaction stops at a gap");
         self.renew = false;
         let Some(sequence) = self.sequence else { return true };
@@ -71,7 +86,9 @@ impl<W> PartitionQueue<W> {
         let mut waiters = Vec::new();
         let mut refused = 0;
         while let Some((given, _)) = self.queue.front() {
-            if !builder.is_empty() && builder.estimated_bytes_with(&given.record) > self.options.batch_bytes {
+            if !builder.is_empty()
+                && builder.estimated_bytes_with(&given.record) > self.options.batch_bytes
+            {
                 break;
             }
             let pushed = builder.push(&given.record);
@@ -106,7 +123,8 @@ impl<W> PartitionQueue<W> {
         match builder.build() {
             Ok(bytes) => {
                 if let Some(sequence) = &mut self.sequence {
-                    sequence.base_sequence = ProducerSequence::advance(sequence.base_sequence, count);
+                    sequence.base_sequence =
+                        ProducerSequence::advance(sequence.base_sequence, count);
                 }
                 Some(InFlightBatch::new(bytes, waiters, first_number + refused))
             }
@@ -125,9 +143,14 @@ impl<W> PartitionQueue<W> {
         let Some(way) = self.way else { return };
         self.attempts += 1;
         let in_flight = &mut self.in_flight_batches[at];
-        let within = in_flight.answered_by(self.options.stops).map_or(Duration::ZERO, |at| at.since(now));
+        let within =
+            in_flight.answered_by(self.options.stops).map_or(Duration::ZERO, |at| at.since(now));
         in_flight.sent(way.node, self.attempts, now);
-        self.outputs.push(Output::Send(Send { attempt: self.attempts, batch: in_flight.bytes.clone(), within }));
+        self.outputs.push(Output::Send(Send {
+            attempt: self.attempts,
+            batch: in_flight.bytes.clone(),
+            within,
+        }));
     }
 }
 

@@ -57,7 +57,8 @@ impl<W> PartitionQueue<W> {
         let failed = self.in_flight_batches.split_off(at);
         // A leader appends a batch only after the one before it. So if the first wasn't appended,
         // none was.
-        let none_appended = failed.front().is_some_and(|in_flight| in_flight.outcome() == Outcome::Rejected);
+        let none_appended =
+            failed.front().is_some_and(|in_flight| in_flight.outcome() == Outcome::Rejected);
         for mut in_flight in failed {
             self.outputs.extend(in_flight.attempt.take().map(super::Output::Abandon));
             if none_appended {

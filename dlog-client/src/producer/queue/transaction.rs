@@ -14,7 +14,10 @@ impl<W> PartitionQueue<W> {
     pub fn begin_transaction(&mut self, producer: ProducerEpoch) {
         debug_assert!(self.options.idempotent, "transactional batches have a sequence");
         if !self.is_empty() {
-            let error = Error::rejected(ErrorCode::InvalidProducerEpoch, "the record's transaction was aborted");
+            let error = Error::rejected(
+                ErrorCode::InvalidProducerEpoch,
+                "the record's transaction was aborted",
+            );
             self.refuse_queue(&error);
             if !self.in_flight_batches.is_empty() {
                 self.give_up(0, &error);
@@ -22,8 +25,10 @@ impl<W> PartitionQueue<W> {
         }
         // After a record's deadline, its result doesn't matter: the transaction is aborted.
         self.options.stops = Some(Duration::ZERO);
-        self.sequence = Some(ProducerSequence { id: producer.id, epoch: producer.epoch, base_sequence: 0 });
-        (self.is_transactional, self.renew, self.stopped, self.last_error) = (true, false, None, None);
+        self.sequence =
+            Some(ProducerSequence { id: producer.id, epoch: producer.epoch, base_sequence: 0 });
+        (self.is_transactional, self.renew, self.stopped, self.last_error) =
+            (true, false, None, None);
         self.tries.reset();
     }
 }
@@ -32,7 +37,9 @@ impl<W> PartitionQueue<W> {
 mod tests {
     use super::super::{Found, Output, PartitionQueueOptions, Placed, QueuedRecord, Refused};
     use super::*;
-    use dlog_core::{BatchHeader, Codec, MonotonicTime, NodeId, Offset, ProducerId, Record, TimestampMs};
+    use dlog_core::{
+        BatchHeader, Codec, MonotonicTime, NodeId, Offset, ProducerId, Record, TimestampMs,
+    };
 
     const NOW: MonotonicTime = MonotonicTime(1);
 
@@ -60,7 +67,8 @@ mod tests {
     /// Pushes a record. Returns the attempt and the producer id, epoch and sequence of each batch
     /// that is sent, and the number of records that fail.
     fn push(queue: &mut PartitionQueue<()>) -> (Vec<(u64, i64, i16, i32)>, usize) {
-        let (record, deadline) = (Record::new(TimestampMs(1), "v"), NOW.plus(Duration::from_secs(1)));
+        let (record, deadline) =
+            (Record::new(TimestampMs(1), "v"), NOW.plus(Duration::from_secs(1)));
         queue.push(NOW, QueuedRecord { record, cost: 1, deadline, waiter: () });
         queue.turn(NOW, || true);
         let (mut sent, mut failed) = (Vec::new(), 0);
@@ -69,7 +77,12 @@ mod tests {
                 Output::Send(send) => {
                     let header = BatchHeader::decode(&send.batch).expect("a batch");
                     assert!(header.is_transactional());
-                    sent.push((send.attempt, header.producer_id, header.producer_epoch, header.base_sequence));
+                    sent.push((
+                        send.attempt,
+                        header.producer_id,
+                        header.producer_epoch,
+                        header.base_sequence,
+                    ));
                 }
                 Output::Tell((), result) => failed += usize::from(result.is_err()),
                 Output::Find(_) => panic!("the link is kept"),
@@ -93,11 +106,22 @@ mod tests {
 
     #[test]
     fn it_stops_where_another_queue_would_begin_an_epoch() {
-        for code in [ErrorCode::OutOfOrderSequence, ErrorCode::UnknownProducerId, ErrorCode::InvalidProducerEpoch] {
+        for code in [
+            ErrorCode::OutOfOrderSequence,
+            ErrorCode::UnknownProducerId,
+            ErrorCode::InvalidProducerEpoch,
+        ] {
             let mut queue = queue();
             push(&mut queue);
-            queue.answered(NOW, 1, Err(Refused { error: Error::rejected(code, "refused"), hinted: false }));
-            assert_eq!((push(&mut queue), queue.stopped().map(Error::code)), ((vec![], 2), Some(code)));
+            queue.answered(
+                NOW,
+                1,
+                Err(Refused { error: Error::rejected(code, "refused"), hinted: false }),
+            );
+            assert_eq!(
+                (push(&mut queue), queue.stopped().map(Error::code)),
+                ((vec![], 2), Some(code))
+            );
             queue.begin_transaction(epoch(7, 6));
             assert_eq!(push(&mut queue), (vec![(2, 7, 6, 0)], 0));
         }

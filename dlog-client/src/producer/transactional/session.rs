@@ -38,10 +38,17 @@ enum Decision {
 
 impl Session {
     /// Takes over the id. Without one, the node draws it.
-    pub(super) async fn open(client: Client, id: Option<String>, timeout: Duration) -> Result<Session, Error> {
+    pub(super) async fn open(
+        client: Client,
+        id: Option<String>,
+        timeout: Duration,
+    ) -> Result<Session, Error> {
         // The node refuses what is out of range, and names the range.
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
-        let answer = init(&client, v1::InitTransactionsRequest { transactional_id: id, timeout_ms, producer: None });
+        let answer = init(
+            &client,
+            v1::InitTransactionsRequest { transactional_id: id, timeout_ms, producer: None },
+        );
         let answer = answer.await?;
         Ok(Session {
             client,
@@ -69,16 +76,29 @@ impl Session {
     }
 
     /// Adds a group's offsets to the unfinished transaction.
-    pub(super) async fn add_positions(&self, commit: v1::CommitPositionsRequest) -> Result<(), Error> {
+    pub(super) async fn add_positions(
+        &self,
+        commit: v1::CommitPositionsRequest,
+    ) -> Result<(), Error> {
         let v1::CommitPositionsRequest { group, membership, positions, topic_ids } = commit;
         let transactional_id = self.id.clone();
         let producer = Some(self.producer.into());
-        let request = v1::AddPositionsRequest { transactional_id, producer, group, membership, positions, topic_ids };
+        let request = v1::AddPositionsRequest {
+            transactional_id,
+            producer,
+            group,
+            membership,
+            positions,
+            topic_ids,
+        };
         let call = |connection: Connection, within| {
             let request = self.client.timed_request(request.clone(), within);
             async move { services::transactions_client(connection.channel).add_positions(request).await }
         };
-        self.client.any_node(0, "adding the offsets", self.client.deadline(), Retry::Always, call).await.map(drop)
+        self.client
+            .any_node(0, "adding the offsets", self.client.deadline(), Retry::Always, call)
+            .await
+            .map(drop)
     }
 
     /// Commits, and waits until the deadline for the partitions to have the result.
@@ -86,11 +106,12 @@ impl Session {
         let producer = self.producer;
         let deadline = self.client.deadline();
         self.unfinished = Some(Decision::Commit);
-        let mut answer = self.end(producer, Decision::Commit, deadline).await.inspect_err(|error| {
-            if error.outcome() == Outcome::Rejected {
-                self.unfinished = Some(Decision::Abort);
-            }
-        })?;
+        let mut answer =
+            self.end(producer, Decision::Commit, deadline).await.inspect_err(|error| {
+                if error.outcome() == Outcome::Rejected {
+                    self.unfinished = Some(Decision::Abort);
+                }
+            })?;
         self.advance(answer.producer, answer.coordinator)?;
         while !answer.complete && !deadline.has_passed() {
             // The commit is stored, so no error matters any more.
@@ -106,7 +127,12 @@ impl Session {
         match self.end(self.producer, decision, self.client.deadline()).await {
             Ok(answer) => self.advance(answer.producer, answer.coordinator),
             // The coordinator has ended it. Init tells a timeout from a newer producer.
-            Err(error) if matches!(error.code(), ErrorCode::InvalidProducerEpoch | ErrorCode::UnknownProducerId) => {
+            Err(error)
+                if matches!(
+                    error.code(),
+                    ErrorCode::InvalidProducerEpoch | ErrorCode::UnknownProducerId
+                ) =>
+            {
                 let request = v1::InitTransactionsRequest {
                     transactional_id: Some(self.id.clone()),
                     timeout_ms: self.timeout_ms,
@@ -122,12 +148,22 @@ impl Session {
     /// Ends the unfinished transaction without waiting, so that readers needn't wait for the next
     /// one. [`Session::finish`] later repeats the call to learn the next epoch.
     pub(super) fn finish_in_background(&self) {
-        let (Some(decision), Ok(runtime)) = (self.unfinished, tokio::runtime::Handle::try_current()) else { return };
+        let (Some(decision), Ok(runtime)) =
+            (self.unfinished, tokio::runtime::Handle::try_current())
+        else {
+            return;
+        };
         let session = self.clone();
-        runtime.spawn(async move { session.end(session.producer, decision, session.client.deadline()).await });
+        runtime.spawn(async move {
+            session.end(session.producer, decision, session.client.deadline()).await
+        });
     }
 
-    fn advance(&mut self, producer: Option<v1::TransactionProducer>, coordinator: u32) -> Result<(), Error> {
+    fn advance(
+        &mut self,
+        producer: Option<v1::TransactionProducer>,
+        coordinator: u32,
+    ) -> Result<(), Error> {
         self.producer = ProducerEpoch::try_from(producer.unwrap_or_default())?;
         (self.unfinished, self.coordinator) = (None, Some(NodeId(coordinator)));
         Ok(())
@@ -165,8 +201,14 @@ impl Session {
         let mut may_be_applied = false;
         if let Some(node) = self.coordinator.and_then(|node| self.client.node_by_id(node)) {
             let within = deadline.remaining(ATTEMPT);
-            match self.client.call(&node.address, within, |connection| call(connection, within)).await {
-                Err(error) if error.is_retryable() => may_be_applied = error.outcome() == Outcome::Unknown,
+            match self
+                .client
+                .call(&node.address, within, |connection| call(connection, within))
+                .await
+            {
+                Err(error) if error.is_retryable() => {
+                    may_be_applied = error.outcome() == Outcome::Unknown
+                }
                 answer => return answer,
             }
         }
@@ -179,10 +221,15 @@ impl Session {
     }
 }
 
-async fn init(client: &Client, request: v1::InitTransactionsRequest) -> Result<v1::InitTransactionsResponse, Error> {
+async fn init(
+    client: &Client,
+    request: v1::InitTransactionsRequest,
+) -> Result<v1::InitTransactionsResponse, Error> {
     let call = |connection: Connection, within| {
         let request = client.timed_request(request.clone(), within);
         async move { services::transactions_client(connection.channel).init(request).await }
     };
-    client.any_node(0, "taking over the transactional id", client.deadline(), Retry::Always, call).await
+    client
+        .any_node(0, "taking over the transactional id", client.deadline(), Retry::Always, call)
+        .await
 }

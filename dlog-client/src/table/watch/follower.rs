@@ -82,14 +82,19 @@ async fn check_layout(table: &Table, fresh: bool) -> Result<(), Error> {
     };
     // The followers also notice a topic that was deleted.
     let Some(now) = answer.topics.iter().find(|now| now.id == topic.id.0) else { return Ok(()) };
-    if now.partitions.len() == topic.partitions.len() && Partitioner::named(&now.partitioner) == topic.partitioner {
+    if now.partitions.len() == topic.partitions.len()
+        && Partitioner::named(&now.partitioner) == topic.partitioner
+    {
         return Ok(());
     }
     if !fresh {
         // This node may be behind.
         return Box::pin(check_layout(table, true)).await;
     }
-    let text = format!("the partitioner or the partitions of {} have changed; open the table again", topic.name);
+    let text = format!(
+        "the partitioner or the partitions of {} have changed; open the table again",
+        topic.name
+    );
     Err(Error::rejected(ErrorCode::InvalidArgument, text))
 }
 
@@ -115,7 +120,10 @@ impl Follower {
 
     async fn send(&self, event: Option<Event>, next: Offset, turn: &Turn) {
         // The watch ends its tasks when it is dropped.
-        let _ = self.updates.send((self.partition, Ok(Update { event, next, turn: turn.clone() }))).await;
+        let _ = self
+            .updates
+            .send((self.partition, Ok(Update { event, next, turn: turn.clone() })))
+            .await;
     }
 
     async fn turn(&self) -> Turn {
@@ -128,7 +136,9 @@ impl Follower {
         stream: &mut BatchStream,
         mut is_behind: bool,
     ) -> Result<Option<(CheckedBatches, Turn)>, Error> {
-        let Some(turns) = &self.turns else { return Ok(stream.next().await?.map(|answer| (answer, None))) };
+        let Some(turns) = &self.turns else {
+            return Ok(stream.next().await?.map(|answer| (answer, None)));
+        };
         let from = stream.request.from;
         loop {
             let turn = if is_behind {
@@ -143,11 +153,15 @@ impl Follower {
             is_behind = answer.is_ok();
             if let Ok(answer) = answer {
                 let Some(answer) = answer? else { return Ok(None) };
-                let is_small = answer.batches.iter().all(|(header, _)| header.codec() == Codec::None)
-                    && answer.batches.iter().map(|(_, batch)| batch.len()).sum::<usize>() <= SMALL_BYTES;
+                let is_small =
+                    answer.batches.iter().all(|(header, _)| header.codec() == Codec::None)
+                        && answer.batches.iter().map(|(_, batch)| batch.len()).sum::<usize>()
+                            <= SMALL_BYTES;
                 if is_small {
                     return Ok(Some((answer, None)));
-                } else if let Some(turn) = turn.or_else(|| Arc::clone(turns).try_acquire_owned().ok().map(Arc::new)) {
+                } else if let Some(turn) =
+                    turn.or_else(|| Arc::clone(turns).try_acquire_owned().ok().map(Arc::new))
+                {
                     return Ok(Some((answer, Some(turn))));
                 }
             }
@@ -157,7 +171,8 @@ impl Follower {
 
     /// Sends the entries that haven't changed since the first page. The log has the others.
     async fn list(&self) -> Result<Coverage, Error> {
-        let options = ListOptions { prefix: self.prefix.clone(), values: true, ..ListOptions::default() };
+        let options =
+            ListOptions { prefix: self.prefix.clone(), values: true, ..ListOptions::default() };
         let mut after = Bytes::new();
         let mut first = None;
         loop {
@@ -168,12 +183,17 @@ impl Follower {
             };
             let indexed_to = *first.get_or_insert(Offset(page.indexed_to));
             for entry in page.entries.into_iter().filter(|entry| entry.revision < indexed_to.0) {
-                self.send(Some(Event::Put(Entry::new(self.partition, entry))), indexed_to, &turn).await;
+                self.send(Some(Event::Put(Entry::new(self.partition, entry))), indexed_to, &turn)
+                    .await;
             }
             match page.next {
                 Some(next) => after = next,
                 None => {
-                    return Ok(Coverage { indexed_to, complete_at: Offset(page.indexed_to), ..Coverage::default() });
+                    return Ok(Coverage {
+                        indexed_to,
+                        complete_at: Offset(page.indexed_to),
+                        ..Coverage::default()
+                    });
                 }
             }
         }
@@ -182,14 +202,24 @@ impl Follower {
     /// Sends changes until the watcher needs a reset. That is so if it may have missed a deletion,
     /// or has seen changes that a recovery has lost. Each gap causes only one reset: `reset_gap`
     /// is the start of the last such gap.
-    async fn follow(&self, mut coverage: Coverage, reset_gap: &mut Option<u64>) -> Result<(), Error> {
+    async fn follow(
+        &self,
+        mut coverage: Coverage,
+        reset_gap: &mut Option<u64>,
+    ) -> Result<(), Error> {
         let mut stream = self.stream(coverage.indexed_to);
         let mut advanced_at = Instant::now();
         let mut is_behind = !coverage.covers(coverage.indexed_to);
         loop {
             let from = coverage.indexed_to;
-            hand_on(&mut stream, self.send(coverage.covers(from).then_some(Event::Synced), from, &None)).await;
-            let Some((CheckedBatches { batches, marks }, turn)) = self.read(&mut stream, is_behind).await? else {
+            hand_on(
+                &mut stream,
+                self.send(coverage.covers(from).then_some(Event::Synced), from, &None),
+            )
+            .await;
+            let Some((CheckedBatches { batches, marks }, turn)) =
+                self.read(&mut stream, is_behind).await?
+            else {
                 return Ok(());
             };
             if let Some(lost) = stream.gaps.lost_before(from.0)
@@ -201,10 +231,13 @@ impl Follower {
             let compacted_to = Offset(marks.compacted_to);
             let tombstones_below = Offset(marks.tombstones_below);
             let removed = LogMarks { compacted_to, tombstones_below, ..LogMarks::default() };
-            let Some(after) = coverage.after_read(Offset(stream.request.from), removed) else { return Ok(()) };
+            let Some(after) = coverage.after_read(Offset(stream.request.from), removed) else {
+                return Ok(());
+            };
             let mut is_checked = false;
             for (_, batch) in batches {
-                hand_on(&mut stream, self.send_changes(&batch, from, &turn, &mut is_checked)).await?;
+                hand_on(&mut stream, self.send_changes(&batch, from, &turn, &mut is_checked))
+                    .await?;
             }
             coverage = after;
             if after.indexed_to > from {
@@ -217,7 +250,13 @@ impl Follower {
     }
 
     /// `is_checked` says that the layout was checked since this batch was read.
-    async fn send_changes(&self, batch: &Bytes, from: Offset, turn: &Turn, is_checked: &mut bool) -> Result<(), Error> {
+    async fn send_changes(
+        &self,
+        batch: &Bytes,
+        from: Offset,
+        turn: &Turn,
+        is_checked: &mut bool,
+    ) -> Result<(), Error> {
         for (key, record) in changes(batch, from).filter(|(key, _)| key.starts_with(&self.prefix)) {
             if self.table.partition_of(&key) != self.partition {
                 // The key may be older than the table. Otherwise no cursor must pass it.
@@ -227,7 +266,12 @@ impl Follower {
             } else {
                 let event = if record.record.value.is_some() { Event::Put } else { Event::Delete };
                 let next = record.offset.plus(1);
-                self.send(Some(event(Entry::new(self.partition, KeyEntry::of_record(key, record)))), next, turn).await;
+                self.send(
+                    Some(event(Entry::new(self.partition, KeyEntry::of_record(key, record)))),
+                    next,
+                    turn,
+                )
+                .await;
             }
         }
         Ok(())
@@ -235,9 +279,11 @@ impl Follower {
 
     fn stream(&self, from: Offset) -> BatchStream {
         let Table { client, topic, .. } = &self.table;
-        let mut stream = BatchStream::new(client, topic.name.clone(), topic.id, self.partition, Duration::MAX);
+        let mut stream =
+            BatchStream::new(client, topic.name.clone(), topic.id, self.partition, Duration::MAX);
         stream.seek(from.0, None);
-        (stream.request.follow, stream.request.linearizable, stream.request.max_bytes) = (true, true, ANSWER_BYTES);
+        (stream.request.follow, stream.request.linearizable, stream.request.max_bytes) =
+            (true, true, ANSWER_BYTES);
         let by_prefix = (!self.prefix.is_empty()).then(|| Condition::key_prefix(&self.prefix[..]));
         stream.request.select(&Selection::new(Filter::new(by_prefix).unwrap_or_default()));
         stream

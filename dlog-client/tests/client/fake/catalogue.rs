@@ -9,7 +9,10 @@ use tonic::{Request, Response, Status};
 
 #[tonic::async_trait]
 impl Cluster for Node {
-    async fn metadata(&self, request: Request<v1::MetadataRequest>) -> Result<Response<v1::MetadataResponse>, Status> {
+    async fn metadata(
+        &self,
+        request: Request<v1::MetadataRequest>,
+    ) -> Result<Response<v1::MetadataResponse>, Status> {
         use v1::topic_selector::By;
         let mut state = self.fake.state();
         let request = request.into_inner();
@@ -28,7 +31,10 @@ impl Cluster for Node {
             partition: index as u32,
             leader: state.claimed_leader.or(state.leader),
             term: state.term,
-            replicas: state.replicas.clone().unwrap_or_else(|| state.addresses.keys().copied().collect()),
+            replicas: state
+                .replicas
+                .clone()
+                .unwrap_or_else(|| state.addresses.keys().copied().collect()),
         };
         let topic = v1::TopicMetadata {
             partitioner: String::new(),
@@ -49,11 +55,17 @@ impl Cluster for Node {
         }))
     }
 
-    async fn health(&self, _request: Request<v1::HealthRequest>) -> Result<Response<v1::HealthResponse>, Status> {
+    async fn health(
+        &self,
+        _request: Request<v1::HealthRequest>,
+    ) -> Result<Response<v1::HealthResponse>, Status> {
         Ok(Response::new(v1::HealthResponse { healthy: true, ..v1::HealthResponse::default() }))
     }
 
-    async fn status(&self, _request: Request<v1::StatusRequest>) -> Result<Response<v1::StatusResponse>, Status> {
+    async fn status(
+        &self,
+        _request: Request<v1::StatusRequest>,
+    ) -> Result<Response<v1::StatusResponse>, Status> {
         Err(Status::unimplemented("not needed"))
     }
 
@@ -71,7 +83,10 @@ impl Cluster for Node {
         Err(Status::unimplemented("not needed"))
     }
 
-    async fn diagnose(&self, _request: Request<v1::DiagnoseRequest>) -> Result<Response<v1::DiagnoseResponse>, Status> {
+    async fn diagnose(
+        &self,
+        _request: Request<v1::DiagnoseRequest>,
+    ) -> Result<Response<v1::DiagnoseResponse>, Status> {
         Err(Status::unimplemented("not needed"))
     }
 
@@ -94,7 +109,11 @@ impl Cluster for Node {
         _request: Request<v1::NodeStatsRequest>,
     ) -> Result<Response<v1::NodeStatsResponse>, Status> {
         let name = format!("n{}", self.id);
-        Ok(Response::new(v1::NodeStatsResponse { node_id: self.id, name, ..v1::NodeStatsResponse::default() }))
+        Ok(Response::new(v1::NodeStatsResponse {
+            node_id: self.id,
+            name,
+            ..v1::NodeStatsResponse::default()
+        }))
     }
 }
 
@@ -109,7 +128,11 @@ impl Admin for Node {
         if !state.create_answers.is_empty() {
             state.create_answers.remove(0)?;
         }
-        Ok(Response::new(v1::CreateTopicResponse { topic_id: 9, created: true, placements: Vec::new() }))
+        Ok(Response::new(v1::CreateTopicResponse {
+            topic_id: 9,
+            created: true,
+            placements: Vec::new(),
+        }))
     }
 
     async fn delete_topic(
@@ -126,7 +149,10 @@ impl Admin for Node {
         drop(state);
         if repeated {
             // What the first one did is told again.
-            return Ok(Response::new(v1::DeleteTopicResponse { name: TOPIC.to_owned(), ..Default::default() }));
+            return Ok(Response::new(v1::DeleteTopicResponse {
+                name: TOPIC.to_owned(),
+                ..Default::default()
+            }));
         }
         Err(status::to_status(&self.fake.error(ErrorCode::UnknownTopic, false)))
     }
@@ -235,7 +261,8 @@ impl Admin for Node {
     ) -> Result<Response<v1::AllocateProducerIdResponse>, Status> {
         let mut state = self.fake.state();
         state.next_producer_id += 1;
-        let answer = v1::AllocateProducerIdResponse { first_producer_id: state.next_producer_id, count: 1 };
+        let answer =
+            v1::AllocateProducerIdResponse { first_producer_id: state.next_producer_id, count: 1 };
         Ok(Response::new(answer))
     }
 }

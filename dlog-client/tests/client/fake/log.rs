@@ -22,7 +22,9 @@ struct FakeProducer {
 
 impl FakeLog {
     pub fn end(&self) -> u64 {
-        self.batches.last().map_or(0, |batch| BatchHeader::decode(batch).expect("own").next_offset().0)
+        self.batches
+            .last()
+            .map_or(0, |batch| BatchHeader::decode(batch).expect("own").next_offset().0)
     }
 
     /// Appends, or finds the first append of the same sequence.
@@ -38,7 +40,9 @@ impl FakeLog {
             if sequence.epoch > producer.epoch {
                 *producer = fresh();
             }
-            if let Some((_, base, last)) = producer.known.iter().find(|(base, ..)| *base == sequence.base_sequence) {
+            if let Some((_, base, last)) =
+                producer.known.iter().find(|(base, ..)| *base == sequence.base_sequence)
+            {
                 return Ok((*base, *last, true));
             }
             if sequence.base_sequence != producer.next {
@@ -55,14 +59,18 @@ impl FakeLog {
     pub fn fill(&mut self, values: &[&str]) {
         let mut builder = dlog_core::BatchBuilder::new(dlog_core::Codec::None);
         for value in values {
-            let record = dlog_core::Record::new(dlog_core::TimestampMs(1), value.as_bytes().to_vec());
+            let record =
+                dlog_core::Record::new(dlog_core::TimestampMs(1), value.as_bytes().to_vec());
             builder.push(&record).expect("fits");
         }
         self.append(&builder.build().expect("records")).expect("no sequence");
     }
 
     pub fn values(&self) -> Vec<String> {
-        let decoded = self.batches.iter().flat_map(|batch| dlog_core::batch::decode_records(batch).expect("own"));
+        let decoded = self
+            .batches
+            .iter()
+            .flat_map(|batch| dlog_core::batch::decode_records(batch).expect("own"));
         decoded.map(|record| text(record.expect("own").record.value)).collect()
     }
 }

@@ -21,10 +21,12 @@ impl Node {
         };
         self.fake.changed.send_replace(());
         let respond = |result: Result<(u64, u64, bool), ErrorDetail>| {
-            let mut response = v1::ProduceResponse { request_id: input.request_id, ..Default::default() };
+            let mut response =
+                v1::ProduceResponse { request_id: input.request_id, ..Default::default() };
             match result {
                 Ok((base, last, duplicate)) => {
-                    (response.base_offset, response.last_offset, response.duplicate) = (base, last, duplicate);
+                    (response.base_offset, response.last_offset, response.duplicate) =
+                        (base, last, duplicate);
                 }
                 Err(error) => response.error = Some(status::to_message(&error)),
             }
@@ -71,12 +73,15 @@ impl Log for Node {
         let (node, mut requests) = (self.clone(), request.into_inner());
         tokio::spawn(async move {
             while let Some(Ok(request)) = requests.next().await {
-                let input = ProduceInput::try_from(request).expect("the client sends valid requests");
+                let input =
+                    ProduceInput::try_from(request).expect("the client sends valid requests");
                 match node.produce_one(input) {
                     Some(Ok(Some(response))) => sender.send(Ok(response)).unwrap_or(()),
                     Some(_) => {}
                     None => {
-                        sender.send(Err(Status::unavailable("the connection was cut"))).unwrap_or(());
+                        sender
+                            .send(Err(Status::unavailable("the connection was cut")))
+                            .unwrap_or(());
                         return;
                     }
                 }
@@ -92,8 +97,12 @@ impl Log for Node {
         Err(Status::unimplemented("not needed"))
     }
 
-    async fn consume(&self, request: Request<v1::ConsumeRequest>) -> Result<Response<Self::ConsumeStream>, Status> {
-        let input = ConsumeInput::try_from(request.into_inner()).expect("the client sends valid requests");
+    async fn consume(
+        &self,
+        request: Request<v1::ConsumeRequest>,
+    ) -> Result<Response<Self::ConsumeStream>, Status> {
+        let input =
+            ConsumeInput::try_from(request.into_inner()).expect("the client sends valid requests");
         self.fake.set(|state| state.consumed.push((self.id, input.clone())));
         let (sender, receiver) = mpsc::unbounded_channel();
         let node = self.clone();
@@ -109,7 +118,8 @@ impl Log for Node {
         &self,
         request: Request<v1::ListOffsetsRequest>,
     ) -> Result<Response<v1::ListOffsetsResponse>, Status> {
-        let input = ListOffsetsInput::try_from(request.into_inner()).expect("the client sends valid requests");
+        let input = ListOffsetsInput::try_from(request.into_inner())
+            .expect("the client sends valid requests");
         self.fake.set(|state| state.offsets_asked.push((self.id, input.clone())));
         if self.fake.state().silent.contains(&self.id) {
             std::future::pending::<()>().await;
@@ -135,7 +145,9 @@ impl Log for Node {
                 ..v1::PartitionOffsets::default()
             }
         };
-        Ok(Response::new(v1::ListOffsetsResponse { partitions: input.partitions.iter().map(of).collect() }))
+        Ok(Response::new(v1::ListOffsetsResponse {
+            partitions: input.partitions.iter().map(of).collect(),
+        }))
     }
 }
 
@@ -153,7 +165,9 @@ impl Node {
             return Err(self.fake.error(ErrorCode::NoLeader, false));
         }
         let state = self.fake.state();
-        let lags = partitions.iter().any(|partition| state.logs[partition.0 as usize].end() > self.has(&state));
+        let lags = partitions
+            .iter()
+            .any(|partition| state.logs[partition.0 as usize].end() > self.has(&state));
         drop(state);
         if lags { Err(self.fake.error(ErrorCode::NotYetAvailable, true)) } else { Ok(()) }
     }
@@ -167,10 +181,16 @@ impl Node {
         loop {
             let (batches, has, log_start) = {
                 let state = self.fake.state();
-                (state.logs[input.partition.0 as usize].batches.clone(), self.has(&state), state.log_start)
+                (
+                    state.logs[input.partition.0 as usize].batches.clone(),
+                    self.has(&state),
+                    state.log_start,
+                )
             };
             if next < log_start {
-                return Err(status::to_status(&self.fake.error(ErrorCode::OffsetOutOfRange, false)));
+                return Err(status::to_status(
+                    &self.fake.error(ErrorCode::OffsetOutOfRange, false),
+                ));
             }
             for batch in batches {
                 let header = BatchHeader::decode(&batch).expect("own");

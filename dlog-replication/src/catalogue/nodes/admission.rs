@@ -25,10 +25,17 @@ pub(crate) struct JoiningNode {
 
 impl Nodes {
     /// Checks whether a node can be admitted. Changes nothing.
-    pub(crate) fn check_admit(&self, admit: &AdmitNode, founded: bool) -> Result<Admission, Rejection> {
+    pub(crate) fn check_admit(
+        &self,
+        admit: &AdmitNode,
+        founded: bool,
+    ) -> Result<Admission, Rejection> {
         let reject = |code, message: String| Err(Rejection::new(code, message));
         if !founded {
-            return reject(RejectionCode::ClusterConflict, "there is no cluster to join yet".to_owned());
+            return reject(
+                RejectionCode::ClusterConflict,
+                "there is no cluster to join yet".to_owned(),
+            );
         }
         // The node has no id yet, and the check of the name accepts any.
         check_name(NodeId(1), &admit.name)?;
@@ -38,7 +45,9 @@ impl Nodes {
         };
         let name = shown(&admit.name);
         match self.by_name(&admit.name) {
-            Some(known) if known.directory == Some(directory) => return Ok(Admission::Known(known.node)),
+            Some(known) if known.directory == Some(directory) => {
+                return Ok(Admission::Known(known.node));
+            }
             Some(known) => {
                 let message = format!(
                     "the name {name} belongs to node {}, which has another data directory. If that one is lost for good, \
@@ -51,8 +60,10 @@ impl Nodes {
             None => {}
         }
         if let Some(known) = self.iter().find(|info| info.directory == Some(directory)) {
-            let message =
-                format!("the data directory of {name} is that of node {}: start it under that name", known.name);
+            let message = format!(
+                "the data directory of {name} is that of node {}: start it under that name",
+                known.name
+            );
             return reject(RejectionCode::NodeConflict, message);
         }
         // The new id is greater than all earlier ones, including those of removed nodes, because
@@ -65,15 +76,21 @@ impl Nodes {
                 Ok(Admission::New(JoiningNode { node, directory }))
             }
             _ => {
-                let message =
-                    format!("the cluster has {NODES_MAX} nodes, which is the limit, or its node ids are used up");
+                let message = format!(
+                    "the cluster has {NODES_MAX} nodes, which is the limit, or its node ids are used up"
+                );
                 reject(RejectionCode::LimitReached, message)
             }
         }
     }
 
     /// Admits a node that passed [`check_admit`](Self::check_admit).
-    pub(crate) fn admit(&mut self, admit: &AdmitNode, joining: &JoiningNode, changes: &mut Changes) -> NodeId {
+    pub(crate) fn admit(
+        &mut self,
+        admit: &AdmitNode,
+        joining: &JoiningNode,
+        changes: &mut Changes,
+    ) -> NodeId {
         let mut info = NodeInfo::new(joining.node, &admit.name);
         info.peer_address.clone_from(&admit.peer_address);
         info.directory = Some(joining.directory);

@@ -6,8 +6,14 @@ use crate::support_tests::{cluster, create_topic};
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 
-fn count(placed: &[Vec<NodeId>], nodes: usize, holds: impl Fn(&[NodeId], NodeId) -> bool) -> Vec<usize> {
-    (1..=nodes as u32).map(|node| placed.iter().filter(|set| holds(set, NodeId(node))).count()).collect()
+fn count(
+    placed: &[Vec<NodeId>],
+    nodes: usize,
+    holds: impl Fn(&[NodeId], NodeId) -> bool,
+) -> Vec<usize> {
+    (1..=nodes as u32)
+        .map(|node| placed.iter().filter(|set| holds(set, NodeId(node))).count())
+        .collect()
 }
 
 fn spread(counts: &[usize]) -> usize {
@@ -19,7 +25,8 @@ fn spread(counts: &[usize]) -> usize {
 fn golden_placement() {
     let catalogue = cluster(&["", "", "", "", ""]);
     let placed = place(&catalogue, 5, 3, &BTreeSet::new()).expect("enough nodes");
-    let numbers: Vec<Vec<u32>> = placed.iter().map(|set| set.iter().map(|node| node.0).collect()).collect();
+    let numbers: Vec<Vec<u32>> =
+        placed.iter().map(|set| set.iter().map(|node| node.0).collect()).collect();
     assert_eq!(format!("{numbers:?}"), "[[3, 5, 2], [5, 1, 4], [1, 2, 4], [2, 3, 5], [4, 1, 3]]");
 }
 
@@ -43,7 +50,11 @@ fn who_does_not_answer_gets_nothing_it_need_not() {
         assert!(set.iter().filter(|node| silent.contains(node)).count() < 2, "a majority answers");
     }
     let all = (1..=5).map(NodeId).collect();
-    assert_eq!(place(&catalogue, 5, 3, &all), place(&catalogue, 5, 3, &BTreeSet::new()), "there are no others");
+    assert_eq!(
+        place(&catalogue, 5, 3, &all),
+        place(&catalogue, 5, 3, &BTreeSet::new()),
+        "there are no others"
+    );
 }
 
 #[test]

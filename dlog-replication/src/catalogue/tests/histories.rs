@@ -17,18 +17,26 @@ enum Step {
 }
 
 fn any_body() -> impl Strategy<Value = CommandBody> {
-    let name = || prop::sample::select(vec!["a", "b", "c", "__x", "bad/name"]).prop_map(str::to_owned);
+    let name =
+        || prop::sample::select(vec!["a", "b", "c", "__x", "bad/name"]).prop_map(str::to_owned);
     let settings = || {
         prop::option::of((0u64..1 << 21, 0u64..1 << 21, 1u64..99)).prop_map(|values| {
             let (segment, batch, ms) = values?;
             let pairs = [format!("segment.bytes={segment}"), format!("max.batch.bytes={batch}")];
             let policy = if ms % 3 == 0 { "compact" } else { "delete" };
-            let kind = [format!("cleanup.policy={policy}"), format!("remote.storage.enable={}", ms % 4 == 0)];
-            TopicSettings::parse(pairs.into_iter().chain(kind).chain([format!("retention.ms={ms}")])).ok()
+            let kind = [
+                format!("cleanup.policy={policy}"),
+                format!("remote.storage.enable={}", ms % 4 == 0),
+            ];
+            TopicSettings::parse(
+                pairs.into_iter().chain(kind).chain([format!("retention.ms={ms}")]),
+            )
+            .ok()
         })
     };
     let found = (1u8..6).prop_map(|nodes| {
-        let set = BootstrapSet::new((1..=nodes).map(|node| (format!("n{node}"), [node; 16]))).expect("valid");
+        let set = BootstrapSet::new((1..=nodes).map(|node| (format!("n{node}"), [node; 16])))
+            .expect("valid");
         CommandBody::FoundCluster(set.found_command())
     });
     prop_oneof![
@@ -92,10 +100,21 @@ fn bytes_of(step: &Step, catalogue: &Catalogue, sent: &[Vec<u8>]) -> Option<Vec<
         Step::Confirm(id, log, membership) => {
             let intent = crate::Intent::of(catalogue, LogId(*log))?;
             let voters = intent.voters.iter().map(|replica| replica.0).collect();
-            let confirm = ConfirmReplicas { log: *log, intent: intent.version.0, membership: *membership, voters };
-            Some(Command::new(CommandId(*id), CommandBody::ConfirmReplicas(confirm)).encode().to_vec())
+            let confirm = ConfirmReplicas {
+                log: *log,
+                intent: intent.version.0,
+                membership: *membership,
+                voters,
+            };
+            Some(
+                Command::new(CommandId(*id), CommandBody::ConfirmReplicas(confirm))
+                    .encode()
+                    .to_vec(),
+            )
         }
-        Step::Command(id, body) => Some(Command::new(CommandId(*id), body.clone()).encode().to_vec()),
+        Step::Command(id, body) => {
+            Some(Command::new(CommandId(*id), body.clone()).encode().to_vec())
+        }
         Step::Retry(back) => sent.len().checked_sub(back + 1).map(|at| sent[at].clone()),
         Step::Bytes(bytes) => Some(bytes.clone()),
         Step::Flip(id, body, bit) => {

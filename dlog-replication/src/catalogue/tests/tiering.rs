@@ -50,7 +50,8 @@ fn tiering_needs_a_store_which_needs_the_level() {
 
 #[test]
 fn the_store_stays_while_a_topic_that_was_tiered_exists() {
-    let mut catalogue = after([raise(LEVEL), store(7), store(8), make("a", &[ON]), alter("a", &[OFF])]);
+    let mut catalogue =
+        after([raise(LEVEL), store(7), store(8), make("a", &[ON]), alter("a", &[OFF])]);
     assert_eq!(rejection(&mut catalogue, store(9)), RejectionCode::Unsafe);
     assert_eq!((catalogue.tier_store(), catalogue.has_tiered_topics()), (Some(8), true));
     apply(&mut catalogue, CommandBody::DeleteTopic(delete("a")));
@@ -59,16 +60,25 @@ fn the_store_stays_while_a_topic_that_was_tiered_exists() {
 
 #[test]
 fn the_coordinators_topic_is_never_tiered() {
-    let mut catalogue = after([raise(LEVEL), store(7), CommandBody::CreateCoordinators(CreateCoordinators {})]);
-    assert_eq!(rejection(&mut catalogue, alter(COORDINATOR_TOPIC, &[ON])), RejectionCode::InvalidSetting);
+    let mut catalogue =
+        after([raise(LEVEL), store(7), CommandBody::CreateCoordinators(CreateCoordinators {})]);
+    assert_eq!(
+        rejection(&mut catalogue, alter(COORDINATOR_TOPIC, &[ON])),
+        RejectionCode::InvalidSetting
+    );
 }
 
 #[test]
 fn a_policy_counts_only_if_it_outlived_the_upgrade() {
-    let before = [raise(3), make("left", &[COMPACT]), make("kept", &[COMPACT]), alter("left", &[DELETE])];
-    let mut catalogue = after(before.into_iter().chain([raise(LEVEL), store(7), alter("left", &[ON])]));
+    let before =
+        [raise(3), make("left", &[COMPACT]), make("kept", &[COMPACT]), alter("left", &[DELETE])];
+    let mut catalogue =
+        after(before.into_iter().chain([raise(LEVEL), store(7), alter("left", &[ON])]));
     assert_eq!(rejection(&mut catalogue, alter("kept", &[ON])), RejectionCode::InvalidSetting);
-    assert_eq!(rejection(&mut catalogue, alter("kept", &[ON, DELETE])), RejectionCode::InvalidSetting);
+    assert_eq!(
+        rejection(&mut catalogue, alter("kept", &[ON, DELETE])),
+        RejectionCode::InvalidSetting
+    );
 }
 
 #[test]
@@ -76,12 +86,20 @@ fn only_the_objects_of_a_deleted_topic_that_was_tiered_may_go() {
     let gone = |name| CommandBody::DeleteTopic(delete(name));
     let before = [raise(4), store(7), make("old", &[]), gone("old")];
     assert_eq!(after(before.clone()).deleted_objects(LogId(1)), Some(DeletedObjects::All));
-    let later =
-        [raise(5), make("plain", &[]), make("tiered", &[ON]), make("kept", &[ON]), gone("plain"), gone("tiered")];
+    let later = [
+        raise(5),
+        make("plain", &[]),
+        make("tiered", &[ON]),
+        make("kept", &[ON]),
+        gone("plain"),
+        gone("tiered"),
+    ];
     let catalogue = after(before.into_iter().chain(later));
-    let loaded = Catalogue::load(catalogue.applied(), catalogue.entries()).expect("its own entries");
+    let loaded =
+        Catalogue::load(catalogue.applied(), catalogue.entries()).expect("its own entries");
     assert_eq!(loaded, catalogue);
-    let wanted = [Some(DeletedObjects::All), None, Some(DeletedObjects::Of(TopicId(3), "tiered")), None];
+    let wanted =
+        [Some(DeletedObjects::All), None, Some(DeletedObjects::Of(TopicId(3), "tiered")), None];
     assert_eq!([1, 2, 3, 4].map(|log| loaded.deleted_objects(LogId(log))), wanted);
 }
 
@@ -90,11 +108,17 @@ fn golden_values() {
     let topics = [make("t", &[ON]), make("c", &[COMPACT]), alter("c", &[DELETE])];
     let catalogue = after([raise(LEVEL), store((1 << 64) + 2)].into_iter().chain(topics));
     let entries = Store::from_iter(catalogue.entries());
-    assert_eq!(entries[&b"object-store"[..]], [9, 1, 0, 0, 0, 0, 0, 0, 0, 0x11, 2, 0, 0, 0, 0, 0, 0, 0]);
+    assert_eq!(
+        entries[&b"object-store"[..]],
+        [9, 1, 0, 0, 0, 0, 0, 0, 0, 0x11, 2, 0, 0, 0, 0, 0, 0, 0]
+    );
     assert!(entries[&b"topic/\0\0\0\0\0\0\0\x01"[..]].ends_with(&[0x48, 1]));
     assert!(entries[&b"topic/\0\0\0\0\0\0\0\x02"[..]].ends_with(&[0x50, 1]));
     let without_store = entries.iter().filter(|(key, _)| *key != b"object-store");
-    assert!(matches!(Catalogue::load(catalogue.applied(), without_store), Err(LoadError::Inconsistent { .. })));
+    assert!(matches!(
+        Catalogue::load(catalogue.applied(), without_store),
+        Err(LoadError::Inconsistent { .. })
+    ));
 }
 
 proptest! {

@@ -15,13 +15,17 @@ fn a_topic_gets_its_partitions() {
         assert_eq!((partition.index.0, partition.log.0), (number, u64::from(number) + 1));
         assert_eq!(partition.intended.len(), 3);
         assert_eq!(partition.preferred, partition.intended[0]);
-        assert_eq!((&partition.creation, &partition.confirmed), (&partition.intended, &partition.intended));
+        assert_eq!(
+            (&partition.creation, &partition.confirmed),
+            (&partition.intended, &partition.intended)
+        );
         assert_eq!((partition.intent, partition.confirmed_intent), (made_at, made_at));
         assert_eq!(catalogue.partition_of_log(partition.log), Some(partition));
         assert_eq!(partition.replica_on(NodeId(9)), None);
     }
     assert_eq!(catalogue.replicas_on(NodeId(2)).count(), 4);
-    let numbers: Vec<u32> = catalogue.replicas_on(NodeId(2)).map(|(replica, _)| replica.number()).collect();
+    let numbers: Vec<u32> =
+        catalogue.replicas_on(NodeId(2)).map(|(replica, _)| replica.number()).collect();
     assert_eq!(numbers, [2, 3, 4, 5], "1 is the replica of group 0");
 }
 
@@ -29,14 +33,22 @@ fn a_topic_gets_its_partitions() {
 fn impossible_topics_are_refused() {
     let mut catalogue = cluster(&["", ""]);
     create_topic(&mut catalogue, "events", 1, 2);
-    let mut refused = |create: CreateTopic| rejection(&mut catalogue, CommandBody::CreateTopic(create));
+    let mut refused =
+        |create: CreateTopic| rejection(&mut catalogue, CommandBody::CreateTopic(create));
     assert_eq!(refused(create("events", 1, 1)), RejectionCode::TopicExists);
     assert_eq!(refused(create("", 1, 1)), RejectionCode::InvalidTopicName);
     assert_eq!(refused(create("a/b", 1, 1)), RejectionCode::InvalidTopicName);
-    assert_eq!(refused(create("__mine", 1, 1)), RejectionCode::InvalidTopicName, "older nodes refuse it");
+    assert_eq!(
+        refused(create("__mine", 1, 1)),
+        RejectionCode::InvalidTopicName,
+        "older nodes refuse it"
+    );
     assert_eq!(refused(create("a", 1, 3)), RejectionCode::NotEnoughNodes);
     assert_eq!(refused(create("a", 1, 1000)), RejectionCode::InvalidArgument);
-    assert_eq!(refused(create("a", PARTITIONS_PER_TOPIC_MAX + 1, 1)), RejectionCode::InvalidArgument);
+    assert_eq!(
+        refused(create("a", PARTITIONS_PER_TOPIC_MAX + 1, 1)),
+        RejectionCode::InvalidArgument
+    );
     assert_eq!(refused(create("a", u32::MAX, 1)), RejectionCode::InvalidArgument);
     let elsewhere = CreateTopic { namespace: "other".to_owned(), ..create("a", 1, 1) };
     assert_eq!(refused(elsewhere), RejectionCode::InvalidArgument);
@@ -56,7 +68,10 @@ fn if_not_exists_finds_the_topic() {
     create_topic(&mut catalogue, "events", 3, 1);
     let again = CreateTopic { if_not_exists: true, ..create("events", 7, 1) };
     let outcome = apply(&mut catalogue, CommandBody::CreateTopic(again));
-    assert_eq!(outcome, CommandOutcome::TopicCreated { topic: TopicId(1), partitions: 3, created: false });
+    assert_eq!(
+        outcome,
+        CommandOutcome::TopicCreated { topic: TopicId(1), partitions: 3, created: false }
+    );
 }
 
 #[test]
@@ -94,8 +109,14 @@ fn a_deleted_topic_leaves_its_mark_and_its_ids_are_not_given_again() {
     let replica = catalogue.partition(TopicId(3), PartitionIndex(0)).expect("made").preferred;
     assert_eq!(replica.number(), 5, "2, 3 and 4 were given before");
     let late = DeleteTopic { topic: 1, ..delete("a") };
-    assert_eq!(rejection(&mut catalogue, CommandBody::DeleteTopic(late)), RejectionCode::UnknownTopic);
-    assert_eq!(rejection(&mut catalogue, CommandBody::DeleteTopic(delete("zz"))), RejectionCode::UnknownTopic);
+    assert_eq!(
+        rejection(&mut catalogue, CommandBody::DeleteTopic(late)),
+        RejectionCode::UnknownTopic
+    );
+    assert_eq!(
+        rejection(&mut catalogue, CommandBody::DeleteTopic(delete("zz"))),
+        RejectionCode::UnknownTopic
+    );
 }
 
 #[test]
@@ -104,13 +125,18 @@ fn a_topic_that_is_made_anew_begins_above_the_terms_of_the_old_one() {
     let first_term = |catalogue: &mut Catalogue, name: &str| {
         create_topic(catalogue, name, 2, 1);
         let topic = catalogue.topic_by_name(name).expect("made").topic;
-        let terms: BTreeSet<Term> = catalogue.partitions_of(topic).map(|info| info.first_term).collect();
+        let terms: BTreeSet<Term> =
+            catalogue.partitions_of(topic).map(|info| info.first_term).collect();
         assert_eq!(terms.len(), 1);
         terms.first().expect("one").0
     };
     let gone = |catalogue: &mut Catalogue, name: &str, greatest_term| {
         let body = CommandBody::DeleteTopic(DeleteTopic { greatest_term, ..delete(name) });
-        assert_eq!(body.level(), if greatest_term > 0 { 3 } else { 0 }, "an older node would forget it");
+        assert_eq!(
+            body.level(),
+            if greatest_term > 0 { 3 } else { 0 },
+            "an older node would forget it"
+        );
         apply(catalogue, body);
         let entries = catalogue.entries();
         assert_eq!(Catalogue::load(catalogue.applied(), entries), Ok(catalogue.clone()));
@@ -134,7 +160,13 @@ fn settings_are_altered_one_by_one() {
     let mut alter = |name: &str, pairs: &[&str], defaults: &[&str], topic: u64| {
         let settings = Some(TopicSettings::parse(pairs).expect("valid"));
         let defaults = defaults.iter().map(|name| (*name).to_owned()).collect();
-        let alter = AlterTopic { name: name.to_owned(), settings, defaults, topic, ..AlterTopic::default() };
+        let alter = AlterTopic {
+            name: name.to_owned(),
+            settings,
+            defaults,
+            topic,
+            ..AlterTopic::default()
+        };
         apply(&mut catalogue, CommandBody::AlterTopic(alter))
     };
     let altered = CommandOutcome::TopicAltered { topic: TopicId(1) };
@@ -142,10 +174,18 @@ fn settings_are_altered_one_by_one() {
     assert_eq!(alter("a", &["timestamp.type=append"], &["retention.ms"], 1), altered);
     assert_eq!(code(alter("a", &[], &[], 0)), RejectionCode::InvalidArgument);
     assert_eq!(code(alter("a", &[], &["retention"], 0)), RejectionCode::InvalidSetting);
-    assert_eq!(code(alter("a", &["segment.bytes=2MiB"], &["segment.bytes"], 0)), RejectionCode::InvalidSetting);
-    assert_eq!(code(alter("a", &["segment.bytes=2MiB"], &[], 2)), RejectionCode::UnknownTopic, "another one");
+    assert_eq!(
+        code(alter("a", &["segment.bytes=2MiB"], &["segment.bytes"], 0)),
+        RejectionCode::InvalidSetting
+    );
+    assert_eq!(
+        code(alter("a", &["segment.bytes=2MiB"], &[], 2)),
+        RejectionCode::UnknownTopic,
+        "another one"
+    );
     assert_eq!(code(alter("b", &["segment.bytes=1MiB"], &[], 0)), RejectionCode::UnknownTopic);
-    let expected = TopicSettings::parse(["segment.bytes=1MiB", "timestamp.type=append"]).expect("valid");
+    let expected =
+        TopicSettings::parse(["segment.bytes=1MiB", "timestamp.type=append"]).expect("valid");
     assert_eq!(catalogue.topic_by_name("a").expect("made").settings, expected);
 }
 
@@ -153,9 +193,13 @@ fn settings_are_altered_one_by_one() {
 fn a_leader_is_chosen_among_the_replicas() {
     let mut catalogue = cluster(&["", "", "", ""]);
     create_topic(&mut catalogue, "a", 2, 3);
-    let place = |catalogue: &Catalogue| catalogue.partition(TopicId(1), PartitionIndex(1)).expect("made").clone();
+    let place = |catalogue: &Catalogue| {
+        catalogue.partition(TopicId(1), PartitionIndex(1)).expect("made").clone()
+    };
     let before = place(&catalogue);
-    let prefer = |topic, partition, node: u32| CommandBody::PreferLeader(PreferLeader { topic, partition, node });
+    let prefer = |topic, partition, node: u32| {
+        CommandBody::PreferLeader(PreferLeader { topic, partition, node })
+    };
     let chosen = before.intended[2];
     let outcome = apply(&mut catalogue, prefer(1, 1, chosen.node().0));
     assert_eq!(outcome, CommandOutcome::LeaderPreferred { replica: chosen });
@@ -163,8 +207,9 @@ fn a_leader_is_chosen_among_the_replicas() {
     assert_eq!(place(&catalogue), expected, "and nothing else");
     let outcome = apply(&mut catalogue, prefer(1, 1, chosen.node().0));
     assert_eq!(outcome, CommandOutcome::LeaderPreferred { replica: chosen }, "twice is fine");
-    let elsewhere =
-        (1..=4).find(|node| before.replica_on(NodeId(*node)).is_none()).expect("four nodes, three replicas");
+    let elsewhere = (1..=4)
+        .find(|node| before.replica_on(NodeId(*node)).is_none())
+        .expect("four nodes, three replicas");
     assert_eq!(rejection(&mut catalogue, prefer(1, 1, elsewhere)), RejectionCode::InvalidArgument);
     assert_eq!(rejection(&mut catalogue, prefer(1, 2, 1)), RejectionCode::UnknownTopic);
     assert_eq!(rejection(&mut catalogue, prefer(7, 0, 1)), RejectionCode::UnknownTopic);

@@ -32,11 +32,18 @@ pub(crate) struct IntentPlan {
 
 impl Topics {
     /// Checks a command. Returns `None` if its set is already the intended one.
-    pub(crate) fn check_set_replicas(&self, set: &SetReplicas, nodes: &Nodes) -> Result<Option<IntentPlan>, Rejection> {
+    pub(crate) fn check_set_replicas(
+        &self,
+        set: &SetReplicas,
+        nodes: &Nodes,
+    ) -> Result<Option<IntentPlan>, Rejection> {
         let reject = |code, message: String| Err(Rejection::new(code, message));
         let place = (TopicId(set.topic), PartitionIndex(set.partition));
         let Some(partition) = self.partition(place.0, place.1) else {
-            let message = format!("there is no partition {} of a topic with id {}; was it deleted?", place.1, place.0);
+            let message = format!(
+                "there is no partition {} of a topic with id {}; was it deleted?",
+                place.1, place.0
+            );
             return reject(RejectionCode::UnknownTopic, message);
         };
         if set.intent != 0 && set.intent != partition.intent.0 {
@@ -48,9 +55,13 @@ impl Topics {
         }
         let wanted: Vec<NodeId> = set.nodes.iter().copied().map(NodeId).collect();
         let distinct: BTreeSet<NodeId> = wanted.iter().copied().collect();
-        if wanted.is_empty() || wanted.len() > REPLICAS_PER_PARTITION_MAX as usize || distinct.len() != wanted.len() {
-            let message =
-                format!("name 1 to {REPLICAS_PER_PARTITION_MAX} nodes, each once, for a partition's replicas");
+        if wanted.is_empty()
+            || wanted.len() > REPLICAS_PER_PARTITION_MAX as usize
+            || distinct.len() != wanted.len()
+        {
+            let message = format!(
+                "name 1 to {REPLICAS_PER_PARTITION_MAX} nodes, each once, for a partition's replicas"
+            );
             return reject(RejectionCode::InvalidArgument, message);
         }
         // A node that holds the partition may stay in the set in any state, since replicas leave
@@ -60,7 +71,8 @@ impl Topics {
             match nodes.get(*joining) {
                 Some(info) if info.takes_replicas() => {}
                 Some(info) => {
-                    let message = format!("node {} takes no replicas: it is {}", info.name, info.state);
+                    let message =
+                        format!("node {} takes no replicas: it is {}", info.name, info.state);
                     return reject(RejectionCode::Unsafe, message);
                 }
                 None => {
@@ -69,17 +81,21 @@ impl Topics {
                 }
             }
         }
-        let intended: BTreeSet<NodeId> = partition.intended.iter().map(|replica| replica.node()).collect();
+        let intended: BTreeSet<NodeId> =
+            partition.intended.iter().map(|replica| replica.node()).collect();
         if intended == distinct {
             return Ok(None);
         }
-        let fresh = wanted.iter().copied().filter(|node| partition.holder_on(*node).is_none()).collect();
+        let fresh =
+            wanted.iter().copied().filter(|node| partition.holder_on(*node).is_none()).collect();
         Ok(Some(IntentPlan { place, nodes: wanted, fresh }))
     }
 
     /// The answer to a `SetReplicas` whose set is intended already.
     pub(crate) fn intended_already(&self, set: &SetReplicas) -> CommandOutcome {
-        let known = self.partition(TopicId(set.topic), PartitionIndex(set.partition)).map(|partition| partition.intent);
+        let known = self
+            .partition(TopicId(set.topic), PartitionIndex(set.partition))
+            .map(|partition| partition.intent);
         CommandOutcome::ReplicasIntended { intent: known.unwrap_or_default() }
     }
 
@@ -92,10 +108,13 @@ impl Topics {
         fresh: &[ReplicaId],
         changes: &mut Changes,
     ) -> CommandOutcome {
-        let before = self.partitions.get(&plan.place).cloned().expect("check_set_replicas found it");
+        let before =
+            self.partitions.get(&plan.place).cloned().expect("check_set_replicas found it");
         let mut after = before.clone();
         let new = |node: NodeId| fresh.iter().copied().find(|replica| replica.node() == node);
-        let id = |node: &NodeId| before.holder_on(*node).or_else(|| new(*node)).expect("each fresh node got an id");
+        let id = |node: &NodeId| {
+            before.holder_on(*node).or_else(|| new(*node)).expect("each fresh node got an id")
+        };
         after.intended = plan.nodes.iter().map(id).collect();
         after.intent = index;
         after.holders.extend(fresh);
@@ -149,7 +168,12 @@ impl Topics {
         Ok(CommandOutcome::ReplicasConfirmed { intent: before.intent })
     }
 
-    fn replace_partition(&mut self, before: &PartitionInfo, after: PartitionInfo, changes: &mut Changes) {
+    fn replace_partition(
+        &mut self,
+        before: &PartitionInfo,
+        after: PartitionInfo,
+        changes: &mut Changes,
+    ) {
         self.unindex_partition(before);
         self.index_partition(&after);
         put_partition(&after, changes);
@@ -193,7 +217,8 @@ pub(crate) fn check_confirm(
     if told == wanted {
         Ok(())
     } else {
-        let message = format!("the voters {told:?} are not those that intent {intent} asks for: {wanted:?}");
+        let message =
+            format!("the voters {told:?} are not those that intent {intent} asks for: {wanted:?}");
         Err(Rejection::new(RejectionCode::InvalidArgument, message))
     }
 }

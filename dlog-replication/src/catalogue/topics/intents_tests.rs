@@ -19,13 +19,29 @@ fn partition(catalogue: &Catalogue) -> PartitionInfo {
 
 fn set(catalogue: &mut Catalogue, nodes: &[u32], intent: u64) -> CommandOutcome {
     let topic = partition(catalogue).topic.0;
-    apply(catalogue, CommandBody::SetReplicas(SetReplicas { topic, partition: 0, nodes: nodes.to_vec(), intent }))
+    apply(
+        catalogue,
+        CommandBody::SetReplicas(SetReplicas {
+            topic,
+            partition: 0,
+            nodes: nodes.to_vec(),
+            intent,
+        }),
+    )
 }
 
-fn confirm(catalogue: &mut Catalogue, intent: LogIndex, membership: u64, voters: &[ReplicaId]) -> CommandOutcome {
+fn confirm(
+    catalogue: &mut Catalogue,
+    intent: LogIndex,
+    membership: u64,
+    voters: &[ReplicaId],
+) -> CommandOutcome {
     let voters = voters.iter().map(|replica| replica.0).collect();
     let log = partition(catalogue).log.0;
-    apply(catalogue, CommandBody::ConfirmReplicas(ConfirmReplicas { log, intent: intent.0, membership, voters }))
+    apply(
+        catalogue,
+        CommandBody::ConfirmReplicas(ConfirmReplicas { log, intent: intent.0, membership, voters }),
+    )
 }
 
 fn code(outcome: &CommandOutcome) -> RejectionCode {
@@ -63,15 +79,28 @@ fn only_the_newest_intent_is_confirmed_and_never_from_the_past() {
     let old = partition(&catalogue);
     set(&mut catalogue, &[1, 2, 3], 0);
     let new = partition(&catalogue);
-    assert_eq!(code(&confirm(&mut catalogue, old.intent, 9, &old.intended)), RejectionCode::StaleIntent);
-    assert_eq!(code(&confirm(&mut catalogue, new.intent, 9, &old.intended)), RejectionCode::InvalidArgument);
+    assert_eq!(
+        code(&confirm(&mut catalogue, old.intent, 9, &old.intended)),
+        RejectionCode::StaleIntent
+    );
+    assert_eq!(
+        code(&confirm(&mut catalogue, new.intent, 9, &old.intended)),
+        RejectionCode::InvalidArgument
+    );
     let confirmed = CommandOutcome::ReplicasConfirmed { intent: new.intent };
     assert_eq!(confirm(&mut catalogue, new.intent, 9, &new.intended), confirmed);
-    assert_eq!(confirm(&mut catalogue, new.intent, 9, &new.intended), confirmed, "once is as good as twice");
+    assert_eq!(
+        confirm(&mut catalogue, new.intent, 9, &new.intended),
+        confirmed,
+        "once is as good as twice"
+    );
     assert!(partition(&catalogue).is_confirmed());
     set(&mut catalogue, &[2, 3], 0);
     let newest = partition(&catalogue);
-    assert_eq!(code(&confirm(&mut catalogue, newest.intent, 8, &newest.intended)), RejectionCode::StaleIntent);
+    assert_eq!(
+        code(&confirm(&mut catalogue, newest.intent, 8, &newest.intended)),
+        RejectionCode::StaleIntent
+    );
     confirm(&mut catalogue, newest.intent, 12, &newest.intended);
     assert_eq!(holder(&catalogue, 1), None);
 }
@@ -87,7 +116,11 @@ fn a_change_taken_back_gives_no_second_replica_on_a_node() {
     assert_eq!(partition(&catalogue).intended, [home], "it was never out of use");
     assert_eq!(holder(&catalogue, others[0]), first, "it may still stand");
     set(&mut catalogue, &[others[0]], 0);
-    assert_eq!(partition(&catalogue).intended, [first.expect("given")], "and so it isn't given again");
+    assert_eq!(
+        partition(&catalogue).intended,
+        [first.expect("given")],
+        "and so it isn't given again"
+    );
     let now = partition(&catalogue);
     confirm(&mut catalogue, now.intent, 5, &now.intended);
     assert_eq!(holder(&catalogue, home.node().0), None);
@@ -101,17 +134,25 @@ fn impossible_sets_are_refused() {
     let mut catalogue = one(3, 2);
     let intent = partition(&catalogue).intent.0;
     for nodes in [&[][..], &[1, 1], &[1, 9], &[0]] {
-        assert_eq!(code(&set(&mut catalogue, nodes, 0)), RejectionCode::InvalidArgument, "{nodes:?}");
+        assert_eq!(
+            code(&set(&mut catalogue, nodes, 0)),
+            RejectionCode::InvalidArgument,
+            "{nodes:?}"
+        );
     }
     assert_eq!(code(&set(&mut catalogue, &[1, 2, 3], intent + 1)), RejectionCode::StaleIntent);
-    let same: Vec<u32> = partition(&catalogue).intended.iter().rev().map(|replica| replica.node().0).collect();
+    let same: Vec<u32> =
+        partition(&catalogue).intended.iter().rev().map(|replica| replica.node().0).collect();
     let already = CommandOutcome::ReplicasIntended { intent: LogIndex(intent) };
     assert_eq!(set(&mut catalogue, &same, intent), already);
     let gone = DeleteTopic { name: "a".to_owned(), ..DeleteTopic::default() };
     let log = partition(&catalogue).log;
     apply(&mut catalogue, CommandBody::DeleteTopic(gone));
     let late = ConfirmReplicas { log: log.0, intent, membership: 3, voters: Vec::new() };
-    assert_eq!(code(&apply(&mut catalogue, CommandBody::ConfirmReplicas(late))), RejectionCode::UnknownTopic);
+    assert_eq!(
+        code(&apply(&mut catalogue, CommandBody::ConfirmReplicas(late))),
+        RejectionCode::UnknownTopic
+    );
     assert_eq!(Intent::of(&catalogue, log), None);
 }
 

@@ -35,7 +35,8 @@ impl Topics {
         index: PartitionIndex,
         value: PartitionValue,
     ) -> Result<(), String> {
-        let replicas = |ids: Vec<u64>| -> Vec<ReplicaId> { ids.into_iter().map(ReplicaId).collect() };
+        let replicas =
+            |ids: Vec<u64>| -> Vec<ReplicaId> { ids.into_iter().map(ReplicaId).collect() };
         let mut holders = replicas(value.holders);
         if holders.is_empty() {
             holders = replicas(value.intended.clone());
@@ -74,7 +75,8 @@ pub(super) fn put_topic(info: &TopicInfo, changes: &mut Changes) {
         name: info.name.as_str().to_owned(),
         partitions: info.partitions,
         replicas: info.replicas,
-        settings: Some(info.settings.clone()).filter(|settings| *settings != TopicSettings::default()),
+        settings: Some(info.settings.clone())
+            .filter(|settings| *settings != TopicSettings::default()),
         requested_at_ms: info.requested_at.0,
         created_at: info.created_at.0,
         first_log: info.first_log.0,

@@ -18,7 +18,9 @@ pub(super) fn survived(catalogue: &Catalogue, set: &[NodeId]) -> usize {
     }
     let mut sizes = Vec::from_iter(sizes.into_values());
     sizes.sort_unstable();
-    (1..sizes.len()).filter(|kept| sizes[..*kept].iter().sum::<usize>() >= majority(set.len())).count()
+    (1..sizes.len())
+        .filter(|kept| sizes[..*kept].iter().sum::<usize>() >= majority(set.len()))
+        .count()
 }
 
 /// Compares a set with every other one of its size.
@@ -26,21 +28,30 @@ pub(super) fn survived(catalogue: &Catalogue, set: &[NodeId]) -> usize {
 fn assert_best(catalogue: &Catalogue, set: &[NodeId]) {
     let (racks, nodes) = (catalogue.racks(), catalogue.nodes().len() as u32);
     for mask in (0u32..1 << nodes).filter(|mask| mask.count_ones() as usize == set.len()) {
-        let other = Vec::from_iter((0..nodes).filter(|bit| mask & (1 << bit) != 0).map(|bit| NodeId(bit + 1)));
-        assert!(survived(catalogue, set) >= survived(catalogue, &other), "{other:?} beats {set:?} in {racks:?}");
+        let other = Vec::from_iter(
+            (0..nodes).filter(|bit| mask & (1 << bit) != 0).map(|bit| NodeId(bit + 1)),
+        );
+        assert!(
+            survived(catalogue, set) >= survived(catalogue, &other),
+            "{other:?} beats {set:?} in {racks:?}"
+        );
         assert!(racks.shared(set) <= racks.shared(&other), "{other:?} beats {set:?} in {racks:?}");
     }
 }
 
 /// Changes the voters until they rest. Returns the number of steps.
 fn settle_voters(catalogue: &mut Catalogue) -> usize {
-    let observed = Observed { fit: catalogue.nodes().map(|info| info.node).collect(), lost: BTreeSet::new() };
+    let observed =
+        Observed { fit: catalogue.nodes().map(|info| info.node).collect(), lost: BTreeSet::new() };
     for steps in 0..20 {
         confirm_all(catalogue, |_| true);
         let Some(set) = improve(catalogue, &observed) else { return steps };
         let before = catalogue.metadata_voters().intended.clone();
         apply(catalogue, CommandBody::SetMetadataVoters(set));
-        assert!(survived(catalogue, &catalogue.metadata_voters().intended) >= survived(catalogue, &before));
+        assert!(
+            survived(catalogue, &catalogue.metadata_voters().intended)
+                >= survived(catalogue, &before)
+        );
     }
     panic!("the voters change for ever");
 }
@@ -48,7 +59,9 @@ fn settle_voters(catalogue: &mut Catalogue) -> usize {
 /// The subject and the advice of each warning about racks.
 fn warnings(catalogue: &Catalogue) -> Vec<(String, String)> {
     let all = health(catalogue, &BTreeMap::new()).warnings.into_iter();
-    all.filter(|warning| warning.code == "rack_crowded").map(|warning| (warning.subject, warning.next)).collect()
+    all.filter(|warning| warning.code == "rack_crowded")
+        .map(|warning| (warning.subject, warning.next))
+        .collect()
 }
 
 fn join(catalogue: &mut Catalogue, rack: &str) {
@@ -77,10 +90,16 @@ fn every_log_ends_at_the_best_spread_and_no_step_makes_it_worse() {
         println!("seed {seed}");
         let mut random = fastrand::Rng::with_seed(seed);
         let names = &["a", "b", "c", "", "d"][..random.usize(2..=5)];
-        let racks = Vec::from_iter((0..random.usize(3..=9)).map(|_| names[random.usize(..names.len())]));
+        let racks =
+            Vec::from_iter((0..random.usize(3..=9)).map(|_| names[random.usize(..names.len())]));
         let mut catalogue = founded(&racks);
         for name in ["t", "u"] {
-            create_topic(&mut catalogue, name, random.u32(1..8), random.u32(1..=racks.len().min(6) as u32));
+            create_topic(
+                &mut catalogue,
+                name,
+                random.u32(1..8),
+                random.u32(1..=racks.len().min(6) as u32),
+            );
         }
         catalogue.partitions().for_each(|partition| assert_best(&catalogue, &partition.nodes()));
         if seed % 10 == 0 {
@@ -101,13 +120,21 @@ fn a_new_rack_gets_one_replica_of_each_partition_but_not_while_a_node_is_down() 
     create_topic(&mut catalogue, "t", 12, 3);
     assert_eq!(warnings(&catalogue), [], "nothing better is possible");
     ["c", "c"].into_iter().for_each(|rack| join(&mut catalogue, rack));
-    assert!(warnings(&catalogue).iter().any(|(subject, next)| subject == "t" && next.starts_with("wait")));
+    assert!(
+        warnings(&catalogue)
+            .iter()
+            .any(|(subject, next)| subject == "t" && next.starts_with("wait"))
+    );
     assert_eq!(settle(&mut catalogue, &[6]), 0);
-    let intents = |catalogue: &Catalogue| Vec::from_iter(catalogue.partitions().map(PartitionInfo::nodes));
+    let intents =
+        |catalogue: &Catalogue| Vec::from_iter(catalogue.partitions().map(PartitionInfo::nodes));
     let before = intents(&catalogue);
     settle(&mut catalogue, &[]);
     for (before, after) in before.iter().zip(intents(&catalogue)) {
-        assert_eq!((survived(&catalogue, &after), after.iter().filter(|it| !before.contains(it)).count()), (1, 1));
+        assert_eq!(
+            (survived(&catalogue, &after), after.iter().filter(|it| !before.contains(it)).count()),
+            (1, 1)
+        );
     }
     assert_eq!(replicas(&catalogue), [6; 6]);
     assert_eq!(settle(&mut catalogue, &[5, 6]), 0, "a rack that is down keeps its replicas");
@@ -117,7 +144,10 @@ fn a_new_rack_gets_one_replica_of_each_partition_but_not_while_a_node_is_down() 
 fn replicas_follow_a_node_that_changes_its_rack() {
     let mut catalogue = founded(&["a", "b", "c", "c"]);
     create_topic(&mut catalogue, "t", 6, 3);
-    apply(&mut catalogue, CommandBody::RegisterNode(crate::RegisterNode { boot: 2, ..register(3, "a") }));
+    apply(
+        &mut catalogue,
+        CommandBody::RegisterNode(crate::RegisterNode { boot: 2, ..register(3, "a") }),
+    );
     assert!(settle(&mut catalogue, &[]) >= 3);
     assert!(catalogue.partitions().all(|partition| survived(&catalogue, &partition.nodes()) == 1));
 }
@@ -126,7 +156,10 @@ fn replicas_follow_a_node_that_changes_its_rack() {
 fn what_an_operator_placed_stays_with_a_warning() {
     let mut catalogue = founded(&["a", "b", "c", "a"]);
     let assignment = vec![NodeSet { nodes: vec![1, 2, 4] }];
-    apply(&mut catalogue, CommandBody::CreateTopic(CreateTopic { assignment, ..create("t", 1, 3) }));
+    apply(
+        &mut catalogue,
+        CommandBody::CreateTopic(CreateTopic { assignment, ..create("t", 1, 3) }),
+    );
     assert_eq!(settle(&mut catalogue, &[]), 0);
     let [(subject, next)] = &warnings(&catalogue)[..] else { panic!("one warning") };
     assert!(subject == "t" && next.ends_with("dlog partition move t/0 --replicas NODES"), "{next}");
@@ -134,18 +167,33 @@ fn what_an_operator_placed_stays_with_a_warning() {
 
 #[test]
 fn nothing_changes_before_the_upgrade_is_finished() {
-    let mut catalogue = founded_at(LEVEL_OF_RACKS - 1, &["a", "a", "a", "b", "c", "b", "c", "d", "d"]);
+    let mut catalogue =
+        founded_at(LEVEL_OF_RACKS - 1, &["a", "a", "a", "b", "c", "b", "c", "d", "d"]);
     let sets = |catalogue: &Catalogue| {
-        let numbers = |set: &Vec<NodeId>| String::from_iter(set.iter().map(|node| node.0.to_string()));
+        let numbers =
+            |set: &Vec<NodeId>| String::from_iter(set.iter().map(|node| node.0.to_string()));
         Vec::from_iter(copysets(catalogue, 5).sets().iter().map(numbers)).join(" ")
     };
-    assert_eq!(sets(&catalogue), "12479 23568 13567 12489 45679 23458 13789 12568 34679", "the sets of version 0.7");
+    assert_eq!(
+        sets(&catalogue),
+        "12479 23568 13567 12489 45679 23458 13789 12568 34679",
+        "the sets of version 0.7"
+    );
     create_topic(&mut catalogue, "t", 1, 3);
     apply(
         &mut catalogue,
-        CommandBody::Rearrange(Rearrange { topic: 1, partition: 0, nodes: vec![1, 2, 4], intent: 0 }),
+        CommandBody::Rearrange(Rearrange {
+            topic: 1,
+            partition: 0,
+            nodes: vec![1, 2, 4],
+            intent: 0,
+        }),
     );
-    assert_eq!((settle_voters(&mut catalogue), settle(&mut catalogue, &[])), (1, 0), "only rack d has no voter");
+    assert_eq!(
+        (settle_voters(&mut catalogue), settle(&mut catalogue, &[])),
+        (1, 0),
+        "only rack d has no voter"
+    );
     assert!(warnings(&catalogue).iter().any(|(_, next)| next.ends_with("finish-upgrade")));
     apply(&mut catalogue, CommandBody::RaiseLevel(RaiseLevel { level: LEVEL_OF_RACKS }));
     assert_eq!(settle(&mut catalogue, &[]), 1);
@@ -154,7 +202,8 @@ fn nothing_changes_before_the_upgrade_is_finished() {
 
 #[test]
 fn five_voters_in_three_racks_are_two_two_and_one() {
-    let mut catalogue = founded_at(LEVEL_OF_RACKS - 1, &["a", "a", "a", "b", "b", "b", "c", "c", "c"]);
+    let mut catalogue =
+        founded_at(LEVEL_OF_RACKS - 1, &["a", "a", "a", "b", "b", "b", "c", "c", "c"]);
     assert_eq!(settle_voters(&mut catalogue), 1);
     let nodes = vec![1, 2, 3, 4, 7];
     apply(&mut catalogue, CommandBody::SetMetadataVoters(SetMetadataVoters { nodes, intent: 0 }));

@@ -14,7 +14,10 @@ fn change(catalogue: &mut Catalogue, replicas: u32) {
 fn placed(racks: &[&str], nodes: &[u32]) -> Catalogue {
     let mut catalogue = founded(racks);
     let assignment = vec![NodeSet { nodes: nodes.to_vec() }];
-    apply(&mut catalogue, CommandBody::CreateTopic(CreateTopic { assignment, ..create("a", 1, nodes.len() as u32) }));
+    apply(
+        &mut catalogue,
+        CommandBody::CreateTopic(CreateTopic { assignment, ..create("a", 1, nodes.len() as u32) }),
+    );
     catalogue
 }
 
@@ -40,16 +43,28 @@ fn new_replicas_form_copysets_over_all_racks_and_leaders_stay() {
     let planned = destined(catalogue.clone(), &seen(&catalogue, &[]));
     while catalogue.partitions().any(|info| info.intended.len() == 1) {
         step(&mut catalogue, &[]);
-        assert!(catalogue.partitions().filter(|info| !info.is_confirmed()).count() <= MOVES_AT_ONCE);
+        assert!(
+            catalogue.partitions().filter(|info| !info.is_confirmed()).count() <= MOVES_AT_ONCE
+        );
         confirm_all(&mut catalogue, |_| true);
     }
-    assert!(catalogue.partitions().map(nodes_of).eq(planned.partitions().map(nodes_of)), "the forecast holds");
+    assert!(
+        catalogue.partitions().map(nodes_of).eq(planned.partitions().map(nodes_of)),
+        "the forecast holds"
+    );
     let sets = copysets(&catalogue, 3);
     for (mut nodes, before) in catalogue.partitions().map(nodes_of).zip(&before) {
         assert_eq!(nodes[..1], before[..], "the leader comes first");
-        assert_eq!(BTreeSet::from_iter(nodes.iter().map(|node| node % 3)).len(), 3, "racks of {nodes:?}");
+        assert_eq!(
+            BTreeSet::from_iter(nodes.iter().map(|node| node % 3)).len(),
+            3,
+            "racks of {nodes:?}"
+        );
         nodes.sort_unstable();
-        assert!(sets.sets().contains(&Vec::from_iter(nodes.iter().copied().map(NodeId))), "{nodes:?}");
+        assert!(
+            sets.sets().contains(&Vec::from_iter(nodes.iter().copied().map(NodeId))),
+            "{nodes:?}"
+        );
     }
     change(&mut catalogue, 1);
     settle(&mut catalogue, &[]);
@@ -77,8 +92,16 @@ fn the_least_useful_replicas_go() {
     assert_eq!(kept(&[], None, 2), [1, 2], "3 shares the leader's rack");
     assert_eq!(kept(&[2], None, 2), [1, 3]);
     assert_eq!(kept(&[1], None, 2), [2, 3], "even the preferred leader");
-    assert_eq!(kept(&[], Some((2, NodeState::Decommissioning)), 2), [1, 3], "nothing is copied to 4");
-    assert_eq!(kept(&[2], Some((3, NodeState::Decommissioning)), 2), [1, 3], "one that leaves still has the records");
+    assert_eq!(
+        kept(&[], Some((2, NodeState::Decommissioning)), 2),
+        [1, 3],
+        "nothing is copied to 4"
+    );
+    assert_eq!(
+        kept(&[2], Some((3, NodeState::Decommissioning)), 2),
+        [1, 3],
+        "one that leaves still has the records"
+    );
     assert_ne!(kept(&[], Some((1, NodeState::Draining)), 1), [1]);
     assert_eq!(kept(&[2, 3], None, 1), [1, 2, 3], "nothing changes without a leader");
 }
@@ -99,10 +122,16 @@ fn a_damaged_partition_keeps_its_replicas_until_it_is_repaired() {
     let mut catalogue = founded(&["", "", ""]);
     create_topic(&mut catalogue, "a", 2, 3);
     change(&mut catalogue, 1);
-    let sizes = |catalogue: &Catalogue| Vec::from_iter(catalogue.partitions().map(|info| info.intended.len()));
+    let sizes = |catalogue: &Catalogue| {
+        Vec::from_iter(catalogue.partitions().map(|info| info.intended.len()))
+    };
     let first = catalogue.partitions().next().expect("there are two").log;
     let damaged = Seen { damaged: BTreeSet::from([first]), ..seen(&catalogue, &[]) };
-    assert_eq!(sizes(&destined(catalogue.clone(), &damaged)), [1, 1], "the forecast expects the repair");
+    assert_eq!(
+        sizes(&destined(catalogue.clone(), &damaged)),
+        [1, 1],
+        "the forecast expects the repair"
+    );
     for planned in next_steps(&catalogue, &damaged) {
         apply(&mut catalogue, planned);
     }
@@ -114,7 +143,10 @@ fn a_damaged_partition_keeps_its_replicas_until_it_is_repaired() {
 #[test]
 fn a_running_move_ends_before_replicas_are_added() {
     let mut catalogue = placed(&["", "", "", ""], &[1]);
-    apply(&mut catalogue, CommandBody::SetReplicas(SetReplicas { topic: 1, partition: 0, nodes: vec![4], intent: 0 }));
+    apply(
+        &mut catalogue,
+        CommandBody::SetReplicas(SetReplicas { topic: 1, partition: 0, nodes: vec![4], intent: 0 }),
+    );
     change(&mut catalogue, 3);
     assert_eq!(step(&mut catalogue, &[]), [4]);
     confirm_all(&mut catalogue, |_| true);

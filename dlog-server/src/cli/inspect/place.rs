@@ -13,7 +13,8 @@ use std::path::{Path, PathBuf};
 /// If there is no such file.
 pub fn file(path: &Path) -> anyhow::Result<(OsDisk, String)> {
     let path = path.canonicalize()?;
-    let (Some(folder), Some(name), true) = (path.parent(), path.file_name().and_then(|n| n.to_str()), path.is_file())
+    let (Some(folder), Some(name), true) =
+        (path.parent(), path.file_name().and_then(|n| n.to_str()), path.is_file())
     else {
         bail!("it is not a file");
     };
@@ -27,7 +28,8 @@ pub fn file(path: &Path) -> anyhow::Result<(OsDisk, String)> {
 pub fn journal_shard(path: &Path) -> anyhow::Result<ShardId> {
     let path = path.canonicalize()?;
     let folder = path.ancestors().nth(2).and_then(Path::file_name).and_then(|name| name.to_str());
-    let shard = folder.and_then(|name| name.strip_prefix("shard-")).and_then(|number| number.parse().ok());
+    let shard =
+        folder.and_then(|name| name.strip_prefix("shard-")).and_then(|number| number.parse().ok());
     shard
         .map(ShardId)
         .context("a journal file must be in DATA/shard-N/journal, because its checksums depend on the shard number N")
@@ -76,7 +78,11 @@ mod tests {
             let (found, place) = replica(&path).expect("a replica");
             assert_eq!((found, place.log.0, place.replica.0), (root.clone(), 5, 4_294_967_298));
         }
-        assert!(replica(&root).is_err() && replica(&root.join("missing")).is_err() && file(&root).is_err());
+        assert!(
+            replica(&root).is_err()
+                && replica(&root.join("missing")).is_err()
+                && file(&root).is_err()
+        );
         std::fs::create_dir_all(log.join("4294967299")).expect("a folder");
         assert!(replica(&log).expect_err("two").to_string().contains("2 replicas"));
         let journal = root.join("shard-3/journal/1.journal");

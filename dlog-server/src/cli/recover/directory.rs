@@ -34,10 +34,12 @@ impl Directory {
     pub fn open(path: &Path, journal_dirs: &[PathBuf]) -> anyhow::Result<Directory> {
         let node = StoppedNode::lock(path, journal_dirs)?;
         if let Some(error) = &node.wrong_journal {
-            bail!("{error}. If it is lost, save the records with `dlog cluster backup DIR --data-dir DATA`");
+            bail!(
+                "{error}. If it is lost, save the records with `dlog cluster backup DIR --data-dir DATA`"
+            );
         }
-        if let [Ok((owner @ 1.., group)), Ok((0, _))] =
-            [path.join("lock"), "/proc/self".into()].map(|it| it.metadata().map(|it| (it.uid(), it.gid())))
+        if let [Ok((owner @ 1.., group)), Ok((0, _))] = [path.join("lock"), "/proc/self".into()]
+            .map(|it| it.metadata().map(|it| (it.uid(), it.gid())))
         {
             bail!(
                 "it belongs to user {owner}, whose node couldn't use the files of root; run this as that user: \
@@ -81,7 +83,9 @@ impl Directory {
     }
 
     pub fn report(&self, choices: Choices, is_dry_run: bool) -> anyhow::Result<Report> {
-        if let Some(known) = self.stored(FOLDER)?.filter(|known| self.is_frozen() && known.choices == choices) {
+        if let Some(known) =
+            self.stored(FOLDER)?.filter(|known| self.is_frozen() && known.choices == choices)
+        {
             return Ok(known);
         }
         let mut report = self.survey()?;
@@ -95,7 +99,9 @@ impl Directory {
     fn survey(&self) -> anyhow::Result<Report> {
         let states = match self.node.states(self.identity.node, false) {
             Err(error @ StorageError::Corrupt { .. }) => {
-                out::note(format!("warning: the state must be rebuilt from the logs or from other survivors: {error}"));
+                out::note(format!(
+                    "warning: the state must be rebuilt from the logs or from other survivors: {error}"
+                ));
                 None
             }
             states => Some(states?),
@@ -135,23 +141,30 @@ impl Directory {
 
     /// `all` begins with this node's own report.
     pub fn store_plan(&self, all: &[Report]) -> anyhow::Result<()> {
-        all.iter().rev().try_for_each(|report| reports::publish(&self.node.path.join(PLAN), report))?;
+        all.iter()
+            .rev()
+            .try_for_each(|report| reports::publish(&self.node.path.join(PLAN), report))?;
         Ok(self.node.disk.sync_dir(FOLDER)?)
     }
 
     /// Carries out the stored plan, checks the result, and lets the node start.
     pub fn apply(&self, plan: &Plan) -> anyhow::Result<()> {
-        let states = dlog_recovery::apply(&self.node.disk, &self.identity, StoreOptions::default(), plan)?;
+        let states =
+            dlog_recovery::apply(&self.node.disk, &self.identity, StoreOptions::default(), plan)?;
         let database = self.new_database(plan.id)?;
         for state in states {
             let is_catalogue = state.replica == group_zero_replica(self.identity.node);
-            let store = if is_catalogue { database.of_group_zero()? } else { database.of(state.replica)? };
+            let store =
+                if is_catalogue { database.of_group_zero()? } else { database.of(state.replica)? };
             state.store(&store)?;
             store.sync()?;
         }
         drop(database);
-        for replica in
-            self.survey()?.replicas.iter().filter(|it| it.log.is_some_and(|log| plan.logs.contains_key(&LogId(log))))
+        for replica in self
+            .survey()?
+            .replicas
+            .iter()
+            .filter(|it| it.log.is_some_and(|log| plan.logs.contains_key(&LogId(log))))
         {
             ensure!(
                 replica.damage.is_none(),

@@ -26,7 +26,9 @@ pub fn of_node(folder: &Path, name: &str) -> anyhow::Result<Option<Report>> {
 /// The reports of the other survivors, and the names of those that have none there.
 pub fn read(folder: &Path, own: &Report) -> anyhow::Result<(Vec<Report>, Vec<String>)> {
     // Another survivor may still need that report, and the others there are as old.
-    if of_node(folder, &own.name).is_ok_and(|there| there.is_some_and(|there| there.boot != own.boot)) {
+    if of_node(folder, &own.name)
+        .is_ok_and(|there| there.is_some_and(|there| there.boot != own.boot))
+    {
         return Err(refuse(format!(
             "{} has started since its report in {} was written; for a new recovery, use an empty folder on all survivors",
             own.name,
@@ -50,7 +52,8 @@ pub fn publish(folder: &Path, report: &Report) -> anyhow::Result<()> {
     let write = || -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
         let new = path.with_extension("new");
-        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
+        let mut file =
+            File::options().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
         file.write_all(&report.encode())?;
         file.sync_all()?;
         fs::rename(new, &path)?;

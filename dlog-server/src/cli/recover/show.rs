@@ -20,8 +20,10 @@ pub enum Outcome {
 
 pub fn flags(Choices { survivors, gap, is_rolled_back, discarded }: &Choices) -> String {
     let mut flags = format!("--gap {gap}");
-    flags
-        .extend((survivors.len() > 1).then(|| format!(" --survivors {}", Vec::from_iter(survivors.clone()).join(","))));
+    flags.extend(
+        (survivors.len() > 1)
+            .then(|| format!(" --survivors {}", Vec::from_iter(survivors.clone()).join(","))),
+    );
     flags.extend(is_rolled_back.then_some(" --rolled-back"));
     flags.extend(discarded.iter().map(|partition| format!(" --discard {partition}")));
     flags
@@ -36,7 +38,11 @@ fn action(log: &LogPlan) -> &'static str {
 }
 
 fn nodes(plan: &Plan, log: &LogPlan) -> Vec<String> {
-    log.remaining.replicas().iter().map(|replica| plan.catalogue.node_name(replica.node())).collect()
+    log.remaining
+        .replicas()
+        .iter()
+        .map(|replica| plan.catalogue.node_name(replica.node()))
+        .collect()
 }
 
 fn lost(plan: &Plan) -> Vec<String> {
@@ -46,11 +52,20 @@ fn lost(plan: &Plan) -> Vec<String> {
 pub fn plan(args: &RecoverArgs, plan: &Plan) -> anyhow::Result<()> {
     if !args.output.is_json() {
         let row = |(id, log): (&LogId, &LogPlan)| {
-            let gap = log.gap().map_or("-".to_owned(), |gap| format!("{} to {}", gap.start, gap.end.0 - 1));
-            vec![name_of_log(&plan.catalogue, *id), action(log).to_owned(), nodes(plan, log).join(","), gap]
+            let gap = log
+                .gap()
+                .map_or("-".to_owned(), |gap| format!("{} to {}", gap.start, gap.end.0 - 1));
+            vec![
+                name_of_log(&plan.catalogue, *id),
+                action(log).to_owned(),
+                nodes(plan, log).join(","),
+                gap,
+            ]
         };
         // All coordinators are forced, and their rows would hide the topics.
-        let is_shown = |(id, log): &(&LogId, &LogPlan)| **id < LogId::FIRST_STATE || log.action == Action::Empty;
+        let is_shown = |(id, log): &(&LogId, &LogPlan)| {
+            **id < LogId::FIRST_STATE || log.action == Action::Empty
+        };
         out::line(&format!("plan {:08x}; lost nodes: {}", plan.id, list(&lost(plan))))?;
         table::print(
             &["LOG", "ACTION", "NODES", "SKIPPED OFFSETS"],
@@ -58,7 +73,10 @@ pub fn plan(args: &RecoverArgs, plan: &Plan) -> anyhow::Result<()> {
         )?;
         for marker in &plan.transactions {
             let end = if marker.commits { "commit" } else { "abort" };
-            out::line(&format!("{end} transaction {} of producer {}", marker.number, marker.producer.id.0))?;
+            out::line(&format!(
+                "{end} transaction {} of producer {}",
+                marker.number, marker.producer.id.0
+            ))?;
         }
     }
     let emptied = plan.logs.iter().filter(|(_, log)| log.action == Action::Empty);
@@ -86,8 +104,13 @@ pub fn plan(args: &RecoverArgs, plan: &Plan) -> anyhow::Result<()> {
 
 pub fn outcome(args: &RecoverArgs, node: &str, outcome: &Outcome) -> anyhow::Result<()> {
     let (state, text) = match outcome {
-        Outcome::NotNeeded => ("not_needed", "no node is lost, and all logs can start; nothing was changed".to_owned()),
-        Outcome::Cancelled => ("cancelled", format!("{node} can start again; delete all copies of its report")),
+        Outcome::NotNeeded => (
+            "not_needed",
+            "no node is lost, and all logs can start; nothing was changed".to_owned(),
+        ),
+        Outcome::Cancelled => {
+            ("cancelled", format!("{node} can start again; delete all copies of its report"))
+        }
         Outcome::Waiting(others) if args.dry_run => (
             "waiting",
             format!(
@@ -104,7 +127,9 @@ pub fn outcome(args: &RecoverArgs, node: &str, outcome: &Outcome) -> anyhow::Res
             ),
         ),
         Outcome::Planned(_) => ("planned", "nothing was changed".to_owned()),
-        Outcome::Recovered(plan) => ("recovered", format!("{node} is recovered\nnext: {}", next(plan))),
+        Outcome::Recovered(plan) => {
+            ("recovered", format!("{node} is recovered\nnext: {}", next(plan)))
+        }
     };
     out::note(text);
     if !args.output.is_json() {
@@ -126,8 +151,9 @@ fn next(plan: &Plan) -> String {
             .then(|| format!(", once all survivors are recovered by plan {:08x}", plan.id)),
     );
     next.extend(
-        (!plan.lost.is_empty())
-            .then_some(". Then add new nodes with `dlog serve --join`, and repeat recent revocations"),
+        (!plan.lost.is_empty()).then_some(
+            ". Then add new nodes with `dlog serve --join`, and repeat recent revocations",
+        ),
     );
     next
 }
@@ -137,10 +163,9 @@ fn plan_json(plan: &Plan) -> Value {
         let gap = log.gap().map(|gap| json!({ "from": gap.start.0, "to": gap.end.0 }));
         json!({ "name": name_of_log(&plan.catalogue, *id), "action": action(log), "nodes": nodes(plan, log), "gap": gap })
     });
-    let transactions = plan
-        .transactions
-        .iter()
-        .map(|it| json!({ "producer_id": it.producer.id.0, "number": it.number, "commits": it.commits }));
+    let transactions = plan.transactions.iter().map(
+        |it| json!({ "producer_id": it.producer.id.0, "number": it.number, "commits": it.commits }),
+    );
     json!({
         "plan": format!("{:08x}", plan.id), "lost": lost(plan), "logs": Value::from_iter(logs),
         "transactions": Value::from_iter(transactions),

@@ -7,7 +7,11 @@ use dlog_tools::backup::missing::Why;
 use dlog_tools::backup::{BatchWriter, Gap, TopicFile, Unconfirmed};
 
 /// Fills the file, and adds it to the topic as its next partition.
-pub fn copy(log: &Merged<OsDisk>, mut file: BatchWriter, topic: &mut TopicFile) -> anyhow::Result<()> {
+pub fn copy(
+    log: &Merged<OsDisk>,
+    mut file: BatchWriter,
+    topic: &mut TopicFile,
+) -> anyhow::Result<()> {
     let start = log.start();
     let end = log.end();
     let is_tiered = topic.config.contains_key(REMOTE_STORAGE);
@@ -27,12 +31,16 @@ pub fn copy(log: &Merged<OsDisk>, mut file: BatchWriter, topic: &mut TopicFile) 
     }
     file.sync()?;
     if !log.sources.iter().any(|it| it.has_known_end) {
-        let why = if log.sources.iter().all(|it| it.is_aside) { Why::NotHeld } else { Why::Unreadable };
+        let why =
+            if log.sources.iter().all(|it| it.is_aside) { Why::NotHeld } else { Why::Unreadable };
         topic.gaps.push(Gap { partition, why, offsets: None });
     }
     let confirmed = log.highest(|it| it.confirmed());
     if confirmed < end {
-        topic.unconfirmed.insert(partition, Unconfirmed { node: log.sources[0].node.clone(), from: confirmed.0 });
+        topic.unconfirmed.insert(
+            partition,
+            Unconfirmed { node: log.sources[0].node.clone(), from: confirmed.0 },
+        );
     }
     topic.read_to.insert(partition, end.0);
     topic.log_starts.push(start.0);

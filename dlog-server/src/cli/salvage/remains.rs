@@ -35,15 +35,21 @@ impl Remains {
     pub fn open(paths: &[PathBuf], journal_dirs: &[PathBuf]) -> anyhow::Result<Remains> {
         let mut directories = Vec::new();
         for path in paths {
-            let node =
-                StoppedNode::lock(path, journal_dirs).with_context(|| format!("can't read {}", path.display()))?;
+            let node = StoppedNode::lock(path, journal_dirs)
+                .with_context(|| format!("can't read {}", path.display()))?;
             if let Some(error) = &node.wrong_journal {
                 out::note(format!("warning: {error}"));
             }
             let identity = identity::load(&node.disk, "").ok().flatten();
             let mut shards = Vec::new();
-            for shard in (0..SHARDS_MAX).filter(|shard| path.join(format!("shard-{shard}")).is_dir()) {
-                shards.extend(ShardRemains::open(&node.disk, ShardId(shard), identity.as_ref().map(|it| it.cluster))?);
+            for shard in
+                (0..SHARDS_MAX).filter(|shard| path.join(format!("shard-{shard}")).is_dir())
+            {
+                shards.extend(ShardRemains::open(
+                    &node.disk,
+                    ShardId(shard),
+                    identity.as_ref().map(|it| it.cluster),
+                )?);
             }
             ensure!(
                 shards.iter().any(|shard| !shard.replicas.is_empty()),
@@ -66,7 +72,9 @@ impl Remains {
     }
 
     fn shards(&self) -> impl Iterator<Item = (&Directory, &ShardRemains<OsDisk>)> {
-        self.directories.iter().flat_map(|directory| directory.shards.iter().map(move |shard| (directory, shard)))
+        self.directories
+            .iter()
+            .flat_map(|directory| directory.shards.iter().map(move |shard| (directory, shard)))
     }
 
     /// All that the directories have of a log.
@@ -80,18 +88,30 @@ impl Remains {
 
     /// The newest stored catalogue. Fails for survivors that were recovered apart.
     fn stored_catalogue(&self) -> anyhow::Result<Catalogue> {
-        let all = Vec::from_iter(self.directories.iter().filter_map(|it| Some((it, it.node.catalogue()?))));
+        let all = Vec::from_iter(
+            self.directories.iter().filter_map(|it| Some((it, it.node.catalogue()?))),
+        );
         let has_removed = |catalogue: &Catalogue, it: &Directory| {
-            recoveries_before(catalogue.applied()) > 0 && it.id.is_some_and(|id| catalogue.was_removed(id))
+            recoveries_before(catalogue.applied()) > 0
+                && it.id.is_some_and(|id| catalogue.was_removed(id))
         };
         for (at, (one, own)) in all.iter().enumerate() {
-            if let Some((other, _)) =
-                all[..at].iter().find(|(other, its)| has_removed(own, other) && has_removed(its, one))
+            if let Some((other, _)) = all[..at]
+                .iter()
+                .find(|(other, its)| has_removed(own, other) && has_removed(its, one))
             {
-                bail!("{} and {} were recovered apart, so their histories differ; {EACH_SIDE}", other.name, one.name);
+                bail!(
+                    "{} and {} were recovered apart, so their histories differ; {EACH_SIDE}",
+                    other.name,
+                    one.name
+                );
             }
         }
-        Ok(all.into_iter().map(|(_, catalogue)| catalogue).max_by_key(Catalogue::applied).unwrap_or_default())
+        Ok(all
+            .into_iter()
+            .map(|(_, catalogue)| catalogue)
+            .max_by_key(Catalogue::applied)
+            .unwrap_or_default())
     }
 
     /// The newest stored catalogue, with the later commands of one of the logs.
@@ -99,8 +119,9 @@ impl Remains {
         let stored = self.stored_catalogue()?;
         let mut tails = Vec::new();
         let mut recoveries = BTreeSet::new();
-        let holders =
-            self.shards().flat_map(|(_, shard)| shard.replicas_of(LogId::GROUP_ZERO).map(move |it| (shard, it)));
+        let holders = self
+            .shards()
+            .flat_map(|(_, shard)| shard.replicas_of(LogId::GROUP_ZERO).map(move |it| (shard, it)));
         for (shard, replica) in holders {
             let mut frames = Vec::new();
             shard.scan(LogId::GROUP_ZERO, replica, &mut |at| {
@@ -111,7 +132,9 @@ impl Remains {
             })?;
             tails.push(frames);
         }
-        recoveries.extend((stored.applied() > LogIndex::ZERO).then(|| recoveries_before(stored.applied())));
+        recoveries.extend(
+            (stored.applied() > LogIndex::ZERO).then(|| recoveries_before(stored.applied())),
+        );
         // The gap of a recovered log would hide the records that only the others have.
         ensure!(
             recoveries.len() <= 1 || self.directories.len() == 1,
@@ -133,7 +156,10 @@ impl Remains {
         };
         let named = |info: &TopicInfo| {
             // A restored topic is no mirror.
-            let own = info.settings.all_own().filter(|(setting, _)| !copy::SETTINGS.contains(&setting.name));
+            let own = info
+                .settings
+                .all_own()
+                .filter(|(setting, _)| !copy::SETTINGS.contains(&setting.name));
             let config = own.map(|(setting, value)| (setting.name.to_owned(), value)).collect();
             let topic = TopicFile {
                 name: info.name.to_string(),
@@ -144,12 +170,15 @@ impl Remains {
             };
             (topic, catalogue.partitions_of(info.topic).map(|partition| partition.log).collect())
         };
-        let mut topics = Vec::from_iter(catalogue.topics().filter(|info| !info.name.is_reserved()).map(named));
+        let mut topics =
+            Vec::from_iter(catalogue.topics().filter(|info| !info.name.is_reserved()).map(named));
         let logs = self.shards().flat_map(|(_, shard)| {
             shard.replicas.iter().map(|(log, _)| *log).chain(shard.aside.iter().map(|it| it.log))
         });
         let is_unknown = |log: &LogId| {
-            !log.has_state() && catalogue.partition_of_log(*log).is_none() && !catalogue.was_deleted(*log)
+            !log.has_state()
+                && catalogue.partition_of_log(*log).is_none()
+                && !catalogue.was_deleted(*log)
         };
         let unknown = BTreeSet::from_iter(logs.filter(is_unknown));
         if !unknown.is_empty() {
@@ -159,7 +188,9 @@ impl Remains {
             ));
         }
         topics.extend(
-            unknown.into_iter().map(|log| (TopicFile { name: format!("log-{}", log.0), ..blank.clone() }, vec![log])),
+            unknown.into_iter().map(|log| {
+                (TopicFile { name: format!("log-{}", log.0), ..blank.clone() }, vec![log])
+            }),
         );
         Ok(topics)
     }

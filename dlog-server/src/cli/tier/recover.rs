@@ -91,29 +91,42 @@ async fn recover(args: &RecoverArgs) -> anyhow::Result<Exit> {
     let refused = Vec::from_iter(logs.iter().map(|log| Arc::clone(&log.refused)));
     let ids = Vec::from_iter(args.topic_id.iter().copied().map(TopicId));
     let Survey { mut topics, unknown } = Survey::of(logs, &ids).await?;
-    ensure!(!topics.is_empty() || !unknown.is_empty(), "the store has no records of cluster {cluster}");
+    ensure!(
+        !topics.is_empty() || !unknown.is_empty(),
+        "the store has no records of cluster {cluster}"
+    );
     let mut named = args.topic.clone();
     for id in ids {
-        let why = || format!("the store has no topic with the id {id}, or another --topic-id has the same name");
-        let same = Vec::from_iter(topics.values().filter(|topic| topic.id == id).map(|topic| topic.name.clone()));
+        let why = || {
+            format!(
+                "the store has no topic with the id {id}, or another --topic-id has the same name"
+            )
+        };
+        let same = Vec::from_iter(
+            topics.values().filter(|topic| topic.id == id).map(|topic| topic.name.clone()),
+        );
         ensure!(!same.is_empty(), why());
         named.extend(same);
     }
-    let (chosen, left_out) = selection::choose(topics.keys().cloned().collect(), &named, "the store")?;
+    let (chosen, left_out) =
+        selection::choose(topics.keys().cloned().collect(), &named, "the store")?;
     selection::print_left_out(&left_out, "because they were not selected with --topic");
     topics.retain(|name, _| chosen.contains(name));
     refuse_if_undecided(topics.values())?;
 
     let mut backup = NewBackup::create(&args.dir, &cluster, &chosen)?;
     let meter = Arc::new(Meter::new(topics.values().map(StoredTopic::bytes).sum()));
-    let mut missing = Vec::from_iter(unknown.into_iter().map(|offsets| Missing { partition: None, offsets }));
+    let mut missing =
+        Vec::from_iter(unknown.into_iter().map(|offsets| Missing { partition: None, offsets }));
     let abandoned = Vec::from_iter(topics.values().flat_map(abandoned));
     let mut recovered = Vec::new();
     for topic in topics.into_values() {
         recovered.push(write_topic(&mut backup, topic, &meter, &mut missing).await?);
     }
     meter.finish();
-    let refused = Vec::from_iter(refused.iter().flat_map(|keys| keys.lock().expect("no holder panics").clone()));
+    let refused = Vec::from_iter(
+        refused.iter().flat_map(|keys| keys.lock().expect("no holder panics").clone()),
+    );
     report(args, &recovered, [&missing, &abandoned], &refused)
 }
 
@@ -121,7 +134,11 @@ fn refuse_if_undecided<'a>(topics: impl Iterator<Item = &'a StoredTopic>) -> Res
     let mut lines = String::new();
     for topic in topics {
         for (partition, log) in &topic.logs {
-            lines.extend(log.undecided.iter().map(|history| format!("  {}/{partition}: {history}\n", topic.name)));
+            lines.extend(
+                log.undecided
+                    .iter()
+                    .map(|history| format!("  {}/{partition}: {history}\n", topic.name)),
+            );
         }
     }
     if lines.is_empty() {
@@ -136,7 +153,10 @@ fn refuse_if_undecided<'a>(topics: impl Iterator<Item = &'a StoredTopic>) -> Res
 
 fn abandoned(topic: &StoredTopic) -> impl Iterator<Item = Missing> {
     topic.logs.iter().filter_map(|(partition, log)| {
-        Some(Missing { partition: Some((topic.name.clone(), *partition)), offsets: log.abandoned.clone()? })
+        Some(Missing {
+            partition: Some((topic.name.clone(), *partition)),
+            offsets: log.abandoned.clone()?,
+        })
     })
 }
 
@@ -190,17 +210,23 @@ fn report(
     }
     if args.output.is_json() {
         let topics = Value::from_iter(topics.iter().map(Recovered::json));
-        let [missing, abandoned] = [missing, abandoned].map(|all| Value::from_iter(all.iter().map(Missing::json)));
-        out::json(&json!({ "topics": topics, "missing": missing, "abandoned": abandoned, "refused": refused }))?;
+        let [missing, abandoned] =
+            [missing, abandoned].map(|all| Value::from_iter(all.iter().map(Missing::json)));
+        out::json(
+            &json!({ "topics": topics, "missing": missing, "abandoned": abandoned, "refused": refused }),
+        )?;
     } else {
         let rows = Vec::from_iter(topics.iter().map(Recovered::row));
         table::print(&["TOPIC", "PARTITIONS", "RECORDS", "BYTES"], &rows)?;
     }
     let next = format!("next: dlog cluster restore {}", quote(&args.dir.to_string_lossy()));
     if !missing.is_empty() {
-        let lines = String::from_iter(missing.iter().map(|missing| format!("  {}\n", missing.text())));
+        let lines =
+            String::from_iter(missing.iter().map(|missing| format!("  {}\n", missing.text())));
         if refused.is_empty() {
-            bail!("objects are missing or damaged; the backup has all records but these:\n{lines}{next}");
+            bail!(
+                "objects are missing or damaged; the backup has all records but these:\n{lines}{next}"
+            );
         }
         bail!(
             "the store has refused {} objects, which may be intact; the backup has all records but these:\n{lines}next: \
@@ -236,13 +262,17 @@ impl Recovered {
 
 impl Missing {
     fn json(&self) -> Value {
-        let (topic, partition) = self.partition.as_ref().map(|(topic, number)| (topic.as_str(), number)).unzip();
+        let (topic, partition) =
+            self.partition.as_ref().map(|(topic, number)| (topic.as_str(), number)).unzip();
         json!({ "topic": topic, "partition": partition, "from": self.offsets.start.0, "to": self.offsets.end.0 })
     }
 
     fn text(&self) -> String {
         let whose = self.partition.as_ref().map(|(topic, number)| format!("{topic}/{number}"));
         let Range { start, end } = self.offsets;
-        format!("{}: offsets {start} to {end}, exclusive", whose.as_deref().unwrap_or("an unknown partition"))
+        format!(
+            "{}: offsets {start} to {end}, exclusive",
+            whose.as_deref().unwrap_or("an unknown partition")
+        )
     }
 }

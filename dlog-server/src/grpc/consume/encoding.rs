@@ -33,9 +33,17 @@ mod tests {
     #[test]
     fn the_pieces_are_what_prost_encodes() {
         for batches in [vec![], vec![Bytes::from("a"), vec![7; 300].into()]] {
-            let answer = ConsumeResponse { batches, next_offset: 9, high_watermark: 300, ..Default::default() };
+            let answer = ConsumeResponse {
+                batches,
+                next_offset: 9,
+                high_watermark: 300,
+                ..Default::default()
+            };
             let whole = answer.encode_to_vec();
-            assert_eq!(Vec::from(pieces(answer)).concat(), [&prefix(whole.len())[..], &whole].concat());
+            assert_eq!(
+                Vec::from(pieces(answer)).concat(),
+                [&prefix(whole.len())[..], &whole].concat()
+            );
         }
     }
 }

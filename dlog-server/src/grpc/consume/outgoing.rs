@@ -24,7 +24,14 @@ pub struct Outgoing {
 impl Outgoing {
     pub fn new(max_wait: Duration) -> Outgoing {
         let sent_at = Instant::now();
-        Outgoing { max_wait, sent_at, has_sent: false, is_holding: false, scanned_bytes: 0, scanned_timestamp: None }
+        Outgoing {
+            max_wait,
+            sent_at,
+            has_sent: false,
+            is_holding: false,
+            scanned_bytes: 0,
+            scanned_timestamp: None,
+        }
     }
 
     pub fn note_scan(&mut self, bytes: usize, timestamp: Option<TimestampMs>) {
@@ -44,7 +51,8 @@ impl Outgoing {
 
     /// When a stream that waits for records must answer.
     pub fn due(&self) -> Instant {
-        self.sent_at + if self.is_holding { POSITION_EVERY.min(self.max_wait) } else { self.max_wait }
+        self.sent_at
+            + if self.is_holding { POSITION_EVERY.min(self.max_wait) } else { self.max_wait }
     }
 
     /// The answer, with what was scanned for it.

@@ -21,11 +21,14 @@ impl Consumer {
             return Ok(None);
         }
         let deadline = Instant::now() + self.input.max_wait;
-        let end = self.reader.replica.read_index(deadline).await.map_err(|error| match error.code {
-            // A read changes nothing, so its outcome is always rejected.
-            ErrorCode::NotLeader | ErrorCode::Timeout => ErrorDetail { outcome: Outcome::Rejected, ..error },
-            _ => error,
-        })?;
+        let end =
+            self.reader.replica.read_index(deadline).await.map_err(|error| match error.code {
+                // A read changes nothing, so its outcome is always rejected.
+                ErrorCode::NotLeader | ErrorCode::Timeout => {
+                    ErrorDetail { outcome: Outcome::Rejected, ..error }
+                }
+                _ => error,
+            })?;
         self.reader.replica.readable(end, deadline).await?;
         Ok(Some(end))
     }
@@ -36,7 +39,11 @@ impl Consumer {
     /// `offset_out_of_range` below the log start, or, after a read index (`confirmed`, or a
     /// leader's own), above the end; `not_yet_available` if this replica doesn't have these records
     /// in time; the error of a deleted replica.
-    pub(super) async fn check_start(&self, watch: &mut Progress, confirmed: Option<Offset>) -> Result<(), ErrorDetail> {
+    pub(super) async fn check_start(
+        &self,
+        watch: &mut Progress,
+        confirmed: Option<Offset>,
+    ) -> Result<(), ErrorDetail> {
         let log_start = self.reader.replica.log_start();
         if self.reader.replica.has_lost(self.input.from, log_start) {
             return Err(out_of_range(self.input.from, log_start, watch.borrow().high_watermark));
@@ -48,7 +55,9 @@ impl Consumer {
             if self.input.from <= progress.durable_bound {
                 return Ok(());
             }
-            if let Some(end) = confirmed.filter(|end| self.input.from > (*end).max(progress.high_watermark)) {
+            if let Some(end) =
+                confirmed.filter(|end| self.input.from > (*end).max(progress.high_watermark))
+            {
                 return Err(out_of_range(self.input.from, log_start, end));
             }
             let can_confirm = progress.role == Role::Leader && !progress.is_end_unknown;

@@ -42,12 +42,19 @@ pub struct AnswerOrder {
 
 impl AnswerOrder {
     pub fn new(answers: mpsc::Sender<Result<ProduceResponse, Status>>) -> AnswerOrder {
-        AnswerOrder { by_log: BTreeMap::new(), answers, tasks: JoinSet::new(), sweep_at: IDLE_QUEUES_KEPT }
+        AnswerOrder {
+            by_log: BTreeMap::new(),
+            answers,
+            tasks: JoinSet::new(),
+            sweep_at: IDLE_QUEUES_KEPT,
+        }
     }
 
     /// Whether an answer for `log` is still queued.
     pub fn is_busy(&self, log: LogId) -> bool {
-        self.by_log.get(&log).is_some_and(|partition_answers| partition_answers.waiting.load(Ordering::Acquire) > 0)
+        self.by_log
+            .get(&log)
+            .is_some_and(|partition_answers| partition_answers.waiting.load(Ordering::Acquire) > 0)
     }
 
     /// Queues an answer behind those of the same log.
@@ -75,7 +82,8 @@ impl AnswerOrder {
 
     /// Drops idle queues. If most are busy, the next sweep comes only when there are twice as many.
     fn sweep(&mut self) {
-        self.by_log.retain(|_, partition_answers| partition_answers.waiting.load(Ordering::Acquire) > 0);
+        self.by_log
+            .retain(|_, partition_answers| partition_answers.waiting.load(Ordering::Acquire) > 0);
         while self.tasks.try_join_next().is_some() {}
         self.sweep_at = IDLE_QUEUES_KEPT.max(self.by_log.len() * 2);
     }
@@ -132,10 +140,18 @@ mod tests {
         answer_order.push(LogId(1), one);
         answer_order.push(LogId(1), two);
         answer_order.push(LogId(2), three);
-        assert!(answer_order.is_busy(LogId(1)) && answer_order.is_busy(LogId(2)) && !answer_order.is_busy(LogId(3)));
+        assert!(
+            answer_order.is_busy(LogId(1))
+                && answer_order.is_busy(LogId(2))
+                && !answer_order.is_busy(LogId(3))
+        );
         second.send(()).expect("waits");
         other.send(()).expect("waits");
-        assert_eq!(next(&mut receiver).await, 3, "the second of log 1 waits for its first, log 2 doesn't");
+        assert_eq!(
+            next(&mut receiver).await,
+            3,
+            "the second of log 1 waits for its first, log 2 doesn't"
+        );
         first.send(()).expect("waits");
         assert_eq!(next(&mut receiver).await, 1);
         assert_eq!(next(&mut receiver).await, 2);

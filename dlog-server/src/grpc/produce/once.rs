@@ -33,7 +33,9 @@ pub async fn once(
     caller: &Caller,
     request: v1::ProduceOnceRequest,
 ) -> Result<v1::ProduceOnceResponse, Status> {
-    produce(service, connection, caller, request).await.map_err(|error| to_status(&service.context, error))
+    produce(service, connection, caller, request)
+        .await
+        .map_err(|error| to_status(&service.context, error))
 }
 
 /// Appends one batch if its condition holds.
@@ -56,8 +58,15 @@ pub async fn append_if(
     let partition = submission.partition;
     let condition = (condition.into(), request.is_retry);
     Ok(match kv::append_if(&service.context, caller, submission, condition, decide_by).await? {
-        Ok(acked) => v1::AppendIfResponse { appended: Some(response(partition, acked)), ..Default::default() },
-        Err(seen) => v1::AppendIfResponse { appended: None, revision: seen.revision.map(|at| at.0), end: seen.end.0 },
+        Ok(acked) => v1::AppendIfResponse {
+            appended: Some(response(partition, acked)),
+            ..Default::default()
+        },
+        Err(seen) => v1::AppendIfResponse {
+            appended: None,
+            revision: seen.revision.map(|at| at.0),
+            end: seen.end.0,
+        },
     })
 }
 
@@ -68,12 +77,14 @@ fn submission(
 ) -> Result<Submission, ErrorDetail> {
     let transactional_id = std::mem::take(&mut request.transactional_id);
     let deadline = Instant::now() + ONCE_TIMEOUT;
-    let ProduceOnceInput { topic, partition, body, acks } = ProduceOnceInput::from_request(request, wall_clock())?;
+    let ProduceOnceInput { topic, partition, body, acks } =
+        ProduceOnceInput::from_request(request, wall_clock())?;
     lookup::check_permission(caller, Operation::Write, &service.context.catalogue(), &topic)?;
     caller.check_quota(Direction::Produce)?;
     let (partition, batch) = match body {
         OnceBody::Batch(batch) => {
-            let partition = partition.ok_or_else(|| invalid_argument("a batch needs a partition number"))?;
+            let partition =
+                partition.ok_or_else(|| invalid_argument("a batch needs a partition number"))?;
             (partition, batch)
         }
         OnceBody::Records(records, codec) => {
@@ -96,9 +107,12 @@ async fn produce(
 ) -> Result<v1::ProduceOnceResponse, ErrorDetail> {
     let submission = submission(service, caller, request)?;
     let partition = submission.partition;
-    let submitted = match submit(&service.context, &connection.in_flight, caller, submission).await {
+    let submitted = match submit(&service.context, &connection.in_flight, caller, submission).await
+    {
         Ok(submitted) => submitted,
-        Err(AppendError { log: Some(log), error }) => return Err(successor::named(&service.context, log, error).await),
+        Err(AppendError { log: Some(log), error }) => {
+            return Err(successor::named(&service.context, log, error).await);
+        }
         Err(AppendError { log: None, error }) => return Err(error),
     };
     let log = submitted.log();
@@ -118,10 +132,18 @@ fn response(partition: PartitionIndex, acked: Acked) -> v1::ProduceOnceResponse 
 }
 
 /// Chooses the partition for records without one.
-fn choose(context: &NodeContext, topic: &TopicRef, records: &[Record]) -> Result<PartitionIndex, ErrorDetail> {
+fn choose(
+    context: &NodeContext,
+    topic: &TopicRef,
+    records: &[Record],
+) -> Result<PartitionIndex, ErrorDetail> {
     let catalogue = context.catalogue();
     let topic = lookup::topic(&catalogue, topic)?;
-    let chosen = match partition_of_keys(topic.settings.partitioner().unwrap_or_default(), records, topic.partitions)? {
+    let chosen = match partition_of_keys(
+        topic.settings.partitioner().unwrap_or_default(),
+        records,
+        topic.partitions,
+    )? {
         Some(partition) => partition,
         None => any_partition(context, &catalogue, topic),
     };
@@ -155,8 +177,11 @@ fn partition_of_keys(
 /// A partition that this node leads, chosen by the present time. If there is none, partition 0,
 /// whose refusal names its leader.
 fn any_partition(context: &NodeContext, catalogue: &Catalogue, topic: &TopicInfo) -> u32 {
-    let leads = |log| context.find_replica(log).is_some_and(|replica| replica.progress().role == Role::Leader);
-    let led: Vec<u32> = catalogue.partitions_of(topic.topic).filter(|p| leads(p.log)).map(|p| p.index.0).collect();
+    let leads = |log| {
+        context.find_replica(log).is_some_and(|replica| replica.progress().role == Role::Leader)
+    };
+    let led: Vec<u32> =
+        catalogue.partitions_of(topic.topic).filter(|p| leads(p.log)).map(|p| p.index.0).collect();
     // The microseconds of the clock distribute the requests well enough.
     let turn = (context.clock().now().0 / 1000) as usize;
     led.get(turn.checked_rem(led.len()).unwrap_or(0)).copied().unwrap_or(0)
@@ -189,11 +214,19 @@ mod tests {
 
     #[test]
     fn keys_choose_one_partition() {
-        assert_eq!(partition_of_keys(Partitioner::Murmur2, &[keyed(None), keyed(None)], 8), Ok(None));
-        let alone = partition_of_keys(Partitioner::Murmur2, &[keyed(Some("a"))], 8).expect("one key");
+        assert_eq!(
+            partition_of_keys(Partitioner::Murmur2, &[keyed(None), keyed(None)], 8),
+            Ok(None)
+        );
+        let alone =
+            partition_of_keys(Partitioner::Murmur2, &[keyed(Some("a"))], 8).expect("one key");
         assert_eq!(alone, Some(partition_for_key(b"a", 8)));
         assert_eq!(
-            partition_of_keys(Partitioner::Murmur2, &[keyed(Some("a")), keyed(None), keyed(Some("a"))], 8),
+            partition_of_keys(
+                Partitioner::Murmur2,
+                &[keyed(Some("a")), keyed(None), keyed(Some("a"))],
+                8
+            ),
             Ok(alone)
         );
         let names: &[&'static str] = &["a", "b", "c", "d", "e", "f", "g", "h"];
@@ -210,8 +243,10 @@ mod tests {
         let sent = [keyed(Some("k")).with_header("h", Some(Bytes::from_static(b"v"))), keyed(None)];
         for codec in Codec::ALL {
             let bytes = encode(&sent, codec).expect("valid");
-            let records: Vec<Record> =
-                decode_records(&bytes).expect("a batch").map(|r| r.expect("a record").record).collect();
+            let records: Vec<Record> = decode_records(&bytes)
+                .expect("a batch")
+                .map(|r| r.expect("a record").record)
+                .collect();
             assert_eq!(records, sent, "{codec}");
         }
     }

@@ -30,7 +30,11 @@ pub struct Next {
 ///
 /// # Errors
 /// If the stream has to end.
-pub async fn next(context: &NodeContext, requests: &mut Messages, answers: &Answers) -> Result<Option<Next>, Status> {
+pub async fn next(
+    context: &NodeContext,
+    requests: &mut Messages,
+    answers: &Answers,
+) -> Result<Option<Next>, Status> {
     if answers.capacity() == 0 {
         wait_for_reader(context, answers).await?;
     }

@@ -16,14 +16,21 @@ const NEW: &str = "b";
 const MADE_AGAIN: &str = "a";
 
 fn create(topic: &str) -> CommandBody {
-    CommandBody::CreateTopic(CreateTopic { name: topic.into(), partitions: 1, ..CreateTopic::default() })
+    CommandBody::CreateTopic(CreateTopic {
+        name: topic.into(),
+        partitions: 1,
+        ..CreateTopic::default()
+    })
 }
 
 /// A new coordinator of group `g`, which is at 7 in `topic`, and was at 3 in the deleted topic.
 async fn behind(topic: &str) -> Coordinating {
     let world = Coordinating::start(TestNode::start().await, "g");
     assert_eq!(commit(&world, MADE_AGAIN, 3).await, 0);
-    world.change(CommandBody::DeleteTopic(DeleteTopic { name: MADE_AGAIN.into(), ..DeleteTopic::default() }));
+    world.change(CommandBody::DeleteTopic(DeleteTopic {
+        name: MADE_AGAIN.into(),
+        ..DeleteTopic::default()
+    }));
     world.change(create(topic));
     world.learn();
     assert_eq!(commit(&world, topic, 7).await, 0);
@@ -33,20 +40,34 @@ async fn behind(topic: &str) -> Coordinating {
 
 async fn commit(world: &Coordinating, topic: &str, offset: i64) -> i16 {
     let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
-    let topic = OffsetCommitRequestTopic::default().with_name(text(topic).into()).with_partitions(vec![partition]);
-    let request = OffsetCommitRequest::default().with_group_id(text("g").into()).with_topics(vec![topic]);
-    let answer: OffsetCommitResponse = Client::of(&world.node).await.ask(ApiKey::OffsetCommit, 8, &request).await;
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(text(topic).into())
+        .with_partitions(vec![partition]);
+    let request =
+        OffsetCommitRequest::default().with_group_id(text("g").into()).with_topics(vec![topic]);
+    let answer: OffsetCommitResponse =
+        Client::of(&world.node).await.ask(ApiKey::OffsetCommit, 8, &request).await;
     answer.topics[0].partitions[0].error_code
 }
 
 /// The offsets in one topic or in all, or the error code.
 async fn offsets(world: &Coordinating, topic: Option<&str>) -> Result<Vec<i64>, i16> {
-    let named = |name| OffsetFetchRequestTopic::default().with_name(text(name).into()).with_partition_indexes(vec![0]);
+    let named = |name| {
+        OffsetFetchRequestTopic::default()
+            .with_name(text(name).into())
+            .with_partition_indexes(vec![0])
+    };
     let topics = topic.map(|name| vec![named(name)]);
     let request = OffsetFetchRequest::default().with_group_id(text("g").into()).with_topics(topics);
-    let answer: OffsetFetchResponse = Client::of(&world.node).await.ask(ApiKey::OffsetFetch, 7, &request).await;
+    let answer: OffsetFetchResponse =
+        Client::of(&world.node).await.ask(ApiKey::OffsetFetch, 7, &request).await;
     match answer.error_code {
-        0 => Ok(answer.topics.iter().flat_map(|topic| &topic.partitions).map(|p| p.committed_offset).collect()),
+        0 => Ok(answer
+            .topics
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .map(|p| p.committed_offset)
+            .collect()),
         error => Err(error),
     }
 }
@@ -79,9 +100,12 @@ async fn an_acked_commit_is_kept() {
 async fn a_deleted_position_is_gone() {
     let world = behind(NEW).await;
     let partitions = vec![OffsetDeleteRequestPartition::default()];
-    let topic = OffsetDeleteRequestTopic::default().with_name(text(NEW).into()).with_partitions(partitions);
-    let request = OffsetDeleteRequest::default().with_group_id(text("g").into()).with_topics(vec![topic]);
-    let answer: OffsetDeleteResponse = Client::of(&world.node).await.ask(ApiKey::OffsetDelete, 0, &request).await;
+    let topic =
+        OffsetDeleteRequestTopic::default().with_name(text(NEW).into()).with_partitions(partitions);
+    let request =
+        OffsetDeleteRequest::default().with_group_id(text("g").into()).with_topics(vec![topic]);
+    let answer: OffsetDeleteResponse =
+        Client::of(&world.node).await.ask(ApiKey::OffsetDelete, 0, &request).await;
     assert_eq!(answer.error_code, 0);
     assert_eq!(offsets(&world, Some(NEW)).await, Ok(vec![-1]));
 }
@@ -107,16 +131,24 @@ async fn dlogs_own_reader_goes_on_at_its_position() {
         let reader = "r".into();
         let topics = vec![topic.into()];
         let join = v1::JoinGroupRequest { group, reader, topics, ..Default::default() };
-        let call = GroupsClient::new(world.node.channel().await).join_group(tokio_stream::once(join)).await;
-        let joined = call.expect("joined").into_inner().message().await.expect("open").expect("an answer");
-        assert_eq!(joined.positions.iter().map(|said| said.offset).collect::<Vec<_>>(), [7], "{topic}");
+        let call = GroupsClient::new(world.node.channel().await)
+            .join_group(tokio_stream::once(join))
+            .await;
+        let joined =
+            call.expect("joined").into_inner().message().await.expect("open").expect("an answer");
+        assert_eq!(
+            joined.positions.iter().map(|said| said.offset).collect::<Vec<_>>(),
+            [7],
+            "{topic}"
+        );
     }
 }
 
 #[tokio::test]
 async fn a_commit_of_dlogs_own_client_is_kept() {
     let world = behind(MADE_AGAIN).await;
-    let positions = vec![v1::GroupPosition { topic: MADE_AGAIN.into(), offset: 9, ..Default::default() }];
+    let positions =
+        vec![v1::GroupPosition { topic: MADE_AGAIN.into(), offset: 9, ..Default::default() }];
     let request = v1::CommitPositionsRequest { group: "g".into(), positions, ..Default::default() };
     GroupsClient::new(world.node.channel().await).commit_positions(request).await.expect("acked");
     world.learn();
@@ -126,16 +158,26 @@ async fn a_commit_of_dlogs_own_client_is_kept() {
 #[tokio::test]
 async fn a_commit_for_a_deleted_topic_does_not_count_for_its_successor() {
     let world = Coordinating::start(TestNode::start().await, "g");
-    let id = || world.node.context.catalogue().topic_by_name(MADE_AGAIN).expect("it exists").topic.0;
+    let id =
+        || world.node.context.catalogue().topic_by_name(MADE_AGAIN).expect("it exists").topic.0;
     let deleted = id();
-    world.change(CommandBody::DeleteTopic(DeleteTopic { name: MADE_AGAIN.into(), ..DeleteTopic::default() }));
+    world.change(CommandBody::DeleteTopic(DeleteTopic {
+        name: MADE_AGAIN.into(),
+        ..DeleteTopic::default()
+    }));
     world.change(create(MADE_AGAIN));
     world.learn();
     let mut client = GroupsClient::new(world.node.channel().await);
     for (id, committed) in [(deleted, vec![]), (id(), vec![9])] {
-        let positions = vec![v1::GroupPosition { topic: MADE_AGAIN.into(), offset: 9, ..Default::default() }];
+        let positions =
+            vec![v1::GroupPosition { topic: MADE_AGAIN.into(), offset: 9, ..Default::default() }];
         let topic_ids = [(MADE_AGAIN.to_owned(), id)].into();
-        let request = v1::CommitPositionsRequest { group: "g".into(), positions, topic_ids, membership: None };
+        let request = v1::CommitPositionsRequest {
+            group: "g".into(),
+            positions,
+            topic_ids,
+            membership: None,
+        };
         assert_eq!(client.commit_positions(request).await.is_ok(), id != deleted);
         assert_eq!(offsets(&world, None).await, Ok(committed));
     }
@@ -144,10 +186,18 @@ async fn a_commit_for_a_deleted_topic_does_not_count_for_its_successor() {
 #[tokio::test]
 async fn a_commit_of_dlogs_own_client_is_kept_whole_or_not_at_all() {
     let world = Coordinating::start(TestNode::start().await, "g");
-    let at = |partition, metadata| v1::GroupPosition { topic: "a".into(), partition, offset: 9, metadata };
+    let at = |partition, metadata| v1::GroupPosition {
+        topic: "a".into(),
+        partition,
+        offset: 9,
+        metadata,
+    };
     let positions = vec![at(0, String::new()), at(1, "x".repeat(5000))];
     let request = v1::CommitPositionsRequest { group: "g".into(), positions, ..Default::default() };
-    GroupsClient::new(world.node.channel().await).commit_positions(request).await.expect_err("too much metadata");
+    GroupsClient::new(world.node.channel().await)
+        .commit_positions(request)
+        .await
+        .expect_err("too much metadata");
     assert_eq!(offsets(&world, None).await, Ok(vec![]));
 }
 
@@ -158,7 +208,8 @@ async fn a_reader_with_an_invalid_topic_name_is_refused() {
     let reader = "r".into();
     let topics = vec!["x".repeat(40_000)];
     let join = v1::JoinGroupRequest { group, reader, topics, ..Default::default() };
-    let call = GroupsClient::new(world.node.channel().await).join_group(tokio_stream::once(join)).await;
+    let call =
+        GroupsClient::new(world.node.channel().await).join_group(tokio_stream::once(join)).await;
     assert_eq!(call.expect_err("refused").code(), tonic::Code::InvalidArgument);
 }
 

@@ -12,12 +12,16 @@ use tokio::net::TcpStream;
 const ROLES: [Right; 3] = [VIEWER, OPERATOR, ADMIN];
 
 fn grants(user: &str, rights: &[Right]) -> Vec<v1::Grant> {
-    rights.iter().map(|&(operation, resource, name)| Grant::new(user, operation, resource, name).into()).collect()
+    rights
+        .iter()
+        .map(|&(operation, resource, name)| Grant::new(user, operation, resource, name).into())
+        .collect()
 }
 
 async fn answer(node: &ClosedNode, key: ApiKey) -> Option<String> {
     let address = &node.node.node().context().config().clients[1].advertise;
-    let mut client = Client { stream: TcpStream::connect(address).await.expect("it listens").into() };
+    let mut client =
+        Client { stream: TcpStream::connect(address).await.expect("it listens").into() };
     let version = WITH_NAMES.min(*versions(key).end());
     told(&mut client, key, version, &request(key, version)).await
 }
@@ -35,7 +39,8 @@ async fn every_request_needs_a_grant_of_its_own_user_and_no_role_counts() {
     })
     .await;
     assert_eq!(answer(&node, ApiKey::Metadata).await, None, "the user doesn't exist");
-    let everything = [Resource::Topic, Resource::Group, Resource::TransactionalId].map(|it| (Operation::All, it, "*"));
+    let everything = [Resource::Topic, Resource::Group, Resource::TransactionalId]
+        .map(|it| (Operation::All, it, "*"));
     node.change(v1::ChangeAccessRequest {
         create_users: vec![ANONYMOUS.into()],
         create_grants: [grants(ANONYMOUS, &ROLES), grants(EVERY_USER, &everything)].concat(),
@@ -47,9 +52,17 @@ async fn every_request_needs_a_grant_of_its_own_user_and_no_role_counts() {
         if needed.is_empty() || ROLES.contains(&needed[0]) {
             continue;
         }
-        node.change(v1::ChangeAccessRequest { create_grants: grants(ANONYMOUS, &needed), ..Default::default() }).await;
+        node.change(v1::ChangeAccessRequest {
+            create_grants: grants(ANONYMOUS, &needed),
+            ..Default::default()
+        })
+        .await;
         assert!(!is_denied(&node, key).await, "{key:?} with {needed:?}");
-        node.change(v1::ChangeAccessRequest { revoke_grants: grants(ANONYMOUS, &needed), ..Default::default() }).await;
+        node.change(v1::ChangeAccessRequest {
+            revoke_grants: grants(ANONYMOUS, &needed),
+            ..Default::default()
+        })
+        .await;
     }
     node.stop().await;
 }

@@ -26,7 +26,10 @@ impl Pair<'_> {
 ///
 /// # Errors
 /// If an address is invalid, or an advertised one has no listener.
-pub(super) fn pair<'a>(listen: Option<&'a [String]>, advertise: Option<&'a [String]>) -> anyhow::Result<Vec<Pair<'a>>> {
+pub(super) fn pair<'a>(
+    listen: Option<&'a [String]>,
+    advertise: Option<&'a [String]>,
+) -> anyhow::Result<Vec<Pair<'a>>> {
     let mut listen = addresses(listen);
     if listen.is_empty() {
         listen.push(LISTEN);
@@ -42,9 +45,11 @@ pub(super) fn pair<'a>(listen: Option<&'a [String]>, advertise: Option<&'a [Stri
         !pairs.iter().any(|pair| is_named(&pair.listen, "CONTROLLER")),
         "--listen has a listener CONTROLLER; leave it out: dlog has no controllers, and its nodes use --peer-listen"
     );
-    let advertise = addresses(advertise).into_iter().map(|text| Address::parse("--advertise", text));
+    let advertise =
+        addresses(advertise).into_iter().map(|text| Address::parse("--advertise", text));
     let advertise = advertise.collect::<anyhow::Result<Vec<_>>>()?;
-    let by_name = pairs.iter().map(|pair| &pair.listen).chain(&advertise).all(|it| it.listener.is_some());
+    let by_name =
+        pairs.iter().map(|pair| &pair.listen).chain(&advertise).all(|it| it.listener.is_some());
     ensure!(
         by_name || advertise.is_empty() || advertise.len() == pairs.len(),
         "--listen has {} addresses and --advertise {}: give one --advertise for each --listen, in the same order",
@@ -53,9 +58,13 @@ pub(super) fn pair<'a>(listen: Option<&'a [String]>, advertise: Option<&'a [Stri
     );
     for address in advertise {
         let name = address.listener.unwrap_or_default();
-        let fits = |pair: &&mut Pair| pair.advertise.is_none() && (!by_name || is_named(&pair.listen, name));
+        let fits = |pair: &&mut Pair| {
+            pair.advertise.is_none() && (!by_name || is_named(&pair.listen, name))
+        };
         let Some(pair) = pairs.iter_mut().find(fits) else {
-            bail!("--advertise has {name}://{address}, for which --listen lacks an address {name}://HOST:PORT");
+            bail!(
+                "--advertise has {name}://{address}, for which --listen lacks an address {name}://HOST:PORT"
+            );
         };
         pair.advertise = Some(address);
     }
@@ -64,8 +73,9 @@ pub(super) fn pair<'a>(listen: Option<&'a [String]>, advertise: Option<&'a [Stri
 
 /// An address to listen on, which may have no host and the port 0.
 pub(super) fn to_listen_on<'a>(flag: &str, text: &'a str) -> anyhow::Result<Address<'a>> {
-    Address::split(text)
-        .with_context(|| format!("{flag} is {text:?}; it must be HOST:PORT with a host of this machine"))
+    Address::split(text).with_context(|| {
+        format!("{flag} is {text:?}; it must be HOST:PORT with a host of this machine")
+    })
 }
 
 pub(super) fn is_named(address: &Address, name: &str) -> bool {
@@ -74,7 +84,11 @@ pub(super) fn is_named(address: &Address, name: &str) -> bool {
 
 pub(super) fn addresses(given: Option<&[String]>) -> Vec<&str> {
     let lists = given.unwrap_or_default().iter();
-    lists.flat_map(|list| list.split(',')).map(str::trim).filter(|address| !address.is_empty()).collect()
+    lists
+        .flat_map(|list| list.split(','))
+        .map(str::trim)
+        .filter(|address| !address.is_empty())
+        .collect()
 }
 
 #[cfg(test)]
@@ -84,7 +98,11 @@ mod tests {
 
     fn paired(listen: &[&str], advertise: &[&str]) -> anyhow::Result<Vec<(String, String)>> {
         let given = |values: &[&str]| values.iter().map(ToString::to_string).collect::<Vec<_>>();
-        let args = ServeArgs { listen: Some(given(listen)), advertise: Some(given(advertise)), ..ServeArgs::default() };
+        let args = ServeArgs {
+            listen: Some(given(listen)),
+            advertise: Some(given(advertise)),
+            ..ServeArgs::default()
+        };
         let pairs = Network::of(&args, None)?.clients;
         Ok(pairs.into_iter().map(|pair| (pair.listen.to_string(), pair.advertise)).collect())
     }
@@ -94,17 +112,28 @@ mod tests {
         let pairs = |pairs: &[(&str, &str)]| -> Vec<(String, String)> {
             pairs
                 .iter()
-                .map(|(listen, advertised_addresses)| (listen.to_string(), advertised_addresses.to_string()))
+                .map(|(listen, advertised_addresses)| {
+                    (listen.to_string(), advertised_addresses.to_string())
+                })
                 .collect()
         };
         let both = pairs(&[("127.0.0.1:1", "n1:1"), ("0.0.0.0:2", "localhost:9")]);
-        assert_eq!(paired(&["127.0.0.1:1", "0.0.0.0:2"], &["n1:1", "localhost:9"]).expect("flags"), both);
-        assert_eq!(paired(&["127.0.0.1:1, 0.0.0.0:2"], &["n1:1,localhost:9,"]).expect("lists"), both);
+        assert_eq!(
+            paired(&["127.0.0.1:1", "0.0.0.0:2"], &["n1:1", "localhost:9"]).expect("flags"),
+            both
+        );
+        assert_eq!(
+            paired(&["127.0.0.1:1, 0.0.0.0:2"], &["n1:1,localhost:9,"]).expect("lists"),
+            both
+        );
         let kafkas = paired(&["IN://127.0.0.1:1,OUT://:2"], &["out://localhost:9,IN://n1:1"]);
         assert_eq!(kafkas.expect("by their names"), both);
         assert_eq!(paired(&["localhost:1"], &[]).expect("a name")[0].1, "localhost:1");
         let alike = pairs(&[("127.0.0.1:1", "127.0.0.1:1"), ("127.0.0.1:2", "127.0.0.1:2")]);
-        assert_eq!(paired(&["127.0.0.1:1", "127.0.0.1:2"], &[]).expect("told what is listened on"), alike);
+        assert_eq!(
+            paired(&["127.0.0.1:1", "127.0.0.1:2"], &[]).expect("told what is listened on"),
+            alike
+        );
         assert_eq!(paired(&[], &["n1:1"]).expect("the default"), pairs(&[(LISTEN, "n1:1")]));
     }
 
@@ -112,9 +141,17 @@ mod tests {
     fn what_does_not_pair_is_refused_with_the_way_out() {
         let many = ["127.0.0.1:1"; CLIENT_LISTENERS_MAX + 1];
         for (listen, advertise, says) in [
-            (&["127.0.0.1:1", "127.0.0.1:2"][..], &["n1:1"][..], "one --advertise for each --listen"),
+            (
+                &["127.0.0.1:1", "127.0.0.1:2"][..],
+                &["n1:1"][..],
+                "one --advertise for each --listen",
+            ),
             (&["127.0.0.1:1"], &["n1:1,n1:2"], "--advertise 2"),
-            (&["127.0.0.1:1", "0.0.0.0:2"], &[], "0.0.0.0:2 needs --advertise HOST:PORT, one for each listener"),
+            (
+                &["127.0.0.1:1", "0.0.0.0:2"],
+                &[],
+                "0.0.0.0:2 needs --advertise HOST:PORT, one for each listener",
+            ),
             (&["A://:1"], &["B://n1:1"], "lacks an address B://HOST:PORT"),
             (&["A://:1,CONTROLLER://:2"], &["A://n1:1"], "leave it out"),
             (&["SSL://:1"], &["n1:1"], "needs --certs"),

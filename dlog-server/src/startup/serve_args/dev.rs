@@ -23,7 +23,10 @@ impl ServeArgs {
             );
         }
         let replicas = self.topic_defaults.as_ref().and_then(|defaults| defaults.replicas);
-        ensure!(replicas <= Some(1), "--dev runs one node, so --topic-defaults can't ask for more than one replica");
+        ensure!(
+            replicas <= Some(1),
+            "--dev runs one node, so --topic-defaults can't ask for more than one replica"
+        );
         self.name.get_or_insert_with(|| "n1".into());
         self.data_dir.get_or_insert_with(|| "dlog-data".into());
         self.cluster_name.get_or_insert_with(|| "dev".into());

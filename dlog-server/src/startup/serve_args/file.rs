@@ -29,11 +29,16 @@ impl Sources {
                 return piece.to_owned();
             }
             let word = piece.trim_end_matches(ends_word);
-            let place = word.strip_prefix("--").and_then(|flag| self.0.get(&flag.replace('-', "_")));
+            let place =
+                word.strip_prefix("--").and_then(|flag| self.0.get(&flag.replace('-', "_")));
             place.map_or_else(|| piece.to_owned(), |place| piece.replacen(word, place, 1))
         };
         let message: String = text.split_inclusive(ends_word).map(rename).collect();
-        if message == text { error } else { ExitError { exit: Exit::of_error(&error), message }.into() }
+        if message == text {
+            error
+        } else {
+            ExitError { exit: Exit::of_error(&error), message }.into()
+        }
     }
 }
 
@@ -46,7 +51,8 @@ impl ServeArgs {
         let mut places = self.places.clone();
         let Some(path) = &self.config else { return Ok((self, places)) };
         let shown = path.display();
-        let text = std::fs::read(path).with_context(|| format!("can't read the config file {shown}"))?;
+        let text =
+            std::fs::read(path).with_context(|| format!("can't read the config file {shown}"))?;
         let values = values(text).with_context(|| format!("the config file {shown} is invalid"))?;
         for key in values.keys() {
             places.0.entry(key.clone()).or_insert_with(|| format!("{key} in {shown}"));
@@ -88,7 +94,9 @@ impl ServeArgs {
             memory: self.memory.or(file.memory),
             expiry_check_interval: self.expiry_check_interval.or(file.expiry_check_interval),
             transaction_timeout_max: self.transaction_timeout_max.or(file.transaction_timeout_max),
-            kafka_heartbeat_interval: self.kafka_heartbeat_interval.or(file.kafka_heartbeat_interval),
+            kafka_heartbeat_interval: self
+                .kafka_heartbeat_interval
+                .or(file.kafka_heartbeat_interval),
             kafka_session_timeout: self.kafka_session_timeout.or(file.kafka_session_timeout),
             certificate_rules: self.certificate_rules.or(file.certificate_rules),
             tier: self.tier.or(file.tier),
@@ -108,16 +116,21 @@ fn settings() -> Command {
 
 /// The file's values as text, by key. An empty one counts as unset, as an empty variable does.
 fn values(text: Vec<u8>) -> anyhow::Result<BTreeMap<String, String>> {
-    let text = String::from_utf8(text).map_err(|_| anyhow!("it isn't UTF-8 text; save it with that encoding"))?;
+    let text = String::from_utf8(text)
+        .map_err(|_| anyhow!("it isn't UTF-8 text; save it with that encoding"))?;
     let table = toml::from_str::<toml::Table>(&text).map_err(|error| {
         // A no-break space looks like a normal space, but TOML allows it only inside strings.
         let odd = text.lines().position(|line| line.contains('\u{a0}'));
         match odd {
-            Some(line) => anyhow!("{error}line {} has a no-break space; replace it with a normal space", line + 1),
+            Some(line) => anyhow!(
+                "{error}line {} has a no-break space; replace it with a normal space",
+                line + 1
+            ),
             None => error.into(),
         }
     })?;
-    let known: Vec<String> = settings().get_arguments().map(|arg| arg.get_id().to_string()).collect();
+    let known: Vec<String> =
+        settings().get_arguments().map(|arg| arg.get_id().to_string()).collect();
     let mut values = BTreeMap::new();
     for (key, value) in table {
         if !known.contains(&key) || key == "config" {
@@ -130,7 +143,8 @@ fn values(text: Vec<u8>) -> anyhow::Result<BTreeMap<String, String>> {
                 ),
             }
         }
-        let value = plain(value).with_context(|| format!("{key} is a table; write its value as text"))?;
+        let value =
+            plain(value).with_context(|| format!("{key} is a table; write its value as text"))?;
         if !value.is_empty() {
             values.insert(key, value);
         }
@@ -142,7 +156,9 @@ fn values(text: Vec<u8>) -> anyhow::Result<BTreeMap<String, String>> {
 fn plain(value: toml::Value) -> Option<String> {
     Some(match value {
         toml::Value::String(text) => text.trim().to_owned(),
-        toml::Value::Array(list) => list.into_iter().map(plain).collect::<Option<Vec<_>>>()?.join(","),
+        toml::Value::Array(list) => {
+            list.into_iter().map(plain).collect::<Option<Vec<_>>>()?.join(",")
+        }
         toml::Value::Table(_) => return None,
         toml::Value::Integer(number) => number.to_string(),
         toml::Value::Float(number) => number.to_string(),
@@ -155,7 +171,9 @@ fn parse(values: &BTreeMap<String, String>) -> anyhow::Result<ServeArgs> {
     let mut file = ServeArgs::default();
     for (key, value) in values {
         let flag = format!("--{}={value}", key.replace('_', "-"));
-        let parsed = settings().try_get_matches_from([flag]).and_then(|matches| file.update_from_arg_matches(&matches));
+        let parsed = settings()
+            .try_get_matches_from([flag])
+            .and_then(|matches| file.update_from_arg_matches(&matches));
         parsed.map_err(|error| match error.source() {
             Some(allowed) => anyhow!("{key} is {value:?}; {allowed}"),
             None => anyhow!("{key} is {value:?}: {error}"),
@@ -172,8 +190,10 @@ mod tests {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("dlog.toml");
         std::fs::write(&path, text).expect("a file");
-        let typed = ServeArgs { rack: Some("typed".into()), config: Some(path), ..ServeArgs::default() };
-        ServeArgs { places: Sources([("rack".to_owned(), "--rack".to_owned())].into()), ..typed }.with_file()
+        let typed =
+            ServeArgs { rack: Some("typed".into()), config: Some(path), ..ServeArgs::default() };
+        ServeArgs { places: Sources([("rack".to_owned(), "--rack".to_owned())].into()), ..typed }
+            .with_file()
     }
 
     #[test]
@@ -187,18 +207,26 @@ mod tests {
             (args.name.as_deref(), args.shards, args.insecure, args.single),
             (Some("n1"), Some(2), Some(true), Some(false))
         );
-        assert_eq!((args.disk_reserve.as_deref(), args.disk_exit_after.as_deref()), (Some("1024"), Some("90")));
+        assert_eq!(
+            (args.disk_reserve.as_deref(), args.disk_exit_after.as_deref()),
+            (Some("1024"), Some("90"))
+        );
         assert_eq!((args.join.as_deref(), args.cluster_name), (Some("a:1,b:2"), None));
         assert_eq!(args.listen, Some(vec!["a:1,b:1".to_owned()]));
         assert_eq!(args.rack.as_deref(), Some("typed"), "a flag goes before the file");
         let error = anyhow!("--rack and --name").context("bad");
         let text = places.name(error).to_string();
-        assert!(text.starts_with("bad: --rack and name in /") && text.ends_with("dlog.toml"), "{text}");
+        assert!(
+            text.starts_with("bad: --rack and name in /") && text.ends_with("dlog.toml"),
+            "{text}"
+        );
     }
 
     #[test]
     fn the_store_has_its_keys() {
-        let (args, _) = read("tier = 'file:///store'\ntier_credentials = 'env'\ntier_rate = '2MiB'").expect("good");
+        let (args, _) =
+            read("tier = 'file:///store'\ntier_credentials = 'env'\ntier_rate = '2MiB'")
+                .expect("good");
         let config = args.tier.into_config().expect("valid").expect("a store");
         assert_eq!((config.location.to_string().as_str(), config.rate), ("file:///store", 2 << 20));
     }
@@ -206,14 +234,20 @@ mod tests {
     #[test]
     fn a_flag_is_not_renamed_inside_of_a_longer_one() {
         let places = Sources([("tier".to_owned(), "DLOG_TIER".to_owned())].into());
-        assert_eq!(places.name(anyhow!("--tier: see --tier-rate")).to_string(), "DLOG_TIER: see --tier-rate");
+        assert_eq!(
+            places.name(anyhow!("--tier: see --tier-rate")).to_string(),
+            "DLOG_TIER: see --tier-rate"
+        );
     }
 
     #[test]
     fn what_is_wrong_is_named() {
         for (text, says) in [
             ("listne = 'a:1'", "there is no setting listne; did you mean listen?"),
-            ("nonsense = 1", "there is no setting nonsense; valid settings are dev, dev_users, name, data_dir"),
+            (
+                "nonsense = 1",
+                "there is no setting nonsense; valid settings are dev, dev_users, name, data_dir",
+            ),
             ("config = 'x'", "there is no setting config"),
             ("shards = 99", "shards is \"99\"; it must be a number from 1 to 64"),
             ("insecure = 'perhaps'", "insecure is \"perhaps\"; it must be true or false"),
@@ -229,8 +263,13 @@ mod tests {
     #[test]
     fn a_named_error_keeps_its_exit_code() {
         let places = Sources([("data_dir".to_owned(), "DLOG_DATA_DIR".to_owned())].into());
-        let named = places
-            .name(ExitError { exit: Exit::NeedsOperator, message: "--data-dir is another cluster's".into() }.into());
+        let named = places.name(
+            ExitError {
+                exit: Exit::NeedsOperator,
+                message: "--data-dir is another cluster's".into(),
+            }
+            .into(),
+        );
         assert_eq!(
             (named.to_string().as_str(), Exit::of_error(&named)),
             ("DLOG_DATA_DIR is another cluster's", Exit::NeedsOperator)

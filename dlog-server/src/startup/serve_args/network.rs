@@ -31,11 +31,16 @@ impl Network {
     /// # Errors
     /// Names the setting, its value and what is allowed.
     pub fn of(args: &ServeArgs, certificates: Option<&Certificates>) -> anyhow::Result<Network> {
-        let initial_cluster =
-            args.initial_cluster.as_deref().map(parse_initial_cluster).transpose()?.unwrap_or_default();
+        let initial_cluster = args
+            .initial_cluster
+            .as_deref()
+            .map(parse_initial_cluster)
+            .transpose()?
+            .unwrap_or_default();
         let join = args.join.as_deref().map(parse_join).transpose()?.unwrap_or_default();
         let mut pairs = pair(args.listen.as_deref(), args.advertise.as_deref())?;
-        let peer = to_listen_on("--peer-listen", args.peer_listen.as_deref().unwrap_or(PEER_LISTEN))?;
+        let peer =
+            to_listen_on("--peer-listen", args.peer_listen.as_deref().unwrap_or(PEER_LISTEN))?;
         let ops = to_listen_on("--ops-listen", args.ops_listen.as_deref().unwrap_or(OPS_LISTEN))?;
         check_protocol("--ops-listen", &ops, Err("it has no TLS; write HOST:PORT"))?;
         let mut others = initial_cluster.clone();
@@ -63,7 +68,9 @@ impl Network {
                 listen.set_name(Some("localhost"));
             }
             // Such a certificate was made for version 0.5, which advertised the address.
-            if !node.is_certified(pair.listen.host) && node.is_certified(&listen.addresses()[0].ip().to_string()) {
+            if !node.is_certified(pair.listen.host)
+                && node.is_certified(&listen.addresses()[0].ip().to_string())
+            {
                 listen.set_name(None);
             }
             let advertise = node.advertised("--advertise", pair.advertise, &listen)?;
@@ -75,7 +82,11 @@ impl Network {
         if !is_known && !is_wildcard(&peer_listen) {
             peer_listen.set_name(None);
         }
-        let given = args.peer_advertise.as_deref().map(|text| Address::parse("--peer-advertise", text)).transpose()?;
+        let given = args
+            .peer_advertise
+            .as_deref()
+            .map(|text| Address::parse("--peer-advertise", text))
+            .transpose()?;
         let peer_advertise = node.advertised("--peer-advertise", given, &peer_listen)?;
         let ops_listen = ListenOn::resolve("--ops-listen", &ops.to_string())?;
         Ok(Network { clients, peer_listen, peer_advertise, ops_listen, initial_cluster, join })
@@ -104,13 +115,23 @@ impl Node<'_> {
                  --anonymous-listener names it"
             );
         }
-        check_protocol(flag, address, self.certificates.map(drop).ok_or("it needs --certs (`dlog cert new`)"))
+        check_protocol(
+            flag,
+            address,
+            self.certificates.map(drop).ok_or("it needs --certs (`dlog cert new`)"),
+        )
     }
 
     /// Version 0.5 didn't make this check, so a node that has run before only warns.
     fn unless_in_use(&self, checked: anyhow::Result<()>) -> anyhow::Result<()> {
         match checked {
-            Err(error) if self.args.data_dir.as_deref().is_some_and(dlog_node::lifecycle::has_identity) => {
+            Err(error)
+                if self
+                    .args
+                    .data_dir
+                    .as_deref()
+                    .is_some_and(dlog_node::lifecycle::has_identity) =>
+            {
                 tracing::warn!("{error}");
                 Ok(())
             }
@@ -126,7 +147,9 @@ impl Node<'_> {
         }
         match self.wildcard_for(&listen) {
             Some(wildcard) => {
-                tracing::info!("{address} is {listen} on this machine, so {flag} uses all interfaces");
+                tracing::info!(
+                    "{address} is {listen} on this machine, so {flag} uses all interfaces"
+                );
                 listen.move_to(wildcard);
             }
             None => tracing::warn!(
@@ -145,18 +168,29 @@ impl Node<'_> {
             return None;
         }
         if self.others.is_empty() {
-            let may_be_alone = self.args.single == Some(true) || self.args.initial_cluster.is_some();
+            let may_be_alone =
+                self.args.single == Some(true) || self.args.initial_cluster.is_some();
             let is_own_name = listen.addresses().iter().any(|address| address.ip() == OWN_NAME);
             return (may_be_alone && is_own_name).then_some(Ipv4Addr::UNSPECIFIED.into());
         }
         // A name that doesn't resolve yet is that of another machine.
-        let found = self.others.iter().map(|other| other.to_socket_addrs().map(Vec::from_iter).unwrap_or_default());
-        let remote = found.into_iter().find(|found| !found.iter().any(|address| address.ip().is_loopback()))?;
+        let found = self
+            .others
+            .iter()
+            .map(|other| other.to_socket_addrs().map(Vec::from_iter).unwrap_or_default());
+        let remote = found
+            .into_iter()
+            .find(|found| !found.iter().any(|address| address.ip().is_loopback()))?;
         let has_only_v6 = !remote.is_empty() && remote.iter().all(|address| address.is_ipv6());
         Some(if has_only_v6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() })
     }
 
-    fn advertised(&self, flag: &str, given: Option<Address>, listen: &ListenOn) -> anyhow::Result<String> {
+    fn advertised(
+        &self,
+        flag: &str,
+        given: Option<Address>,
+        listen: &ListenOn,
+    ) -> anyhow::Result<String> {
         let Some(address) = given else {
             ensure!(
                 listen.name().is_some() || !is_wildcard(listen),
@@ -165,9 +199,13 @@ impl Node<'_> {
             );
             return Ok(listen.advertised());
         };
-        self.unless_in_use(self.check_protocol(flag, &address).and(check_host_port(flag, &address.to_string())))?;
+        self.unless_in_use(
+            self.check_protocol(flag, &address).and(check_host_port(flag, &address.to_string())),
+        )?;
         if address.is_wildcard() {
-            tracing::warn!("{flag} is {address}, which works only on this machine: give its name or its address");
+            tracing::warn!(
+                "{flag} is {address}, which works only on this machine: give its name or its address"
+            );
         }
         Ok(address.to_string())
     }
@@ -197,6 +235,9 @@ fn parse_join(list: &str) -> anyhow::Result<Vec<String>> {
     let parts = list.split(',').map(str::trim).filter(|part| !part.is_empty());
     let addresses = parts.map(|part| Ok(Address::parse("an address in --join", part)?.to_string()));
     let addresses = addresses.collect::<anyhow::Result<Vec<_>>>()?;
-    ensure!(!addresses.is_empty(), "--join is empty; it must be HOST:PEERPORT,… of nodes of the cluster");
+    ensure!(
+        !addresses.is_empty(),
+        "--join is empty; it must be HOST:PEERPORT,… of nodes of the cluster"
+    );
     Ok(addresses)
 }

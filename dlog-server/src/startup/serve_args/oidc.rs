@@ -29,7 +29,9 @@ pub struct OidcArgs {
 impl OidcArgs {
     /// Takes the missing settings from a config file in this folder.
     pub fn or(self, file: OidcArgs, folder: &Path) -> OidcArgs {
-        let place = |jwks: String| if jwks.contains("://") { jwks } else { folder.join(jwks).display().to_string() };
+        let place = |jwks: String| {
+            if jwks.contains("://") { jwks } else { folder.join(jwks).display().to_string() }
+        };
         OidcArgs {
             oidc_issuer: self.oidc_issuer.or(file.oidc_issuer),
             oidc_audience: self.oidc_audience.or(file.oidc_audience),
@@ -48,12 +50,19 @@ impl OidcArgs {
         if self == OidcArgs::default() {
             return Ok(None);
         }
-        let (Some(issuer), Some(audience)) = (self.oidc_issuer, self.oidc_audience.filter(|it| !it.is_empty())) else {
+        let (Some(issuer), Some(audience)) =
+            (self.oidc_issuer, self.oidc_audience.filter(|it| !it.is_empty()))
+        else {
             bail!("an identity provider needs both --oidc-issuer and --oidc-audience");
         };
         ensure!(has_certificates, "--oidc-issuer needs --certs, because every login needs TLS");
         let audience_claim = self.oidc_audience_claim.unwrap_or_else(|| "aud".to_owned());
-        let names = [issuer, audience, audience_claim, self.oidc_user_claim.unwrap_or_else(|| "sub".to_owned())];
+        let names = [
+            issuer,
+            audience,
+            audience_claim,
+            self.oidc_user_claim.unwrap_or_else(|| "sub".to_owned()),
+        ];
         OidcConfig::new(names, self.oidc_jwks.as_deref(), self.oidc_ca.as_deref()).map(Some)
     }
 }

@@ -32,9 +32,15 @@ impl ServeArgs {
     /// Without `--shards`, those that the directory has, or that fit the machine if it is new.
     pub(super) fn shards_in(&self, data_dir: &Path) -> u16 {
         self.shards.or_else(|| stored_shards(data_dir)).unwrap_or_else(|| {
-            let journal_bytes =
-                self.journal_dir.as_deref().map_or(disk_bytes(data_dir) / PARTS_OF_DATA_DISK, disk_bytes);
-            fitting_shards(std::thread::available_parallelism().map_or(1, usize::from), self.budget(), journal_bytes)
+            let journal_bytes = self
+                .journal_dir
+                .as_deref()
+                .map_or(disk_bytes(data_dir) / PARTS_OF_DATA_DISK, disk_bytes);
+            fitting_shards(
+                std::thread::available_parallelism().map_or(1, usize::from),
+                self.budget(),
+                journal_bytes,
+            )
         })
     }
 }
@@ -53,7 +59,8 @@ fn disk_bytes(dir: &Path) -> u64 {
 
 fn fitting_shards(cores: usize, memory: Budget, journal_bytes: u64) -> u16 {
     let journals = usize::try_from(journal_bytes / JOURNAL_BYTES).unwrap_or(usize::MAX);
-    (cores / CORES_PER_SHARD).min(memory.shards_max()).min(journals).clamp(1, SHARDS_MAX.into()) as u16
+    (cores / CORES_PER_SHARD).min(memory.shards_max()).min(journals).clamp(1, SHARDS_MAX.into())
+        as u16
 }
 
 #[cfg(test)]
@@ -62,10 +69,17 @@ mod tests {
 
     #[test]
     fn the_scarcest_of_cores_memory_and_journal_disk_decides() {
-        for (cores, memory_gib, journal_gib, shards) in
-            [(64, 1, 100, 2), (64, 64, 4, 4), (64, 64, 100, 16), (2, 0, 0, 1), (512, 512, 512, SHARDS_MAX)]
-        {
-            assert_eq!(fitting_shards(cores, Budget::new(memory_gib << 30), journal_gib << 30), shards);
+        for (cores, memory_gib, journal_gib, shards) in [
+            (64, 1, 100, 2),
+            (64, 64, 4, 4),
+            (64, 64, 100, 16),
+            (2, 0, 0, 1),
+            (512, 512, 512, SHARDS_MAX),
+        ] {
+            assert_eq!(
+                fitting_shards(cores, Budget::new(memory_gib << 30), journal_gib << 30),
+                shards
+            );
         }
         assert_eq!(disk_bytes(Path::new("not/there/yet")), disk_bytes(Path::new(".")));
     }

@@ -33,9 +33,14 @@ pub struct TierArgs {
 
 impl TierArgs {
     /// As [`TierArgs::into_config`], with a default cache that fits a node's memory.
-    pub(super) fn into_config_within(self, memory: dlog_memory::Budget) -> anyhow::Result<Option<TierConfig>> {
+    pub(super) fn into_config_within(
+        self,
+        memory: dlog_memory::Budget,
+    ) -> anyhow::Result<Option<TierConfig>> {
         let most = if self.tier_cache.is_some() { u64::MAX } else { memory.tier_cache_max() };
-        Ok(self.into_config()?.map(|config| TierConfig { cache_bytes: config.cache_bytes.min(most), ..config }))
+        Ok(self
+            .into_config()?
+            .map(|config| TierConfig { cache_bytes: config.cache_bytes.min(most), ..config }))
     }
 
     /// Takes the missing settings from `other`.
@@ -59,7 +64,11 @@ impl TierArgs {
         let rate = parsed("--tier-rate", self.tier_rate, units::size)?;
         let delete_delay = parsed("--tier-delete-delay", self.tier_delete_delay, units::duration)?;
         let Some(url) = self.tier else { return Ok(None) };
-        let location = Location::new(&url, self.tier_endpoint.as_deref(), self.tier_credentials.unwrap_or_default());
+        let location = Location::new(
+            &url,
+            self.tier_endpoint.as_deref(),
+            self.tier_credentials.unwrap_or_default(),
+        );
         let default = TierConfig::new(location.map_err(|why| anyhow::anyhow!("--tier: {why}"))?);
         let config = TierConfig {
             cache_bytes: cache_bytes.unwrap_or(default.cache_bytes),
@@ -84,14 +93,20 @@ mod tests {
     fn only_the_url_is_needed() {
         assert!(TierArgs::default().into_config().expect("valid").is_none());
         let config = args().into_config().expect("valid").expect("a store");
-        assert_eq!((config.cache_bytes, config.rate, config.delete_delay.as_secs()), (256 << 20, 100 << 20, 3600));
+        assert_eq!(
+            (config.cache_bytes, config.rate, config.delete_delay.as_secs()),
+            (256 << 20, 100 << 20, 3600)
+        );
     }
 
     #[test]
     fn nonsense_is_refused_by_name() {
         for (bad, flag) in [
             (TierArgs { tier: Some("/a/path".into()), ..args() }, "--tier:"),
-            (TierArgs { tier_endpoint: Some("http://127.0.0.1:1".into()), ..args() }, "--tier-endpoint"),
+            (
+                TierArgs { tier_endpoint: Some("http://127.0.0.1:1".into()), ..args() },
+                "--tier-endpoint",
+            ),
             (TierArgs { tier_cache: Some("much".into()), ..args() }, "--tier-cache"),
             (TierArgs { tier_cache: Some("31MiB".into()), ..args() }, "--tier-cache"),
             (TierArgs { tier_cache: Some("65GiB".into()), ..args() }, "--tier-cache"),

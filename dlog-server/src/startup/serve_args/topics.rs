@@ -10,7 +10,10 @@ use std::collections::BTreeMap;
 pub fn parse_declared(list: &str) -> Result<BTreeMap<TopicName, u32>, String> {
     let mut topics = BTreeMap::new();
     for part in list.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-        let (name, partitions) = match part.split_once(':').map(|(name, count)| (name, count.parse())) {
+        let (name, partitions) = match part
+            .split_once(':')
+            .map(|(name, count)| (name, count.parse()))
+        {
             None => (part, 0),
             Some((name, Ok(count @ 1..=PARTITIONS_PER_TOPIC_MAX))) => (name, count),
             Some(_) => {
@@ -38,7 +41,9 @@ pub fn parse_defaults(list: &str) -> Result<SetTopicDefaults, String> {
             (Some((key, value)), _) => pairs.push((key.trim(), value.trim().to_owned())),
             // A value may be a list too, as in `cleanup.policy=compact,delete`.
             (None, Some((_, value))) => *value += &format!(",{part}"),
-            (None, None) => return Err(format!("{part:?} must be KEY=VALUE, like retention.ms=7d")),
+            (None, None) => {
+                return Err(format!("{part:?} must be KEY=VALUE, like retention.ms=7d"));
+            }
         }
     }
     let mut config = BTreeMap::new();

@@ -33,7 +33,11 @@ pub(super) fn of_listeners(
         }
         kinds.push(kind);
     }
-    let needed = if args.is_dev() { "--dev-users" } else { "--certs (`dlog cert new`): nodes and admins use TLS" };
+    let needed = if args.is_dev() {
+        "--dev-users"
+    } else {
+        "--certs (`dlog cert new`): nodes and admins use TLS"
+    };
     ensure!(
         has_certificates || anonymous.is_empty(),
         "--anonymous-listener is for a cluster with logins, which need {needed}"
@@ -54,7 +58,9 @@ fn anonymous_names<'a>(args: &'a ServeArgs, pairs: &[Pair]) -> anyhow::Result<Ve
     let names = Vec::from_iter(list.split(',').map(str::trim));
     for name in &names {
         if name.to_ascii_uppercase().starts_with("SASL_") {
-            bail!("--anonymous-listener is {name}, whose name promises a login: give that listener another name");
+            bail!(
+                "--anonymous-listener is {name}, whose name promises a login: give that listener another name"
+            );
         }
         ensure!(
             pairs.iter().any(|pair| is_named(&pair.listen, name)),
@@ -72,13 +78,21 @@ mod tests {
 
     const LISTEN: &str = "SASL_SSL://:1,PLAINTEXT://:2,SASL_PLAINTEXT://:3,sasl_plaintext://:4,:5";
 
-    fn kinds(listen: &str, args: &ServeArgs, has_certificates: bool) -> anyhow::Result<Vec<WithoutTls>> {
+    fn kinds(
+        listen: &str,
+        args: &ServeArgs,
+        has_certificates: bool,
+    ) -> anyhow::Result<Vec<WithoutTls>> {
         let listen = [listen.to_owned()];
         of_listeners(args, &mut pair(Some(&listen), None)?, has_certificates)
     }
 
     fn flags(plain_without_tls: Option<bool>, anonymous: Option<&str>) -> ServeArgs {
-        ServeArgs { plain_without_tls, anonymous_listener: anonymous.map(String::from), ..ServeArgs::default() }
+        ServeArgs {
+            plain_without_tls,
+            anonymous_listener: anonymous.map(String::from),
+            ..ServeArgs::default()
+        }
     }
 
     #[test]
@@ -88,7 +102,10 @@ mod tests {
             (flags(None, None), [Refused, Refused, Scram, Scram, Refused]),
             (flags(Some(true), None), [Refused, Refused, ScramOrPlain, ScramOrPlain, Refused]),
             (flags(None, Some("plaintext")), [Refused, Anonymous, Scram, Scram, Refused]),
-            (dev(flags(None, None)), [Refused, ScramOrPlain, ScramOrPlain, ScramOrPlain, ScramOrPlain]),
+            (
+                dev(flags(None, None)),
+                [Refused, ScramOrPlain, ScramOrPlain, ScramOrPlain, ScramOrPlain],
+            ),
             (dev(flags(Some(false), Some("PLAINTEXT"))), [Refused, Anonymous, Scram, Scram, Scram]),
         ] {
             assert_eq!(kinds(LISTEN, &args, true).expect("valid"), wanted);

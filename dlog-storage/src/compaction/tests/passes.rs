@@ -76,8 +76,10 @@ fn keyless_and_unreadable_records_stay_and_so_do_later_tombstones() {
     bench.compact();
     assert!(bench.run() && !bench.run());
     let batches = read_all(&bench.log.reader(), Offset::ZERO, 1).expect("readable");
-    let starts: Vec<u64> =
-        batches.iter().map(|batch| batch::BatchHeader::decode(batch).expect("valid").base_offset.0).collect();
+    let starts: Vec<u64> = batches
+        .iter()
+        .map(|batch| batch::BatchHeader::decode(batch).expect("valid").base_offset.0)
+        .collect();
     assert_eq!((starts, &batches[1]), (vec![0, 3, 5], &garbled));
     let outcome = bench.state.outcome();
     assert_eq!((outcome.records, outcome.keyless, outcome.unreadable), (6, 2, 2));
@@ -126,8 +128,10 @@ enum Action {
 }
 
 fn action() -> impl Strategy<Value = Action> {
-    let record = (proptest::option::weighted(0.95, 0u32..40), proptest::option::weighted(0.8, 0u32..1000));
-    let records = proptest::collection::vec(record.prop_map(|(key, value)| super::record(key, value)), 1..12);
+    let record =
+        (proptest::option::weighted(0.95, 0u32..40), proptest::option::weighted(0.8, 0u32..1000));
+    let records =
+        proptest::collection::vec(record.prop_map(|(key, value)| super::record(key, value)), 1..12);
     prop_oneof![
         8 => (proptest::sample::select(&[Codec::None, Codec::Snappy][..]), records)
             .prop_map(|(codec, records)| Action::Append(codec, records)),

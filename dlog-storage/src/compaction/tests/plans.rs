@@ -78,12 +78,17 @@ fn a_large_log_that_only_gets_new_keys_is_not_copied() {
     let (mut steps, mut copied_while_small) = (0, 0);
     for round in 0..400 {
         bench.write((0..25).map(|key| put(round * 25 + key, key)));
-        steps += std::iter::repeat_with(|| bench.step(false)).take_while(|step| *step != Step::Idle).count();
+        steps += std::iter::repeat_with(|| bench.step(false))
+            .take_while(|step| *step != Step::Idle)
+            .count();
         copied_while_small = if round < 5 { bench.copied_bytes } else { copied_while_small };
     }
     let bytes = bench.log.reader().bytes() as usize;
     assert_eq!(bench.copied_bytes, copied_while_small);
-    assert!(steps < 5 * bytes / options.step_bytes, "it is read again only when it has doubled, not in {steps} steps");
+    assert!(
+        steps < 5 * bytes / options.step_bytes,
+        "it is read again only when it has doubled, not in {steps} steps"
+    );
 }
 
 #[test]
@@ -109,7 +114,9 @@ fn retention_sees_each_record_once_and_with_its_arrival_time() {
         bench.write((0..100).map(|key| put(day as u32 * 100 + key, key)));
         bench.compact();
     }
-    let total = |bench: &Bench| bench.log.reader().segments().expect("loaded").iter().map(|s| s.bytes).sum::<u64>();
+    let total = |bench: &Bench| {
+        bench.log.reader().segments().expect("loaded").iter().map(|s| s.bytes).sum::<u64>()
+    };
     bench.write([put(0, 0)]);
     bench.cleaner.request();
     let before = total(&bench);

@@ -52,7 +52,8 @@ fn a_new_replica_serves_the_clean_part_once_it_has_the_finish_entry() {
     bench.compact();
     let (leader, end) = (bench.log.reader(), Offset(200));
     let mut log =
-        Log::create(disk(2), DIR, IDENTITY, LogPoint::default(), OPTIONS, TailCache::new(0)).expect("created");
+        Log::create(disk(2), DIR, IDENTITY, LogPoint::default(), OPTIONS, TailCache::new(0))
+            .expect("created");
     log.reset(leader.local_start()).expect("reset");
     let is_incomplete = |log: &Log<SimDisk>| {
         let reader = log.reader();
@@ -64,10 +65,15 @@ fn a_new_replica_serves_the_clean_part_once_it_has_the_finish_entry() {
     log.set_compaction(bench.state);
     while log.last() != leader.last() {
         assert!(is_incomplete(&log) && log.replaced_segments(LogIndex::MAX) == 0);
-        log.append(&leader.read_frames(log.last().index.next(), LogIndex::MAX, 1).expect("readable"))
-            .expect("appended");
+        log.append(
+            &leader.read_frames(log.last().index.next(), LogIndex::MAX, 1).expect("readable"),
+        )
+        .expect("appended");
     }
-    assert_eq!(read_all(&log.reader(), Offset::ZERO, 300).ok(), read_all(&leader, Offset::ZERO, 300).ok());
+    assert_eq!(
+        read_all(&log.reader(), Offset::ZERO, 300).ok(),
+        read_all(&leader, Offset::ZERO, 300).ok()
+    );
     assert_eq!(log.reader().count_records(Offset::ZERO..end).ok(), Some(50));
 }
 

@@ -28,15 +28,19 @@ impl Bench {
         let Some(first) = self.open.remove(&producer) else { return };
         let (producer, marker) = (ProducerId(producer), self.maker.at.next_offset);
         self.append_stamped(
-            &Marker { producer: ProducerEpoch { id: producer, epoch: 0 }, number: 1, commits }.batch(TimestampMs(1)),
+            &Marker { producer: ProducerEpoch { id: producer, epoch: 0 }, number: 1, commits }
+                .batch(TimestampMs(1)),
         );
         if !commits {
             self.aborts.push(Abort { producer, first, marker });
         }
         if self.aborts.recent().len() == 3 {
             let listed = self.aborts.recent().to_vec();
-            let index =
-                self.append_frame(FrameKind::Transaction, 0, transaction::Entry::Aborts(listed.clone()).encode());
+            let index = self.append_frame(
+                FrameKind::Transaction,
+                0,
+                transaction::Entry::Aborts(listed.clone()).encode(),
+            );
             self.aborts.note_list(index, &listed);
         }
     }
@@ -46,17 +50,27 @@ impl Bench {
     fn read_committed(&self, bytes_max: usize) -> Vec<OffsetRecord> {
         let (mut at, mut records) = (self.log.log_start(), Vec::new());
         while at < self.log.last().next_offset {
-            let read = self.log.reader().read_with_aborts(at, Offset::MAX, bytes_max, &self.aborts).expect("readable");
+            let read = self
+                .log
+                .reader()
+                .read_with_aborts(at, Offset::MAX, bytes_max, &self.aborts)
+                .expect("readable");
             assert!(read.next > at, "readers reach the end");
             let (mut aborts, mut aborted) = (read.aborts.iter().peekable(), BTreeSet::new());
             for batch in &read.batches {
                 let header = BatchHeader::decode(batch).expect("a batch");
-                let begun = std::iter::from_fn(|| aborts.next_if(|abort| abort.first < header.next_offset()));
+                let begun = std::iter::from_fn(|| {
+                    aborts.next_if(|abort| abort.first < header.next_offset())
+                });
                 aborted.extend(begun.map(|abort| abort.producer.0));
                 if header.is_control() {
-                    aborted.retain(|producer| *producer != header.producer_id || Marker::batch_commits(batch));
+                    aborted.retain(|producer| {
+                        *producer != header.producer_id || Marker::batch_commits(batch)
+                    });
                 } else if !aborted.contains(&header.producer_id) {
-                    records.extend(batch::decode_records(batch).expect("a batch").map_while(Result::ok));
+                    records.extend(
+                        batch::decode_records(batch).expect("a batch").map_while(Result::ok),
+                    );
                 }
             }
             at = read.next;
@@ -73,9 +87,14 @@ fn a_pass_waits_for_an_open_transaction_and_then_drops_what_is_aborted() {
     bench.send(1, &put(1, 2));
     bench.cleaner.request();
     assert!((0..20).all(|_| bench.step(false) != Step::Idle) && bench.state.finished.is_none());
-    assert!(bench.cleaner.is_running() && bench.cleaner.pass_bytes().is_none(), "it leaves its turn to others");
+    assert!(
+        bench.cleaner.is_running() && bench.cleaner.pass_bytes().is_none(),
+        "it leaves its turn to others"
+    );
     bench.ms += 600_000;
-    assert!(bench.cleaner.stalled(bench.now()).is_some_and(|reason| reason.contains("transaction")));
+    assert!(
+        bench.cleaner.stalled(bench.now()).is_some_and(|reason| reason.contains("transaction"))
+    );
     bench.end(1, false);
     assert!(bench.run());
     assert_eq!(

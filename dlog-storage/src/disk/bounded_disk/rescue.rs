@@ -37,7 +37,9 @@ impl<D: Disk> Shared<D> {
             let state = lock(&slot.state);
             if state.nameless { None } else { state.file.clone() }
         };
-        file.map_or(Ok(false), |file| self.disk.is_named(&file, &slot.path).map(|is_named| !is_named))
+        file.map_or(Ok(false), |file| {
+            self.disk.is_named(&file, &slot.path).map(|is_named| !is_named)
+        })
     }
 
     /// Copies a file to its name, and makes all its users go on with the copy.
@@ -56,7 +58,8 @@ impl<D: Disk> Shared<D> {
             _ => {}
         }
         let copy = Arc::new(self.with_handle(|disk| disk.create(path))?);
-        if let Err(error) = copy_all(&*lost, &*copy).and_then(|()| self.with_handle(|disk| disk.sync_dir(parent(path))))
+        if let Err(error) = copy_all(&*lost, &*copy)
+            .and_then(|()| self.with_handle(|disk| disk.sync_dir(parent(path))))
         {
             let _ = self.disk.remove(path);
             return Err(error);
@@ -78,7 +81,8 @@ impl<D: Disk> Shared<D> {
         self.with_handle(|disk| disk.list(path.split('/').next().unwrap_or_default()))?;
         self.disk.create_dir(parent(path))?;
         let made = std::iter::successors(Some(parent(path)), |dir| Some(parent(dir)));
-        made.take_while(|dir| dir.contains('/')).try_for_each(|dir| self.with_handle(|disk| disk.sync_dir(parent(dir))))
+        made.take_while(|dir| dir.contains('/'))
+            .try_for_each(|dir| self.with_handle(|disk| disk.sync_dir(parent(dir))))
     }
 }
 
@@ -110,7 +114,8 @@ mod tests {
             let root = tempfile::tempdir().expect("a folder");
             let disk = OsDisk::new(root.path()).expect("a disk");
             disk.create_dir("shard/logs/1").expect("created");
-            let (writer, reader) = (disk.create(PATH).expect("created"), disk.open(PATH).expect("opened"));
+            let (writer, reader) =
+                (disk.create(PATH).expect("created"), disk.open(PATH).expect("opened"));
             writer.write_at(&[b"a"], 0).expect("written");
             remove(root.path()).expect("removed");
             writer.write_at(&[b"b"], 1).expect("written");

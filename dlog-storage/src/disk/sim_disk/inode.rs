@@ -27,7 +27,13 @@ impl Inode {
     /// A file with the same bytes, all of them durable.
     pub(super) fn copy(&self) -> Inode {
         let durable_len = self.bytes.len() as u64;
-        Inode { bytes: self.bytes.clone(), durable_len, named: self.named, modified: self.modified, ..Inode::default() }
+        Inode {
+            bytes: self.bytes.clone(),
+            durable_len,
+            named: self.named,
+            modified: self.modified,
+            ..Inode::default()
+        }
     }
 
     pub(super) fn sector(&self, sector: u64) -> Option<Box<[u8; SECTOR_BYTES]>> {
@@ -119,7 +125,10 @@ impl Inode {
 
     /// The sectors whose bytes a power loss may change.
     pub(super) fn unsynced_sectors(&self) -> impl Iterator<Item = u64> {
-        self.unsynced.iter().filter(|(sector, old)| self.sector(**sector) != **old).map(|(sector, _)| *sector)
+        self.unsynced
+            .iter()
+            .filter(|(sector, old)| self.sector(**sector) != **old)
+            .map(|(sector, _)| *sector)
     }
 
     /// Simulates a power loss. Unsynced sectors for which `keep` holds have their new content, all

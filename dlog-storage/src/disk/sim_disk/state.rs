@@ -96,7 +96,8 @@ impl State {
 
     pub(super) fn fails_below(&self, inode: u64) -> bool {
         let is_it = |name: &String, node: &Node| {
-            *node == Node::File(inode) && self.failing_below.iter().any(|below| name.starts_with(below))
+            *node == Node::File(inode)
+                && self.failing_below.iter().any(|below| name.starts_with(below))
         };
         self.failing_below.is_some() && self.names.iter().any(|(name, node)| is_it(name, node))
     }
@@ -146,7 +147,8 @@ impl State {
 
     pub(super) fn below(&self, path: &str) -> Vec<(String, Node)> {
         let prefix = format!("{path}/");
-        let below = self.names.range(prefix.clone()..).take_while(|(name, _)| name.starts_with(&prefix));
+        let below =
+            self.names.range(prefix.clone()..).take_while(|(name, _)| name.starts_with(&prefix));
         below.map(|(name, node)| (name.clone(), *node)).collect()
     }
 
@@ -173,7 +175,11 @@ impl State {
     /// Removes files that have neither a name, durable or not, nor an open handle.
     pub(super) fn refresh_named(&mut self) {
         let mut named: BTreeSet<u64> = BTreeSet::new();
-        let pending = self.pending.iter().flat_map(|change| change.changes.iter()).filter_map(|(_, node)| *node);
+        let pending = self
+            .pending
+            .iter()
+            .flat_map(|change| change.changes.iter())
+            .filter_map(|(_, node)| *node);
         for node in self.names.values().chain(self.durable_names.values()).copied().chain(pending) {
             if let Node::File(inode) = node {
                 named.insert(inode);
@@ -224,7 +230,8 @@ impl State {
     pub(super) fn lose_names(&mut self) {
         self.pending.clear();
         self.names = self.durable_names.clone();
-        let orphans: Vec<String> = self.names.keys().filter(|path| !self.has_folders(path)).cloned().collect();
+        let orphans: Vec<String> =
+            self.names.keys().filter(|path| !self.has_folders(path)).cloned().collect();
         for path in orphans {
             self.names.remove(&path);
         }
@@ -232,8 +239,13 @@ impl State {
     }
 
     pub(super) fn crash(&mut self) {
-        if let lose @ (LoseUnsynced::JournalDisk | LoseUnsynced::DataDisk) = self.options.lose_unsynced {
-            let kept = self.unsynced().into_iter().filter(|it| it.is_of_journal() == (lose == LoseUnsynced::DataDisk));
+        if let lose @ (LoseUnsynced::JournalDisk | LoseUnsynced::DataDisk) =
+            self.options.lose_unsynced
+        {
+            let kept = self
+                .unsynced()
+                .into_iter()
+                .filter(|it| it.is_of_journal() == (lose == LoseUnsynced::DataDisk));
             return self.crash_keeping(&kept.collect());
         }
         self.lose_process();

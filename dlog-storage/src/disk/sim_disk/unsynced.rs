@@ -77,7 +77,11 @@ impl SimDisk {
 
 impl State {
     fn file_label(&self, inode: u64) -> String {
-        let name = self.names.iter().find(|(_, node)| **node == Node::File(inode)).map(|(name, _)| name.clone());
+        let name = self
+            .names
+            .iter()
+            .find(|(_, node)| **node == Node::File(inode))
+            .map(|(name, _)| name.clone());
         name.unwrap_or_else(|| format!("#{inode}"))
     }
 
@@ -96,15 +100,21 @@ impl State {
             if resized {
                 all.push(Unsynced::Length { file: file.clone() });
             }
-            all.extend(inode.unsynced_sectors().map(|sector| Unsynced::Sector { file: file.clone(), sector }));
+            all.extend(
+                inode
+                    .unsynced_sectors()
+                    .map(|sector| Unsynced::Sector { file: file.clone(), sector }),
+            );
         }
         all
     }
 
     pub(super) fn crash_keeping(&mut self, kept: &BTreeSet<Unsynced>) {
-        let labels: Vec<(u64, String)> = self.inodes.keys().map(|inode| (*inode, self.file_label(*inode))).collect();
-        let is_kept =
-            |number: usize| kept.iter().any(|at| matches!(at, Unsynced::Names { number: n, .. } if *n == number));
+        let labels: Vec<(u64, String)> =
+            self.inodes.keys().map(|inode| (*inode, self.file_label(*inode))).collect();
+        let is_kept = |number: usize| {
+            kept.iter().any(|at| matches!(at, Unsynced::Names { number: n, .. } if *n == number))
+        };
         self.lose_process();
         // `settle` begins with the newest change.
         let mut number = self.pending.len();
@@ -118,7 +128,9 @@ impl State {
             let Some(inode) = self.inodes.get_mut(&inode) else { continue };
             let new = kept.contains(&Unsynced::Length { file: file.clone() });
             let len = if new { inode.bytes.len() as u64 } else { inode.durable_len };
-            inode.crash_keeping(len, |sector| kept.contains(&Unsynced::Sector { file: file.clone(), sector }));
+            inode.crash_keeping(len, |sector| {
+                kept.contains(&Unsynced::Sector { file: file.clone(), sector })
+            });
         }
         self.refresh_named();
     }

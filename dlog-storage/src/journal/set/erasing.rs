@@ -12,7 +12,8 @@ impl<D: Disk> Journal<D> {
     /// The disk's errors; the call may be repeated.
     pub fn begin_erasing(&mut self) -> Result<(), StorageError> {
         // A file that is ready may be a reused one.
-        self.erase_through = self.current.generation + u64::from(matches!(self.next, Next::Ready(_)));
+        self.erase_through =
+            self.current.generation + u64::from(matches!(self.next, Next::Ready(_)));
         while let Some(file) = self.spare.last() {
             self.remove(*file)?;
             self.spare.pop();
@@ -25,7 +26,8 @@ impl<D: Disk> Journal<D> {
     /// # Errors
     /// The same as for [`Journal::seal`].
     pub fn leave_marked_file(&mut self) -> Result<bool, StorageError> {
-        let leaves = self.current.generation <= self.erase_through && matches!(self.next, Next::Ready(_));
+        let leaves =
+            self.current.generation <= self.erase_through && matches!(self.next, Next::Ready(_));
         if leaves {
             self.seal()?;
             self.use_next()?;

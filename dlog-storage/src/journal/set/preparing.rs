@@ -46,7 +46,8 @@ impl<D: Disk> Journal<D> {
         self.current.filled = self.current.filled.max(self.position + GROUP_ALIGN);
         if bytes <= GROUP_ALIGN.max(self.options.file_bytes / SMALL_GROUPS_PER_FILE) {
             // So the next file is ready when three quarters of this one are used.
-            self.zeros_due += (4 * bytes * self.options.file_bytes).div_ceil(3 * self.current.bytes);
+            self.zeros_due +=
+                (4 * bytes * self.options.file_bytes).div_ceil(3 * self.current.bytes);
         }
     }
 
@@ -91,7 +92,9 @@ impl<D: Disk> Journal<D> {
     }
 
     fn finish_next(&mut self) -> Result<(), StorageError> {
-        let Next::Filling(file) = std::mem::replace(&mut self.next, Next::None) else { unreachable!("it was begun") };
+        let Next::Filling(file) = std::mem::replace(&mut self.next, Next::None) else {
+            unreachable!("it was begun")
+        };
         self.next = Next::Ready(self.maker().finish(file)?);
         Ok(())
     }
@@ -114,15 +117,23 @@ impl<D: Disk> Maker<'_, D> {
         format!("{}/{}", self.dir, file_name(generation))
     }
 
-    pub(super) fn begin(&self, generation: u64, bytes: u64) -> Result<JournalFile<D::File>, StorageError> {
+    pub(super) fn begin(
+        &self,
+        generation: u64,
+        bytes: u64,
+    ) -> Result<JournalFile<D::File>, StorageError> {
         let path = format!("{}.tmp", self.path(generation));
         quarantine::remove_if_there(self.disk, &path)?;
-        let file = self.disk.create(&path).map_err(|error| StorageError::io("create", &path, error))?;
+        let file =
+            self.disk.create(&path).map_err(|error| StorageError::io("create", &path, error))?;
         Ok(JournalFile { generation, bytes, filled: 0, path, file })
     }
 
     /// Gives a new file its name. The content is synced first, then the name.
-    pub(super) fn finish(&self, mut ready: JournalFile<D::File>) -> Result<JournalFile<D::File>, StorageError> {
+    pub(super) fn finish(
+        &self,
+        mut ready: JournalFile<D::File>,
+    ) -> Result<JournalFile<D::File>, StorageError> {
         self.write_header(&ready)?;
         let syncs = ready.is_filled() || !mutants::is(Mutant::AllocatedUnsynced);
         if syncs {
@@ -130,18 +141,25 @@ impl<D: Disk> Maker<'_, D> {
         }
         ready.filled = ready.filled.max(FIRST_GROUP_AT);
         let path = self.path(ready.generation);
-        self.disk.rename(&ready.path, &path).map_err(|error| StorageError::io("rename", &ready.path, error))?;
+        self.disk
+            .rename(&ready.path, &path)
+            .map_err(|error| StorageError::io("rename", &ready.path, error))?;
         if syncs {
             self.disk.sync_dir(self.dir).map_err(|error| StorageError::sync(self.dir, error))?;
         }
         // A file is saved from another program's removal only under the name by which it was opened.
-        ready.file = self.disk.open(&path).map_err(|error| StorageError::io("open", &path, error))?;
+        ready.file =
+            self.disk.open(&path).map_err(|error| StorageError::io("open", &path, error))?;
         ready.path = path;
         Ok(ready)
     }
 
     /// Reuses a spare file under a new generation, which makes its old groups invalid.
-    pub(super) fn recycle(&self, old: IdleFile, generation: u64) -> Result<JournalFile<D::File>, StorageError> {
+    pub(super) fn recycle(
+        &self,
+        old: IdleFile,
+        generation: u64,
+    ) -> Result<JournalFile<D::File>, StorageError> {
         let from = self.path(old.generation);
         let path = self.path(generation);
         self.disk.rename(&from, &path).map_err(|error| StorageError::io("rename", &from, error))?;
@@ -157,6 +175,8 @@ impl<D: Disk> Maker<'_, D> {
 
     fn write_header(&self, file: &JournalFile<D::File>) -> Result<(), StorageError> {
         let header = encode_header(self.cluster, self.shard, file.generation, file.bytes);
-        file.file.write_at(&[&header], 0).map_err(|error| StorageError::io("write", &file.path, error))
+        file.file
+            .write_at(&[&header], 0)
+            .map_err(|error| StorageError::io("write", &file.path, error))
     }
 }

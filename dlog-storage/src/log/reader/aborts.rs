@@ -26,8 +26,12 @@ impl<D: Disk> LogReader<D> {
     ) -> Result<BatchRead, StorageError> {
         self.shared.with_view(|view| {
             let read = self.batches_of(view, from, bound, bytes_max)?;
-            let is_transactional = |batch: &_| BatchHeader::decode(batch).is_ok_and(|header| header.is_transactional());
-            if *index == AbortIndex::default() || !read.batches.iter().map(|batch| &batch[..]).any(is_transactional) {
+            let is_transactional = |batch: &_| {
+                BatchHeader::decode(batch).is_ok_and(|header| header.is_transactional())
+            };
+            if *index == AbortIndex::default()
+                || !read.batches.iter().map(|batch| &batch[..]).any(is_transactional)
+            {
                 return Ok(read);
             }
             // Compaction has removed the earlier markers. A client that waited for one would drop
@@ -44,7 +48,11 @@ impl<D: Disk> LogReader<D> {
     ///
     /// # Errors
     /// If a list of aborts can't be read.
-    pub fn aborts_of(&self, index: &AbortIndex, range: &Range<Offset>) -> Result<Option<Vec<Abort>>, StorageError> {
+    pub fn aborts_of(
+        &self,
+        index: &AbortIndex,
+        range: &Range<Offset>,
+    ) -> Result<Option<Vec<Abort>>, StorageError> {
         self.shared.with_view(|view| self.aborts_in(view, index, range))
     }
 
@@ -57,7 +65,8 @@ impl<D: Disk> LogReader<D> {
         if range.start < index.complete_from() {
             return Ok(None);
         }
-        let mut aborts: Vec<Abort> = index.recent().iter().copied().filter(|abort| abort.overlaps(range)).collect();
+        let mut aborts: Vec<Abort> =
+            index.recent().iter().copied().filter(|abort| abort.overlaps(range)).collect();
         for list in index.lists_of(range) {
             if list.index <= view.local_start.index || list.index > view.last.index {
                 return Ok(None);

@@ -34,7 +34,11 @@ impl<D: Disk> LogReader<D> {
     ///
     /// # Errors
     /// [`StorageError::Corrupt`] if the search meets damage; [`StorageError::Io`].
-    pub fn offset_for_time(&self, at: TimestampMs, bound: Offset) -> Result<Option<Offset>, StorageError> {
+    pub fn offset_for_time(
+        &self,
+        at: TimestampMs,
+        bound: Offset,
+    ) -> Result<Option<Offset>, StorageError> {
         self.offset_for_time_in(at, Offset::ZERO..bound)
     }
 
@@ -50,10 +54,13 @@ impl<D: Disk> LogReader<D> {
         self.shared.with_view(|view| {
             let mut range = view.log_start.max(from)..bound;
             if let Some(clean) = self.clean_part_at(view, range.start)? {
-                for chunk in clean.chunks_from(range.start).iter().filter(|chunk| chunk.greatest_time >= at) {
+                for chunk in
+                    clean.chunks_from(range.start).iter().filter(|chunk| chunk.greatest_time >= at)
+                {
                     let batches = self.chunk_in(view, chunk)?;
-                    if let Some(offset) =
-                        batches.iter().find_map(|(header, batch)| first_at(header, batch, at, range.start))
+                    if let Some(offset) = batches
+                        .iter()
+                        .find_map(|(header, batch)| first_at(header, batch, at, range.start))
                     {
                         return Ok(Some(offset).filter(|offset| *offset < bound));
                     }
@@ -66,8 +73,9 @@ impl<D: Disk> LogReader<D> {
                     continue;
                 }
                 let by_index = untimed < at;
-                let found =
-                    self.shared.in_segment(segment, |open| self.time_in(open, segment, at, by_index, &range))?;
+                let found = self.shared.in_segment(segment, |open| {
+                    self.time_in(open, segment, at, by_index, &range)
+                })?;
                 if found.is_some() {
                     return Ok(found);
                 }
@@ -96,8 +104,8 @@ impl<D: Disk> LogReader<D> {
             if frame.base_offset >= range.end {
                 break;
             }
-            if let Some(offset) =
-                header_of(&frame).and_then(|header| first_at(&header, &frame.payload, at, range.start))
+            if let Some(offset) = header_of(&frame)
+                .and_then(|header| first_at(&header, &frame.payload, at, range.start))
             {
                 return Ok(Some(offset).filter(|offset| *offset < range.end));
             }
@@ -110,10 +118,15 @@ impl<D: Disk> LogReader<D> {
     ///
     /// # Errors
     /// [`StorageError::Corrupt`] if the search meets damage; [`StorageError::Io`].
-    pub fn offset_of_greatest_time(&self, range: Range<Offset>) -> Result<Option<Offset>, StorageError> {
+    pub fn offset_of_greatest_time(
+        &self,
+        range: Range<Offset>,
+    ) -> Result<Option<Offset>, StorageError> {
         // An earlier version may have stored a header whose greatest timestamp no record has.
         for trust_headers in [true, false] {
-            let greatest = self.shared.with_view(|view| self.greatest_time(view, range.clone(), trust_headers))?;
+            let greatest = self
+                .shared
+                .with_view(|view| self.greatest_time(view, range.clone(), trust_headers))?;
             if greatest == TimestampMs::NONE {
                 break;
             }
@@ -140,16 +153,22 @@ impl<D: Disk> LogReader<D> {
                     break;
                 }
                 let batches = self.chunk_in(view, &chunk)?;
-                let times =
-                    batches.iter().filter_map(|(header, batch)| greatest_in(header, batch, &range, trust_headers));
+                let times = batches.iter().filter_map(|(header, batch)| {
+                    greatest_in(header, batch, &range, trust_headers)
+                });
                 greatest = times.fold(greatest, Ord::max);
             }
             range.start = clean.to();
         }
         let in_headers = view.segments_from(|_| false).map(|segment| segment.greatest_time).max();
         let mut segments = Vec::new();
-        for Candidate { segment, inspect } in candidates(view, in_headers.unwrap_or(TimestampMs::NONE), &range) {
-            segments.push((segment.greatest_time.max(self.shared.greatest_untimed(segment, inspect)?), segment));
+        for Candidate { segment, inspect } in
+            candidates(view, in_headers.unwrap_or(TimestampMs::NONE), &range)
+        {
+            segments.push((
+                segment.greatest_time.max(self.shared.greatest_untimed(segment, inspect)?),
+                segment,
+            ));
         }
         segments.sort_by_key(|(at_most, _)| Reverse(*at_most));
         for (at_most, segment) in segments {
@@ -159,14 +178,17 @@ impl<D: Disk> LogReader<D> {
                 break;
             }
             let found = self.shared.in_segment(segment, |open| {
-                let walk =
-                    open.walk_to(&self.shared.disk, segment.end, self.chunk(0), |entry| entry.offset <= range.start);
+                let walk = open.walk_to(&self.shared.disk, segment.end, self.chunk(0), |entry| {
+                    entry.offset <= range.start
+                });
                 let mut walk = walk.growing(READ_BYTES_MAX);
                 let mut greatest = TimestampMs::NONE;
-                while let Some((_, frame)) = walk.next_checked(|_| true)?.filter(|(_, frame)| frame.base_offset < bound)
+                while let Some((_, frame)) =
+                    walk.next_checked(|_| true)?.filter(|(_, frame)| frame.base_offset < bound)
                 {
-                    let found = header_of(&frame)
-                        .and_then(|header| greatest_in(&header, &frame.payload, &range, trust_headers));
+                    let found = header_of(&frame).and_then(|header| {
+                        greatest_in(&header, &frame.payload, &range, trust_headers)
+                    });
                     greatest = greatest.max(found.unwrap_or(greatest));
                 }
                 Ok(greatest)
@@ -184,10 +206,15 @@ fn candidates<'a, D: Disk>(
     &Range { start, end }: &Range<Offset>,
 ) -> impl Iterator<Item = Candidate<'a, D>> + use<'a, D> {
     let readable = view.segments_from(move |segment| segment.last.next_offset <= start);
-    let segments: Vec<_> = readable.take_while(|segment| segment.segment.start.next_offset < end).collect();
-    let early: Vec<u64> = segments.iter().take_while(|segment| segment.written < at).map(|early| early.end).collect();
+    let segments: Vec<_> =
+        readable.take_while(|segment| segment.segment.start.next_offset < end).collect();
+    let early: Vec<u64> =
+        segments.iter().take_while(|segment| segment.written < at).map(|early| early.end).collect();
     let first = first_inspected(&early);
-    segments.into_iter().enumerate().map(move |(number, segment)| Candidate { segment, inspect: number >= first })
+    segments
+        .into_iter()
+        .enumerate()
+        .map(move |(number, segment)| Candidate { segment, inspect: number >= first })
 }
 
 /// The number of the first segment to inspect, given the sizes of the early ones.
@@ -223,8 +250,16 @@ pub fn greatest_in(
 }
 
 /// The first record of a batch at or above `floor` whose timestamp is `at` or later, or may be.
-pub fn first_at(header: &BatchHeader, batch: &[u8], at: TimestampMs, floor: Offset) -> Option<Offset> {
-    if header.next_offset() <= floor || header.is_control() || batch::greatest_timestamp(header, batch) < at {
+pub fn first_at(
+    header: &BatchHeader,
+    batch: &[u8],
+    at: TimestampMs,
+    floor: Offset,
+) -> Option<Offset> {
+    if header.next_offset() <= floor
+        || header.is_control()
+        || batch::greatest_timestamp(header, batch) < at
+    {
         return None;
     }
     let mut unread = header.base_offset;

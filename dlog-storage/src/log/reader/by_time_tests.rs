@@ -37,10 +37,14 @@ fn forget_timed_bytes(disk: &SimDisk) {
 fn assert_all_found(log: &Log<SimDisk>) {
     let (reader, end) = (log.reader(), Offset(90));
     for offset in (0..=90).rev() {
-        let found = reader.offset_for_time(TimestampMs(offset as i64 * 10 - 5), end).expect("readable");
+        let found =
+            reader.offset_for_time(TimestampMs(offset as i64 * 10 - 5), end).expect("readable");
         assert_eq!(found, (offset < 90).then(|| Offset(offset).max(log.log_start())), "{offset}");
     }
-    assert_eq!(reader.offset_of_greatest_time(Offset::ZERO..end).expect("readable"), Some(Offset(89)));
+    assert_eq!(
+        reader.offset_of_greatest_time(Offset::ZERO..end).expect("readable"),
+        Some(Offset(89))
+    );
 }
 
 #[test]
@@ -74,7 +78,10 @@ fn an_untimed_batch_behind_what_the_index_covers_is_found() {
     log.append(&[maker.records_claiming(&[500, 510], -1)]).expect("appended");
     log.sync().expect("synced");
     let reader = open(&disk, &log.state(), 0).reader();
-    assert_eq!(reader.offset_for_time(TimestampMs(505), Offset(63)).expect("readable"), Some(Offset(62)));
+    assert_eq!(
+        reader.offset_for_time(TimestampMs(505), Offset(63)).expect("readable"),
+        Some(Offset(62))
+    );
 }
 
 #[test]
@@ -84,7 +91,10 @@ fn a_segment_without_untimed_batches_is_inspected_once() {
     forget_timed_bytes(&disk);
     let bytes_of_search = |log: &Log<SimDisk>| {
         let before = disk.stats().read_bytes;
-        assert_eq!(log.reader().offset_for_time(TimestampMs(5000), Offset(90)).expect("readable"), None);
+        assert_eq!(
+            log.reader().offset_for_time(TimestampMs(5000), Offset(90)).expect("readable"),
+            None
+        );
         disk.stats().read_bytes - before
     };
     let log = open(&disk, &state, 0);
@@ -97,7 +107,10 @@ fn a_segment_without_untimed_batches_is_inspected_once() {
 #[test]
 fn only_the_last_of_the_early_segments_are_inspected() {
     let half = EARLY_BYTES_INSPECTED / 2;
-    assert_eq!([&[][..], &[half], &[half; 5], &[half, 9 * half, 1]].map(first_inspected), [0, 0, 3, 1]);
+    assert_eq!(
+        [&[][..], &[half], &[half; 5], &[half, 9 * half, 1]].map(first_inspected),
+        [0, 0, 3, 1]
+    );
 }
 
 #[test]
@@ -105,16 +118,24 @@ fn markers_are_never_found_and_leave_the_index_useful() {
     let disk = disk(1);
     let mut log = open(&disk, &crate::LogState::empty(LogPoint::default()), 0);
     let (mut maker, late) = (FrameMaker::new(LogPoint::default()), TimestampMs(1 << 40));
-    let marker = Marker { producer: ProducerEpoch { id: ProducerId(1), epoch: 0 }, number: 1, commits: true };
+    let marker = Marker {
+        producer: ProducerEpoch { id: ProducerId(1), epoch: 0 },
+        number: 1,
+        commits: true,
+    };
     for offset in (0..60).step_by(2) {
         let records = maker.records(&[100 + offset as i64], 60);
         let batch = batch::stamp(&marker.batch(late), Offset(offset + 1), records.term, None);
         log.append(&[records, maker.frame(FrameKind::Records, 1, batch)]).expect("appended");
     }
     let (reader, end) = (log.reader(), Offset(60));
-    let found = |at, from| reader.offset_for_time_in(TimestampMs(at), Offset(from)..end).expect("readable");
+    let found =
+        |at, from| reader.offset_for_time_in(TimestampMs(at), Offset(from)..end).expect("readable");
     let wanted = [Some(0), Some(42), Some(52), None, None].map(|offset| offset.map(Offset));
     assert_eq!([found(0, 0), found(141, 0), found(0, 51), found(159, 0), found(0, 59)], wanted);
-    assert_eq!(reader.offset_of_greatest_time(Offset::ZERO..end).expect("readable"), Some(Offset(58)));
+    assert_eq!(
+        reader.offset_of_greatest_time(Offset::ZERO..end).expect("readable"),
+        Some(Offset(58))
+    );
     assert!(log.state().segments.iter().all(|segment| segment.greatest_time < late));
 }

@@ -27,9 +27,8 @@ impl<D: Disk> LogReader<D> {
         self.shared.with_view(|view| {
             let start = range.start.max(view.log_start);
             match self.gaps_at(view, start)? {
-                Some(clean) if start < range.end => {
-                    Ok(self.number_at(view, &clean, range.end)? - self.number_at(view, &clean, start)?)
-                }
+                Some(clean) if start < range.end => Ok(self.number_at(view, &clean, range.end)?
+                    - self.number_at(view, &clean, start)?),
                 _ => Ok(range.end.0.saturating_sub(start.0)),
             }
         })
@@ -49,28 +48,42 @@ impl<D: Disk> LogReader<D> {
             if if_dense >= end {
                 return Ok(if_dense);
             }
-            let wanted = self.number_at(view, &clean, end)?.checked_sub(count).filter(|number| *number > 0);
-            let Some((number, (chunk, first))) = wanted.and_then(|number| Some(number).zip(clean.chunk_with(number)))
+            let wanted =
+                self.number_at(view, &clean, end)?.checked_sub(count).filter(|number| *number > 0);
+            let Some((number, (chunk, first))) =
+                wanted.and_then(|number| Some(number).zip(clean.chunk_with(number)))
             else {
                 return Ok(view.log_start);
             };
             let batches = self.chunk_in(view, chunk)?;
-            let mut offsets = batches.iter().flat_map(|(header, _)| header.base_offset.0..header.next_offset().0);
+            let mut offsets =
+                batches.iter().flat_map(|(header, _)| header.base_offset.0..header.next_offset().0);
             Ok(offsets.nth((number - first) as usize).map_or(chunk.end, Offset).max(view.log_start))
         })
     }
 
     /// The clean part, if counting from `offset` needs it. Tiered records have no gaps.
-    fn gaps_at(&self, view: &View<D>, offset: Offset) -> Result<Option<Arc<CleanPart>>, StorageError> {
+    fn gaps_at(
+        &self,
+        view: &View<D>,
+        offset: Offset,
+    ) -> Result<Option<Arc<CleanPart>>, StorageError> {
         if offset < view.tier.end.next_offset { Ok(None) } else { self.clean_part_at(view, offset) }
     }
 
     /// The number of the first record at or after `offset`.
-    fn number_at(&self, view: &View<D>, clean: &CleanPart, offset: Offset) -> Result<u64, StorageError> {
+    fn number_at(
+        &self,
+        view: &View<D>,
+        clean: &CleanPart,
+        offset: Offset,
+    ) -> Result<u64, StorageError> {
         let Some((chunk, first)) = clean.chunk_at(offset) else {
             return Ok(clean.records() + offset.0.saturating_sub(clean.to().0));
         };
-        let below = |header: &BatchHeader| offset.min(header.next_offset()).0.saturating_sub(header.base_offset.0);
+        let below = |header: &BatchHeader| {
+            offset.min(header.next_offset()).0.saturating_sub(header.base_offset.0)
+        };
         Ok(first + self.chunk_in(view, chunk)?.iter().map(|(header, _)| below(header)).sum::<u64>())
     }
 
@@ -90,15 +103,27 @@ impl<D: Disk> LogReader<D> {
 
     /// The clean part if `offset` is read from it; `None` if it is read from frames of records. The
     /// directory is loaded on its first use.
-    pub(super) fn clean_part_at(&self, view: &View<D>, offset: Offset) -> Result<Option<Arc<CleanPart>>, StorageError> {
+    pub(super) fn clean_part_at(
+        &self,
+        view: &View<D>,
+        offset: Offset,
+    ) -> Result<Option<Arc<CleanPart>>, StorageError> {
         let finished = view.compaction.finished.filter(|finished| offset < finished.to());
-        let Some(index) = finished.map(|finished| finished.index()).filter(|index| *index <= view.last.index) else {
-            return if offset < view.local_start.next_offset { Err(StorageError::Incomplete) } else { Ok(None) };
+        let Some(index) =
+            finished.map(|finished| finished.index()).filter(|index| *index <= view.last.index)
+        else {
+            return if offset < view.local_start.next_offset {
+                Err(StorageError::Incomplete)
+            } else {
+                Ok(None)
+            };
         };
         if let Some(loaded) = self.shared.loaded_clean_part(index) {
             return Ok(Some(loaded));
         }
-        let Entry::Finish(finish) = self.entry_in(view, index, 0)? else { return Err(self.not_there(index)) };
+        let Entry::Finish(finish) = self.entry_in(view, index, 0)? else {
+            return Err(self.not_there(index));
+        };
         Ok(Some(self.shared.keep_clean_part(CleanPart::new(index, finish))))
     }
 
@@ -130,7 +155,9 @@ impl<D: Disk> LogReader<D> {
             }
             if (bytes - before) * 2 < stored {
                 // Slices would keep the whole chunk in memory.
-                read.batches[taken_before..].iter_mut().for_each(|batch| *batch = Bytes::copy_from_slice(batch));
+                read.batches[taken_before..]
+                    .iter_mut()
+                    .for_each(|batch| *batch = Bytes::copy_from_slice(batch));
             }
             if read.next < chunk.end || bytes >= bytes_max / 2 {
                 break;
@@ -141,11 +168,18 @@ impl<D: Disk> LogReader<D> {
     }
 
     /// The batches of one chunk of the clean part.
-    pub(crate) fn read_chunk(&self, chunk: &ChunkRef) -> Result<Vec<(BatchHeader, Bytes)>, StorageError> {
+    pub(crate) fn read_chunk(
+        &self,
+        chunk: &ChunkRef,
+    ) -> Result<Vec<(BatchHeader, Bytes)>, StorageError> {
         self.shared.with_view(|view| self.chunk_in(view, chunk))
     }
 
-    pub(super) fn chunk_in(&self, view: &View<D>, chunk: &ChunkRef) -> Result<Vec<(BatchHeader, Bytes)>, StorageError> {
+    pub(super) fn chunk_in(
+        &self,
+        view: &View<D>,
+        chunk: &ChunkRef,
+    ) -> Result<Vec<(BatchHeader, Bytes)>, StorageError> {
         match self.entry_in(view, chunk.index, chunk.bytes as usize)? {
             Entry::Chunk(found) if (found.end, found.records) == (chunk.end, chunk.records) => {
                 found.batches().map_err(|_| self.not_there(chunk.index))
@@ -154,15 +188,23 @@ impl<D: Disk> LogReader<D> {
         }
     }
 
-    fn entry_in(&self, view: &View<D>, index: LogIndex, bytes: usize) -> Result<Entry, StorageError> {
+    fn entry_in(
+        &self,
+        view: &View<D>,
+        index: LogIndex,
+        bytes: usize,
+    ) -> Result<Entry, StorageError> {
         let frames = self.frames_of(view, index, index.next(), bytes)?;
         let frame = frames.first().filter(|frame| frame.kind == FrameKind::Compaction);
-        frame.and_then(|frame| Entry::decode(&frame.payload).ok()).ok_or_else(|| self.not_there(index))
+        frame
+            .and_then(|frame| Entry::decode(&frame.payload).ok())
+            .ok_or_else(|| self.not_there(index))
     }
 
     /// The frame's checksum is right, so this is no damage that a peer could repair.
     fn not_there(&self, index: LogIndex) -> StorageError {
-        let detail = format!("{}: frame {index} is not the one that compaction has listed", self.shared.dir);
+        let detail =
+            format!("{}: frame {index} is not the one that compaction has listed", self.shared.dir);
         StorageError::Invalid { detail }
     }
 }

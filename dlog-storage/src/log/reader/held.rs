@@ -19,15 +19,27 @@ impl<D: Disk> LogReader<D> {
         self.shared.with_view(|view| self.held_in(view, from, through))
     }
 
-    fn held_in(&self, view: &View<D>, from: Offset, through: LogIndex) -> Result<u64, StorageError> {
+    fn held_in(
+        &self,
+        view: &View<D>,
+        from: Offset,
+        through: LogIndex,
+    ) -> Result<u64, StorageError> {
         if through > view.last.index {
-            return Err(StorageError::IndexOutOfRange { first: view.local_start.index.next(), last: view.last.index });
+            return Err(StorageError::IndexOutOfRange {
+                first: view.local_start.index.next(),
+                last: view.last.index,
+            });
         }
         let segments = view.segments_from(|at| at.last.next_offset <= from);
         let mut bytes = 0;
         for (number, at) in segments.take_while(|at| at.segment.start.index < through).enumerate() {
             let start = match number {
-                0 => self.position(at, |entry| entry.offset <= from, |frame| frame.next_offset() > from)?,
+                0 => self.position(
+                    at,
+                    |entry| entry.offset <= from,
+                    |frame| frame.next_offset() > from,
+                )?,
                 _ => SEGMENT_HEADER_BYTES as u64,
             };
             let end = if at.last.index > through {

@@ -21,7 +21,11 @@ pub struct LocalSegment {
 impl<D: Disk> LogReader<D> {
     /// The segments as they are on the disk, from old to new.
     pub fn local_segments(&self) -> Vec<LocalSegment> {
-        let local = |at: &SegmentView<D>| LocalSegment { before: at.segment.start, last: at.last, facts: facts(at) };
+        let local = |at: &SegmentView<D>| LocalSegment {
+            before: at.segment.start,
+            last: at.last,
+            facts: facts(at),
+        };
         self.shared.view().segments_from(|_| false).map(local).collect()
     }
 
@@ -29,10 +33,11 @@ impl<D: Disk> LogReader<D> {
     /// the later segments. Each record counts once. `None` while the clean part isn't loaded.
     pub fn segments(&self) -> Option<Vec<SegmentFacts>> {
         let view = self.shared.view();
-        let mut facts = match view.compaction.finished.filter(|finished| view.log_start < finished.to()) {
-            Some(finished) => spans(&*self.shared.loaded_clean_part(finished.index())?),
-            None => Vec::new(),
-        };
+        let mut facts =
+            match view.compaction.finished.filter(|finished| view.log_start < finished.to()) {
+                Some(finished) => spans(&*self.shared.loaded_clean_part(finished.index())?),
+                None => Vec::new(),
+            };
         facts.extend(dirty_segments(&view).into_iter().map(|(_, segment)| segment));
         Some(facts)
     }
@@ -46,7 +51,11 @@ impl<D: Disk> LogReader<D> {
     pub fn dirty_bytes(&self) -> u64 {
         let view = self.shared.view();
         let is_dirty = |segment: &SegmentFacts| segment.start.max(view.log_start) < segment.end;
-        dirty_segments(&view).iter().filter(|(_, segment)| is_dirty(segment)).map(|(_, segment)| segment.bytes).sum()
+        dirty_segments(&view)
+            .iter()
+            .filter(|(_, segment)| is_dirty(segment))
+            .map(|(_, segment)| segment.bytes)
+            .sum()
     }
 
     /// The point before the first frame of each segment, from old to new.
@@ -72,7 +81,14 @@ fn spans(clean: &CleanPart) -> Vec<SegmentFacts> {
     let spans = clean.finish.spans.iter().map(|span| {
         let start = std::mem::replace(&mut next, span.end);
         let end = span.end;
-        SegmentFacts { start, end, bytes: clean.bytes(start, end), written: span.arrived, ended: true, generation: 0 }
+        SegmentFacts {
+            start,
+            end,
+            bytes: clean.bytes(start, end),
+            written: span.arrived,
+            ended: true,
+            generation: 0,
+        }
     });
     spans.collect()
 }

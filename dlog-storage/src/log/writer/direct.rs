@@ -21,7 +21,12 @@ impl<D: Disk> Log<D> {
     ///
     /// # Errors
     /// [`StorageError::Invalid`] if the frames don't follow the last one; [`StorageError::Io`].
-    pub fn adopt(&mut self, generation: u64, position: u64, frames: &[DirectFrame]) -> Result<(), StorageError> {
+    pub fn adopt(
+        &mut self,
+        generation: u64,
+        position: u64,
+        frames: &[DirectFrame],
+    ) -> Result<(), StorageError> {
         self.usable()?;
         self.check_follows(frames.iter().map(|frame| frame.header))?;
         if self.segments.last().is_none_or(|live| live.at.segment.generation != generation) {
@@ -31,7 +36,8 @@ impl<D: Disk> Log<D> {
         if live.at.end != position {
             let path = live.at.segment.path();
             let end = live.at.end;
-            let detail = format!("{path}: frames stand at byte {position}, and the log ends at byte {end}");
+            let detail =
+                format!("{path}: frames stand at byte {position}, and the log ends at byte {end}");
             return Err(StorageError::Invalid { detail });
         }
         frames.iter().for_each(|frame| self.advance(frame));
@@ -45,7 +51,12 @@ impl<D: Disk> Log<D> {
     ///
     /// # Errors
     /// The same as for [`Log::adopt`].
-    pub fn adopt_frames(&mut self, generation: u64, position: u64, frames: &[Frame]) -> Result<(), StorageError> {
+    pub fn adopt_frames(
+        &mut self,
+        generation: u64,
+        position: u64,
+        frames: &[Frame],
+    ) -> Result<(), StorageError> {
         self.adopt(generation, position, &frames.iter().map(direct).collect::<Vec<DirectFrame>>())?;
         self.shared.cache.push(self.shared.identity.replica, frames);
         Ok(())

@@ -51,13 +51,19 @@ impl<D: Disk> Log<D> {
         cache: TailCache,
         direct: &[SegmentName],
     ) -> Result<Log<D>, StorageError> {
-        state.check().map_err(|detail| StorageError::Invalid { detail: format!("{dir}: {detail}") })?;
+        state
+            .check()
+            .map_err(|detail| StorageError::Invalid { detail: format!("{dir}: {detail}") })?;
         cache.forget(identity.replica);
         let stays = quarantine::set_aside(&disk, dir, state, direct)?;
         let shared_dir: Arc<str> = Arc::from(dir);
         let live = |segment: &SegmentState| {
             let at = SegmentView {
-                segment: Arc::new(Segment::new(Arc::clone(&shared_dir), segment.start, segment.generation)),
+                segment: Arc::new(Segment::new(
+                    Arc::clone(&shared_dir),
+                    segment.start,
+                    segment.generation,
+                )),
                 end: segment.bytes,
                 last: segment.last,
                 greatest_time: segment.greatest_time,
@@ -79,7 +85,14 @@ impl<D: Disk> Log<D> {
             active: None,
         };
         let mut log = Log {
-            shared: Arc::new(Shared::new(disk, dir, identity, options.index_interval_bytes, cache, view)),
+            shared: Arc::new(Shared::new(
+                disk,
+                dir,
+                identity,
+                options.index_interval_bytes,
+                cache,
+                view,
+            )),
             segment_bytes: options.segment_bytes,
             segments,
             local_start: state.local_start,
@@ -97,7 +110,11 @@ impl<D: Disk> Log<D> {
             poisoned: None,
             replayed_at: None,
         };
-        let retired = |name: &String| Retired { path: format!("{dir}/{name}"), bytes: 0, unnamed_since: None };
+        let retired = |name: &String| Retired {
+            path: format!("{dir}/{name}"),
+            bytes: 0,
+            unnamed_since: None,
+        };
         log.retired = stays.before_start.iter().map(retired).collect();
         log.find_damage(&stays.names)?;
         log.renew_ended();
@@ -141,7 +158,10 @@ pub(super) fn open_or_end<D: Disk>(
     }
 }
 
-fn open_active<D: Disk>(shared: &Shared<D>, at: &SegmentView<D>) -> Result<Arc<OpenSegment<D>>, StorageError> {
+fn open_active<D: Disk>(
+    shared: &Shared<D>,
+    at: &SegmentView<D>,
+) -> Result<Arc<OpenSegment<D>>, StorageError> {
     let open = at.segment.open(&shared.disk, &shared.identity, shared.index_interval, at)?;
     check_length(&open, at.end)?;
     Ok(open)
@@ -149,7 +169,8 @@ fn open_active<D: Disk>(shared: &Shared<D>, at: &SegmentView<D>) -> Result<Arc<O
 
 /// Checks that a segment's file has at least `end` bytes.
 pub(super) fn check_length<D: Disk>(open: &OpenSegment<D>, end: u64) -> Result<(), StorageError> {
-    let have = open.file.len().map_err(|e| StorageError::io("read the length of", &open.path, e))?;
+    let have =
+        open.file.len().map_err(|e| StorageError::io("read the length of", &open.path, e))?;
     if have < end {
         let detail = format!("the file ends here, {} bytes early", end - have);
         return Err(StorageError::corrupt(&open.path, have, detail));
@@ -160,7 +181,9 @@ pub(super) fn check_length<D: Disk>(open: &OpenSegment<D>, end: u64) -> Result<(
 /// Converts the error of a missing segment file to [`StorageError::Corrupt`].
 pub(super) fn missing_is_damage(error: StorageError) -> StorageError {
     match error {
-        StorageError::Io { op: "open", path, source } if source.kind() == std::io::ErrorKind::NotFound => {
+        StorageError::Io { op: "open", path, source }
+            if source.kind() == std::io::ErrorKind::NotFound =>
+        {
             StorageError::corrupt(&path, 0, "the file is missing")
         }
         other => other,

@@ -22,14 +22,23 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// [`StorageError::Full`]: call again when there is room. [`StorageError::SyncFailed`]: the
     /// process must end. [`StorageError::Io`].
-    pub fn repair(&mut self, fault: &Fault, place: RepairPlace, frames: &[Frame]) -> Result<Repaired, StorageError> {
+    pub fn repair(
+        &mut self,
+        fault: &Fault,
+        place: RepairPlace,
+        frames: &[Frame],
+    ) -> Result<Repaired, StorageError> {
         self.usable()?;
-        let Some(at) = self.segments.iter().position(|live| has(live, fault)) else { return Ok(Repaired::Gone) };
+        let Some(at) = self.segments.iter().position(|live| has(live, fault)) else {
+            return Ok(Repaired::Gone);
+        };
         let Some((point, bytes)) = follow(place.point, frames) else { return Ok(Repaired::Other) };
         let from = place.position.max(SEGMENT_HEADER_BYTES as u64);
         let reached = RepairPlace { position: from + bytes, point };
         let whole = fault.ends_at(&point) && reached.position == fault.end;
-        if !whole && (frames.is_empty() || point.index >= fault.last || reached.position >= fault.end) {
+        if !whole
+            && (frames.is_empty() || point.index >= fault.last || reached.position >= fault.end)
+        {
             return Ok(Repaired::Other);
         }
         self.put(at, place.position, frames, whole)?;
@@ -43,20 +52,30 @@ impl<D: Disk> Log<D> {
 
     /// Writes frames to a segment's file, and the header if the damage includes it. Creates the
     /// file if it is missing.
-    fn put(&mut self, at: usize, position: u64, frames: &[Frame], sync: bool) -> Result<(), StorageError> {
+    fn put(
+        &mut self,
+        at: usize,
+        position: u64,
+        frames: &[Frame],
+        sync: bool,
+    ) -> Result<(), StorageError> {
         let segment = &self.segments[at].at.segment;
         let path = segment.path();
         let disk = &self.shared.disk;
         let (file, made) = match disk.open(&path) {
             Ok(file) => (file, false),
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                (disk.create(&path).map_err(|error| StorageError::io("create", &path, error))?, true)
-            }
+            Err(error) if error.kind() == ErrorKind::NotFound => (
+                disk.create(&path).map_err(|error| StorageError::io("create", &path, error))?,
+                true,
+            ),
             Err(error) => return Err(StorageError::io("open", &path, error)),
         };
         self.names_unsynced |= made;
-        let header =
-            SegmentHeader { identity: self.shared.identity, generation: segment.generation, start: segment.start };
+        let header = SegmentHeader {
+            identity: self.shared.identity,
+            generation: segment.generation,
+            start: segment.start,
+        };
         write_frames(&file, &path, &header, frames.iter(), position)?;
         if sync && let Err(error) = file.sync_data() {
             return Err(self.poison(StorageError::sync(&path, error)));
@@ -81,14 +100,20 @@ impl<D: Disk> Log<D> {
         quarantine::remove_if_there(&self.shared.disk, &index)?;
         live.at.segment.forget_index(end);
         self.shared.close_recent();
-        self.damage.retain(|error| !matches!(error, StorageError::Corrupt { path: of, .. } if *of == path));
+        self.damage.retain(
+            |error| !matches!(error, StorageError::Corrupt { path: of, .. } if *of == path),
+        );
         Ok(())
     }
 }
 
 /// Whether a segment still has all frames of a fault.
 fn has<D: Disk>(live: &Live<D>, fault: &Fault) -> bool {
-    let reaches = if live.at.end == fault.end { fault.ends_at(&live.at.last) } else { live.at.end > fault.end };
+    let reaches = if live.at.end == fault.end {
+        fault.ends_at(&live.at.last)
+    } else {
+        live.at.end > fault.end
+    };
     live.at.segment.name() == SegmentName::from(fault) && reaches
 }
 

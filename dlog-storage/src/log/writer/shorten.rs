@@ -84,7 +84,8 @@ impl<D: Disk> Log<D> {
     /// [`StorageError::Io`].
     pub fn end_segment(&mut self) -> Result<(), StorageError> {
         self.usable()?;
-        let holds_some = |live: &Live<D>| !live.at.ended && live.at.last.index > live.at.segment.start.index;
+        let holds_some =
+            |live: &Live<D>| !live.at.ended && live.at.last.index > live.at.segment.start.index;
         if !self.segments.last().is_some_and(holds_some) {
             return Ok(());
         }
@@ -117,7 +118,9 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// [`StorageError::Io`].
     pub fn retire_below_log_start(&mut self, through: LogIndex) -> Result<bool, StorageError> {
-        let goes = |live: &&Live<D>| self.is_below(&live.at) && live.at.last.index <= through && !live.shared;
+        let goes = |live: &&Live<D>| {
+            self.is_below(&live.at) && live.at.last.index <= through && !live.shared
+        };
         self.retire_first(self.segments.iter().take_while(goes).count())
     }
 
@@ -139,7 +142,8 @@ impl<D: Disk> Log<D> {
     /// replacement only there.
     pub fn replaced_segments(&self, through: LogIndex) -> usize {
         let through = through.min(self.last.index);
-        let open = if mutants::is(Mutant::DroppedBeforeFinish) { self.compaction.open } else { None };
+        let open =
+            if mutants::is(Mutant::DroppedBeforeFinish) { self.compaction.open } else { None };
         let copies = open.or(self.compaction.finished.map(|finished| finished.copies));
         let copies = copies.filter(|copies| copies.last <= through);
         let is_replaced = |at: &SegmentView<D>| {
@@ -163,7 +167,12 @@ impl<D: Disk> Log<D> {
     ///
     /// # Errors
     /// [`StorageError::Io`].
-    pub fn retire_synced(&mut self, through: LogIndex, keep: u64, keep_bytes: u64) -> Result<bool, StorageError> {
+    pub fn retire_synced(
+        &mut self,
+        through: LogIndex,
+        keep: u64,
+        keep_bytes: u64,
+    ) -> Result<bool, StorageError> {
         self.retire_first(self.synced_segments(through, keep, keep_bytes))
     }
 

@@ -36,7 +36,9 @@ impl<D: Disk> Log<D> {
     /// Updates the last segment's time after frames were written to it. `records` tells whether any
     /// of them has records.
     pub(super) fn note_write(&mut self, records: bool) {
-        let Some(live) = self.segments.last_mut().filter(|live| live.open.is_some()) else { return };
+        let Some(live) = self.segments.last_mut().filter(|live| live.open.is_some()) else {
+            return;
+        };
         match self.replayed_at {
             Some(at) => {
                 live.time_owed = true;
@@ -68,7 +70,8 @@ impl<D: Disk> Log<D> {
         if !is_same || arrival.index > self.last.index {
             return;
         }
-        let copied = |live: &&mut Live<D>| live.records_to <= arrival.index && live.at.written > arrival.at;
+        let copied =
+            |live: &&mut Live<D>| live.records_to <= arrival.index && live.at.written > arrival.at;
         let mut changed = false;
         for live in self.segments.iter_mut().filter(copied) {
             live.at.written = arrival.at;
@@ -88,7 +91,8 @@ impl<D: Disk> Log<D> {
         let right = |written: TimestampMs| {
             let shifted = TimestampMs(written.0.saturating_add(by_ms));
             // Records that were appended after the jump have the right time already.
-            let of_old_clock = written >= since && if by_ms > 0 { shifted <= now } else { written > now };
+            let of_old_clock =
+                written >= since && if by_ms > 0 { shifted <= now } else { written > now };
             if of_old_clock { shifted } else { written }
         };
         let segments = self.segments.iter_mut().filter(|live| live.at.written != TIME_UNKNOWN);
@@ -122,9 +126,12 @@ impl<D: Disk> LogReader<D> {
         let view = self.shared.view();
         let mut arrivals = Vec::new();
         let mut at = None;
-        for segment in view.segments_from(|_| false).take_while(|segment| segment.segment.start.index < last.0) {
+        for segment in
+            view.segments_from(|_| false).take_while(|segment| segment.segment.start.index < last.0)
+        {
             if segment.segment.start.next_offset < segment.last.next_offset {
-                at = vouch(segment.last.next_offset, segment.written).filter(|written| *written != TIME_UNKNOWN);
+                at = vouch(segment.last.next_offset, segment.written)
+                    .filter(|written| *written != TIME_UNKNOWN);
             }
             let end = segment.last;
             if let Some(at) = at
@@ -142,7 +149,9 @@ impl<D: Disk> Live<D> {
     /// Reads the file's time.
     pub(super) fn read_time(&mut self, disk: &D) -> Result<(), StorageError> {
         let path = self.at.segment.path();
-        self.at.written = disk.modified(&path).map_err(|error| StorageError::io("read the time of", &path, error))?;
+        self.at.written = disk
+            .modified(&path)
+            .map_err(|error| StorageError::io("read the time of", &path, error))?;
         self.time_owed = false;
         Ok(())
     }

@@ -13,7 +13,10 @@ impl StateDatabase {
     ///
     /// # Errors
     /// [`StorageError::Corrupt`]; [`StorageError::Io`].
-    pub fn open_read_only(path: &Path, is_strict: bool) -> Result<Option<StateDatabase>, StorageError> {
+    pub fn open_read_only(
+        path: &Path,
+        is_strict: bool,
+    ) -> Result<Option<StateDatabase>, StorageError> {
         if !check_files(path)? {
             return Ok(None);
         }
@@ -26,7 +29,8 @@ impl StateDatabase {
         } else {
             DBRecoveryMode::PointInTime
         });
-        let db = DB::open_for_read_only(&options, path, false).map_err(|error| told("open", &shown, error))?;
+        let db = DB::open_for_read_only(&options, path, false)
+            .map_err(|error| told("open", &shown, error))?;
         Ok(Some(StateDatabase { db: Arc::new(db), path: shown, is_read_only: true }))
     }
 
@@ -52,7 +56,8 @@ impl StateDatabase {
         let is_gone = |name: &String| !folder.join(name.trim_start_matches('/')).exists();
         // A compaction may have replaced the file meanwhile.
         let is_needed = |name: &String| live().iter().any(|file| file.name == *name);
-        match live().into_iter().map(|file| file.name).find(|name| is_gone(name) && is_needed(name)) {
+        match live().into_iter().map(|file| file.name).find(|name| is_gone(name) && is_needed(name))
+        {
             Some(name) => Err(missing(folder, name.trim_start_matches('/'))),
             None if check_files(folder)? => Ok(()),
             None => Err(missing(folder, "CURRENT")),
@@ -70,7 +75,8 @@ impl StateDatabase {
             return Ok(false);
         }
         // Only a flush that has something to write begins a new log.
-        let flushed = self.db.put(VERSION_KEY, VERSION.to_le_bytes()).and_then(|()| self.db.flush());
+        let flushed =
+            self.db.put(VERSION_KEY, VERSION.to_le_bytes()).and_then(|()| self.db.flush());
         flushed.map(|()| true).map_err(|error| self.told("write", error))
     }
 }
@@ -87,7 +93,11 @@ pub(super) fn check_files(folder: &Path) -> Result<bool, StorageError> {
         }
         Err(_) => return Ok(false),
     };
-    if folder.join(current.trim_end()).is_file() { Ok(true) } else { Err(missing(folder, "MANIFEST")) }
+    if folder.join(current.trim_end()).is_file() {
+        Ok(true)
+    } else {
+        Err(missing(folder, "MANIFEST"))
+    }
 }
 
 /// RocksDB takes a manifest that is cut short for a crash. It would delete the tables that it no longer
@@ -98,8 +108,11 @@ pub(super) fn check_manifest(folder: &Path) -> Result<(), StorageError> {
     options.set_wal_dir(folder.join(".."));
     let Ok(db) = DB::open_for_read_only(&options, folder, false) else { return Ok(()) };
     let known = db.live_files().unwrap_or_default();
-    let is_known = |table: &PathBuf| known.iter().any(|file| table.ends_with(file.name.trim_start_matches('/')));
-    let [tables, logs] = ["sst", "log"].map(|extension| files(folder, extension).unwrap_or_default());
+    let is_known = |table: &PathBuf| {
+        known.iter().any(|file| table.ends_with(file.name.trim_start_matches('/')))
+    };
+    let [tables, logs] =
+        ["sst", "log"].map(|extension| files(folder, extension).unwrap_or_default());
     // A crash leaves unknown tables too, but also the log from which they were made.
     let oldest = logs.iter().min_by_key(|log| (log.as_os_str().len(), *log));
     if tables.iter().all(is_known)
@@ -107,13 +120,20 @@ pub(super) fn check_manifest(folder: &Path) -> Result<(), StorageError> {
     {
         return Ok(());
     }
-    Err(StorageError::corrupt(&folder.join("MANIFEST").display().to_string(), 0, "the file is cut short"))
+    Err(StorageError::corrupt(
+        &folder.join("MANIFEST").display().to_string(),
+        0,
+        "the file is cut short",
+    ))
 }
 
 /// The sequence number of the first write in a log. It follows the record's CRC, length and type.
 fn first_sequence(log: &Path) -> Option<u64> {
     let mut bytes = [0; 8];
-    std::fs::File::open(log).and_then(|file| file.read_exact_at(&mut bytes, 7)).ok().map(|()| u64::from_le_bytes(bytes))
+    std::fs::File::open(log)
+        .and_then(|file| file.read_exact_at(&mut bytes, 7))
+        .ok()
+        .map(|()| u64::from_le_bytes(bytes))
 }
 
 /// `None` if the folder can't be listed.
@@ -151,13 +171,23 @@ mod tests {
         }
         drop(database);
         std::fs::write(folder.join("999999.sst"), "left by a crash").expect("our own");
-        let keys = || StateDatabase::open_read_only(&folder, false)?.expect("it exists").of_group_zero()?.scan(b"");
+        let keys = || {
+            StateDatabase::open_read_only(&folder, false)?
+                .expect("it exists")
+                .of_group_zero()?
+                .scan(b"")
+        };
         assert_eq!(keys().expect("intact").len(), 3);
         let name = std::fs::read_to_string(folder.join("CURRENT")).expect("readable");
-        let manifest = std::fs::File::options().write(true).open(folder.join(name.trim())).expect("our own");
+        let manifest =
+            std::fs::File::options().write(true).open(folder.join(name.trim())).expect("our own");
         for length in (0..manifest.metadata().expect("it exists").len()).rev().step_by(7) {
             manifest.set_len(length).expect("our own");
-            assert!(keys().map_or_else(|error| error.is_corrupt(), |keys| keys.len() == 3), "{length}: {:?}", keys());
+            assert!(
+                keys().map_or_else(|error| error.is_corrupt(), |keys| keys.len() == 3),
+                "{length}: {:?}",
+                keys()
+            );
         }
     }
 }

@@ -21,11 +21,17 @@ enum Readers {
 }
 
 impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
-    pub(super) fn expire_groups(&mut self, now: Now, node: &impl Environment, outcome: &mut Outcome<C>) {
+    pub(super) fn expire_groups(
+        &mut self,
+        now: Now,
+        node: &impl Environment,
+        outcome: &mut Outcome<C>,
+    ) {
         let changed = outcome.changes.iter().map(|(key, _)| key.clone()).collect();
         let search = Search { wall_ms: now.wall_ms, node, changed };
         let classic = self.groups.iter().map(|(name, group)| (name.clone(), readers_of(group)));
-        let shared = self.shared.iter().map(|(name, group)| (name.clone(), Readers::Of(group.topics())));
+        let shared =
+            self.shared.iter().map(|(name, group)| (name.clone(), Readers::Of(group.topics())));
         let queues = self.queues.keys().map(|name| (name.clone(), Readers::Any));
         for (name, readers) in Vec::from_iter(classic.chain(shared).chain(queues)) {
             let Readers::Gone(since) = readers else {
@@ -42,7 +48,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
                 group.set_empty_since(now.wall_ms);
             }
             let is_left = search.expire_offsets(&name, &readers, outcome);
-            if !is_left && search.has_expired(since.saturating_add(node.offsets_retention().as_millis() as i64)) {
+            if !is_left
+                && search
+                    .has_expired(since.saturating_add(node.offsets_retention().as_millis() as i64))
+            {
                 self.forget(&name, &mut outcome.changes);
             }
         }
@@ -56,7 +65,8 @@ fn readers_of<C: Caller>(group: &Group<C>) -> Readers {
     if group.phase() != PhaseName::Stable || ![CONSUMER, SOLE_READER].contains(&group.kind()) {
         return Readers::Any;
     }
-    let topics: Option<Vec<_>> = group.subscriptions().map(|bytes| subscription::topics(bytes)).collect();
+    let topics: Option<Vec<_>> =
+        group.subscriptions().map(|bytes| subscription::topics(bytes)).collect();
     topics.map_or(Readers::Any, |topics| Readers::Of(topics.into_iter().flatten().collect()))
 }
 
@@ -88,13 +98,21 @@ impl<E: Environment> Search<'_, E> {
             }
         }
         if !topics.is_empty() {
-            outcome.messages.push(Message::Expired { group: group.to_owned(), topics: topics.into_iter().collect() });
+            outcome.messages.push(Message::Expired {
+                group: group.to_owned(),
+                topics: topics.into_iter().collect(),
+            });
         }
         is_left
     }
 
     /// The offset as it is to be stored; `None` if it has expired.
-    fn kept(&self, mut offset: CommittedOffset, topic: Option<&str>, readers: &Readers) -> Option<CommittedOffset> {
+    fn kept(
+        &self,
+        mut offset: CommittedOffset,
+        topic: Option<&str>,
+        readers: &Readers,
+    ) -> Option<CommittedOffset> {
         let empty_since_ms = match (readers, topic) {
             (Readers::Gone(since), _) => Some(*since),
             (Readers::Of(topics), Some(topic)) if topics.contains(topic) => {
@@ -102,7 +120,8 @@ impl<E: Environment> Search<'_, E> {
             }
             // An idle topic's last commit may be old, and its only member may just be restarting.
             (Readers::Of(_), Some(_)) => {
-                offset.left_ms = Some(offset.left_ms.map_or(self.wall_ms, |left| left.min(self.wall_ms)));
+                offset.left_ms =
+                    Some(offset.left_ms.map_or(self.wall_ms, |left| left.min(self.wall_ms)));
                 None
             }
             (Readers::Of(_), None) | (Readers::Any, _) => return Some(offset),

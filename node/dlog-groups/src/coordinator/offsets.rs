@@ -12,7 +12,12 @@ use dlog_core::transaction::CheckId;
 use std::collections::BTreeMap;
 
 impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
-    pub(super) fn commit(&mut self, now: Now, commit: Commit, changes: &mut Vec<Change>) -> Result<Answer, GroupError> {
+    pub(super) fn commit(
+        &mut self,
+        now: Now,
+        commit: Commit,
+        changes: &mut Vec<Change>,
+    ) -> Result<Answer, GroupError> {
         match self.shared.get(&commit.from.group) {
             Some(group) => group.check_commit(&commit)?,
             None => self.group_of(&commit.from)?.check_commit(now.monotonic, &commit.from)?,
@@ -36,8 +41,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         outcome: &mut Outcome<C>,
     ) {
         let Some(held) = self.staging.take_held(id) else { return };
-        let number = result
-            .and_then(|number| if held.is_overtaken(number) { Err(TransactionError::Ending) } else { Ok(number) });
+        let number = result.and_then(|number| {
+            if held.is_overtaken(number) { Err(TransactionError::Ending) } else { Ok(number) }
+        });
         let commit = held.commit;
         let answer = number.map_err(GroupError::from).and_then(|number| {
             match self.shared.get(&commit.from.group) {
@@ -53,7 +59,12 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         outcome.answers.push((held.caller, answer));
     }
 
-    pub(super) fn stable_offsets(&self, state: &impl StateView, group: &str, of: Option<Vec<Partition>>) -> Answer {
+    pub(super) fn stable_offsets(
+        &self,
+        state: &impl StateView,
+        group: &str,
+        of: Option<Vec<Partition>>,
+    ) -> Answer {
         let mut offsets = crate::committed_offsets::read(state, group, of.as_deref());
         let mut unstable = self.staging.unstable(group);
         offsets.retain(|(partition, _)| unstable.binary_search(partition).is_err());
@@ -81,7 +92,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
 
 /// The valid offsets of a request, and its answer. Of a partition that is named many times, the
 /// last offset counts.
-fn accept(offsets: Vec<(Partition, CommittedOffset)>, wall_ms: i64) -> (BTreeMap<Partition, CommittedOffset>, Answer) {
+fn accept(
+    offsets: Vec<(Partition, CommittedOffset)>,
+    wall_ms: i64,
+) -> (BTreeMap<Partition, CommittedOffset>, Answer) {
     let mut kept = BTreeMap::new();
     let keep = |(partition, offset): (Partition, CommittedOffset)| {
         if offset.metadata.len() > METADATA_BYTES_MAX {

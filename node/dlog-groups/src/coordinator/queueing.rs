@@ -6,10 +6,13 @@ use crate::error::GroupError;
 use crate::group::{Caller, Group};
 use crate::machine::{Now, StateView};
 use crate::queue::{
-    Answer, COORDINATOR_BYTES_MAX, COORDINATOR_DEAD_RANGES_MAX, COORDINATOR_DEATHS_MAX, Configure, Queue, Request, Turn,
+    Answer, COORDINATOR_BYTES_MAX, COORDINATOR_DEAD_RANGES_MAX, COORDINATOR_DEATHS_MAX, Configure,
+    Queue, Request, Turn,
 };
 use crate::request::{CommittedOffset, Partition, PhaseName};
-use crate::state::{GroupValue, decode_offset, encode_offset, group_key, offset_key, offsets_prefix, partition_of};
+use crate::state::{
+    GroupValue, decode_offset, encode_offset, group_key, offset_key, offsets_prefix, partition_of,
+};
 use dlog_core::TopicId;
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +27,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     pub(super) fn resume_queues(&mut self, now: Now, outcome: &mut Outcome<C>) {
         let Some(stored) = self.stored_queues.take() else { return };
         self.queues = stored.resume(&mut turn(now, outcome));
-        for name in Vec::from_iter(self.queues.keys().filter(|name| self.groups.contains_key(*name)).cloned()) {
+        for name in Vec::from_iter(
+            self.queues.keys().filter(|name| self.groups.contains_key(*name)).cloned(),
+        ) {
             self.forget(&name, &mut outcome.changes);
         }
     }
@@ -40,10 +45,14 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         // Idle workers ask all the time, and an outdated "no jobs" or assignment does no harm.
         let may_be_outdated = match &request {
             Request::Exchange(exchange) => exchange.settlements.is_empty(),
-            other => matches!(other, Request::Beat(_) | Request::Assign { .. } | Request::Buried { .. }),
+            other => {
+                matches!(other, Request::Beat(_) | Request::Assign { .. } | Request::Buried { .. })
+            }
         };
         let answer = match request {
-            Request::Configure(configure) => self.configure(&mut turn(now, outcome), state, &configure),
+            Request::Configure(configure) => {
+                self.configure(&mut turn(now, outcome), state, &configure)
+            }
             Request::Preset(change) if !self.queues.contains_key(&change.queue) => {
                 self.presets.change(&change, &mut outcome.changes).map(Answer::Defined)
             }
@@ -53,22 +62,40 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         outcome.answers.push((caller, answer.map(|answer| crate::Answer::Queue(Box::new(answer)))));
     }
 
-    fn ask_existing(&mut self, turn: &mut Turn<'_>, request: Request) -> Result<Answer, GroupError> {
-        let is_group = self.groups.contains_key(request.queue()) || self.shared.contains_key(request.queue());
+    fn ask_existing(
+        &mut self,
+        turn: &mut Turn<'_>,
+        request: Request,
+    ) -> Result<Answer, GroupError> {
+        let is_group =
+            self.groups.contains_key(request.queue()) || self.shared.contains_key(request.queue());
         let missing = if is_group { GroupError::NotAQueue } else { GroupError::UnknownGroup };
         let may_keep_dead = self.may_keep_dead();
         let queue = self.queues.get_mut(request.queue()).ok_or(missing)?;
         queue.may_keep_dead = may_keep_dead;
-        (queue.stores_letters, queue.may_keep_deaths) = (self.allows_letters, self.deaths < COORDINATOR_DEATHS_MAX);
+        (queue.stores_letters, queue.may_keep_deaths) =
+            (self.allows_letters, self.deaths < COORDINATOR_DEATHS_MAX);
         let has_room = self.queue_bytes < COORDINATOR_BYTES_MAX;
         Ok(match request {
-            Request::Configure(_) | Request::Define { .. } => Answer::Defined(queue.definition.clone()),
+            Request::Configure(_) | Request::Define { .. } => {
+                Answer::Defined(queue.definition.clone())
+            }
             Request::Preset(_) => return Err(GroupError::QueueExists),
-            Request::Status { .. } => Answer::Status(queue.status(turn.now.monotonic, self.queue_bytes)),
-            Request::Seek { queue: name, topics, positions } => seek(turn, queue, &name, topics, positions)?,
-            Request::Exchange(exchange) => Answer::Exchanged(queue.exchange(turn, exchange, has_room)),
-            Request::Jobs { state, from, .. } => Answer::Jobs(queue.jobs(turn.now.monotonic, state, from)),
-            Request::ChangeDead { change, spans, .. } => Answer::Changed(queue.change_dead(turn, change, &spans)),
+            Request::Status { .. } => {
+                Answer::Status(queue.status(turn.now.monotonic, self.queue_bytes))
+            }
+            Request::Seek { queue: name, topics, positions } => {
+                seek(turn, queue, &name, topics, positions)?
+            }
+            Request::Exchange(exchange) => {
+                Answer::Exchanged(queue.exchange(turn, exchange, has_room))
+            }
+            Request::Jobs { state, from, .. } => {
+                Answer::Jobs(queue.jobs(turn.now.monotonic, state, from))
+            }
+            Request::ChangeDead { change, spans, .. } => {
+                Answer::Changed(queue.change_dead(turn, change, &spans))
+            }
             Request::DiscardDelayed { spans, new_in, .. } => {
                 Answer::Changed(queue.discard_delayed(turn, &spans, &new_in))
             }
@@ -76,7 +103,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             Request::ChangeLetters { change, ranges, .. } => {
                 Answer::ChangedLetters(queue.change_letters(turn, change, &ranges))
             }
-            Request::CountLetters { found, .. } => Answer::Uncounted(queue.count_letters(turn, &found)?),
+            Request::CountLetters { found, .. } => {
+                Answer::Uncounted(queue.count_letters(turn, &found)?)
+            }
             Request::Buried { partition, id, result, .. } => {
                 queue.buried(turn, partition, id, result);
                 Answer::Done
@@ -97,7 +126,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             Some(queue) if change.exists => queue.definition.changed(change)?,
             Some(_) => return Err(GroupError::QueueExists),
             None if change.exists => return Err(GroupError::UnknownGroup),
-            None => self.check_free(change).and_then(|()| self.presets.get(name).changed(change))?,
+            None => {
+                self.check_free(change).and_then(|()| self.presets.get(name).changed(change))?
+            }
         };
         if change.is_dry_run {
             return Ok(Answer::Defined(definition));
@@ -117,7 +148,11 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
 
     /// Checks that a name can become a queue's.
     fn check_free(&self, Configure { queue, adopts, .. }: &Configure) -> Result<(), GroupError> {
-        let phase = self.groups.get(queue).map(Group::phase).or(self.shared.get(queue).map(|_| PhaseName::Stable));
+        let phase = self
+            .groups
+            .get(queue)
+            .map(Group::phase)
+            .or(self.shared.get(queue).map(|_| PhaseName::Stable));
         match phase {
             _ if !is_name(queue) => Err(GroupError::InvalidName),
             Some(_) if !adopts => Err(GroupError::NotAQueue),
@@ -145,7 +180,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         }
         if let Some(queue) = self.queues.remove(name) {
             // After a prefix of the step, the group's remaining offsets can expire.
-            let empty = GroupValue { empty_since_ms: now.expiry_base_ms(), ..GroupValue::default() };
+            let empty =
+                GroupValue { empty_since_ms: now.expiry_base_ms(), ..GroupValue::default() };
             outcome.changes.push((group_key(name), Some(empty.encode_to_vec())));
             self.groups.insert(name.to_owned(), Group::load(empty, now.monotonic));
             queue.delete(&mut turn(now, outcome));
@@ -174,18 +210,29 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     }
 
     /// Drops the state in deleted topics. Nothing of a queue expires for its age.
-    pub(super) fn drop_deleted_topics(&mut self, now: Now, exists: impl Fn(TopicId) -> bool, outcome: &mut Outcome<C>) {
+    pub(super) fn drop_deleted_topics(
+        &mut self,
+        now: Now,
+        exists: impl Fn(TopicId) -> bool,
+        outcome: &mut Outcome<C>,
+    ) {
         for queue in self.queues.values_mut() {
             queue.stores_letters = self.allows_letters;
             queue.drop_deleted_topics(&mut turn(now, outcome), |topic| !exists(topic));
         }
     }
 
-    pub(super) fn finish_queues(&mut self, now: Now, pause: Option<Duration>, outcome: &mut Outcome<C>) {
+    pub(super) fn finish_queues(
+        &mut self,
+        now: Now,
+        pause: Option<Duration>,
+        outcome: &mut Outcome<C>,
+    ) {
         let may_keep_dead = self.may_keep_dead();
         for queue in self.queues.values_mut() {
             queue.may_keep_dead = may_keep_dead;
-            (queue.stores_letters, queue.may_keep_deaths) = (self.allows_letters, self.deaths < COORDINATOR_DEATHS_MAX);
+            (queue.stores_letters, queue.may_keep_deaths) =
+                (self.allows_letters, self.deaths < COORDINATOR_DEATHS_MAX);
             queue.stores_lock_ends = self.allows_lock_ends;
             queue.finish(&mut turn(now, outcome), pause);
         }
@@ -210,7 +257,9 @@ fn seek(
     let definition = queue.definition.changed(&Configure { topics, ..Configure::default() })?;
     for (partition, position) in positions {
         match position.next_offset() {
-            Some(offset) if !is_mark(&partition) => queue.seek(turn, partition, offset.0, position.metadata),
+            Some(offset) if !is_mark(&partition) => {
+                queue.seek(turn, partition, offset.0, position.metadata)
+            }
             _ => turn.changes.push((offset_key(name, partition), Some(encode_offset(&position)))),
         }
     }
@@ -220,11 +269,17 @@ fn seek(
 }
 
 /// A group's committed offsets, with the changes of this step, which the state lacks.
-fn offsets_with_step(turn: &Turn<'_>, state: &impl StateView, group: &str) -> Vec<(Partition, CommittedOffset)> {
+fn offsets_with_step(
+    turn: &Turn<'_>,
+    state: &impl StateView,
+    group: &str,
+) -> Vec<(Partition, CommittedOffset)> {
     let mut offsets = BTreeMap::from_iter(committed_offsets::read(state, group, None));
     let prefix = offsets_prefix(group);
     for (key, value) in turn.changes.iter().filter(|(key, _)| key.starts_with(&prefix)) {
-        let Some(partition) = partition_of(key).filter(|partition| !is_mark(partition)) else { continue };
+        let Some(partition) = partition_of(key).filter(|partition| !is_mark(partition)) else {
+            continue;
+        };
         match value.as_deref().and_then(decode_offset) {
             Some(offset) => offsets.insert(partition, offset),
             None => offsets.remove(&partition),

@@ -19,11 +19,23 @@ pub(super) struct Heard<C> {
 }
 
 impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
-    pub(super) fn load_members(&mut self, now: MonotonicTime, state: &impl StateView) -> Result<(), String> {
+    pub(super) fn load_members(
+        &mut self,
+        now: MonotonicTime,
+        state: &impl StateView,
+    ) -> Result<(), String> {
         for (key, value) in state.scan(MEMBERS) {
             let (name, member) = member_of(&key).ok_or("the key of a group's member is invalid")?;
-            let new = || SharedGroup::new(name, self.groups.remove(name).map_or(0, |group| group.generation()));
-            self.shared.entry(name.to_owned()).or_insert_with(new).load_member(now, member, &value)?;
+            let new = || {
+                SharedGroup::new(
+                    name,
+                    self.groups.remove(name).map_or(0, |group| group.generation()),
+                )
+            };
+            self.shared
+                .entry(name.to_owned())
+                .or_insert_with(new)
+                .load_member(now, member, &value)?;
         }
         Ok(())
     }
@@ -33,8 +45,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         let member = beat.member.clone();
         let changes = &mut outcome.changes;
         if beat.epoch > JOINS
-            && let Some(subscription) =
-                self.shared.get(&group).and_then(|it| it.outdated_subscription(now.monotonic, &beat))
+            && let Some(subscription) = self
+                .shared
+                .get(&group)
+                .and_then(|it| it.outdated_subscription(now.monotonic, &beat))
         {
             return outcome.answers.push((caller, Ok(Answer::Outdated(subscription))));
         }
@@ -42,8 +56,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         outcome.reads = true;
         let known = self.shared.get_mut(&group).ok_or(GroupError::UnknownMember);
         let result = match beat.epoch {
-            LEAVES => known
-                .and_then(|it| it.leave(now.expiry_base_ms(), &Leaver { member, instance: beat.instance }, changes)),
+            LEAVES => known.and_then(|it| {
+                it.leave(now.expiry_base_ms(), &Leaver { member, instance: beat.instance }, changes)
+            }),
             PAUSES => known.and_then(|it| it.pause(now.monotonic, &beat, changes)),
             _ => match self.hear(now, beat, changes) {
                 Ok(()) => return self.heard.push(Heard { group, member, caller }),
@@ -76,18 +91,27 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     }
 
     /// Applies the timeouts, which a `pause` of the process extends, and answers the step's heartbeats.
-    pub(super) fn finish_shared(&mut self, now: Now, pause: Option<Duration>, outcome: &mut Outcome<C>) {
+    pub(super) fn finish_shared(
+        &mut self,
+        now: Now,
+        pause: Option<Duration>,
+        outcome: &mut Outcome<C>,
+    ) {
         self.shared.retain(|name, group| {
             pause.into_iter().for_each(|pause| group.forgive(pause));
             group.tick(now.monotonic, now.expiry_base_ms(), &mut outcome.changes);
             if group.len() == 0 {
-                self.groups.insert(name.clone(), Group::load(group.value(now.expiry_base_ms()), now.monotonic));
+                self.groups.insert(
+                    name.clone(),
+                    Group::load(group.value(now.expiry_base_ms()), now.monotonic),
+                );
             }
             group.len() > 0
         });
         for Heard { group, member, caller } in self.heard.drain(..) {
             let group = self.shared.get_mut(&group).ok_or(GroupError::UnknownMember);
-            let assignment = group.and_then(|group| group.assign(now.monotonic, &member, &mut outcome.changes));
+            let assignment =
+                group.and_then(|group| group.assign(now.monotonic, &member, &mut outcome.changes));
             outcome.answers.push((caller, assignment.map(Answer::Shared)));
         }
     }

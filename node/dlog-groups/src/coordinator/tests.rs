@@ -79,21 +79,37 @@ impl World {
         let now = Now { monotonic: MonotonicTime(1), wall_ms: 1_000_000, is_wall_trusted: true };
         let coordinator = Coordinator::load(now.monotonic, &Map::default()).expect("empty");
         let (gone, answers) = Default::default();
-        World { state: Map::default(), coordinator, now, requests: 0, gone, answers, messages: Vec::new() }
+        World {
+            state: Map::default(),
+            coordinator,
+            now,
+            requests: 0,
+            gone,
+            answers,
+            messages: Vec::new(),
+        }
     }
 
     fn keep(&mut self, outcome: Outcome<Waiting>) {
         self.messages.extend(outcome.messages);
         for (key, value) in outcome.changes {
             let entry = crate::changes::encode(vec![(key.clone(), value.clone())]);
-            assert!(entry.len() <= dlog_core::limits::COMMAND_BYTES_MAX, "a change has {} bytes", entry.len());
+            assert!(
+                entry.len() <= dlog_core::limits::COMMAND_BYTES_MAX,
+                "a change has {} bytes",
+                entry.len()
+            );
             match value {
                 Some(value) => self.state.0.insert(key, value),
                 None => self.state.0.remove(&key),
             };
         }
         for (caller, answer) in outcome.answers {
-            assert!(self.answers.insert(caller.0, answer).is_none(), "request {} is answered twice", caller.0);
+            assert!(
+                self.answers.insert(caller.0, answer).is_none(),
+                "request {} is answered twice",
+                caller.0
+            );
         }
     }
 
@@ -112,8 +128,12 @@ impl World {
     fn pass(&mut self, ms: u64) {
         let end = self.now.monotonic.plus(Duration::from_millis(ms));
         loop {
-            let next =
-                self.coordinator.next_step().unwrap_or(end).max(MonotonicTime(self.now.monotonic.0 + 1)).min(end);
+            let next = self
+                .coordinator
+                .next_step()
+                .unwrap_or(end)
+                .max(MonotonicTime(self.now.monotonic.0 + 1))
+                .min(end);
             self.now.wall_ms += next.since(self.now.monotonic).as_millis() as i64;
             self.now.monotonic = next;
             let mut outcome = Outcome::default();
@@ -127,7 +147,8 @@ impl World {
 
     /// Replaces the coordinator, as if another node led the log.
     fn fail_over(&mut self) {
-        let next = Coordinator::load(self.now.monotonic, &self.state).expect("what was written can be read");
+        let next = Coordinator::load(self.now.monotonic, &self.state)
+            .expect("what was written can be read");
         let before = std::mem::replace(&mut self.coordinator, next);
         for caller in before.into_callers() {
             self.answers.insert(caller.0, Err(GroupError::UnknownGroup));
@@ -160,31 +181,45 @@ impl World {
 
     /// Assigns each new member its own id, in place of partitions.
     fn share(&mut self, members: &[Joined]) {
-        let leader = members.iter().find(|joined| joined.leader == joined.member).expect("one leads");
-        let parts = leader.members.iter().map(|known| (known.member.clone(), Bytes::from(known.member.clone())));
+        let leader =
+            members.iter().find(|joined| joined.leader == joined.member).expect("one leads");
+        let parts = leader
+            .members
+            .iter()
+            .map(|known| (known.member.clone(), Bytes::from(known.member.clone())));
         let parts: Vec<_> = parts.collect();
         let asked: Vec<u64> = members
             .iter()
-            .map(|joined| self.sync(joined, if joined.member == leader.member { parts.clone() } else { Vec::new() }))
+            .map(|joined| {
+                self.sync(
+                    joined,
+                    if joined.member == leader.member { parts.clone() } else { Vec::new() },
+                )
+            })
             .collect();
         for (joined, request) in members.iter().zip(asked) {
-            let Ok(Answer::Assigned { assignment, .. }) = self.answer(request) else { panic!("no assignment") };
+            let Ok(Answer::Assigned { assignment, .. }) = self.answer(request) else {
+                panic!("no assignment")
+            };
             assert_eq!(assignment, joined.member.as_bytes());
         }
     }
 
     /// Creates a group of `count` members with assignments.
     fn group_of(&mut self, count: usize) -> Vec<Joined> {
-        let requests: Vec<u64> = (0..count).map(|number| self.join(&format!("m{number}"), "")).collect();
+        let requests: Vec<u64> =
+            (0..count).map(|number| self.join(&format!("m{number}"), "")).collect();
         self.pass(300);
-        let members: Vec<Joined> = requests.into_iter().map(|request| self.joined(request)).collect();
+        let members: Vec<Joined> =
+            requests.into_iter().map(|request| self.joined(request)).collect();
         self.share(&members);
         members
     }
 
     fn commit(&mut self, from: Membership, offset: i64) -> Result<Answer, GroupError> {
         let position = CommittedOffset { offset, ..CommittedOffset::default() };
-        let request = self.send(Request::Commit(Commit { from, positions: vec![(PARTITION, position)] }));
+        let request =
+            self.send(Request::Commit(Commit { from, positions: vec![(PARTITION, position)] }));
         self.answer(request)
     }
 
@@ -214,20 +249,33 @@ fn joins(name: &str, member: &str) -> Join {
 }
 
 fn of(joined: &Joined) -> Membership {
-    Membership { group: "g".to_owned(), generation: joined.generation, member: joined.member.clone(), instance: None }
+    Membership {
+        group: "g".to_owned(),
+        generation: joined.generation,
+        member: joined.member.clone(),
+        instance: None,
+    }
 }
 
 #[test]
 fn members_share_and_share_anew_when_one_comes_or_goes() {
     let mut world = World::new();
     let members = world.group_of(3);
-    assert!(members.iter().all(|joined| joined.generation == 1 && joined.leader == members[0].leader));
-    assert_eq!(members.iter().map(|joined| joined.members.len()).sum::<usize>(), 3, "the leader alone sees them");
+    assert!(
+        members.iter().all(|joined| joined.generation == 1 && joined.leader == members[0].leader)
+    );
+    assert_eq!(
+        members.iter().map(|joined| joined.members.len()).sum::<usize>(),
+        3,
+        "the leader alone sees them"
+    );
     // A new member joins. The others learn of it from their next heartbeat.
     let fourth = world.join("m3", "");
     assert_eq!(world.heartbeat(&members[1]), Err(GroupError::Rebalancing));
-    let again: Vec<u64> = members.iter().map(|joined| world.join(&joined.member, &joined.member)).collect();
-    let mut four: Vec<Joined> = again.into_iter().chain([fourth]).map(|request| world.joined(request)).collect();
+    let again: Vec<u64> =
+        members.iter().map(|joined| world.join(&joined.member, &joined.member)).collect();
+    let mut four: Vec<Joined> =
+        again.into_iter().chain([fourth]).map(|request| world.joined(request)).collect();
     world.share(&four);
     // One member leaves, and another one dies.
     let left = four.pop().expect("four");
@@ -235,7 +283,8 @@ fn members_share_and_share_anew_when_one_comes_or_goes() {
     let request = world.send(Request::Leave { group: "g".to_owned(), members: vec![leaver] });
     assert_eq!(world.answer(request), Ok(Answer::Left(vec![Ok(())])));
     let dead = four.pop().expect("three");
-    let again: Vec<u64> = four.iter().map(|joined| world.join(&joined.member, &joined.member)).collect();
+    let again: Vec<u64> =
+        four.iter().map(|joined| world.join(&joined.member, &joined.member)).collect();
     world.pass(9_000);
     assert!(!world.answers.contains_key(&again[0]), "the third one's session has yet to end");
     world.pass(2_000);
@@ -280,8 +329,10 @@ fn nobody_has_to_join_again_because_a_coordinator_died() {
     // This also holds before the leader has sent the assignments: a follower that joins again gets
     // the same answer.
     let third = world.join("m2", "");
-    let again: Vec<u64> = members.iter().map(|joined| world.join(&joined.member, &joined.member)).collect();
-    let three: Vec<Joined> = again.into_iter().chain([third]).map(|request| world.joined(request)).collect();
+    let again: Vec<u64> =
+        members.iter().map(|joined| world.join(&joined.member, &joined.member)).collect();
+    let three: Vec<Joined> =
+        again.into_iter().chain([third]).map(|request| world.joined(request)).collect();
     world.fail_over();
     let follower = three.iter().find(|joined| joined.leader != joined.member).expect("two follow");
     let request = world.join(&follower.member, &follower.member);
@@ -334,7 +385,11 @@ fn a_member_that_waits_keeps_its_session_unless_its_client_is_gone() {
 #[test]
 fn positions_go_by_generation_and_member() {
     let mut world = World::new();
-    assert_eq!(world.commit(outside("g"), 3), Ok(Answer::Committed(vec![Ok(())])), "nobody is in it");
+    assert_eq!(
+        world.commit(outside("g"), 3),
+        Ok(Answer::Committed(vec![Ok(())])),
+        "nobody is in it"
+    );
     assert_eq!(world.position(), Some(3));
     let members = world.group_of(1);
     assert_eq!(world.commit(outside("g"), 4), Err(GroupError::UnknownMember));
@@ -368,18 +423,22 @@ fn an_instance_that_starts_again_goes_on_where_it_was() {
     world.share(&members);
     // Consumers also send the partitions that they own. After a restart there are none.
     let metadata = Bytes::from_static(b"\0\0\0\0\0\x01\0\x01t\0\0\0\x01x");
-    let again = world.send(Request::Join(Join { protocols: vec![("range".to_owned(), metadata)], ..join("c") }));
+    let again = world
+        .send(Request::Join(Join { protocols: vec![("range".to_owned(), metadata)], ..join("c") }));
     let again = world.joined(again);
     assert_eq!((again.member.as_str(), again.generation), ("c", 1), "no rebalance");
     assert!(again.skips_assignment || again.leader != "c");
     let request = world.sync(&again, Vec::new());
-    assert!(matches!(world.answer(request), Ok(Answer::Assigned { assignment, .. }) if assignment == "a"));
+    assert!(
+        matches!(world.answer(request), Ok(Answer::Assigned { assignment, .. }) if assignment == "a")
+    );
     let late = Membership { instance: Some("i".to_owned()), ..of(&members[0]) };
     let request = world.send(Request::Heartbeat(late));
     assert_eq!(world.answer(request), Err(GroupError::Fenced));
     // A consumer with another topic needs other partitions.
     let metadata = Bytes::from_static(b"\0\0\0\0\0\x01\0\x01u");
-    world.send(Request::Join(Join { protocols: vec![("range".to_owned(), metadata)], ..join("d") }));
+    world
+        .send(Request::Join(Join { protocols: vec![("range".to_owned(), metadata)], ..join("d") }));
     assert_eq!(world.heartbeat(&members[1]), Err(GroupError::Rebalancing));
 }
 
@@ -398,7 +457,11 @@ fn a_reader_that_takes_all_shares_with_nobody() {
     let mut world = World::new();
     world.join("m3", "");
     let alone = world.send(Request::Join(join("m4")));
-    assert_eq!(world.answer(alone), Err(GroupError::InUse("m3 at here".to_owned())), "it is told who reads");
+    assert_eq!(
+        world.answer(alone),
+        Err(GroupError::InUse("m3 at here".to_owned())),
+        "it is told who reads"
+    );
 }
 
 #[test]
@@ -426,7 +489,13 @@ fn step_with_commit(world: &mut World) -> Outcome<Waiting> {
     let commit = Request::Commit(Commit { from: outside("g"), positions });
     let mut outcome = Outcome::default();
     world.requests += 1;
-    world.coordinator.take(world.now, &world.state, commit, Waiting(world.requests, Rc::default()), &mut outcome);
+    world.coordinator.take(
+        world.now,
+        &world.state,
+        commit,
+        Waiting(world.requests, Rc::default()),
+        &mut outcome,
+    );
     outcome
 }
 
@@ -435,7 +504,11 @@ fn a_position_does_not_expire_in_the_step_that_commits_it() {
     let mut world = World::new();
     for _ in 0..2 {
         let mut outcome = step_with_commit(&mut world);
-        world.coordinator.expire(world.now, &Node { state: &world.state, exists: true }, &mut outcome);
+        world.coordinator.expire(
+            world.now,
+            &Node { state: &world.state, exists: true },
+            &mut outcome,
+        );
         world.coordinator.finish(world.now, &mut outcome);
         world.keep(outcome);
         assert_eq!(world.state.0.len(), 2, "the group and its position");
@@ -448,7 +521,13 @@ fn a_deleted_group_leaves_no_position_of_the_same_step() {
     let mut world = World::new();
     let mut outcome = step_with_commit(&mut world);
     let delete = Request::Delete { group: "g".to_owned(), keeps_settings: false };
-    world.coordinator.take(world.now, &world.state, delete, Waiting(0, Rc::default()), &mut outcome);
+    world.coordinator.take(
+        world.now,
+        &world.state,
+        delete,
+        Waiting(0, Rc::default()),
+        &mut outcome,
+    );
     world.coordinator.finish(world.now, &mut outcome);
     world.keep(outcome);
     assert_eq!(world.state.0.len(), 0);
@@ -476,7 +555,11 @@ fn random_histories_end_in_a_group_that_reads() {
                 match world.answers.remove(&request) {
                     None => continue,
                     Some(Ok(Answer::Joined(now))) => {
-                        let parts = now.members.iter().map(|known| (known.member.clone(), Bytes::new())).collect();
+                        let parts = now
+                            .members
+                            .iter()
+                            .map(|known| (known.member.clone(), Bytes::new()))
+                            .collect();
                         *waiting = Some(world.sync(&now, parts));
                         *joined = Some(now);
                         continue;
@@ -484,7 +567,8 @@ fn random_histories_end_in_a_group_that_reads() {
                     Some(Ok(_)) => *waiting = None,
                     Some(Err(GroupError::UnknownMember)) => (*waiting, *joined) = (None, None),
                     Some(Err(_)) => {
-                        let member = joined.as_ref().map(|joined| joined.member.clone()).unwrap_or_default();
+                        let member =
+                            joined.as_ref().map(|joined| joined.member.clone()).unwrap_or_default();
                         *waiting = Some(world.join(name, &member));
                     }
                 }
@@ -499,7 +583,8 @@ fn random_histories_end_in_a_group_that_reads() {
             match result {
                 Some(Ok(_)) => {}
                 Some(Err(GroupError::Rebalancing | GroupError::OldGeneration)) => {
-                    let member = joined.as_ref().map(|joined| joined.member.clone()).unwrap_or_default();
+                    let member =
+                        joined.as_ref().map(|joined| joined.member.clone()).unwrap_or_default();
                     *waiting = Some(world.join(name, &member));
                 }
                 _ => {
@@ -509,8 +594,14 @@ fn random_histories_end_in_a_group_that_reads() {
             }
         }
         let request = world.send(Request::Describe { group: "g".to_owned() });
-        let Ok(Answer::Described(group)) = world.answer(request) else { panic!("seed {seed}: no group") };
-        assert_eq!((group.phase, group.members.len()), (PhaseName::Stable, 4), "seed {seed}: {group:?}");
+        let Ok(Answer::Described(group)) = world.answer(request) else {
+            panic!("seed {seed}: no group")
+        };
+        assert_eq!(
+            (group.phase, group.members.len()),
+            (PhaseName::Stable, 4),
+            "seed {seed}: {group:?}"
+        );
         let generations: BTreeSet<i32> =
             clients.iter().filter_map(|(.., joined)| Some(joined.as_ref()?.generation)).collect();
         assert_eq!(generations, [group.generation].into(), "seed {seed}");

@@ -6,7 +6,8 @@ use dlog_core::TopicId;
 use dlog_core::error::Stage;
 use std::collections::BTreeMap;
 
-const OPTIONS: DriverOptions = DriverOptions { entry_bytes: 100, expire_every: Duration::from_secs(60) };
+const OPTIONS: DriverOptions =
+    DriverOptions { entry_bytes: 100, expire_every: Duration::from_secs(60) };
 /// How long [`Store`] holds a [`Request::Hold`].
 const HOLD: Duration = Duration::from_secs(5);
 /// A key that [`Store`] refuses to load.
@@ -39,14 +40,27 @@ impl Machine for Store {
     type Answer = Option<u8>;
 
     fn load(_: MonotonicTime, state: &impl StateView) -> Result<Store, String> {
-        state.get(&[UNREADABLE]).map_or(Ok(Store { held: Vec::new() }), |_| Err("too new".to_owned()))
+        state
+            .get(&[UNREADABLE])
+            .map_or(Ok(Store { held: Vec::new() }), |_| Err("too new".to_owned()))
     }
 
-    fn take(&mut self, now: Now, state: &impl StateView, request: Request, caller: u32, outcome: &mut StoreOutcome) {
+    fn take(
+        &mut self,
+        now: Now,
+        state: &impl StateView,
+        request: Request,
+        caller: u32,
+        outcome: &mut StoreOutcome,
+    ) {
         let mut answer = None;
         match request {
-            Request::Set(keys, value) => outcome.changes.extend(keys.into_iter().map(|key| change(key, value))),
-            Request::Get(key) => (answer, outcome.reads) = (state.get(&[key]).map(|value| value[0]), true),
+            Request::Set(keys, value) => {
+                outcome.changes.extend(keys.into_iter().map(|key| change(key, value)))
+            }
+            Request::Get(key) => {
+                (answer, outcome.reads) = (state.get(&[key]).map(|value| value[0]), true)
+            }
             Request::Ping => {}
             Request::Hold => return self.held.push((now.monotonic.plus(HOLD), caller)),
         }
@@ -54,7 +68,11 @@ impl Machine for Store {
     }
 
     fn expire(&mut self, _: Now, node: &impl Environment, outcome: &mut StoreOutcome) {
-        let gone = node.state().scan(b"").into_iter().filter(|(key, _)| !node.topic_exists(TopicId(key[0].into())));
+        let gone = node
+            .state()
+            .scan(b"")
+            .into_iter()
+            .filter(|(key, _)| !node.topic_exists(TopicId(key[0].into())));
         outcome.changes.extend(gone.map(|(key, _)| (key.to_vec(), None)));
     }
 
@@ -126,7 +144,11 @@ impl World {
 
     fn poll(&mut self) -> ActionOf<Store> {
         let replica = ReplicaStatus { leads: self.leads, applied: LogIndex(self.applied as u64) };
-        let now = Now { monotonic: self.now, wall_ms: 0, is_wall_trusted: !self.node.distrusts_wall_clock };
+        let now = Now {
+            monotonic: self.now,
+            wall_ms: 0,
+            is_wall_trusted: !self.node.distrusts_wall_clock,
+        };
         self.driver.poll(now, replica, &self.node)
     }
 
@@ -134,7 +156,9 @@ impl World {
     #[track_caller]
     fn proposal(&mut self) -> Vec<Change> {
         match self.poll() {
-            Action::Propose { term, command } if Some(term) == self.leads => changes::decode(&command).expect("valid"),
+            Action::Propose { term, command } if Some(term) == self.leads => {
+                changes::decode(&command).expect("valid")
+            }
             other => panic!("no proposal for {:?}: {other:?}", self.leads),
         }
     }
@@ -194,7 +218,8 @@ fn a_follower_redirects_its_callers() {
 
 #[test]
 fn a_new_leader_reads_only_after_the_entries_of_earlier_leaders_are_applied() {
-    let mut world = World { leads: Some(Term(2)), log: vec![vec![change(1, 7)]], ..World::follower() };
+    let mut world =
+        World { leads: Some(Term(2)), log: vec![vec![change(1, 7)]], ..World::follower() };
     world.driver.request(Request::Get(1), 1);
     world.commit(&[]);
     assert_eq!(world.poll(), Action::Wait(Some(Wake::Applied(LogIndex(2)))));
@@ -216,7 +241,11 @@ fn waiting_requests_share_an_entry_and_are_answered_after_its_commit() {
     assert_eq!(world.poll(), Action::Wait(None));
     assert!(world.driver.decided_callers().eq(&[1, 2, 3]));
     world.driver.proposed(Ok(LogIndex(2)));
-    assert_eq!(world.poll(), Action::Answer(vec![(1, None), (2, None), (3, None)]), "the read needs no read index");
+    assert_eq!(
+        world.poll(),
+        Action::Answer(vec![(1, None), (2, None), (3, None)]),
+        "the read needs no read index"
+    );
 }
 
 #[test]
@@ -288,7 +317,10 @@ fn a_failed_proposal_drops_the_machine_and_keeps_the_queue() {
     world.proposal();
     world.driver.request(Request::Ping, 3);
     world.driver.proposed(Err(error(ErrorCode::NotLeader)));
-    assert_eq!(world.poll(), redirect(&[2, 1], Cause::Failed(Box::new(error(ErrorCode::NotLeader)))));
+    assert_eq!(
+        world.poll(),
+        redirect(&[2, 1], Cause::Failed(Box::new(error(ErrorCode::NotLeader))))
+    );
     world.wait_out(RETRY_PAUSE);
     world.begin_term();
     assert_eq!(world.poll(), Action::Answer(vec![(3, None)]));
@@ -346,7 +378,8 @@ fn a_leader_that_wins_again_loads_again() {
 
 #[test]
 fn an_unreadable_state_is_reported_and_tried_again() {
-    let mut world = World { leads: Some(Term(2)), log: vec![vec![change(UNREADABLE, 0)]], ..World::follower() };
+    let mut world =
+        World { leads: Some(Term(2)), log: vec![vec![change(UNREADABLE, 0)]], ..World::follower() };
     world.driver.request(Request::Ping, 1);
     for _ in 0..2 {
         world.begin_term();

@@ -30,7 +30,11 @@ impl Invitations {
 
     /// Ends an invitation. Returns whether there was one with this id.
     pub(super) fn remove(&mut self, id: &str) -> bool {
-        self.0.iter().position(|(invited, _)| invited == id).and_then(|at| self.0.remove(at)).is_some()
+        self.0
+            .iter()
+            .position(|(invited, _)| invited == id)
+            .and_then(|at| self.0.remove(at))
+            .is_some()
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -79,7 +79,11 @@ impl<C> Member<C> {
             host: value.host,
             session,
             rebalance: Duration::from_millis(value.rebalance_ms.into()),
-            protocols: value.protocols.into_iter().map(|known| (known.name, known.metadata)).collect(),
+            protocols: value
+                .protocols
+                .into_iter()
+                .map(|known| (known.name, known.metadata))
+                .collect(),
             assignment: value.assignment,
             joining: None,
             syncing: None,
@@ -90,8 +94,10 @@ impl<C> Member<C> {
 
     /// `only` names the one protocol to store; `None` stores all.
     pub(super) fn save(&self, id: &str, only: Option<&str>) -> MemberValue {
-        let protocol =
-            |(name, metadata): &(String, Bytes)| ProtocolValue { name: name.clone(), metadata: metadata.clone() };
+        let protocol = |(name, metadata): &(String, Bytes)| ProtocolValue {
+            name: name.clone(),
+            metadata: metadata.clone(),
+        };
         MemberValue {
             member: id.to_owned(),
             instance: self.instance.clone(),
@@ -100,7 +106,13 @@ impl<C> Member<C> {
             session_ms: millis(self.session),
             rebalance_ms: millis(self.rebalance),
             protocols: match only {
-                Some(only) => self.protocols.iter().find(|(name, _)| name == only).map(protocol).into_iter().collect(),
+                Some(only) => self
+                    .protocols
+                    .iter()
+                    .find(|(name, _)| name == only)
+                    .map(protocol)
+                    .into_iter()
+                    .collect(),
                 None => self.protocols.iter().map(protocol).collect(),
             },
             assignment: self.assignment.clone(),

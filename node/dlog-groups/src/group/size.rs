@@ -39,7 +39,8 @@ struct Size {
 impl Size {
     fn with_member(self, texts: [&str; 4], protocols: &[(String, Bytes)]) -> Size {
         let texts: usize = texts.map(str::len).into_iter().sum();
-        let protocols = protocols.iter().map(|(name, metadata)| name.len() + metadata.len() + PROTOCOL_BYTES);
+        let protocols =
+            protocols.iter().map(|(name, metadata)| name.len() + metadata.len() + PROTOCOL_BYTES);
         Size {
             stored: self.stored + texts + protocols.clone().max().unwrap_or_default(),
             offered: self.offered + texts + protocols.sum::<usize>(),
@@ -51,7 +52,9 @@ impl<C> Group<C> {
     /// The size of the members, except those that `join` replaces.
     fn size(&self, join: Option<&Join>) -> Size {
         let staying = self.members.iter().filter(|(id, member)| {
-            join.is_none_or(|join| **id != join.member && (join.instance.is_none() || member.instance != join.instance))
+            join.is_none_or(|join| {
+                **id != join.member && (join.instance.is_none() || member.instance != join.instance)
+            })
         });
         staying.fold(Size::default(), |size, (id, member)| {
             let instance = member.instance.as_deref().unwrap_or_default();
@@ -70,7 +73,8 @@ impl<C> Group<C> {
             return None;
         }
         let offered = self.members.values().next()?.protocols.iter().map(|(name, _)| name);
-        let all_have = |name: &&String| self.members.values().all(|member| member.metadata(name).is_some());
+        let all_have =
+            |name: &&String| self.members.values().all(|member| member.metadata(name).is_some());
         [&self.protocol].into_iter().chain(offered).find(all_have).map(String::as_str)
     }
 
@@ -78,7 +82,8 @@ impl<C> Group<C> {
     pub(super) fn check_size_with(&self, join: &Join) -> Result<(), GroupError> {
         let id = if join.member.is_empty() { &join.fresh_id } else { &join.member };
         let texts = [id, join.instance.as_deref().unwrap_or_default(), &join.client, &join.host];
-        let names = join.protocols.iter().map(|(name, _)| name).chain([&join.kind]).map(String::as_str);
+        let names =
+            join.protocols.iter().map(|(name, _)| name).chain([&join.kind]).map(String::as_str);
         let size = self.size(Some(join)).with_member(texts, &join.protocols);
         let fits = names.chain(texts).all(|text| text.len() <= TEXT_BYTES_MAX)
             && size.offered <= OFFERED_BYTES_MAX
@@ -88,8 +93,16 @@ impl<C> Group<C> {
     }
 
     /// Checks that the group can store these assignments, which are by member id.
-    pub(super) fn check_assignments(&self, given: &BTreeMap<String, Bytes>) -> Result<(), GroupError> {
-        let assignments: usize = self.members.keys().filter_map(|id| given.get(id)).map(Bytes::len).sum();
-        if self.size(None).stored + assignments <= GROUP_BYTES_MAX { Ok(()) } else { Err(GroupError::Full) }
+    pub(super) fn check_assignments(
+        &self,
+        given: &BTreeMap<String, Bytes>,
+    ) -> Result<(), GroupError> {
+        let assignments: usize =
+            self.members.keys().filter_map(|id| given.get(id)).map(Bytes::len).sum();
+        if self.size(None).stored + assignments <= GROUP_BYTES_MAX {
+            Ok(())
+        } else {
+            Err(GroupError::Full)
+        }
     }
 }

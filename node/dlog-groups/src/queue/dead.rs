@@ -41,13 +41,20 @@ impl Dead {
 
     /// The parts of ranges that lie in `offsets`, in order.
     pub(super) fn within(&self, offsets: Range<u64>) -> impl Iterator<Item = Range<u64>> {
-        let parts = self.touching(offsets.clone()).map(move |it| it.start.max(offsets.start)..it.end.min(offsets.end));
+        let parts = self
+            .touching(offsets.clone())
+            .map(move |it| it.start.max(offsets.start)..it.end.min(offsets.end));
         parts.filter(|part| !part.is_empty())
     }
 
     fn touching(&self, offsets: Range<u64>) -> impl Iterator<Item = Range<u64>> {
-        let from = self.ranges.range(..=offsets.start).next_back().map_or(offsets.start, |(first, _)| *first);
-        let ranges = self.ranges.range(from..=offsets.end.max(from)).map(|(first, end)| *first..*end);
+        let from = self
+            .ranges
+            .range(..=offsets.start)
+            .next_back()
+            .map_or(offsets.start, |(first, _)| *first);
+        let ranges =
+            self.ranges.range(from..=offsets.end.max(from)).map(|(first, end)| *first..*end);
         ranges.filter(move |range| range.end >= offsets.start)
     }
 
@@ -59,17 +66,21 @@ impl Dead {
         let before = self.jobs;
         let joined = Vec::from_iter(self.touching(offsets.clone()));
         joined.iter().for_each(|range| self.unlink(range));
-        let whole = joined.iter().fold(offsets, |whole, it| whole.start.min(it.start)..whole.end.max(it.end));
+        let whole = joined
+            .iter()
+            .fold(offsets, |whole, it| whole.start.min(it.start)..whole.end.max(it.end));
         self.put(step, whole.clone());
         let others = joined.iter().filter(|range| range.start != whole.start);
-        step.changes.extend(others.map(|range| (dead_key(step.queue, self.partition, range.start), None)));
+        step.changes
+            .extend(others.map(|range| (dead_key(step.queue, self.partition, range.start), None)));
         self.jobs - before
     }
 
     /// Returns how many of the offsets were there.
     pub(super) fn remove(&mut self, step: &mut Step<'_>, offsets: Range<u64>) -> u64 {
         let before = self.jobs;
-        let overlaps = |range: &Range<u64>| range.start.max(offsets.start) < range.end.min(offsets.end);
+        let overlaps =
+            |range: &Range<u64>| range.start.max(offsets.start) < range.end.min(offsets.end);
         for range in Vec::from_iter(self.touching(offsets.clone()).filter(overlaps)) {
             self.unlink(&range);
             if offsets.end < range.end {
@@ -86,7 +97,8 @@ impl Dead {
 
     fn put(&mut self, step: &mut Step<'_>, range: Range<u64>) {
         let value = DeadValue { length: range.end - range.start };
-        step.changes.push((dead_key(step.queue, self.partition, range.start), Some(value.encode_to_vec())));
+        step.changes
+            .push((dead_key(step.queue, self.partition, range.start), Some(value.encode_to_vec())));
         self.link(range);
     }
 

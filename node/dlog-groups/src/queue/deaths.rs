@@ -15,8 +15,15 @@ const ENTRIES_MIN: usize = 10;
 pub(super) struct Deaths(pub(super) BTreeMap<u64, Death>);
 
 impl Deaths {
-    pub(super) fn note(&mut self, changes: &mut Vec<Change>, queue: &str, death: Death, has_room: bool) {
-        let most = if has_room { ENTRIES_MAX } else { self.0.len().clamp(ENTRIES_MIN, ENTRIES_MAX) };
+    pub(super) fn note(
+        &mut self,
+        changes: &mut Vec<Change>,
+        queue: &str,
+        death: Death,
+        has_room: bool,
+    ) {
+        let most =
+            if has_room { ENTRIES_MAX } else { self.0.len().clamp(ENTRIES_MIN, ENTRIES_MAX) };
         let number = self.0.last_key_value().map_or(0, |(last, _)| last + 1);
         changes.push((death_key(queue, number), Some(death.encode_to_vec())));
         self.0.insert(number, death);
@@ -26,6 +33,8 @@ impl Deaths {
     }
 
     pub(super) fn delete(&mut self, changes: &mut Vec<Change>, queue: &str) {
-        changes.extend(std::mem::take(&mut self.0).into_keys().map(|number| (death_key(queue, number), None)));
+        changes.extend(
+            std::mem::take(&mut self.0).into_keys().map(|number| (death_key(queue, number), None)),
+        );
     }
 }

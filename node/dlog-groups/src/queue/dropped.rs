@@ -31,9 +31,14 @@ impl Queue {
     }
 
     /// Deletes all state in deleted topics, but for the number of their dead jobs.
-    pub(crate) fn drop_deleted_topics(&mut self, turn: &mut Turn<'_>, is_deleted: impl Fn(TopicId) -> bool) {
+    pub(crate) fn drop_deleted_topics(
+        &mut self,
+        turn: &mut Turn<'_>,
+        is_deleted: impl Fn(TopicId) -> bool,
+    ) {
         let ledgers = self.ledgers.iter().filter(|((topic, _), _)| is_deleted(*topic));
-        let each = ledgers.map(|(_, it)| Dropped::with_topic(&it.progress(turn.now.monotonic), turn.now.wall_ms));
+        let each = ledgers
+            .map(|(_, it)| Dropped::with_topic(&it.progress(turn.now.monotonic), turn.now.wall_ms));
         let dropped = each.fold(Dropped::default(), Dropped::plus);
         if self.stores_letters && dropped.count > 0 {
             self.add_dropped(turn, dropped);

@@ -59,7 +59,8 @@ impl Ledger {
     }
 
     fn save_marks(&mut self, step: &mut Step<'_>) {
-        step.changes.push((next_key(step.queue, self.runs.partition), Some(self.marks.encode_to_vec())));
+        step.changes
+            .push((next_key(step.queue, self.runs.partition), Some(self.marks.encode_to_vec())));
         self.saved.0 = self.marks;
     }
 
@@ -72,7 +73,8 @@ impl Ledger {
             at_ms: step.now.wall_ms,
             ..Default::default()
         };
-        step.changes.push((offset_key(step.queue, self.runs.partition), Some(encode_offset(&start))));
+        step.changes
+            .push((offset_key(step.queue, self.runs.partition), Some(encode_offset(&start))));
     }
 
     /// Drops all runs. `next` falls first, so that a prefix of this repeats jobs and loses none.
@@ -118,7 +120,9 @@ impl Ledger {
         for (part, jobs) in self.runs.within(first..end) {
             refused.extend((!is_final).then_some(first..part.start));
             first = part.end;
-            if !(is_held(jobs, settlement.holder) || is_final && matches!(jobs.state, State::Dying(_))) {
+            if !(is_held(jobs, settlement.holder)
+                || is_final && matches!(jobs.state, State::Dying(_)))
+            {
                 refused.push(part);
             }
         }
@@ -130,16 +134,27 @@ impl Ledger {
     /// Applies a verdict to those of its jobs that the holder has.
     pub(super) fn settle(&mut self, step: &mut Step<'_>, settlement: &Settlement) {
         let offsets = settlement.span.offsets();
-        let held = self.runs.within(offsets.clone()).filter(|(_, jobs)| is_held(jobs, settlement.holder));
-        let reason = |otherwise| if settlement.reason.is_empty() { otherwise } else { settlement.reason.as_str() };
+        let held =
+            self.runs.within(offsets.clone()).filter(|(_, jobs)| is_held(jobs, settlement.holder));
+        let reason = |otherwise| {
+            if settlement.reason.is_empty() { otherwise } else { settlement.reason.as_str() }
+        };
         let delay = settlement.delay_ms.map(Duration::from_millis);
         for (part, deliveries) in Vec::from_iter(held.map(|(part, jobs)| (part, jobs.deliveries))) {
             match settlement.verdict() {
                 Verdict::Accept | Verdict::Skip => self.runs.replace(step, part, None),
                 Verdict::Renew => self.runs.renew(step, part),
-                Verdict::GiveBack => self.delay(step, part, deliveries - 1, delay.unwrap_or_default()),
+                Verdict::GiveBack => {
+                    self.delay(step, part, deliveries - 1, delay.unwrap_or_default())
+                }
                 Verdict::Reject => self.kill(step, part, deliveries, reason("it was rejected")),
-                Verdict::Release => self.retry(step, part, deliveries, delay, reason("its last delivery was released")),
+                Verdict::Release => self.retry(
+                    step,
+                    part,
+                    deliveries,
+                    delay,
+                    reason("its last delivery was released"),
+                ),
             }
         }
         if settlement.verdict() == Verdict::Skip && offsets.contains(&self.marks.next) {
@@ -157,19 +172,34 @@ impl Ledger {
     ) {
         let is_meant = |held: &Held| held.holder == holder && rounds(held.round);
         let locked = self.runs.locked.all().map(|first| self.runs.get(first));
-        let meant = locked.filter(|(_, jobs)| matches!(&jobs.state, State::Locked(held) if is_meant(held)));
-        for span in Vec::from_iter(meant.map(|(offsets, _)| Span::new(self.runs.partition, offsets))) {
+        let meant =
+            locked.filter(|(_, jobs)| matches!(&jobs.state, State::Locked(held) if is_meant(held)));
+        for span in
+            Vec::from_iter(meant.map(|(offsets, _)| Span::new(self.runs.partition, offsets)))
+        {
             let reason = "its worker left during its last delivery".to_owned();
             self.settle(step, &Settlement { reason, ..Settlement::new(span, holder, verdict) });
         }
     }
 
     /// Ends a failed delivery.
-    fn retry(&mut self, step: &mut Step<'_>, part: Range<u64>, deliveries: u32, delay: Option<Duration>, why: &str) {
+    fn retry(
+        &mut self,
+        step: &mut Step<'_>,
+        part: Range<u64>,
+        deliveries: u32,
+        delay: Option<Duration>,
+        why: &str,
+    ) {
         if deliveries >= step.settings.deliveries {
             return self.kill(step, part, deliveries, why);
         }
-        self.delay(step, part, deliveries, delay.unwrap_or_else(|| step.settings.delay_after(deliveries)));
+        self.delay(
+            step,
+            part,
+            deliveries,
+            delay.unwrap_or_else(|| step.settings.delay_after(deliveries)),
+        );
     }
 
     fn delay(&mut self, step: &mut Step<'_>, part: Range<u64>, deliveries: u32, delay: Duration) {
@@ -178,9 +208,18 @@ impl Ledger {
 
     fn kill(&mut self, step: &mut Step<'_>, part: Range<u64>, deliveries: u32, reason: &str) {
         let jobs = Span::new(self.runs.partition, part.clone());
-        step.deaths.push(Death { jobs, deliveries, reason: reason.to_owned(), at_ms: step.now.wall_ms });
+        step.deaths.push(Death {
+            jobs,
+            deliveries,
+            reason: reason.to_owned(),
+            at_ms: step.now.wall_ms,
+        });
         if step.settings.dead_letter.is_some() {
-            let dying = Jobs { deliveries, state: State::Dying(reason.to_owned()), due: MonotonicTime::default() };
+            let dying = Jobs {
+                deliveries,
+                state: State::Dying(reason.to_owned()),
+                due: MonotonicTime::default(),
+            };
             return self.runs.replace(step, part, Some(dying));
         }
         self.keep_dead(step, part, reason);
@@ -194,14 +233,21 @@ impl Ledger {
         self.marks.lost += offsets.end - offsets.start;
         self.marks.lost_ms = step.now.wall_ms;
         let span = Span::new(self.runs.partition, offsets);
-        step.messages.push(Message::GivenUp { queue: step.queue.to_owned(), span, fate: Fate::Lost });
+        step.messages.push(Message::GivenUp {
+            queue: step.queue.to_owned(),
+            span,
+            fate: Fate::Lost,
+        });
     }
 
     /// Finishes the jobs whose records are deleted. A locked one stays, since its worker has the
     /// record.
     pub(super) fn note_log_start(&mut self, step: &mut Step<'_>, offer: &Offer) {
         let log_start = offer.span.first;
-        let waiting = self.runs.within(0..log_start).filter(|(_, jobs)| matches!(jobs.state, State::Waiting(_)));
+        let waiting = self
+            .runs
+            .within(0..log_start)
+            .filter(|(_, jobs)| matches!(jobs.state, State::Waiting(_)));
         let mut gone = Vec::from_iter(waiting.map(|(part, _)| part));
         gone.iter().for_each(|part| self.runs.replace(step, part.clone(), None));
         gone.push(self.marks.next..log_start);
@@ -223,7 +269,8 @@ impl Ledger {
     /// Finishes the jobs among these offsets that wait for a delivery, and returns their number.
     pub(super) fn finish_waiting(&mut self, step: &mut Step<'_>, offsets: Range<u64>) -> u64 {
         let before = self.runs.waiting.jobs;
-        let waiting = self.runs.within(offsets).filter(|(_, jobs)| matches!(jobs.state, State::Waiting(_)));
+        let waiting =
+            self.runs.within(offsets).filter(|(_, jobs)| matches!(jobs.state, State::Waiting(_)));
         for part in Vec::from_iter(waiting.map(|(part, _)| part)) {
             self.runs.replace(step, part, None);
         }
@@ -242,13 +289,18 @@ impl Ledger {
         if !step.settings.is_ordered {
             return Some(longest_due);
         }
-        let (lowest, jobs) = self.runs.within(0..u64::MAX).find(|(_, jobs)| matches!(jobs.state, State::Waiting(_)))?;
+        let (lowest, jobs) = self
+            .runs
+            .within(0..u64::MAX)
+            .find(|(_, jobs)| matches!(jobs.state, State::Waiting(_)))?;
         (jobs.due <= step.now.monotonic).then_some(lowest.start)
     }
 
     /// Whether a job that waits for its retry holds back the new ones.
     fn is_blocked(&self, step: &Step<'_>) -> bool {
-        step.settings.is_ordered && self.runs.waiting.jobs > 0 && !mutants::is(Mutant::RetryOvertaken)
+        step.settings.is_ordered
+            && self.runs.waiting.jobs > 0
+            && !mutants::is(Mutant::RetryOvertaken)
     }
 
     /// Whether a take would get a job, if new ones may be handed out up to `end`.
@@ -298,7 +350,13 @@ impl Ledger {
     pub(super) fn tick(&mut self, step: &mut Step<'_>) {
         for first in Vec::from_iter(self.runs.locked.due(step.now.monotonic)) {
             let (offsets, jobs) = self.runs.get(first);
-            self.retry(step, offsets, jobs.deliveries, None, "the lock of its last delivery ran out");
+            self.retry(
+                step,
+                offsets,
+                jobs.deliveries,
+                None,
+                "the lock of its last delivery ran out",
+            );
         }
     }
 
@@ -323,7 +381,11 @@ impl Ledger {
             start: self.start(),
             next: self.marks.next,
             due,
-            due_for: if due > 0 { self.runs.waiting.earliest().map(|at| now.since(at)) } else { None },
+            due_for: if due > 0 {
+                self.runs.waiting.earliest().map(|at| now.since(at))
+            } else {
+                None
+            },
             delayed: self.runs.waiting.jobs - due,
             locked: self.runs.locked.jobs,
             dying: self.runs.dying.jobs,
@@ -342,7 +404,10 @@ impl Ledger {
 
 fn waiting(step: &Step<'_>, deliveries: u32, delay: Duration) -> Jobs {
     let length_ms = delay.as_millis() as u64;
-    let state = State::Waiting(Delay { until_ms: step.now.wall_ms.saturating_add_unsigned(length_ms), length_ms });
+    let state = State::Waiting(Delay {
+        until_ms: step.now.wall_ms.saturating_add_unsigned(length_ms),
+        length_ms,
+    });
     Jobs { deliveries, state, due: step.now.monotonic.plus(delay) }
 }
 

@@ -43,7 +43,11 @@ impl LetterRange {
         let first = offsets.start.max(self.letters.first);
         let end = offsets.end.min(self.letters.end);
         let job_of = |jobs: Span, letter: u64| jobs.first + (letter - self.letters.first);
-        let jobs = self.jobs.map(|jobs| Span { first: job_of(jobs, first), end: job_of(jobs, end), ..jobs });
+        let jobs = self.jobs.map(|jobs| Span {
+            first: job_of(jobs, first),
+            end: job_of(jobs, end),
+            ..jobs
+        });
         LetterRange { letters: Span { first, end, ..self.letters }, jobs, ..self }
     }
 
@@ -66,7 +70,9 @@ impl Letters {
     /// Takes the stored ranges in their order, and completes a half-written step.
     pub(super) fn load(&mut self, changes: &mut Vec<Change>, stored: Vec<LetterRange>) {
         for (index, range) in stored.iter().enumerate() {
-            let next = stored.get(index + 1).filter(|next| next.letters.partition() == range.letters.partition());
+            let next = stored
+                .get(index + 1)
+                .filter(|next| next.letters.partition() == range.letters.partition());
             match next.filter(|next| next.letters.first < range.letters.end) {
                 Some(next) => self.put(changes, range.part(0..next.letters.first)),
                 None => self.link(*range),
@@ -85,9 +91,13 @@ impl Letters {
     }
 
     /// The ranges from a partition and an offset on.
-    pub(super) fn from(&self, (partition, offset): (Partition, u64)) -> impl Iterator<Item = LetterRange> {
+    pub(super) fn from(
+        &self,
+        (partition, offset): (Partition, u64),
+    ) -> impl Iterator<Item = LetterRange> {
         let before = self.ranges.range(..(partition, offset)).next_back().map(|(_, range)| *range);
-        let before = before.filter(|it| it.letters.partition() == partition && it.letters.end > offset);
+        let before =
+            before.filter(|it| it.letters.partition() == partition && it.letters.end > offset);
         before
             .map(|it| it.part(offset..u64::MAX))
             .into_iter()
@@ -96,8 +106,13 @@ impl Letters {
 
     /// The parts of ranges that lie in a span.
     pub(super) fn within(&self, span: Span) -> Vec<LetterRange> {
-        let is_inside = |it: &LetterRange| it.letters.partition() == span.partition() && it.letters.first < span.end;
-        self.from((span.partition(), span.first)).take_while(is_inside).map(|it| it.part(span.offsets())).collect()
+        let is_inside = |it: &LetterRange| {
+            it.letters.partition() == span.partition() && it.letters.first < span.end
+        };
+        self.from((span.partition(), span.first))
+            .take_while(is_inside)
+            .map(|it| it.part(span.offsets()))
+            .collect()
     }
 
     pub(super) fn waits(&self, letter: Span) -> bool {
@@ -110,7 +125,12 @@ impl Letters {
 
     /// Notes new letters whose jobs it remembers. If all earlier ones were noted, those between them
     /// and the tail are other queues', or copies that a failover has repeated.
-    pub(super) fn remember(&mut self, changes: &mut Vec<Change>, range: LetterRange, is_restored: bool) {
+    pub(super) fn remember(
+        &mut self,
+        changes: &mut Vec<Change>,
+        range: LetterRange,
+        is_restored: bool,
+    ) {
         let partition = range.letters.partition();
         let tail = self.tail(range.letters.partition());
         if !tail.is_complete || is_restored {
@@ -138,7 +158,11 @@ impl Letters {
         let tail = self.tail(letters.partition());
         let settled = self.cut(changes, letters);
         self.keep_unread(changes, Span::new(partition, tail.first..letters.first));
-        self.set_tail(changes, partition, TailValue { first: tail.first.max(letters.end), has_history: true, ..tail });
+        self.set_tail(
+            changes,
+            partition,
+            TailValue { first: tail.first.max(letters.end), has_history: true, ..tail },
+        );
         settled
     }
 
@@ -153,7 +177,11 @@ impl Letters {
 
     /// Replaces unread offsets with the letters that were found there. Letters that were settled or
     /// remembered since the read stay so.
-    pub(super) fn count(&mut self, changes: &mut Vec<Change>, LettersFound { read, letters, .. }: &LettersFound) {
+    pub(super) fn count(
+        &mut self,
+        changes: &mut Vec<Change>,
+        LettersFound { read, letters, .. }: &LettersFound,
+    ) {
         if read.offsets().is_empty() {
             return;
         }
@@ -164,7 +192,9 @@ impl Letters {
             self.set_tail(changes, partition, TailValue { first: read.end, ..tail });
         }
         for unread in self.within(*read).into_iter().filter(LetterRange::is_unread) {
-            let parts = letters.iter().map(|own| LetterRange { is_counted: true, ..unread.part(own.offsets()) });
+            let parts = letters
+                .iter()
+                .map(|own| LetterRange { is_counted: true, ..unread.part(own.offsets()) });
             let counted = Vec::from_iter(parts.filter(|part| !part.letters.offsets().is_empty()));
             self.replace(changes, unread.letters, &counted);
         }
@@ -183,14 +213,20 @@ impl Letters {
 
     /// Forgets a partition whose ranges are gone.
     pub(super) fn drop_tail(&mut self, changes: &mut Vec<Change>, partition: Partition) {
-        changes.extend(self.tails.remove(&partition).map(|_| (tail_key(&self.queue, partition), None)));
+        changes.extend(
+            self.tails.remove(&partition).map(|_| (tail_key(&self.queue, partition), None)),
+        );
     }
 
     /// The tails go first, since more letters wait without them.
     pub(super) fn delete(&mut self, changes: &mut Vec<Change>) {
-        changes.extend(self.tails.keys().map(|partition| (tail_key(&self.queue, *partition), None)));
         changes
-            .extend(self.ranges.keys().map(|(partition, first)| (letters_key(&self.queue, *partition, *first), None)));
+            .extend(self.tails.keys().map(|partition| (tail_key(&self.queue, *partition), None)));
+        changes.extend(
+            self.ranges
+                .keys()
+                .map(|(partition, first)| (letters_key(&self.queue, *partition, *first), None)),
+        );
         *self = Letters::new(&self.queue);
     }
 
@@ -210,7 +246,12 @@ impl Letters {
     /// Replaces a part of one range. Later pieces are written first, since a load ends each range
     /// where the next begins.
     fn replace(&mut self, changes: &mut Vec<Change>, part: Span, pieces: &[LetterRange]) {
-        let key = *self.ranges.range(..=(part.partition(), part.first)).next_back().expect("it has this part").0;
+        let key = *self
+            .ranges
+            .range(..=(part.partition(), part.first))
+            .next_back()
+            .expect("it has this part")
+            .0;
         let whole = self.unlink(key);
         if part.end < whole.letters.end {
             self.put(changes, whole.part(part.end..u64::MAX));
@@ -224,16 +265,26 @@ impl Letters {
         }
     }
 
-    fn put(&mut self, changes: &mut Vec<Change>, range @ LetterRange { letters, jobs, is_counted }: LetterRange) {
+    fn put(
+        &mut self,
+        changes: &mut Vec<Change>,
+        range @ LetterRange { letters, jobs, is_counted }: LetterRange,
+    ) {
         let value = LettersValue { length: letters.end - letters.first, jobs, is_counted };
-        changes.push((letters_key(&self.queue, letters.partition(), letters.first), Some(value.encode_to_vec())));
+        changes.push((
+            letters_key(&self.queue, letters.partition(), letters.first),
+            Some(value.encode_to_vec()),
+        ));
         self.link(range);
     }
 
     fn link(&mut self, range: LetterRange) {
         let key = (range.letters.partition(), range.letters.first);
         let length = |span: Span| span.end - span.first;
-        assert!(range.jobs.is_none_or(|jobs| length(jobs) == length(range.letters)), "each letter has one job");
+        assert!(
+            range.jobs.is_none_or(|jobs| length(jobs) == length(range.letters)),
+            "each letter has one job"
+        );
         assert!(self.within(range.letters).is_empty(), "no ranges of letters overlap");
         *self.sum_of(&range) += range.job_count();
         self.unread.extend(range.is_unread().then_some(key));

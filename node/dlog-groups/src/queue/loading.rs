@@ -5,8 +5,8 @@ use super::exchange::Span;
 use super::ledger::Ledger;
 use super::request::LetterRange;
 use super::stored::{
-    self, DEAD, DEATHS, DROPPED, DeadValue, Death, Dropped, LETTERS, LettersValue, NEXTS, NextValue, RUNS, RunValue,
-    TAILS, TailValue,
+    self, DEAD, DEATHS, DROPPED, DeadValue, Death, Dropped, LETTERS, LettersValue, NEXTS,
+    NextValue, RUNS, RunValue, TAILS, TailValue,
 };
 use super::{Queue, Turn};
 use crate::machine::StateView;
@@ -31,7 +31,8 @@ impl Stored {
         let mut queues = BTreeMap::<_, (_, StoredRuns)>::new();
         let mut orphans = Vec::new();
         for (name, definition) in stored::definitions(state)? {
-            let queue = Queue::new(&name, definition, crate::committed_offsets::read(state, &name, None));
+            let queue =
+                Queue::new(&name, definition, crate::committed_offsets::read(state, &name, None));
             queues.insert(name, (queue, BTreeMap::new()));
         }
         for (key, value) in state.scan(NEXTS) {
@@ -47,15 +48,17 @@ impl Stored {
         }
         for (key, value) in state.scan(RUNS) {
             let run = RunValue::decode(value).ok().filter(|run| run.state.is_some());
-            let ((name, partition, first), run) = stored::range_of(RUNS, &key).zip(run).ok_or("the jobs of a queue")?;
+            let ((name, partition, first), run) =
+                stored::range_of(RUNS, &key).zip(run).ok_or("the jobs of a queue")?;
             match queues.get_mut(name) {
                 Some((_, runs)) => _ = runs.entry(partition).or_default().0.insert(first, run),
                 None => orphans.push(key.to_vec()),
             }
         }
         for (key, value) in state.scan(DEAD) {
-            let ((name, partition, first), dead) =
-                stored::range_of(DEAD, &key).zip(DeadValue::decode(value).ok()).ok_or("the dead jobs of a queue")?;
+            let ((name, partition, first), dead) = stored::range_of(DEAD, &key)
+                .zip(DeadValue::decode(value).ok())
+                .ok_or("the dead jobs of a queue")?;
             match queues.get_mut(name) {
                 Some((_, runs)) => _ = runs.entry(partition).or_default().1.insert(first, dead),
                 None => orphans.push(key.to_vec()),
@@ -70,7 +73,11 @@ impl Stored {
         for (key, value) in state.scan(LETTERS) {
             let (name, partition, first) = stored::range_of(LETTERS, &key)?;
             let LettersValue { length, jobs, is_counted } = LettersValue::decode(value).ok()?;
-            let range = LetterRange { letters: Span::new(partition, first..first + length), jobs, is_counted };
+            let range = LetterRange {
+                letters: Span::new(partition, first..first + length),
+                jobs,
+                is_counted,
+            };
             if self.queues.contains_key(name) {
                 self.letters.entry(name.to_owned()).or_default().push(range)
             } else {
@@ -80,7 +87,9 @@ impl Stored {
         for (key, value) in state.scan(TAILS) {
             let (name, partition) = stored::next_of(TAILS, &key)?;
             match self.queues.get_mut(name) {
-                Some((queue, _)) => _ = queue.letters.tails.insert(partition, TailValue::decode(value).ok()?),
+                Some((queue, _)) => {
+                    _ = queue.letters.tails.insert(partition, TailValue::decode(value).ok()?)
+                }
                 None => self.orphans.push(key.to_vec()),
             }
         }

@@ -42,7 +42,11 @@ impl Members {
     }
 
     /// Keeps a member until `deadline`, and returns its topics.
-    pub(super) fn hear(&mut self, beat: Beat, deadline: MonotonicTime) -> Result<BTreeSet<String>, GroupError> {
+    pub(super) fn hear(
+        &mut self,
+        beat: Beat,
+        deadline: MonotonicTime,
+    ) -> Result<BTreeSet<String>, GroupError> {
         match self.all.get(&beat.member) {
             None if beat.epoch != JOINS => return Err(GroupError::UnknownMember),
             None if self.all.len() >= MEMBERS_MAX => return Err(GroupError::Crowded),
@@ -66,7 +70,11 @@ impl Members {
 
     /// Of a topic's m members and p partitions, member i mod m gets partition i mod p, for each i
     /// below the greater number. So each has one, and each partition a member.
-    pub(super) fn assign(&mut self, id: &str, topics: &BTreeMap<String, (TopicId, u32)>) -> Result<Answer, GroupError> {
+    pub(super) fn assign(
+        &mut self,
+        id: &str,
+        topics: &BTreeMap<String, (TopicId, u32)>,
+    ) -> Result<Answer, GroupError> {
         let mut partitions = Vec::new();
         for (name, (topic, count)) in topics {
             let readers = || self.all.iter().filter(|(_, member)| member.topics.contains(name));
@@ -85,7 +93,10 @@ impl Members {
             member.knows_partitions = false;
         }
         let is_news = !std::mem::replace(&mut member.knows_partitions, true);
-        Ok(Answer::Assigned { epoch: member.epoch, partitions: is_news.then(|| member.partitions.clone()) })
+        Ok(Answer::Assigned {
+            epoch: member.epoch,
+            partitions: is_news.then(|| member.partitions.clone()),
+        })
     }
 
     /// Removes the members whose time is up, and returns the next such time.
@@ -95,7 +106,9 @@ impl Members {
     }
 
     pub(super) fn forgive(&mut self, pause: Duration, latest: MonotonicTime) {
-        self.all.values_mut().for_each(|member| member.deadline = member.deadline.plus(pause).min(latest));
+        self.all
+            .values_mut()
+            .for_each(|member| member.deadline = member.deadline.plus(pause).min(latest));
     }
 
     pub(super) fn describe(&self) -> Vec<DescribedMember> {
@@ -109,7 +122,10 @@ impl Members {
             shared: Some(MemberState {
                 epoch: member.epoch,
                 rack: member.rack.clone(),
-                subscription: Subscription { names: member.topics.clone(), ..Subscription::default() },
+                subscription: Subscription {
+                    names: member.topics.clone(),
+                    ..Subscription::default()
+                },
                 owned: member.partitions.clone(),
                 target: member.partitions.clone(),
             }),

@@ -25,7 +25,11 @@ impl Presets {
         self.0.get(name).cloned().unwrap_or_else(Definition::blank)
     }
 
-    pub(crate) fn change(&mut self, change: &Configure, changes: &mut Vec<Change>) -> Result<Definition, GroupError> {
+    pub(crate) fn change(
+        &mut self,
+        change: &Configure,
+        changes: &mut Vec<Change>,
+    ) -> Result<Definition, GroupError> {
         let changed = self.get(&change.queue).changed(change)?;
         if !change.is_dry_run && !change.settings.is_empty() {
             self.set(&change.queue, &changed, changes)?;
@@ -33,7 +37,12 @@ impl Presets {
         Ok(changed)
     }
 
-    pub(crate) fn set(&mut self, name: &str, of: &Definition, changes: &mut Vec<Change>) -> Result<(), GroupError> {
+    pub(crate) fn set(
+        &mut self,
+        name: &str,
+        of: &Definition,
+        changes: &mut Vec<Change>,
+    ) -> Result<(), GroupError> {
         if of.own.is_empty() {
             self.remove(name, changes);
             return Ok(());

@@ -31,8 +31,11 @@ impl Jobs {
     /// Jobs whose lock begins now.
     pub(super) fn locked(step: &Step<'_>, held: Held, deliveries: u32) -> Jobs {
         let due = step.now.monotonic.plus(step.settings.lock);
-        let until_ms =
-            if step.stores_lock_ends && step.settings.lock > SHORT_LOCK_MAX { step.now.stored_end(due) } else { None };
+        let until_ms = if step.stores_lock_ends && step.settings.lock > SHORT_LOCK_MAX {
+            step.now.stored_end(due)
+        } else {
+            None
+        };
         Jobs { deliveries, state: State::Locked(Held { until_ms, ..held }), due }
     }
 }
@@ -95,7 +98,8 @@ impl Runs {
             let due = match &state {
                 State::Locked(_) => step.now.monotonic.plus(step.settings.lock),
                 State::Waiting(delay) => {
-                    let rest = u64::try_from(delay.until_ms.saturating_sub(step.now.wall_ms)).unwrap_or(0);
+                    let rest =
+                        u64::try_from(delay.until_ms.saturating_sub(step.now.wall_ms)).unwrap_or(0);
                     step.now.monotonic.plus(Duration::from_millis(rest.min(delay.length_ms)))
                 }
                 State::Dying(_) => MonotonicTime::default(),
@@ -113,8 +117,10 @@ impl Runs {
     /// Lets the locks whose ends are stored go on where they were.
     pub(super) fn resume_locks(&mut self, step: &mut Step<'_>) {
         for first in Vec::from_iter(self.locked.all()) {
-            if let (offsets, &Jobs { state: State::Locked(Held { until_ms: Some(end), .. }), due, .. }) =
-                self.get(first)
+            if let (
+                offsets,
+                &Jobs { state: State::Locked(Held { until_ms: Some(end), .. }), due, .. },
+            ) = self.get(first)
             {
                 self.postpone(step, offsets, step.now.resumed_end(end, due));
             }
@@ -123,7 +129,9 @@ impl Runs {
 
     /// Begins the lock of a part of one run again.
     pub(super) fn renew(&mut self, step: &mut Step<'_>, part: Range<u64>) {
-        let Some((_, &Jobs { state: State::Locked(held), deliveries, .. })) = self.within(part.clone()).next() else {
+        let Some((_, &Jobs { state: State::Locked(held), deliveries, .. })) =
+            self.within(part.clone()).next()
+        else {
             return;
         };
         let renewed = Jobs::locked(step, held, deliveries);
@@ -145,17 +153,23 @@ impl Runs {
 
     /// The parts of runs that lie in a range, in order.
     pub(super) fn within(&self, range: Range<u64>) -> impl Iterator<Item = (Range<u64>, &Jobs)> {
-        let from = self.all.range(..=range.start).next_back().map_or(range.start, |(first, _)| *first);
+        let from =
+            self.all.range(..=range.start).next_back().map_or(range.start, |(first, _)| *first);
         let runs = self.all.range(from..range.end.max(from));
-        let parts = runs.map(move |(first, (end, jobs))| (range.start.max(*first)..range.end.min(*end), jobs));
+        let parts = runs
+            .map(move |(first, (end, jobs))| (range.start.max(*first)..range.end.min(*end), jobs));
         parts.filter(|(part, _)| !part.is_empty())
     }
 
     /// Adds a run where there is none.
     pub(super) fn put(&mut self, step: &mut Step<'_>, offsets: Range<u64>, jobs: Jobs) {
         let length = offsets.end - offsets.start;
-        let value = RunValue { length, deliveries: jobs.deliveries, state: Some(jobs.state.clone()) };
-        step.changes.push((run_key(step.queue, self.partition, offsets.start), Some(value.encode_to_vec())));
+        let value =
+            RunValue { length, deliveries: jobs.deliveries, state: Some(jobs.state.clone()) };
+        step.changes.push((
+            run_key(step.queue, self.partition, offsets.start),
+            Some(value.encode_to_vec()),
+        ));
         self.link(step.queue, offsets, jobs);
     }
 
@@ -168,7 +182,9 @@ impl Runs {
         }
         match new {
             Some(new) => self.put(step, part.clone(), new),
-            None if first == part.start => step.changes.push((run_key(step.queue, self.partition, first), None)),
+            None if first == part.start => {
+                step.changes.push((run_key(step.queue, self.partition, first), None))
+            }
             None => {}
         }
         if first < part.start {
@@ -187,7 +203,9 @@ impl Runs {
     }
 
     pub(super) fn clear(&mut self, step: &mut Step<'_>) {
-        step.changes.extend(self.all.keys().map(|first| (run_key(step.queue, self.partition, *first), None)));
+        step.changes.extend(
+            self.all.keys().map(|first| (run_key(step.queue, self.partition, *first), None)),
+        );
         *self = Runs::new(self.partition);
     }
 

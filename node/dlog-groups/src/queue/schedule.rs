@@ -27,20 +27,25 @@ impl Examiner {
     /// What becomes of a locked job in place of its delivery; `None` if it is due.
     pub fn withhold(&self, job: Span, holder: u64, headers: &[Header]) -> Option<Settlement> {
         let time = deliver_at(headers)?;
-        let reject = |reason| Some(Settlement { reason, ..Settlement::new(job, holder, Verdict::Reject) });
+        let reject =
+            |reason| Some(Settlement { reason, ..Settlement::new(job, holder, Verdict::Reject) });
         let wait = |delay: Duration| {
             let delay_ms = Some(delay.as_millis() as u64);
             Some(Settlement { delay_ms, ..Settlement::new(job, holder, Verdict::GiveBack) })
         };
         let Ok(TimestampMs(due_ms)) = time else {
-            return reject(format!("its header {DELIVER_AT} is not a decimal number of milliseconds since 1970"));
+            return reject(format!(
+                "its header {DELIVER_AT} is not a decimal number of milliseconds since 1970"
+            ));
         };
         let left = Duration::from_millis(due_ms.saturating_sub(self.now.0).try_into().unwrap_or(0));
         if !self.is_clock_confirmed && !mutants::is(Mutant::DueByOwnClock) {
             return wait(left.clamp(UNCONFIRMED_WAIT_MIN, UNCONFIRMED_WAIT_MAX));
         }
         if left > self.delay_max + TOLERANCE {
-            return reject(format!("its header {DELIVER_AT} asks for a longer delay than the queue's --delay-max"));
+            return reject(format!(
+                "its header {DELIVER_AT} asks for a longer delay than the queue's --delay-max"
+            ));
         }
         if left.is_zero() { None } else { wait(left) }
     }
@@ -51,16 +56,28 @@ mod tests {
     use super::*;
 
     /// At the time 50,000, with a limit of 10 s.
-    fn fate(values: &[Option<&'static str>], is_clock_confirmed: bool) -> Option<(Verdict, Option<u64>)> {
-        let header = |value: &Option<&'static str>| Header { key: DELIVER_AT.into(), value: value.map(Into::into) };
-        let examiner = Examiner { delay_max: Duration::from_secs(10), now: TimestampMs(50_000), is_clock_confirmed };
-        let settlement = examiner.withhold(Span::default(), 1, &Vec::from_iter(values.iter().map(header)))?;
+    fn fate(
+        values: &[Option<&'static str>],
+        is_clock_confirmed: bool,
+    ) -> Option<(Verdict, Option<u64>)> {
+        let header = |value: &Option<&'static str>| Header {
+            key: DELIVER_AT.into(),
+            value: value.map(Into::into),
+        };
+        let examiner = Examiner {
+            delay_max: Duration::from_secs(10),
+            now: TimestampMs(50_000),
+            is_clock_confirmed,
+        };
+        let settlement =
+            examiner.withhold(Span::default(), 1, &Vec::from_iter(values.iter().map(header)))?;
         Some((settlement.verdict(), settlement.delay_ms))
     }
 
     #[test]
     fn a_job_is_due_waits_or_dies_by_its_last_header() {
-        let (waits, dies) = (|ms| Some((Verdict::GiveBack, Some(ms))), Some((Verdict::Reject, None)));
+        let (waits, dies) =
+            (|ms| Some((Verdict::GiveBack, Some(ms))), Some((Verdict::Reject, None)));
         for (value, confirmed, unconfirmed) in [
             ("-9223372036854775808", None, waits(1_000)),
             ("50000", None, waits(1_000)),
@@ -69,9 +86,15 @@ mod tests {
             ("61001", dies, waits(11_001)),
             ("9223372036854775807", dies, waits(60_000)),
         ] {
-            assert_eq!([true, false].map(|it| fate(&[None, Some(value)], it)), [confirmed, unconfirmed], "{value}");
+            assert_eq!(
+                [true, false].map(|it| fate(&[None, Some(value)], it)),
+                [confirmed, unconfirmed],
+                "{value}"
+            );
         }
-        for value in ["", " 5", "5.0", "1e3", "2027-01-01", "9223372036854775808", "\0\0\0\0\0\0\0\u{5}"] {
+        for value in
+            ["", " 5", "5.0", "1e3", "2027-01-01", "9223372036854775808", "\0\0\0\0\0\0\0\u{5}"]
+        {
             assert_eq!(fate(&[Some(value)], false), dies, "{value:?}");
         }
         assert_eq!((fate(&[Some("0"), None], true), fate(&[], false)), (dies, None));

@@ -222,11 +222,15 @@ pub fn definitions(state: &impl StateView) -> Result<BTreeMap<String, Definition
     definitions_under(QUEUES, state)
 }
 
-pub(super) fn definitions_under(prefix: &[u8], state: &impl StateView) -> Result<BTreeMap<String, Definition>, String> {
+pub(super) fn definitions_under(
+    prefix: &[u8],
+    state: &impl StateView,
+) -> Result<BTreeMap<String, Definition>, String> {
     let decode = |(key, value): (bytes::Bytes, bytes::Bytes)| {
         let name = String::from_utf8_lossy(&key[prefix.len()..]).into_owned();
         let value = QueueValue::decode(value).map_err(|error| format!("{name}: {error}"))?;
-        let settings = Settings::parse(&value.settings).map_err(|error| format!("{name}: {error}"))?;
+        let settings =
+            Settings::parse(&value.settings).map_err(|error| format!("{name}: {error}"))?;
         let topics = value.topics.into_iter().collect();
         Ok((name, Definition { topics, own: value.settings, settings, setter: value.setter }))
     };

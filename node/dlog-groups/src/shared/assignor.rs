@@ -61,7 +61,8 @@ fn uniform(members: &mut [Share<'_>]) {
     let mut loads = vec![0; members.len()];
     let mut classes = Vec::new();
     for (subscribers, mut free) in by_subscribers(members) {
-        let mut class = Class::from_iter(subscribers.into_iter().map(|member| (member, Vec::new())));
+        let mut class =
+            Class::from_iter(subscribers.into_iter().map(|member| (member, Vec::new())));
         // Members give away their last partitions, which should be of all topics.
         free.sort_unstable_by_key(|(topic, index)| (*index, *topic));
         free.retain(|partition| {
@@ -73,7 +74,9 @@ fn uniform(members: &mut [Share<'_>]) {
         classes.push((class, free));
     }
     // A move in one class can make one in another worthwhile.
-    while classes.iter_mut().map(|(class, free)| balance(class, free, &mut loads)).sum::<usize>() > 0 {}
+    while classes.iter_mut().map(|(class, free)| balance(class, free, &mut loads)).sum::<usize>()
+        > 0
+    {}
     for (member, held) in classes.into_iter().flat_map(|(class, _)| class) {
         members[member].1.extend(held);
     }
@@ -91,7 +94,10 @@ fn by_subscribers(members: &[Share<'_>]) -> BTreeMap<Vec<usize>, Vec<Partition>>
     }
     let mut classes = BTreeMap::<_, Vec<_>>::new();
     for (topic, (count, subscribers)) in topics {
-        classes.entry(subscribers).or_default().extend((0..count).map(|index| (topic, PartitionIndex(index))));
+        classes
+            .entry(subscribers)
+            .or_default()
+            .extend((0..count).map(|index| (topic, PartitionIndex(index))));
     }
     classes
 }
@@ -110,7 +116,10 @@ fn balance(class: &mut Class, free: &mut Vec<Partition>, loads: &mut [usize]) ->
             given += 1;
             continue;
         }
-        let Some((_, giver)) = by_load.pop_last().filter(|(highest, _)| *highest > lowest + 1) else { break };
+        let Some((_, giver)) = by_load.pop_last().filter(|(highest, _)| *highest > lowest + 1)
+        else {
+            break;
+        };
         // If its load is all in other classes, it stays out of this round.
         if let Some(partition) = class.entry(giver).or_default().pop() {
             free.push(partition);
@@ -130,12 +139,20 @@ mod tests {
     /// Members with random targets, which also have partitions that don't exist or aren't theirs to read.
     fn group(seed: u64, are_equal: bool) -> Group {
         let mut random = fastrand::Rng::with_seed(seed);
-        let topics = Vec::from_iter((0..random.u64(1..5)).map(|topic| (TopicId(topic), random.u32(1..12))));
+        let topics =
+            Vec::from_iter((0..random.u64(1..5)).map(|topic| (TopicId(topic), random.u32(1..12))));
         let count = random.usize(1..8);
-        let mut member = || (topics.iter().copied().filter(|_| are_equal || random.bool()).collect(), BTreeSet::new());
+        let mut member = || {
+            (
+                topics.iter().copied().filter(|_| are_equal || random.bool()).collect(),
+                BTreeSet::new(),
+            )
+        };
         let mut group = Group::from_iter((0..count).map(|_| member()));
         let holders = random.usize(1..=count + 1);
-        for partition in (0..5).flat_map(|topic| (0..12).map(move |index| (TopicId(topic), PartitionIndex(index)))) {
+        for partition in (0..5)
+            .flat_map(|topic| (0..12).map(move |index| (TopicId(topic), PartitionIndex(index))))
+        {
             group.get_mut(random.usize(..holders)).map(|(_, target)| target.insert(partition));
         }
         group
@@ -147,7 +164,10 @@ mod tests {
     }
 
     fn all(topics: &BTreeMap<TopicId, u32>) -> BTreeSet<Partition> {
-        topics.iter().flat_map(|(topic, count)| (0..*count).map(|index| (*topic, PartitionIndex(index)))).collect()
+        topics
+            .iter()
+            .flat_map(|(topic, count)| (0..*count).map(|index| (*topic, PartitionIndex(index))))
+            .collect()
     }
 
     #[test]
@@ -156,7 +176,11 @@ mod tests {
             let group = assigned(group(seed, seed % 4 == 0));
             let mut given = Vec::from_iter(group.iter().flat_map(|(_, target)| target.clone()));
             given.sort_unstable();
-            assert!(given.into_iter().eq(BTreeSet::from_iter(group.iter().flat_map(|(topics, _)| all(topics)))));
+            assert!(
+                given
+                    .into_iter()
+                    .eq(BTreeSet::from_iter(group.iter().flat_map(|(topics, _)| all(topics))))
+            );
             for (topics, target) in &group {
                 assert!(target.is_subset(&all(topics)), "seed {seed}");
                 let mut lower = group.iter().filter(|(_, other)| other.len() + 1 < target.len());
@@ -183,8 +207,13 @@ mod tests {
             let (each, spare) = (all.len() / before.len(), all.len() % before.len());
             let had = before.iter().map(|(_, target)| (target & &all).len());
             let above = had.clone().filter(|had| *had > each).count();
-            let kept = before.iter().zip(&after).map(|((_, before), (_, after))| (before & after).len());
-            assert_eq!(kept.sum::<usize>(), had.map(|had| had.min(each)).sum::<usize>() + above.min(spare), "{seed}");
+            let kept =
+                before.iter().zip(&after).map(|((_, before), (_, after))| (before & after).len());
+            assert_eq!(
+                kept.sum::<usize>(),
+                had.map(|had| had.min(each)).sum::<usize>() + above.min(spare),
+                "{seed}"
+            );
         }
     }
 }

@@ -61,23 +61,36 @@ pub(super) struct Member {
 }
 
 fn bytes(texts: [&str; 3], optional: [Option<&String>; 2], subscription: &Subscription) -> usize {
-    let texts = texts.into_iter().map(str::len).chain(optional.into_iter().flatten().map(String::len));
-    let names = subscription.names.iter().chain(&subscription.matches).map(|name| TOPIC_BYTES + name.len());
+    let texts =
+        texts.into_iter().map(str::len).chain(optional.into_iter().flatten().map(String::len));
+    let names =
+        subscription.names.iter().chain(&subscription.matches).map(|name| TOPIC_BYTES + name.len());
     MEMBER_BYTES + subscription.pattern.len() + texts.chain(names).sum::<usize>()
 }
 
 impl Member {
     pub(super) fn bytes(&self, id: &str) -> usize {
-        bytes([id, &self.client, &self.host], [self.instance.as_ref(), self.rack.as_ref()], &self.subscription)
+        bytes(
+            [id, &self.client, &self.host],
+            [self.instance.as_ref(), self.rack.as_ref()],
+            &self.subscription,
+        )
     }
 
     /// Its size once it has taken this heartbeat.
     pub(super) fn bytes_after(&self, beat: &Beat) -> Result<usize, GroupError> {
         let subscription = beat.subscription.as_ref().unwrap_or(&self.subscription);
-        let optional = [beat.instance.as_ref().or(self.instance.as_ref()), beat.rack.as_ref().or(self.rack.as_ref())];
+        let optional = [
+            beat.instance.as_ref().or(self.instance.as_ref()),
+            beat.rack.as_ref().or(self.rack.as_ref()),
+        ];
         let bytes = bytes([&beat.member, &beat.client, &beat.host], optional, subscription);
         let partitions: usize = subscription.topics.values().map(|count| *count as usize).sum();
-        if bytes <= BYTES_MAX && partitions <= PARTITIONS_MAX { Ok(bytes) } else { Err(GroupError::Full) }
+        if bytes <= BYTES_MAX && partitions <= PARTITIONS_MAX {
+            Ok(bytes)
+        } else {
+            Err(GroupError::Full)
+        }
     }
 
     pub(super) fn needs_lookup(&self, now: MonotonicTime, beat: &Beat) -> bool {
@@ -88,18 +101,28 @@ impl Member {
         let owns_no_more = || beat.owned.iter().flatten().all(|it| self.owned.contains_key(it));
         // The copy of a call may have raised the epoch once more.
         let is_repeat = || (self.sent_epoch..self.epoch).contains(&beat.epoch) && owns_no_more();
-        if [JOINS, self.epoch].contains(&beat.epoch) || is_repeat() { Ok(()) } else { Err(GroupError::OldEpoch) }
+        if [JOINS, self.epoch].contains(&beat.epoch) || is_repeat() {
+            Ok(())
+        } else {
+            Err(GroupError::OldEpoch)
+        }
     }
 
     /// Returns whether the group needs a new target. `taken` has the partitions of all members.
-    pub(super) fn hear(&mut self, now: MonotonicTime, beat: Beat, taken: &mut BTreeSet<Partition>) -> bool {
+    pub(super) fn hear(
+        &mut self,
+        now: MonotonicTime,
+        beat: Beat,
+        taken: &mut BTreeSet<Partition>,
+    ) -> bool {
         self.expires = now.plus(beat.session);
         if beat.sequence.is_some_and(|sequence| sequence <= self.sequence) {
             return false;
         }
         (self.sequence, self.sent_epoch) = (beat.sequence.unwrap_or(0), beat.epoch);
         (self.client, self.host, self.session) = (beat.client, beat.host, beat.session);
-        (self.instance, self.rack) = (beat.instance.or(self.instance.take()), beat.rack.or(self.rack.take()));
+        (self.instance, self.rack) =
+            (beat.instance.or(self.instance.take()), beat.rack.or(self.rack.take()));
         self.rebalance = beat.rebalance.unwrap_or(self.rebalance);
         if beat.epoch == JOINS {
             self.revoked = self.owned.keys().copied().collect();
@@ -108,11 +131,14 @@ impl Member {
             self.release(reported, taken);
             // The member has missed a grant. Its sequence number is stored, so that the next
             // coordinator doesn't take an earlier call for the release of that partition.
-            self.is_changed |= beat.sequence.is_some() && self.owned.keys().any(|it| !reported.contains(it));
+            self.is_changed |=
+                beat.sequence.is_some() && self.owned.keys().any(|it| !reported.contains(it));
         }
         self.reported = beat.owned;
-        let changes_topics = beat.subscription.is_some_and(|new| self.subscribe(now, new, beat.as_of));
-        let changes_assignor = beat.assignor.is_some_and(|new| self.assignor.replace(new) != Some(new));
+        let changes_topics =
+            beat.subscription.is_some_and(|new| self.subscribe(now, new, beat.as_of));
+        let changes_assignor =
+            beat.assignor.is_some_and(|new| self.assignor.replace(new) != Some(new));
         let changes_target = changes_topics || changes_assignor || beat.epoch == JOINS;
         self.is_changed |= changes_target;
         changes_target
@@ -145,11 +171,21 @@ impl Member {
     }
 
     /// Takes the next step towards the target, and returns the answer to its heartbeat.
-    pub(super) fn reconcile(&mut self, now: MonotonicTime, epoch: i32, taken: &mut BTreeSet<Partition>) -> Assignment {
+    pub(super) fn reconcile(
+        &mut self,
+        now: MonotonicTime,
+        epoch: i32,
+        taken: &mut BTreeSet<Partition>,
+    ) -> Assignment {
         let reported = self.reported.take();
         let mut moves = false;
         if self.revoked.is_empty() {
-            self.revoked = self.owned.keys().filter(|partition| !self.target.contains(partition)).copied().collect();
+            self.revoked = self
+                .owned
+                .keys()
+                .filter(|partition| !self.target.contains(partition))
+                .copied()
+                .collect();
             (self.release_by, moves) = (now.plus(self.rebalance), !self.revoked.is_empty());
             if mutants::is(Mutant::GrantBeforeRelease) {
                 self.release(&BTreeSet::new(), taken);
@@ -171,9 +207,16 @@ impl Member {
             }
         }
         self.is_changed |= moves;
-        let partitions = Vec::from_iter(self.owned.keys().filter(|it| !self.revoked.contains(it)).copied());
-        self.knows_assignment = !moves && reported.map_or(self.knows_assignment, |it| it.iter().eq(&partitions));
-        Assignment { epoch: self.epoch, partitions, is_complete: self.has_target(), is_known: self.knows_assignment }
+        let partitions =
+            Vec::from_iter(self.owned.keys().filter(|it| !self.revoked.contains(it)).copied());
+        self.knows_assignment =
+            !moves && reported.map_or(self.knows_assignment, |it| it.iter().eq(&partitions));
+        Assignment {
+            epoch: self.epoch,
+            partitions,
+            is_complete: self.has_target(),
+            is_known: self.knows_assignment,
+        }
     }
 
     pub(super) fn has_target(&self) -> bool {

@@ -56,7 +56,11 @@ enum Handled {
     Waits(Wait),
 }
 
-pub(super) fn answer<C>(caller: C, result: Result<Answer, TransactionError>, outcome: &mut Outcome<C>) {
+pub(super) fn answer<C>(
+    caller: C,
+    result: Result<Answer, TransactionError>,
+    outcome: &mut Outcome<C>,
+) {
     outcome.answers.push((caller, result.map(crate::Answer::Transaction).map_err(Into::into)));
 }
 
@@ -66,8 +70,17 @@ impl<C> Active<C> {
         let deadline = id.open.as_ref().map(|_| now.plus(id.timeout));
         let resume_at = id.open.as_ref().and_then(|open| open.deadline_ms).map(|_| now);
         let (unmarked, waiting) = Default::default();
-        let mut active =
-            Active { name, id, epoch_max, store_at: None, deadline, resume_at, unmarked, ending_since: now, waiting };
+        let mut active = Active {
+            name,
+            id,
+            epoch_max,
+            store_at: None,
+            deadline,
+            resume_at,
+            unmarked,
+            ending_since: now,
+            waiting,
+        };
         active.begin_markers(now);
         active
     }
@@ -83,17 +96,26 @@ impl<C> Active<C> {
     pub fn take(&mut self, now: Now, request: Request, caller: C, outcome: &mut Outcome<C>) {
         match self.handle(now, request, outcome) {
             Ok(Handled::Answer(ready)) => answer(caller, Ok(ready), outcome),
-            Ok(Handled::Waits(wait)) => self.waiting.push((caller, now.monotonic.plus(WAIT_MAX), wait)),
+            Ok(Handled::Waits(wait)) => {
+                self.waiting.push((caller, now.monotonic.plus(WAIT_MAX), wait))
+            }
             Err(error) => answer(caller, Err(error), outcome),
         }
     }
 
-    fn handle(&mut self, now: Now, request: Request, outcome: &mut Outcome<C>) -> Result<Handled, TransactionError> {
+    fn handle(
+        &mut self,
+        now: Now,
+        request: Request,
+        outcome: &mut Outcome<C>,
+    ) -> Result<Handled, TransactionError> {
         let after_markers = |answer| Handled::Waits(Wait::Answer(answer));
         let is_committing = self.id.state() == State::Committing;
         Ok(match request {
             Request::Describe { .. } => Handled::Answer(Answer::Described(self.describe())),
-            Request::Abort { .. } if is_committing => Handled::Answer(Answer::Described(self.describe())),
+            Request::Abort { .. } if is_committing => {
+                Handled::Answer(Answer::Described(self.describe()))
+            }
             Request::Init { .. } | Request::End { .. } | Request::Abort { .. }
                 if self.id.open.is_some() && self.id.ending.is_some() =>
             {
@@ -105,16 +127,22 @@ impl<C> Active<C> {
             }
             Request::Init { timeout, producer, spare, .. } => {
                 self.init(now, timeout, producer, outcome)?;
-                if self.id.producer.id.is_counted() && spare.is_some_and(|spare| !spare.is_counted()) {
+                if self.id.producer.id.is_counted()
+                    && spare.is_some_and(|spare| !spare.is_counted())
+                {
                     // The id ends as if its epochs were used up.
                     self.id.producer.epoch = self.epoch_max + 1;
                 }
                 after_markers(Answer::Producer(self.next_producer(now, spare)?))
             }
-            Request::Register { producer, targets, .. } => after_markers(self.register(now, producer, &targets)?),
+            Request::Register { producer, targets, .. } => {
+                after_markers(self.register(now, producer, &targets)?)
+            }
             Request::Check { check, target, replaces } => {
                 self.id.check(check.producer, self.epoch_max)?;
-                let has = |target: &Target| self.id.open.as_ref().is_some_and(|open| open.targets.contains(target));
+                let has = |target: &Target| {
+                    self.id.open.as_ref().is_some_and(|open| open.targets.contains(target))
+                };
                 if !check.registers && !has(&target) && !replaces.as_ref().is_some_and(has) {
                     return Err(TransactionError::NotRegistered);
                 }
@@ -122,11 +150,18 @@ impl<C> Active<C> {
             }
             Request::End { producer, commits, protocol, awaits_markers, spare, .. } => {
                 self.end(now, Last { producer, commits, is_forced: false }, protocol, outcome)?;
-                let next = if protocol == Protocol::New { self.next_producer(now, spare)? } else { producer };
-                let ended = Answer::Ended { next, is_complete: awaits_markers || self.id.ending.is_none() };
+                let next = if protocol == Protocol::New {
+                    self.next_producer(now, spare)?
+                } else {
+                    producer
+                };
+                let ended =
+                    Answer::Ended { next, is_complete: awaits_markers || self.id.ending.is_none() };
                 if awaits_markers { after_markers(ended) } else { Handled::Answer(ended) }
             }
-            Request::List | Request::Marked { .. } | Request::Forget(_) => unreachable!("not about one id"),
+            Request::List | Request::Marked { .. } | Request::Forget(_) => {
+                unreachable!("not about one id")
+            }
         })
     }
 
@@ -152,15 +187,25 @@ impl<C> Active<C> {
     }
 
     /// The epoch for a producer to go on with. After the greatest one comes a new producer id.
-    fn next_producer(&mut self, now: Now, spare: Option<ProducerId>) -> Result<ProducerEpoch, TransactionError> {
+    fn next_producer(
+        &mut self,
+        now: Now,
+        spare: Option<ProducerId>,
+    ) -> Result<ProducerEpoch, TransactionError> {
         if self.id.producer.epoch > self.epoch_max {
-            self.id.producer = ProducerEpoch { id: spare.ok_or(TransactionError::NeedsProducerId)?, epoch: 0 };
+            self.id.producer =
+                ProducerEpoch { id: spare.ok_or(TransactionError::NeedsProducerId)?, epoch: 0 };
             self.changed(now);
         }
         Ok(self.id.producer)
     }
 
-    fn register(&mut self, now: Now, producer: ProducerEpoch, targets: &[Target]) -> Result<Answer, TransactionError> {
+    fn register(
+        &mut self,
+        now: Now,
+        producer: ProducerEpoch,
+        targets: &[Target],
+    ) -> Result<Answer, TransactionError> {
         self.id.check(producer, self.epoch_max)?;
         if self.id.register(targets, now.wall_ms)? {
             self.deadline.get_or_insert(now.monotonic.plus(self.id.timeout));
@@ -190,7 +235,9 @@ impl<C> Active<C> {
         }
         match self.id.last.filter(|last| last.producer == asked.producer) {
             Some(last) if last.commits == asked.commits => Ok(()),
-            Some(last) if !last.is_forced && self.id.open.is_none() => Err(TransactionError::InvalidState),
+            Some(last) if !last.is_forced && self.id.open.is_none() => {
+                Err(TransactionError::InvalidState)
+            }
             _ => checked.and(Err(TransactionError::InvalidState)),
         }
     }
@@ -203,7 +250,13 @@ impl<C> Active<C> {
         }
     }
 
-    fn decide(&mut self, now: Now, (last, fences): (Last, bool), decision: Decision, outcome: &mut Outcome<C>) {
+    fn decide(
+        &mut self,
+        now: Now,
+        (last, fences): (Last, bool),
+        decision: Decision,
+        outcome: &mut Outcome<C>,
+    ) {
         let was_open = self.id.open.is_some();
         self.id.decide(last, fences, now.wall_ms, self.epoch_max);
         self.changed(now);
@@ -220,11 +273,17 @@ impl<C> Active<C> {
 
     fn begin_markers(&mut self, now: MonotonicTime) {
         let targets = self.id.ending.iter().flat_map(|ending| &ending.transaction.targets);
-        (self.unmarked, self.ending_since) = (targets.map(|target| (target.clone(), now)).collect(), now);
+        (self.unmarked, self.ending_since) =
+            (targets.map(|target| (target.clone(), now)).collect(), now);
         self.end_if_marked(now);
     }
 
-    pub fn marked(&mut self, now: MonotonicTime, (marker, target): (&Marker, &Target), is_acknowledged: bool) {
+    pub fn marked(
+        &mut self,
+        now: MonotonicTime,
+        (marker, target): (&Marker, &Target),
+        is_acknowledged: bool,
+    ) {
         if self.id.ending.as_ref().is_none_or(|ending| ending.marker != *marker) {
             return;
         }
@@ -248,13 +307,21 @@ impl<C> Active<C> {
     pub fn finish(&mut self, now: Now, outcome: &mut Outcome<C>) -> bool {
         self.release(now, outcome);
         self.keep_deadline(now);
-        if self.id.ending.is_none() && self.deadline.is_some_and(|deadline| deadline <= now.monotonic) {
+        if self.id.ending.is_none()
+            && self.deadline.is_some_and(|deadline| deadline <= now.monotonic)
+        {
             self.force_abort(now, Decision::TimedOut, outcome);
         }
         if let Some(marker) = self.id.ending.as_ref().map(|ending| ending.marker) {
-            for (target, next) in self.unmarked.iter_mut().filter(|(_, next)| **next <= now.monotonic) {
+            for (target, next) in
+                self.unmarked.iter_mut().filter(|(_, next)| **next <= now.monotonic)
+            {
                 *next = now.monotonic.plus(REPEAT_AFTER);
-                outcome.messages.push(Message::Marker { id: self.name.clone(), marker, target: target.clone() });
+                outcome.messages.push(Message::Marker {
+                    id: self.name.clone(),
+                    marker,
+                    target: target.clone(),
+                });
             }
         }
         if self.store_at.take_if(|at| *at <= now.monotonic).is_some() {
@@ -266,9 +333,15 @@ impl<C> Active<C> {
     /// Stores when the open transaction times out, or takes that from an earlier coordinator.
     fn keep_deadline(&mut self, now: Now) {
         let resumes = self.resume_at.take().is_some();
-        let (Some(open), Some(deadline), None) = (&mut self.id.open, self.deadline, &self.id.ending) else { return };
+        let (Some(open), Some(deadline), None) =
+            (&mut self.id.open, self.deadline, &self.id.ending)
+        else {
+            return;
+        };
         match open.deadline_ms {
-            Some(end) if resumes && now.is_wall_trusted => self.deadline = Some(now.resumed_end(end, deadline)),
+            Some(end) if resumes && now.is_wall_trusted => {
+                self.deadline = Some(now.resumed_end(end, deadline))
+            }
             Some(_) if resumes => self.resume_at = Some(now.monotonic.plus(REPEAT_AFTER)),
             None if now.is_wall_trusted => {
                 open.deadline_ms = now.stored_end(deadline);
@@ -293,7 +366,9 @@ impl<C> Active<C> {
                     continue;
                 }
                 Wait::Description => Ok(Answer::Described(self.describe())),
-                Wait::Answer(Answer::Ended { next, .. }) => Ok(Answer::Ended { next, is_complete: has_ended }),
+                Wait::Answer(Answer::Ended { next, .. }) => {
+                    Ok(Answer::Ended { next, is_complete: has_ended })
+                }
                 Wait::Answer(ready) if has_ended => Ok(ready),
                 Wait::Answer(_) | Wait::Request(_) => Err(TransactionError::Ending),
             };
@@ -303,9 +378,17 @@ impl<C> Active<C> {
 
     pub fn next_step(&self) -> Option<MonotonicTime> {
         let has_ended = self.id.ending.is_none();
-        let waits = self.waiting.iter().map(|(_, until, _)| if has_ended { self.ending_since } else { *until });
+        let waits = self
+            .waiting
+            .iter()
+            .map(|(_, until, _)| if has_ended { self.ending_since } else { *until });
         let timeout = if has_ended { self.deadline } else { None };
-        waits.chain(self.unmarked.values().copied()).chain(timeout).chain(self.store_at).chain(self.resume_at).min()
+        waits
+            .chain(self.unmarked.values().copied())
+            .chain(timeout)
+            .chain(self.store_at)
+            .chain(self.resume_at)
+            .min()
     }
 
     pub fn into_callers(self) -> impl Iterator<Item = C> {

@@ -52,7 +52,16 @@ impl Id {
     pub fn new(id: ProducerId) -> Id {
         let producer = ProducerEpoch { id, epoch: -1 };
         let timeout = Duration::ZERO;
-        Id { producer, timeout, number: 0, replaced: None, last: None, open: None, ending: None, used_ms: 0 }
+        Id {
+            producer,
+            timeout,
+            number: 0,
+            replaced: None,
+            last: None,
+            open: None,
+            ending: None,
+            used_ms: 0,
+        }
     }
 
     pub fn is_idle(&self) -> bool {
@@ -74,7 +83,9 @@ impl Id {
     pub fn check(&self, producer: ProducerEpoch, epoch_max: i16) -> Result<(), TransactionError> {
         if producer == self.producer && producer.epoch <= epoch_max {
             Ok(())
-        } else if producer.id == self.producer.id || self.replaced.is_some_and(|before| before.id == producer.id) {
+        } else if producer.id == self.producer.id
+            || self.replaced.is_some_and(|before| before.id == producer.id)
+        {
             Err(TransactionError::Fenced)
         } else {
             Err(TransactionError::WrongProducerId)
@@ -84,15 +95,23 @@ impl Id {
     /// Adds targets to the open transaction, which it opens if necessary. Returns whether any is new.
     pub fn register(&mut self, targets: &[Target], wall_ms: i64) -> Result<bool, TransactionError> {
         let known = self.open.as_ref().map(|open| &open.targets);
-        let new: BTreeSet<&Target> = targets.iter().filter(|new| known.is_none_or(|all| !all.contains(new))).collect();
+        let new: BTreeSet<&Target> =
+            targets.iter().filter(|new| known.is_none_or(|all| !all.contains(new))).collect();
         if new.is_empty() && known.is_some() {
             return Ok(false);
         }
         // Groups are sorted behind partitions.
         let is_group = |target: &&Target| matches!(target, Target::Group(_));
-        let groups =
-            known.into_iter().flatten().rev().take_while(is_group).chain(new.iter().copied().filter(is_group)).count();
-        if groups > GROUPS_MAX || known.map_or(0, BTreeSet::len) + new.len() - groups > PARTITIONS_MAX {
+        let groups = known
+            .into_iter()
+            .flatten()
+            .rev()
+            .take_while(is_group)
+            .chain(new.iter().copied().filter(is_group))
+            .count();
+        if groups > GROUPS_MAX
+            || known.map_or(0, BTreeSet::len) + new.len() - groups > PARTITIONS_MAX
+        {
             return Err(TransactionError::TooLarge);
         }
         self.number += u64::from(self.open.is_none());
@@ -115,7 +134,8 @@ impl Id {
         self.last = Some(last);
         if let Some(transaction) = self.open.take() {
             debug_assert!(self.ending.is_none(), "one transaction ends at a time");
-            let marker = Marker { producer: self.producer, number: self.number, commits: last.commits };
+            let marker =
+                Marker { producer: self.producer, number: self.number, commits: last.commits };
             self.ending = Some(Ending { transaction, marker, decided_ms: wall_ms });
         }
     }

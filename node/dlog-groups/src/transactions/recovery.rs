@@ -22,10 +22,13 @@ fn all(state: &impl StateView) -> BTreeMap<String, Id> {
 /// The transactions that the state shows as committed: at most the last one of each id.
 pub fn committed(state: &impl StateView) -> Vec<Numbered> {
     let of_id = |id: Id| match id.ending {
-        Some(Ending { marker, .. }) => marker.commits.then_some((marker.producer.id, marker.number)),
-        None => {
-            id.last.filter(|last| last.commits).map(|last| (last.producer.id, id.number - u64::from(id.open.is_some())))
+        Some(Ending { marker, .. }) => {
+            marker.commits.then_some((marker.producer.id, marker.number))
         }
+        None => id
+            .last
+            .filter(|last| last.commits)
+            .map(|last| (last.producer.id, id.number - u64::from(id.open.is_some()))),
     };
     all(state).into_values().filter_map(of_id).collect()
 }
@@ -33,7 +36,8 @@ pub fn committed(state: &impl StateView) -> Vec<Numbered> {
 /// The transactions that have offsets waiting in this state, each with the group.
 pub fn staged(state: &impl StateView) -> Vec<(Numbered, String)> {
     let of_entry = |(key, value): (bytes::Bytes, bytes::Bytes)| {
-        decode_staged(&key, &value).map(|(group, (_, producer), staged)| ((producer, staged.number), group.to_owned()))
+        decode_staged(&key, &value)
+            .map(|(group, (_, producer), staged)| ((producer, staged.number), group.to_owned()))
     };
     state.scan(STAGED).into_iter().filter_map(of_entry).collect()
 }
@@ -41,7 +45,10 @@ pub fn staged(state: &impl StateView) -> Vec<(Numbered, String)> {
 /// Makes every id forget its transactions and use up its epochs. So its next init takes a new producer id.
 pub fn fence_all(state: &impl StateView) -> Vec<Change> {
     let fence = |(name, id): (String, Id)| {
-        stored::changes(&name, &Id { timeout: id.timeout, number: id.number, ..fenced(id.producer.id, id.used_ms) })
+        stored::changes(
+            &name,
+            &Id { timeout: id.timeout, number: id.number, ..fenced(id.producer.id, id.used_ms) },
+        )
     };
     all(state).into_iter().flat_map(fence).collect()
 }
@@ -56,8 +63,12 @@ pub fn ending(marker: Marker, targets: BTreeSet<Target>, now_ms: i64) -> (u32, V
         marker,
         decided_ms: now_ms,
     });
-    let id =
-        Id { number, ending, last: Some(Last { producer, commits, is_forced: true }), ..fenced(producer.id, now_ms) };
+    let id = Id {
+        number,
+        ending,
+        last: Some(Last { producer, commits, is_forced: true }),
+        ..fenced(producer.id, now_ms)
+    };
     (coordinator_of(&name), stored::changes(&name, &id))
 }
 

@@ -162,13 +162,17 @@ pub enum TransactionError {
     #[error("a transactional id has 1 to {TRANSACTIONAL_ID_BYTES_MAX} bytes")]
     InvalidId,
     /// The node decides this, by its own setting.
-    #[error("a transaction's timeout is 1 ms to {0:?}; `dlog serve --transaction-timeout-max` raises that")]
+    #[error(
+        "a transaction's timeout is 1 ms to {0:?}; `dlog serve --transaction-timeout-max` raises that"
+    )]
     InvalidTimeout(Duration),
     #[error("the transactional id is unknown, or has expired")]
     UnknownId,
     #[error("the transactional id belongs to another producer id; start the producer again")]
     WrongProducerId,
-    #[error("the producer is fenced: its transaction has timed out or was aborted, or a newer producer has its id")]
+    #[error(
+        "the producer is fenced: its transaction has timed out or was aborted, or a newer producer has its id"
+    )]
     Fenced,
     #[error("no transaction is open, or it has ended with the other result")]
     InvalidState,

@@ -126,12 +126,19 @@ pub(super) fn idle_id(state: &impl StateView, name: &str) -> Option<Id> {
 /// lies in the future stays, and counts as used now.
 pub(super) fn forget(state: &impl StateView, name: &str, used_ms: i64, now: Now) -> Option<Change> {
     let id = idle_id(state, name).filter(|id| id.used_ms == used_ms && now.is_wall_trusted)?;
-    Some((key(IDLE, name), (used_ms > now.wall_ms).then(|| encode(&Id { used_ms: now.wall_ms, ..id }))))
+    Some((
+        key(IDLE, name),
+        (used_ms > now.wall_ms).then(|| encode(&Id { used_ms: now.wall_ms, ..id })),
+    ))
 }
 
 pub(super) fn all_idle(state: &impl StateView) -> impl Iterator<Item = (String, Id, usize)> {
     state.scan(IDLE).into_iter().filter_map(|(key, value)| {
-        Some((str::from_utf8(&key[IDLE.len()..]).ok()?.to_owned(), decode(&value)?, key.len() + value.len()))
+        Some((
+            str::from_utf8(&key[IDLE.len()..]).ok()?.to_owned(),
+            decode(&value)?,
+            key.len() + value.len(),
+        ))
     })
 }
 
@@ -148,7 +155,8 @@ pub fn busy(state: &impl StateView) -> Vec<Described> {
 
 /// The ids for [`super::Request::Forget`]. Call it outside the coordinator's task.
 pub fn expired(state: &impl StateView, wall_ms: i64) -> Vec<(String, i64)> {
-    let mut ids: Vec<_> = all_idle(state).map(|(name, id, bytes)| (id.used_ms, name, bytes)).collect();
+    let mut ids: Vec<_> =
+        all_idle(state).map(|(name, id, bytes)| (id.used_ms, name, bytes)).collect();
     ids.sort_unstable_by_key(|(used_ms, ..)| std::cmp::Reverse(*used_ms));
     let mut kept = 0;
     ids.retain(|(used_ms, _, bytes)| {
@@ -183,7 +191,8 @@ pub(super) fn describe(name: &str, id: &Id) -> Described {
 }
 
 fn encode(id: &Id) -> Vec<u8> {
-    let producer = |ProducerEpoch { id, epoch }| Some(ProducerValue { id: id.0, epoch: epoch.into() });
+    let producer =
+        |ProducerEpoch { id, epoch }| Some(ProducerValue { id: id.0, epoch: epoch.into() });
     let transaction = |transaction: &Transaction| {
         let Transaction { began_ms, deadline_ms, .. } = *transaction;
         let mut value = TransactionValue { began_ms, deadline_ms, ..TransactionValue::default() };
@@ -222,18 +231,36 @@ fn encode(id: &Id) -> Vec<u8> {
 }
 
 fn decode(bytes: &[u8]) -> Option<Id> {
-    let producer = |value: Option<ProducerValue>| value.and_then(|value| ProducerEpoch::checked(value.id, value.epoch));
+    let producer = |value: Option<ProducerValue>| {
+        value.and_then(|value| ProducerEpoch::checked(value.id, value.epoch))
+    };
     let transaction = |value: TransactionValue| {
-        let partitions = value.topics.into_iter().map(TopicId).zip(value.partitions.into_iter().map(PartitionIndex));
-        let targets = partitions.map(Target::Partition).chain(value.groups.into_iter().map(Target::Group)).collect();
+        let partitions = value
+            .topics
+            .into_iter()
+            .map(TopicId)
+            .zip(value.partitions.into_iter().map(PartitionIndex));
+        let targets = partitions
+            .map(Target::Partition)
+            .chain(value.groups.into_iter().map(Target::Group))
+            .collect();
         Transaction { began_ms: value.began_ms, deadline_ms: value.deadline_ms, targets }
     };
     let ending = |value: EndingValue| {
-        let marker = Marker { producer: producer(value.producer)?, number: value.number, commits: value.commits };
-        Some(Ending { transaction: transaction(value.transaction?), marker, decided_ms: value.decided_ms })
+        let marker = Marker {
+            producer: producer(value.producer)?,
+            number: value.number,
+            commits: value.commits,
+        };
+        Some(Ending {
+            transaction: transaction(value.transaction?),
+            marker,
+            decided_ms: value.decided_ms,
+        })
     };
-    let last =
-        |LastValue { producer: of, commits, is_forced }| Some(Last { producer: producer(of)?, commits, is_forced });
+    let last = |LastValue { producer: of, commits, is_forced }| {
+        Some(Last { producer: producer(of)?, commits, is_forced })
+    };
     let value = IdValue::decode(bytes).ok()?;
     Some(Id {
         producer: producer(value.producer)?,

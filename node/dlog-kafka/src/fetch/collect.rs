@@ -50,9 +50,13 @@ pub(super) async fn collect(
     let began = Instant::now();
     let mut deadline = began + Duration::from_millis(asked.max_wait_ms.max(0) as u64).min(WAIT_MAX);
     let bytes_min = usize::try_from(asked.min_bytes).unwrap_or_default();
-    let bytes_max = usize::try_from(asked.max_bytes).unwrap_or_default().min(limits::KAFKA_ANSWER_BYTES_MAX);
+    let bytes_max =
+        usize::try_from(asked.max_bytes).unwrap_or_default().min(limits::KAFKA_ANSWER_BYTES_MAX);
     // An answer has the bytes of one second at most, so that the client's pauses stay short.
-    let bytes_max = broker.caller.quota(Direction::Consume).map_or(bytes_max, |rate| bytes_max.min(rate as usize));
+    let bytes_max = broker
+        .caller
+        .quota(Direction::Consume)
+        .map_or(bytes_max, |rate| bytes_max.min(rate as usize));
     let mut permissions_changed = std::pin::pin!(broker.context().auth().changed());
     let mut memory_needed = std::pin::pin!(broker.budget.needed_by_others());
     let mut found = Found::default();
@@ -60,7 +64,9 @@ pub(super) async fn collect(
     loop {
         let next_check = (!matches!(replicas, Replicas::Leader)).then(|| parts.check_followers());
         for key in parts.take_changed() {
-            let Some(part) = parts.visit(broker, key, isolation(asked.isolation_level)) else { continue };
+            let Some(part) = parts.visit(broker, key, isolation(asked.isolation_level)) else {
+                continue;
+            };
             if bytes_min == 0 || asked.max_wait_ms <= 0 {
                 part.until_readable(began + READABLE_TIMEOUT).await;
             }
@@ -69,12 +75,16 @@ pub(super) async fn collect(
                 session.redirects.send_to_follower(broker, part, rack);
             }
             let news = part.count_news();
-            (found.bytes, found.is_uncounted) = (found.bytes + news.unwrap_or(0), found.is_uncounted || news.is_none());
+            (found.bytes, found.is_uncounted) =
+                (found.bytes + news.unwrap_or(0), found.is_uncounted || news.is_none());
             found.is_settled |= part.is_settled();
             found.ready.extend(part.has_more().then_some(key));
         }
         let is_late = Instant::now() >= deadline;
-        let is_due = is_late || found.is_settled || found.is_uncounted || found.bytes >= enough.min(bytes_max);
+        let is_due = is_late
+            || found.is_settled
+            || found.is_uncounted
+            || found.bytes >= enough.min(bytes_max);
         if is_due && !found.ready.is_empty() {
             let mut reading = Answer::new(broker.context().memory(), session.reads_memory);
             reading.memory_timeout = MEMORY_TIMEOUT;
@@ -91,7 +101,11 @@ pub(super) async fn collect(
             found.ready.iter().for_each(|key| parts.drop_batches(*key));
             (found.bytes, found.is_uncounted) = (reading.bytes(), false);
         }
-        if found.is_settled || is_late || (bytes_min == 0 && found.ready.is_empty()) || parts.is_empty() {
+        if found.is_settled
+            || is_late
+            || (bytes_min == 0 && found.ready.is_empty())
+            || parts.is_empty()
+        {
             break None;
         }
         tokio::select! {
@@ -121,14 +135,19 @@ async fn read(
     let mut is_cut = false;
     for key in parts.in_turn(&found.ready) {
         let part = parts.get(key);
-        let (Some((reader, _)), Some(from), true) = (&part.reader, part.from(), part.has_more()) else { continue };
+        let (Some((reader, _)), Some(from), true) = (&part.reader, part.from(), part.has_more())
+        else {
+            continue;
+        };
         let before = reading.bytes();
         let end = part.read_bound;
         if before >= bytes_max.max(1) {
             return true;
         }
         let wanted = part.bytes_max().min(bytes_max - before);
-        let Some(read) = reading.read(reader, from..end, wanted).await.transpose() else { return true };
+        let Some(read) = reading.read(reader, from..end, wanted).await.transpose() else {
+            return true;
+        };
         match read {
             // Only the first batch of the answer may exceed the limit, so that the client can go on.
             Ok(Read::Batches(_)) if before > 0 && reading.bytes() > bytes_max => return true,

@@ -48,14 +48,20 @@ impl Topic {
     pub fn find(&self, broker: &Broker) -> Result<TopicId, i16> {
         let context = broker.context();
         let named = match self.id {
-            Some(id) => {
-                topic_ids::topic_of(context.cluster_id(), id).map(TopicRef::Id).ok_or(ResponseError::UnknownTopicId)
-            }
-            None => self.name.parse().map(TopicRef::Name).map_err(|_| ResponseError::UnknownTopicOrPartition),
+            Some(id) => topic_ids::topic_of(context.cluster_id(), id)
+                .map(TopicRef::Id)
+                .ok_or(ResponseError::UnknownTopicId),
+            None => self
+                .name
+                .parse()
+                .map(TopicRef::Name)
+                .map_err(|_| ResponseError::UnknownTopicOrPartition),
         };
         let named = named.map_err(|error| error.code())?;
         let to_kafka = |error: ErrorDetail| match named {
-            TopicRef::Id(_) if error.code != ErrorCode::PermissionDenied => ResponseError::UnknownTopicId.code(),
+            TopicRef::Id(_) if error.code != ErrorCode::PermissionDenied => {
+                ResponseError::UnknownTopicId.code()
+            }
             _ => errors::number(&error),
         };
         lookup::topic_for(&broker.caller, Operation::Read, &context.catalogue(), &named)
@@ -67,8 +73,8 @@ impl Topic {
 fn log_of(broker: &Broker, topic: TopicId, index: i32) -> Result<LogId, i16> {
     let catalogue = broker.context().catalogue();
     let index = PartitionIndex(u32::try_from(index).unwrap_or(u32::MAX));
-    let found =
-        lookup::topic(&catalogue, &TopicRef::Id(topic)).and_then(|info| lookup::partition(&catalogue, info, index));
+    let found = lookup::topic(&catalogue, &TopicRef::Id(topic))
+        .and_then(|info| lookup::partition(&catalogue, info, index));
     found.map(|partition| partition.log).map_err(|error| errors::number(&error))
 }
 
@@ -118,14 +124,18 @@ impl Part {
     pub fn look_up(&mut self, broker: &Broker, topic: Result<TopicId, i16>, isolation: Isolation) {
         let log = topic.and_then(|topic| log_of(broker, topic, self.asked.partition));
         self.answer = PartitionAnswer { index: self.asked.partition, ..PartitionAnswer::default() };
-        (self.reader, self.follows, self.end_checked, self.leader, self.wait) = (None, true, false, None, None);
+        (self.reader, self.follows, self.end_checked, self.leader, self.wait) =
+            (None, true, false, None, None);
         match log.map(|log| (log, broker.context().replica(log).ok())) {
-            Ok((_, Some(replica))) => self.reader = Some((PartitionReader::new(&replica, isolation), replica.watch())),
+            Ok((_, Some(replica))) => {
+                self.reader = Some((PartitionReader::new(&replica, isolation), replica.watch()))
+            }
             Ok((log, None)) => {
                 self.refuse(ResponseError::NotLeaderOrFollower);
                 self.leader = other_leader(broker, log);
                 // A redirect has no error, and clients would compute their lag from zeros.
-                (self.answer.high_watermark, self.answer.last_stable, self.answer.log_start) = (-1, -1, -1);
+                (self.answer.high_watermark, self.answer.last_stable, self.answer.log_start) =
+                    (-1, -1, -1);
             }
             Err(error) => self.answer.error = error,
         }
@@ -142,7 +152,8 @@ impl Part {
         if self.is_unfinished() {
             (self.counted, self.wait) = (None, None);
         }
-        Some(std::mem::take(&mut self.answer)).filter(|answer| !is_known || !answer.batches.is_empty())
+        Some(std::mem::take(&mut self.answer))
+            .filter(|answer| !is_known || !answer.batches.is_empty())
     }
 
     /// The client's limit for this partition.
@@ -167,7 +178,11 @@ impl Part {
     pub fn drop_batches(&mut self) {
         let bytes = std::mem::take(&mut self.answer.batches).iter().map(|batch| batch.len()).sum();
         self.answer.aborts = Vec::new();
-        self.counted = if self.wait.is_none() { self.bytes_at_bound.map(|count| (bytes, count)) } else { None };
+        self.counted = if self.wait.is_none() {
+            self.bytes_at_bound.map(|count| (bytes, count))
+        } else {
+            None
+        };
     }
 
     /// Ends when the partition has changed since it was refreshed, or its read can be repeated.
@@ -197,7 +212,9 @@ impl Part {
     /// Adds the answer to the statistics.
     pub fn count(&self, broker: &Broker) {
         broker.count_error(ApiKey::Fetch, self.answer.error);
-        if let (Some((reader, _)), Some(from), false) = (&self.reader, self.from(), self.answer.batches.is_empty()) {
+        if let (Some((reader, _)), Some(from), false) =
+            (&self.reader, self.from(), self.answer.batches.is_empty())
+        {
             reader.count_sent(&self.answer.batches, from, &broker.context().metrics().consumed);
         }
     }
@@ -217,7 +234,8 @@ impl Part {
 
     /// Whether a session's next request must look at it, even if nothing changes.
     pub fn is_unfinished(&self) -> bool {
-        let is_unchecked = self.asked.fetch_offset > self.answer.high_watermark && !self.end_checked;
+        let is_unchecked =
+            self.asked.fetch_offset > self.answer.high_watermark && !self.end_checked;
         self.has_more() || self.is_settled() || is_unchecked || self.is_trimming
     }
 
@@ -250,22 +268,27 @@ impl Part {
         let replica = reader.replica.clone();
         let progress = *watch.borrow_and_update();
         let log_start = replica.log_start();
-        (self.answer.log_start, self.is_trimming) = (log_start.0 as i64, log_start < progress.log_start);
+        (self.answer.log_start, self.is_trimming) =
+            (log_start.0 as i64, log_start < progress.log_start);
         // Clients that stop at the end of a partition compare their position with this. So it
         // includes committed records that can't be read yet.
         self.answer.high_watermark = progress.high_watermark.0 as i64;
         self.answer.last_stable = progress.last_stable().0 as i64;
         self.read_bound = reader.bound(&progress);
-        let is_of_earlier_leader = (0..errors::epoch(progress.term)).contains(&self.asked.last_fetched_epoch);
+        let is_of_earlier_leader =
+            (0..errors::epoch(progress.term)).contains(&self.asked.last_fetched_epoch);
         if is_of_earlier_leader && self.asked.fetch_offset > progress.read_bound.0 as i64 {
             // Only the segments can tell whether the client's log has diverged.
             self.read_bound = self.read_bound.min(progress.read_bound);
         }
-        self.bytes_at_bound = (self.read_bound == progress.durable_bound).then_some(progress.durable_bytes);
+        self.bytes_at_bound =
+            (self.read_bound == progress.durable_bound).then_some(progress.durable_bytes);
         self.follows = progress.role != Role::Leader;
         let may_answer = match replicas {
             Replicas::Leader => !self.follows,
-            Replicas::Near(rack) => !self.follows || racks::serves(broker.context(), &replica, rack),
+            Replicas::Near(rack) => {
+                !self.follows || racks::serves(broker.context(), &replica, rack)
+            }
             Replicas::Any => true,
         };
         if replica.is_gone() || !may_answer {
@@ -274,7 +297,8 @@ impl Part {
         }
         replica.note_reader(&progress);
         if let Some(error) = wrong_epoch(self.asked.current_leader_epoch, progress.term) {
-            let is_fenced = error == ResponseError::FencedLeaderEpoch && progress.role == Role::Leader;
+            let is_fenced =
+                error == ResponseError::FencedLeaderEpoch && progress.role == Role::Leader;
             self.leader = is_fenced.then(|| (broker.context().node_id(), progress.term));
             return self.refuse(error);
         }
@@ -283,7 +307,9 @@ impl Part {
         }
         // A consumer that has lost nothing must not be reset to the end. Only a batch can move it
         // past deleted markers, and without one no reset skips a record.
-        if log_start < progress.high_watermark && self.from().is_some_and(|from| !replica.has_lost(from, log_start)) {
+        if log_start < progress.high_watermark
+            && self.from().is_some_and(|from| !replica.has_lost(from, log_start))
+        {
             self.asked.fetch_offset = self.asked.fetch_offset.max(self.answer.log_start);
         }
         let Some(from) = self.from().filter(|from| *from >= log_start) else {
@@ -295,7 +321,8 @@ impl Part {
             if let Ok(end) = replica.read_index(deadline).await {
                 self.end_checked = true;
                 if from > end {
-                    self.answer.diverging = diverging(&replica, self.asked.last_fetched_epoch, from, Some(end));
+                    self.answer.diverging =
+                        diverging(&replica, self.asked.last_fetched_epoch, from, Some(end));
                     if self.answer.diverging.is_none() {
                         self.refuse(ResponseError::OffsetOutOfRange);
                     }
@@ -322,7 +349,12 @@ pub fn wrong_epoch(known: i32, term: Term) -> Option<ResponseError> {
 /// Returns the epoch and offset where the client's log and this one diverge. Clients read only
 /// committed records, so this happens only if data was lost or a topic was created again.
 /// Everything below `from` must be readable here, unless the log ends before it, at `log_end`.
-fn diverging(replica: &ReplicaHandle, last_epoch: i32, from: Offset, log_end: Option<Offset>) -> Option<(i32, i64)> {
+fn diverging(
+    replica: &ReplicaHandle,
+    last_epoch: i32,
+    from: Offset,
+    log_end: Option<Offset>,
+) -> Option<(i32, i64)> {
     let last = Term(u64::try_from(last_epoch).ok()?);
     let (term, next) = replica.term_end(last)?;
     let end = next.or(log_end).filter(|next| *next < from);

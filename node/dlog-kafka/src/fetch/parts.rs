@@ -117,7 +117,10 @@ impl Parts {
     pub fn visit(&mut self, broker: &Broker, key: u64, isolation: Isolation) -> Option<&mut Part> {
         let part = &mut self.slots.get_mut(&key)?.part;
         if self.visited.insert(key) {
-            let topic = self.topics.entry(Arc::clone(&part.topic)).or_insert_with(|| part.topic.find(broker));
+            let topic = self
+                .topics
+                .entry(Arc::clone(&part.topic))
+                .or_insert_with(|| part.topic.find(broker));
             part.look_up(broker, *topic, isolation);
         }
         self.unwatched.insert(key);
@@ -135,7 +138,8 @@ impl Parts {
             let slot = self.slots.get_mut(&key).expect("it was visited");
             let bell = Waker::from(Arc::new(Bell(Arc::clone(&self.changes), key)));
             // Otherwise tokio would refuse to register more than some dozen waits at once.
-            let change = slot.change.insert(Box::pin(tokio::task::unconstrained(slot.part.next_change())));
+            let change =
+                slot.change.insert(Box::pin(tokio::task::unconstrained(slot.part.next_change())));
             if change.as_mut().poll(&mut Context::from_waker(&bell)).is_ready() {
                 bell.wake();
             }

@@ -30,7 +30,8 @@ impl Redirects {
     /// On a leader that has checked the part's offset: names the follower to read from, if there is one.
     pub(super) fn send_to_follower(&mut self, broker: &Broker, part: &mut Part, rack: &str) {
         let (Some((reader, _)), Some(from)) = (&part.reader, part.from()) else { return };
-        if part.follows || part.is_settled() || part.asked.fetch_offset > part.answer.high_watermark {
+        if part.follows || part.is_settled() || part.asked.fetch_offset > part.answer.high_watermark
+        {
             return;
         }
         let context = broker.context();
@@ -71,7 +72,9 @@ impl Redirects {
         }
         let has_stayed = matches!(self.0.remove(&log), Some(Redirect::Refused));
         let leader = other_leader(broker, log).map(|(leader, _)| leader);
-        let target = leader.or_else(|| if has_stayed { racks::other_replica(broker.context(), log) } else { None });
+        let target = leader.or_else(|| {
+            if has_stayed { racks::other_replica(broker.context(), log) } else { None }
+        });
         (part.answer.error, part.answer.diverging, part.leader) = (0, None, None);
         part.answer.read_at = target.map(|node| broker_id(node).0);
         if target.is_none() {
@@ -88,8 +91,9 @@ mod tests {
     #[test]
     fn a_consumer_that_comes_back_with_nothing_stays_for_a_while() {
         let (mut redirects, start) = (Redirects::default(), Instant::now());
-        let mut allows =
-            |log, from, second| redirects.allows(LogId(log), Offset(from), start + Duration::from_secs(second));
+        let mut allows = |log, from, second| {
+            redirects.allows(LogId(log), Offset(from), start + Duration::from_secs(second))
+        };
         assert!(allows(1, 5, 0) && allows(1, 9, 300), "it has read at the follower");
         assert!(!allows(1, 9, 360) && !allows(1, 20, 369), "the stay counts from its return");
         assert!(allows(2, 9, 369) && allows(1, 30, 370));

@@ -58,7 +58,9 @@ impl FetchSession {
             Some(held) if held.next_epoch != asked.session_epoch => {
                 return Err(ResponseError::InvalidFetchSessionEpoch);
             }
-            Some(held) if held.has_ids != has_ids => return Err(ResponseError::FetchSessionTopicIdError),
+            Some(held) if held.has_ids != has_ids => {
+                return Err(ResponseError::FetchSessionTopicIdError);
+            }
             Some(_) => {}
         }
         let mut session = held.take().expect("just seen");
@@ -81,7 +83,10 @@ impl FetchSession {
         let mut parts = Parts::default();
         for listed in &asked.topics {
             let topic = Topic::new(&listed.topic, has_ids.then_some(listed.topic_id));
-            listed.partitions.iter().for_each(|partition| _ = parts.add(Part::new(Arc::clone(&topic), partition)));
+            listed
+                .partitions
+                .iter()
+                .for_each(|partition| _ = parts.add(Part::new(Arc::clone(&topic), partition)));
         }
         FetchSession { parts, ..FetchSession::default() }
     }
@@ -97,13 +102,18 @@ impl FetchSession {
             for partition in &listed.partitions {
                 match self.keys.entry((Arc::clone(&topic), partition.partition)) {
                     Entry::Occupied(key) => self.parts.change(*key.get()).ask(partition),
-                    Entry::Vacant(free) => _ = free.insert(self.parts.add(Part::new(Arc::clone(&topic), partition))),
+                    Entry::Vacant(free) => {
+                        _ = free.insert(self.parts.add(Part::new(Arc::clone(&topic), partition)))
+                    }
                 }
             }
         }
         for listed in &asked.forgotten_topics_data {
             let topic = Topic::new(&listed.topic, self.has_ids.then_some(listed.topic_id));
-            let keys = listed.partitions.iter().filter_map(|index| self.keys.remove(&(Arc::clone(&topic), *index)));
+            let keys = listed
+                .partitions
+                .iter()
+                .filter_map(|index| self.keys.remove(&(Arc::clone(&topic), *index)));
             keys.for_each(|key| self.parts.remove(key));
         }
         let as_of = (broker.context().catalogue().applied(), asked.isolation_level);
@@ -118,8 +128,9 @@ impl FetchSession {
         if self.permits.as_ref().is_none_or(|held| held.num_permits() != self.keys.len()) {
             self.keys.shrink_to(2 * self.keys.len());
             self.permits = None;
-            self.permits =
-                Arc::clone(&broker.context().memory().session_partitions).try_acquire_many_owned(wanted).ok();
+            self.permits = Arc::clone(&broker.context().memory().session_partitions)
+                .try_acquire_many_owned(wanted)
+                .ok();
         }
         self.permits.is_some()
     }

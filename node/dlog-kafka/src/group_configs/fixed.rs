@@ -39,8 +39,11 @@ pub fn all(context: &NodeContext) -> Vec<Config> {
         documentation: Some(why.to_owned()),
     };
     let millis = context.config().kafka_members.heartbeat_interval.as_millis().to_string();
-    let heartbeat =
-        ("consumer.heartbeat.interval.ms", &*millis, "all groups have the nodes' --kafka-heartbeat-interval");
+    let heartbeat = (
+        "consumer.heartbeat.interval.ms",
+        &*millis,
+        "all groups have the nodes' --kafka-heartbeat-interval",
+    );
     OF_KAFKA.into_iter().chain([heartbeat]).map(config).collect()
 }
 
@@ -53,5 +56,9 @@ pub fn check(context: &NodeContext, name: &str, value: &str) -> Result<(), Kafka
     if config.value.eq_ignore_ascii_case(value.trim()) {
         return Ok(());
     }
-    Err(invalid(format!("{name} can only be {:?}: {}", config.value, config.documentation.unwrap_or_default())))
+    Err(invalid(format!(
+        "{name} can only be {:?}: {}",
+        config.value,
+        config.documentation.unwrap_or_default()
+    )))
 }

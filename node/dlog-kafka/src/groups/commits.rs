@@ -11,12 +11,15 @@ use dlog_groups::{Answer, Request};
 use dlog_node::auth::Operation;
 use dlog_replication::Catalogue;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
+use kafka_protocol::messages::offset_commit_response::{
+    OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+};
 use kafka_protocol::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 use kafka_protocol::messages::{
-    ApiKey, OffsetCommitRequest, OffsetCommitResponse, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+    ApiKey, OffsetCommitRequest, OffsetCommitResponse, TxnOffsetCommitRequest,
+    TxnOffsetCommitResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -31,11 +34,15 @@ macro_rules! offsets {
     ($request:ident, $retention_ms:expr) => {
         Vec::from_iter($request.topics.iter().map(|topic| {
             let partitions = topic.partitions.iter().map(|one| {
-                let metadata = one.committed_metadata.as_ref().map(StrBytes::to_string).unwrap_or_default();
+                let metadata =
+                    one.committed_metadata.as_ref().map(StrBytes::to_string).unwrap_or_default();
                 let offset = one.committed_offset;
                 let epoch = one.committed_leader_epoch;
                 let retention_ms = $retention_ms;
-                (one.partition_index, CommittedOffset { offset, epoch, metadata, retention_ms, ..Default::default() })
+                (
+                    one.partition_index,
+                    CommittedOffset { offset, epoch, metadata, retention_ms, ..Default::default() },
+                )
             });
             (topic.name.as_str(), partitions.collect())
         }))
@@ -50,19 +57,28 @@ pub async fn commit(broker: &Broker, request: OffsetCommitRequest) -> OffsetComm
         instance: request.group_instance_id.as_ref().map(StrBytes::to_string),
     };
     // Only versions 2 to 4 have the field. A client that has left it at 0 doesn't want its offsets deleted.
-    let offsets = offsets!(request, u64::try_from(request.retention_time_ms).ok().filter(|ms| *ms > 0));
-    let mut results = store(broker, ApiKey::OffsetCommit, from, offsets, Request::Commit).await.into_iter();
+    let offsets =
+        offsets!(request, u64::try_from(request.retention_time_ms).ok().filter(|ms| *ms > 0));
+    let mut results =
+        store(broker, ApiKey::OffsetCommit, from, offsets, Request::Commit).await.into_iter();
     let topics = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut results).map(|(requested, result)| {
-            let response = OffsetCommitResponsePartition::default().with_partition_index(requested.partition_index);
+            let response = OffsetCommitResponsePartition::default()
+                .with_partition_index(requested.partition_index);
             response.with_error_code(result.err().map_or(0, |error| error.code()))
         });
-        OffsetCommitResponseTopic::default().with_partitions(partitions.collect()).with_name(topic.name)
+        OffsetCommitResponseTopic::default()
+            .with_partitions(partitions.collect())
+            .with_name(topic.name)
     });
     OffsetCommitResponse::default().with_topics(topics.collect())
 }
 
-pub async fn stage(broker: &Broker, request: TxnOffsetCommitRequest, version: i16) -> TxnOffsetCommitResponse {
+pub async fn stage(
+    broker: &Broker,
+    request: TxnOffsetCommitRequest,
+    version: i16,
+) -> TxnOffsetCommitResponse {
     let key = ApiKey::TxnOffsetCommit;
     let id = request.transactional_id.as_str();
     let from = Membership {
@@ -87,11 +103,16 @@ pub async fn stage(broker: &Broker, request: TxnOffsetCommitRequest, version: i1
     let mut results = results.into_iter();
     let topics = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut results).map(|(requested, result)| {
-            let error = result.err().map_or(0, |error| transactions::in_version(key, version, error).code());
-            let response = TxnOffsetCommitResponsePartition::default().with_partition_index(requested.partition_index);
+            let error = result
+                .err()
+                .map_or(0, |error| transactions::in_version(key, version, error).code());
+            let response = TxnOffsetCommitResponsePartition::default()
+                .with_partition_index(requested.partition_index);
             response.with_error_code(error)
         });
-        TxnOffsetCommitResponseTopic::default().with_partitions(partitions.collect()).with_name(topic.name)
+        TxnOffsetCommitResponseTopic::default()
+            .with_partitions(partitions.collect())
+            .with_name(topic.name)
     });
     TxnOffsetCommitResponse::default().with_topics(topics.collect())
 }
@@ -125,22 +146,29 @@ async fn store(
     let group = from.group.clone();
     let knows_all = |catalogue: &Catalogue| {
         let mut topics = offsets.iter();
-        topics.all(|(topic, all)| all.iter().all(|(index, _)| partition_of(catalogue, topic, *index).is_some()))
+        topics.all(|(topic, all)| {
+            all.iter().all(|(index, _)| partition_of(catalogue, topic, *index).is_some())
+        })
     };
     let catalogue = catalogue(broker, key, &group, knows_all).await;
     let mut known: Vec<Result<Partition, ResponseError>> = Vec::new();
     for (topic, all) in &offsets {
         match &catalogue {
             Ok(catalogue) => {
-                let partitions = resolve(broker, key, catalogue, topic, all.iter().map(|(index, _)| *index));
+                let partitions =
+                    resolve(broker, key, catalogue, topic, all.iter().map(|(index, _)| *index));
                 let offsets = partitions.into_iter().zip(all);
-                known.extend(offsets.map(|(partition, (_, offset))| check_epoch(catalogue, partition?, offset)));
+                known
+                    .extend(offsets.map(|(partition, (_, offset))| {
+                        check_epoch(catalogue, partition?, offset)
+                    }));
             }
             Err(error) => known.extend(vec![Err(*error); all.len()]),
         }
     }
     let requested = offsets.into_iter().flat_map(|(_, all)| all).zip(&known);
-    let positions: Vec<_> = requested.filter_map(|((_, offset), partition)| Some((partition.ok()?, offset))).collect();
+    let positions: Vec<_> =
+        requested.filter_map(|((_, offset), partition)| Some((partition.ok()?, offset))).collect();
     // Even an empty commit would create the group.
     let answer = if positions.is_empty() {
         Ok(Answer::Committed(Vec::new()))

@@ -11,13 +11,16 @@ use dlog_node::api::groups::finding::catalogue_for;
 use dlog_node::auth::{Operation, Permission};
 use dlog_replication::Catalogue;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
+use kafka_protocol::messages::offset_delete_response::{
+    OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
+};
 use kafka_protocol::messages::offset_fetch_response::{
-    OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions, OffsetFetchResponseTopic,
-    OffsetFetchResponseTopics,
+    OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
+    OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use kafka_protocol::messages::{
-    ApiKey, OffsetDeleteRequest, OffsetDeleteResponse, OffsetFetchRequest, OffsetFetchResponse, TopicName,
+    ApiKey, OffsetDeleteRequest, OffsetDeleteResponse, OffsetFetchRequest, OffsetFetchResponse,
+    TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 use std::collections::BTreeMap;
@@ -31,7 +34,9 @@ const GROUP_ERROR_SINCE: i16 = 2;
 /// Checks the permission on a topic that a kind of request needs.
 fn check_topic(broker: &Broker, key: ApiKey, topic: &str) -> Result<(), ResponseError> {
     let operation = if key == ApiKey::OffsetFetch { Operation::Describe } else { Operation::Read };
-    let allowed = broker.may(Permission::topic(operation, topic)).map_err(|_| ResponseError::TopicAuthorizationFailed);
+    let allowed = broker
+        .may(Permission::topic(operation, topic))
+        .map_err(|_| ResponseError::TopicAuthorizationFailed);
     allowed.inspect_err(|error| broker.count_error(key, error.code()))
 }
 
@@ -44,7 +49,8 @@ pub(super) fn resolve(
     indexes: impl Iterator<Item = i32>,
 ) -> Vec<Result<Partition, ResponseError>> {
     let allowed = check_topic(broker, key, topic);
-    let find = |index| partition_of(catalogue, topic, index).ok_or(ResponseError::UnknownTopicOrPartition);
+    let find =
+        |index| partition_of(catalogue, topic, index).ok_or(ResponseError::UnknownTopicOrPartition);
     indexes.map(|index| allowed.and_then(|()| find(index))).collect()
 }
 
@@ -66,26 +72,34 @@ impl Found {
     }
 }
 
-pub async fn fetch(broker: &Broker, request: OffsetFetchRequest, version: i16) -> OffsetFetchResponse {
+pub async fn fetch(
+    broker: &Broker,
+    request: OffsetFetchRequest,
+    version: i16,
+) -> OffsetFetchResponse {
     if version < SEVERAL_SINCE {
-        let wanted: Wanted =
-            request.topics.map(|all| all.into_iter().map(|topic| (topic.name, topic.partition_indexes)).collect());
+        let wanted: Wanted = request.topics.map(|all| {
+            all.into_iter().map(|topic| (topic.name, topic.partition_indexes)).collect()
+        });
         let named = wanted.clone();
-        let (found, error) = match find(broker, &request.group_id, wanted, request.require_stable).await {
-            Ok(found) => (found, 0),
-            // Older versions have an error for each partition only.
-            Err(error) if version < GROUP_ERROR_SINCE => {
-                (named.into_iter().flatten().map(|topic| Found::refused(topic, error)).collect(), error.code())
-            }
-            Err(error) => (Vec::new(), error.code()),
-        };
+        let (found, error) =
+            match find(broker, &request.group_id, wanted, request.require_stable).await {
+                Ok(found) => (found, 0),
+                // Older versions have an error for each partition only.
+                Err(error) if version < GROUP_ERROR_SINCE => (
+                    named.into_iter().flatten().map(|topic| Found::refused(topic, error)).collect(),
+                    error.code(),
+                ),
+                Err(error) => (Vec::new(), error.code()),
+            };
         let topics = found.into_iter().map(old_topic_response).collect();
         return OffsetFetchResponse::default().with_topics(topics).with_error_code(error);
     }
     let mut groups = Vec::new();
     for group in request.groups {
-        let wanted =
-            group.topics.map(|all| all.into_iter().map(|topic| (topic.name, topic.partition_indexes)).collect());
+        let wanted = group.topics.map(|all| {
+            all.into_iter().map(|topic| (topic.name, topic.partition_indexes)).collect()
+        });
         let response = OffsetFetchResponseGroup::default();
         let response = match find(broker, &group.group_id, wanted, request.require_stable).await {
             Ok(found) => response.with_topics(found.into_iter().map(topic_response).collect()),
@@ -127,7 +141,8 @@ fn topic_response(Found { topic, partitions }: Found) -> OffsetFetchResponseTopi
 fn to_kafka(position: Position) -> (i16, i64, i32, StrBytes) {
     let error = position.as_ref().err().map_or(0, ResponseError::code);
     let none = || CommittedOffset { offset: -1, epoch: -1, ..CommittedOffset::default() };
-    let CommittedOffset { offset, epoch, metadata, .. } = position.ok().flatten().unwrap_or_else(none);
+    let CommittedOffset { offset, epoch, metadata, .. } =
+        position.ok().flatten().unwrap_or_else(none);
     (error, offset, epoch, StrBytes::from_string(metadata))
 }
 
@@ -138,17 +153,28 @@ pub(super) async fn catalogue(
     group: &str,
     is_enough: impl FnOnce(&Catalogue) -> bool,
 ) -> Result<Arc<Catalogue>, ResponseError> {
-    super::check_permission(broker, key, group).inspect_err(|error| broker.count_error(key, error.code()))?;
+    super::check_permission(broker, key, group)
+        .inspect_err(|error| broker.count_error(key, error.code()))?;
     let found = catalogue_for(broker.context(), &broker.metadata, group, is_enough).await;
-    found.map_err(|error| super::not_here(&error)).inspect_err(|error| broker.count_error(key, error.code()))
+    found
+        .map_err(|error| super::not_here(&error))
+        .inspect_err(|error| broker.count_error(key, error.code()))
 }
 
 /// With `only_stable`, a partition gets an error while a transaction may still change its offset.
-async fn find(broker: &Broker, group: &str, wanted: Wanted, only_stable: bool) -> Result<Vec<Found>, ResponseError> {
+async fn find(
+    broker: &Broker,
+    group: &str,
+    wanted: Wanted,
+    only_stable: bool,
+) -> Result<Vec<Found>, ResponseError> {
     let catalogue = catalogue(broker, ApiKey::OffsetFetch, group, |_| true).await?;
     let partitions = wanted.as_ref().map(|topics| {
         let known = |(topic, indexes): &(TopicName, Vec<i32>)| {
-            indexes.iter().filter_map(|index| partition_of(&catalogue, topic, *index)).collect::<Vec<_>>()
+            indexes
+                .iter()
+                .filter_map(|index| partition_of(&catalogue, topic, *index))
+                .collect::<Vec<_>>()
         };
         topics.iter().flat_map(known).collect()
     });
@@ -163,7 +189,8 @@ async fn find(broker: &Broker, group: &str, wanted: Wanted, only_stable: bool) -
         _ => return Err(ResponseError::UnknownServerError),
     };
     let offsets = offsets.into_iter().map(|(partition, offset)| (partition, Ok(Some(offset))));
-    let unstable = unstable.into_iter().map(|partition| (partition, Err(ResponseError::UnstableOffsetCommit)));
+    let unstable =
+        unstable.into_iter().map(|partition| (partition, Err(ResponseError::UnstableOffsetCommit)));
     let known: BTreeMap<Partition, Position> = offsets.chain(unstable).collect();
     let Some(wanted) = wanted else {
         return Ok(by_topic(&catalogue, known)
@@ -176,7 +203,8 @@ async fn find(broker: &Broker, group: &str, wanted: Wanted, only_stable: bool) -
             return Found::refused((topic, indexes), error);
         }
         let position = |index: i32| known.get(&partition_of(&catalogue, &topic, index)?).cloned();
-        let partitions = indexes.into_iter().map(|index| (index, position(index).unwrap_or(Ok(None)))).collect();
+        let partitions =
+            indexes.into_iter().map(|index| (index, position(index).unwrap_or(Ok(None)))).collect();
         Found { topic, partitions }
     };
     Ok(wanted.into_iter().map(find).collect())
@@ -197,7 +225,8 @@ fn by_topic(catalogue: &Catalogue, known: BTreeMap<Partition, Position>) -> Vec<
 
 /// Deletes committed offsets, except in topics that a member reads.
 pub async fn delete(broker: &Broker, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
-    let refused = |error: ResponseError| OffsetDeleteResponse::default().with_error_code(error.code());
+    let refused =
+        |error: ResponseError| OffsetDeleteResponse::default().with_error_code(error.code());
     let group = request.group_id.to_string();
     let catalogue = match catalogue(broker, ApiKey::OffsetDelete, &group, |_| true).await {
         Ok(catalogue) => catalogue,
@@ -209,21 +238,25 @@ pub async fn delete(broker: &Broker, request: OffsetDeleteRequest) -> OffsetDele
     });
     let known: Vec<Vec<Result<Partition, ResponseError>>> = known.collect();
     let topics = request.topics.iter().zip(&known);
-    let topics = topics.map(|(topic, known)| (topic.name.to_string(), known.iter().flatten().copied().collect()));
+    let topics = topics
+        .map(|(topic, known)| (topic.name.to_string(), known.iter().flatten().copied().collect()));
     let wish = Request::DeleteUnusedOffsets { group: group.clone(), topics: topics.collect() };
     let results = match ask(broker, ApiKey::OffsetDelete, &group, wish).await {
         Ok(Answer::Deleted(results)) => results,
         Ok(_) => return refused(ResponseError::UnknownServerError),
         Err(error) => return refused(error),
     };
-    let topics = request.topics.into_iter().zip(known).zip(results).map(|((topic, known), result)| {
-        let partitions = topic.partitions.iter().zip(known).map(|(requested, known)| {
-            let error = known.err().or_else(|| result.as_ref().err().map(super::number));
-            OffsetDeleteResponsePartition::default()
-                .with_partition_index(requested.partition_index)
-                .with_error_code(error.map_or(0, |error| error.code()))
+    let topics =
+        request.topics.into_iter().zip(known).zip(results).map(|((topic, known), result)| {
+            let partitions = topic.partitions.iter().zip(known).map(|(requested, known)| {
+                let error = known.err().or_else(|| result.as_ref().err().map(super::number));
+                OffsetDeleteResponsePartition::default()
+                    .with_partition_index(requested.partition_index)
+                    .with_error_code(error.map_or(0, |error| error.code()))
+            });
+            OffsetDeleteResponseTopic::default()
+                .with_partitions(partitions.collect())
+                .with_name(topic.name)
         });
-        OffsetDeleteResponseTopic::default().with_partitions(partitions.collect()).with_name(topic.name)
-    });
     OffsetDeleteResponse::default().with_topics(topics.collect())
 }

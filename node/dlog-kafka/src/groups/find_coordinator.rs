@@ -25,12 +25,17 @@ pub async fn answer(
     version: i16,
 ) -> Result<FindCoordinatorResponse, Fault> {
     let answer = find_all(broker, request, version).await;
-    let mut errors = answer.coordinators.iter().map(|found| found.error_code).chain([answer.error_code]);
+    let mut errors =
+        answer.coordinators.iter().map(|found| found.error_code).chain([answer.error_code]);
     errors.try_for_each(|error| elsewhere::check_repeatable(broker, error))?;
     Ok(answer)
 }
 
-async fn find_all(broker: &Broker, request: FindCoordinatorRequest, version: i16) -> FindCoordinatorResponse {
+async fn find_all(
+    broker: &Broker,
+    request: FindCoordinatorRequest,
+    version: i16,
+) -> FindCoordinatorResponse {
     let kind = request.key_type;
     let response = FindCoordinatorResponse::default();
     if version >= SEVERAL_SINCE {
@@ -38,8 +43,12 @@ async fn find_all(broker: &Broker, request: FindCoordinatorRequest, version: i16
         for key in request.coordinator_keys {
             let coordinator = Coordinator::default().with_node_id(BrokerId(-1)).with_port(-1);
             found.push(match find(broker, &key, kind).await {
-                Ok((node, host, port)) => coordinator.with_node_id(node).with_host(host).with_port(port),
-                Err(error) => coordinator.with_error_code(error.code()).with_error_message(why(kind, error)),
+                Ok((node, host, port)) => {
+                    coordinator.with_node_id(node).with_host(host).with_port(port)
+                }
+                Err(error) => {
+                    coordinator.with_error_code(error.code()).with_error_message(why(kind, error))
+                }
             });
             let last = found.last_mut().expect("just pushed");
             last.key = key;
@@ -49,7 +58,8 @@ async fn find_all(broker: &Broker, request: FindCoordinatorRequest, version: i16
     match find(broker, &request.key, kind).await {
         Ok((node, host, port)) => response.with_node_id(node).with_host(host).with_port(port),
         Err(error) => {
-            let response = response.with_error_code(error.code()).with_error_message(why(kind, error));
+            let response =
+                response.with_error_code(error.code()).with_error_message(why(kind, error));
             response.with_node_id(BrokerId(-1)).with_port(-1)
         }
     }
@@ -59,16 +69,23 @@ async fn find_all(broker: &Broker, request: FindCoordinatorRequest, version: i16
 fn why(kind: i8, error: ResponseError) -> Option<StrBytes> {
     let text = match (kind, error) {
         (TRANSACTION, ResponseError::InvalidRequest) => transactions::NOT_ENABLED,
-        (_, ResponseError::InvalidRequest) => "dlog has coordinators only for consumer groups and transactions",
+        (_, ResponseError::InvalidRequest) => {
+            "dlog has coordinators only for consumer groups and transactions"
+        }
         _ => return None,
     };
     Some(StrBytes::from_static_str(text))
 }
 
-async fn find(broker: &Broker, key: &str, kind: i8) -> Result<(BrokerId, StrBytes, i32), ResponseError> {
+async fn find(
+    broker: &Broker,
+    key: &str,
+    kind: i8,
+) -> Result<(BrokerId, StrBytes, i32), ResponseError> {
     let found = leader(broker, key, kind).await;
     let place = found.and_then(|node| {
-        let (host, port) = endpoint(broker.context(), node).ok_or(ResponseError::CoordinatorNotAvailable)?;
+        let (host, port) =
+            endpoint(broker.context(), node).ok_or(ResponseError::CoordinatorNotAvailable)?;
         Ok((broker_id(node), StrBytes::from_string(host), port))
     });
     place.inspect_err(|error| broker.count_error(ApiKey::FindCoordinator, error.code()))
@@ -88,6 +105,10 @@ async fn leader(broker: &Broker, key: &str, kind: i8) -> Result<NodeId, Response
     found.map_err(|error| {
         tracing::warn!(%error, "a consumer group or transactional id has no coordinator");
         let is_old = error.code == ErrorCode::Unsupported;
-        if is_old { ResponseError::UnsupportedVersion } else { ResponseError::CoordinatorNotAvailable }
+        if is_old {
+            ResponseError::UnsupportedVersion
+        } else {
+            ResponseError::CoordinatorNotAvailable
+        }
     })
 }

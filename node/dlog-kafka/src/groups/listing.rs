@@ -13,8 +13,8 @@ use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::messages::{
-    ApiKey, DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse,
-    ListGroupsRequest, ListGroupsResponse,
+    ApiKey, DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest,
+    DescribeGroupsResponse, ListGroupsRequest, ListGroupsResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -41,10 +41,16 @@ pub async fn list(broker: &Broker, request: ListGroupsRequest) -> ListGroupsResp
         ListedGroup::default()
             .with_group_type(group_type(&group).into())
             .with_group_id(StrBytes::from_string(group.group).into())
-            .with_protocol_type(if group.is_queue { SHARE.into() } else { protocol_type(group.kind, group.phase) })
+            .with_protocol_type(if group.is_queue {
+                SHARE.into()
+            } else {
+                protocol_type(group.kind, group.phase)
+            })
             .with_group_state(state(group.phase, group.is_shared).into())
     };
-    ListGroupsResponse::default().with_error_code(error).with_groups(groups.into_iter().map(listed).collect())
+    ListGroupsResponse::default()
+        .with_error_code(error)
+        .with_groups(groups.into_iter().map(listed).collect())
 }
 
 fn group_type(group: &Listed) -> &'static str {
@@ -62,17 +68,27 @@ pub(super) fn state(phase: PhaseName, is_shared: bool) -> &'static str {
 /// Kafka's tools show only groups of consumers and groups without a type. When dlog's own reader has
 /// left, its group is one of the latter: it has nothing but committed offsets.
 fn protocol_type(kind: String, phase: PhaseName) -> StrBytes {
-    if kind == SOLE_READER && phase == PhaseName::Empty { StrBytes::default() } else { StrBytes::from_string(kind) }
+    if kind == SOLE_READER && phase == PhaseName::Empty {
+        StrBytes::default()
+    } else {
+        StrBytes::from_string(kind)
+    }
 }
 
 /// Describes groups and their members.
-pub async fn describe(broker: &Broker, request: DescribeGroupsRequest, version: i16) -> DescribeGroupsResponse {
+pub async fn describe(
+    broker: &Broker,
+    request: DescribeGroupsRequest,
+    version: i16,
+) -> DescribeGroupsResponse {
     let mut groups = Vec::new();
     for group in request.groups {
         let wish = Request::Describe { group: group.to_string() };
         let response = DescribedGroup::default();
         let answer = match ask(broker, ApiKey::DescribeGroups, &group, wish).await {
-            Ok(Answer::Described(Described { queue_topics: Some(_), .. })) => Err(ResponseError::GroupIdNotFound),
+            Ok(Answer::Described(Described { queue_topics: Some(_), .. })) => {
+                Err(ResponseError::GroupIdNotFound)
+            }
             answer => answer,
         };
         let response = match answer {
@@ -84,7 +100,8 @@ pub async fn describe(broker: &Broker, request: DescribeGroupsRequest, version: 
             Err(error) => response.with_error_code(error.code()),
         };
         let has_operations = request.include_authorized_operations && response.error_code == 0;
-        let operations = if has_operations { authorized::on_group(broker, &group) } else { NO_OPERATIONS };
+        let operations =
+            if has_operations { authorized::on_group(broker, &group) } else { NO_OPERATIONS };
         groups.push(response.with_group_id(group).with_authorized_operations(operations));
     }
     DescribeGroupsResponse::default().with_groups(groups)
@@ -105,7 +122,11 @@ fn describe_one(response: DescribedGroup, group: Described) -> DescribedGroup {
     response
         .with_group_state(StrBytes::from_static_str(group.phase.name()))
         .with_protocol_type(protocol_type(group.kind, group.phase))
-        .with_protocol_data(if is_stable { StrBytes::from_string(group.protocol) } else { StrBytes::default() })
+        .with_protocol_data(if is_stable {
+            StrBytes::from_string(group.protocol)
+        } else {
+            StrBytes::default()
+        })
         .with_members(group.members.into_iter().map(member).collect())
 }
 
@@ -116,7 +137,8 @@ pub async fn delete(broker: &Broker, request: DeleteGroupsRequest) -> DeleteGrou
     for group in request.groups_names {
         let delete = Request::Delete { group: group.to_string(), keeps_settings };
         let error = ask(broker, ApiKey::DeleteGroups, &group, delete).await.err();
-        let result = DeletableGroupResult::default().with_error_code(error.map_or(0, |error| error.code()));
+        let result =
+            DeletableGroupResult::default().with_error_code(error.map_or(0, |error| error.code()));
         results.push(result.with_group_id(group));
     }
     DeleteGroupsResponse::default().with_results(results)

@@ -9,8 +9,8 @@ use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::leave_group_response::MemberResponse;
 use kafka_protocol::messages::{
-    ApiKey, HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest,
-    LeaveGroupResponse, SyncGroupRequest, SyncGroupResponse,
+    ApiKey, HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse,
+    LeaveGroupRequest, LeaveGroupResponse, SyncGroupRequest, SyncGroupResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 use std::net::IpAddr;
@@ -48,7 +48,12 @@ impl Client<'_> {
 }
 
 /// Adds a member to its group. Waits until all other members have joined as well.
-pub async fn join(broker: &Broker, client: Client<'_>, request: JoinGroupRequest, version: i16) -> JoinGroupResponse {
+pub async fn join(
+    broker: &Broker,
+    client: Client<'_>,
+    request: JoinGroupRequest,
+    version: i16,
+) -> JoinGroupResponse {
     let millis = |ms: i32| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
     let session = millis(request.session_timeout_ms);
     let group = request.group_id.to_string();
@@ -61,7 +66,11 @@ pub async fn join(broker: &Broker, client: Client<'_>, request: JoinGroupRequest
         session,
         rebalance: if version >= 1 { millis(request.rebalance_timeout_ms) } else { session },
         kind: request.protocol_type.to_string(),
-        protocols: request.protocols.into_iter().map(|known| (known.name.to_string(), known.metadata)).collect(),
+        protocols: request
+            .protocols
+            .into_iter()
+            .map(|known| (known.name.to_string(), known.metadata))
+            .collect(),
         names_id_first: version >= NAMES_ID_SINCE,
         fresh_id: client.fresh_id(),
     };
@@ -81,7 +90,9 @@ pub async fn join(broker: &Broker, client: Client<'_>, request: JoinGroupRequest
     }
     match context.ask_group(&group, Request::Join(join)).await {
         Ok(Ok(Answer::Joined(joined))) => joined_response(joined, version),
-        Ok(Err(GroupError::IdRequired(id))) => refused(ResponseError::MemberIdRequired, StrBytes::from_string(id)),
+        Ok(Err(GroupError::IdRequired(id))) => {
+            refused(ResponseError::MemberIdRequired, StrBytes::from_string(id))
+        }
         Ok(Err(GroupError::Queue)) => refused(ResponseError::InconsistentGroupProtocol, member),
         Ok(Err(error)) => refused(super::refusal_of_join(broker, &group, &error), member),
         Ok(Ok(_)) => refused(ResponseError::UnknownServerError, member),
@@ -99,7 +110,8 @@ fn joined_response(joined: Joined, version: i16) -> JoinGroupResponse {
     // An older client that learns that it leads would send a new assignment, which nobody expects.
     // So the answer doesn't name it as the leader.
     let follows = joined.skips_assignment && version < SKIPS_SINCE;
-    let (leader, members) = if follows { (String::new(), Vec::new()) } else { (joined.leader, joined.members) };
+    let (leader, members) =
+        if follows { (String::new(), Vec::new()) } else { (joined.leader, joined.members) };
     JoinGroupResponse::default()
         .with_generation_id(joined.generation)
         .with_protocol_type(Some(StrBytes::from_string(joined.kind)))
@@ -120,9 +132,13 @@ pub async fn sync(broker: &Broker, request: SyncGroupRequest, version: i16) -> S
     };
     let group = from.group.clone();
     // A missing name becomes the empty one, which is no protocol of any group.
-    let text =
-        |text: Option<StrBytes>| (version >= SYNC_NAMES_PROTOCOL_SINCE).then(|| text.unwrap_or_default().to_string());
-    let given = request.assignments.into_iter().map(|given| (given.member_id.to_string(), given.assignment));
+    let text = |text: Option<StrBytes>| {
+        (version >= SYNC_NAMES_PROTOCOL_SINCE).then(|| text.unwrap_or_default().to_string())
+    };
+    let given = request
+        .assignments
+        .into_iter()
+        .map(|given| (given.member_id.to_string(), given.assignment));
     let protocol = (text(request.protocol_type), text(request.protocol_name));
     let sync = Sync { from, protocol, assignments: given.collect() };
     let response = SyncGroupResponse::default();
@@ -150,7 +166,11 @@ pub async fn heartbeat(broker: &Broker, request: HeartbeatRequest) -> HeartbeatR
 }
 
 /// Removes members from their group.
-pub async fn leave(broker: &Broker, request: LeaveGroupRequest, version: i16) -> LeaveGroupResponse {
+pub async fn leave(
+    broker: &Broker,
+    request: LeaveGroupRequest,
+    version: i16,
+) -> LeaveGroupResponse {
     let group = request.group_id.to_string();
     let leavers = if version >= SEVERAL_LEAVE_SINCE {
         request.members
@@ -161,14 +181,17 @@ pub async fn leave(broker: &Broker, request: LeaveGroupRequest, version: i16) ->
         member: member.member_id.to_string(),
         instance: member.group_instance_id.as_ref().map(|id| id.to_string()),
     };
-    let wish = Request::Leave { group: group.clone(), members: leavers.iter().map(leaver).collect() };
+    let wish =
+        Request::Leave { group: group.clone(), members: leavers.iter().map(leaver).collect() };
     let response = LeaveGroupResponse::default();
     let results = match ask(broker, ApiKey::LeaveGroup, &group, wish).await {
         Ok(Answer::Left(results)) => results,
         Ok(_) => return response.with_error_code(ResponseError::UnknownServerError.code()),
         Err(error) => return response.with_error_code(error.code()),
     };
-    let code = |result: &Result<(), GroupError>| result.as_ref().err().map_or(0, |error| super::number(error).code());
+    let code = |result: &Result<(), GroupError>| {
+        result.as_ref().err().map_or(0, |error| super::number(error).code())
+    };
     if version < SEVERAL_LEAVE_SINCE {
         return response.with_error_code(results.first().map_or(0, code));
     }

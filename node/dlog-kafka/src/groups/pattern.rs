@@ -36,11 +36,16 @@ impl Pattern {
     }
 
     /// The names that it matches as a whole.
-    pub(super) fn select<'a>(mut self, names: impl Iterator<Item = &'a str>) -> Result<Vec<&'a str>, String> {
+    pub(super) fn select<'a>(
+        mut self,
+        names: impl Iterator<Item = &'a str>,
+    ) -> Result<Vec<&'a str>, String> {
         let mut matches = Vec::new();
         for name in names {
-            let longest = self.0.try_search_fwd(&mut self.1, &Input::new(name).anchored(Anchored::Yes));
-            let longest = longest.map_err(|_| "the regular expression takes too long for the names of the topics")?;
+            let longest =
+                self.0.try_search_fwd(&mut self.1, &Input::new(name).anchored(Anchored::Yes));
+            let longest = longest
+                .map_err(|_| "the regular expression takes too long for the names of the topics")?;
             matches.extend(longest.filter(|end| end.offset() == name.len()).map(|_| name));
         }
         Ok(matches)
@@ -81,7 +86,12 @@ mod tests {
     #[test]
     fn a_pattern_matches_whole_names() {
         let names = ["a", "ab", "a.b", "axb", "ba", "A1"];
-        let cases = [("a|ab", "a ab"), ("(^a.*?b$)", "ab a.b axb"), (r"\Qa.\E\w+", "a.b"), (r"(?i)a\d", "A1")];
+        let cases = [
+            ("a|ab", "a ab"),
+            ("(^a.*?b$)", "ab a.b axb"),
+            (r"\Qa.\E\w+", "a.b"),
+            (r"(?i)a\d", "A1"),
+        ];
         for (text, expected) in cases {
             let pattern = Pattern::new(text).expect("it is valid");
             assert_eq!(pattern.select(names.into_iter()).expect("in time").join(" "), expected);
@@ -90,7 +100,8 @@ mod tests {
 
     #[test]
     fn everyday_patterns_of_kafkas_users_work() {
-        let words = "orders payments users carts stock mails audit clicks prices returns".split(' ');
+        let words =
+            "orders payments users carts stock mails audit clicks prices returns".split(' ');
         let ten = Vec::from_iter(words.map(|word| format!("(^.*{word}.*)"))).join("|");
         let uuid = "shop-123e4567-e89b-12d3-a456-426614174000";
         let names = ["eu-1.orders", uuid, "old-returns-2", "other"];

@@ -8,13 +8,20 @@ use dlog_groups::request::{DescribedMember, Partition};
 use dlog_groups::{Answer, Request};
 use dlog_node::api::groups::by_topic;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::consumer_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};
-use kafka_protocol::messages::{ApiKey, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, TopicName};
+use kafka_protocol::messages::consumer_group_describe_response::{
+    Assignment, DescribedGroup, Member, TopicPartitions,
+};
+use kafka_protocol::messages::{
+    ApiKey, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, TopicName,
+};
 
 /// The type of a member that uses this protocol.
 const CONSUMER: i8 = 1;
 
-pub async fn answer(broker: &Broker, request: ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse {
+pub async fn answer(
+    broker: &Broker,
+    request: ConsumerGroupDescribeRequest,
+) -> ConsumerGroupDescribeResponse {
     let mut groups = Vec::new();
     for name in request.group_ids {
         let group = match describe(broker, &name).await {
@@ -30,13 +37,26 @@ pub async fn answer(broker: &Broker, request: ConsumerGroupDescribeRequest) -> C
 }
 
 async fn describe(broker: &Broker, name: &str) -> Result<DescribedGroup, ResponseError> {
-    match ask(broker, ApiKey::ConsumerGroupDescribe, name, Request::Describe { group: name.to_owned() }).await? {
+    match ask(
+        broker,
+        ApiKey::ConsumerGroupDescribe,
+        name,
+        Request::Describe { group: name.to_owned() },
+    )
+    .await?
+    {
         Answer::Described(group) if group.is_shared() => Ok(DescribedGroup::default()
             .with_group_state(state(group.phase, true).into())
             .with_group_epoch(group.generation)
             .with_assignment_epoch(group.generation)
             .with_assignor_name(group.protocol.into())
-            .with_members(group.members.into_iter().map(|one| member(broker, one)).collect::<Result<_, _>>()?)),
+            .with_members(
+                group
+                    .members
+                    .into_iter()
+                    .map(|one| member(broker, one))
+                    .collect::<Result<_, _>>()?,
+            )),
         // Clients then send DescribeGroups.
         _ => Err(ResponseError::GroupIdNotFound),
     }
@@ -51,7 +71,9 @@ fn member(broker: &Broker, member: DescribedMember) -> Result<Member, ResponseEr
         .with_member_epoch(shared.epoch)
         .with_client_id(member.client.into())
         .with_client_host(member.host.into())
-        .with_subscribed_topic_names(shared.subscription.names.into_iter().map(|it| TopicName(it.into())).collect())
+        .with_subscribed_topic_names(
+            shared.subscription.names.into_iter().map(|it| TopicName(it.into())).collect(),
+        )
         .with_subscribed_topic_regex(Some(shared.subscription.pattern.into()))
         .with_assignment(assignment(broker, &shared.owned)?)
         .with_target_assignment(assignment(broker, &shared.target)?)

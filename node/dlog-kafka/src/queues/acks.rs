@@ -22,11 +22,15 @@ pub fn find<'a>(
     catalogue: &'a Catalogue,
     (topic, index): Named,
 ) -> Result<(&'a TopicInfo, &'a PartitionInfo), ResponseError> {
-    let topic = topic_ids::topic_of(broker.context().cluster_id(), topic).and_then(|id| catalogue.topic(id));
-    let topic = topic.filter(|topic| !topic.name.is_reserved()).ok_or(ResponseError::UnknownTopicId)?;
+    let topic = topic_ids::topic_of(broker.context().cluster_id(), topic)
+        .and_then(|id| catalogue.topic(id));
+    let topic =
+        topic.filter(|topic| !topic.name.is_reserved()).ok_or(ResponseError::UnknownTopicId)?;
     let allowed = broker.caller.may(Permission::topic(Operation::Read, topic.name.as_str()));
     allowed.map_err(|_| ResponseError::TopicAuthorizationFailed)?;
-    let partition = u32::try_from(index).ok().and_then(|index| catalogue.partition(topic.topic, PartitionIndex(index)));
+    let partition = u32::try_from(index)
+        .ok()
+        .and_then(|index| catalogue.partition(topic.topic, PartitionIndex(index)));
     Ok((topic, partition.ok_or(ResponseError::UnknownTopicOrPartition)?))
 }
 
@@ -44,9 +48,15 @@ impl Acks {
         all.for_each(|(named, batch)| by_partition.entry(named).or_default().push(batch));
         let catalogue = broker.context().catalogue();
         let convert = |(named, batches): (Named, Vec<Batch<'_>>)| {
-            let partition = find(broker, &catalogue, named).map(|(_, info)| (info.topic, info.index));
+            let partition =
+                find(broker, &catalogue, named).map(|(_, info)| (info.topic, info.index));
             let settlements = |partition| settlements(partition, holder, may_renew, &batches);
-            (named, partition.and_then(|partition| settlements(partition).ok_or(ResponseError::InvalidRequest)))
+            (
+                named,
+                partition.and_then(|partition| {
+                    settlements(partition).ok_or(ResponseError::InvalidRequest)
+                }),
+            )
         };
         Acks(by_partition.into_iter().map(convert).collect())
     }
@@ -60,7 +70,10 @@ impl Acks {
         let result = |settlements: Vec<Settlement>| match answer {
             Ok(answer) => {
                 let partition = settlements.first().map(|first| first.span.partition());
-                let is_refused = answer.refused.iter().any(|refused| Some(refused.span.partition()) == partition);
+                let is_refused = answer
+                    .refused
+                    .iter()
+                    .any(|refused| Some(refused.span.partition()) == partition);
                 is_refused.then_some(ResponseError::InvalidRecordState)
             }
             Err(error) if matches!(error.code, ErrorCode::UnknownGroup | ErrorCode::GroupInUse) => {
@@ -69,17 +82,24 @@ impl Acks {
             // Java's client throws at the errors of a coordinator.
             Err(_) => Some(ResponseError::RequestTimedOut),
         };
-        let results = self.0.into_iter().map(|(named, acks)| (named, acks.map_or_else(Some, result)));
+        let results =
+            self.0.into_iter().map(|(named, acks)| (named, acks.map_or_else(Some, result)));
         results.map(|(named, error)| (named, error.map_or(0, |error| error.code()))).collect()
     }
 }
 
 /// `None` if the batches are unordered, overlap, or have wrong types. A range is never expanded.
-fn settlements(partition: Partition, holder: u64, may_renew: bool, batches: &[Batch<'_>]) -> Option<Vec<Settlement>> {
+fn settlements(
+    partition: Partition,
+    holder: u64,
+    may_renew: bool,
+    batches: &[Batch<'_>],
+) -> Option<Vec<Settlement>> {
     let mut all = Vec::<Settlement>::new();
     for (first, last, types) in batches {
-        let mut first =
-            u64::try_from(*first).ok().filter(|first| all.last().is_none_or(|before| before.span.end <= *first))?;
+        let mut first = u64::try_from(*first)
+            .ok()
+            .filter(|first| all.last().is_none_or(|before| before.span.end <= *first))?;
         let count = u64::try_from(*last).ok()?.checked_sub(first)? + 1;
         let each = match types.len() {
             1 => count,
@@ -95,9 +115,14 @@ fn settlements(partition: Partition, holder: u64, may_renew: bool, batches: &[Ba
                 _ => return None,
             };
             let end = first + each * same.len() as u64;
-            match all.last_mut().filter(|before| before.span.end == first && before.verdict() == verdict) {
+            match all
+                .last_mut()
+                .filter(|before| before.span.end == first && before.verdict() == verdict)
+            {
                 Some(before) => before.span.end = end,
-                None => all.push(Settlement::new(Span::new(partition, first..end), holder, verdict)),
+                None => {
+                    all.push(Settlement::new(Span::new(partition, first..end), holder, verdict))
+                }
             }
             first = end;
         }
@@ -116,7 +141,8 @@ mod tests {
 
     #[test]
     fn ranges_are_joined_and_never_expanded() {
-        let expected = vec![(0, 3, Verdict::Accept), (3, 4, Verdict::Reject), (9, 1 << 63, Verdict::Release)];
+        let expected =
+            vec![(0, 3, Verdict::Accept), (3, 4, Verdict::Reject), (9, 1 << 63, Verdict::Release)];
         assert_eq!(spans(&[(0, 0, &[1]), (1, 3, &[1, 0, 3]), (9, i64::MAX, &[2])]), Some(expected));
     }
 

@@ -7,10 +7,17 @@ use dlog_groups::request::DescribedMember;
 use dlog_groups::{Answer, Request};
 use dlog_node::api::groups::by_topic;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::share_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};
-use kafka_protocol::messages::{ApiKey, ShareGroupDescribeRequest, ShareGroupDescribeResponse, TopicName};
+use kafka_protocol::messages::share_group_describe_response::{
+    Assignment, DescribedGroup, Member, TopicPartitions,
+};
+use kafka_protocol::messages::{
+    ApiKey, ShareGroupDescribeRequest, ShareGroupDescribeResponse, TopicName,
+};
 
-pub async fn describe(broker: &Broker, request: ShareGroupDescribeRequest) -> ShareGroupDescribeResponse {
+pub async fn describe(
+    broker: &Broker,
+    request: ShareGroupDescribeRequest,
+) -> ShareGroupDescribeResponse {
     let mut groups = Vec::new();
     for name in request.group_ids {
         let group = match describe_one(broker, &name).await {
@@ -26,13 +33,26 @@ pub async fn describe(broker: &Broker, request: ShareGroupDescribeRequest) -> Sh
 }
 
 async fn describe_one(broker: &Broker, name: &str) -> Result<DescribedGroup, ResponseError> {
-    match ask(broker, ApiKey::ShareGroupDescribe, name, Request::Describe { group: name.to_owned() }).await? {
+    match ask(
+        broker,
+        ApiKey::ShareGroupDescribe,
+        name,
+        Request::Describe { group: name.to_owned() },
+    )
+    .await?
+    {
         Answer::Described(group) if group.queue_topics.is_some() => Ok(DescribedGroup::default()
             .with_group_state(group.phase.name().into())
             .with_group_epoch(group.generation)
             .with_assignment_epoch(group.generation)
             .with_assignor_name(group.protocol.into())
-            .with_members(group.members.into_iter().map(|one| member(broker, one)).collect::<Result<_, _>>()?)),
+            .with_members(
+                group
+                    .members
+                    .into_iter()
+                    .map(|one| member(broker, one))
+                    .collect::<Result<_, _>>()?,
+            )),
         _ => Err(ResponseError::GroupIdNotFound),
     }
 }
@@ -54,6 +74,8 @@ fn member(broker: &Broker, member: DescribedMember) -> Result<Member, ResponseEr
         .with_member_epoch(state.epoch)
         .with_client_id(member.client.into())
         .with_client_host(member.host.into())
-        .with_subscribed_topic_names(state.subscription.names.into_iter().map(|it| TopicName(it.into())).collect())
+        .with_subscribed_topic_names(
+            state.subscription.names.into_iter().map(|it| TopicName(it.into())).collect(),
+        )
         .with_assignment(Assignment::default().with_topic_partitions(topics.collect())))
 }

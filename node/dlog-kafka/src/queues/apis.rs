@@ -22,8 +22,11 @@ pub const FETCH: Api = single(
         always(List(&[always(Fixed(16)), always(Numbers(4))])),
     ],
 );
-pub const ACKNOWLEDGE: Api =
-    single(ApiKey::ShareAcknowledge, 1, &[always(Text), always(Text), always(Fixed(4)), always(ACKS)]);
+pub const ACKNOWLEDGE: Api = single(
+    ApiKey::ShareAcknowledge,
+    1,
+    &[always(Text), always(Text), always(Fixed(4)), always(ACKS)],
+);
 pub const DESCRIBE_OFFSETS: Api = single(
     ApiKey::DescribeShareGroupOffsets,
     0,

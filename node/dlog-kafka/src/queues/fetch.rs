@@ -16,12 +16,15 @@ use dlog_memory::Reservation;
 use dlog_node::api::queues::{Jobs, Source, Take, Taken, loses};
 use dlog_node::auth::{Direction, Operation, Permission};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::share_acknowledge_response::{self as acknowledged, ShareAcknowledgeTopicResponse};
+use kafka_protocol::messages::share_acknowledge_response::{
+    self as acknowledged, ShareAcknowledgeTopicResponse,
+};
 use kafka_protocol::messages::share_fetch_response::{
     AcquiredRecords, LeaderIdAndEpoch, PartitionData, ShareFetchableTopicResponse,
 };
 use kafka_protocol::messages::{
-    ApiKey, GroupId, ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareFetchRequest, ShareFetchResponse,
+    ApiKey, GroupId, ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareFetchRequest,
+    ShareFetchResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,7 +37,11 @@ const BYTES_MAX: usize = 4 * MIB;
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(200);
 
 /// Checks what both requests begin with.
-async fn key_of(broker: &Broker, group: Option<&GroupId>, member: Option<&StrBytes>) -> Result<Key, KafkaError> {
+async fn key_of(
+    broker: &Broker,
+    group: Option<&GroupId>,
+    member: Option<&StrBytes>,
+) -> Result<Key, KafkaError> {
     let group = group.map_or("", |group| group.as_str());
     let member = member.map_or("", |member| member.as_str());
     broker.may(Permission::group(Operation::Read, group))?;
@@ -74,21 +81,22 @@ async fn try_fetch(
 ) -> Result<ShareFetchResponse, KafkaError> {
     let key = key_of(broker, request.group_id.as_ref(), request.member_id.as_ref()).await?;
     let parts = || {
-        request
-            .topics
-            .iter()
-            .flat_map(|topic| topic.partitions.iter().map(|it| ((topic.topic_id, it.partition_index), it)))
+        request.topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|it| ((topic.topic_id, it.partition_index), it))
+        })
     };
     let batches = || {
         parts().flat_map(|(named, part)| {
-            part.acknowledgement_batches
-                .iter()
-                .map(move |it| (named, (it.first_offset, it.last_offset, &it.acknowledge_types[..])))
+            part.acknowledgement_batches.iter().map(move |it| {
+                (named, (it.first_offset, it.last_offset, &it.acknowledge_types[..]))
+            })
         })
     };
     let epoch = request.share_session_epoch;
     let session = match epoch {
-        OPENS if batches().next().is_some() => return Err(invalid("a request that opens a session can't acknowledge")),
+        OPENS if batches().next().is_some() => {
+            return Err(invalid("a request that opens a session can't acknowledge"));
+        }
         OPENS => opened.open(broker, &key),
         _ => broker.share_sessions.resume(&key, epoch),
     };
@@ -104,7 +112,8 @@ async fn try_fetch(
     let takes = epoch != CLOSES && !is_renewal && request.max_records > 0 && request.max_bytes > 0;
     let sources = answers.sources(broker, if takes { &asked } else { &[] }, epoch == OPENS);
     let is_throttled = broker.throttle_ms(Direction::Consume, 0) > 0;
-    let take = take_of(request, key.0, &session, &acks, if is_throttled { Vec::new() } else { sources });
+    let take =
+        take_of(request, key.0, &session, &acks, if is_throttled { Vec::new() } else { sources });
     let topics = BTreeSet::from_iter(take.sources.iter().map(|source| source.name.clone()));
     let queue = take.queue.clone();
     let taken = tokio::select! {
@@ -158,7 +167,9 @@ fn take_of(
 /// Clients have no error for this, and only get no records.
 fn warn(broker: &Broker, queue: &str, error: &ErrorDetail) {
     broker.context().metrics().error(error.code);
-    if let Some(times) = broker.context().warns(&format!("a take of {queue} fails with {}", error.code)) {
+    if let Some(times) =
+        broker.context().warns(&format!("a take of {queue} fails with {}", error.code))
+    {
         let queue = &*dlog_core::text::escape(queue);
         tracing::warn!(times, queue, %error, "a share consumer may not get all jobs");
     }
@@ -172,7 +183,8 @@ impl Answers {
     fn of(&mut self, named: Named) -> &mut PartitionData {
         self.0.entry(named).or_insert_with(|| {
             let unknown = LeaderIdAndEpoch::default().with_leader_id(-1).with_leader_epoch(-1);
-            let data = PartitionData::default().with_partition_index(named.1).with_current_leader(unknown);
+            let data =
+                PartitionData::default().with_partition_index(named.1).with_current_leader(unknown);
             data.with_records(Some(Default::default()))
         })
     }
@@ -183,9 +195,15 @@ impl Answers {
         let mut sources = Vec::new();
         for named in asked {
             let source = find(broker, &catalogue, *named).and_then(|(topic, info)| {
-                let (replica, _) =
-                    broker.context().leading_replica(info.log).map_err(|_| ResponseError::NotLeaderOrFollower)?;
-                Ok(Source { name: topic.name.to_string(), partition: (info.topic, info.index), replica })
+                let (replica, _) = broker
+                    .context()
+                    .leading_replica(info.log)
+                    .map_err(|_| ResponseError::NotLeaderOrFollower)?;
+                Ok(Source {
+                    name: topic.name.to_string(),
+                    partition: (info.topic, info.index),
+                    replica,
+                })
             });
             if lists_all || source.is_err() {
                 self.of(*named).error_code = source.as_ref().err().map_or(0, ResponseError::code);
@@ -196,20 +214,26 @@ impl Answers {
     }
 
     fn add_jobs(&mut self, broker: &Broker, jobs: &[Jobs]) {
-        for jobs in jobs.chunk_by(|one, next| one.lock.span.partition() == next.lock.span.partition()) {
+        for jobs in
+            jobs.chunk_by(|one, next| one.lock.span.partition() == next.lock.span.partition())
+        {
             let (topic, index) = jobs[0].lock.span.partition();
-            let data = self.of((topic_ids::uuid_of(broker.context().cluster_id(), topic), index.0 as i32));
-            let mut records = BytesMut::with_capacity(jobs.iter().map(|jobs| jobs.batch.len()).sum());
+            let data =
+                self.of((topic_ids::uuid_of(broker.context().cluster_id(), topic), index.0 as i32));
+            let mut records =
+                BytesMut::with_capacity(jobs.iter().map(|jobs| jobs.batch.len()).sum());
             for Jobs { lock: Lock { span, delivery }, batch } in jobs {
                 records.extend_from_slice(batch);
                 let is_next = |last: &&mut AcquiredRecords| {
-                    (last.last_offset + 1, last.delivery_count) == (span.first as i64, *delivery as i16)
+                    (last.last_offset + 1, last.delivery_count)
+                        == (span.first as i64, *delivery as i16)
                 };
                 if data.acquired_records.last_mut().filter(is_next).is_none() {
                     let first = AcquiredRecords::default().with_first_offset(span.first as i64);
                     data.acquired_records.push(first.with_delivery_count(*delivery as i16));
                 }
-                data.acquired_records.last_mut().expect("there is one").last_offset = span.end as i64 - 1;
+                data.acquired_records.last_mut().expect("there is one").last_offset =
+                    span.end as i64 - 1;
             }
             data.records = Some(records.freeze());
         }
@@ -223,9 +247,11 @@ impl Answers {
                 .for_each(|code| broker.count_error(ApiKey::ShareFetch, code));
             match topics.last_mut().filter(|last| last.topic_id == topic) {
                 Some(last) => last.partitions.push(data),
-                None => {
-                    topics.push(ShareFetchableTopicResponse::default().with_topic_id(topic).with_partitions(vec![data]))
-                }
+                None => topics.push(
+                    ShareFetchableTopicResponse::default()
+                        .with_topic_id(topic)
+                        .with_partitions(vec![data]),
+                ),
             }
         }
         topics
@@ -256,10 +282,9 @@ async fn try_acknowledge(
     };
     let session = session.map_err(of_session)?;
     let parts = || {
-        request
-            .topics
-            .iter()
-            .flat_map(|topic| topic.partitions.iter().map(|it| ((topic.topic_id, it.partition_index), it)))
+        request.topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|it| ((topic.topic_id, it.partition_index), it))
+        })
     };
     let batches = parts().flat_map(|(named, part)| {
         part.acknowledgement_batches
@@ -267,7 +292,12 @@ async fn try_acknowledge(
             .map(move |it| (named, (it.first_offset, it.last_offset, &it.acknowledge_types[..])))
     });
     let acks = Acks::new(broker, session.holder, is_renewal, batches);
-    let exchange = Exchange { queue: key.0, settlements: acks.settlements(), is_kafka: true, ..Exchange::default() };
+    let exchange = Exchange {
+        queue: key.0,
+        settlements: acks.settlements(),
+        is_kafka: true,
+        ..Exchange::default()
+    };
     let answer = broker.queues.exchange(exchange).await;
     if request.share_session_epoch == CLOSES {
         session.close().await;
@@ -278,13 +308,16 @@ async fn try_acknowledge(
     let topics = results.chunk_by(|one, next| one.0.0 == next.0.0).map(|results| {
         let partitions = results.iter().map(|((_, index), code)| {
             broker.count_error(ApiKey::ShareAcknowledge, *code);
-            let unknown = acknowledged::LeaderIdAndEpoch::default().with_leader_id(-1).with_leader_epoch(-1);
+            let unknown =
+                acknowledged::LeaderIdAndEpoch::default().with_leader_id(-1).with_leader_epoch(-1);
             acknowledged::PartitionData::default()
                 .with_partition_index(*index)
                 .with_error_code(*code)
                 .with_current_leader(unknown)
         });
-        ShareAcknowledgeTopicResponse::default().with_topic_id(results[0].0.0).with_partitions(partitions.collect())
+        ShareAcknowledgeTopicResponse::default()
+            .with_topic_id(results[0].0.0)
+            .with_partitions(partitions.collect())
     });
     let lock_ms = answer.map_or(0, |answer| answer.lock_ms as i32);
     Ok((ShareAcknowledgeResponse::default().with_responses(topics.collect()), lock_ms))

@@ -17,7 +17,9 @@ use dlog_node::auth::{Operation, Permission};
 use dlog_protocol::v1::ConfigureQueueRequest;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
-use kafka_protocol::messages::{ApiKey, ShareGroupHeartbeatRequest as Asked, ShareGroupHeartbeatResponse as Response};
+use kafka_protocol::messages::{
+    ApiKey, ShareGroupHeartbeatRequest as Asked, ShareGroupHeartbeatResponse as Response,
+};
 use std::collections::BTreeMap;
 
 pub async fn answer(broker: &Broker, client: Client<'_>, request: Asked) -> Response {
@@ -30,7 +32,11 @@ pub async fn answer(broker: &Broker, client: Client<'_>, request: Asked) -> Resp
     }
 }
 
-async fn exchange(broker: &Broker, client: &Client<'_>, request: &Asked) -> Result<Response, KafkaError> {
+async fn exchange(
+    broker: &Broker,
+    client: &Client<'_>,
+    request: &Asked,
+) -> Result<Response, KafkaError> {
     let queue = request.group_id.as_str();
     let epoch = request.member_epoch;
     broker.may(Permission::group(Operation::Read, queue))?;
@@ -40,7 +46,9 @@ async fn exchange(broker: &Broker, client: &Client<'_>, request: &Asked) -> Resu
     check(request)?;
     broker.queues.check_usable(queue).await.map_err(refusal)?;
 
-    let valid = names().filter_map(|name| name.parse::<TopicName>().ok()).filter(|name| !name.is_reserved());
+    let valid = names()
+        .filter_map(|name| name.parse::<TopicName>().ok())
+        .filter(|name| !name.is_reserved());
     let beat = Beat {
         queue: queue.to_owned(),
         member: request.member_id.to_string(),
@@ -48,20 +56,33 @@ async fn exchange(broker: &Broker, client: &Client<'_>, request: &Asked) -> Resu
         client: printable(client.name),
         host: client.host(),
         rack: request.rack_id.as_deref().map(printable),
-        topics: request.subscribed_topic_names.as_ref().map(|_| valid.map(|name| name.to_string()).collect()),
+        topics: request
+            .subscribed_topic_names
+            .as_ref()
+            .map(|_| valid.map(|name| name.to_string()).collect()),
     };
-    let Answer::Subscribed { topics, definition } = ask(broker, Request::Beat(beat), epoch == JOINS).await? else {
+    let Answer::Subscribed { topics, definition } =
+        ask(broker, Request::Beat(beat), epoch == JOINS).await?
+    else {
         return Ok(Response::default().with_member_epoch(epoch));
     };
-    let catalogue =
-        catalogue_for(broker.context(), &broker.metadata, queue, |_| epoch != JOINS).await.map_err(refusal)?;
+    let catalogue = catalogue_for(broker.context(), &broker.metadata, queue, |_| epoch != JOINS)
+        .await
+        .map_err(refusal)?;
     let existing = topics.iter().filter_map(|name| catalogue.topic_by_name(name));
-    let topics = BTreeMap::from_iter(existing.map(|info| (info.name.to_string(), (info.topic, info.partitions))));
-    add_topics(broker, queue, topics.keys().filter(|name| !definition.topics.contains(*name))).await?;
+    let topics = BTreeMap::from_iter(
+        existing.map(|info| (info.name.to_string(), (info.topic, info.partitions))),
+    );
+    add_topics(broker, queue, topics.keys().filter(|name| !definition.topics.contains(*name)))
+        .await?;
 
-    let assign = Request::Assign { queue: queue.to_owned(), member: request.member_id.to_string(), topics };
+    let assign =
+        Request::Assign { queue: queue.to_owned(), member: request.member_id.to_string(), topics };
     let Answer::Assigned { epoch, partitions } = ask(broker, assign, false).await? else {
-        return Err((ResponseError::UnknownServerError.code(), "the coordinator gave no assignment".to_owned()));
+        return Err((
+            ResponseError::UnknownServerError.code(),
+            "the coordinator gave no assignment".to_owned(),
+        ));
     };
     Ok(Response::default()
         .with_member_epoch(epoch)
@@ -76,22 +97,30 @@ fn check(request: &Asked) -> Result<(), KafkaError> {
             "the ids of group, member and rack have 1 to 1024 bytes"
         }
         epoch if epoch < LEAVES => "the epoch must be at least -1",
-        JOINS if request.subscribed_topic_names.as_ref().is_none_or(Vec::is_empty) => "a member must join with topics",
+        JOINS if request.subscribed_topic_names.as_ref().is_none_or(Vec::is_empty) => {
+            "a member must join with topics"
+        }
         _ => return Ok(()),
     }))
 }
 
 /// Adds each topic by itself. One with a partition that has no leader is added by a later
 /// heartbeat.
-async fn add_topics(broker: &Broker, queue: &str, names: impl Iterator<Item = &String>) -> Result<(), KafkaError> {
+async fn add_topics(
+    broker: &Broker,
+    queue: &str,
+    names: impl Iterator<Item = &String>,
+) -> Result<(), KafkaError> {
     let mut changes = Vec::new();
     for name in names {
-        changes.push(
-            broker.queues.apply(&broker.caller, ConfigureQueueRequest { topics: vec![name.clone()], ..change(queue) }),
-        );
+        changes.push(broker.queues.apply(
+            &broker.caller,
+            ConfigureQueueRequest { topics: vec![name.clone()], ..change(queue) },
+        ));
     }
     let errors = each_partition(changes).await.into_iter().filter_map(Result::err);
-    let mut lasting = errors.filter(|error| !error.is_retryable() && error.code != ErrorCode::UnknownTopic);
+    let mut lasting =
+        errors.filter(|error| !error.is_retryable() && error.code != ErrorCode::UnknownTopic);
     lasting.next().map(refusal).map_or(Ok(()), Err)
 }
 

@@ -21,8 +21,9 @@ use kafka_protocol::messages::alter_share_group_offsets_response::{
 use kafka_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic;
 use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use kafka_protocol::messages::{
-    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, ApiKey, DeleteShareGroupOffsetsRequest,
-    DeleteShareGroupOffsetsResponse, DescribeShareGroupOffsetsRequest,
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, ApiKey,
+    DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse,
+    DescribeShareGroupOffsetsRequest,
 };
 use prost::encoding::encode_varint;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,12 +34,18 @@ use uuid::Uuid;
 type Row = (i32, i64, i64, i16);
 
 fn uuid(broker: &Broker, topic: Option<&TopicInfo>) -> Uuid {
-    topic.map_or(Uuid::nil(), |topic| topic_ids::uuid_of(broker.context().cluster_id(), topic.topic))
+    topic
+        .map_or(Uuid::nil(), |topic| topic_ids::uuid_of(broker.context().cluster_id(), topic.topic))
 }
 
 /// Appends the body of the answer. It is encoded by hand, since `kafka-protocol` lacks the version
 /// with the lag.
-pub async fn describe(broker: &Broker, request: DescribeShareGroupOffsetsRequest, has_lag: bool, out: &mut BytesMut) {
+pub async fn describe(
+    broker: &Broker,
+    request: DescribeShareGroupOffsetsRequest,
+    has_lag: bool,
+    out: &mut BytesMut,
+) {
     let count = |out: &mut BytesMut, count: usize| encode_varint(count as u64 + 1, out);
     let text = |out: &mut BytesMut, text: &str| {
         count(out, text.len());
@@ -53,14 +60,16 @@ pub async fn describe(broker: &Broker, request: DescribeShareGroupOffsetsRequest
     out.put_i32(0);
     count(out, request.groups.len());
     for group in &request.groups {
-        let (topics, code) =
-            rows(broker, group).await.map_or_else(|(code, _)| (BTreeMap::new(), code), |rows| (rows, 0));
+        let (topics, code) = rows(broker, group)
+            .await
+            .map_or_else(|(code, _)| (BTreeMap::new(), code), |rows| (rows, 0));
         text(out, &group.group_id);
         count(out, topics.len());
         let catalogue = broker.context().catalogue();
         for (name, rows) in topics {
             text(out, &name);
-            let topic = if broker.caller.sees_topic(&name) { catalogue.topic_by_name(&name) } else { None };
+            let topic =
+                if broker.caller.sees_topic(&name) { catalogue.topic_by_name(&name) } else { None };
             out.put_slice(uuid(broker, topic).as_bytes());
             count(out, rows.len());
             for (index, start, lag, code) in rows {
@@ -85,9 +94,12 @@ async fn rows(
     group: &DescribeShareGroupOffsetsRequestGroup,
 ) -> Result<BTreeMap<String, Vec<Row>>, KafkaError> {
     broker.may(Permission::group(Operation::Describe, &group.group_id))?;
-    let request = DescribeQueueRequest { queue: group.group_id.to_string(), definition_only: false };
+    let request =
+        DescribeQueueRequest { queue: group.group_id.to_string(), definition_only: false };
     let known = match broker.queues.describe(&broker.caller, request).await {
-        Err(error) if matches!(error.code, ErrorCode::UnknownGroup | ErrorCode::GroupInUse) => Vec::new(),
+        Err(error) if matches!(error.code, ErrorCode::UnknownGroup | ErrorCode::GroupInUse) => {
+            Vec::new()
+        }
         described => described.map_err(refusal)?.partitions,
     };
     let counted = broker.budget.add(known.len() * ELEMENT_BYTES).await;
@@ -101,19 +113,30 @@ async fn rows(
         known.iter().for_each(|one| topics.entry(one.topic.clone()).or_default().push(row(one)));
         return Ok(topics);
     };
-    let known = BTreeMap::from_iter(known.iter().map(|one| ((one.topic.as_str(), one.partition as i32), row(one))));
+    let known = BTreeMap::from_iter(
+        known.iter().map(|one| ((one.topic.as_str(), one.partition as i32), row(one))),
+    );
     for topic in asked {
         let name = topic.topic_name.as_str();
-        let code = broker.may(Permission::topic(Operation::Describe, name)).err().map_or(0, |(code, _)| code);
-        let rows =
-            topic.partitions.iter().map(|index| known.get(&(name, *index)).copied().unwrap_or((*index, -1, -1, code)));
+        let code = broker
+            .may(Permission::topic(Operation::Describe, name))
+            .err()
+            .map_or(0, |(code, _)| code);
+        let rows = topic
+            .partitions
+            .iter()
+            .map(|index| known.get(&(name, *index)).copied().unwrap_or((*index, -1, -1, code)));
         topics.entry(name.to_owned()).or_default().extend(rows);
     }
     Ok(topics)
 }
 
 /// Checks a request that changes a queue, and returns a current catalogue.
-async fn prepare(broker: &Broker, operation: Operation, queue: &str) -> Result<Arc<Catalogue>, KafkaError> {
+async fn prepare(
+    broker: &Broker,
+    operation: Operation,
+    queue: &str,
+) -> Result<Arc<Catalogue>, KafkaError> {
     broker.may(Permission::group(operation, queue))?;
     if queue.is_empty() {
         return Err((ResponseError::InvalidGroupId.code(), "the group has no name".to_owned()));
@@ -122,16 +145,26 @@ async fn prepare(broker: &Broker, operation: Operation, queue: &str) -> Result<A
     catalogue_for(broker.context(), &broker.metadata, queue, |_| false).await.map_err(refusal)
 }
 
-fn readable<'a>(broker: &Broker, catalogue: &'a Catalogue, name: &str) -> Result<&'a TopicInfo, KafkaError> {
+fn readable<'a>(
+    broker: &Broker,
+    catalogue: &'a Catalogue,
+    name: &str,
+) -> Result<&'a TopicInfo, KafkaError> {
     broker.may(Permission::topic(Operation::Read, name))?;
     catalogue.topic_by_name(name).filter(|topic| !topic.name.is_reserved()).ok_or_else(unknown)
 }
 
 fn unknown() -> KafkaError {
-    (ResponseError::UnknownTopicOrPartition.code(), "the queue has no such topic or partition".to_owned())
+    (
+        ResponseError::UnknownTopicOrPartition.code(),
+        "the queue has no such topic or partition".to_owned(),
+    )
 }
 
-pub async fn alter(broker: &Broker, request: AlterShareGroupOffsetsRequest) -> AlterShareGroupOffsetsResponse {
+pub async fn alter(
+    broker: &Broker,
+    request: AlterShareGroupOffsetsRequest,
+) -> AlterShareGroupOffsetsResponse {
     let response = AlterShareGroupOffsetsResponse::default();
     match try_alter(broker, request).await {
         Ok(topics) => response.with_responses(topics),
@@ -169,27 +202,40 @@ async fn try_alter(
                 Ok(())
             });
             let (code, text) = broker.code_and_text(ApiKey::AlterShareGroupOffsets, checked);
-            let response =
-                AlterShareGroupOffsetsResponsePartition::default().with_partition_index(part.partition_index);
+            let response = AlterShareGroupOffsetsResponsePartition::default()
+                .with_partition_index(part.partition_index);
             response.with_error_code(code).with_error_message(text)
         });
-        let response = AlterShareGroupOffsetsResponseTopic::default().with_partitions(partitions.collect());
-        responses.push(response.with_topic_id(uuid(broker, found.ok())).with_topic_name(topic.topic_name));
+        let response =
+            AlterShareGroupOffsetsResponseTopic::default().with_partitions(partitions.collect());
+        responses.push(
+            response.with_topic_id(uuid(broker, found.ok())).with_topic_name(topic.topic_name),
+        );
     }
     let creates = !positions.is_empty();
     // In a new topic's other partitions the group begins by its setting, as in Kafka.
-    for (partition, start) in broker.queues.starts_in_new(&request.group_id, &topics).await.map_err(refusal)? {
-        positions.entry(partition).or_insert(CommittedOffset { offset: start as i64, ..Default::default() });
+    for (partition, start) in
+        broker.queues.starts_in_new(&request.group_id, &topics).await.map_err(refusal)?
+    {
+        positions
+            .entry(partition)
+            .or_insert(CommittedOffset { offset: start as i64, ..Default::default() });
     }
-    let seek =
-        Request::Seek { queue: request.group_id.to_string(), topics, positions: positions.into_iter().collect() };
+    let seek = Request::Seek {
+        queue: request.group_id.to_string(),
+        topics,
+        positions: positions.into_iter().collect(),
+    };
     if creates {
         ask(broker, seek, true).await?;
     }
     Ok(responses)
 }
 
-pub async fn delete(broker: &Broker, request: DeleteShareGroupOffsetsRequest) -> DeleteShareGroupOffsetsResponse {
+pub async fn delete(
+    broker: &Broker,
+    request: DeleteShareGroupOffsetsRequest,
+) -> DeleteShareGroupOffsetsResponse {
     let response = DeleteShareGroupOffsetsResponse::default();
     match try_delete(broker, request).await {
         Ok(topics) => response.with_responses(topics),
@@ -215,11 +261,21 @@ async fn try_delete(
     let mut responses = Vec::new();
     for topic in request.topics {
         let found = readable(broker, &catalogue, &topic.topic_name);
-        let found = found.and_then(|info| if own.contains(info.name.as_str()) { Ok(info) } else { Err(unknown()) });
-        chosen.extend(found.iter().map(|info| (info.name.to_string(), (info.topic, PartitionIndex(0)))));
-        let response = DeleteShareGroupOffsetsResponseTopic::default().with_topic_id(uuid(broker, found.clone().ok()));
+        let found = found.and_then(|info| {
+            if own.contains(info.name.as_str()) { Ok(info) } else { Err(unknown()) }
+        });
+        chosen.extend(
+            found.iter().map(|info| (info.name.to_string(), (info.topic, PartitionIndex(0)))),
+        );
+        let response = DeleteShareGroupOffsetsResponseTopic::default()
+            .with_topic_id(uuid(broker, found.clone().ok()));
         let (code, text) = broker.code_and_text(key, found.map(drop));
-        responses.push(response.with_topic_name(topic.topic_name).with_error_code(code).with_error_message(text));
+        responses.push(
+            response
+                .with_topic_name(topic.topic_name)
+                .with_error_code(code)
+                .with_error_message(text),
+        );
     }
     // A queue forgets the whole topic of each partition.
     let (topics, partitions) = chosen.into_iter().unzip();

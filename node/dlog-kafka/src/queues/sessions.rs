@@ -117,7 +117,12 @@ impl ShareSession {
     }
 
     fn leaving(&self) -> Exchange {
-        Exchange { queue: self.key.0.clone(), holder: self.holder, leaves: true, ..Exchange::default() }
+        Exchange {
+            queue: self.key.0.clone(),
+            holder: self.holder,
+            leaves: true,
+            ..Exchange::default()
+        }
     }
 
     /// Ends the session, and releases its jobs. If that fails, their locks run out.

@@ -21,7 +21,8 @@ pub enum Mechanism {
 
 impl Mechanism {
     pub fn all(auth: &Auth) -> impl Iterator<Item = Mechanism> {
-        let always = [Mechanism::Plain].into_iter().chain(scram::Mechanism::ALL.map(Mechanism::Scram));
+        let always =
+            [Mechanism::Plain].into_iter().chain(scram::Mechanism::ALL.map(Mechanism::Scram));
         always.chain(auth.has_provider().then_some(Mechanism::OauthBearer))
     }
 
@@ -66,8 +67,12 @@ impl Expected {
         let log_in = |token| auth.log_in(&connection.transport, connection.address(), Some(token));
         let text = str::from_utf8(message).unwrap_or_default();
         let (caller, reply) = match self {
-            Expected::First(Mechanism::Plain) => (plain(stranger, log_in, text).await?, String::new()),
-            Expected::First(Mechanism::OauthBearer) => (oauth_bearer(&stranger, log_in, text)?, String::new()),
+            Expected::First(Mechanism::Plain) => {
+                (plain(stranger, log_in, text).await?, String::new())
+            }
+            Expected::First(Mechanism::OauthBearer) => {
+                (oauth_bearer(&stranger, log_in, text)?, String::new())
+            }
             Expected::First(Mechanism::Scram(mechanism)) => {
                 let (challenged, challenge) = stranger.begin_scram(mechanism, message)?;
                 return Ok((Next::Message(Expected::Proof(Box::new(challenged))), challenge));
@@ -90,7 +95,9 @@ async fn plain(
         return Err(stranger.refuse_login(FOR_ANOTHER.to_owned()));
     }
     let caller = match password.parse() {
-        Err(NotAToken::Other) => return stranger.with_password(user.to_owned(), password.to_owned()).await,
+        Err(NotAToken::Other) => {
+            return stranger.with_password(user.to_owned(), password.to_owned()).await;
+        }
         token => log_in(token.map(Bearer::Token))?,
     };
     if user != caller.name() {
@@ -107,9 +114,11 @@ fn oauth_bearer(
 ) -> Result<Caller, ErrorDetail> {
     let mut parts = message.split('\x01');
     let acts_for = parts.next().and_then(|header| header.strip_prefix("n,")?.strip_suffix(','));
-    let token = parts.find_map(|pair| Bearer::from_header(pair.strip_prefix("auth=")?.as_bytes()).ok());
+    let token =
+        parts.find_map(|pair| Bearer::from_header(pair.strip_prefix("auth=")?.as_bytes()).ok());
     let Some((acts_for, token)) = acts_for.zip(token) else {
-        return Err(stranger.refuse_login("the message has no JWT; opaque tokens aren't accepted".to_owned()));
+        return Err(stranger
+            .refuse_login("the message has no JWT; opaque tokens aren't accepted".to_owned()));
     };
     let caller = log_in(Ok(token))?;
     let is_own = acts_for.is_empty() || acts_for.strip_prefix("a=") == Some(caller.name());

@@ -39,7 +39,9 @@ fn name(state: State) -> &'static str {
 pub async fn list(broker: &Broker, request: ListTransactionsRequest) -> ListTransactionsResponse {
     let context = broker.context();
     let filters = request.state_filters;
-    let is_named = |state: &State| filters.is_empty() || filters.iter().any(|named| named.as_str() == name(*state));
+    let is_named = |state: &State| {
+        filters.is_empty() || filters.iter().any(|named| named.as_str() == name(*state))
+    };
     let states: Vec<State> = UNFINISHED.into_iter().chain(IDLE).filter(is_named).collect();
     let age_min = Some(request.duration_filter).filter(|ms| *ms >= 0);
     // Idle ids can be many, and are read from the disk.
@@ -49,8 +51,11 @@ pub async fn list(broker: &Broker, request: ListTransactionsRequest) -> ListTran
     let producers: HashSet<i64> = request.producer_id_filters.iter().map(|id| id.0).collect();
     let now = wall_clock().0;
     found.retain(|one| {
-        let is_old = age_min.is_none_or(|min| one.began_ms.is_some_and(|began| now.saturating_sub(began) > min));
-        is_old && states.contains(&one.state) && (producers.is_empty() || producers.contains(&one.producer.id.0))
+        let is_old = age_min
+            .is_none_or(|min| one.began_ms.is_some_and(|began| now.saturating_sub(began) > min));
+        is_old
+            && states.contains(&one.state)
+            && (producers.is_empty() || producers.contains(&one.producer.id.0))
     });
     let bytes = found.iter().map(|one| LISTED_BYTES + 2 * one.id.len()).sum();
     if !is_complete || broker.budget.add(bytes).await.is_err() {
@@ -64,12 +69,19 @@ pub async fn list(broker: &Broker, request: ListTransactionsRequest) -> ListTran
             .with_producer_id(one.producer.id.0.into())
             .with_transaction_state(StrBytes::from_static_str(name(one.state)))
     });
-    let is_known = |named: &str| UNFINISHED.into_iter().chain(IDLE).map(name).chain(NEVER).any(|known| known == named);
+    let is_known = |named: &str| {
+        UNFINISHED.into_iter().chain(IDLE).map(name).chain(NEVER).any(|known| known == named)
+    };
     let unknown = filters.into_iter().filter(|named| !is_known(named)).collect();
-    ListTransactionsResponse::default().with_transaction_states(listed.collect()).with_unknown_state_filters(unknown)
+    ListTransactionsResponse::default()
+        .with_transaction_states(listed.collect())
+        .with_unknown_state_filters(unknown)
 }
 
-pub async fn describe(call: &Call<'_>, request: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
+pub async fn describe(
+    call: &Call<'_>,
+    request: DescribeTransactionsRequest,
+) -> DescribeTransactionsResponse {
     let mut states = Vec::new();
     for id in request.transactional_ids {
         let result = describe_one(call, id.to_string()).await;
@@ -88,7 +100,9 @@ async fn describe_one(call: &Call<'_>, id: String) -> Result<TransactionState, R
     call.broker.budget.add(bytes).await.map_err(|_| ResponseError::CoordinatorNotAvailable)?;
     Ok(TransactionState::default()
         .with_transaction_state(StrBytes::from_static_str(name(described.state)))
-        .with_transaction_timeout_ms(i32::try_from(described.timeout.as_millis()).unwrap_or(i32::MAX))
+        .with_transaction_timeout_ms(
+            i32::try_from(described.timeout.as_millis()).unwrap_or(i32::MAX),
+        )
         .with_transaction_start_time_ms(described.began_ms.unwrap_or(-1))
         .with_producer_id(described.producer.id.0.into())
         .with_producer_epoch(described.producer.epoch)
@@ -98,11 +112,16 @@ async fn describe_one(call: &Call<'_>, id: String) -> Result<TransactionState, R
 /// The partitions of a transaction, in the topics that still exist and that the caller may see.
 fn topics(broker: &Broker, described: &Described) -> Vec<TopicData> {
     let catalogue = broker.context().catalogue();
-    let topics = described.partitions.chunk_by(|one, next| one.0 == next.0).filter_map(|partitions| {
-        let name = catalogue.topic(partitions[0].0)?.name.to_string();
-        let indexes = partitions.iter().map(|(_, index)| index.0 as i32).collect();
-        let is_visible = broker.caller.sees_topic(&name);
-        is_visible.then(|| TopicData::default().with_topic(StrBytes::from_string(name).into()).with_partitions(indexes))
-    });
+    let topics =
+        described.partitions.chunk_by(|one, next| one.0 == next.0).filter_map(|partitions| {
+            let name = catalogue.topic(partitions[0].0)?.name.to_string();
+            let indexes = partitions.iter().map(|(_, index)| index.0 as i32).collect();
+            let is_visible = broker.caller.sees_topic(&name);
+            is_visible.then(|| {
+                TopicData::default()
+                    .with_topic(StrBytes::from_string(name).into())
+                    .with_partitions(indexes)
+            })
+        });
     topics.collect()
 }

@@ -15,8 +15,9 @@ use kafka_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
 };
 use kafka_protocol::messages::{
-    AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
-    EndTxnRequest, EndTxnResponse, InitProducerIdRequest, InitProducerIdResponse,
+    AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, AddPartitionsToTxnRequest,
+    AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse, InitProducerIdRequest,
+    InitProducerIdResponse,
 };
 use std::time::Duration;
 
@@ -41,7 +42,9 @@ async fn next_epoch(
     check_id(call.broker, Operation::Write, id).await?;
     let init = Request::Init {
         id: id.to_owned(),
-        timeout: Duration::from_millis(u64::try_from(request.transaction_timeout_ms).unwrap_or_default()),
+        timeout: Duration::from_millis(
+            u64::try_from(request.transaction_timeout_ms).unwrap_or_default(),
+        ),
         producer: producer_id::present(request)?,
         connected: Some(call.connected()),
         spare: None,
@@ -53,13 +56,17 @@ async fn next_epoch(
 }
 
 /// Adds all partitions of the request, or none.
-pub async fn add_partitions(call: &Call<'_>, request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnResponse {
+pub async fn add_partitions(
+    call: &Call<'_>,
+    request: AddPartitionsToTxnRequest,
+) -> AddPartitionsToTxnResponse {
     let id = request.v3_and_below_transactional_id.as_str();
     let topics = request.v3_and_below_topics;
     let found = resolve(call, id, &topics).await;
     let added = match found.iter().map(|found| found.map(Target::Partition)).collect() {
         Ok(targets) => {
-            let producer = producer(request.v3_and_below_producer_id, request.v3_and_below_producer_epoch);
+            let producer =
+                producer(request.v3_and_below_producer_id, request.v3_and_below_producer_epoch);
             register(call, id, producer, targets).await
         }
         Err(_) => Err(ResponseError::OperationNotAttempted),
@@ -70,7 +77,9 @@ pub async fn add_partitions(call: &Call<'_>, request: AddPartitionsToTxnRequest)
             let result = AddPartitionsToTxnPartitionResult::default().with_partition_index(*index);
             result.with_partition_error_code(call.code(&found.and(added)))
         });
-        AddPartitionsToTxnTopicResult::default().with_results_by_partition(partitions.collect()).with_name(topic.name)
+        AddPartitionsToTxnTopicResult::default()
+            .with_results_by_partition(partitions.collect())
+            .with_name(topic.name)
     });
     AddPartitionsToTxnResponse::default().with_results_by_topic_v3_and_below(topics.collect())
 }
@@ -84,12 +93,17 @@ async fn resolve(
     let broker = call.broker;
     let knows_all = |catalogue: &Catalogue| {
         let knows = |topic: &AddPartitionsToTxnTopic| {
-            topic.partitions.iter().all(|index| partition_of(catalogue, &topic.name, *index).is_some())
+            topic
+                .partitions
+                .iter()
+                .all(|index| partition_of(catalogue, &topic.name, *index).is_some())
         };
         topics.iter().all(knows)
     };
     let catalogue = match check_id(broker, Operation::Write, id).await {
-        Ok(()) => catalogue_for(broker.context(), &broker.metadata, id, knows_all).await.map_err(|e| not_asked(&e)),
+        Ok(()) => catalogue_for(broker.context(), &broker.metadata, id, knows_all)
+            .await
+            .map_err(|e| not_asked(&e)),
         Err(error) => Err(error),
     };
     let mut found = Vec::new();
@@ -98,19 +112,28 @@ async fn resolve(
             let allowed = broker.may(Permission::topic(Operation::Write, &topic.name));
             allowed.map(|()| catalogue).map_err(|_| ResponseError::TopicAuthorizationFailed)
         });
-        let find = |index| partition_of(allowed?, &topic.name, index).ok_or(ResponseError::UnknownTopicOrPartition);
+        let find = |index| {
+            partition_of(allowed?, &topic.name, index).ok_or(ResponseError::UnknownTopicOrPartition)
+        };
         found.extend(topic.partitions.iter().copied().map(find));
     }
     found
 }
 
-pub async fn add_group(call: &Call<'_>, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
+pub async fn add_group(
+    call: &Call<'_>,
+    request: AddOffsetsToTxnRequest,
+) -> AddOffsetsToTxnResponse {
     let id = request.transactional_id.as_str();
     let group = request.group_id.as_str();
     let mut result = check_id(call.broker, Operation::Write, id).await.and_then(|()| {
         let allowed = call.broker.may(Permission::group(Operation::Read, group));
         allowed.map_err(|_| ResponseError::GroupAuthorizationFailed)?;
-        if (1..=NAME_BYTES_MAX).contains(&group.len()) { Ok(()) } else { Err(ResponseError::InvalidGroupId) }
+        if (1..=NAME_BYTES_MAX).contains(&group.len()) {
+            Ok(())
+        } else {
+            Err(ResponseError::InvalidGroupId)
+        }
     });
     if result.is_ok() {
         let producer = producer(request.producer_id, request.producer_epoch);
@@ -137,7 +160,11 @@ pub async fn end(call: &Call<'_>, request: EndTxnRequest) -> EndTxnResponse {
         id: request.transactional_id.to_string(),
         producer: producer(request.producer_id, request.producer_epoch),
         commits: request.committed,
-        protocol: if is_new { Protocol::New } else { Protocol::Old { connected: call.connected() } },
+        protocol: if is_new {
+            Protocol::New
+        } else {
+            Protocol::Old { connected: call.connected() }
+        },
         awaits_markers: false,
         spare: None,
     };

@@ -46,7 +46,9 @@ use dlog_core::limits::PRODUCER_ID_BLOCK;
 use dlog_replication::command::{AllocateProducerIds, DeleteTopic};
 use dlog_replication::level::LEVEL_OF_RANDOM_PRODUCERS;
 use dlog_replication::settings::SettingError;
-use dlog_replication::{Catalogue, Command, CommandBody, CommandId, CommandOutcome, Rejection, RejectionCode};
+use dlog_replication::{
+    Catalogue, Command, CommandBody, CommandId, CommandOutcome, Rejection, RejectionCode,
+};
 use std::time::Duration;
 
 /// Longest wait for group 0, whatever the caller's own deadline.
@@ -56,14 +58,20 @@ const RESERVE_BACKOFF: Duration = Duration::from_secs(2);
 
 /// Converts the rejection of a command to an error for the client, with outcome rejected.
 pub(super) fn rejection(rejection: &Rejection) -> ErrorDetail {
-    let error = ErrorDetail::rejected(rejection.code.error_code(), Stage::Apply, rejection.message.clone());
-    if rejection.code == RejectionCode::InvalidSetting { error.with_reason(ErrorReason::InvalidSetting) } else { error }
+    let error =
+        ErrorDetail::rejected(rejection.code.error_code(), Stage::Apply, rejection.message.clone());
+    if rejection.code == RejectionCode::InvalidSetting {
+        error.with_reason(ErrorReason::InvalidSetting)
+    } else {
+        error
+    }
 }
 
 /// The error for an outcome that doesn't match the command.
 pub(super) fn unexpected(outcome: &CommandOutcome) -> ErrorDetail {
-    let text =
-        format!("unexpected response from the metadata group: {outcome:?}; check that all nodes run the same version");
+    let text = format!(
+        "unexpected response from the metadata group: {outcome:?}; check that all nodes run the same version"
+    );
     ErrorDetail::unknown(ErrorCode::Internal, Stage::Apply, text)
 }
 
@@ -81,14 +89,18 @@ fn refuse_setting(error: SettingError) -> ErrorDetail {
         SettingError::Level { .. } => ErrorCode::Unsupported,
         _ => ErrorCode::InvalidArgument,
     };
-    ErrorDetail::rejected(code, Stage::Service, error.to_string()).with_reason(ErrorReason::InvalidSetting)
+    ErrorDetail::rejected(code, Stage::Service, error.to_string())
+        .with_reason(ErrorReason::InvalidSetting)
 }
 
 /// Allocates consecutive unique producer ids. Returns the first id and the number of ids.
 ///
 /// # Errors
 /// As [`ProducerIds::take`](crate::state::producer_ids::ProducerIds::take) and group 0.
-pub async fn allocate_producer_ids(context: &NodeContext, count: u32) -> Result<(ProducerId, u32), ErrorDetail> {
+pub async fn allocate_producer_ids(
+    context: &NodeContext,
+    count: u32,
+) -> Result<(ProducerId, u32), ErrorDetail> {
     if context.catalogue().level() >= LEVEL_OF_RANDOM_PRODUCERS {
         context.producer_ids.drop_counted().await;
     }
@@ -111,7 +123,8 @@ pub(crate) async fn keep_producer_ids(context: std::sync::Arc<NodeContext>) {
 /// Allocates a block of producer ids in the catalogue.
 async fn take_block(context: &NodeContext) -> Result<(ProducerId, u32), ErrorDetail> {
     context.check_reaches_metadata()?;
-    let allocate = CommandBody::AllocateProducerIds(AllocateProducerIds { count: PRODUCER_ID_BLOCK });
+    let allocate =
+        CommandBody::AllocateProducerIds(AllocateProducerIds { count: PRODUCER_ID_BLOCK });
     match context.group_zero.execute(&command(allocate), COMMAND_TIMEOUT).await? {
         CommandOutcome::ProducerIds { first, count } => Ok((first, count)),
         CommandOutcome::Rejected(why) => Err(rejection(&why)),
@@ -146,18 +159,26 @@ pub(crate) async fn execute(
     let what = audit::describe(&context.catalogue(), &body);
     let command = Command { audit: audit::entry(context, caller, &what), ..command };
     let mut line = audit::Line::begin(caller, what);
-    let outcome =
-        context.group_zero.execute(&command, COMMAND_TIMEOUT).await.inspect_err(|error| line.failed(error))?;
+    let outcome = context
+        .group_zero
+        .execute(&command, COMMAND_TIMEOUT)
+        .await
+        .inspect_err(|error| line.failed(error))?;
     line.answered(!matches!(outcome, CommandOutcome::Rejected(_)));
     if outcome.answers(&body) {
         Ok(outcome)
     } else {
-        Err(invalid_argument("the request id was already used for a request of another kind; generate a new one"))
+        Err(invalid_argument(
+            "the request id was already used for a request of another kind; generate a new one",
+        ))
     }
 }
 
 /// Executes a command that the audit log leaves out.
-pub(super) async fn execute_unaudited(context: &NodeContext, body: CommandBody) -> Result<(), ErrorDetail> {
+pub(super) async fn execute_unaudited(
+    context: &NodeContext,
+    body: CommandBody,
+) -> Result<(), ErrorDetail> {
     match context.group_zero.execute(&command(body), COMMAND_TIMEOUT).await? {
         CommandOutcome::Rejected(why) => Err(rejection(&why)),
         _ => Ok(()),
@@ -197,7 +218,9 @@ mod tests {
     #[test]
     fn a_dry_run_leaves_the_catalogue_alone() {
         let before = catalogue();
-        let delete = |name: &str| CommandBody::DeleteTopic(DeleteTopic { name: name.into(), ..DeleteTopic::default() });
+        let delete = |name: &str| {
+            CommandBody::DeleteTopic(DeleteTopic { name: name.into(), ..DeleteTopic::default() })
+        };
         let (outcome, after) = dry_run(&before, delete("a"));
         assert!(matches!(outcome, CommandOutcome::TopicDeleted { .. }), "{outcome:?}");
         assert!(after.topic_by_name("a").is_none() && before.topic_by_name("a").is_some());
@@ -212,7 +235,10 @@ mod tests {
         let id = [[0; 8], 7u64.to_be_bytes()].concat();
         assert_eq!(request_id(Some(&id)), Ok(Some(CommandId(7))));
         for wrong in [&[][..], &[1; 15], &[1; 17], &[0; 16]] {
-            assert_eq!(request_id(Some(wrong)).expect_err("refused").code, ErrorCode::InvalidArgument);
+            assert_eq!(
+                request_id(Some(wrong)).expect_err("refused").code,
+                ErrorCode::InvalidArgument
+            );
         }
     }
 

@@ -40,10 +40,13 @@ impl NotAdmitted {
     /// The least batch that would hold the records, if their size is the reason.
     pub(super) fn needed_bytes(&self) -> Option<usize> {
         match self {
-            NotAdmitted::Invalid(BatchError::Codec(CodecError::TooLarge { max, .. })) => Some(max + 1),
-            NotAdmitted::Invalid(BatchError::Record { error: RecordError::TooLarge { size, .. }, .. }) => {
-                Some(size + RECORD_OVERHEAD_BYTES_MAX)
+            NotAdmitted::Invalid(BatchError::Codec(CodecError::TooLarge { max, .. })) => {
+                Some(max + 1)
             }
+            NotAdmitted::Invalid(BatchError::Record {
+                error: RecordError::TooLarge { size, .. },
+                ..
+            }) => Some(size + RECORD_OVERHEAD_BYTES_MAX),
             _ => None,
         }
     }
@@ -53,7 +56,9 @@ impl From<NotAdmitted> for ErrorDetail {
     fn from(error: NotAdmitted) -> ErrorDetail {
         match error {
             NotAdmitted::Invalid(error) => error.to_detail(Stage::Admission),
-            NotAdmitted::Key(why) => ErrorDetail::rejected(ErrorCode::InvalidBatch, Stage::Admission, why),
+            NotAdmitted::Key(why) => {
+                ErrorDetail::rejected(ErrorCode::InvalidBatch, Stage::Admission, why)
+            }
             NotAdmitted::Unchecked(error) => error,
         }
     }
@@ -70,8 +75,10 @@ pub fn check_batch(
     may_restore: impl FnOnce() -> bool,
 ) -> Result<(BatchHeader, Origin), ErrorDetail> {
     let max = usize::try_from(topic.settings.max_batch_bytes()).unwrap_or(usize::MAX);
-    let header = batch::validate(bytes, BatchLimits::of_topic(max)).map_err(|e| e.to_detail(Stage::Admission))?;
-    let is_restored = header.producer().is_some_and(|producer| producer.is_restore()) && may_restore();
+    let header = batch::validate(bytes, BatchLimits::of_topic(max))
+        .map_err(|e| e.to_detail(Stage::Admission))?;
+    let is_restored =
+        header.producer().is_some_and(|producer| producer.is_restore()) && may_restore();
     let mut as_produced = header;
     if is_restored {
         // It may keep the append time of its first leader.
@@ -111,8 +118,9 @@ pub(super) async fn check_table_records(
     class: SizeClass,
     deadline: Instant,
 ) -> Result<(Bytes, Vec<u32>), NotAdmitted> {
-    let check =
-        move |header: &BatchHeader, batch: &[u8], memory_max| rule.check_records(header, batch, class, memory_max);
+    let check = move |header: &BatchHeader, batch: &[u8], memory_max| {
+        rule.check_records(header, batch, class, memory_max)
+    };
     let (greatest, keys) = LANES.check_with(check, *header, &batch, class, deadline).await?;
     Ok((with_greatest(header, batch, greatest), keys.map_err(NotAdmitted::Key)?))
 }
@@ -124,7 +132,8 @@ pub(super) async fn compress(
     codec: Codec,
     deadline: Instant,
 ) -> Result<Bytes, NotAdmitted> {
-    if codec == Codec::None || batch.len() < COMPRESSED_FROM_BYTES || header.codec() != Codec::None {
+    if codec == Codec::None || batch.len() < COMPRESSED_FROM_BYTES || header.codec() != Codec::None
+    {
         return Ok(batch);
     }
     Ok(LANES.compress(header, &batch, codec, deadline).await?.unwrap_or(batch))
@@ -170,7 +179,11 @@ mod tests {
         builder.build().expect("one record")
     }
 
-    fn origin_of(bytes: &[u8], topic: &TopicInfo, may_restore: impl FnOnce() -> bool) -> Result<Origin, ErrorDetail> {
+    fn origin_of(
+        bytes: &[u8],
+        topic: &TopicInfo,
+        may_restore: impl FnOnce() -> bool,
+    ) -> Result<Origin, ErrorDetail> {
         check_batch(bytes, topic, may_restore).map(|(_, origin)| origin)
     }
 
@@ -188,8 +201,15 @@ mod tests {
         assert_eq!(code(&[]), ErrorCode::InvalidBatch, "empty");
         assert_eq!(code(&good[..good.len() - 1]), ErrorCode::InvalidBatch, "cut");
         let largest = batch(1_048_516);
-        assert_eq!((largest.len(), origin_of(&largest, topic, || true)), (1_048_588, Ok(Origin::Producer)));
-        assert_eq!(code(&batch(1_048_517)), ErrorCode::BatchTooLarge, "the default limit is Kafka's");
+        assert_eq!(
+            (largest.len(), origin_of(&largest, topic, || true)),
+            (1_048_588, Ok(Origin::Producer))
+        );
+        assert_eq!(
+            code(&batch(1_048_517)),
+            ErrorCode::BatchTooLarge,
+            "the default limit is Kafka's"
+        );
         let mut damaged = good.to_vec();
         *damaged.last_mut().expect("not empty") ^= 1;
         assert_eq!(code(&damaged), ErrorCode::InvalidBatch, "checksum");
@@ -204,14 +224,19 @@ mod tests {
             bytes[22] |= bit;
             let crc = crc_of(&bytes);
             bytes[17..21].copy_from_slice(&crc.to_be_bytes());
-            let error = origin_of(&bytes, topic, || true).expect_err("an append time, transactional or control");
-            assert!(matches!(error.code, ErrorCode::Unsupported | ErrorCode::InvalidBatch), "{error}");
+            let error = origin_of(&bytes, topic, || true)
+                .expect_err("an append time, transactional or control");
+            assert!(
+                matches!(error.code, ErrorCode::Unsupported | ErrorCode::InvalidBatch),
+                "{error}"
+            );
         }
     }
 
     async fn admitted(batch: &Bytes, origin: Origin) -> Result<Bytes, ErrorDetail> {
         let (mut known, deadline) = (header(batch), Instant::now() + Duration::from_secs(60));
-        let stored = check_records(&mut known, batch.clone(), origin, SizeClass::Standard, deadline).await?;
+        let stored =
+            check_records(&mut known, batch.clone(), origin, SizeClass::Standard, deadline).await?;
         assert_eq!(known, header(&stored));
         Ok(stored)
     }
@@ -223,7 +248,10 @@ mod tests {
             bytes[at] = byte;
             let bytes = batch::stamp_max_timestamp(&bytes, TimestampMs(1));
             let error = admitted(&bytes, Origin::Producer).await.expect_err("malformed");
-            assert!(error.code == ErrorCode::InvalidBatch && error.message.contains(reason), "{error}");
+            assert!(
+                error.code == ErrorCode::InvalidBatch && error.message.contains(reason),
+                "{error}"
+            );
             assert_eq!(admitted(&bytes, Origin::Backup).await, Ok(bytes));
         }
     }
@@ -232,11 +260,17 @@ mod tests {
     fn a_restore_needs_its_producer_id_and_its_permission() {
         let catalogue = catalogue();
         let topic = catalogue.topic_by_name("a").expect("made");
-        for (id, may_restore, origin) in
-            [(i64::MAX, true, Origin::Backup), (i64::MAX, false, Origin::Producer), (7, true, Origin::Producer)]
-        {
-            let producer = batch::ProducerSequence { id: ProducerId(id), epoch: 0, base_sequence: 0 };
-            assert_eq!(origin_of(&batch::stamp_producer(&batch(1), producer), topic, || may_restore), Ok(origin));
+        for (id, may_restore, origin) in [
+            (i64::MAX, true, Origin::Backup),
+            (i64::MAX, false, Origin::Producer),
+            (7, true, Origin::Producer),
+        ] {
+            let producer =
+                batch::ProducerSequence { id: ProducerId(id), epoch: 0, base_sequence: 0 };
+            assert_eq!(
+                origin_of(&batch::stamp_producer(&batch(1), producer), topic, || may_restore),
+                Ok(origin)
+            );
         }
     }
 
@@ -250,7 +284,11 @@ mod tests {
             let right = builder.build().expect("records");
             for sent in [-1, 60, 70, i64::MAX] {
                 let batch = batch::stamp_max_timestamp(&right, TimestampMs(sent));
-                assert_eq!(admitted(&batch, Origin::Producer).await.as_ref(), Ok(&right), "{codec} {sent}");
+                assert_eq!(
+                    admitted(&batch, Origin::Producer).await.as_ref(),
+                    Ok(&right),
+                    "{codec} {sent}"
+                );
             }
         }
     }
@@ -269,10 +307,15 @@ mod tests {
             let stored = compress(header(&sent), sent, codec, deadline).await.expect("in time");
             assert_eq!(stored, sent_with(codec, 9000));
         }
-        for (codec, bytes, why) in [(Codec::Lz4, 90_000, "compressed"), (Codec::None, 9 << 20, "the ratio")] {
+        for (codec, bytes, why) in
+            [(Codec::Lz4, 90_000, "compressed"), (Codec::None, 9 << 20, "the ratio")]
+        {
             let sent = sent_with(codec, bytes);
             assert!(
-                compress(header(&sent), sent.clone(), Codec::Zstd, deadline).await.expect("in time") == sent,
+                compress(header(&sent), sent.clone(), Codec::Zstd, deadline)
+                    .await
+                    .expect("in time")
+                    == sent,
                 "{why}"
             );
         }
@@ -281,7 +324,9 @@ mod tests {
     /// CRC32C of a batch's covered part, bit by bit: the crate's own is not a dependency here.
     fn crc_of(batch: &[u8]) -> u32 {
         !batch[21..].iter().fold(!0u32, |crc, byte| {
-            (0..8).fold(crc ^ u32::from(*byte), |c, _| if c & 1 == 1 { (c >> 1) ^ 0x82f6_3b78 } else { c >> 1 })
+            (0..8).fold(crc ^ u32::from(*byte), |c, _| {
+                if c & 1 == 1 { (c >> 1) ^ 0x82f6_3b78 } else { c >> 1 }
+            })
         })
     }
 
@@ -289,7 +334,11 @@ mod tests {
     fn one_copy_must_be_asked_for_beyond_loopback() {
         let config = |listen: &str, single| {
             let listen = listen.parse::<std::net::SocketAddr>().expect("an address").into();
-            let clients = vec![ClientListener { listen, advertise: "n1:7411".into(), without_tls: Default::default() }];
+            let clients = vec![ClientListener {
+                listen,
+                advertise: "n1:7411".into(),
+                without_tls: Default::default(),
+            }];
             NodeConfig { clients, single, ..crate::testing::config("d".as_ref()) }
         };
         let open = "0.0.0.0:7411";

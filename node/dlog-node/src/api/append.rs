@@ -91,7 +91,12 @@ pub struct Checked {
 }
 
 impl Checked {
-    pub(super) fn new(catalogue: &Catalogue, topic: &TopicInfo, log: LogId, origin: Origin) -> Checked {
+    pub(super) fn new(
+        catalogue: &Catalogue,
+        topic: &TopicInfo,
+        log: LogId,
+        origin: Origin,
+    ) -> Checked {
         let bound = SizeLimit { as_of: catalogue.applied(), bytes: topic.settings.bound_bytes() };
         let (append_time, rule, keys, guard, after) = Default::default();
         let class = topic.settings.size_class();
@@ -124,13 +129,14 @@ impl Checked {
         batch: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, NotAdmitted> {
-        let batch = self.check_records(&mut header, batch, deadline).await.inspect_err(|error| {
-            if let Some(bytes) = error.needed_bytes()
-                && let Some(topic) = context.catalogue().topic(self.topic)
-            {
-                context.note_oversized(topic, bytes);
-            }
-        })?;
+        let batch =
+            self.check_records(&mut header, batch, deadline).await.inspect_err(|error| {
+                if let Some(bytes) = error.needed_bytes()
+                    && let Some(topic) = context.catalogue().topic(self.topic)
+                {
+                    context.note_oversized(topic, bytes);
+                }
+            })?;
         if self.origin == Origin::Backup {
             Ok(batch)
         } else if header.codec() == Codec::None {
@@ -149,9 +155,11 @@ impl Checked {
     ) -> Result<Bytes, NotAdmitted> {
         let rule = if self.origin == Origin::Producer { self.rule } else { None };
         let Some(rule) = rule else {
-            return admission::check_records(header, batch, self.origin, self.class, deadline).await;
+            return admission::check_records(header, batch, self.origin, self.class, deadline)
+                .await;
         };
-        let (batch, keys) = admission::check_table_records(header, batch, rule, self.class, deadline).await?;
+        let (batch, keys) =
+            admission::check_table_records(header, batch, rule, self.class, deadline).await?;
         self.keys = Some(keys.into());
         Ok(batch)
     }
@@ -197,7 +205,8 @@ pub async fn submit(
     let log = Some(checked.log);
     let refused = |error| AppendError { log, error };
     let bytes = submission.batch.len().max(REQUEST_BYTES_MIN);
-    let in_flight = reserve_in_flight(connection, bytes, submission.deadline).await.map_err(refused)?;
+    let in_flight =
+        reserve_in_flight(connection, bytes, submission.deadline).await.map_err(refused)?;
     let admitted = checked.admit(context, header, submission.batch, submission.deadline).await;
     submission.batch = admitted.map_err(|error| refused(error.into()))?;
     hand_over(context, submission, checked, Some(in_flight), None).map_err(refused)
@@ -223,11 +232,14 @@ pub fn check(
         let error = ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Admission, text);
         return Err(refused(error.with_reason(ErrorReason::MirrorTopic)));
     }
-    let may_restore =
-        || context.auth.is_open() || caller.has(Permission::topic(Operation::AlterConfigs, topic.name.as_str()));
+    let may_restore = || {
+        context.auth.is_open()
+            || caller.has(Permission::topic(Operation::AlterConfigs, topic.name.as_str()))
+    };
     let checked = admission::check_batch(&submission.batch, topic, may_restore);
-    let (header, origin) =
-        checked.inspect_err(|_| context.note_oversized(topic, submission.batch.len())).map_err(refused)?;
+    let (header, origin) = checked
+        .inspect_err(|_| context.note_oversized(topic, submission.batch.len()))
+        .map_err(refused)?;
     check_producer(&catalogue, topic, &header).map_err(refused)?;
     if header.is_transactional() {
         check_transaction(context, caller, submission).map_err(refused)?;
@@ -249,18 +261,24 @@ pub(super) async fn submit_own(
     let catalogue = context.catalogue();
     let log = lookup::partition(&catalogue, topic, partition)?.log;
     check_leader(context, &catalogue, log)?;
-    let header = dlog_core::batch::validate_records(&batch).map_err(|error| invalid_argument(error.to_string()))?;
+    let header = dlog_core::batch::validate_records(&batch)
+        .map_err(|error| invalid_argument(error.to_string()))?;
     let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);
     let checked = Checked { append_time, ..Checked::new(&catalogue, topic, log, Origin::Producer) };
     let batch = admission::compress(header, batch, checked.codec, deadline).await?;
     let topic = TopicRef::Id(topic.topic);
-    let submission = Submission { topic, partition, batch, acks: Acks::Quorum, transaction: None, deadline };
+    let submission =
+        Submission { topic, partition, batch, acks: Acks::Quorum, transaction: None, deadline };
     hand_over(context, submission, checked, None, None)
 }
 
 /// Checks that this node takes records for a log. It comes before a batch is hashed, so that a request
 /// to the wrong node costs little.
-pub(super) fn check_leader(context: &NodeContext, catalogue: &Catalogue, log: LogId) -> Result<(), ErrorDetail> {
+pub(super) fn check_leader(
+    context: &NodeContext,
+    catalogue: &Catalogue,
+    log: LogId,
+) -> Result<(), ErrorDetail> {
     if context.is_stopping() {
         return Err(transferring_leadership(context, log));
     }
@@ -270,9 +288,16 @@ pub(super) fn check_leader(context: &NodeContext, catalogue: &Catalogue, log: Lo
 
 /// Refuses a producer that may come from the cluster that the topic was copied from. No client retries
 /// after this error; after `unknown_producer_id` they would, with the same id.
-fn check_producer(catalogue: &Catalogue, topic: &TopicInfo, header: &BatchHeader) -> Result<(), ErrorDetail> {
+fn check_producer(
+    catalogue: &Catalogue,
+    topic: &TopicInfo,
+    header: &BatchHeader,
+) -> Result<(), ErrorDetail> {
     let producer = header.producer();
-    let Some(producer) = producer.filter(|producer| catalogue.is_ambiguous(producer.id, topic)) else { return Ok(()) };
+    let Some(producer) = producer.filter(|producer| catalogue.is_ambiguous(producer.id, topic))
+    else {
+        return Ok(());
+    };
     let text = format!(
         "restart this producer: {} was copied from another cluster, and its id {} may be of that one",
         topic.name, producer.id.0
@@ -281,7 +306,11 @@ fn check_producer(catalogue: &Catalogue, topic: &TopicInfo, header: &BatchHeader
 }
 
 /// Checks that a transactional batch names an id that the caller may use.
-fn check_transaction(context: &NodeContext, caller: &Caller, submission: &Submission) -> Result<(), ErrorDetail> {
+fn check_transaction(
+    context: &NodeContext,
+    caller: &Caller,
+    submission: &Submission,
+) -> Result<(), ErrorDetail> {
     let Some(transaction) = &submission.transaction else {
         let text = "the batch is part of a transaction, and the request names no transactional id";
         return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Admission, text));
@@ -327,7 +356,12 @@ pub fn hand_over(
         after,
         acks,
     };
-    if !handle.inbox.send(ShardMessage::Propose { replica: handle.replica, proposal, permit, reply }) {
+    if !handle.inbox.send(ShardMessage::Propose {
+        replica: handle.replica,
+        proposal,
+        permit,
+        reply,
+    }) {
         return Err(shutting_down());
     }
     Ok(Submitted {
@@ -346,9 +380,14 @@ pub fn hand_over(
 /// The error of a node that hands its leaderships over. It is the same as for any change of leader,
 /// so that clients search for the new one instead of waiting for this node.
 fn transferring_leadership(context: &NodeContext, log: LogId) -> ErrorDetail {
-    let leader = context.replica(log).ok().and_then(|handle| handle.progress().other_leader(context.node_id()));
+    let leader = context
+        .replica(log)
+        .ok()
+        .and_then(|handle| handle.progress().other_leader(context.node_id()));
     let text = "this node is shutting down and transferring its leaderships; look up the partition's leader again";
-    ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text).with_leader(leader, None).with_retry_after_ms(50)
+    ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text)
+        .with_leader(leader, None)
+        .with_retry_after_ms(50)
 }
 
 /// Waits until the connection's in-flight bytes are below the limit. Its stream isn't read
@@ -358,7 +397,8 @@ async fn reserve_in_flight(
     bytes: usize,
     deadline: Instant,
 ) -> Result<OwnedSemaphorePermit, ErrorDetail> {
-    let permits = u32::try_from(bytes).map_err(|_| invalid_argument("the batch is too large to be counted"))?;
+    let permits = u32::try_from(bytes)
+        .map_err(|_| invalid_argument("the batch is too large to be counted"))?;
     let wait = Arc::clone(&connection.0).acquire_many_owned(permits);
     let own = tokio::time::timeout_at(deadline, wait).await.map_err(|_| {
         let text = "the connection had too many bytes in flight until the deadline; read the responses, or send less \
@@ -386,8 +426,13 @@ impl Submitted {
         let reply = match tokio::time::timeout_at(self.deadline, self.reply).await {
             Ok(Ok(reply)) => reply?,
             Ok(Err(_)) => {
-                let text = "the node stopped before it could confirm whether the batch was appended";
-                return Err(ErrorDetail::unknown(ErrorCode::ShuttingDown, Stage::Replication, text));
+                let text =
+                    "the node stopped before it could confirm whether the batch was appended";
+                return Err(ErrorDetail::unknown(
+                    ErrorCode::ShuttingDown,
+                    Stage::Replication,
+                    text,
+                ));
             }
             Err(_) => {
                 let text = "no quorum confirmed the batch in time; it may still be appended. `dlog cluster health` \
@@ -398,7 +443,13 @@ impl Submitted {
         match reply {
             Reply::Appended(Appended { base_offset, last_offset, duplicate }) => {
                 let records = last_offset.0.saturating_sub(base_offset.0) + 1;
-                self.metrics.acked(self.acks, self.arrived.elapsed(), records, self.bytes as u64, duplicate);
+                self.metrics.acked(
+                    self.acks,
+                    self.arrived.elapsed(),
+                    records,
+                    self.bytes as u64,
+                    duplicate,
+                );
                 Ok(Ok(Acked {
                     base_offset,
                     last_offset,
@@ -415,7 +466,8 @@ impl Submitted {
 }
 
 fn unexpected(reply: Reply) -> ErrorDetail {
-    let text =
-        format!("unexpected reply from the shard to a batch: {reply:?}; this is a bug in dlog, please report it");
+    let text = format!(
+        "unexpected reply from the shard to a batch: {reply:?}; this is a bug in dlog, please report it"
+    );
     ErrorDetail::unknown(ErrorCode::Internal, Stage::Replication, text)
 }

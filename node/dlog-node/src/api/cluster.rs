@@ -20,12 +20,15 @@ use std::sync::Arc;
 
 /// The cluster's problems and warnings.
 pub async fn health(context: &Arc<NodeContext>, max_age_ms: u32) -> v1::HealthResponse {
-    let (snapshot, unreachable) = tokio::join!(snapshots::take(context, max_age_ms), reach::unreachable(context));
+    let (snapshot, unreachable) =
+        tokio::join!(snapshots::take(context, max_age_ms), reach::unreachable(context));
     let view = &snapshot.view;
     let mut health = snapshot.health().clone();
     // Nodes that don't send reports either are already reported as down, so leave out their
     // warnings.
-    health.warnings.extend(unreachable.into_iter().filter_map(|(node, why)| view.node(node).map(|_| why)));
+    health
+        .warnings
+        .extend(unreachable.into_iter().filter_map(|(node, why)| view.node(node).map(|_| why)));
     for node in &mut health.nodes {
         node.address = context.client_address(node.node).unwrap_or_default();
     }

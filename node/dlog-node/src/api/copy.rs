@@ -64,8 +64,14 @@ pub async fn append(
     }
     // All are queued before the first wait, so that they share a sync.
     let submitted = Vec::from_iter(batches.into_iter().map(|(after, batch)| {
-        let submission =
-            Submission { topic: topic.clone(), partition, batch, acks: Acks::Quorum, transaction: None, deadline };
+        let submission = Submission {
+            topic: topic.clone(),
+            partition,
+            batch,
+            acks: Acks::Quorum,
+            transaction: None,
+            deadline,
+        };
         checked.after = Some(after);
         hand_over(context, submission, checked.clone(), None, None)
     }));
@@ -96,7 +102,9 @@ fn find(
     let log = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?.log;
     check_leader(context, &catalogue, log)?;
     let text = match topic.settings.mirrors().unwrap_or_default() {
-        source if source == request.source => return Ok(Checked::new(&catalogue, topic, log, Origin::Backup)),
+        source if source == request.source => {
+            return Ok(Checked::new(&catalogue, topic, log, Origin::Backup));
+        }
         "" => format!("{} is promoted, or is no mirror", topic.name),
         source => format!("{} is a mirror of {source}", topic.name),
     };
@@ -106,23 +114,35 @@ fn find(
 /// Each batch with the end that it expects, and last the marker if one is needed.
 fn place(request: &CopyRequest) -> Result<Vec<(Offset, Bytes)>, ErrorDetail> {
     if request.batches.len() > BATCHES_MAX {
-        return Err(invalid_argument(format!("a copy has at most {BATCHES_MAX} batches in one call")));
+        return Err(invalid_argument(format!(
+            "a copy has at most {BATCHES_MAX} batches in one call"
+        )));
     }
     let mut placed = Vec::new();
     let mut end = Offset(request.after);
     for batch in &request.batches {
-        let wrong = move |why: &str| invalid_argument(format!("the batch after offset {end} can't be copied: {why}"));
-        let header = batch::validate(batch, BatchLimits::HARD).map_err(|error| wrong(&error.to_string()))?;
+        let wrong = move |why: &str| {
+            invalid_argument(format!("the batch after offset {end} can't be copied: {why}"))
+        };
+        let header =
+            batch::validate(batch, BatchLimits::HARD).map_err(|error| wrong(&error.to_string()))?;
         if header.producer().is_some() || header.is_control() || header.attributes.delete_horizon {
             return Err(wrong("it has a producer or a delete horizon, or is a marker"));
         }
         placed.push((end, batch.clone()));
-        end = end_after(end, &header).ok_or_else(|| wrong("it begins earlier, or more than 2^31 offsets later"))?;
+        end = end_after(end, &header)
+            .ok_or_else(|| wrong("it begins earlier, or more than 2^31 offsets later"))?;
     }
     match request.end.checked_sub(end.0) {
         Some(0) => {}
-        Some(..=GAP_MAX) if request.end <= Offset::MAX.0 => placed.push((end, closing_marker(Offset(request.end)))),
-        _ => return Err(invalid_argument(format!("`end` must be {end}, or at most 2^31 offsets later"))),
+        Some(..=GAP_MAX) if request.end <= Offset::MAX.0 => {
+            placed.push((end, closing_marker(Offset(request.end))))
+        }
+        _ => {
+            return Err(invalid_argument(format!(
+                "`end` must be {end}, or at most 2^31 offsets later"
+            )));
+        }
     }
     Ok(placed)
 }

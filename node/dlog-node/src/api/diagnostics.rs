@@ -34,7 +34,9 @@ impl Diagnostics {
             beyond_loopback: context.config.beyond_loopback(),
             auth: Arc::clone(&context.auth),
         };
-        let settings = settings(&context.config, context.shards.len()).into_iter().chain(self.server_settings.clone());
+        let settings = settings(&context.config, context.shards.len())
+            .into_iter()
+            .chain(self.server_settings.clone());
         let settings = settings.filter(|(_, value)| !value.is_empty());
         DiagnoseResponse {
             metrics: page.text(Format::Text),
@@ -47,7 +49,8 @@ impl Diagnostics {
 /// Each setting is picked by name, so that no secret of a later one gets here unnoticed. Those that
 /// aren't set are empty.
 fn settings(config: &NodeConfig, shards: usize) -> Vec<Setting> {
-    let initial_cluster = config.initial_cluster.iter().map(|(name, address)| format!("{name}={address}"));
+    let initial_cluster =
+        config.initial_cluster.iter().map(|(name, address)| format!("{name}={address}"));
     let mut settings = vec![
         ("name", config.name.clone()),
         ("data_dir", config.data_dir.display().to_string()),
@@ -122,9 +125,17 @@ mod tests {
                 wall_clock(),
             );
         }
-        let answer = Diagnostics::new(Arc::clone(&node.readiness), vec![("http", "off".into())]).answer(&node.context);
-        assert_eq!(Vec::from_iter(answer.stalls.iter().map(|stall| stall.duration_ms)), Vec::from_iter(151..=250));
-        assert!(answer.metrics.contains(r#"{cause="ballast",beside="nothing"} 151"#), "{}", answer.metrics);
+        let answer = Diagnostics::new(Arc::clone(&node.readiness), vec![("http", "off".into())])
+            .answer(&node.context);
+        assert_eq!(
+            Vec::from_iter(answer.stalls.iter().map(|stall| stall.duration_ms)),
+            Vec::from_iter(151..=250)
+        );
+        assert!(
+            answer.metrics.contains(r#"{cause="ballast",beside="nothing"} 151"#),
+            "{}",
+            answer.metrics
+        );
         assert_eq!([&answer.settings["shards"], &answer.settings["http"]], ["1", "off"]);
         assert!(!answer.settings.contains_key("tier"));
     }

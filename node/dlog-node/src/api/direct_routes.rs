@@ -43,8 +43,11 @@ impl DirectRoutes {
         if self.context.config.clients.iter().any(|client| client.advertise == advertised) {
             return self.own_address();
         }
-        let has_it = |info: &&NodeInfo| info.client_addresses().any(|address| *address == advertised);
-        let Some(info) = self.context.catalogue().nodes().find(has_it).cloned() else { return advertised };
+        let has_it =
+            |info: &&NodeInfo| info.client_addresses().any(|address| *address == advertised);
+        let Some(info) = self.context.catalogue().nodes().find(has_it).cloned() else {
+            return advertised;
+        };
         if let Some(route) = self.found.lock().expect("no holder panics").get_mut(&info.node)
             && route.boot == info.boot
         {
@@ -62,13 +65,23 @@ impl DirectRoutes {
 
     /// Tries the address that the node names, and then those that it advertises.
     async fn search(self: Arc<Self>, info: NodeInfo) -> Option<String> {
-        let request = NodeReportRequest { with_direct_address: true, ..report::of_logs(vec![LogId::GROUP_ZERO.0]) };
-        let direct = self.context.peers.report(info.node, request, REPORT_TIMEOUT).await.ok()?.direct_address;
+        let request = NodeReportRequest {
+            with_direct_address: true,
+            ..report::of_logs(vec![LogId::GROUP_ZERO.0])
+        };
+        let direct = self
+            .context
+            .peers
+            .report(info.node, request, REPORT_TIMEOUT)
+            .await
+            .ok()?
+            .direct_address;
         let mut advertised = Vec::from_iter(info.client_addresses().cloned());
         advertised.sort_by_key(|address| is_local(host_of(address)));
         for address in direct.into_iter().chain(advertised) {
             if address != self.own_address() && reach::connect(&address).await.is_ok() {
-                let route = Route { address: address.clone(), boot: info.boot, checked: Instant::now() };
+                let route =
+                    Route { address: address.clone(), boot: info.boot, checked: Instant::now() };
                 self.found.lock().expect("no holder panics").insert(info.node, route);
                 return Some(address);
             }

@@ -34,9 +34,19 @@ pub fn awaits_first_batch(context: &NodeContext, log: LogId, batch: ProducerSequ
 fn may_have_forgotten(context: &NodeContext, replica: &ReplicaHandle) -> bool {
     let expiry = context.catalogue().expirations().of_producers();
     let now = context.clock.now();
-    let expired =
-        context.replicas.timers.lock().replicas.get(&replica.replica.0).map(|it| it.producers.before(expiry, now));
+    let expired = context
+        .replicas
+        .timers
+        .lock()
+        .replicas
+        .get(&replica.replica.0)
+        .map(|it| it.producers.before(expiry, now));
     let shard = &context.shards[shard_of(replica.replica, context.shards.len())];
-    let known = shard.status.lock().expect("no holder panics").get(&replica.replica).map(|status| status.producers);
+    let known = shard
+        .status
+        .lock()
+        .expect("no holder panics")
+        .get(&replica.replica)
+        .map(|status| status.producers);
     expired.map(LogIndex) > Some(LogIndex::ZERO) || known >= Some(PRODUCERS_PER_PARTITION_MAX)
 }

@@ -49,7 +49,11 @@ pub struct GroupApi {
 
 impl GroupApi {
     /// For clients, with all groups of the cluster.
-    pub fn for_clients(context: Arc<NodeContext>, metadata: Arc<Metadata>, closing: CancellationToken) -> GroupApi {
+    pub fn for_clients(
+        context: Arc<NodeContext>,
+        metadata: Arc<Metadata>,
+        closing: CancellationToken,
+    ) -> GroupApi {
         GroupApi { context, metadata, closing, passes_on: true }
     }
 
@@ -84,7 +88,9 @@ impl GroupApi {
     /// node handles them.
     pub(super) async fn other_node(&self, name: &str) -> Result<Option<NodeId>, ErrorDetail> {
         let number = partition_of(name).0;
-        if !self.passes_on || self.context.leading_replica(crate::state::groups::log_of(number)).is_ok() {
+        if !self.passes_on
+            || self.context.leading_replica(crate::state::groups::log_of(number)).is_ok()
+        {
             return Ok(None);
         }
         let node = finding::node_of(&self.context, &self.metadata, number).await?;
@@ -140,7 +146,8 @@ pub(super) fn refusal(error: &GroupError) -> ErrorDetail {
     let code = match error {
         GroupError::Transaction(error) => return super::transactions::service::refusal(error),
         GroupError::NotAQueue => {
-            let error = ErrorDetail::rejected(ErrorCode::GroupInUse, Stage::Service, error.to_string());
+            let error =
+                ErrorDetail::rejected(ErrorCode::GroupInUse, Stage::Service, error.to_string());
             return error.with_reason(ErrorReason::NotAQueue);
         }
         GroupError::UnknownGroup => ErrorCode::UnknownGroup,
@@ -179,7 +186,11 @@ pub(super) fn unexpected() -> ErrorDetail {
 }
 
 fn unknown_group(group: &str) -> ErrorDetail {
-    ErrorDetail::rejected(ErrorCode::UnknownGroup, Stage::Service, format!("there is no group {group}"))
+    ErrorDetail::rejected(
+        ErrorCode::UnknownGroup,
+        Stage::Service,
+        format!("there is no group {group}"),
+    )
 }
 
 /// Converts another node's answer.
@@ -202,7 +213,12 @@ impl GroupApi {
         rest: impl Stream<Item = v1::JoinGroupRequest> + Send + Unpin + 'static,
     ) -> Result<Joined, ErrorDetail> {
         let group = first.group.clone();
-        self.check(&caller, Operation::Read, &group, first.topics.iter().chain(first.topic_ids.keys()))?;
+        self.check(
+            &caller,
+            Operation::Read,
+            &group,
+            first.topics.iter().chain(first.topic_ids.keys()),
+        )?;
         if self.passes_on {
             first.host = caller.address().map(|address| address.to_string()).unwrap_or_default();
         }
@@ -211,7 +227,11 @@ impl GroupApi {
         };
         let requests = self.context.peers.request(tokio_stream::once(first).chain(rest));
         let answers = forwarded(coordinator.join_group(requests).await)?;
-        Ok(self.pass_back(caller, group, answers.map(|answer| answer.map_err(|status| from_status(&status)))))
+        Ok(self.pass_back(
+            caller,
+            group,
+            answers.map(|answer| answer.map_err(|status| from_status(&status))),
+        ))
     }
 
     /// Commits offsets.
@@ -223,12 +243,18 @@ impl GroupApi {
         caller: &Caller,
         request: v1::CommitPositionsRequest,
     ) -> Result<v1::CommitPositionsResponse, ErrorDetail> {
-        let topics = request.positions.iter().map(|position| &position.topic).chain(request.topic_ids.keys());
+        let topics = request
+            .positions
+            .iter()
+            .map(|position| &position.topic)
+            .chain(request.topic_ids.keys());
         self.check(caller, Operation::Read, &request.group, topics)?;
         let what = self.allow_commit(caller, &request, false).await?;
         let commit = async {
             match self.coordinator(&request.group).await? {
-                Some(mut node) => forwarded(node.commit_positions(self.context.peers.request(request)).await),
+                Some(mut node) => {
+                    forwarded(node.commit_positions(self.context.peers.request(request)).await)
+                }
                 None => committed_offsets::commit(self, request).await,
             }
         };
@@ -258,13 +284,19 @@ impl GroupApi {
         caller: &Caller,
         request: v1::CommitPositionsRequest,
     ) -> Result<v1::CommitPositionsResponse, ErrorDetail> {
-        let topics = request.positions.iter().map(|position| &position.topic).chain(request.topic_ids.keys());
+        let topics = request
+            .positions
+            .iter()
+            .map(|position| &position.topic)
+            .chain(request.topic_ids.keys());
         self.check(caller, Operation::Read, &request.group, topics)?;
         super::copy::notes::check_level(&self.context).await?;
         let what = self.allow_commit(caller, &request, true).await?;
         let commit = async {
             match self.coordinator(&request.group).await? {
-                Some(mut node) => forwarded(node.commit_copied(self.context.peers.request(request)).await),
+                Some(mut node) => {
+                    forwarded(node.commit_copied(self.context.peers.request(request)).await)
+                }
                 None => committed_offsets::commit_copied(self, request).await,
             }
         };
@@ -286,10 +318,14 @@ impl GroupApi {
             return Err(unknown_group(&request.group));
         }
         let mut described = match self.coordinator(&request.group).await? {
-            Some(mut node) => forwarded(node.describe_copied(self.context.peers.request(request)).await)?,
+            Some(mut node) => {
+                forwarded(node.describe_copied(self.context.peers.request(request)).await)?
+            }
             None => committed_offsets::describe_copied(self, &request.group).await?,
         };
-        described.positions.retain(|one| one.position.as_ref().is_some_and(|at| caller.sees_topic(&at.topic)));
+        described
+            .positions
+            .retain(|one| one.position.as_ref().is_some_and(|at| caller.sees_topic(&at.topic)));
         Ok(described)
     }
 
@@ -306,8 +342,11 @@ impl GroupApi {
         if !topic.is_empty() {
             caller.may(Permission::topic(Operation::Describe, topic))?;
         }
-        let mut listed =
-            if self.passes_on { show::list_all(self, topic).await? } else { show::list_here(self, topic).await };
+        let mut listed = if self.passes_on {
+            show::list_all(self, topic).await?
+        } else {
+            show::list_here(self, topic).await
+        };
         listed.groups.retain(|summary| caller.sees_group(&summary.group));
         Ok(listed)
     }
@@ -326,13 +365,21 @@ impl GroupApi {
             return Err(unknown_group(&request.group));
         }
         let mut described = match self.coordinator(&request.group).await? {
-            Some(mut node) => forwarded(node.describe_group(self.context.peers.request(request)).await)?,
+            Some(mut node) => {
+                forwarded(node.describe_group(self.context.peers.request(request)).await)?
+            }
             None => show::describe(self, request).await?,
         };
-        let is_seen = |lag: &v1::GroupLag| lag.position.as_ref().is_some_and(|at| caller.sees_topic(&at.topic));
+        let is_seen = |lag: &v1::GroupLag| {
+            lag.position.as_ref().is_some_and(|at| caller.sees_topic(&at.topic))
+        };
         described.positions.retain(is_seen);
         described.unstarted.retain(is_seen);
-        for topics in described.members.iter_mut().flat_map(|member| [&mut member.assignments, &mut member.target]) {
+        for topics in described
+            .members
+            .iter_mut()
+            .flat_map(|member| [&mut member.assignments, &mut member.target])
+        {
             topics.retain(|one| caller.sees_topic(&one.topic));
         }
         Ok(described)
@@ -354,7 +401,9 @@ impl GroupApi {
         let what = self.deletion_entry(&request.group, &request.topics).await?;
         let delete = async {
             match self.coordinator(&request.group).await? {
-                Some(mut node) => forwarded(node.delete_group(self.context.peers.request(request)).await),
+                Some(mut node) => {
+                    forwarded(node.delete_group(self.context.peers.request(request)).await)
+                }
                 None => committed_offsets::delete(self, request).await,
             }
         };
@@ -367,7 +416,10 @@ impl GroupApi {
         &self,
         caller: Caller,
         group: String,
-        mut answers: impl Stream<Item = Result<v1::JoinGroupResponse, ErrorDetail>> + Send + Unpin + 'static,
+        mut answers: impl Stream<Item = Result<v1::JoinGroupResponse, ErrorDetail>>
+        + Send
+        + Unpin
+        + 'static,
     ) -> Joined {
         let (reader, receiver) = mpsc::channel(1);
         let closing = self.closing.clone();

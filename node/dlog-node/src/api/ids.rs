@@ -12,7 +12,11 @@ use dlog_core::unique_id;
 ///
 /// # Errors
 /// `invalid_argument` for a count out of range; otherwise why this node gives no ids now.
-pub async fn next(context: &NodeContext, caller: &Caller, count: u32) -> Result<Vec<i64>, ErrorDetail> {
+pub async fn next(
+    context: &NodeContext,
+    caller: &Caller,
+    count: u32,
+) -> Result<Vec<i64>, ErrorDetail> {
     caller.check_login()?;
     unique_id::check_count(count).map_err(invalid_argument)?;
     if context.is_stopping() {

@@ -17,7 +17,9 @@ use dlog_core::limits::MIB;
 use dlog_core::table::{self, KeyRule, PAGE_ENTRIES_MAX};
 use dlog_core::{Offset, PartitionIndex};
 use dlog_protocol::TopicRef;
-use dlog_protocol::v1::{GetKeyRequest, GetKeyResponse, KeyEntry, ListKeysRequest, ListKeysResponse};
+use dlog_protocol::v1::{
+    GetKeyRequest, GetKeyResponse, KeyEntry, ListKeysRequest, ListKeysResponse,
+};
 use dlog_storage::StorageError;
 use dlog_storage::state_store::key_index::IndexView;
 use prost::Message;
@@ -35,7 +37,9 @@ const SCANNED_BYTES_MAX: usize = 16 * MIB;
 /// The end of the wait that a request allows.
 pub fn deadline(timeout_ms: u32) -> Instant {
     Instant::now()
-        + Duration::from_millis(if timeout_ms == 0 { WAIT_MS_DEFAULT } else { timeout_ms.min(WAIT_MS_MAX) }.into())
+        + Duration::from_millis(
+            if timeout_ms == 0 { WAIT_MS_DEFAULT } else { timeout_ms.min(WAIT_MS_MAX) }.into(),
+        )
 }
 
 /// # Errors
@@ -51,7 +55,8 @@ pub async fn get(
     let (replica, rule) = find(context, caller, &request.topic.try_into()?, partition).await?;
     table::check_key(&key).map_err(invalid_argument)?;
     let end = end_of_read(caller, &replica, request.committed, deadline).await?;
-    let (entry, _) = look(context, &replica, end, deadline, move |view| entry_of(view, &key)).await?;
+    let (entry, _) =
+        look(context, &replica, end, deadline, move |view| entry_of(view, &key)).await?;
     caller.charge(Direction::Consume, entry.as_ref().map_or(0, Message::encoded_len));
     Ok(GetKeyResponse { partition: rule.partition, entry })
 }
@@ -68,7 +73,8 @@ pub async fn list(
     let (replica, rule) = find(context, caller, &topic, |_| request.partition).await?;
     table::check_prefix(&request.prefix).map_err(invalid_argument)?;
     let end = end_of_read(caller, &replica, request.committed, deadline).await?;
-    let (page, indexed_to) = look(context, &replica, end, deadline, move |view| page_of(view, &request, rule)).await?;
+    let (page, indexed_to) =
+        look(context, &replica, end, deadline, move |view| page_of(view, &request, rule)).await?;
     caller.charge(Direction::Consume, page.encoded_len());
     Ok(ListKeysResponse { indexed_to: indexed_to.0, ..page })
 }
@@ -80,7 +86,11 @@ async fn find(
     topic: &TopicRef,
     partition: impl FnOnce(KeyRule) -> u32,
 ) -> Result<(Arc<ReplicaHandle>, KeyRule), ErrorDetail> {
-    if lookup::topic_for(caller, Operation::Read, &context.catalogue(), topic)?.settings.partitioner().is_none() {
+    if lookup::topic_for(caller, Operation::Read, &context.catalogue(), topic)?
+        .settings
+        .partitioner()
+        .is_none()
+    {
         // Another node may have converted the topic a moment ago.
         barrier(context, CATALOGUE_TIMEOUT).await.map_err(rejected)?;
     }
@@ -89,7 +99,11 @@ async fn find(
     let rule = lookup::key_rule(topic, PartitionIndex(0));
     let rule = rule.ok_or_else(|| table::not_a_table(topic.name.as_str(), Stage::Service))?;
     let rule = KeyRule { partition: partition(rule), ..rule };
-    Ok((context.replica(lookup::partition(&catalogue, topic, PartitionIndex(rule.partition))?.log)?, rule))
+    Ok((
+        context
+            .replica(lookup::partition(&catalogue, topic, PartitionIndex(rule.partition))?.log)?,
+        rule,
+    ))
 }
 
 /// The error of a step that changes nothing.
@@ -146,13 +160,22 @@ async fn look<T: Send + 'static>(
 fn not_yet(context: &NodeContext, replica: &ReplicaHandle, end: Offset) -> ErrorDetail {
     let indexed_to = replica.indexed.borrow().map_or(Offset::ZERO, |coverage| coverage.indexed_to);
     let is_full = context.shards.iter().any(|shard| shard.disk_health.state().space.is_full());
-    let text = match (replica.progress().open_from.filter(|open_from| *open_from < end), context.tables.trouble()) {
+    let text = match (
+        replica.progress().open_from.filter(|open_from| *open_from < end),
+        context.tables.trouble(),
+    ) {
         (Some(from), _) => {
-            format!("an open transaction holds back the table from offset {from} on; see `dlog transaction list`")
+            format!(
+                "an open transaction holds back the table from offset {from} on; see `dlog transaction list`"
+            )
         }
         (_, Some(_)) => "this node's index has failed; see `dlog cluster health`".to_owned(),
         _ => {
-            let next = if is_full { "its disk is full, so it may need free space" } else { "try again in a moment" };
+            let next = if is_full {
+                "its disk is full, so it may need free space"
+            } else {
+                "try again in a moment"
+            };
             format!("this replica's index has reached offset {indexed_to} of {end}; {next}")
         }
     };
@@ -163,7 +186,11 @@ fn entry_of(view: &IndexView<'_>, key: &Bytes) -> Result<Option<KeyEntry>, Stora
     view.get(key, |stored| Some(KeyEntry { key: key.clone(), ..KeyEntry::decode(stored).ok()? }))
 }
 
-fn page_of(view: &IndexView<'_>, request: &ListKeysRequest, rule: KeyRule) -> Result<ListKeysResponse, StorageError> {
+fn page_of(
+    view: &IndexView<'_>,
+    request: &ListKeysRequest,
+    rule: KeyRule,
+) -> Result<ListKeysResponse, StorageError> {
     let at_most = |asked: u32, max: u32| if asked == 0 { max } else { asked.min(max) } as usize;
     let limit = at_most(request.limit, PAGE_ENTRIES_MAX);
     let bytes_max = at_most(request.max_bytes, PAGE_BYTES_MAX);
@@ -173,7 +200,10 @@ fn page_of(view: &IndexView<'_>, request: &ListKeysRequest, rule: KeyRule) -> Re
     let mut scanned = 0;
     view.scan(&request.prefix, &request.after, |key, stored| {
         let size = key.len() + if request.values { stored.len() } else { 0 };
-        if page.entries.len() >= limit || (bytes > 0 && bytes + size > bytes_max) || scanned >= SCANNED_BYTES_MAX {
+        if page.entries.len() >= limit
+            || (bytes > 0 && bytes + size > bytes_max)
+            || scanned >= SCANNED_BYTES_MAX
+        {
             page.next = Some(last.clone());
             return Some(false);
         }

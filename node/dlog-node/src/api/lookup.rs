@@ -14,7 +14,8 @@ use dlog_replication::catalogue::{NodeInfo, PartitionInfo, TopicInfo};
 /// `unknown_topic`; `not_leader` (retryable) for an id that this node's catalogue hasn't given out
 /// yet.
 pub fn topic<'a>(catalogue: &'a Catalogue, topic: &TopicRef) -> Result<&'a TopicInfo, ErrorDetail> {
-    let unknown = |text: String| ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, text);
+    let unknown =
+        |text: String| ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, text);
     match topic {
         TopicRef::Name(name) => catalogue.topic_by_name(name.as_str()).ok_or_else(|| {
             let create = dlog_core::text::command("dlog topic create", &[name.as_str()], "");
@@ -27,7 +28,9 @@ pub fn topic<'a>(catalogue: &'a Catalogue, topic: &TopicRef) -> Result<&'a Topic
             None if !catalogue.was_topic_deleted(*id) => Err(ErrorDetail::rejected(
                 ErrorCode::NotLeader,
                 Stage::Service,
-                format!("this node doesn't know the topic with id {id} (yet); ask for its metadata again"),
+                format!(
+                    "this node doesn't know the topic with id {id} (yet); ask for its metadata again"
+                ),
             )),
             None => Err(unknown(format!("there is no topic with id {id}; it was deleted"))),
         },
@@ -65,7 +68,8 @@ pub fn check_permission(
             let name = topic(catalogue, wanted)?.name.as_str();
             caller.may(Permission::topic(operation, name)).map_err(|error| match error.code {
                 ErrorCode::PermissionDenied if !caller.sees_topic(name) => {
-                    let text = format!("there is no topic with id {id} that {} may use", caller.name());
+                    let text =
+                        format!("there is no topic with id {id} that {} may use", caller.name());
                     ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, text)
                 }
                 _ => error,
@@ -94,12 +98,18 @@ pub fn partition<'a>(
 
 /// The topic of a log, if it is a table.
 pub fn table_of(catalogue: &Catalogue, log: LogId) -> Option<&TopicInfo> {
-    catalogue.topic(catalogue.partition_of_log(log)?.topic).filter(|topic| topic.settings.partitioner().is_some())
+    catalogue
+        .topic(catalogue.partition_of_log(log)?.topic)
+        .filter(|topic| topic.settings.partitioner().is_some())
 }
 
 /// Which keys a partition takes; `None` if the topic is no table.
 pub fn key_rule(topic: &TopicInfo, partition: PartitionIndex) -> Option<KeyRule> {
-    Some(KeyRule { partitioner: topic.settings.partitioner()?, partitions: topic.partitions, partition: partition.0 })
+    Some(KeyRule {
+        partitioner: topic.settings.partitioner()?,
+        partitions: topic.partitions,
+        partition: partition.0,
+    })
 }
 
 /// The node of this name.
@@ -148,7 +158,10 @@ mod tests {
         assert_eq!(find(name("a")).as_deref(), Ok("a"));
         assert_eq!(find(TopicRef::Id(TopicId(2))).as_deref(), Ok("a"));
         assert_eq!(find(name("b")).expect_err("never made").code, ErrorCode::UnknownTopic);
-        assert_eq!(find(TopicRef::Id(TopicId(1))).expect_err("deleted").code, ErrorCode::UnknownTopic);
+        assert_eq!(
+            find(TopicRef::Id(TopicId(1))).expect_err("deleted").code,
+            ErrorCode::UnknownTopic
+        );
         let newer = find(TopicRef::Id(TopicId(3))).expect_err("not known here");
         assert!(newer.is_retryable(), "this node may lag: {newer}");
     }
@@ -156,8 +169,14 @@ mod tests {
     #[test]
     fn the_newest_topic_is_known_to_be_deleted_too() {
         let mut catalogue = catalogue();
-        apply(&mut catalogue, CommandBody::DeleteTopic(DeleteTopic { name: "a".into(), ..DeleteTopic::default() }));
-        assert_eq!(topic(&catalogue, &TopicRef::Id(TopicId(2))).expect_err("deleted").code, ErrorCode::UnknownTopic);
+        apply(
+            &mut catalogue,
+            CommandBody::DeleteTopic(DeleteTopic { name: "a".into(), ..DeleteTopic::default() }),
+        );
+        assert_eq!(
+            topic(&catalogue, &TopicRef::Id(TopicId(2))).expect_err("deleted").code,
+            ErrorCode::UnknownTopic
+        );
     }
 
     #[test]

@@ -53,7 +53,13 @@ impl Samples {
         self.add(family, Vec::new(), Value::Whole(value));
     }
 
-    fn labelled(&mut self, family: Family, label: &'static str, text: impl Into<String>, value: u64) {
+    fn labelled(
+        &mut self,
+        family: Family,
+        label: &'static str,
+        text: impl Into<String>,
+        value: u64,
+    ) {
         self.add(family, vec![(label, text.into())], Value::Whole(value));
     }
 }
@@ -105,18 +111,39 @@ impl Page {
 
 fn queues(samples: &mut Samples, context: &NodeContext, outboxes: &Outboxes) {
     if let Some(consumers) = context.metrics.consumers.get() {
-        samples.whole(families::CONSUME_STREAMS, (limits::CONSUME_STREAMS_MAX - consumers.available_permits()) as u64);
+        samples.whole(
+            families::CONSUME_STREAMS,
+            (limits::CONSUME_STREAMS_MAX - consumers.available_permits()) as u64,
+        );
     }
-    samples.whole(families::IN_FLIGHT, context.shards.iter().map(|shard| shard.inbox.admitted_bytes() as u64).sum());
+    samples.whole(
+        families::IN_FLIGHT,
+        context.shards.iter().map(|shard| shard.inbox.admitted_bytes() as u64).sum(),
+    );
     samples.whole(families::MEMORY_BUDGET, context.config.memory.bytes());
     for (name, pool) in context.memory.pools() {
         samples.labelled(families::CLIENT_MEMORY, "pool", name.to_owned(), pool.used() as u64);
-        samples.labelled(families::CLIENT_MEMORY_WAITERS, "pool", name.to_owned(), pool.waiting() as u64);
+        samples.labelled(
+            families::CLIENT_MEMORY_WAITERS,
+            "pool",
+            name.to_owned(),
+            pool.waiting() as u64,
+        );
     }
     for (number, shard) in context.shards.iter().enumerate() {
         let number = number.to_string();
-        samples.labelled(families::ADMITTED, "shard", number.clone(), shard.inbox.admitted_bytes() as u64);
-        samples.labelled(families::RECEIVED, "shard", number, shard.inbox.received().bytes() as u64);
+        samples.labelled(
+            families::ADMITTED,
+            "shard",
+            number.clone(),
+            shard.inbox.admitted_bytes() as u64,
+        );
+        samples.labelled(
+            families::RECEIVED,
+            "shard",
+            number,
+            shard.inbox.received().bytes() as u64,
+        );
     }
     let catalogue = context.catalogue();
     for (node, priority, bytes) in outboxes.queued() {
@@ -130,10 +157,24 @@ fn queues(samples: &mut Samples, context: &NodeContext, outboxes: &Outboxes) {
     }
     for peer in catalogue.nodes().filter(|info| info.node != context.node_id()) {
         let bytes = context.links.bytes(peer.node);
-        samples.labelled(families::PEER_SENT, "peer", peer.name.clone(), bytes.sent.load(Ordering::Relaxed));
-        samples.labelled(families::PEER_RECEIVED, "peer", peer.name.clone(), bytes.received.load(Ordering::Relaxed));
+        samples.labelled(
+            families::PEER_SENT,
+            "peer",
+            peer.name.clone(),
+            bytes.sent.load(Ordering::Relaxed),
+        );
+        samples.labelled(
+            families::PEER_RECEIVED,
+            "peer",
+            peer.name.clone(),
+            bytes.received.load(Ordering::Relaxed),
+        );
         if let Some(time) = context.links.round_trip(peer.node) {
-            samples.add(families::PEER_ROUND_TRIP, vec![("peer", peer.name.clone())], Value::Real(time.as_secs_f64()));
+            samples.add(
+                families::PEER_ROUND_TRIP,
+                vec![("peer", peer.name.clone())],
+                Value::Real(time.as_secs_f64()),
+            );
         }
     }
 }
@@ -156,11 +197,17 @@ fn groups(samples: &mut Samples, context: &NodeContext) {
             samples.add(families::GROUP_LAG_SECONDS, labels(), Value::Real(seconds));
         }
     }
-    let unlisted = [lags.len(), context.groups.queues().len()].map(|count| count.saturating_sub(GROUP_LAGS_MAX) as u64);
+    let unlisted = [lags.len(), context.groups.queues().len()]
+        .map(|count| count.saturating_sub(GROUP_LAGS_MAX) as u64);
     samples.whole(families::GROUP_LAGS_UNLISTED, unlisted.iter().sum());
-    samples.whole(families::GROUP_LAGS_UNKNOWN, lags.iter().filter(|lag| lag.is_partial).count() as u64);
+    samples.whole(
+        families::GROUP_LAGS_UNKNOWN,
+        lags.iter().filter(|lag| lag.is_partial).count() as u64,
+    );
     jobs(samples, context);
-    for (result, count) in ["committed", "aborted", "timed_out"].into_iter().zip(&context.metrics.transactions) {
+    for (result, count) in
+        ["committed", "aborted", "timed_out"].into_iter().zip(&context.metrics.transactions)
+    {
         samples.labelled(families::TRANSACTIONS, "result", result, count.get());
     }
     let oldest = context.groups.busy_transactions().iter().filter_map(|id| id.began_ms).min();
@@ -170,15 +217,23 @@ fn groups(samples: &mut Samples, context: &NodeContext) {
 
 fn jobs(samples: &mut Samples, context: &NodeContext) {
     for measured in context.groups.queues().iter().take(GROUP_LAGS_MAX) {
-        let (Some(definition), Some(jobs)) = (&measured.described.definition, measured.described.jobs) else {
+        let (Some(definition), Some(jobs)) =
+            (&measured.described.definition, measured.described.jobs)
+        else {
             continue;
         };
         let of_queue = || vec![("queue", definition.queue.clone())];
         samples.add(families::QUEUE_DEAD_KEPT, of_queue(), Value::Whole(measured.kept));
         samples.add(families::QUEUE_DEAD_DROPPED, of_queue(), Value::Whole(measured.dropped));
         if jobs.ready.is_some() {
-            let age_ms = measured.ready_since_ms.map_or(0, |since| wall_clock().0.saturating_sub(since).max(0));
-            samples.add(families::QUEUE_OLDEST_READY, of_queue(), Value::Real(age_ms as f64 / 1000.0));
+            let age_ms = measured
+                .ready_since_ms
+                .map_or(0, |since| wall_clock().0.saturating_sub(since).max(0));
+            samples.add(
+                families::QUEUE_OLDEST_READY,
+                of_queue(),
+                Value::Real(age_ms as f64 / 1000.0),
+            );
         }
         let known = [
             ("locked", jobs.locked),
@@ -210,24 +265,48 @@ fn tier(samples: &mut Samples, context: &NodeContext) {
         samples.labelled(families::TIER_ERRORS, "kind", name, counts.failed.get());
     }
     let replicas = context.replicas.all();
-    samples.whole(families::TIER_BEHIND, replicas.iter().map(|handle| handle.tier_status().behind_bytes).sum());
+    samples.whole(
+        families::TIER_BEHIND,
+        replicas.iter().map(|handle| handle.tier_status().behind_bytes).sum(),
+    );
 }
 
 fn disks(samples: &mut Samples, context: &NodeContext) {
-    if let Some((free, _)) = process::disk(context.config.journal_dir.as_ref().unwrap_or(&context.config.data_dir)) {
+    if let Some((free, _)) =
+        process::disk(context.config.journal_dir.as_ref().unwrap_or(&context.config.data_dir))
+    {
         samples.whole(families::JOURNAL_DISK_FREE, free);
     }
     for (number, shard) in context.shards.iter().enumerate() {
         let number = number.to_string();
         let sizes = shard.sync_times.sizes();
         samples.labelled(families::JOURNAL_BYTES, "shard", number.clone(), sizes.journal_bytes);
-        samples.labelled(families::JOURNAL_FILES, "shard", number.clone(), sizes.journal_files as u64);
+        samples.labelled(
+            families::JOURNAL_FILES,
+            "shard",
+            number.clone(),
+            sizes.journal_files as u64,
+        );
         samples.labelled(families::DATA_BYTES, "shard", number.clone(), sizes.segments.data_bytes);
         let state = shard.disk_health.state();
         let load = shard.disk_health.load();
-        samples.add(families::DISK_SATURATION, vec![("shard", number.clone())], Value::Real(load.saturation));
-        samples.labelled(families::DISK_LIMITED, "shard", number.clone(), load.is_the_limit().into());
-        samples.labelled(families::WRITTEN_ONCE, "shard", number.clone(), load.logs_written_once as u64);
+        samples.add(
+            families::DISK_SATURATION,
+            vec![("shard", number.clone())],
+            Value::Real(load.saturation),
+        );
+        samples.labelled(
+            families::DISK_LIMITED,
+            "shard",
+            number.clone(),
+            load.is_the_limit().into(),
+        );
+        samples.labelled(
+            families::WRITTEN_ONCE,
+            "shard",
+            number.clone(),
+            load.logs_written_once as u64,
+        );
         samples.labelled(families::DISK_FULL, "shard", number.clone(), state.space.level as u64);
         samples.labelled(families::DISK_STUCK, "shard", number.clone(), state.stuck.into());
         samples.labelled(families::DISK_RESERVE, "shard", number, state.space.reserve_bytes);
@@ -261,15 +340,23 @@ fn replicas(samples: &mut Samples, context: &NodeContext) {
     samples.whole(families::REPLICAS, all.len() as u64);
     samples.whole(families::LED, led);
     samples.whole(families::LEADERLESS, leaderless);
-    samples.whole(families::WRITES_STALLED, crate::cluster::health_issues::stalls::stalled_here(context).len() as u64);
-    samples.whole(families::LINKS_BLOCKED, context.links.links().blocked(context.clock.now()).len() as u64);
+    samples.whole(
+        families::WRITES_STALLED,
+        crate::cluster::health_issues::stalls::stalled_here(context).len() as u64,
+    );
+    samples.whole(
+        families::LINKS_BLOCKED,
+        context.links.links().blocked(context.clock.now()).len() as u64,
+    );
     samples.whole(families::LINKS_DOWN, context.links.cut().len() as u64);
     samples.whole(families::METADATA_BEHIND, context.links.is_behind().into());
     samples.whole(families::DELETIONS_WAIT, context.replicas.deletions_wait().into());
     samples.whole(families::UNDER_REPLICATED, under_replicated);
     let stalled = compacted_here(context).filter(|(_, status)| status.stalled.is_some());
     samples.whole(families::COMPACTION_STALLED, stalled.count() as u64);
-    let full = fullness::bounded_here(context).into_iter().filter(|partition| partition.held >= partition.bound);
+    let full = fullness::bounded_here(context)
+        .into_iter()
+        .filter(|partition| partition.held >= partition.bound);
     samples.whole(families::FULL, full.count() as u64);
     samples.whole(families::UNLISTED, all.len().saturating_sub(PARTITIONS_MAX) as u64);
 }
@@ -281,7 +368,12 @@ fn members(status: &Status) -> (u64, u64) {
 }
 
 /// The series of one replica. `leads` is its status if it is the leader.
-fn partition(samples: &mut Samples, catalogue: &Catalogue, handle: &ReplicaHandle, leads: Option<&Status>) {
+fn partition(
+    samples: &mut Samples,
+    catalogue: &Catalogue,
+    handle: &ReplicaHandle,
+    leads: Option<&Status>,
+) {
     let labels = labels_of(catalogue, handle.log);
     let progress = handle.progress();
     let reader = handle.reader();
@@ -336,7 +428,8 @@ fn labels_of(catalogue: &Catalogue, log: LogId) -> Labels {
         return vec![("topic", GROUP_ZERO_TOPIC.to_string()), ("partition", "0".to_string())];
     }
     let known = catalogue.partition_of_log(log);
-    let named = known.and_then(|p| Some((catalogue.topic(p.topic)?.name.to_string(), p.index.0.to_string())));
+    let named = known
+        .and_then(|p| Some((catalogue.topic(p.topic)?.name.to_string(), p.index.0.to_string())));
     let (topic, partition) = named.unwrap_or_else(|| (format!("__log_{log}"), "0".to_string()));
     vec![("topic", topic), ("partition", partition)]
 }
@@ -356,7 +449,8 @@ fn connections(samples: &mut Samples, metrics: &Metrics) {
             samples.add(families::HANDSHAKES, labels, Value::Whole(limiter.handshakes(succeeded)));
         }
         for why in RejectReason::ALL {
-            let labels = vec![("listener", listener.to_string()), ("reason", why.name().to_string())];
+            let labels =
+                vec![("listener", listener.to_string()), ("reason", why.name().to_string())];
             samples.add(families::REJECTED, labels, Value::Whole(limiter.rejected(why)));
         }
     }
@@ -387,7 +481,11 @@ fn traffic(samples: &mut Samples, metrics: &Metrics) {
         samples.whole(family, count.get());
     }
     for (acks, name) in ACKS {
-        samples.add(families::ACK, vec![("acks", name.to_string())], Value::Histogram(metrics.ack(acks).read()));
+        samples.add(
+            families::ACK,
+            vec![("acks", name.to_string())],
+            Value::Histogram(metrics.ack(acks).read()),
+        );
     }
     for (family, histogram) in [
         (families::APPEND, &metrics.append),
@@ -408,7 +506,11 @@ fn traffic(samples: &mut Samples, metrics: &Metrics) {
         samples.labelled(families::KAFKA_REQUESTS, "api", kind, count);
     }
     for (kind, error, count) in metrics.kafka.errors() {
-        samples.add(families::KAFKA_ERRORS, vec![("api", kind), ("error", error)], Value::Whole(count));
+        samples.add(
+            families::KAFKA_ERRORS,
+            vec![("api", kind), ("error", error)],
+            Value::Whole(count),
+        );
     }
 }
 

@@ -60,7 +60,9 @@ pub async fn list(
             },
         }
     };
-    Ok(ListOffsetsResponse { partitions: each_partition(asked.into_iter().map(visit).collect()).await })
+    Ok(ListOffsetsResponse {
+        partitions: each_partition(asked.into_iter().map(visit).collect()).await,
+    })
 }
 
 /// The requested partitions in order, each with its log or an error.
@@ -81,7 +83,11 @@ fn wanted(
     Ok(request.partitions.iter().map(|number| (*number, log(*number))).collect())
 }
 
-fn ask(context: &NodeContext, log: LogId, request: &ListOffsetsInput) -> Result<Asked, ErrorDetail> {
+fn ask(
+    context: &NodeContext,
+    log: LogId,
+    request: &ListOffsetsInput,
+) -> Result<Asked, ErrorDetail> {
     if request.local {
         let handle = context.replica(log)?;
         let answer = request.linearizable.then(|| handle.ask_for_end()).transpose()?;
@@ -110,12 +116,15 @@ impl Asked {
             self.handle.in_segments(high_watermark, deadline).await?;
         }
         let end = match isolation {
-            Isolation::Committed if is_confirmed => self.handle.stable_end(high_watermark, deadline).await?,
+            Isolation::Committed if is_confirmed => {
+                self.handle.stable_end(high_watermark, deadline).await?
+            }
             Isolation::Committed => self.handle.progress().last_stable().min(high_watermark),
             _ => high_watermark,
         };
         // After a snapshot, the committed start may be above the end that this replica knows.
-        let log_start = self.handle.committed_log_start().min(high_watermark).max(self.handle.log_start());
+        let log_start =
+            self.handle.committed_log_start().min(high_watermark).max(self.handle.log_start());
         let reader = PartitionReader::new(&self.handle, isolation);
         let at_offset = match request.at {
             Some(at) => reader.find_time(TimeQuery::AtOrAfter(at), end, deadline).await?,

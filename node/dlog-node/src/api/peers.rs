@@ -62,7 +62,11 @@ pub struct PeerApi {
 
 impl PeerApi {
     /// Answers bootstrap calls, and everything once `formed` is set.
-    pub(crate) fn new(bootstrap: Arc<BootstrapState>, formed: Arc<OnceLock<Formed>>, auth: Arc<Auth>) -> PeerApi {
+    pub(crate) fn new(
+        bootstrap: Arc<BootstrapState>,
+        formed: Arc<OnceLock<Formed>>,
+        auth: Arc<Auth>,
+    ) -> PeerApi {
         PeerApi { bootstrap, formed, auth }
     }
 
@@ -101,15 +105,25 @@ impl PeerApi {
     }
 
     /// Checks the sender of a command. A node that this one doesn't know yet retries.
-    fn check_sender(&self, formed: &Formed, transport: &Transport, from: NodeId) -> Result<(), ErrorDetail> {
+    fn check_sender(
+        &self,
+        formed: &Formed,
+        transport: &Transport,
+        from: NodeId,
+    ) -> Result<(), ErrorDetail> {
         if self.auth.is_open() {
             return Ok(());
         }
         let catalogue = formed.context.catalogue();
-        let founder = || (1..).zip(&formed.context.identity.bootstrap).find(|(number, _)| *number == from.0);
+        let founder =
+            || (1..).zip(&formed.context.identity.bootstrap).find(|(number, _)| *number == from.0);
         let name = catalogue.node(from).map(|info| &info.name).or_else(|| Some(&founder()?.1.name));
         let unknown = || {
-            ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, format!("node {from} is unknown or removed"))
+            ErrorDetail::rejected(
+                ErrorCode::Unavailable,
+                Stage::Service,
+                format!("node {from} is unknown or removed"),
+            )
         };
         if catalogue.was_removed(from) {
             return Err(unknown());
@@ -132,7 +146,11 @@ impl PeerApi {
     }
 
     /// Adds a new node to the cluster.
-    pub async fn join(&self, transport: &Transport, request: v1::JoinRequest) -> Result<v1::JoinResponse, ErrorDetail> {
+    pub async fn join(
+        &self,
+        transport: &Transport,
+        request: v1::JoinRequest,
+    ) -> Result<v1::JoinResponse, ErrorDetail> {
         let context = &self.formed()?.context;
         self.auth.admit_node(transport, Some(&request.name))?;
         admission::admit(context, request).await.map_err(|error| context.complete_error(error))
@@ -147,27 +165,39 @@ impl PeerApi {
         self.check_sender(self.formed()?, transport, NodeId(request.from_node))?;
         let context = self.context(&request.cluster_id)?;
         let timeout = Duration::from_millis(u64::from(request.timeout_ms)).min(FORWARD_TIMEOUT_MAX);
-        let (index, outcome) = tokio::time::timeout(timeout, context.group_zero.execute_here(request.command))
-            .await
-            .map_err(|_| {
-                let text = "the metadata group did not commit the command in time";
-                ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text)
-            })?
-            .map_err(|error| context.complete_error(error))?;
+        let (index, outcome) =
+            tokio::time::timeout(timeout, context.group_zero.execute_here(request.command))
+                .await
+                .map_err(|_| {
+                    let text = "the metadata group did not commit the command in time";
+                    ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text)
+                })?
+                .map_err(|error| context.complete_error(error))?;
         Ok(v1::ForwardResponse { index: index.0, outcome: outcome.encode().into() })
     }
 
     /// Checksums of a log, for the leader that compares its replicas.
-    pub async fn digests(&self, request: v1::DigestsRequest) -> Result<v1::DigestsResponse, ErrorDetail> {
-        let Some(handle) = self.context(&request.cluster_id)?.replicas.get(LogId(request.log)) else {
+    pub async fn digests(
+        &self,
+        request: v1::DigestsRequest,
+    ) -> Result<v1::DigestsResponse, ErrorDetail> {
+        let Some(handle) = self.context(&request.cluster_id)?.replicas.get(LogId(request.log))
+        else {
             return Ok(v1::DigestsResponse::default());
         };
-        tokio::task::spawn_blocking(move || compare::answer(&handle, &request)).await.map_err(|_| shutting_down())
+        tokio::task::spawn_blocking(move || compare::answer(&handle, &request))
+            .await
+            .map_err(|_| shutting_down())
     }
 
     /// The records after some offsets, for the lag of consumer groups.
-    pub async fn unread(&self, request: v1::UnreadRequest) -> Result<v1::UnreadResponse, ErrorDetail> {
-        Ok(v1::UnreadResponse { places: unread::here(self.context(&request.cluster_id)?, request.places).await })
+    pub async fn unread(
+        &self,
+        request: v1::UnreadRequest,
+    ) -> Result<v1::UnreadResponse, ErrorDetail> {
+        Ok(v1::UnreadResponse {
+            places: unread::here(self.context(&request.cluster_id)?, request.places).await,
+        })
     }
 
     pub fn ages(&self, request: &v1::AgesRequest) -> Result<v1::AgesResponse, ErrorDetail> {
@@ -189,30 +219,50 @@ impl PeerApi {
         targets::answer_check(self.context(&request.cluster_id)?, request).await
     }
 
-    pub async fn write_marker(&self, request: v1::WriteMarkerRequest) -> Result<v1::WriteMarkerResponse, ErrorDetail> {
+    pub async fn write_marker(
+        &self,
+        request: v1::WriteMarkerRequest,
+    ) -> Result<v1::WriteMarkerResponse, ErrorDetail> {
         targets::answer_marker(self.context(&request.cluster_id)?, request).await
     }
 
-    pub async fn probe_tier(&self, request: &v1::ProbeTierRequest) -> Result<v1::ProbeTierResponse, ErrorDetail> {
+    pub async fn probe_tier(
+        &self,
+        request: &v1::ProbeTierRequest,
+    ) -> Result<v1::ProbeTierResponse, ErrorDetail> {
         Ok(crate::cluster::tier_check::probe(self.context(&request.cluster_id)?, request).await)
     }
 
-    pub async fn tier_report(&self, request: v1::TierReportRequest) -> Result<v1::TierReportResponse, ErrorDetail> {
-        Ok(v1::TierReportResponse { logs: tier::report(self.context(&request.cluster_id)?, request.logs).await })
+    pub async fn tier_report(
+        &self,
+        request: v1::TierReportRequest,
+    ) -> Result<v1::TierReportResponse, ErrorDetail> {
+        Ok(v1::TierReportResponse {
+            logs: tier::report(self.context(&request.cluster_id)?, request.logs).await,
+        })
     }
 
-    pub fn access_report(&self, request: &v1::AccessReportRequest) -> Result<v1::AccessReportResponse, ErrorDetail> {
+    pub fn access_report(
+        &self,
+        request: &v1::AccessReportRequest,
+    ) -> Result<v1::AccessReportResponse, ErrorDetail> {
         Ok(self.auth.report(self.context(&request.cluster_id)?.node_id().0, request.with_callers))
     }
 
     /// The report of a third node, for one whose link to it is cut.
-    pub async fn relay_report(&self, relay: v1::RelayReportRequest) -> Result<v1::NodeReportResponse, ErrorDetail> {
+    pub async fn relay_report(
+        &self,
+        relay: v1::RelayReportRequest,
+    ) -> Result<v1::NodeReportResponse, ErrorDetail> {
         let request = relay.request.unwrap_or_default();
         let peers = &self.context(&request.cluster_id)?.peers;
         peers.report(NodeId(relay.node_id), request, report::REPORT_TIMEOUT).await
     }
 
-    pub async fn node_report(&self, request: &v1::NodeReportRequest) -> Result<v1::NodeReportResponse, ErrorDetail> {
+    pub async fn node_report(
+        &self,
+        request: &v1::NodeReportRequest,
+    ) -> Result<v1::NodeReportResponse, ErrorDetail> {
         Ok(report::local_report(self.context(&request.cluster_id)?, request).await)
     }
 }

@@ -69,7 +69,8 @@ impl QueueApi {
             return Err(refusal(&GroupError::InvalidName));
         }
         if !self.groups.metadata().has_level(LEVEL_OF_QUEUES).await? {
-            let text = "queues need version 0.5 on all nodes; then run `dlog cluster finish-upgrade`";
+            let text =
+                "queues need version 0.5 on all nodes; then run `dlog cluster finish-upgrade`";
             return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
         }
         Ok(())
@@ -86,7 +87,9 @@ impl QueueApi {
         if self.groups.metadata().has_level(LEVEL_OF_SCHEDULING).await? {
             return Ok(());
         }
-        let text = format!("{what} needs version 0.8 on all nodes; then run `dlog cluster finish-upgrade`");
+        let text = format!(
+            "{what} needs version 0.8 on all nodes; then run `dlog cluster finish-upgrade`"
+        );
         Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text))
     }
 
@@ -107,20 +110,33 @@ impl QueueApi {
             }
             GroupRequest::Queue(asked) => match &**asked {
                 Request::Seek { topics, .. } => {
-                    self.groups.allow_seek(caller, name, topics.iter().cloned().collect(), false).await?
+                    self.groups
+                        .allow_seek(caller, name, topics.iter().cloned().collect(), false)
+                        .await?
                 }
                 _ => None,
             },
             _ => None,
         };
-        audit::record(self.context(), caller, what, self.context().ask_group(name, request), Result::is_ok).await
+        audit::record(
+            self.context(),
+            caller,
+            what,
+            self.context().ask_group(name, request),
+            Result::is_ok,
+        )
+        .await
     }
 
     /// The same for a request that only queues have.
     ///
     /// # Errors
     /// As [`QueueApi::ask_group_for`].
-    pub async fn ask_for(&self, caller: &Caller, request: Request) -> Result<Result<Answer, GroupError>, ErrorDetail> {
+    pub async fn ask_for(
+        &self,
+        caller: &Caller,
+        request: Request,
+    ) -> Result<Result<Answer, GroupError>, ErrorDetail> {
         let queue = request.queue().to_owned();
         of_queue(self.ask_group_for(caller, &queue, GroupRequest::Queue(Box::new(request))).await?)
     }
@@ -187,12 +203,17 @@ impl QueueApi {
     ///
     /// # Errors
     /// Those of the coordinator, and if it isn't here.
-    pub async fn answer_exchange(&self, message: &QueueMessage) -> Result<QueueMessage, ErrorDetail> {
+    pub async fn answer_exchange(
+        &self,
+        message: &QueueMessage,
+    ) -> Result<QueueMessage, ErrorDetail> {
         self.exchange_here(decode(message)?).await.map(|exchanged| encode(&exchanged))
     }
 }
 
-fn of_queue(answer: Result<dlog_groups::Answer, GroupError>) -> Result<Result<Answer, GroupError>, ErrorDetail> {
+fn of_queue(
+    answer: Result<dlog_groups::Answer, GroupError>,
+) -> Result<Result<Answer, GroupError>, ErrorDetail> {
     match answer {
         Ok(dlog_groups::Answer::Queue(answer)) => Ok(Ok(*answer)),
         Ok(_) => Err(unexpected()),
@@ -210,7 +231,8 @@ fn encode(message: &impl Message) -> QueueMessage {
 }
 
 fn decode<T: Message + Default>(message: &QueueMessage) -> Result<T, ErrorDetail> {
-    T::decode(message.encoded.clone()).map_err(|error| invalid_argument(format!("not a message of a queue: {error}")))
+    T::decode(message.encoded.clone())
+        .map_err(|error| invalid_argument(format!("not a message of a queue: {error}")))
 }
 
 async fn in_time<T>(call: impl Future<Output = Result<T, ErrorDetail>>) -> Result<T, ErrorDetail> {
@@ -221,6 +243,7 @@ async fn in_time<T>(call: impl Future<Output = Result<T, ErrorDetail>>) -> Resul
 
 fn unknown_queue(queue: &str) -> ErrorDetail {
     let create = dlog_core::text::command("dlog queue create", &[queue], "--topic TOPIC");
-    let text = format!("there is no queue {}; `{create}` creates it", dlog_core::text::quote(queue));
+    let text =
+        format!("there is no queue {}; `{create}` creates it", dlog_core::text::quote(queue));
     ErrorDetail::rejected(ErrorCode::UnknownGroup, Stage::Service, text)
 }

@@ -40,15 +40,26 @@ async fn gather(context: &Arc<NodeContext>, with_callers: bool, within: Duration
 /// The caller's name, role and grants.
 pub fn who_am_i(context: &NodeContext, caller: &Caller) -> v1::WhoAmIResponse {
     let catalogue = context.catalogue();
-    let roles = [("admin", Permission::ADMIN), ("operator", Permission::OPERATOR), ("viewer", Permission::VIEWER)];
-    let role = roles.into_iter().find(|(_, permission)| caller.has(*permission)).map_or("", |(role, _)| role);
+    let roles = [
+        ("admin", Permission::ADMIN),
+        ("operator", Permission::OPERATOR),
+        ("viewer", Permission::VIEWER),
+    ];
+    let role = roles
+        .into_iter()
+        .find(|(_, permission)| caller.has(*permission))
+        .map_or("", |(role, _)| role);
     let is_user = !caller.is_anonymous() && caller.fingerprint().is_none();
     let users: &[&str] = if is_user { &[caller.name(), EVERY_USER] } else { &[] };
     v1::WhoAmIResponse {
         closed: !context.auth.is_open(),
         user: caller.name().to_owned(),
         role: role.to_owned(),
-        grants: users.iter().flat_map(|user| catalogue.access().grants_of(user)).map(v1::Grant::from).collect(),
+        grants: users
+            .iter()
+            .flat_map(|user| catalogue.access().grants_of(user))
+            .map(v1::Grant::from)
+            .collect(),
     }
 }
 
@@ -71,7 +82,10 @@ pub async fn describe_access(context: &Arc<NodeContext>) -> v1::DescribeAccessRe
     };
     let refusals = reports().flat_map(|report| {
         let node = catalogue.node_name(NodeId(report.node_id));
-        report.refusals.iter().map(move |refusal| v1::Refusal { node: node.clone(), ..refusal.clone() })
+        report
+            .refusals
+            .iter()
+            .map(move |refusal| v1::Refusal { node: node.clone(), ..refusal.clone() })
     });
     let quotas = [(EVERY_USER, access.quota(EVERY_USER))].into_iter().chain(access.users());
     v1::DescribeAccessResponse {
@@ -80,7 +94,11 @@ pub async fn describe_access(context: &Arc<NodeContext>) -> v1::DescribeAccessRe
         grants: access.grants().map(v1::Grant::from).collect(),
         quotas: quotas.filter_map(|(user, quota)| convert::quota_message(user, quota)).collect(),
         tokens: access.tokens().map(token).collect(),
-        revoked_certificates: access.revoked().iter().map(|fingerprint| fingerprint.to_vec().into()).collect(),
+        revoked_certificates: access
+            .revoked()
+            .iter()
+            .map(|fingerprint| fingerprint.to_vec().into())
+            .collect(),
         refusals: refusals.collect(),
         passwords: access.passwords().values().map(convert::password_message).collect(),
     }
@@ -90,5 +108,9 @@ pub async fn describe_access(context: &Arc<NodeContext>) -> v1::DescribeAccessRe
 pub fn audit(context: &NodeContext, user: Option<&str>) -> v1::AuditResponse {
     let catalogue = context.catalogue();
     let wanted = catalogue.audit().filter(|(_, entry)| user.is_none_or(|user| user == entry.user));
-    v1::AuditResponse { entries: wanted.map(|(index, entry)| convert::audit_message(index, entry.clone())).collect() }
+    v1::AuditResponse {
+        entries: wanted
+            .map(|(index, entry)| convert::audit_message(index, entry.clone()))
+            .collect(),
+    }
 }

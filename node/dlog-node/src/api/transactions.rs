@@ -28,11 +28,16 @@ pub fn is_enabled(context: &NodeContext) -> bool {
 /// # Errors
 /// `unsupported` until the upgrade is finished; those of group 0.
 pub async fn check_enabled(context: &Arc<NodeContext>) -> Result<(), ErrorDetail> {
-    if Metadata::new(Arc::clone(context)).has_level(LEVEL_OF_TRANSACTIONS).await? { Ok(()) } else { Err(not_enabled()) }
+    if Metadata::new(Arc::clone(context)).has_level(LEVEL_OF_TRANSACTIONS).await? {
+        Ok(())
+    } else {
+        Err(not_enabled())
+    }
 }
 
 pub(super) fn not_enabled() -> ErrorDetail {
-    let text = "transactions need version 0.3.0 on every node; then run `dlog cluster finish-upgrade`";
+    let text =
+        "transactions need version 0.3.0 on every node; then run `dlog cluster finish-upgrade`";
     ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text)
 }
 
@@ -52,7 +57,9 @@ pub async fn ask(
         Request::Abort { .. } | Request::Describe { .. } if caller.has(Permission::OPERATOR) => {
             caller.may(Permission::OPERATOR)?;
         }
-        Request::Describe { .. } => caller.may(Permission::transactional_id(Operation::Describe, id))?,
+        Request::Describe { .. } => {
+            caller.may(Permission::transactional_id(Operation::Describe, id))?
+        }
         _ => caller.may(Permission::transactional_id(Operation::Write, id))?,
     }
     check_enabled(context).await?;
@@ -83,11 +90,16 @@ async fn ask_coordinator(
     coordinator: u32,
     request: Request,
 ) -> Result<Result<Answer, TransactionError>, ErrorDetail> {
-    match context.groups.ask_number(context, coordinator, dlog_groups::Request::Transaction(request)).await? {
+    match context
+        .groups
+        .ask_number(context, coordinator, dlog_groups::Request::Transaction(request))
+        .await?
+    {
         Ok(dlog_groups::Answer::Transaction(answer)) => Ok(Ok(answer)),
         Err(GroupError::Transaction(error)) => Ok(Err(error)),
         other => {
-            let text = format!("unexpected answer from the coordinator: {other:?}; this is a bug in dlog");
+            let text =
+                format!("unexpected answer from the coordinator: {other:?}; this is a bug in dlog");
             Err(ErrorDetail::unknown(ErrorCode::Internal, Stage::Service, text))
         }
     }
@@ -104,7 +116,8 @@ pub async fn list_here(
     at: Option<MonotonicTime>,
 ) -> BTreeMap<u32, Vec<Described>> {
     let mut asked = JoinSet::new();
-    for (number, answer, state) in Groups::ask_all(context, &dlog_groups::Request::Transaction(Request::List), at).await
+    for (number, answer, state) in
+        Groups::ask_all(context, &dlog_groups::Request::Transaction(Request::List), at).await
     {
         let dlog_groups::Answer::Transaction(Answer::Listed(active)) = answer else { continue };
         asked.spawn(async move {
@@ -114,7 +127,8 @@ pub async fn list_here(
                 Vec::new()
             };
             // The coordinator's own state of an id is the newer one.
-            let ids: BTreeMap<_, _> = idle.into_iter().chain(active).map(|id| (id.id.clone(), id)).collect();
+            let ids: BTreeMap<_, _> =
+                idle.into_iter().chain(active).map(|id| (id.id.clone(), id)).collect();
             Some((number, ids))
         });
     }

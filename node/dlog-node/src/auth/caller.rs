@@ -3,7 +3,9 @@
 
 use super::login::Login;
 use super::refusals::{Kind, Reason};
-use super::{Auth, Direction, Mode, Operation, Permission, Rules, Transport, lock, unauthenticated};
+use super::{
+    Auth, Direction, Mode, Operation, Permission, Rules, Transport, lock, unauthenticated,
+};
 use crate::base::clock::wall_clock;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::GRANT_NAME_BYTES_MAX;
@@ -53,7 +55,9 @@ impl Caller {
     pub fn login_id(&self) -> String {
         match &self.login {
             Login::Token(token) => token.id.clone(),
-            Login::Admin(shown) | Login::Certificate(shown) => shown.chain.fingerprint().to_string(),
+            Login::Admin(shown) | Login::Certificate(shown) => {
+                shown.chain.fingerprint().to_string()
+            }
             Login::Password { .. } => "password".to_owned(),
             Login::AnonymousListener => "listener".to_owned(),
             Login::Jwt(_) => "oidc".to_owned(),
@@ -96,14 +100,22 @@ impl Caller {
             ..permission
         };
         self.note(
-            Reason::Permission(permission.operation, permission.resource, permission.name.to_owned()),
+            Reason::Permission(
+                permission.operation,
+                permission.resource,
+                permission.name.to_owned(),
+            ),
             is_enforced,
         );
         if !is_enforced {
             return Ok(());
         }
         self.auth.denied[&permission.operation].add(1);
-        Err(ErrorDetail::rejected(ErrorCode::PermissionDenied, Stage::Service, permission.refusal(self.name())))
+        Err(ErrorDetail::rejected(
+            ErrorCode::PermissionDenied,
+            Stage::Service,
+            permission.refusal(self.name()),
+        ))
     }
 
     /// Checks that it may change users, secrets and grants. Without TLS, others could read a new
@@ -139,8 +151,11 @@ impl Caller {
     pub async fn loses(&self, permission: Option<Permission<'_>>) -> ErrorDetail {
         let check = || {
             permission.map_or(Ok(()), |permission| self.may(permission))?;
-            let left_ms = self.login_end(&self.auth.rules.borrow())?.map(|end| end.saturating_sub(wall_clock().0));
-            Ok(left_ms.map(|left| Duration::from_millis(left.clamp(1, CLOCK_INTERVAL_MS).unsigned_abs())))
+            let left_ms = self
+                .login_end(&self.auth.rules.borrow())?
+                .map(|end| end.saturating_sub(wall_clock().0));
+            Ok(left_ms
+                .map(|left| Duration::from_millis(left.clamp(1, CLOCK_INTERVAL_MS).unsigned_abs())))
         };
         self.auth.until(check).await
     }
@@ -148,7 +163,12 @@ impl Caller {
     /// Counts bytes against the user's quota. Returns how long the user must wait.
     pub fn charge(&self, direction: Direction, bytes: usize) -> Duration {
         let Some(rate) = self.quota(direction) else { return Duration::ZERO };
-        lock(&self.auth.quotas).charge((self.name().to_owned(), direction), rate, bytes, Instant::now())
+        lock(&self.auth.quotas).charge(
+            (self.name().to_owned(), direction),
+            rate,
+            bytes,
+            Instant::now(),
+        )
     }
 
     /// Counts bytes as [`Caller::charge`] does, and waits. A change of the quota ends the wait.
@@ -157,7 +177,8 @@ impl Caller {
         if !wait.is_zero() {
             let rate = self.quota(direction);
             let mut rules = self.auth.rules.subscribe();
-            let changed = async { drop(rules.wait_for(|rules| self.rate(rules, direction) != rate).await) };
+            let changed =
+                async { drop(rules.wait_for(|rules| self.rate(rules, direction) != rate).await) };
             let _ = tokio::time::timeout(wait, changed).await;
         }
     }
@@ -171,7 +192,8 @@ impl Caller {
             0 => Ok(()),
             wait_ms => {
                 let text = format!("{} has used up its quota; retry in {wait_ms} ms", self.name());
-                Err(ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text).with_retry_after_ms(wait_ms))
+                Err(ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text)
+                    .with_retry_after_ms(wait_ms))
             }
         }
     }
@@ -183,7 +205,8 @@ impl Caller {
 
     fn rate(&self, rules: &Rules, direction: Direction) -> Option<u64> {
         let quota = rules.access.quota(self.login.user()?);
-        Some(if direction == Direction::Produce { quota.produce } else { quota.consume }).filter(|rate| *rate > 0)
+        Some(if direction == Direction::Produce { quota.produce } else { quota.consume })
+            .filter(|rate| *rate > 0)
     }
 
     /// Checks that the login is still valid.
@@ -206,7 +229,12 @@ impl Caller {
             Login::Admin(_) | Login::Node => true,
             Login::AnonymousListener => permission.is_held_by(&rules.access, ANONYMOUS),
             login => login.user().is_some_and(|user| {
-                rules.access.allows(user, permission.operation, permission.resource, permission.name)
+                rules.access.allows(
+                    user,
+                    permission.operation,
+                    permission.resource,
+                    permission.name,
+                )
             }),
         }
     }

@@ -33,7 +33,9 @@ impl Caller {
     /// The login of a password that was checked before.
     pub(super) fn recall(&self, shown: Password) -> Result<Login, ErrorDetail> {
         let access = self.current_access(false)?;
-        let (user, password) = shown.reveal().ok_or_else(|| self.refuse_login("the password is no text".to_owned()))?;
+        let (user, password) = shown
+            .reveal()
+            .ok_or_else(|| self.refuse_login("the password is no text".to_owned()))?;
         let key = key(&access, &user, shown);
         let mut checked = lock(&self.auth.checked);
         match checked.get(&key).cloned() {
@@ -46,7 +48,8 @@ impl Caller {
                 let stranger = self.clone();
                 let auth = Arc::clone(&self.auth);
                 tokio::spawn(async move {
-                    let result = stranger.with_password(user, password).await.map(|caller| caller.login);
+                    let result =
+                        stranger.with_password(user, password).await.map(|caller| caller.login);
                     lock(&auth.checked).entry(key).and_modify(|waiting| *waiting = Some(result));
                 });
             }

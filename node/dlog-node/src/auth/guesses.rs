@@ -29,13 +29,21 @@ pub(super) struct Guesses {
 
 impl Guesses {
     pub(super) fn new(now: Instant) -> Guesses {
-        Guesses { began: now, hasher: RandomState::new(), of_names: HashMap::new(), of_proven: HashMap::new() }
+        Guesses {
+            began: now,
+            hasher: RandomState::new(),
+            of_names: HashMap::new(),
+            of_proven: HashMap::new(),
+        }
     }
 
     /// The budget, and the present second.
     fn budget(&mut self, guesser: &Guesser, now: Instant) -> (&mut u32, u32) {
         let shared = self.of_names.entry(self.hasher.hash_one(&guesser.0) as usize % SLOTS);
-        (self.of_proven.get_mut(guesser).unwrap_or_else(|| shared.or_default()), (now - self.began).as_secs() as u32)
+        (
+            self.of_proven.get_mut(guesser).unwrap_or_else(|| shared.or_default()),
+            (now - self.began).as_secs() as u32,
+        )
     }
 
     pub(super) fn allows(&mut self, guesser: &Guesser, now: Instant) -> bool {
@@ -63,13 +71,20 @@ mod tests {
 
     #[test]
     fn strangers_share_a_budget_that_returns_and_a_known_address_has_its_own() {
-        let (began, from) = (Instant::now(), |last: u8| ("shop".to_owned(), Some(IpAddr::from([127, 0, 0, last]))));
+        let (began, from) =
+            (Instant::now(), |last: u8| ("shop".to_owned(), Some(IpAddr::from([127, 0, 0, last]))));
         let mut guesses = Guesses::new(began);
         guesses.succeeded(&from(1));
         let mut spend = |address, seconds| {
             let (guesser, now) = (from(address), began + Duration::from_secs(seconds));
-            std::iter::from_fn(|| guesses.allows(&guesser, now).then(|| guesses.failed(&guesser, now))).count()
+            std::iter::from_fn(|| {
+                guesses.allows(&guesser, now).then(|| guesses.failed(&guesser, now))
+            })
+            .count()
         };
-        assert_eq!([spend(2, 0), spend(3, 9), spend(1, 9), spend(3, 10), spend(2, 9_000)], [20, 0, 20, 1, 20]);
+        assert_eq!(
+            [spend(2, 0), spend(3, 9), spend(1, 9), spend(3, 10), spend(2, 9_000)],
+            [20, 0, 20, 1, 20]
+        );
     }
 }

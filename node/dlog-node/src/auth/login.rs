@@ -118,18 +118,28 @@ impl Auth {
     ) -> Result<Caller, ErrorDetail> {
         let caller = Caller::stranger(self, transport, address);
         let login = match (token, transport, &self.provider) {
-            (Some(Ok(Bearer::Token(token))), ..) => Login::Token(caller.find(&token, may_be_stale)?),
+            (Some(Ok(Bearer::Token(token))), ..) => {
+                Login::Token(caller.find(&token, may_be_stale)?)
+            }
             (Some(Ok(Bearer::Password(password))), ..) => caller.recall(password)?,
             (Some(Ok(Bearer::Jwt(jwt))), _, Some(provider)) => {
                 Login::Jwt(caller.verify(provider, &jwt, may_be_stale)?)
             }
             // A proxy before an open cluster may add a header `authorization` of its own.
-            (Some(Ok(Bearer::Jwt(_)) | Err(NotAToken::Other)), ..) if self.certificates().is_none() => Login::None,
+            (Some(Ok(Bearer::Jwt(_)) | Err(NotAToken::Other)), ..)
+                if self.certificates().is_none() =>
+            {
+                Login::None
+            }
             (Some(Ok(Bearer::Jwt(_))), ..) => {
-                return Err(caller.refuse_login("this node takes no JWT: it runs without --oidc-issuer".to_owned()));
+                return Err(caller.refuse_login(
+                    "this node takes no JWT: it runs without --oidc-issuer".to_owned(),
+                ));
             }
             (Some(Err(why)), ..) => return Err(caller.refuse_login(why.to_string())),
-            (None, Transport::Certified(shown), _) if shown.admin().is_some() => Login::Admin(Arc::clone(shown)),
+            (None, Transport::Certified(shown), _) if shown.admin().is_some() => {
+                Login::Admin(Arc::clone(shown))
+            }
             (None, Transport::Certified(shown), _) if shown.is_of_users_ca() => {
                 caller.current_access(may_be_stale)?;
                 Login::Certificate(Arc::clone(shown))
@@ -163,15 +173,24 @@ impl Caller {
     /// The users by which a new login is judged.
     pub(super) fn current_access(&self, may_be_stale: bool) -> Result<Arc<Access>, ErrorDetail> {
         if self.is_plain {
-            return Err(self.refuse_login("a login was sent without TLS, so others may have read it".to_owned()));
+            return Err(self.refuse_login(
+                "a login was sent without TLS, so others may have read it".to_owned(),
+            ));
         }
         self.access_by_any_transport(may_be_stale)
     }
 
     /// The same for the logins of which the listener decides whether they need TLS.
-    pub(super) fn access_by_any_transport(&self, may_be_stale: bool) -> Result<Arc<Access>, ErrorDetail> {
+    pub(super) fn access_by_any_transport(
+        &self,
+        may_be_stale: bool,
+    ) -> Result<Arc<Access>, ErrorDetail> {
         let rules = self.auth.rules.borrow();
-        if rules.is_current || may_be_stale { Ok(Arc::clone(&rules.access)) } else { Err(not_yet()) }
+        if rules.is_current || may_be_stale {
+            Ok(Arc::clone(&rules.access))
+        } else {
+            Err(not_yet())
+        }
     }
 
     /// The milliseconds until its JWT expires, if it has logged in with one.
@@ -180,7 +199,12 @@ impl Caller {
         Some(claims.expires_ms.saturating_sub(wall_clock().0).max(1))
     }
 
-    fn verify(&self, provider: &Provider, jwt: &Jwt, may_be_stale: bool) -> Result<Arc<Claims>, ErrorDetail> {
+    fn verify(
+        &self,
+        provider: &Provider,
+        jwt: &Jwt,
+        may_be_stale: bool,
+    ) -> Result<Arc<Claims>, ErrorDetail> {
         self.current_access(may_be_stale)?;
         provider.verify(jwt.reveal(), wall_clock().0).map_err(|refusal| match refusal {
             Refusal::Invalid(why) => self.refuse_login(format!("the JWT {why}")),
@@ -224,10 +248,13 @@ impl Caller {
         match rules.access.token(id) {
             known if !rules.is_current && (known.is_none() || needs_current) => Err(not_yet()),
             None => Err(self.refuse_token(id, "is unknown or revoked")),
-            Some(known) if !token.has_hash(&known.hash) => Err(self.refuse_token(id, "has a wrong secret")),
+            Some(known) if !token.has_hash(&known.hash) => {
+                Err(self.refuse_token(id, "has a wrong secret"))
+            }
             Some(known) => {
                 let address = self.address.map(|address| address.to_string()).unwrap_or_default();
-                lock(&self.auth.token_uses).insert(id.to_owned(), TokenUse { at_ms: wall_clock().0, address });
+                lock(&self.auth.token_uses)
+                    .insert(id.to_owned(), TokenUse { at_ms: wall_clock().0, address });
                 Ok(Arc::new(known.clone()))
             }
         }
@@ -277,7 +304,8 @@ impl Caller {
         if rules.access.has_user(ANONYMOUS) {
             return Ok(());
         }
-        let text = format!("--anonymous-listener needs its user: dlog user create {ANONYMOUS} --no-token");
+        let text =
+            format!("--anonymous-listener needs its user: dlog user create {ANONYMOUS} --no-token");
         if rules.mode == Mode::Open {
             self.note(Reason::Login(text), false);
             return Ok(());
@@ -294,7 +322,11 @@ impl Caller {
             Mode::Open => self.note(Reason::Login(how.to_owned()), false),
             Mode::Unknown => return Err(not_yet()),
             Mode::Closed => {
-                let tls = if self.is_plain { " (this port requires TLS and a login: use --login)" } else { "" };
+                let tls = if self.is_plain {
+                    " (this port requires TLS and a login: use --login)"
+                } else {
+                    ""
+                };
                 let message = format!(
                     "this cluster requires authentication: set DLOG_LOGIN to a login file{tls}. An admin can create \
                      one: dlog user create NAME"

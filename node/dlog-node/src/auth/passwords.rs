@@ -37,17 +37,33 @@ pub struct Challenged {
 }
 
 /// A user's credential and the login that it gives, or a decoy.
-fn credential(access: &Access, user: &str, mechanism: Mechanism, is_exposed: bool) -> (Credential, Option<Login>) {
+fn credential(
+    access: &Access,
+    user: &str,
+    mechanism: Mechanism,
+    is_exposed: bool,
+) -> (Credential, Option<Login>) {
     // The decoy is made for every name, so that the time says nothing either.
-    let alike = access.passwords().values().filter(|it| it.name.mechanism == mechanism.name()).take(MODELS_MAX);
+    let alike = access
+        .passwords()
+        .values()
+        .filter(|it| it.name.mechanism == mechanism.name())
+        .take(MODELS_MAX);
     let models = Vec::from_iter(alike.map(|it| (it.iterations, &it.salt.0[..])));
     let decoy = Credential::decoy(mechanism, &access.decoy_key().0, user, &models);
     let name = PasswordName { user: user.to_owned(), mechanism: mechanism.name().to_owned() };
-    let Some(Password { iterations, salt, stored_key, server_key, since, .. }) = access.passwords().get(&name).cloned()
+    let Some(Password { iterations, salt, stored_key, server_key, since, .. }) =
+        access.passwords().get(&name).cloned()
     else {
         return (decoy, None);
     };
-    let real = Credential { mechanism, iterations, salt: salt.0, stored_key: stored_key.0, server_key: server_key.0 };
+    let real = Credential {
+        mechanism,
+        iterations,
+        salt: salt.0,
+        stored_key: stored_key.0,
+        server_key: server_key.0,
+    };
     (real, Some(Login::Password { name: Arc::new(name), since, is_exposed }))
 }
 
@@ -56,10 +72,14 @@ impl Caller {
     ///
     /// # Errors
     /// As [`Auth::log_in`](super::Auth::log_in).
-    pub fn begin_scram(self, mechanism: Mechanism, first: &[u8]) -> Result<(Challenged, String), ErrorDetail> {
+    pub fn begin_scram(
+        self,
+        mechanism: Mechanism,
+        first: &[u8],
+    ) -> Result<(Challenged, String), ErrorDetail> {
         let access = self.access_by_any_transport(false)?;
-        let exchange =
-            ServerExchange::begin(first, &scram::nonce()).map_err(|why| self.refuse_login(why.to_string()))?;
+        let exchange = ServerExchange::begin(first, &scram::nonce())
+            .map_err(|why| self.refuse_login(why.to_string()))?;
         let (credential, _) = credential(&access, &exchange.user, mechanism, false);
         let challenge = exchange.challenge(&credential);
         Ok((Challenged { stranger: self, exchange, credential }, challenge))
@@ -69,7 +89,11 @@ impl Caller {
     ///
     /// # Errors
     /// As [`Challenged::finish`], and `unavailable` while too many others wait.
-    pub async fn with_password(self, user: String, password: String) -> Result<Caller, ErrorDetail> {
+    pub async fn with_password(
+        self,
+        user: String,
+        password: String,
+    ) -> Result<Caller, ErrorDetail> {
         if self.access_by_any_transport(false)?.passwords().is_empty() {
             return Err(self.refuse_login(WRONG.to_owned()));
         }
@@ -94,13 +118,19 @@ impl Caller {
     }
 
     fn check_budget(&self, user: &str) -> Result<(), ErrorDetail> {
-        let is_allowed = lock(&self.auth.guesses).allows(&(user.to_owned(), self.address()), Instant::now());
+        let is_allowed =
+            lock(&self.auth.guesses).allows(&(user.to_owned(), self.address()), Instant::now());
         let text = "too many wrong passwords for one name; the next is checked within ten seconds";
         if is_allowed { Ok(()) } else { Err(try_again(self.refuse_login(text.to_owned()).message)) }
     }
 
     /// Runs `check` if the name's budget allows another failure.
-    fn judge(self, access: &Access, user: &str, check: impl FnOnce() -> Option<Login>) -> Result<Caller, ErrorDetail> {
+    fn judge(
+        self,
+        access: &Access,
+        user: &str,
+        check: impl FnOnce() -> Option<Login>,
+    ) -> Result<Caller, ErrorDetail> {
         self.check_budget(user)?;
         let guesser = (user.to_owned(), self.address());
         if let Some(login) = check() {
@@ -109,7 +139,11 @@ impl Caller {
         }
         lock(&self.auth.guesses).failed(&guesser, Instant::now());
         // Only the log tells them apart. An unknown name stays out of it, since it may be a password.
-        let why = if access.has_user(user) { format!("wrong password of {user}") } else { "unknown user name".into() };
+        let why = if access.has_user(user) {
+            format!("wrong password of {user}")
+        } else {
+            "unknown user name".into()
+        };
         Err(ErrorDetail { message: WRONG.to_owned(), ..self.refuse_login(why) })
     }
 }
@@ -127,7 +161,9 @@ impl Challenged {
         if signature.is_some() && present.stored_key != self.credential.stored_key {
             return Err(try_again("the password has changed during the login"));
         }
-        let caller = self.stranger.judge(&access, user, || if signature.is_some() { login } else { None })?;
+        let caller = self
+            .stranger
+            .judge(&access, user, || if signature.is_some() { login } else { None })?;
         Ok((caller, signature.unwrap_or_default()))
     }
 }

@@ -16,10 +16,12 @@ impl<'a> Permission<'a> {
     pub const VIEWER: Permission<'static> =
         Permission { operation: Operation::Describe, resource: Resource::Cluster, name: "" };
     /// To change nodes and partitions.
-    pub const OPERATOR: Permission<'static> = Permission { operation: Operation::Alter, ..Permission::VIEWER };
+    pub const OPERATOR: Permission<'static> =
+        Permission { operation: Operation::Alter, ..Permission::VIEWER };
     /// To see and change users. This is enforced even if authentication is off. Otherwise an
     /// anonymous caller could become an admin before it is turned on.
-    pub const ADMIN: Permission<'static> = Permission { operation: Operation::All, ..Permission::VIEWER };
+    pub const ADMIN: Permission<'static> =
+        Permission { operation: Operation::All, ..Permission::VIEWER };
 
     pub fn topic(operation: Operation, name: &'a str) -> Permission<'a> {
         Permission { operation, resource: Resource::Topic, name }
@@ -43,11 +45,18 @@ impl<'a> Permission<'a> {
 
     /// Says what a user may not do, and the command that allows it.
     pub(super) fn refusal(self, user: &str) -> String {
-        use Operation::{Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write};
+        use Operation::{
+            Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write,
+        };
         // Quote unusual names, so that a name can't be mistaken for the advice after it.
-        let name = if text::quote(self.name) == self.name { self.name.to_owned() } else { format!("{:?}", self.name) };
+        let name = if text::quote(self.name) == self.name {
+            self.name.to_owned()
+        } else {
+            format!("{:?}", self.name)
+        };
         let grant = |flags: &str| text::command("dlog user grant", &[user], flags);
-        let grant_with = |flag: &str| self.is_grantable().then(|| grant(&text::flag(flag, self.name)));
+        let grant_with =
+            |flag: &str| self.is_grantable().then(|| grant(&text::flag(flag, self.name)));
         let owns_names = Access::owns_names(user) && user != ANONYMOUS;
         let (action, command) = match (self.resource, self.operation) {
             (Resource::Topic, Read) => (format!("read topic {name}"), grant_with("--read")),
@@ -58,33 +67,53 @@ impl<'a> Permission<'a> {
                 (format!("write to topic {name}, nor read it"), grant_with("--write").map(or_read))
             }
             (Resource::Topic, Create) => (format!("create topic {name}"), grant_with("--admin")),
-            (Resource::Topic, Delete) => (format!("delete topic {name} or its records"), grant_with("--admin")),
+            (Resource::Topic, Delete) => {
+                (format!("delete topic {name} or its records"), grant_with("--admin"))
+            }
             (Resource::Topic, _) => (format!("alter topic {name}"), grant_with("--admin")),
-            (Resource::Group, Delete) => (format!("delete group {name}"), grant_with("--group-admin")),
-            (Resource::Group, AlterConfigs) => (format!("alter queue or group {name}"), grant_with("--group-admin")),
-            (Resource::Group, _) if !owns_names => (format!("use group {name}"), grant_with("--group")),
+            (Resource::Group, Delete) => {
+                (format!("delete group {name}"), grant_with("--group-admin"))
+            }
+            (Resource::Group, AlterConfigs) => {
+                (format!("alter queue or group {name}"), grant_with("--group-admin"))
+            }
+            (Resource::Group, _) if !owns_names => {
+                (format!("use group {name}"), grant_with("--group"))
+            }
             (Resource::TransactionalId, _) if !owns_names => {
                 (format!("use transactional id {name}"), grant_with("--transactional-id"))
             }
             (Resource::TransactionalId, _) => {
-                let or_grant = grant_with("--transactional-id").map(|command| format!(", or: {command}"));
+                let or_grant =
+                    grant_with("--transactional-id").map(|command| format!(", or: {command}"));
                 let or_grant = or_grant.unwrap_or_default();
                 return format!(
                     "{user} may use the transactional ids {user} and {user}.…, not {name}. Rename it{or_grant}"
                 );
             }
             (Resource::Group, _) => {
-                let or_grant = grant_with("--group").map(|command| format!(", or: {command}")).unwrap_or_default();
-                return format!("{user} may use the groups {user} and {user}.…, not {name}. Rename it{or_grant}");
+                let or_grant = grant_with("--group")
+                    .map(|command| format!(", or: {command}"))
+                    .unwrap_or_default();
+                return format!(
+                    "{user} may use the groups {user} and {user}.…, not {name}. Rename it{or_grant}"
+                );
             }
             _ if user == ANONYMOUS => {
                 return format!(
                     "this needs a role, which {user} can't have without a login: log in as a user with one"
                 );
             }
-            (_, Describe | DescribeConfigs) => ("see the cluster".to_owned(), Some(grant("--role viewer"))),
-            (_, Alter) => ("change nodes and partitions".to_owned(), Some(grant("--role operator"))),
-            _ => ("see or change users and their permissions".to_owned(), Some(grant("--role admin"))),
+            (_, Describe | DescribeConfigs) => {
+                ("see the cluster".to_owned(), Some(grant("--role viewer")))
+            }
+            (_, Alter) => {
+                ("change nodes and partitions".to_owned(), Some(grant("--role operator")))
+            }
+            _ => (
+                "see or change users and their permissions".to_owned(),
+                Some(grant("--role admin")),
+            ),
         };
         match command {
             Some(command) => format!("{user} may not {action}. An admin can allow it: {command}"),
@@ -108,12 +137,22 @@ mod tests {
     fn a_suggested_grant_allows_only_what_was_refused() {
         let of_group = |name| Permission::group(Operation::Read, name).refusal("shop");
         let of_topic = |name| Permission::topic(Operation::Read, name).refusal("shop");
-        assert!(of_group("g --role admin").ends_with(": dlog user grant shop --group 'g --role admin'"));
+        assert!(
+            of_group("g --role admin").ends_with(": dlog user grant shop --group 'g --role admin'")
+        );
         assert!(of_topic("-t").ends_with(": dlog user grant shop --read=-t"));
-        assert!(Permission::group(Operation::Read, "a.b").refusal("a.b").starts_with("a.b may not use group a.b."));
-        for refusal in
-            [of_group("*"), of_group("a\nb"), of_topic("t*"), of_topic("t,secret"), of_topic("t --role admin")]
-        {
+        assert!(
+            Permission::group(Operation::Read, "a.b")
+                .refusal("a.b")
+                .starts_with("a.b may not use group a.b.")
+        );
+        for refusal in [
+            of_group("*"),
+            of_group("a\nb"),
+            of_topic("t*"),
+            of_topic("t,secret"),
+            of_topic("t --role admin"),
+        ] {
             assert!(!refusal.contains("dlog user grant") && !refusal.contains('\n'), "{refusal}");
         }
     }

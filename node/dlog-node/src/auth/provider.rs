@@ -83,21 +83,29 @@ impl Provider {
         require(jwt.len() <= JWT_BYTES_MAX, "has more than 12 KiB")?;
         let keys = Arc::clone(&lock(&self.keys));
         let hash: [u8; 32] = Sha256::digest(jwt).into();
-        if let Some(known) = lock(&keys.verified).get(&hash).filter(|known| now_ms < known.expires_ms) {
+        if let Some(known) =
+            lock(&keys.verified).get(&hash).filter(|known| now_ms < known.expires_ms)
+        {
             return Ok(Arc::clone(known));
         }
-        let header = jsonwebtoken::decode_header(jwt).ok().filter(|it| it.alg.family() != AlgorithmFamily::Hmac);
+        let header = jsonwebtoken::decode_header(jwt)
+            .ok()
+            .filter(|it| it.alg.family() != AlgorithmFamily::Hmac);
         let header = header.ok_or(Refusal::Invalid("isn't signed with RSA, ECDSA or Ed25519"))?;
         require(header.crit.is_none(), "needs extensions that dlog lacks (crit)")?;
         // The claims come first, so that another issuer's token is refused, and doesn't wait for its key.
-        let claims =
-            jsonwebtoken::dangerous::insecure_decode_claims(jwt).map_err(|_| Refusal::Invalid("is malformed"))?;
+        let claims = jsonwebtoken::dangerous::insecure_decode_claims(jwt)
+            .map_err(|_| Refusal::Invalid("is malformed"))?;
         let claims = Arc::new(self.check_claims(&claims, now_ms)?);
-        let mut named = keys.all.iter().filter(|key| header.kid.is_none() || key.id == header.kid).peekable();
+        let mut named =
+            keys.all.iter().filter(|key| header.kid.is_none() || key.id == header.kid).peekable();
         if named.peek().is_none() {
             self.lacks_key.notify_one();
             let id = key_id(header.kid.as_deref());
-            require(!keys.settled.contains(&id), "names a key (kid) that the provider doesn't have")?;
+            require(
+                !keys.settled.contains(&id),
+                "names a key (kid) that the provider doesn't have",
+            )?;
             let mut wanted = lock(&self.wanted);
             if wanted.len() < MISSING_MAX {
                 wanted.insert(id);
@@ -126,14 +134,19 @@ impl Provider {
             !audiences.iter().all(Value::is_null),
             "names no audience (aud); --oidc-audience-claim can choose another claim",
         )?;
-        require(audiences.iter().any(|one| one == audience), "is for another audience (aud) than --oidc-audience")?;
+        require(
+            audiences.iter().any(|one| one == audience),
+            "is for another audience (aud) than --oidc-audience",
+        )?;
         let time_ms = |name: &str| claims[name].as_f64().map(|seconds| (seconds * 1000.0) as i64);
         let expires_ms = time_ms("exp").ok_or(Refusal::Invalid("has no time of expiry (exp)"))?;
         require(now_ms < expires_ms, EXPIRED)?;
-        let has_begun = claims["nbf"].is_null() || time_ms("nbf").is_some_and(|begins| begins <= now_ms + EARLY_MS_MAX);
+        let has_begun = claims["nbf"].is_null()
+            || time_ms("nbf").is_some_and(|begins| begins <= now_ms + EARLY_MS_MAX);
         require(has_begun, "isn't valid yet (nbf)")?;
-        let user =
-            claim(claims, user_claim).as_str().ok_or(Refusal::Invalid("lacks the claim of --oidc-user-claim"))?;
+        let user = claim(claims, user_claim)
+            .as_str()
+            .ok_or(Refusal::Invalid("lacks the claim of --oidc-user-claim"))?;
         Ok(Claims { user: user.to_owned(), expires_ms })
     }
 
@@ -145,7 +158,11 @@ impl Provider {
             settled.extend(&keys.settled);
         }
         settled.extend(keys.all.iter().map(|key| key_id(key.id.as_deref())));
-        *keys = Arc::new(Keys { all, settled: settled.into_iter().collect(), verified: Mutex::default() });
+        *keys = Arc::new(Keys {
+            all,
+            settled: settled.into_iter().collect(),
+            verified: Mutex::default(),
+        });
     }
 }
 
@@ -167,9 +184,10 @@ impl Auth {
         while let Some(provider) = &self.provider {
             let wanted = std::mem::take(&mut *lock(&provider.wanted));
             let read = provider.config.read_keys().await;
-            let problem = read
-                .as_ref()
-                .map_or_else(|error| Some(format!("{error:#}")), |set| Some(set.usable().err()?.to_string()));
+            let problem = read.as_ref().map_or_else(
+                |error| Some(format!("{error:#}")),
+                |set| Some(set.usable().err()?.to_string()),
+            );
             let before = std::mem::replace(&mut *lock(&provider.problem), problem.clone());
             if problem.is_some() && before.is_none() {
                 tracing::warn!(error = problem, "can't read the identity provider's keys");

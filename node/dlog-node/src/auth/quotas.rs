@@ -21,7 +21,13 @@ pub(super) struct Quotas(BTreeMap<(String, Direction), ByteRate<Instant>>);
 impl Quotas {
     /// Counts `bytes` against `rate` bytes a second, which isn't 0. Returns how long the user must
     /// wait.
-    pub(super) fn charge(&mut self, key: (String, Direction), rate: u64, bytes: usize, now: Instant) -> Duration {
+    pub(super) fn charge(
+        &mut self,
+        key: (String, Direction),
+        rate: u64,
+        bytes: usize,
+        now: Instant,
+    ) -> Duration {
         let quota = self.0.entry(key).or_insert(ByteRate::new(rate, now));
         // A debt from a quota that was far too low is dropped when the quota changes.
         if quota.bytes_per_second != rate {
@@ -44,13 +50,18 @@ mod tests {
     #[test]
     fn a_user_gets_its_rate_and_one_burst() {
         let (mut quotas, began) = (Quotas::default(), Instant::now());
-        let mut charge =
-            |user: &str, rate, bytes, now| quotas.charge((user.to_owned(), Direction::Produce), rate, bytes, now);
+        let mut charge = |user: &str, rate, bytes, now| {
+            quotas.charge((user.to_owned(), Direction::Produce), rate, bytes, now)
+        };
         let now = (0..44).fold(began, |now, _| now + charge("a", 1000, 250, now));
         assert_eq!(now - began, Duration::from_secs(10));
         assert_eq!(charge("b", 1000, 1000, now), Duration::ZERO, "others don't wait");
         let later = now + Duration::from_secs(3600);
-        assert_eq!(charge("a", 1000, 9000, later), Duration::from_secs(8), "idle time isn't saved up");
+        assert_eq!(
+            charge("a", 1000, 9000, later),
+            Duration::from_secs(8),
+            "idle time isn't saved up"
+        );
         assert_eq!(charge("a", 2000, 0, later), Duration::ZERO, "a new quota begins without debt");
     }
 }

@@ -67,8 +67,11 @@ impl Refusals {
                 self.swept_ms = now_ms;
                 self.kinds.retain(|_, counted| now_ms - counted.last_ms < STALE_AFTER_MS);
             }
-            kind =
-                Kind { user: String::new(), address: None, reason: Reason::Login("others, too many to list".into()) };
+            kind = Kind {
+                user: String::new(),
+                address: None,
+                reason: Reason::Login("others, too many to list".into()),
+            };
         }
         let counted = self.kinds.entry(kind.clone()).or_default();
         (counted.count, counted.last_ms) = (counted.count + 1, now_ms);
@@ -76,7 +79,13 @@ impl Refusals {
         if is_real && (now_ms - counted.logged_ms).abs() >= LOG_INTERVAL_MS {
             counted.logged_ms = now_ms;
             let times = std::mem::take(&mut counted.unlogged);
-            tracing::warn!(user = kind.user, address = kind.address(), reason = kind.text(), times, "denied a request");
+            tracing::warn!(
+                user = kind.user,
+                address = kind.address(),
+                reason = kind.text(),
+                times,
+                "denied a request"
+            );
         }
     }
 
@@ -85,7 +94,8 @@ impl Refusals {
         let stands = |kind: &Kind| match &kind.reason {
             Reason::Login(_) => true,
             Reason::Permission(operation, resource, name) => {
-                !Permission { operation: *operation, resource: *resource, name }.is_held_by(access, &kind.user)
+                !Permission { operation: *operation, resource: *resource, name }
+                    .is_held_by(access, &kind.user)
             }
         };
         let message = |(kind, counted): (&Kind, &Counted)| v1::Refusal {
@@ -107,8 +117,11 @@ mod tests {
     #[test]
     fn a_flood_fills_the_table_only_for_a_while() {
         let mut refusals = Refusals::default();
-        let kind =
-            |number: usize| Kind { user: String::new(), address: None, reason: Reason::Login(number.to_string()) };
+        let kind = |number: usize| Kind {
+            user: String::new(),
+            address: None,
+            reason: Reason::Login(number.to_string()),
+        };
         (0..3 * KINDS_MAX).for_each(|number| refusals.note(kind(number), false, 1));
         let listed = refusals.list(&Access::default());
         assert_eq!(

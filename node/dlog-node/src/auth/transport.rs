@@ -48,16 +48,25 @@ impl Transport {
     /// The transport of a connection after its handshake. If that trusted the users' CA too,
     /// `clients_of` must have the certificates that it used, and the node's authentication.
     pub fn of(wire: &Wire, clients_of: Option<(&Certificates, &Auth)>) -> Transport {
-        let Some((Ok(fields), chain)) = wire.chain().map(|chain| (Fields::of(&chain), chain)) else {
-            return if matches!(wire, Wire::Plain(_)) { Transport::Plain } else { Transport::Encrypted };
+        let Some((Ok(fields), chain)) = wire.chain().map(|chain| (Fields::of(&chain), chain))
+        else {
+            return if matches!(wire, Wire::Plain(_)) {
+                Transport::Plain
+            } else {
+                Transport::Encrypted
+            };
         };
-        let of_users_ca = clients_of.filter(|(own, _)| own.users_ca.is_some() && own.peers.verify(&chain).is_err());
+        let of_users_ca = clients_of
+            .filter(|(own, _)| own.users_ca.is_some() && own.peers.verify(&chain).is_err());
         let holder = if let Some((_, auth)) = of_users_ca {
             Holder::User(auth.user_rules.user(&fields))
         } else if chain.is_for(NODE_NAME) && !chain.covers_all_below(NODE_NAME) {
             Holder::Node
         } else if chain.is_for(ADMIN_NAME) && !chain.covers(NODE_NAME) {
-            let name = fields.names.iter().find_map(|name| name.strip_suffix(ADMIN_NAME)?.strip_suffix('.'));
+            let name = fields
+                .names
+                .iter()
+                .find_map(|name| name.strip_suffix(ADMIN_NAME)?.strip_suffix('.'));
             Holder::Admin(name.unwrap_or("admin").to_owned())
         } else {
             Holder::Nobody
@@ -96,7 +105,9 @@ impl PeerCertificate {
 
     /// Checks what may have changed since the handshake.
     pub(super) fn check(&self, rules: &Rules) -> Result<(), ErrorDetail> {
-        let refused = |why| Err(unauthenticated(format!("the certificate {} {why}", self.chain.fingerprint())));
+        let refused = |why| {
+            Err(unauthenticated(format!("the certificate {} {why}", self.chain.fingerprint())))
+        };
         if self.chain.is_among(rules.access.revoked()) {
             return refused("is revoked");
         }

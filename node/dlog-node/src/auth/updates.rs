@@ -50,12 +50,10 @@ impl Auth {
 
     pub(crate) fn take_certificates(&self, renewed: Certificates) {
         self.rules.send_modify(|rules| {
-            rules.ca_changes += u64::from(
-                rules
-                    .certificates
-                    .as_ref()
-                    .is_some_and(|old| (&old.ca, &old.users_ca) != (&renewed.ca, &renewed.users_ca)),
-            );
+            rules.ca_changes +=
+                u64::from(rules.certificates.as_ref().is_some_and(|old| {
+                    (&old.ca, &old.users_ca) != (&renewed.ca, &renewed.users_ca)
+                }));
             rules.certificates = Some(Arc::new(renewed));
         });
     }

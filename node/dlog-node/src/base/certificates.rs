@@ -49,8 +49,11 @@ impl Certificates {
     /// If a file is missing, unreadable, expired or for another node, or if a key is
     /// world-readable.
     pub fn read(dir: &Path, node: &str) -> anyhow::Result<Certificates> {
-        const NEXT: &str = "correct the files in that directory, or create new ones: dlog cert new --help";
-        Files::read(dir).and_then(|files| files.check(dir, node)).map_err(|error| anyhow!("{error:#}\nnext: {NEXT}"))
+        const NEXT: &str =
+            "correct the files in that directory, or create new ones: dlog cert new --help";
+        Files::read(dir)
+            .and_then(|files| files.check(dir, node))
+            .map_err(|error| anyhow!("{error:#}\nnext: {NEXT}"))
     }
 
     /// Whether a client that connects to this host gets a certificate for it.
@@ -93,16 +96,24 @@ impl Files {
         let has_web = [WEB_CERTIFICATE, WEB_KEY].iter().any(|name| dir.join(name).exists());
         let web = if has_web { Some([read(WEB_CERTIFICATE)?, read_key(WEB_KEY)?]) } else { None };
         let users_ca = dir.join(USERS_CA).exists().then(|| read(USERS_CA)).transpose()?;
-        Ok(Files { ca: read(CA)?, certificate: read(CERTIFICATE)?, key: read_key(KEY)?, web, users_ca })
+        Ok(Files {
+            ca: read(CA)?,
+            certificate: read(CERTIFICATE)?,
+            key: read_key(KEY)?,
+            web,
+            users_ca,
+        })
     }
 
     fn digest(&self) -> [u8; 32] {
-        let all = [&self.ca, &self.certificate, &self.key].into_iter().chain(self.web.iter().flatten());
+        let all =
+            [&self.ca, &self.certificate, &self.key].into_iter().chain(self.web.iter().flatten());
         all.chain(&self.users_ca).fold(Sha256::new(), Digest::chain_update).finalize().into()
     }
 
     fn check(&self, dir: &Path, node: &str) -> anyhow::Result<Certificates> {
-        self.fit_together(dir, node).with_context(|| format!("--certs: {} can't be used", dir.display()))
+        self.fit_together(dir, node)
+            .with_context(|| format!("--certs: {} can't be used", dir.display()))
     }
 
     fn fit_together(&self, dir: &Path, node: &str) -> anyhow::Result<Certificates> {
@@ -115,7 +126,8 @@ impl Files {
             "the certificate is valid from {from} to {until}, but the time here is {now:.0}: check the clock (date \
              -u)"
         );
-        tls::check(ca, certificate, NODE_NAME).map_err(|error| certificates::explain(error, ca, certificate))?;
+        tls::check(ca, certificate, NODE_NAME)
+            .map_err(|error| certificates::explain(error, ca, certificate))?;
         let own = name_of(node);
         if !chain.is_for(&own) {
             match names.iter().find_map(|name| name.strip_suffix(&name_of(""))) {
@@ -127,7 +139,9 @@ impl Files {
             }
         }
         let peers = TlsServer::new(ca, certificate, key, Callers::Nodes)?;
-        peers.verify(&chain).context("a node's certificate must also be valid for client authentication")?;
+        peers
+            .verify(&chain)
+            .context("a node's certificate must also be valid for client authentication")?;
         let text = String::from_utf8_lossy(ca).into_owned();
         users_ca.iter().try_for_each(|users_ca| check_apart(ca, users_ca)).context(USERS_CA)?;
         let both = [ca, &b"\n"[..], users_ca.as_deref().unwrap_or_default()].concat();
@@ -137,7 +151,8 @@ impl Files {
             ends.extend(ends::of_cas(USERS_CA, users_ca)?);
         }
         if let Some([certificate, key]) = web {
-            clients = clients.with_web(chain.clone(), certificate, key).context("web.crt and web.key")?;
+            clients =
+                clients.with_web(chain.clone(), certificate, key).context("web.crt and web.key")?;
             ends.extend(ends::of_chain(WEB_CERTIFICATE, certificate, None)?);
         }
         Ok(Certificates {
@@ -161,7 +176,9 @@ fn check_apart(ca: &[u8], users_ca: &[u8]) -> anyhow::Result<()> {
     let own = tls::certificates(CA, ca)?;
     let own_fields = Fields::of_all(ca)?;
     let is_same = tls::certificates("the file", users_ca)?.iter().any(|one| own.contains(one));
-    let is_below = |one: &Fields| !one.is_self_signed() && own_fields.iter().any(|own| own.subject == one.issuer);
+    let is_below = |one: &Fields| {
+        !one.is_self_signed() && own_fields.iter().any(|own| own.subject == one.issuer)
+    };
     ensure!(
         !is_same && !Fields::of_all(users_ca)?.iter().any(is_below),
         "{CA} trusts one of its CAs too, which could so make admins; give the users or the cluster a CA of their own"

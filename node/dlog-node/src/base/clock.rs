@@ -23,7 +23,10 @@ impl Clock {
 
     /// What the clock showed at an instant; zero before its start.
     pub fn at(self, instant: Instant) -> MonotonicTime {
-        MonotonicTime(u64::try_from(instant.saturating_duration_since(self.start).as_nanos()).unwrap_or(u64::MAX))
+        MonotonicTime(
+            u64::try_from(instant.saturating_duration_since(self.start).as_nanos())
+                .unwrap_or(u64::MAX),
+        )
     }
 }
 
@@ -36,5 +39,6 @@ pub fn wall_clock() -> TimestampMs {
 
 /// Milliseconds since the epoch as an RFC 3339 time in UTC, to the second.
 pub fn show_time(ms: i64) -> String {
-    jiff::Timestamp::from_millisecond(ms).map_or_else(|_| ms.to_string(), |time| format!("{time:.0}"))
+    jiff::Timestamp::from_millisecond(ms)
+        .map_or_else(|_| ms.to_string(), |time| format!("{time:.0}"))
 }

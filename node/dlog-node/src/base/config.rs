@@ -97,7 +97,12 @@ pub struct TierConfig {
 impl TierConfig {
     /// With the defaults.
     pub fn new(location: Location) -> TierConfig {
-        TierConfig { location, cache_bytes: 256 << 20, rate: 100 << 20, delete_delay: Duration::from_secs(3600) }
+        TierConfig {
+            location,
+            cache_bytes: 256 << 20,
+            rate: 100 << 20,
+            delete_delay: Duration::from_secs(3600),
+        }
     }
 
     /// # Errors
@@ -108,7 +113,11 @@ impl TierConfig {
             "--tier-cache is {}; it must be between 32MiB and 64GiB",
             show_bytes(self.cache_bytes)
         );
-        ensure!(self.rate >= 1 << 20, "--tier-rate is {}; it must be at least 1MiB", show_bytes(self.rate));
+        ensure!(
+            self.rate >= 1 << 20,
+            "--tier-rate is {}; it must be at least 1MiB",
+            show_bytes(self.rate)
+        );
         ensure!(
             (Duration::from_secs(1)..=Duration::from_hours(30 * 24)).contains(&self.delete_delay),
             "--tier-delete-delay is {:?}; it must be between 1s and 30d",
@@ -158,8 +167,10 @@ pub struct MemberTimes {
 }
 
 /// Kafka's defaults. librdkafka closes the connection with its commits if a heartbeat outlasts the interval.
-pub const KAFKA_MEMBERS: MemberTimes =
-    MemberTimes { heartbeat_interval: Duration::from_secs(5), session_timeout: Duration::from_secs(45) };
+pub const KAFKA_MEMBERS: MemberTimes = MemberTimes {
+    heartbeat_interval: Duration::from_secs(5),
+    session_timeout: Duration::from_secs(45),
+};
 
 impl MemberTimes {
     fn check(self) -> anyhow::Result<()> {
@@ -221,10 +232,13 @@ impl NodeConfig {
         self.check_times()?;
         self.check_topic_defaults()?;
         let clients = self.clients.iter().map(|client| &client.listen);
-        let listeners: Vec<&ListenOn> = clients.chain([&self.peer_listen]).chain(&self.ops_listen).collect();
+        let listeners: Vec<&ListenOn> =
+            clients.chain([&self.peer_listen]).chain(&self.ops_listen).collect();
         for (i, a) in listeners.iter().enumerate() {
             let others = || listeners[i + 1..].iter().flat_map(|b| b.addresses());
-            if let Some(shared) = a.addresses().iter().find(|a| a.port() != 0 && others().any(|b| *a == b)) {
+            if let Some(shared) =
+                a.addresses().iter().find(|a| a.port() != 0 && others().any(|b| *a == b))
+            {
                 bail!("two listeners share the address {shared}: give each its own port");
             }
         }
@@ -269,7 +283,9 @@ impl NodeConfig {
 
     fn check_topic_defaults(&self) -> anyhow::Result<()> {
         let Some(set) = &self.topic_defaults else { return Ok(()) };
-        if let Err(why) = TopicDefaults::default().changed(set, self.initial_cluster.len().clamp(1, 3) as u32) {
+        if let Err(why) =
+            TopicDefaults::default().changed(set, self.initial_cluster.len().clamp(1, 3) as u32)
+        {
             bail!("--topic-defaults: {}", why.message);
         }
         ensure!(

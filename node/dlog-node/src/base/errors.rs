@@ -33,7 +33,11 @@ pub fn invalid_argument(message: impl Into<String>) -> ErrorDetail {
 
 /// The error of a node that is shutting down. The client may send the same request to another node.
 pub fn shutting_down() -> ErrorDetail {
-    ErrorDetail::rejected(ErrorCode::ShuttingDown, Stage::Service, "the node is shutting down; retry at another node")
+    ErrorDetail::rejected(
+        ErrorCode::ShuttingDown,
+        Stage::Service,
+        "the node is shutting down; retry at another node",
+    )
 }
 
 /// The error for a request or an answer for which the node has no memory now.
@@ -54,11 +58,13 @@ pub fn not_leader(own: NodeId, progress: &ReplicaProgress) -> ErrorDetail {
     match progress.other_leader(own) {
         Some(leader) => {
             let text = format!("this replica doesn't lead the partition; node {leader} does");
-            ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text).with_leader(Some(leader), None)
+            ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text)
+                .with_leader(Some(leader), None)
         }
         None => {
             let text = "the partition has no known leader at the moment; try again shortly";
-            ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text).with_retry_after_ms(ELECTION_RETRY_MS)
+            ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text)
+                .with_retry_after_ms(ELECTION_RETRY_MS)
         }
     }
 }
@@ -69,7 +75,9 @@ pub fn from_storage(error: &StorageError) -> ErrorDetail {
         StorageError::Corrupt { .. } => ErrorCode::CorruptData,
         StorageError::Incomplete => ErrorCode::NotYetAvailable,
         StorageError::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
-        StorageError::Io { .. } | StorageError::Poisoned { .. } | StorageError::Full { .. } => ErrorCode::Unavailable,
+        StorageError::Io { .. } | StorageError::Poisoned { .. } | StorageError::Full { .. } => {
+            ErrorCode::Unavailable
+        }
         _ => ErrorCode::Internal,
     };
     ErrorDetail::rejected(code, Stage::Storage, error.to_string())
@@ -125,7 +133,11 @@ mod tests {
     fn damage_is_told_as_damage() {
         let error = from_storage(&StorageError::corrupt("logs/1/2/3.segment", 77, "bad checksum"));
         assert_eq!(error.code, ErrorCode::CorruptData);
-        assert!(error.message.contains("3.segment") && error.message.contains("77"), "{}", error.message);
+        assert!(
+            error.message.contains("3.segment") && error.message.contains("77"),
+            "{}",
+            error.message
+        );
         let range = StorageError::OutOfRange { log_start: Offset(5), end: Offset(9) };
         assert_eq!(from_storage(&range).code, ErrorCode::OffsetOutOfRange);
     }

@@ -9,7 +9,9 @@ use std::io::Write;
 pub fn fatal(reason: &str) -> ! {
     tracing::error!(reason, "fatal");
     note(format!("fatal: {reason}"));
-    note("The process exits immediately so that it acknowledges nothing incorrectly; fix the cause, then restart it.");
+    note(
+        "The process exits immediately so that it acknowledges nothing incorrectly; fix the cause, then restart it.",
+    );
     std::process::abort();
 }
 

@@ -92,7 +92,8 @@ impl GroupedLog {
 
     fn due(&self, now: Instant) -> Vec<(String, BTreeSet<String>)> {
         let is_due = |_: &String, group: &mut Group| {
-            now.duration_since(group.last) >= QUIET || now.duration_since(group.first) >= REPORT_INTERVAL
+            now.duration_since(group.last) >= QUIET
+                || now.duration_since(group.first) >= REPORT_INTERVAL
         };
         let mut groups = self.groups.lock().expect("no holder panics");
         groups.extract_if(.., is_due).map(|(what, group)| (what, group.partitions)).collect()
@@ -120,7 +121,8 @@ mod tests {
         let now = Instant::now();
         assert!(grouped_log.due(now).is_empty(), "more may come");
         let due = grouped_log.due(now + QUIET);
-        let logged: Vec<_> = due.iter().map(|(what, all)| (what.as_str(), all.len(), some_of(all))).collect();
+        let logged: Vec<_> =
+            due.iter().map(|(what, all)| (what.as_str(), all.len(), some_of(all))).collect();
         let first = "flights/0, flights/1, flights/10, …".to_string();
         assert_eq!(logged, [("they come", 300, first), ("they go", 1, "flights/7".to_string())]);
         assert!(grouped_log.due(now + REPORT_INTERVAL).is_empty(), "it was told");
@@ -131,8 +133,13 @@ mod tests {
         let grouped_log = GroupedLog::default();
         grouped_log.note("they come", "flights/0".to_string());
         let first = Instant::now();
-        grouped_log.groups.lock().expect("no holder panics").get_mut("they come").expect("noted").last =
-            first + REPORT_INTERVAL;
+        grouped_log
+            .groups
+            .lock()
+            .expect("no holder panics")
+            .get_mut("they come")
+            .expect("noted")
+            .last = first + REPORT_INTERVAL;
         assert!(grouped_log.due(first + REPORT_INTERVAL / 2).is_empty());
         assert_eq!(grouped_log.due(first + REPORT_INTERVAL).len(), 1);
     }
@@ -141,8 +148,12 @@ mod tests {
     fn a_warning_is_told_once_a_minute_with_a_count() {
         let grouped_log = GroupedLog::default();
         let now = Instant::now();
-        let warns = |text: &str, seconds| grouped_log.warns_at(text, now + Duration::from_secs(seconds));
-        assert_eq!([warns("a", 0), warns("a", 1), warns("a", 59), warns("b", 59)], [Some(1), None, None, Some(1)]);
+        let warns =
+            |text: &str, seconds| grouped_log.warns_at(text, now + Duration::from_secs(seconds));
+        assert_eq!(
+            [warns("a", 0), warns("a", 1), warns("a", 59), warns("b", 59)],
+            [Some(1), None, None, Some(1)]
+        );
         assert_eq!([warns("a", 60), warns("a", 61)], [Some(3), None]);
         (0..2 * WARNINGS_MAX).for_each(|number| assert_eq!(warns(&number.to_string(), 0), Some(1)));
         assert!(grouped_log.warnings.lock().expect("no holder panics").len() <= WARNINGS_MAX);

@@ -61,16 +61,25 @@ impl Handles {
              LimitNOFILE= for systemd) to 8192 or more"
         );
         let shared = limit - reserved;
-        let part = |of_sixteen: u64| usize::try_from(shared / 16 * of_sixteen).unwrap_or(usize::MAX);
+        let part =
+            |of_sixteen: u64| usize::try_from(shared / 16 * of_sixteen).unwrap_or(usize::MAX);
         let clients = part(8).min(limits::CONNECTIONS_MAX);
         let kafka = (part(8) - clients).min(KAFKA_MAX);
         let peers = part(2).min(PEERS_MAX);
         let operators = part(1).min(OPERATORS_MAX);
-        let rest = usize::try_from(shared).unwrap_or(usize::MAX) - clients - kafka - peers - operators;
+        let rest =
+            usize::try_from(shared).unwrap_or(usize::MAX) - clients - kafka - peers - operators;
         let index = u16::try_from(rest / 4).unwrap_or(u16::MAX).min(INDEX_MAX);
         // If there are plenty, half stay free. So if an operator sees few free handles, there are
         // too many connections.
-        Ok(Handles { clients, kafka, peers, operators, files: (rest - usize::from(index)).min(part(8)), index })
+        Ok(Handles {
+            clients,
+            kafka,
+            peers,
+            operators,
+            files: (rest - usize::from(index)).min(part(8)),
+            index,
+        })
     }
 }
 
@@ -101,20 +110,32 @@ mod tests {
 
     #[test]
     fn many_shards_get_more_streams_unless_handles_are_short() {
-        for (limit, shards, streams) in [(8192, 1, 1), (8192, 2, 1), (8192, 3, 2), (8192, 64, 4), (1024, 8, 1)] {
+        for (limit, shards, streams) in
+            [(8192, 1, 1), (8192, 2, 1), (8192, 3, 2), (8192, 64, 4), (1024, 8, 1)]
+        {
             assert_eq!(append_streams(limit, shards), streams, "{limit} handles, {shards} shards");
         }
     }
 
     #[test]
     fn all_get_enough_and_together_not_too_many() {
-        for (limit, shards) in [(112, 1), (256, 1), (1024, 4), (4096, 1), (8192, 2), (65536, 64), (u64::MAX, 1)] {
+        for (limit, shards) in
+            [(112, 1), (256, 1), (1024, 4), (4096, 1), (8192, 2), (65536, 64), (u64::MAX, 1)]
+        {
             let handles = Handles::of(limit, shards).expect("enough");
             let Handles { clients, kafka, peers, operators, files, index } = handles;
-            let sum =
-                [clients, kafka, peers, operators, files, index.into()].iter().map(|part| *part as u64).sum::<u64>();
-            assert!(sum + RESERVED + RESERVED_PER_SHARD * u64::from(shards) <= limit, "{limit}: {handles:?}");
-            assert!(files as u64 > FILES_PER_SHARD * u64::from(shards) && operators > 0 && peers > 0, "{handles:?}");
+            let sum = [clients, kafka, peers, operators, files, index.into()]
+                .iter()
+                .map(|part| *part as u64)
+                .sum::<u64>();
+            assert!(
+                sum + RESERVED + RESERVED_PER_SHARD * u64::from(shards) <= limit,
+                "{limit}: {handles:?}"
+            );
+            assert!(
+                files as u64 > FILES_PER_SHARD * u64::from(shards) && operators > 0 && peers > 0,
+                "{handles:?}"
+            );
         }
         assert_eq!(Handles::of(65536, 1).expect("enough").clients, limits::CONNECTIONS_MAX);
         assert_eq!(Handles::of(65536, 1).expect("enough").kafka, KAFKA_MAX);

@@ -19,7 +19,8 @@ use std::path::Path;
 /// If a path can't be resolved.
 pub fn place(data_dir: &Path, journal_dir: Option<&Path>) -> anyhow::Result<Place> {
     let Some(dir) = journal_dir else { return Ok(Place::DataDir) };
-    let dir = dir.canonicalize().with_context(|| format!("can't use --journal-dir {}", dir.display()))?;
+    let dir =
+        dir.canonicalize().with_context(|| format!("can't use --journal-dir {}", dir.display()))?;
     if dir == data_dir.canonicalize()? {
         return Ok(Place::DataDir);
     }
@@ -50,20 +51,31 @@ pub(crate) fn prepare(config: &NodeConfig) -> anyhow::Result<Option<DirectoryLoc
     let journals = std::path::absolute(dir)?;
     let data = std::path::absolute(&config.data_dir)?;
     if journals != data && (journals.starts_with(&data) || data.starts_with(&journals)) {
-        return Err(StartError::Settings("--journal-dir and --data-dir must not be inside each other".into()).into());
+        return Err(StartError::Settings(
+            "--journal-dir and --data-dir must not be inside each other".into(),
+        )
+        .into());
     }
     let new_folders = journals.ancestors().take_while(|folder| !folder.exists()).count();
     let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
     let mut parents = journals.ancestors().skip(1).take(new_folders);
     made.and_then(|()| parents.try_for_each(|parent| std::fs::File::open(parent)?.sync_all()))
         .with_context(|| format!("can't make the journal's folder {}", dir.display()))?;
-    Ok((place(&data, Some(dir))? != Place::DataDir).then(|| DirectoryLock::acquire(dir)).transpose()?)
+    Ok((place(&data, Some(dir))? != Place::DataDir)
+        .then(|| DirectoryLock::acquire(dir))
+        .transpose()?)
 }
 
 /// Brings the journals to where the settings want them. `level` is that of the stored catalogue.
-pub(crate) fn settle(config: &NodeConfig, identity: &Identity, disk: &OsDisk, level: u32) -> anyhow::Result<()> {
+pub(crate) fn settle(
+    config: &NodeConfig,
+    identity: &Identity,
+    disk: &OsDisk,
+    level: u32,
+) -> anyhow::Result<()> {
     let wanted = place(&config.data_dir, config.journal_dir.as_deref())?;
-    let leaves = wanted != Place::DataDir && dlog_storage::journal_dir::recorded(disk)? == Place::DataDir;
+    let leaves =
+        wanted != Place::DataDir && dlog_storage::journal_dir::recorded(disk)? == Place::DataDir;
     // A new directory knows no level yet, and has no older version to go back to.
     if leaves && level < LEVEL_OF_JOURNAL_DIR && !is_shard_empty(disk, ShardId(0))? {
         return Err(StartError::Settings(format!(

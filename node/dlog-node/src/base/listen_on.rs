@@ -59,9 +59,9 @@ impl ListenOn {
     /// # Errors
     /// The error names the flag, its value and the allowed values.
     pub fn resolve(flag: &str, text: &str) -> anyhow::Result<ListenOn> {
-        let found = text
-            .to_socket_addrs()
-            .with_context(|| format!("{flag} is {text:?}; it must be HOST:PORT with a host of this machine"))?;
+        let found = text.to_socket_addrs().with_context(|| {
+            format!("{flag} is {text:?}; it must be HOST:PORT with a host of this machine")
+        })?;
         let mut addresses = Vec::new();
         for address in found {
             if !addresses.contains(&address) {
@@ -116,7 +116,9 @@ impl ListenOn {
 
     /// The address for others, unless `--advertise` sets another.
     pub fn advertised(&self) -> String {
-        self.name.as_ref().map_or_else(|| self.addresses[0].to_string(), |name| format!("{name}:{}", self.port()))
+        self.name
+            .as_ref()
+            .map_or_else(|| self.addresses[0].to_string(), |name| format!("{name}:{}", self.port()))
     }
 
     /// The first address that can be reached from other machines.
@@ -135,18 +137,24 @@ impl ListenOn {
         loop {
             match self.try_bind(flag).await {
                 Ok(listeners) => {
-                    self.addresses = listeners.iter().map(TcpListener::local_addr).collect::<io::Result<_>>()?;
+                    self.addresses =
+                        listeners.iter().map(TcpListener::local_addr).collect::<io::Result<_>>()?;
                     return Ok(listeners);
                 }
                 // The port was chosen by the system, for another address.
-                Err((address, _)) if address.port() != self.addresses[0].port() && tries > 0 => tries -= 1,
+                Err((address, _)) if address.port() != self.addresses[0].port() && tries > 0 => {
+                    tries -= 1
+                }
                 Err((address, error)) => {
                     let help = match error.kind() {
-                        io::ErrorKind::AddrInUse => "is another node running there? choose another port or stop it",
+                        io::ErrorKind::AddrInUse => {
+                            "is another node running there? choose another port or stop it"
+                        }
                         io::ErrorKind::AddrNotAvailable => "it must be an address of this machine",
                         _ => "choose another address or port",
                     };
-                    return Err(error).with_context(|| format!("can't listen on {address} ({flag}): {help}"));
+                    return Err(error)
+                        .with_context(|| format!("can't listen on {address} ({flag}): {help}"));
                 }
             }
         }
@@ -173,7 +181,9 @@ impl ListenOn {
                     port = listener.local_addr().map_err(|error| (address, error))?.port();
                     listeners.push(listener);
                 }
-                Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Err((address, error)),
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
+                    return Err((address, error));
+                }
                 Err(error) => refused = Some((address, error)),
             }
         }
@@ -213,13 +223,19 @@ mod tests {
         // An address for documentation: no machine has it.
         let mut some = on(&["192.0.2.1:0", "127.0.0.1:0"]);
         assert_eq!(some.bind("--listen").await.expect("one is there").len(), 1);
-        assert!(some.advertised().starts_with("127.0.0.1:"), "nobody is told of the other one: {some}");
+        assert!(
+            some.advertised().starts_with("127.0.0.1:"),
+            "nobody is told of the other one: {some}"
+        );
 
         let holder = TcpListener::bind("127.0.0.2:0").await.expect("free");
         let port = holder.local_addr().expect("bound").port();
         for (mut refused, says) in [
             (on(&["192.0.2.1:0"]), "an address of this machine".to_string()),
-            (on(&[&format!("127.0.0.1:{port}"), &format!("127.0.0.2:{port}")]), format!("127.0.0.2:{port} (--listen)")),
+            (
+                on(&[&format!("127.0.0.1:{port}"), &format!("127.0.0.2:{port}")]),
+                format!("127.0.0.2:{port} (--listen)"),
+            ),
         ] {
             let error = refused.bind("--listen").await.expect_err("refused").to_string();
             assert!(error.contains(&says), "{error}");

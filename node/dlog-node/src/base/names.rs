@@ -36,6 +36,7 @@ pub fn name_of_log(catalogue: &Catalogue, log: LogId) -> String {
         return "the metadata group".into();
     }
     let known = catalogue.partition_of_log(log);
-    let named = known.and_then(|partition| Some((catalogue.topic(partition.topic)?, partition.index)));
+    let named =
+        known.and_then(|partition| Some((catalogue.topic(partition.topic)?, partition.index)));
     named.map_or_else(|| format!("log {log}"), |(topic, index)| format!("{}/{index}", topic.name))
 }

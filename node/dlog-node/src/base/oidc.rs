@@ -57,7 +57,10 @@ impl KeySet {
     /// # Errors
     /// If it has no key for signatures.
     pub fn usable(&self) -> anyhow::Result<()> {
-        ensure!(!self.keys.is_empty(), "it has no RSA, ECDSA or Ed25519 key for signatures under \"keys\"");
+        ensure!(
+            !self.keys.is_empty(),
+            "it has no RSA, ECDSA or Ed25519 key for signatures under \"keys\""
+        );
         Ok(())
     }
 }
@@ -78,21 +81,32 @@ impl OidcConfig {
         jwks: Option<&str>,
         ca: Option<&Path>,
     ) -> anyhow::Result<OidcConfig> {
-        let discovery = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
+        let discovery =
+            format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
         let keys = match jwks.map(|place| place.trim_start_matches("file://")) {
             // With keys from elsewhere the issuer is only compared, and may be any text.
-            None => KeySource::Discovery(safe_url(&discovery).context("--oidc-issuer, without --oidc-jwks")?),
-            Some(url) if url.contains("://") => KeySource::Url(safe_url(url).context("--oidc-jwks")?),
+            None => KeySource::Discovery(
+                safe_url(&discovery).context("--oidc-issuer, without --oidc-jwks")?,
+            ),
+            Some(url) if url.contains("://") => {
+                KeySource::Url(safe_url(url).context("--oidc-jwks")?)
+            }
             Some(path) => {
-                let checked = std::fs::read(path).map_err(Into::into).and_then(|file| Key::all(&file)?.usable());
-                checked.map(|()| KeySource::File(path.into())).with_context(|| format!("--oidc-jwks: {path}"))?
+                let checked = std::fs::read(path)
+                    .map_err(Into::into)
+                    .and_then(|file| Key::all(&file)?.usable());
+                checked
+                    .map(|()| KeySource::File(path.into()))
+                    .with_context(|| format!("--oidc-jwks: {path}"))?
             }
         };
         let read_ca = |path: &Path| -> anyhow::Result<_> {
             let all = dlog_protocol::tls::certificates("the file", &std::fs::read(path)?)?;
             Ok(all.iter().map(|der| Certificate::from_der(der)).collect::<Result<_, _>>()?)
         };
-        let ca = ca.map(|path| read_ca(path).with_context(|| format!("--oidc-ca: {}", path.display()))).transpose()?;
+        let ca = ca
+            .map(|path| read_ca(path).with_context(|| format!("--oidc-ca: {}", path.display())))
+            .transpose()?;
         Ok(OidcConfig { issuer, audience, audience_claim, user_claim, keys, ca })
     }
 
@@ -102,7 +116,9 @@ impl OidcConfig {
     /// If it doesn't answer in time with a list of keys. An empty list is an answer.
     pub async fn read_keys(&self) -> anyhow::Result<KeySet> {
         let url = match &self.keys {
-            KeySource::File(path) => return Key::all(&tokio::fs::read(path).await.context("--oidc-jwks")?),
+            KeySource::File(path) => {
+                return Key::all(&tokio::fs::read(path).await.context("--oidc-jwks")?);
+            }
             KeySource::Url(url) => url.clone(),
             KeySource::Discovery(url) => {
                 let document = json(&self.get(url).await?).with_context(|| url.to_string())?;
@@ -111,14 +127,18 @@ impl OidcConfig {
                     "it calls itself {}, unlike --oidc-issuer",
                     document["issuer"]
                 );
-                safe_url(document["jwks_uri"].as_str().unwrap_or_default()).context("its jwks_uri")?
+                safe_url(document["jwks_uri"].as_str().unwrap_or_default())
+                    .context("its jwks_uri")?
             }
         };
         Key::all(&self.get(&url).await?).with_context(|| url.to_string())
     }
 
     async fn get(&self, url: &Url) -> anyhow::Result<Vec<u8>> {
-        let mut builder = Client::builder().redirect(redirect::Policy::none()).timeout(TIMEOUT).user_agent("dlog");
+        let mut builder = Client::builder()
+            .redirect(redirect::Policy::none())
+            .timeout(TIMEOUT)
+            .user_agent("dlog");
         builder = builder.dns_resolver(Lookups);
         if is_loopback(url) {
             builder = builder.no_proxy();
@@ -146,7 +166,10 @@ fn safe_url(text: &str) -> anyhow::Result<Url> {
         url.scheme() == "https" || (url.scheme() == "http" && is_loopback(&url)),
         "it must begin with https://, except on loopback"
     );
-    ensure!(url.username().is_empty() && url.password().is_none(), "it must not have a user or a password");
+    ensure!(
+        url.username().is_empty() && url.password().is_none(),
+        "it must not have a user or a password"
+    );
     Ok(url)
 }
 
@@ -156,35 +179,48 @@ fn is_loopback(url: &Url) -> bool {
 }
 
 fn json(document: &[u8]) -> anyhow::Result<Value> {
-    serde_json::from_slice(document.strip_prefix("\u{feff}".as_bytes()).unwrap_or(document)).context("it isn't JSON")
+    serde_json::from_slice(document.strip_prefix("\u{feff}".as_bytes()).unwrap_or(document))
+        .context("it isn't JSON")
 }
 
 impl Key {
     fn all(document: &[u8]) -> anyhow::Result<KeySet> {
         let document = json(document)?;
         let mut set = KeySet { keys: Vec::new(), left_out: Vec::new() };
-        let listed = document["keys"].as_array().context("it has no list of keys under \"keys\"")?;
-        for described in listed.iter().filter(|key| key["use"].as_str().is_none_or(|purpose| purpose == "sig")) {
+        let listed =
+            document["keys"].as_array().context("it has no list of keys under \"keys\"")?;
+        for described in
+            listed.iter().filter(|key| key["use"].as_str().is_none_or(|purpose| purpose == "sig"))
+        {
             match Key::of(described) {
                 Ok(key) => set.keys.push(key),
-                Err(why) => set.left_out.push(format!("{:.80}: {why:#}", described["kid"].to_string())),
+                Err(why) => {
+                    set.left_out.push(format!("{:.80}: {why:#}", described["kid"].to_string()))
+                }
             }
         }
         Ok(set)
     }
 
     fn of(described: &Value) -> anyhow::Result<Key> {
-        let jwk: Jwk = serde_json::from_value(normalized(described)).context("it is malformed, or of another kind")?;
+        let jwk: Jwk = serde_json::from_value(normalized(described))
+            .context("it is malformed, or of another kind")?;
         let key = DecodingKey::from_jwk(&jwk).context("it is malformed, or of another kind")?;
         ensure!(key.family() != AlgorithmFamily::Hmac, "it is a shared secret");
-        let algorithm = described["alg"].as_str().map(str::parse).transpose().context("its alg is unsupported")?;
+        let algorithm = described["alg"]
+            .as_str()
+            .map(str::parse)
+            .transpose()
+            .context("its alg is unsupported")?;
         Ok(Key { id: jwk.common.key_id, algorithm, key })
     }
 
     pub fn has_signed(&self, jwt: &str, algorithm: Algorithm) -> bool {
-        let fits = self.key.family() == algorithm.family() && self.algorithm.is_none_or(|only| only == algorithm);
+        let fits = self.key.family() == algorithm.family()
+            && self.algorithm.is_none_or(|only| only == algorithm);
         let verifies = |(signed, signature): (&str, &str)| {
-            jsonwebtoken::crypto::verify(signature, signed.as_bytes(), &self.key, algorithm).unwrap_or(false)
+            jsonwebtoken::crypto::verify(signature, signed.as_bytes(), &self.key, algorithm)
+                .unwrap_or(false)
         };
         fits && jwt.rsplit_once('.').is_some_and(verifies)
     }
@@ -195,9 +231,17 @@ impl Key {
 fn normalized(described: &Value) -> Value {
     let mut key = described.clone();
     for name in ["n", "e", "x", "y"] {
-        let text = described[name].as_str().map(|text| text.trim_end_matches('=').replace('+', "-").replace('/', "_"));
-        let Some(bytes) = text.and_then(|text| BASE64_URL_SAFE_NO_PAD.decode(text).ok()) else { continue };
-        let zeros = if described["kty"] == "RSA" { bytes.iter().take_while(|byte| **byte == 0).count() } else { 0 };
+        let text = described[name]
+            .as_str()
+            .map(|text| text.trim_end_matches('=').replace('+', "-").replace('/', "_"));
+        let Some(bytes) = text.and_then(|text| BASE64_URL_SAFE_NO_PAD.decode(text).ok()) else {
+            continue;
+        };
+        let zeros = if described["kty"] == "RSA" {
+            bytes.iter().take_while(|byte| **byte == 0).count()
+        } else {
+            0
+        };
         key[name] = BASE64_URL_SAFE_NO_PAD.encode(&bytes[zeros..]).into();
     }
     key
@@ -210,7 +254,9 @@ impl dns::Resolve for Lookups {
     fn resolve(&self, name: dns::Name) -> dns::Resolving {
         // The port is taken from the URL.
         let address = format!("{}:0", name.as_str());
-        Box::pin(async move { Ok(Box::new(dlog_protocol::names::resolve(&address).await?.into_iter()) as dns::Addrs) })
+        Box::pin(async move {
+            Ok(Box::new(dlog_protocol::names::resolve(&address).await?.into_iter()) as dns::Addrs)
+        })
     }
 }
 
@@ -226,19 +272,25 @@ mod tests {
         let key = |n: String| json!({"kty": "RSA", "kid": "a", "n": n, "e": "AQAB"});
         let right = key(BASE64_URL_SAFE_NO_PAD.encode(modulus));
         let signed = [&[0][..], &modulus].concat();
-        for n in
-            [BASE64_URL_SAFE_NO_PAD.encode(&signed), BASE64_STANDARD.encode(modulus), BASE64_STANDARD.encode(&signed)]
-        {
+        for n in [
+            BASE64_URL_SAFE_NO_PAD.encode(&signed),
+            BASE64_STANDARD.encode(modulus),
+            BASE64_STANDARD.encode(&signed),
+        ] {
             assert_eq!(normalized(&key(n)), right);
         }
-        let set = Key::all(json!({"keys": [right, key("?".into())]}).to_string().as_bytes()).expect("a list");
+        let set = Key::all(json!({"keys": [right, key("?".into())]}).to_string().as_bytes())
+            .expect("a list");
         assert_eq!((set.keys.len(), set.left_out.len()), (1, 1));
     }
 
     #[test]
     fn a_claim_may_be_nested() {
         let claims = json!({"a.b": "flat", "a": {"b": "nested", "c": "dotted"}});
-        assert_eq!(["a.b", "/a/b", "a.c"].map(|name| claim(&claims, name)), ["flat", "nested", "dotted"]);
+        assert_eq!(
+            ["a.b", "/a/b", "a.c"].map(|name| claim(&claims, name)),
+            ["flat", "nested", "dotted"]
+        );
         assert!(claim(&claims, "x").is_null());
     }
 }

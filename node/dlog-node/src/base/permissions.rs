@@ -13,10 +13,13 @@ use std::path::Path;
 /// If its permissions keep this process out.
 pub fn check_writable(dir: &Path) -> anyhow::Result<()> {
     let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
-    let Some((nearest, found)) = dir.ancestors().find_map(|path| Some((path, path.metadata().ok()?))) else {
+    let Some((nearest, found)) =
+        dir.ancestors().find_map(|path| Some((path, path.metadata().ok()?)))
+    else {
         return Ok(());
     };
-    if !found.is_dir() || access(nearest, Access::WRITE_OK | Access::EXEC_OK) != Err(Errno::ACCESS) {
+    if !found.is_dir() || access(nearest, Access::WRITE_OK | Access::EXEC_OK) != Err(Errno::ACCESS)
+    {
         return Ok(());
     }
     let user = getuid().as_raw();

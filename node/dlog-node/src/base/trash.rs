@@ -62,7 +62,8 @@ impl Trash {
     /// Removes the files that are there now. `pause` returns `false` if the node stops.
     fn pass(&self, pause: &mut impl FnMut() -> bool) -> io::Result<()> {
         let files = fs::read_dir(&self.folder)?.collect::<io::Result<Vec<DirEntry>>>()?;
-        let bytes: u64 = files.iter().filter_map(|file| file.metadata().ok()).map(|found| found.len()).sum();
+        let bytes: u64 =
+            files.iter().filter_map(|file| file.metadata().ok()).map(|found| found.len()).sum();
         // A crash must not bring a shortened file back under its former name.
         let moves_are_durable = bytes > 0 && self.disk.sync_dir(TRASH).is_ok();
         let mut passed = Ok(());
@@ -75,7 +76,12 @@ impl Trash {
         passed
     }
 
-    fn shorten(&self, entry: &DirEntry, step: u64, pause: &mut impl FnMut() -> bool) -> io::Result<()> {
+    fn shorten(
+        &self,
+        entry: &DirEntry,
+        step: u64,
+        pause: &mut impl FnMut() -> bool,
+    ) -> io::Result<()> {
         let found = entry.metadata()?;
         let former_path = entry.file_name().to_string_lossy().replace(TRASH_SEPARATOR, "/");
         // A reader may still need the bytes, and so does a copy that was made with hard links.
@@ -110,7 +116,8 @@ mod tests {
 
     /// Removes the file, and returns its length at each pause.
     fn lengths(trash: &Trash) -> Vec<u64> {
-        let (watched, mut seen) = (File::open(trash.disk.root().join(PATH)).expect("opened"), Vec::new());
+        let (watched, mut seen) =
+            (File::open(trash.disk.root().join(PATH)).expect("opened"), Vec::new());
         trash.disk.remove_gently(PATH).expect("removed");
         assert!(trash.disk.list("log").expect("listed").is_empty(), "the name goes at once");
         let passed = trash.pass(&mut || {
@@ -124,7 +131,10 @@ mod tests {
 
     #[test]
     fn a_large_file_goes_in_steps_unless_space_is_scarce() {
-        assert_eq!(lengths(&with_large_file(0).1), [3, 2, 1].map(|steps| steps * TRASH_ABOVE_BYTES));
+        assert_eq!(
+            lengths(&with_large_file(0).1),
+            [3, 2, 1].map(|steps| steps * TRASH_ABOVE_BYTES)
+        );
         assert!(lengths(&with_large_file(u64::MAX).1).is_empty());
     }
 

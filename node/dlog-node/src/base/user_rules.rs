@@ -47,7 +47,9 @@ impl UserRules {
                         "CN" => (Rule::CommonName, after),
                         "URI" => (Rule::Uri, after),
                         "DEFAULT" => (Rule::Subject, after),
-                        other => bail!("{other:?} is no rule: write CN, URI, DEFAULT or RULE:PATTERN/REPLACEMENT/"),
+                        other => bail!(
+                            "{other:?} is no rule: write CN, URI, DEFAULT or RULE:PATTERN/REPLACEMENT/"
+                        ),
                     }
                 }
             };
@@ -55,7 +57,10 @@ impl UserRules {
             match after.trim_start() {
                 "" => return Ok(UserRules(rules)),
                 after => {
-                    rest = after.strip_prefix(',').context("a rule ends with /, /L or /U, and a comma")?.trim_start()
+                    rest = after
+                        .strip_prefix(',')
+                        .context("a rule ends with /, /L or /U, and a comma")?
+                        .trim_start()
                 }
             }
         }
@@ -82,17 +87,24 @@ impl Rule {
     /// Parses `PATTERN/REPLACEMENT/`, and returns the text behind it.
     fn parse(text: &str) -> anyhow::Result<(Rule, &str)> {
         let parts = split_part(text).and_then(|(pattern, rest)| Some((pattern, split_part(rest)?)));
-        let (pattern, (replacement, rest)) = parts.context("write a rule as RULE:PATTERN/REPLACEMENT/")?;
+        let (pattern, (replacement, rest)) =
+            parts.context("write a rule as RULE:PATTERN/REPLACEMENT/")?;
         // As in Java, classes such as \w have only ASCII characters.
         let mut builder = PikeVM::builder();
         builder.syntax(syntax::Config::new().unicode(false).utf8(false));
         builder.thompson(thompson::Config::new().utf8(false));
-        let compiled = builder.build(&format!("^(?:{pattern})$")).with_context(|| format!("the pattern {pattern}"))?;
+        let compiled = builder
+            .build(&format!("^(?:{pattern})$"))
+            .with_context(|| format!("the pattern {pattern}"))?;
         let groups = compiled.get_nfa().group_info().all_group_len();
         let is_known = expand(replacement, |number| (number < groups).then_some("")).is_some();
         ensure!(is_known, "the replacement {replacement} has a $ that isn't the number of a group");
         let case = rest.chars().next().filter(|sign| ['L', 'U'].contains(sign));
-        let rule = Rule::Replace { pattern: Box::new(compiled), replacement: replacement.to_owned(), case };
+        let rule = Rule::Replace {
+            pattern: Box::new(compiled),
+            replacement: replacement.to_owned(),
+            case,
+        };
         Ok((rule, &rest[usize::from(case.is_some())..]))
     }
 
@@ -150,7 +162,10 @@ mod tests {
             until: Timestamp::MAX,
             names: names.iter().map(ToString::to_string).collect(),
             subject: subject.into(),
-            common_name: common_names.next().filter(|_| common_names.next().is_none()).map(String::from),
+            common_name: common_names
+                .next()
+                .filter(|_| common_names.next().is_none())
+                .map(String::from),
             issuer: String::new(),
             is_ca: false,
         })
@@ -168,7 +183,8 @@ mod tests {
 
     #[test]
     fn rules_read_as_in_kafka() {
-        let text = r"RULE:^CN=(.*?),OU=Services.*$/$1/, RULE:CN=(\w+),OU=(.*)/$2\/$1_x/L,RULE:O=(.*)/$1/U";
+        let text =
+            r"RULE:^CN=(.*?),OU=Services.*$/$1/, RULE:CN=(\w+),OU=(.*)/$2\/$1_x/L,RULE:O=(.*)/$1/U";
         let rules = UserRules::parse(text).expect("valid");
         for (subject, name) in [
             ("CN=Zoë,OU=Services,O=x", Some("Zoë")),

@@ -23,7 +23,10 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// # Errors
 /// Retryable if the node is unreachable, an upgrade is in progress or the metadata group is
 /// unavailable. Permanent if the catalogue rejects the node.
-pub async fn admit(context: &NodeContext, request: JoinRequest) -> Result<JoinResponse, ErrorDetail> {
+pub async fn admit(
+    context: &NodeContext,
+    request: JoinRequest,
+) -> Result<JoinResponse, ErrorDetail> {
     let catalogue = context.catalogue();
     if request.level < catalogue.level() {
         let text = format!(
@@ -37,19 +40,28 @@ pub async fn admit(context: &NodeContext, request: JoinRequest) -> Result<JoinRe
     try_address(context, &request).await?;
     let JoinRequest { name, directory_id, peer_address, .. } = request;
     let pending = name.clone();
-    let admit = CommandBody::AdmitNode(AdmitNode { name, directory: directory_id.into(), peer_address });
+    let admit =
+        CommandBody::AdmitNode(AdmitNode { name, directory: directory_id.into(), peer_address });
     // The new node retries until the upgrade is finished.
     check_level(&catalogue, &admit).map_err(|error| unavailable(error.message))?;
-    let audit = audit::entry(context, &Caller::node(&context.auth), &audit::describe(&catalogue, &admit));
-    let outcome = context.group_zero.execute(&Command { audit, ..command(admit) }, COMMAND_TIMEOUT).await?;
+    let audit =
+        audit::entry(context, &Caller::node(&context.auth), &audit::describe(&catalogue, &admit));
+    let outcome =
+        context.group_zero.execute(&Command { audit, ..command(admit) }, COMMAND_TIMEOUT).await?;
     match outcome {
         CommandOutcome::NodeRegistered { node } => {
             tracing::info!(node = pending, "admitted a node to the cluster");
-            Ok(JoinResponse { founders: Some(bootstrap::to_wire(&context.identity)), node_id: node.0 })
+            Ok(JoinResponse {
+                founders: Some(bootstrap::to_wire(&context.identity)),
+                node_id: node.0,
+            })
         }
-        CommandOutcome::Rejected(why) => Err(ErrorDetail::rejected(why.code.error_code(), Stage::Apply, why.message)),
+        CommandOutcome::Rejected(why) => {
+            Err(ErrorDetail::rejected(why.code.error_code(), Stage::Apply, why.message))
+        }
         other => {
-            let text = format!("unexpected response from the metadata group to a join request: {other:?}");
+            let text =
+                format!("unexpected response from the metadata group to a join request: {other:?}");
             Err(ErrorDetail::unknown(ErrorCode::Internal, Stage::Apply, text))
         }
     }
@@ -69,7 +81,9 @@ async fn try_address(context: &NodeContext, request: &JoinRequest) -> Result<(),
         let answer = PeerClient::new(channel).bootstrap(BootstrapRequest::default()).await;
         answer.map(tonic::Response::into_inner).map_err(|status| status.message().to_string())
     };
-    let tried = tokio::time::timeout(TRY_ADDRESS_TIMEOUT, call).await.unwrap_or_else(|_| Err("no answer".to_string()));
+    let tried = tokio::time::timeout(TRY_ADDRESS_TIMEOUT, call)
+        .await
+        .unwrap_or_else(|_| Err("no answer".to_string()));
     match tried {
         Ok(answer) if answer.directory_id == request.directory_id => Ok(()),
         Ok(answer) => Err(unavailable(format!(

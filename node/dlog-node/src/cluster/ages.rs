@@ -51,12 +51,16 @@ pub fn opinions(context: &NodeContext, asked: &[LogEnds]) -> AgesResponse {
         let handle = context.replicas.get(LogId(asked.log))?;
         // The bound first: the segments then have all records below it.
         let bound = handle.progress().read_bound;
-        let segments = Vec::from_iter(handle.reader()?.local_segments().iter().map(|local| local.facts));
+        let segments =
+            Vec::from_iter(handle.reader()?.local_segments().iter().map(|local| local.facts));
         // The segments' times are from this node's own clock, so it needs no correction.
         let wall = wall_clock();
         context.clock_agreement.wall_clock()?;
         let ends = asked.ends.iter().map(|end| Offset(*end)).take_while(|end| *end <= bound);
-        Some(LogAges { log: asked.log, ages_ms: ends.map_while(|end| opinion(&segments, end, wall)).collect() })
+        Some(LogAges {
+            log: asked.log,
+            ages_ms: ends.map_while(|end| opinion(&segments, end, wall)).collect(),
+        })
     };
     AgesResponse { logs: asked.iter().filter_map(of_log).collect() }
 }
@@ -66,8 +70,14 @@ async fn ask(context: &Arc<NodeContext>, reviews: bool) -> Vec<LogId> {
     let questions = questions(context, reviews);
     let mut by_node: BTreeMap<NodeId, Vec<LogEnds>> = BTreeMap::new();
     for question in &questions {
-        let asked = LogEnds { log: question.handle.log.0, ends: question.ends.iter().map(|end| end.0).collect() };
-        question.voters.iter().for_each(|node| by_node.entry(*node).or_default().push(asked.clone()));
+        let asked = LogEnds {
+            log: question.handle.log.0,
+            ends: question.ends.iter().map(|end| end.0).collect(),
+        };
+        question
+            .voters
+            .iter()
+            .for_each(|node| by_node.entry(*node).or_default().push(asked.clone()));
     }
     let mut calls = JoinSet::new();
     for (node, asked) in by_node {
@@ -90,7 +100,11 @@ async fn ask(context: &Arc<NodeContext>, reviews: bool) -> Vec<LogId> {
         let answers = answers.remove(&handle.log.0).unwrap_or_default();
         handle.change_ages(|ages| {
             for (at, end) in ends.iter().enumerate() {
-                ages.answer(*end, answers.iter().filter_map(|ages| ages.get(at).copied()).collect(), now);
+                ages.answer(
+                    *end,
+                    answers.iter().filter_map(|ages| ages.get(at).copied()).collect(),
+                    now,
+                );
             }
             ages.age(ends[0], now).is_none().then_some(handle.log)
         })
@@ -111,12 +125,18 @@ fn questions(context: &NodeContext, reviews: bool) -> Vec<Question> {
         {
             return None;
         }
-        let voters = if asks_others { context.voters_of(&handle)? } else { vec![context.node_id()] };
+        let voters =
+            if asks_others { context.voters_of(&handle)? } else { vec![context.node_id()] };
         // The clean part's end first: a pass that ends in between must make no segment look like a span.
         let clean_to = handle.reader()?.compaction().to();
         let segments = handle.reader()?.segments()?;
         let mut ends = handle.change_ages(|ages| {
-            let mut ends = ages.questions(&segments, progress.read_bound, majority(voters.len()), wall_clock());
+            let mut ends = ages.questions(
+                &segments,
+                progress.read_bound,
+                majority(voters.len()),
+                wall_clock(),
+            );
             // A compacted span stores confirmed times, so there is no need to ask the others.
             for end in ends.extract_if(.., |end| *end <= clean_to) {
                 let stored = agreed.and_then(|wall| opinion(&segments, end, wall));
@@ -129,38 +149,48 @@ fn questions(context: &NodeContext, reviews: bool) -> Vec<Question> {
         room = room.saturating_sub(ends.len());
         (!ends.is_empty()).then_some(Question { handle, ends, voters })
     };
-    context.replicas.all().into_iter().filter(|handle| !handle.log.has_state()).filter_map(question).collect()
+    context
+        .replicas
+        .all()
+        .into_iter()
+        .filter(|handle| !handle.log.has_state())
+        .filter_map(question)
+        .collect()
 }
 
 /// The warning for the logs that are led here, have a limit by age, and can't apply it.
 fn warning(context: &NodeContext, unconfirmed: &[LogId]) -> Option<NodeTrouble> {
     let catalogue = context.catalogue();
     let expires = |handle: &Arc<ReplicaHandle>| {
-        let topic = catalogue.partition_of_log(handle.log).and_then(|partition| catalogue.topic(partition.topic));
+        let topic = catalogue
+            .partition_of_log(handle.log)
+            .and_then(|partition| catalogue.topic(partition.topic));
         let progress = handle.progress();
         let has_limit = topic.is_some_and(|topic| topic.settings.retention_ms().is_some());
         has_limit && progress.role == Role::Leader && progress.log_start < progress.high_watermark
     };
-    let (handles, why, next) = match (context.clock_agreement.wall_clock(), context.clock_agreement.verdict()) {
-        (Some(_), _) => (
-            unconfirmed.iter().filter_map(|log| context.replicas.get(*log)).collect(),
-            "no majority of the replicas has confirmed the records' age",
-            "start the nodes that are down, and compare `date -u` on all nodes",
-        ),
-        (None, Verdict::Agrees) => (
-            context.replicas.all(),
-            "the node's clock has jumped within the last hour",
-            "check the node's time service; retention goes on an hour after the last jump",
-        ),
-        (None, Verdict::Unknown | Verdict::Differs(_)) => (
-            context.replicas.all(),
-            "no majority of the nodes is known to have this node's time",
-            "start the nodes that are down, and compare `date -u` on all nodes",
-        ),
-    };
+    let (handles, why, next) =
+        match (context.clock_agreement.wall_clock(), context.clock_agreement.verdict()) {
+            (Some(_), _) => (
+                unconfirmed.iter().filter_map(|log| context.replicas.get(*log)).collect(),
+                "no majority of the replicas has confirmed the records' age",
+                "start the nodes that are down, and compare `date -u` on all nodes",
+            ),
+            (None, Verdict::Agrees) => (
+                context.replicas.all(),
+                "the node's clock has jumped within the last hour",
+                "check the node's time service; retention goes on an hour after the last jump",
+            ),
+            (None, Verdict::Unknown | Verdict::Differs(_)) => (
+                context.replicas.all(),
+                "no majority of the nodes is known to have this node's time",
+                "start the nodes that are down, and compare `date -u` on all nodes",
+            ),
+        };
     let waiting = Vec::from_iter(handles.into_iter().filter(expires));
     let first = context.name_of_log(waiting.first()?.log);
-    let others = if waiting.len() > 1 { format!(" and {} more", waiting.len() - 1) } else { String::new() };
+    let others =
+        if waiting.len() > 1 { format!(" and {} more", waiting.len() - 1) } else { String::new() };
     Some(NodeTrouble {
         code: "retention_waits".into(),
         subject: context.config.name.clone(),

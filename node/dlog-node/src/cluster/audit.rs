@@ -58,7 +58,8 @@ impl Line {
 impl Drop for Line {
     fn drop(&mut self) {
         let Line { caller, what, is_applied } = &*self;
-        let (user, login) = (!caller.is_anonymous()).then(|| (caller.name(), caller.login_id())).unzip();
+        let (user, login) =
+            (!caller.is_anonymous()).then(|| (caller.name(), caller.login_id())).unzip();
         let address = caller.address().map(tracing::field::display);
         match is_applied {
             Some(true) => tracing::info!(what, user, login, address, "a change was made"),
@@ -96,7 +97,11 @@ async fn note(context: Arc<NodeContext>, mut line: Line, finished: oneshot::Rece
     if line.is_applied == Some(false) || context.catalogue().level() < LEVEL_OF_NOTED_CHANGES {
         return;
     }
-    let what = if line.is_applied.is_some() { line.what.clone() } else { format!("{} (outcome unknown)", line.what) };
+    let what = if line.is_applied.is_some() {
+        line.what.clone()
+    } else {
+        format!("{} (outcome unknown)", line.what)
+    };
     let audit = entry(&context, &line.caller, &what);
     let noting = Command { audit, ..command(CommandBody::NoteChange(NoteChange {})) };
     drop(line);
@@ -107,7 +112,9 @@ async fn note(context: Arc<NodeContext>, mut line: Line, finished: oneshot::Rece
 
 /// Describes a client's command for the audit log.
 pub fn describe(catalogue: &Catalogue, body: &CommandBody) -> String {
-    let topic = |id| catalogue.topic(TopicId(id)).map_or_else(|| id.to_string(), |info| info.name.to_string());
+    let topic = |id| {
+        catalogue.topic(TopicId(id)).map_or_else(|| id.to_string(), |info| info.name.to_string())
+    };
     let node = |id: &u32| catalogue.node_name(NodeId(*id));
     match body {
         CommandBody::CreateTopic(create) => {
@@ -115,11 +122,22 @@ pub fn describe(catalogue: &Catalogue, body: &CommandBody) -> String {
         }
         CommandBody::DeleteTopic(delete) => format!("delete topic {}", delete.name),
         CommandBody::AlterTopic(alter) => {
-            let defaults: String = alter.defaults.iter().map(|key| format!(" {key}=(default)")).collect();
-            let replicas = if alter.replicas == 0 { String::new() } else { format!(" to {} replicas", alter.replicas) };
-            format!("alter topic {}{replicas}{}{defaults}", alter.name, settings(alter.settings.as_ref()))
+            let defaults: String =
+                alter.defaults.iter().map(|key| format!(" {key}=(default)")).collect();
+            let replicas = if alter.replicas == 0 {
+                String::new()
+            } else {
+                format!(" to {} replicas", alter.replicas)
+            };
+            format!(
+                "alter topic {}{replicas}{}{defaults}",
+                alter.name,
+                settings(alter.settings.as_ref())
+            )
         }
-        CommandBody::AddPartitions(add) => format!("alter topic {} to {} partitions", add.name, add.partitions),
+        CommandBody::AddPartitions(add) => {
+            format!("alter topic {} to {} partitions", add.name, add.partitions)
+        }
         CommandBody::PreferLeader(prefer) => {
             format!("let {} lead {}/{}", node(&prefer.node), topic(prefer.topic), prefer.partition)
         }
@@ -134,8 +152,12 @@ pub fn describe(catalogue: &Catalogue, body: &CommandBody) -> String {
                 NodeState::from_number(set.state).map_or("?", NodeState::name)
             )
         }
-        CommandBody::AdmitNode(admit) => format!("admit node {} at {}", admit.name, admit.peer_address),
-        CommandBody::CreateCoordinators(_) => "create the coordinators of consumer groups".to_owned(),
+        CommandBody::AdmitNode(admit) => {
+            format!("admit node {} at {}", admit.name, admit.peer_address)
+        }
+        CommandBody::CreateCoordinators(_) => {
+            "create the coordinators of consumer groups".to_owned()
+        }
         CommandBody::RaiseLevel(raise) => format!("finish the upgrade to level {}", raise.level),
         CommandBody::ChangeAccess(change) => access(catalogue, change),
         CommandBody::SetGroupSession(set) => match set.session_ms {
@@ -144,16 +166,22 @@ pub fn describe(catalogue: &Catalogue, body: &CommandBody) -> String {
         },
         CommandBody::SetTopicDefaults(set) => {
             let counts = [("partitions", set.partitions), ("replicas", set.replicas)].into_iter();
-            let counts = counts.chain(set.expirations.unwrap_or_default().listed().map(|(name, it)| (name, Some(it))));
+            let counts = counts.chain(
+                set.expirations.unwrap_or_default().listed().map(|(name, it)| (name, Some(it))),
+            );
             let counts = counts.filter_map(|(name, count)| match count? {
                 0 => Some(format!("{name}=default")),
                 count => Some(format!("{name}={count}")),
             });
             let values = set.settings.all_own().map(|(setting, value)| (setting.name, value));
-            let values = values.chain(set.replication.iter().flat_map(|settings| settings.listed()));
+            let values =
+                values.chain(set.replication.iter().flat_map(|settings| settings.listed()));
             let values = values.map(|(name, value)| format!("{name}={value}"));
             let removed = set.removed.iter().map(|name| format!("{name}=default"));
-            format!("change the defaults of topics: {}", Vec::from_iter(counts.chain(values).chain(removed)).join(", "))
+            format!(
+                "change the defaults of topics: {}",
+                Vec::from_iter(counts.chain(values).chain(removed)).join(", ")
+            )
         }
         CommandBody::SetTierStore(set) => format!("choose the object store {:032x}", set.id()),
         other => format!("{other:?}"),
@@ -167,11 +195,19 @@ fn settings(settings: Option<&TopicSettings>) -> String {
 
 fn access(catalogue: &Catalogue, change: &ChangeAccess) -> String {
     let mut parts: Vec<String> = Vec::new();
-    parts.extend(change.closed.map(|closed| if closed { "close the cluster" } else { "open the cluster" }.to_owned()));
+    parts.extend(
+        change
+            .closed
+            .map(|closed| if closed { "close the cluster" } else { "open the cluster" }.to_owned()),
+    );
     parts.extend(change.delete_users.iter().map(|name| format!("delete user {name}")));
     let missing = change.ensure_users.iter().filter(|name| !catalogue.access().has_user(name));
-    parts.extend(change.create_users.iter().chain(missing).map(|name| format!("create user {name}")));
-    let password = |verb, name: &PasswordName| format!("{verb} the password of {} for {}", name.user, name.mechanism);
+    parts.extend(
+        change.create_users.iter().chain(missing).map(|name| format!("create user {name}")),
+    );
+    let password = |verb, name: &PasswordName| {
+        format!("{verb} the password of {} for {}", name.user, name.mechanism)
+    };
     parts.extend(change.delete_passwords.iter().map(|name| password("delete", name)));
     parts.extend(change.set_passwords.iter().map(|new| password("set", &new.name)));
     for set in &change.set_quotas {
@@ -182,14 +218,28 @@ fn access(catalogue: &Catalogue, change: &ChangeAccess) -> String {
             }));
         }
     }
-    parts.extend(change.revoke_grants.iter().map(|grant| format!("revoke {grant} from {}", grant.user)));
-    parts.extend(change.create_grants.iter().map(|grant| format!("grant {grant} to {}", grant.user)));
+    parts.extend(
+        change.revoke_grants.iter().map(|grant| format!("revoke {grant} from {}", grant.user)),
+    );
+    parts.extend(
+        change.create_grants.iter().map(|grant| format!("grant {grant} to {}", grant.user)),
+    );
     parts.extend(change.end_tokens.iter().map(|end| match end.at_ms {
-        Some(at_ms) => format!("revoke token {} as of {}", end.id, crate::base::clock::show_time(at_ms)),
+        Some(at_ms) => {
+            format!("revoke token {} as of {}", end.id, crate::base::clock::show_time(at_ms))
+        }
         None => format!("revoke token {}", end.id),
     }));
-    parts.extend(change.create_tokens.iter().map(|token| format!("create token {} for {}", token.id, token.user)));
-    let fingerprints = change.revoke_certificates.iter().filter_map(|bytes| bytes[..].try_into().ok().map(Fingerprint));
+    parts.extend(
+        change
+            .create_tokens
+            .iter()
+            .map(|token| format!("create token {} for {}", token.id, token.user)),
+    );
+    let fingerprints = change
+        .revoke_certificates
+        .iter()
+        .filter_map(|bytes| bytes[..].try_into().ok().map(Fingerprint));
     parts.extend(fingerprints.map(|fingerprint| format!("revoke certificate {fingerprint}")));
     parts.join("; ")
 }

@@ -26,7 +26,9 @@ pub async fn follow_folder(context: Arc<NodeContext>) {
     while let Some(present) = context.auth.certificates() {
         tokio::time::sleep(READ_INTERVAL).await;
         let name = context.config.name.clone();
-        let Ok(renewed) = tokio::task::spawn_blocking(move || present.renewed(&name)).await else { return };
+        let Ok(renewed) = tokio::task::spawn_blocking(move || present.renewed(&name)).await else {
+            return;
+        };
         let problem = renewed.as_ref().err().map(|error| format!("{error:#}"));
         let before = context.auth.note_certificate_problem(problem.clone());
         match renewed {
@@ -35,7 +37,10 @@ pub async fn follow_folder(context: Arc<NodeContext>) {
                 context.auth.take_certificates(renewed);
             }
             Err(_) if before.is_none() => {
-                tracing::warn!(error = problem, "can't load the new certificates; keeping the old ones")
+                tracing::warn!(
+                    error = problem,
+                    "can't load the new certificates; keeping the old ones"
+                )
             }
             Ok(None) | Err(_) => {}
         }

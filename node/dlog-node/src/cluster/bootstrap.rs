@@ -34,7 +34,11 @@ pub struct BootstrapState {
 
 impl BootstrapState {
     /// The state for this node's directory and its `--initial-cluster`.
-    pub fn new(identity: &Identity, list: &BTreeMap<String, String>, tls: Option<TlsClient>) -> BootstrapState {
+    pub fn new(
+        identity: &Identity,
+        list: &BTreeMap<String, String>,
+        tls: Option<TlsClient>,
+    ) -> BootstrapState {
         let mut hasher = Sha256::new();
         for (name, address) in list {
             hasher.update(format!("{name}={address}\n"));
@@ -85,15 +89,21 @@ pub fn to_wire(identity: &Identity) -> v1::BootstrapSet {
 ///
 /// # Errors
 /// Two lists, two nodes with one name, or a set without this directory. The error says what to do.
-pub async fn form(state: &Arc<BootstrapState>, identity: &mut Identity, readiness: &Readiness) -> anyhow::Result<()> {
+pub async fn form(
+    state: &Arc<BootstrapState>,
+    identity: &mut Identity,
+    readiness: &Readiness,
+) -> anyhow::Result<()> {
     let named = |(name, address): (&String, &String)| format!("{name} ({address})");
     let others = || state.list.iter().filter(|(name, _)| **name != state.name);
     let mut silent: Vec<String> = others().map(named).collect();
     let mut errors = String::new();
-    let mut heard: BTreeMap<String, DirectoryId> = BTreeMap::from([(state.name.clone(), state.directory)]);
+    let mut heard: BTreeMap<String, DirectoryId> =
+        BTreeMap::from([(state.name.clone(), state.directory)]);
     loop {
         if !silent.is_empty() {
-            readiness.waits(format!("waiting for {} to form the cluster{errors}", silent.join(", ")));
+            readiness
+                .waits(format!("waiting for {} to form the cluster{errors}", silent.join(", ")));
         }
         errors.clear();
         silent.clear();
@@ -148,7 +158,9 @@ pub async fn ask(state: &BootstrapState, address: &str) -> Result<BootstrapRespo
         })?;
         Ok(answer.into_inner())
     };
-    tokio::time::timeout(ANSWER_TIMEOUT, call).await.unwrap_or_else(|_| Err("no answer in time".to_string()))
+    tokio::time::timeout(ANSWER_TIMEOUT, call)
+        .await
+        .unwrap_or_else(|_| Err("no answer in time".to_string()))
 }
 
 fn check_answer(
@@ -163,7 +175,8 @@ fn check_answer(
             answer.name
         );
     }
-    let directory = directory(&answer.directory_id).with_context(|| format!("node {name} at {address}"))?;
+    let directory =
+        directory(&answer.directory_id).with_context(|| format!("node {name} at {address}"))?;
     if let Some(set) = &answer.known_set {
         let members = set
             .members
@@ -190,7 +203,9 @@ fn check_answer(
         return Err(StartError::needs_operator(message));
     }
     if answer.list_hash[..] != state.list_hash[..] {
-        bail!("{name} at {address} was started with another --initial-cluster; give every node the same list");
+        bail!(
+            "{name} at {address} was started with another --initial-cluster; give every node the same list"
+        );
     }
     if directory == state.directory {
         bail!(
@@ -212,9 +227,15 @@ fn adopt(identity: &mut Identity, members: Vec<(String, DirectoryId)>) -> anyhow
     let set = BootstrapSet::new(members.into_iter().map(|(name, directory)| (name, directory.0)))?;
     identity.cluster = ClusterId(set.cluster_id());
     identity.node = set.node_of(&identity.name).unwrap_or(NodeId(0));
-    identity.bootstrap =
-        set.members().map(|m| BootstrapMember { name: m.name, directory: DirectoryId(m.directory) }).collect();
-    anyhow::ensure!(identity.node != NodeId(0), "the bootstrap set doesn't include this node ({})", identity.name);
+    identity.bootstrap = set
+        .members()
+        .map(|m| BootstrapMember { name: m.name, directory: DirectoryId(m.directory) })
+        .collect();
+    anyhow::ensure!(
+        identity.node != NodeId(0),
+        "the bootstrap set doesn't include this node ({})",
+        identity.name
+    );
     Ok(())
 }
 
@@ -242,7 +263,9 @@ mod tests {
     #[test]
     fn answers_are_judged() {
         let a = state("a", 1, LIST);
-        let judge_b = |b: &BootstrapState| check_answer(&a, "b", "h:2", &b.answer(&BootstrapRequest::default()));
+        let judge_b = |b: &BootstrapState| {
+            check_answer(&a, "b", "h:2", &b.answer(&BootstrapRequest::default()))
+        };
         assert!(matches!(judge_b(&state("b", 2, LIST)), Ok(Verdict::Member(DirectoryId([2, ..])))));
         let refused = |b: &BootstrapState, says: &str| {
             let error = format!("{:#}", judge_b(b).err().expect("refused"));
@@ -259,8 +282,10 @@ mod tests {
         let b = state("b", 2, LIST);
         let formed = |directory_of_a: u8| {
             let mut identity = Identity::new("b", 1, DirectoryId([2; 16]));
-            let members =
-                vec![("a".to_string(), DirectoryId([directory_of_a; 16])), ("b".to_string(), DirectoryId([2; 16]))];
+            let members = vec![
+                ("a".to_string(), DirectoryId([directory_of_a; 16])),
+                ("b".to_string(), DirectoryId([2; 16])),
+            ];
             adopt(&mut identity, members).expect("a good set");
             b.set_formed(&identity);
             check_answer(&a, "b", "h:2", &b.answer(&BootstrapRequest::default()))

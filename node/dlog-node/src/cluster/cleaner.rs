@@ -108,8 +108,9 @@ impl Cleaners {
                 next_check = now + CHECK_EVERY + CHECK_EVERY.mul_f64(random().f64() / 5.0);
                 self.queue_all();
             }
-            let mut urgent =
-                std::mem::take(&mut *self.context.replicas.compaction_requests.lock().expect("no holder panics"));
+            let mut urgent = std::mem::take(
+                &mut *self.context.replicas.compaction_requests.lock().expect("no holder panics"),
+            );
             if now >= next_retry {
                 next_retry = now + REQUESTED_EVERY;
                 urgent.append(&mut self.requested);
@@ -130,7 +131,8 @@ impl Cleaners {
 
     /// Queues all logs, first those whose pass has waited the longest.
     fn queue_all(&mut self) {
-        let mut logs: Vec<LogId> = self.context.replicas.all().iter().map(|handle| handle.log).collect();
+        let mut logs: Vec<LogId> =
+            self.context.replicas.all().iter().map(|handle| handle.log).collect();
         self.logs.retain(|log, _| logs.binary_search(log).is_ok());
         let waits_since = |log: &LogId| self.logs.get(log).and_then(Led::waits_since);
         logs.sort_by_key(|log| (waits_since(log).is_none(), waits_since(log)));
@@ -140,7 +142,11 @@ impl Cleaners {
     /// Steps each running pass once, and checks the next log. Returns whether there is more to do.
     fn take_turns(&mut self) -> bool {
         let share = crate::shard::background_share(&self.context.shards);
-        self.pace.observe(self.context.clock.now(), self.context.metrics.appended_records.get(), share);
+        self.pace.observe(
+            self.context.clock.now(),
+            self.context.metrics.appended_records.get(),
+            share,
+        );
         if !self.pace.pause(self.context.clock.now()).is_zero() {
             return true;
         }
@@ -153,7 +159,8 @@ impl Cleaners {
     /// Returns whether the log's pass did some work.
     fn step(&mut self, log: LogId) -> bool {
         self.passes.remove(&log);
-        let Some(handle) = self.context.replicas.get(log).filter(|handle| self.renew(handle)) else {
+        let Some(handle) = self.context.replicas.get(log).filter(|handle| self.renew(handle))
+        else {
             self.logs.remove(&log);
             return false;
         };
@@ -165,7 +172,8 @@ impl Cleaners {
             runtime: &self.runtime,
             waker: &self.waker,
             may_be_large: self.passes.values().all(|bytes| *bytes <= large),
-            small_bytes: large.saturating_sub(self.passes.values().filter(|bytes| **bytes <= large).sum()),
+            small_bytes: large
+                .saturating_sub(self.passes.values().filter(|bytes| **bytes <= large).sum()),
         };
         let began = self.context.clock.now();
         let led = self.logs.get_mut(&log).expect("just renewed");

@@ -28,7 +28,8 @@ pub async fn compare(context: Arc<NodeContext>) {
         let answered = wall_clock();
         let own = context.node_id();
         let catalogue = context.catalogue();
-        let counts = |node| node != own && catalogue.node(node).is_some_and(|info| !info.is_awaited);
+        let counts =
+            |node| node != own && catalogue.node(node).is_some_and(|info| !info.is_awaited);
         let others: Vec<Option<TimestampMs>> = reports
             .into_iter()
             .filter(|(node, _)| counts(*node))
@@ -46,7 +47,8 @@ pub async fn compare(context: Arc<NodeContext>) {
         if let (Verdict::Agrees, Verdict::Differs(_)) = (verdict, before) {
             tracing::info!("the wall clocks of this node and of others agree again");
         }
-        tokio::time::sleep(if verdict == Verdict::Agrees { COMPARE_EVERY } else { COMPARE_AGAIN }).await;
+        tokio::time::sleep(if verdict == Verdict::Agrees { COMPARE_EVERY } else { COMPARE_AGAIN })
+            .await;
     }
 }
 
@@ -54,7 +56,8 @@ pub async fn compare(context: Arc<NodeContext>) {
 /// `answered` after them. `others` has the clock of each other node in between, or `None` if a node
 /// didn't answer.
 fn verdict_of(own: (TimestampMs, TimestampMs), others: &[Option<TimestampMs>]) -> Verdict {
-    let distances: Vec<u64> = others.iter().flatten().map(|other| ahead_ms(own, *other).unsigned_abs()).collect();
+    let distances: Vec<u64> =
+        others.iter().flatten().map(|other| ahead_ms(own, *other).unsigned_abs()).collect();
     let same = 1 + distances.iter().filter(|ms| **ms <= SAME_MS).count();
     let greatest = distances.into_iter().max().unwrap_or(0);
     if 2 * same > others.len() + 1 {
@@ -68,7 +71,8 @@ fn verdict_of(own: (TimestampMs, TimestampMs), others: &[Option<TimestampMs>]) -
 
 /// How far the median of the clocks is ahead of this node's. Of two medians it is the earlier one.
 fn correction(own: (TimestampMs, TimestampMs), others: &[Option<TimestampMs>]) -> i64 {
-    let mut ahead = Vec::from_iter(others.iter().flatten().map(|other| ahead_ms(own, *other)).chain([0]));
+    let mut ahead =
+        Vec::from_iter(others.iter().flatten().map(|other| ahead_ms(own, *other)).chain([0]));
     ahead.sort_unstable();
     ahead[(ahead.len() - 1) / 2]
 }
@@ -86,16 +90,23 @@ mod tests {
     const YEARS: i64 = 10 * 365 * 86_400_000;
 
     fn judged(others: &[Option<i64>]) -> Verdict {
-        let others: Vec<_> = others.iter().map(|away| away.map(|ms| TimestampMs(NOW + ms))).collect();
+        let others: Vec<_> =
+            others.iter().map(|away| away.map(|ms| TimestampMs(NOW + ms))).collect();
         verdict_of((TimestampMs(NOW), TimestampMs(NOW + 500)), &others)
     }
 
     #[test]
     fn one_clock_does_not_move_the_median() {
         let corrected = |others: [i64; 2]| {
-            correction((TimestampMs(NOW), TimestampMs(NOW)), &others.map(|ms| Some(TimestampMs(NOW + ms))))
+            correction(
+                (TimestampMs(NOW), TimestampMs(NOW)),
+                &others.map(|ms| Some(TimestampMs(NOW + ms))),
+            )
         };
-        assert_eq!([[0, YEARS], [-50_000, -50_000], [50_000, 50_001]].map(corrected), [0, -50_000, 50_000]);
+        assert_eq!(
+            [[0, YEARS], [-50_000, -50_000], [50_000, 50_001]].map(corrected),
+            [0, -50_000, 50_000]
+        );
     }
 
     #[test]
@@ -103,9 +114,21 @@ mod tests {
         assert_eq!(judged(&[]), Verdict::Agrees, "a cluster of one has nobody to ask");
         assert_eq!(judged(&[Some(0), Some(200)]), Verdict::Agrees);
         assert_eq!(judged(&[Some(-60_000), None]), Verdict::Agrees, "two of three");
-        assert_eq!(judged(&[Some(60_500), Some(YEARS)]), Verdict::Agrees, "another one's clock is wrong");
-        assert_eq!(judged(&[Some(-YEARS), Some(-YEARS)]), Verdict::Differs(YEARS.unsigned_abs()), "it is ours");
-        assert_eq!(judged(&[Some(60_501), None]), Verdict::Differs(60_001), "one of the two is wrong");
+        assert_eq!(
+            judged(&[Some(60_500), Some(YEARS)]),
+            Verdict::Agrees,
+            "another one's clock is wrong"
+        );
+        assert_eq!(
+            judged(&[Some(-YEARS), Some(-YEARS)]),
+            Verdict::Differs(YEARS.unsigned_abs()),
+            "it is ours"
+        );
+        assert_eq!(
+            judged(&[Some(60_501), None]),
+            Verdict::Differs(60_001),
+            "one of the two is wrong"
+        );
         assert_eq!(judged(&[None, None]), Verdict::Unknown);
         assert_eq!(judged(&[Some(0), None, None, None]), Verdict::Unknown, "two of five");
         assert_eq!(judged(&[Some(0), None, None, Some(0)]), Verdict::Agrees);

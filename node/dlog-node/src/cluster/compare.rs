@@ -51,7 +51,9 @@ async fn compare(context: &NodeContext, handle: &ReplicaHandle) {
     let points = comparison_points(reader, progress.commit);
     let catalogue = context.catalogue();
     let others = match catalogue.partition_of_log(handle.log) {
-        Some(partition) => partition.intended.iter().map(|replica| replica.node()).collect::<Vec<_>>(),
+        Some(partition) => {
+            partition.intended.iter().map(|replica| replica.node()).collect::<Vec<_>>()
+        }
         None => catalogue.nodes().map(|info| info.node).collect(),
     };
     let before = handle.difference();
@@ -104,8 +106,13 @@ async fn compare_with(
 
 /// The first index at which the replicas differ. Sets `same` to the last index before it at which
 /// they agree.
-fn first_difference(same: &mut LogIndex, ours: &[LogPoint], theirs: &[LogDigest]) -> Option<LogIndex> {
-    let theirs: BTreeMap<LogIndex, u32> = theirs.iter().map(|digest| (LogIndex(digest.index), digest.crc)).collect();
+fn first_difference(
+    same: &mut LogIndex,
+    ours: &[LogPoint],
+    theirs: &[LogDigest],
+) -> Option<LogIndex> {
+    let theirs: BTreeMap<LogIndex, u32> =
+        theirs.iter().map(|digest| (LogIndex(digest.index), digest.crc)).collect();
     for point in ours {
         match theirs.get(&point.index) {
             Some(crc) if *crc != point.crc => return Some(point.index),
@@ -130,7 +137,9 @@ pub fn answer(handle: &ReplicaHandle, request: &DigestsRequest) -> DigestsRespon
         let frames = reader.read_frames(index, index.next(), 1).ok()?;
         frames.first().map(|frame| LogDigest { index: frame.index.0, crc: frame.crc })
     };
-    DigestsResponse { digests: request.indexes.iter().take(INDEXES_MAX).filter_map(digest).collect() }
+    DigestsResponse {
+        digests: request.indexes.iter().take(INDEXES_MAX).filter_map(digest).collect(),
+    }
 }
 
 #[cfg(test)]
@@ -138,7 +147,9 @@ mod tests {
     use super::*;
     use crate::shard::inbox::Inbox;
     use crate::shard::replicas::ReplicaProgress;
-    use dlog_core::{BatchBuilder, Codec, Frame, FrameKind, LogId, Record, ReplicaId, Term, TimestampMs, batch};
+    use dlog_core::{
+        BatchBuilder, Codec, Frame, FrameKind, LogId, Record, ReplicaId, Term, TimestampMs, batch,
+    };
     use dlog_storage::{ClusterId, Log, LogIdentity, LogOptions, TailCache};
 
     const ENTRIES: u64 = 20;
@@ -150,19 +161,23 @@ mod tests {
         let options = LogOptions { segment_bytes: 500, index_interval_bytes: 4096 };
         let disk = OsDisk::new(dir.join(node.to_string())).expect("a folder");
         let mut log =
-            Log::create(disk, "log", identity, LogPoint::default(), options, TailCache::new(0)).expect("room");
+            Log::create(disk, "log", identity, LogPoint::default(), options, TailCache::new(0))
+                .expect("room");
         let mut at = LogPoint::default();
         for number in 1..=ENTRIES {
             let mut builder = BatchBuilder::new(Codec::None);
             let text = if number == other { "other" } else { "value" };
             builder.push(&Record::new(TimestampMs(1), text)).expect("fits");
-            let payload = batch::stamp(&builder.build().expect("a record"), at.next_offset, Term(1), None);
+            let payload =
+                batch::stamp(&builder.build().expect("a record"), at.next_offset, Term(1), None);
             let (index, offset, crc) = (at.index.next(), at.next_offset, at.crc);
-            let frame = Frame::new(log_id, FrameKind::Records, Term(1), index, offset, 1, crc, payload);
+            let frame =
+                Frame::new(log_id, FrameKind::Records, Term(1), index, offset, 1, crc, payload);
             at = frame.point();
             log.append(&[frame]).expect("room");
         }
-        let progress = ReplicaProgress { commit: at.index, role: Role::Leader, ..ReplicaProgress::default() };
+        let progress =
+            ReplicaProgress { commit: at.index, role: Role::Leader, ..ReplicaProgress::default() };
         let (_, watch) = tokio::sync::watch::channel(progress);
         ReplicaHandle::new(log_id, replica, Inbox::new().0, watch, Some(log.reader()))
     }
@@ -175,13 +190,17 @@ mod tests {
         let points = comparison_points(ours.reader().expect("given"), ours.progress().commit);
         assert!(points.len() > 3, "{points:?}");
         let indexes: Vec<u64> = points.iter().map(|point| point.index.0).collect();
-        let request = DigestsRequest { log: 1, indexes: indexes.clone(), ..DigestsRequest::default() };
+        let request =
+            DigestsRequest { log: 1, indexes: indexes.clone(), ..DigestsRequest::default() };
         for (node, other) in [(2, 0), (3, 1), (4, 11), (5, ENTRIES)] {
             let answer = answer(&replica(dir.path(), node, other), &request);
             assert_eq!(answer.digests.len(), points.len());
             let mut same = LogIndex::ZERO;
             let differs = first_difference(&mut same, &points, &answer.digests);
-            assert_eq!(differs.map(|index| index.0), indexes.iter().copied().find(|at| other > 0 && *at >= other));
+            assert_eq!(
+                differs.map(|index| index.0),
+                indexes.iter().copied().find(|at| other > 0 && *at >= other)
+            );
             assert!(other == 0 || same.0 < other);
         }
     }

@@ -58,7 +58,9 @@ async fn confirm(context: Arc<NodeContext>, confirmation: Confirmation) -> LogId
         Ok(CommandOutcome::Rejected(rejection)) => {
             tracing::debug!(partition, %intent, %rejection, "the metadata group rejected a membership confirmation");
         }
-        Ok(_) => context.grouped_log.note("partitions have moved to the requested nodes", partition),
+        Ok(_) => {
+            context.grouped_log.note("partitions have moved to the requested nodes", partition)
+        }
         Err(error) => {
             tracing::debug!(partition, %intent, %error, "a membership confirmation failed; it will be retried");
         }

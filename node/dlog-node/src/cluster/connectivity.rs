@@ -29,10 +29,14 @@ pub async fn keep_watching(context: Arc<NodeContext>) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let mut connectivity = context.connectivity();
-        connectivity.own.is_behind = lag.update(&connectivity, context.clock.now()) && !context.has_forked();
-        let count = |node| (node, missed_for.get(&node).map_or(1, |checks| checks.saturating_add(1)));
+        connectivity.own.is_behind =
+            lag.update(&connectivity, context.clock.now()) && !context.has_forked();
+        let count =
+            |node| (node, missed_for.get(&node).map_or(1, |checks| checks.saturating_add(1)));
         missed_for = connectivity.missed().into_iter().map(count).collect();
-        let cut = BTreeSet::from_iter(missed_for.keys().copied().filter(|node| missed_for[node] >= CHECKS_BEFORE_CUT));
+        let cut = BTreeSet::from_iter(
+            missed_for.keys().copied().filter(|node| missed_for[node] >= CHECKS_BEFORE_CUT),
+        );
         let is_impaired = connectivity.own.is_behind || !cut.is_empty();
         publish(&context, connectivity.own.is_behind, cut);
         if is_impaired && impaired_for % CHECKS_PER_TRANSFER == 0 {
@@ -44,13 +48,18 @@ pub async fn keep_watching(context: Arc<NodeContext>) {
 
 fn publish(context: &NodeContext, is_behind: bool, cut: BTreeSet<NodeId>) {
     match (context.links.set_behind(is_behind), is_behind) {
-        (false, true) => tracing::warn!("this node's cluster metadata is out of date; its clients go to other nodes"),
+        (false, true) => tracing::warn!(
+            "this node's cluster metadata is out of date; its clients go to other nodes"
+        ),
         (true, false) => tracing::info!("this node's cluster metadata is no longer out of date"),
         _ => {}
     }
     let before = context.links.set_cut(cut.clone());
     for node in cut.difference(&before).map(|node| context.replicas.names.of_node(*node)) {
-        tracing::warn!(node, "other nodes reach a node, but this one doesn't; check the network between the two");
+        tracing::warn!(
+            node,
+            "other nodes reach a node, but this one doesn't; check the network between the two"
+        );
     }
 }
 
@@ -62,7 +71,10 @@ fn hand_over(context: &NodeContext, connectivity: &Connectivity) {
         let statuses = shard.status.lock().expect("no holder panics");
         for status in statuses.values().filter(|status| status.progress.role == Role::Leader) {
             let Some(to) = successor(&catalogue, connectivity, &avoided, status) else { continue };
-            let what = format!("transferring leadership to {}, which is better connected", names.of_node(to.node()));
+            let what = format!(
+                "transferring leadership to {}, which is better connected",
+                names.of_node(to.node())
+            );
             context.grouped_log.note(&what, names.of_log(status.log));
             shard.inbox.send(ShardMessage::Transfer { replica: status.replica, to });
         }
@@ -78,17 +90,22 @@ fn successor(
     status: &Status,
 ) -> Option<ReplicaId> {
     // A drained node would pass a partition on at once, but it keeps the metadata group.
-    let may_lead = |node| !avoided.contains(&node) && (status.log == LogId::GROUP_ZERO || catalogue.may_lead(node));
+    let may_lead = |node| {
+        !avoided.contains(&node) && (status.log == LogId::GROUP_ZERO || catalogue.may_lead(node))
+    };
     let able = status.peers.iter().filter(|peer| peer.voter && peer.in_sync && peer.has_room);
-    let mut able = Vec::from_iter(able.map(|peer| peer.replica).filter(|replica| may_lead(replica.node())));
+    let mut able =
+        Vec::from_iter(able.map(|peer| peer.replica).filter(|replica| may_lead(replica.node())));
     let turn = (status.log.0 as usize).checked_rem(able.len())?;
     able.rotate_left(turn);
     let partition = catalogue.partition_of_log(status.log);
     let preferred = partition.map(|partition| wanted(catalogue, partition));
-    let racks = partition.map_or(LeaderRacks::of_cluster(catalogue), |it| LeaderRacks::of(catalogue, it));
+    let racks =
+        partition.map_or(LeaderRacks::of_cluster(catalogue), |it| LeaderRacks::of(catalogue, it));
     let rank = |replica: &ReplicaId| connectivity.rank_of(replica.node());
-    let merit =
-        |replica: &ReplicaId| (rank(replica), Reverse(racks.place(replica.node())), Some(*replica) == preferred);
+    let merit = |replica: &ReplicaId| {
+        (rank(replica), Reverse(racks.place(replica.node())), Some(*replica) == preferred)
+    };
     let best = able.into_iter().max_by_key(merit)?;
     (rank(&best) > rank(&status.replica)).then_some(best)
 }

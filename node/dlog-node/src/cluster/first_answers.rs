@@ -17,7 +17,8 @@ impl NodeContext {
     /// Whether [`NodeContext::until_informed`] would return at once, and without an error.
     pub fn may_answer(&self) -> bool {
         let patience = || if self.majority_has_ended() { TOGETHER } else { FIRST_MOMENTS };
-        *self.registered.borrow() || (self.running_since.elapsed() >= patience() && !self.hears_of_leader())
+        *self.registered.borrow()
+            || (self.running_since.elapsed() >= patience() && !self.hears_of_leader())
     }
 
     /// Waits until the node may answer a client, for five seconds at most.

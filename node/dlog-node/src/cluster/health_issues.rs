@@ -39,18 +39,37 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
         .chain(listeners::issues(context))
         .chain(clock(context))
         .chain(disks::issues(context));
-    let all = all.chain(certificate_ends(context)).chain(bad_certificate(context)).chain(tokens_end(context));
-    let retention_waits = context.replicas.retention_waits.lock().expect("no holder panics").clone();
+    let all = all
+        .chain(certificate_ends(context))
+        .chain(bad_certificate(context))
+        .chain(tokens_end(context));
+    let retention_waits =
+        context.replicas.retention_waits.lock().expect("no holder panics").clone();
     let files_removed = context.replicas.files_removed.lock().expect("no holder panics").clone();
+    let all = all
+        .chain(unusable_provider(context))
+        .chain(failed_index(context))
+        .chain(retention_waits)
+        .chain(files_removed);
     let all =
-        all.chain(unusable_provider(context)).chain(failed_index(context)).chain(retention_waits).chain(files_removed);
-    let all = all.chain(stalls::issues(context)).chain(lookups(context)).chain(mirrors::issues(context));
-    let all = all.chain(damage::issues(context)).chain(groups::issues(context)).chain(fullness::issues(context));
-    let all = all.chain(super::queues::issues(context)).chain(addresses::issues(context)).chain(oversized(context));
+        all.chain(stalls::issues(context)).chain(lookups(context)).chain(mirrors::issues(context));
+    let all = all
+        .chain(damage::issues(context))
+        .chain(groups::issues(context))
+        .chain(fullness::issues(context));
+    let all = all
+        .chain(super::queues::issues(context))
+        .chain(addresses::issues(context))
+        .chain(oversized(context));
     let all = all.chain(producers::issue(context)).chain(super::tokens::near_limit(context));
-    let all =
-        all.chain(super::lost_nodes::issues(context)).chain(deletions_wait(context)).chain(links::issues(context));
-    all.chain(compaction(context)).chain(super::transactions::stuck(context)).chain(tier::issues(context)).collect()
+    let all = all
+        .chain(super::lost_nodes::issues(context))
+        .chain(deletions_wait(context))
+        .chain(links::issues(context));
+    all.chain(compaction(context))
+        .chain(super::transactions::stuck(context))
+        .chain(tier::issues(context))
+        .collect()
 }
 
 fn deletions_wait(context: &NodeContext) -> Option<NodeTrouble> {
@@ -68,8 +87,10 @@ fn deletions_wait(context: &NodeContext) -> Option<NodeTrouble> {
 /// The compacted partitions that are led here, with their states.
 pub fn compacted_here(context: &NodeContext) -> impl Iterator<Item = (LogId, CompactionStatus)> {
     let catalogue = context.catalogue();
-    let led = context.replicas.all().into_iter().filter(|handle| handle.progress().role == Role::Leader);
-    led.filter(move |handle| compacts(&catalogue, handle.log)).map(|handle| (handle.log, handle.compaction()))
+    let led =
+        context.replicas.all().into_iter().filter(|handle| handle.progress().role == Role::Leader);
+    led.filter(move |handle| compacts(&catalogue, handle.log))
+        .map(|handle| (handle.log, handle.compaction()))
 }
 
 /// Warnings for partitions that compaction doesn't keep small.
@@ -88,24 +109,36 @@ fn compaction(context: &NodeContext) -> Vec<NodeTrouble> {
     [stalled, keeping].concat()
 }
 
-fn compaction_stalled(status: &CompactionStatus, subject: impl Fn() -> String) -> Option<NodeTrouble> {
+fn compaction_stalled(
+    status: &CompactionStatus,
+    subject: impl Fn() -> String,
+) -> Option<NodeTrouble> {
     let reason = status.stalled.as_ref()?;
     Some(NodeTrouble {
         code: "compaction_stalled".into(),
         subject: subject(),
-        detail: format!("compaction is due but makes no progress, so the partition grows: {reason}"),
+        detail: format!(
+            "compaction is due but makes no progress, so the partition grows: {reason}"
+        ),
         next: "remove that cause; compaction then continues automatically".into(),
         warning: true,
     })
 }
 
-fn compaction_keeps_records(status: &CompactionStatus, subject: impl Fn() -> String) -> Option<NodeTrouble> {
+fn compaction_keeps_records(
+    status: &CompactionStatus,
+    subject: impl Fn() -> String,
+) -> Option<NodeTrouble> {
     let kept = match (status.keyless, status.unreadable) {
         (0, 0) => return None,
         (keyless, 0) => format!("{keyless} records without a key"),
-        (0, unreadable) => format!("{unreadable} unreadable records, and all tombstones after them"),
+        (0, unreadable) => {
+            format!("{unreadable} unreadable records, and all tombstones after them")
+        }
         (keyless, unreadable) => {
-            format!("{keyless} records without a key, {unreadable} unreadable ones, and all tombstones after those")
+            format!(
+                "{keyless} records without a key, {unreadable} unreadable ones, and all tombstones after those"
+            )
         }
     };
     Some(NodeTrouble {
@@ -131,7 +164,11 @@ fn oversized(context: &NodeContext) -> Vec<NodeTrouble> {
             ),
             next: format!(
                 "keep its producers' batches and records below 16 MiB, then: {}",
-                text::command("dlog topic alter", &[topic.name.as_str()], "--config max.batch.bytes=16MiB")
+                text::command(
+                    "dlog topic alter",
+                    &[topic.name.as_str()],
+                    "--config max.batch.bytes=16MiB"
+                )
             ),
             warning: true,
         })
@@ -144,8 +181,11 @@ fn certificate_ends(context: &NodeContext) -> Option<NodeTrouble> {
     let certificates = context.auth.certificates()?;
     let now = Timestamp::now();
     let is_warning = |end: &End| end.is_unhealthy_from.is_none_or(|from| now < from);
-    let end =
-        certificates.ends.iter().filter(|end| end.warns_from < now).min_by_key(|end| (is_warning(end), end.at))?;
+    let end = certificates
+        .ends
+        .iter()
+        .filter(|end| end.warns_from < now)
+        .min_by_key(|end| (is_warning(end), end.at))?;
     let End { file, subject, at, .. } = end;
     let next = match end.is_unhealthy_from {
         Some(_) => format!(
@@ -157,7 +197,9 @@ fn certificate_ends(context: &NodeContext) -> Option<NodeTrouble> {
     Some(NodeTrouble {
         code: "certificate_expires".into(),
         subject: name.clone(),
-        detail: format!("{subject:?} in its {file} expires at {at}; after that, connections to it will fail"),
+        detail: format!(
+            "{subject:?} in its {file} expires at {at}; after that, connections to it will fail"
+        ),
         next,
         warning: is_warning(end),
     })
@@ -180,7 +222,11 @@ fn bad_certificate(context: &NodeContext) -> Option<NodeTrouble> {
 fn lookups(context: &NodeContext) -> Option<NodeTrouble> {
     let troubles = dlog_protocol::names::troubles();
     let (name, trouble) = troubles.first()?;
-    let others = if troubles.len() > 1 { format!(", and so with {} more", troubles.len() - 1) } else { String::new() };
+    let others = if troubles.len() > 1 {
+        format!(", and so with {} more", troubles.len() - 1)
+    } else {
+        String::new()
+    };
     Some(NodeTrouble {
         code: "name_lookup".into(),
         subject: context.config.name.clone(),
@@ -219,7 +265,11 @@ fn unusable_provider(context: &NodeContext) -> Option<NodeTrouble> {
 
 /// Tokens that expire soon. Only the leader of group 0 reports them, so each is listed once.
 fn tokens_end(context: &NodeContext) -> Vec<NodeTrouble> {
-    if context.replicas.get(LogId::GROUP_ZERO).is_none_or(|replica| replica.progress().role != Role::Leader) {
+    if context
+        .replicas
+        .get(LogId::GROUP_ZERO)
+        .is_none_or(|replica| replica.progress().role != Role::Leader)
+    {
         return Vec::new();
     }
     let catalogue = context.catalogue();
@@ -277,11 +327,22 @@ mod tests {
     fn compaction_warns_with_its_reason_and_its_counts() {
         let subject = || "t/0".to_owned();
         let well = CompactionStatus { running: true, ..CompactionStatus::default() };
-        assert_eq!((compaction_stalled(&well, subject), compaction_keeps_records(&well, subject)), (None, None));
-        let bad = CompactionStatus { stalled: Some("n2 has no room".into()), keyless: 3, unreadable: 4, ..well };
+        assert_eq!(
+            (compaction_stalled(&well, subject), compaction_keeps_records(&well, subject)),
+            (None, None)
+        );
+        let bad = CompactionStatus {
+            stalled: Some("n2 has no room".into()),
+            keyless: 3,
+            unreadable: 4,
+            ..well
+        };
         let stalled = compaction_stalled(&bad, subject).expect("a warning");
         assert!(stalled.warning && stalled.detail.ends_with(": n2 has no room"), "{stalled:?}");
         let kept = compaction_keeps_records(&bad, subject).expect("a warning");
-        assert!(kept.warning && kept.detail.contains("3 records without a key, 4 unreadable"), "{kept:?}");
+        assert!(
+            kept.warning && kept.detail.contains("3 records without a key, 4 unreadable"),
+            "{kept:?}"
+        );
     }
 }

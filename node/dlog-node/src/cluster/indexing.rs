@@ -40,7 +40,8 @@ pub async fn run(context: Arc<NodeContext>) {
         let failure = keep_open(&context).await.err();
         context.tables.set_trouble(failure.clone());
         // Building it again would need more of what is lacking.
-        let is_kept = failure.as_ref().is_some_and(|error| SHORTAGES.iter().any(|text| error.contains(text)));
+        let is_kept =
+            failure.as_ref().is_some_and(|error| SHORTAGES.iter().any(|text| error.contains(text)));
         if let Some(error) = failure {
             tracing::warn!(
                 error,
@@ -75,8 +76,10 @@ async fn keep_open(context: &Arc<NodeContext>) -> Result<(), String> {
     let path = context.config.data_dir.join(FOLDER);
     let cluster = context.cluster_id();
     let files = context.config.handles().map_err(|error| error.to_string())?.index;
-    let opened =
-        spawn_blocking(move || KeyIndex::open(&path, cluster, files).map(|index| tables.set(Some(index)))).await;
+    let opened = spawn_blocking(move || {
+        KeyIndex::open(&path, cluster, files).map(|index| tables.set(Some(index)))
+    })
+    .await;
     opened.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
     context.tables.set_trouble(None);
     let mut upkeep = JoinSet::new();
@@ -89,9 +92,13 @@ async fn keep_open(context: &Arc<NodeContext>) -> Result<(), String> {
     loop {
         let known = catalogue.borrow_and_update().clone();
         let error = failure.borrow_and_update().clone();
-        let wanted = if error.is_none() { replicas_of_tables(context, &known) } else { BTreeMap::new() };
-        let ended =
-            Vec::from_iter(tasks.extract_if(.., |replica, _| !wanted.contains_key(replica)).map(|(_, (_, task))| task));
+        let wanted =
+            if error.is_none() { replicas_of_tables(context, &known) } else { BTreeMap::new() };
+        let ended = Vec::from_iter(
+            tasks
+                .extract_if(.., |replica, _| !wanted.contains_key(replica))
+                .map(|(_, (_, task))| task),
+        );
         let has_leftovers = std::mem::take(&mut is_first) || !ended.is_empty();
         for task in ended {
             let _ = task.await;
@@ -101,12 +108,18 @@ async fn keep_open(context: &Arc<NodeContext>) -> Result<(), String> {
         }
         if has_leftovers {
             let kept = Vec::from_iter(wanted.keys().copied());
-            context.tables.with(move |index| index.retain(|replica| kept.binary_search(&replica).is_ok())).await;
+            context
+                .tables
+                .with(move |index| index.retain(|replica| kept.binary_search(&replica).is_ok()))
+                .await;
         }
         for handle in wanted.values().flatten() {
             tasks.entry(handle.replica).or_insert_with(|| {
                 let stop = CancellationToken::new();
-                (stop.clone().drop_guard(), tokio::spawn(Indexer::new(context, handle, &turns, stop).run()))
+                (
+                    stop.clone().drop_guard(),
+                    tokio::spawn(Indexer::new(context, handle, &turns, stop).run()),
+                )
             });
         }
         tokio::select! {
@@ -118,11 +131,19 @@ async fn keep_open(context: &Arc<NodeContext>) -> Result<(), String> {
 }
 
 /// The replicas of tables that this node should hold, each with its handle once it exists.
-fn replicas_of_tables(context: &NodeContext, catalogue: &Catalogue) -> BTreeMap<ReplicaId, Option<Arc<ReplicaHandle>>> {
+fn replicas_of_tables(
+    context: &NodeContext,
+    catalogue: &Catalogue,
+) -> BTreeMap<ReplicaId, Option<Arc<ReplicaHandle>>> {
     let tables = catalogue.topics().filter(|topic| topic.settings.partitioner().is_some());
-    let here = tables.flat_map(|table| catalogue.partitions_of(table.topic)).filter_map(|partition| {
-        let replica = *partition.holders.iter().find(|replica| replica.node() == context.node_id())?;
-        Some((replica, context.replicas.get(partition.log).filter(|handle| handle.replica == replica)))
-    });
+    let here =
+        tables.flat_map(|table| catalogue.partitions_of(table.topic)).filter_map(|partition| {
+            let replica =
+                *partition.holders.iter().find(|replica| replica.node() == context.node_id())?;
+            Some((
+                replica,
+                context.replicas.get(partition.log).filter(|handle| handle.replica == replica),
+            ))
+        });
     here.collect()
 }

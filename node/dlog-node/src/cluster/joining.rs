@@ -51,10 +51,15 @@ impl Neighbours {
             match answer {
                 Ok(answer) if state.is_own(&answer) => {}
                 Ok(answer) => {
-                    let set = answer.known_set.as_ref().and_then(|set| set.cluster_id[..].try_into().ok());
+                    let set = answer
+                        .known_set
+                        .as_ref()
+                        .and_then(|set| set.cluster_id[..].try_into().ok());
                     match set.map(ClusterId) {
                         Some(cluster) => found.clusters.entry(cluster).or_default().push(address),
-                        None => found.silent.push(format!("{address} (it belongs to no cluster yet)")),
+                        None => {
+                            found.silent.push(format!("{address} (it belongs to no cluster yet)"))
+                        }
                     }
                 }
                 Err(error) => found.silent.push(format!("{address} ({error})")),
@@ -76,16 +81,25 @@ pub async fn join(
     identity: &mut Identity,
     readiness: &Readiness,
 ) -> anyhow::Result<()> {
-    let tell = |waits: &[String]| readiness.waits(format!("waiting to join the cluster: {}", waits.join(", ")));
+    let tell = |waits: &[String]| {
+        readiness.waits(format!("waiting to join the cluster: {}", waits.join(", ")))
+    };
     tell(&config.join);
     loop {
         let Neighbours { clusters, silent: mut waits } = Neighbours::ask(state, &config.join).await;
         if clusters.len() > 1 {
-            let of_each: Vec<String> = clusters.iter().map(|(id, nodes)| format!("{} of {id}", nodes[0])).collect();
-            bail!("--join lists nodes of {} clusters ({}): name only those of one", clusters.len(), of_each.join(", "));
+            let of_each: Vec<String> =
+                clusters.iter().map(|(id, nodes)| format!("{} of {id}", nodes[0])).collect();
+            bail!(
+                "--join lists nodes of {} clusters ({}): name only those of one",
+                clusters.len(),
+                of_each.join(", ")
+            );
         }
         if clusters.is_empty() && waits.is_empty() {
-            bail!("--join lists no other node than this one: list nodes of the cluster that it should join");
+            bail!(
+                "--join lists no other node than this one: list nodes of the cluster that it should join"
+            );
         }
         for address in clusters.values().flatten() {
             match ask_to_join(config, identity, address).await {
@@ -102,8 +116,13 @@ pub async fn join(
     }
 }
 
-async fn ask_to_join(config: &NodeConfig, identity: &Identity, address: &str) -> Result<JoinResponse, ErrorDetail> {
-    let unavailable = |text: String| ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Bootstrap, text);
+async fn ask_to_join(
+    config: &NodeConfig,
+    identity: &Identity,
+    address: &str,
+) -> Result<JoinResponse, ErrorDetail> {
+    let unavailable =
+        |text: String| ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Bootstrap, text);
     let connector = connector(config.tls_to_peers().as_ref());
     let channel = endpoint(address).map_err(unavailable)?.connect_with_connector_lazy(connector);
     let request = JoinRequest {
@@ -114,14 +133,19 @@ async fn ask_to_join(config: &NodeConfig, identity: &Identity, address: &str) ->
     };
     let mut client = PeerClient::new(channel);
     match tokio::time::timeout(ANSWER_TIMEOUT, client.join(request)).await {
-        Ok(answer) => answer.map(tonic::Response::into_inner).map_err(|status| from_status(&status)),
+        Ok(answer) => {
+            answer.map(tonic::Response::into_inner).map_err(|status| from_status(&status))
+        }
         Err(_) => Err(unavailable("no answer in time".to_string())),
     }
 }
 
 /// A permanent rejection: retrying with this name and directory can't succeed.
 fn refused(config: &NodeConfig, address: &str, error: &ErrorDetail) -> anyhow::Error {
-    let message = format!("the cluster at {address} refuses to admit node {}: {}", config.name, error.message);
+    let message = format!(
+        "the cluster at {address} refuses to admit node {}: {}",
+        config.name, error.message
+    );
     match error.code {
         ErrorCode::UnsafeRefused => StartError::needs_operator(message),
         _ => anyhow::anyhow!(message),
@@ -141,8 +165,10 @@ fn adopt(identity: &mut Identity, answer: &JoinResponse) -> anyhow::Result<()> {
     );
     identity.cluster = ClusterId(set.cluster_id());
     identity.node = NodeId(answer.node_id);
-    identity.bootstrap =
-        set.members().map(|m| BootstrapMember { name: m.name, directory: DirectoryId(m.directory) }).collect();
+    identity.bootstrap = set
+        .members()
+        .map(|m| BootstrapMember { name: m.name, directory: DirectoryId(m.directory) })
+        .collect();
     Ok(())
 }
 
@@ -191,8 +217,12 @@ mod tests {
 
     fn answer() -> JoinResponse {
         let set = BootstrapSet::new([("n1".to_string(), [1; 16])]).expect("valid");
-        let member = v1::BootstrapMember { name: "n1".into(), directory_id: vec![1; 16].into(), node_id: 1 };
-        let founders = v1::BootstrapSet { cluster_id: set.cluster_id().to_vec().into(), members: vec![member] };
+        let member =
+            v1::BootstrapMember { name: "n1".into(), directory_id: vec![1; 16].into(), node_id: 1 };
+        let founders = v1::BootstrapSet {
+            cluster_id: set.cluster_id().to_vec().into(),
+            members: vec![member],
+        };
         JoinResponse { founders: Some(founders), node_id: 4 }
     }
 
@@ -211,14 +241,22 @@ mod tests {
         for bad in [JoinResponse::default(), nobody, other] {
             adopt(&mut fresh, &bad).expect_err("it contradicts itself");
         }
-        assert_eq!(fresh, Identity::new("n4", 1, DirectoryId([4; 16])), "and nothing is taken of it");
+        assert_eq!(
+            fresh,
+            Identity::new("n4", 1, DirectoryId([4; 16])),
+            "and nothing is taken of it"
+        );
     }
 
     #[test]
     fn a_taken_name_needs_an_operator_and_a_wrong_one_a_correction() {
         let config = crate::testing::config("d".as_ref());
-        let error = |code| refused(&config, "h:1", &ErrorDetail::rejected(code, Stage::Apply, "why"));
-        assert!(matches!(error(ErrorCode::UnsafeRefused).downcast_ref(), Some(StartError::NeedsOperator(_))));
+        let error =
+            |code| refused(&config, "h:1", &ErrorDetail::rejected(code, Stage::Apply, "why"));
+        assert!(matches!(
+            error(ErrorCode::UnsafeRefused).downcast_ref(),
+            Some(StartError::NeedsOperator(_))
+        ));
         assert!(!error(ErrorCode::InvalidArgument).is::<StartError>());
     }
 }

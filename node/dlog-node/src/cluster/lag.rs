@@ -32,10 +32,14 @@ impl TopicLag {
             return;
         };
         let offset = offset.map_or(found.log_start, |offset| offset.0);
-        let records = found.high_watermark.saturating_sub(offset.max(found.log_start)).saturating_sub(found.removed);
+        let records = found
+            .high_watermark
+            .saturating_sub(offset.max(found.log_start))
+            .saturating_sub(found.removed);
         self.records += records;
         self.lacks_time |= records > 0 && found.since_ms.is_none();
-        self.lost += found.log_start.saturating_sub(offset).saturating_sub(found.hidden_below_start);
+        self.lost +=
+            found.log_start.saturating_sub(offset).saturating_sub(found.hidden_below_start);
         self.since_ms = match (self.since_ms, found.since_ms) {
             (Some(known), Some(new)) => Some(known.min(new)),
             (known, new) => known.or(new),
@@ -58,8 +62,13 @@ type Subscription = (BTreeSet<String>, BTreeMap<Partition, Progress>);
 pub async fn measure(context: &Arc<NodeContext>) -> (Arc<Vec<TopicLag>>, Vec<String>) {
     let states = context.groups.led_states(context);
     let read = move || {
-        let offsets = Vec::from_iter(states.iter().flat_map(|(_, state)| committed_offsets::of_all_groups(&**state)));
-        let empty_since_ms = states.iter().flat_map(|(_, state)| committed_offsets::empty_since_ms(&**state)).collect();
+        let offsets = Vec::from_iter(
+            states.iter().flat_map(|(_, state)| committed_offsets::of_all_groups(&**state)),
+        );
+        let empty_since_ms = states
+            .iter()
+            .flat_map(|(_, state)| committed_offsets::empty_since_ms(&**state))
+            .collect();
         (committed(offsets.iter().cloned()), Activity::new(offsets, empty_since_ms))
     };
     let (mut known, mut activity) = tokio::task::spawn_blocking(read).await.unwrap_or_default();
@@ -88,7 +97,12 @@ pub async fn measure(context: &Arc<NodeContext>) -> (Arc<Vec<TopicLag>>, Vec<Str
         let mut lags = sum(&catalogue, known, &queues, &found);
         lags.iter_mut().for_each(|lag| activity.complete(lag, &catalogue, wall_clock().0));
         lags.sort_by_key(|lag| {
-            Reverse((lag.is_read, (!lag.is_read).then_some(lag.committed_ms), lag.lost, lag.records))
+            Reverse((
+                lag.is_read,
+                (!lag.is_read).then_some(lag.committed_ms),
+                lag.lost,
+                lag.records,
+            ))
         });
         lags
     });
@@ -101,8 +115,11 @@ pub async fn measure(context: &Arc<NodeContext>) -> (Arc<Vec<TopicLag>>, Vec<Str
 /// records has committed nothing.
 async fn subscribed(context: &Arc<NodeContext>) -> Vec<(String, Option<Subscription>)> {
     let mut asked = JoinSet::new();
-    for Listed { group, is_queue, .. } in
-        Groups::list_here(context, None).await.into_values().flatten().filter(|it| it.members > 0 || it.is_queue)
+    for Listed { group, is_queue, .. } in Groups::list_here(context, None)
+        .await
+        .into_values()
+        .flatten()
+        .filter(|it| it.members > 0 || it.is_queue)
     {
         let context = Arc::clone(context);
         asked.spawn(async move {
@@ -113,7 +130,9 @@ async fn subscribed(context: &Arc<NodeContext>) -> Vec<(String, Option<Subscript
                         .map(|it| (it.definition.topics, it.partitions));
                 }
                 match context.ask_group(&group, Request::Describe { group: group.clone() }).await {
-                    Ok(Ok(Answer::Described(described))) => Some((described.topics(), BTreeMap::new())),
+                    Ok(Ok(Answer::Described(described))) => {
+                        Some((described.topics(), BTreeMap::new()))
+                    }
                     _ => None,
                 }
             };
@@ -140,8 +159,9 @@ fn places(catalogue: &Catalogue, committed: &Committed) -> BTreeSet<Place> {
     let mut places = BTreeSet::new();
     let mut with_unstarted = BTreeSet::new();
     for ((_, topic), offsets) in committed {
-        let place =
-            |(index, offset): (&PartitionIndex, &Offset)| Some((catalogue.partition(*topic, *index)?.log, *offset));
+        let place = |(index, offset): (&PartitionIndex, &Offset)| {
+            Some((catalogue.partition(*topic, *index)?.log, *offset))
+        };
         places.extend(offsets.iter().filter_map(place));
         if catalogue.partitions_of(*topic).any(|info| !offsets.contains_key(&info.index)) {
             with_unstarted.insert(*topic);
@@ -167,7 +187,10 @@ fn sum(
             group,
             topic: info.name.to_string(),
             records: handed_out.iter().map(Progress::unfinished).sum(),
-            since_ms: handed_out.iter().filter_map(|progress| super::queues::ready_since_ms(progress, None)).min(),
+            since_ms: handed_out
+                .iter()
+                .filter_map(|progress| super::queues::ready_since_ms(progress, None))
+                .min(),
             ..TopicLag::default()
         };
         for partition in catalogue.partitions_of(topic) {
@@ -206,9 +229,17 @@ mod tests {
         assert_eq!((lag.records, lag.lost, lag.since_ms, lag.is_partial), (6, 3, Some(60), false));
         lag.add(Some(Offset(12)), Some(&found(0, 10, 80)));
         lag.add(Some(Offset(0)), None);
-        assert_eq!((lag.records, lag.lost, lag.is_partial), (6, 3, true), "a place beyond the end is no lag");
+        assert_eq!(
+            (lag.records, lag.lost, lag.is_partial),
+            (6, 3, true),
+            "a place beyond the end is no lag"
+        );
         lag.add(Some(Offset(5)), Some(&UnreadRecords { removed: 90, ..found(0, 100, 80) }));
-        assert_eq!((lag.records, lag.lost), (6 + 5, 3), "what compaction removed is neither lag nor lost");
+        assert_eq!(
+            (lag.records, lag.lost),
+            (6 + 5, 3),
+            "what compaction removed is neither lag nor lost"
+        );
         lag.add(Some(Offset(5)), Some(&UnreadRecords { hidden_below_start: 4, ..found(8, 8, 80) }));
         assert_eq!(lag.lost, 3, "nor are deleted markers");
     }
@@ -218,9 +249,16 @@ mod tests {
         let catalogue = crate::testing::catalogue();
         let topic = catalogue.topic_by_name("a").expect("two partitions").topic;
         let at = |group: &str, index, offset| {
-            (group.to_owned(), (topic, PartitionIndex(index)), CommittedOffset { offset, ..CommittedOffset::default() })
+            (
+                group.to_owned(),
+                (topic, PartitionIndex(index)),
+                CommittedOffset { offset, ..CommittedOffset::default() },
+            )
         };
-        let known = committed([at("early", 0, 8), at("half", 0, 8), at("half", 1, -1), at("reset", 0, -1)].into_iter());
+        let known = committed(
+            [at("early", 0, 8), at("half", 0, 8), at("half", 1, -1), at("reset", 0, -1)]
+                .into_iter(),
+        );
         let unread = UnreadRecords { log_start: 3, high_watermark: 10, ..UnreadRecords::default() };
         let found = places(&catalogue, &known).into_iter().map(|place| (place, unread)).collect();
         let lag = |group: &str| TopicLag {

@@ -75,7 +75,8 @@ impl Leaders {
         for log in &count.leaderless {
             self.leaderless.entry(*log).or_insert(now);
         }
-        let missed = self.leaderless.iter().filter(|(_, since)| now.duration_since(**since) >= MISSED_AFTER);
+        let missed =
+            self.leaderless.iter().filter(|(_, since)| now.duration_since(**since) >= MISSED_AFTER);
         let missed: BTreeSet<String> = missed.map(|(log, _)| name(*log)).collect();
         if !missed.is_empty() && !self.missed {
             let count = missed.len();
@@ -98,9 +99,14 @@ mod tests {
 
     #[test]
     fn what_is_led_is_told_once_it_has_settled() {
-        let counts = [0, 3, 8, 8, 8, 5, 8, 8].map(|led| LeaderCount { all: 9, led, leaderless: BTreeSet::new() });
+        let counts = [0, 3, 8, 8, 8, 5, 8, 8].map(|led| LeaderCount {
+            all: 9,
+            led,
+            leaderless: BTreeSet::new(),
+        });
         let mut leaders = Leaders::default();
-        let told: Vec<bool> = counts.windows(2).map(|two| leaders.log_led(&two[0], &two[1])).collect();
+        let told: Vec<bool> =
+            counts.windows(2).map(|two| leaders.log_led(&two[0], &two[1])).collect();
         assert_eq!(told, [false, false, true, false, false, false, false]);
     }
 
@@ -108,7 +114,10 @@ mod tests {
     fn a_leader_is_missed_after_a_minute_until_all_have_one() {
         let (mut leaders, began) = (Leaders::default(), Instant::now());
         let mut missed_at = |seconds, logs: &[u64]| {
-            let count = LeaderCount { leaderless: logs.iter().copied().map(LogId).collect(), ..LeaderCount::default() };
+            let count = LeaderCount {
+                leaderless: logs.iter().copied().map(LogId).collect(),
+                ..LeaderCount::default()
+            };
             leaders.log_missed(&count, began + Duration::from_secs(seconds), |log| log.to_string());
             leaders.missed
         };

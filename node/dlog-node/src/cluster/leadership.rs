@@ -53,12 +53,19 @@ struct Preferred(BTreeMap<LogId, ReplicaId>);
 
 impl Preferred {
     fn of(catalogue: &Catalogue) -> Preferred {
-        Preferred(catalogue.partitions().map(|partition| (partition.log, wanted(catalogue, partition))).collect())
+        Preferred(
+            catalogue
+                .partitions()
+                .map(|partition| (partition.log, wanted(catalogue, partition)))
+                .collect(),
+        )
     }
 
     /// The existing logs whose preferred replica has changed.
     fn changed(&self, now: &Preferred) -> BTreeSet<LogId> {
-        let other = |(log, replica): &(&LogId, &ReplicaId)| self.0.get(log).is_some_and(|before| before != *replica);
+        let other = |(log, replica): &(&LogId, &ReplicaId)| {
+            self.0.get(log).is_some_and(|before| before != *replica)
+        };
         now.0.iter().filter(other).map(|(log, _)| *log).collect()
     }
 }
@@ -74,7 +81,9 @@ struct Lagging {
 impl Lagging {
     /// A replica that makes no progress doesn't count, or it would keep its node from leading for good.
     fn update(&mut self, matched: BTreeMap<ReplicaId, LogIndex>) {
-        let advanced = matched.iter().filter(|(replica, now)| self.matched.get(replica).is_some_and(|it| it < now));
+        let advanced = matched
+            .iter()
+            .filter(|(replica, now)| self.matched.get(replica).is_some_and(|it| it < now));
         self.catching_up = advanced.map(|(replica, _)| replica.node()).collect();
         self.matched = matched;
     }
@@ -84,9 +93,14 @@ fn lagging_voters(context: &NodeContext) -> BTreeMap<ReplicaId, LogIndex> {
     let mut found = BTreeMap::new();
     for shard in &context.shards {
         let all = shard.status.lock().expect("no holder panics");
-        let peers = all.values().filter(|status| status.progress.role == Role::Leader).flat_map(|status| &status.peers);
+        let peers = all
+            .values()
+            .filter(|status| status.progress.role == Role::Leader)
+            .flat_map(|status| &status.peers);
         found.extend(
-            peers.filter(|it| it.standing == Standing::Voter && !it.in_sync).map(|it| (it.replica, it.matched)),
+            peers
+                .filter(|it| it.standing == Standing::Voter && !it.in_sync)
+                .map(|it| (it.replica, it.matched)),
         );
     }
     found
@@ -104,7 +118,9 @@ async fn transfer_due(
 ) {
     let mut wanted = wanted_transfers(context);
     if context.catalogue().may_lead(context.node_id()) {
-        wanted.retain(|it| chosen.contains(&it.log) || !lagging.catching_up.contains(&it.preferred.node()));
+        wanted.retain(|it| {
+            chosen.contains(&it.log) || !lagging.catching_up.contains(&it.preferred.node())
+        });
     }
     chosen.extend(super::indexing::leaders::prefer_indexed(context, &mut wanted).await);
     for WantedTransfer { log, replica, preferred } in balancer.look(&wanted, &chosen, counts) {
@@ -122,17 +138,23 @@ fn wanted_transfers(context: &NodeContext) -> Vec<WantedTransfer> {
     let avoided = context.links.avoided(context.clock.now());
     let connectivity = context.connectivity();
     // It would hand the leadership back. The rank of a node of version 0.7 is unknown.
-    let is_worse_off =
-        |node| connectivity.rank_of(node).is_some_and(|it| Some(it) < connectivity.rank_of(connectivity.node));
+    let is_worse_off = |node| {
+        connectivity
+            .rank_of(node)
+            .is_some_and(|it| Some(it) < connectivity.rank_of(connectivity.node))
+    };
     let mut wanted_transfers = Vec::new();
     for shard in &context.shards {
         let all = shard.status.lock().expect("no holder panics");
-        for (replica, status) in all.iter().filter(|(_, status)| status.progress.role == Role::Leader) {
+        for (replica, status) in
+            all.iter().filter(|(_, status)| status.progress.role == Role::Leader)
+        {
             // A drained node must hand its partitions to somebody, but it may keep the metadata group.
             let must_leave = is_drained && status.log != LogId::GROUP_ZERO;
             let fits = |preferred: ReplicaId| {
                 let mut peers = status.peers.iter().filter(|peer| peer.in_sync && peer.has_room);
-                let is_avoided = avoided.contains(&preferred.node()) || is_worse_off(preferred.node());
+                let is_avoided =
+                    avoided.contains(&preferred.node()) || is_worse_off(preferred.node());
                 peers.any(|peer| peer.replica == preferred) && (must_leave || !is_avoided)
             };
             wanted_transfers.extend(WantedTransfer::of(&catalogue, status.log, *replica, fits));

@@ -37,7 +37,13 @@ pub async fn keep_probing(context: Arc<NodeContext>) {
         probes.retain(|_, probe| !probe.is_finished());
         for (node, up_since) in connected {
             let has_failed = links.has_failed(node, now);
-            let probe = probe(Arc::clone(&context), node, up_since, has_failed, look % LOOKS_PER_PROBE == 0);
+            let probe = probe(
+                Arc::clone(&context),
+                node,
+                up_since,
+                has_failed,
+                look % LOOKS_PER_PROBE == 0,
+            );
             probes.entry(node).or_insert_with(|| tokio::spawn(probe));
         }
         let blocked = links.blocked(now);
@@ -57,7 +63,13 @@ pub fn echo(context: &NodeContext, request: EchoRequest) -> EchoResponse {
     EchoResponse { padding: request.padding, suspect_links }
 }
 
-async fn probe(context: Arc<NodeContext>, node: NodeId, up_since: Instant, has_failed: bool, is_large_due: bool) {
+async fn probe(
+    context: Arc<NodeContext>,
+    node: NodeId,
+    up_since: Instant,
+    has_failed: bool,
+    is_large_due: bool,
+) {
     // A failed link gets no small probe first. Its connection is new, and the large messages of the
     // TLS handshake may be lost.
     if has_failed || (probe_small(&context, node, up_since).await && is_large_due) {
@@ -72,7 +84,10 @@ async fn probe_small(context: &NodeContext, node: NodeId, up_since: Instant) -> 
         return false;
     }
     context.links.note_round_trip(node, began.elapsed());
-    let too_long = context.links.round_trip(node).filter(|time| *time > TOO_FAR && up_since.elapsed() > MEASURED_AFTER);
+    let too_long = context
+        .links
+        .round_trip(node)
+        .filter(|time| *time > TOO_FAR && up_since.elapsed() > MEASURED_AFTER);
     if let Some(round_trip) = too_long {
         let node = context.replicas.names.of_node(node);
         if context.grouped_log.warns(&format!("{node} is too far away")).is_some() {
@@ -85,7 +100,10 @@ async fn probe_small(context: &NodeContext, node: NodeId, up_since: Instant) -> 
 async fn probe_large(context: &NodeContext, node: NodeId, up_since: Instant, has_failed: bool) {
     match context.peers.echo(node, LARGE_BYTES, LARGE_TIMEOUT).await {
         Ok(answer) => context.links.note_suspect_links(node, answer.suspect_links as usize),
-        Err(error) if error.code == ErrorCode::Timeout || (has_failed && error.code == ErrorCode::Unavailable) => {
+        Err(error)
+            if error.code == ErrorCode::Timeout
+                || (has_failed && error.code == ErrorCode::Unavailable) =>
+        {
             context.peers.forget_probes(node);
             context.links.note_failed_probe(node, up_since, context.clock.now());
         }
@@ -97,7 +115,10 @@ async fn probe_large(context: &NodeContext, node: NodeId, up_since: Instant, has
 fn log_changes(context: &NodeContext, before: &[NodeId], now: &[NodeId]) {
     let name = |node: &NodeId| context.replicas.names.of_node(*node);
     for node in now.iter().filter(|node| !before.contains(node)).map(name) {
-        tracing::warn!(node, "small messages reach a node, but large ones don't; check the MTU on the way");
+        tracing::warn!(
+            node,
+            "small messages reach a node, but large ones don't; check the MTU on the way"
+        );
     }
     for node in before.iter().filter(|node| !now.contains(node)).map(name) {
         tracing::info!(node, "large messages to a node no longer fail");

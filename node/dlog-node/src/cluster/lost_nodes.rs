@@ -22,8 +22,13 @@ pub async fn keep_probing(context: Arc<NodeContext>) {
         let catalogue = context.catalogue();
         if recoveries_before(catalogue.applied()) > 0 {
             let is_free = |address: &str| catalogue.nodes().all(|it| it.peer_address != address);
-            let lost = catalogue.removed_nodes().filter(|it| !it.peer_address.is_empty() && is_free(&it.peer_address));
-            futures_util::future::join_all(lost.map(|it| look_for(&context, it.node, &it.peer_address))).await;
+            let lost = catalogue
+                .removed_nodes()
+                .filter(|it| !it.peer_address.is_empty() && is_free(&it.peer_address));
+            futures_util::future::join_all(
+                lost.map(|it| look_for(&context, it.node, &it.peer_address)),
+            )
+            .await;
         }
         tokio::time::sleep(PROBE_EVERY).await;
     }
@@ -32,7 +37,10 @@ pub async fn keep_probing(context: Arc<NodeContext>) {
 async fn look_for(context: &NodeContext, node: NodeId, address: &str) {
     // The node's own resolver would warn of a name that is gone, as that of a lost machine should be.
     for address in tokio::net::lookup_host(address).await.into_iter().flatten() {
-        if timeout(PROBE_TIMEOUT, probe(context, node, address)).await.is_ok_and(|answer| answer.is_some()) {
+        if timeout(PROBE_TIMEOUT, probe(context, node, address))
+            .await
+            .is_ok_and(|answer| answer.is_some())
+        {
             return;
         }
     }
@@ -40,12 +48,14 @@ async fn look_for(context: &NodeContext, node: NodeId, address: &str) {
 
 /// `None` if no node of this cluster answers.
 async fn probe(context: &NodeContext, node: NodeId, address: SocketAddr) -> Option<()> {
-    let channel = pool::connect(&address.to_string(), context.auth.tls_to_peers().as_ref()).await.ok()?;
+    let channel =
+        pool::connect(&address.to_string(), context.auth.tls_to_peers().as_ref()).await.ok()?;
     match services::recovery_peer_client(channel.clone()).probe(history(context)).await {
         Ok(answer) => compare(context, answer.get_ref()),
         Err(status) if status.code() == tonic::Code::Unimplemented => {
             // Version 0.6 answers this only for its own cluster.
-            let echo = EchoRequest { cluster_id: history(context).cluster_id, ..EchoRequest::default() };
+            let echo =
+                EchoRequest { cluster_id: history(context).cluster_id, ..EchoRequest::default() };
             services::peer_client(channel).echo(echo).await.ok()?;
             note(context, node, Found::Running);
         }
@@ -73,8 +83,14 @@ fn history(context: &NodeContext) -> NodeHistory {
 fn compare(context: &NodeContext, other: &NodeHistory) {
     let own = history(context);
     if own.removed_nodes.contains(&other.node_id) {
-        let is_apart = own.recoveries > 0 && other.recoveries > 0 && other.removed_nodes.contains(&own.node_id);
-        note(context, NodeId(other.node_id), if is_apart { Found::RecoveredApart } else { Found::Running });
+        let is_apart = own.recoveries > 0
+            && other.recoveries > 0
+            && other.removed_nodes.contains(&own.node_id);
+        note(
+            context,
+            NodeId(other.node_id),
+            if is_apart { Found::RecoveredApart } else { Found::Running },
+        );
     }
 }
 
@@ -92,7 +108,8 @@ pub fn issues(context: &NodeContext) -> impl Iterator<Item = NodeTrouble> {
 fn issue(context: &NodeContext, (node, found): (NodeId, Found)) -> NodeTrouble {
     let catalogue = context.catalogue();
     let info = catalogue.removed_nodes().find(|it| it.node == node);
-    let other = info.map_or_else(|| format!("node {node}"), |it| format!("{} at {}", it.name, it.peer_address));
+    let other = info
+        .map_or_else(|| format!("node {node}"), |it| format!("{} at {}", it.name, it.peer_address));
     let (code, detail, next) = match found {
         Found::RecoveredApart => (
             "recovered_apart",
@@ -109,5 +126,11 @@ fn issue(context: &NodeContext, (node, found): (NodeId, Found)) -> NodeTrouble {
         ),
     };
     let subject = context.config.name.clone();
-    NodeTrouble { code: code.into(), subject, detail, next: next.into(), warning: found == Found::Running }
+    NodeTrouble {
+        code: code.into(),
+        subject,
+        detail,
+        next: next.into(),
+        warning: found == Found::Running,
+    }
 }

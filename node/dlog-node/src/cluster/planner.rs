@@ -77,9 +77,10 @@ async fn take(context: &NodeContext, step: CommandBody) {
             let topic = TopicId(step.topic);
             let index = PartitionIndex(step.partition);
             if let Some(partition) = context.catalogue().partition(topic, index) {
-                context
-                    .grouped_log
-                    .note("moving replicas or leadership of partitions to other nodes", names.of_log(partition.log));
+                context.grouped_log.note(
+                    "moving replicas or leadership of partitions to other nodes",
+                    names.of_log(partition.log),
+                );
             }
         }
         CommandBody::SetNodeState(step) => {
@@ -91,7 +92,9 @@ async fn take(context: &NodeContext, step: CommandBody) {
         _ => {}
     }
     match context.group_zero.execute(&command(step), TIMEOUT).await {
-        Ok(CommandOutcome::Rejected(rejection)) => tracing::debug!(%rejection, "a placement change was rejected"),
+        Ok(CommandOutcome::Rejected(rejection)) => {
+            tracing::debug!(%rejection, "a placement change was rejected")
+        }
         Ok(_) => {}
         Err(error) => tracing::debug!(%error, "a placement change failed; it will be retried"),
     }
@@ -103,10 +106,17 @@ struct Silences(BTreeMap<NodeId, Instant>);
 
 impl Silences {
     /// Updates the times, and returns the nodes that have been unreachable for too long.
-    fn update(&mut self, catalogue: &Catalogue, alive: &BTreeSet<NodeId>, now: Instant) -> BTreeSet<NodeId> {
+    fn update(
+        &mut self,
+        catalogue: &Catalogue,
+        alive: &BTreeSet<NodeId>,
+        now: Instant,
+    ) -> BTreeSet<NodeId> {
         self.0.retain(|node, _| !alive.contains(node));
         let silent = catalogue.nodes().map(|info| info.node).filter(|node| !alive.contains(node));
-        let since = |node: &NodeId, silences: &mut BTreeMap<NodeId, Instant>| *silences.entry(*node).or_insert(now);
+        let since = |node: &NodeId, silences: &mut BTreeMap<NodeId, Instant>| {
+            *silences.entry(*node).or_insert(now)
+        };
         silent.filter(|node| now.duration_since(since(node, &mut self.0)) >= AWAY_AFTER).collect()
     }
 }
@@ -124,8 +134,14 @@ mod tests {
         let alive = |nodes: &[u32]| nodes.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
         assert!(silences.update(&catalogue, &alive(&[1, 2]), began).is_empty());
         assert!(silences.update(&catalogue, &alive(&[1, 2, 3]), began + AWAY_AFTER / 2).is_empty());
-        assert!(silences.update(&catalogue, &alive(&[1, 2]), began + AWAY_AFTER).is_empty(), "it begins anew");
-        assert_eq!(silences.update(&catalogue, &alive(&[1, 2]), began + AWAY_AFTER * 2), alive(&[3]));
+        assert!(
+            silences.update(&catalogue, &alive(&[1, 2]), began + AWAY_AFTER).is_empty(),
+            "it begins anew"
+        );
+        assert_eq!(
+            silences.update(&catalogue, &alive(&[1, 2]), began + AWAY_AFTER * 2),
+            alive(&[3])
+        );
     }
 
     #[test]
@@ -133,7 +149,10 @@ mod tests {
         let mut catalogue = catalogue();
         assert!(is_settled(&catalogue));
         let state = NodeState::Removed.number();
-        apply(&mut catalogue, CommandBody::SetNodeState(SetNodeState { node: 3, state, from: None, lost: true }));
+        apply(
+            &mut catalogue,
+            CommandBody::SetNodeState(SetNodeState { node: 3, state, from: None, lost: true }),
+        );
         assert!(is_settled(&catalogue), "nobody could take what it held");
         let register = dlog_replication::RegisterNode {
             node: 4,

@@ -35,7 +35,10 @@ pub fn definition(queue: &str, Definition { topics, own, .. }: Definition) -> Qu
 
 /// A topic's `retention.ms`, if that is too short for the delays that a queue allows.
 pub fn short_retention_ms(topic: &TopicInfo, settings: &Settings) -> Option<u64> {
-    topic.settings.age_limit().filter(|ms| outlasts_retention(settings.delay_max, Duration::from_millis(*ms)))
+    topic
+        .settings
+        .age_limit()
+        .filter(|ms| outlasts_retention(settings.delay_max, Duration::from_millis(*ms)))
 }
 
 /// Nobody knows how long a limit in bytes keeps a record, so that counts once jobs wait.
@@ -45,8 +48,10 @@ fn short_retention(catalogue: &Catalogue, status: &Status) -> Option<(String, St
         return None;
     }
     topics.iter().filter_map(|name| catalogue.topic_by_name(name)).find_map(|topic| {
-        let has_delayed = status.partitions.iter().any(|((id, _), it)| *id == topic.topic && it.delayed > 0);
-        let setting = match (short_retention_ms(topic, settings), topic.settings.retention_bytes()) {
+        let has_delayed =
+            status.partitions.iter().any(|((id, _), it)| *id == topic.topic && it.delayed > 0);
+        let setting = match (short_retention_ms(topic, settings), topic.settings.retention_bytes())
+        {
             (Some(ms), _) => format!("retention.ms={ms}"),
             (None, Some(bytes)) if has_delayed => format!("retention.bytes={bytes}"),
             _ => return None,
@@ -65,11 +70,17 @@ struct Part {
 
 fn parts(catalogue: &Catalogue, status: &Status) -> Vec<Part> {
     let topics = status.definition.topics.iter().filter_map(|name| catalogue.topic_by_name(name));
-    let all = topics.flat_map(|topic| catalogue.partitions_of(topic.topic).map(move |info| (topic, info)));
+    let all = topics
+        .flat_map(|topic| catalogue.partitions_of(topic.topic).map(move |info| (topic, info)));
     let parts = all.map(|(topic, info)| {
         let partition = (topic.topic, info.index);
         let progress = status.partitions.get(&partition).cloned().unwrap_or_default();
-        Part { name: topic.name.to_string(), partition, place: (info.log, Offset(progress.next)), progress }
+        Part {
+            name: topic.name.to_string(),
+            partition,
+            place: (info.log, Offset(progress.next)),
+            progress,
+        }
     });
     parts.collect()
 }
@@ -83,7 +94,10 @@ async fn ask(context: &NodeContext, request: Request) -> Option<Answer> {
 }
 
 pub async fn status(context: &NodeContext, queue: &str) -> Option<Status> {
-    let Answer::Status(status) = ask(context, Request::Status { queue: queue.to_owned() }).await? else { return None };
+    let Answer::Status(status) = ask(context, Request::Status { queue: queue.to_owned() }).await?
+    else {
+        return None;
+    };
     Some(status)
 }
 
@@ -95,7 +109,10 @@ pub fn ready_since_ms(progress: &Progress, new: Option<&UnreadRecords>) -> Optio
 }
 
 /// Describes queues, with the records that the leaders of their partitions have.
-pub async fn survey(context: &Arc<NodeContext>, mut queues: Vec<(String, Status)>) -> Vec<MeasuredQueue> {
+pub async fn survey(
+    context: &Arc<NodeContext>,
+    mut queues: Vec<(String, Status)>,
+) -> Vec<MeasuredQueue> {
     let catalogue = context.catalogue();
     let find = async |queues: &[(String, Status)]| {
         let parts = queues.iter().flat_map(|(_, status)| parts(&catalogue, status));
@@ -107,14 +124,28 @@ pub async fn survey(context: &Arc<NodeContext>, mut queues: Vec<(String, Status)
     for (queue, known) in &mut queues {
         let ranges = letters::deleted(&catalogue, known, &found);
         if !ranges.is_empty() {
-            ask(context, Request::ChangeLetters { queue: queue.clone(), change: LetterChange::Expire, ranges }).await;
+            ask(
+                context,
+                Request::ChangeLetters {
+                    queue: queue.clone(),
+                    change: LetterChange::Expire,
+                    ranges,
+                },
+            )
+            .await;
             *known = status(context, queue).await.unwrap_or_else(|| known.clone());
             has_moved = true;
         }
         // A queue that no worker asks would never learn of what retention has deleted.
-        let offers = Vec::from_iter(parts(&catalogue, known).into_iter().filter_map(|part| overtaken(part, &found)));
+        let offers = Vec::from_iter(
+            parts(&catalogue, known).into_iter().filter_map(|part| overtaken(part, &found)),
+        );
         if !offers.is_empty() {
-            ask(context, Request::Exchange(Exchange { queue: queue.clone(), offers, ..Exchange::default() })).await;
+            ask(
+                context,
+                Request::Exchange(Exchange { queue: queue.clone(), offers, ..Exchange::default() }),
+            )
+            .await;
             *known = status(context, queue).await.unwrap_or_else(|| known.clone());
             has_moved = true;
         }
@@ -130,7 +161,12 @@ fn overtaken(part: Part, found: &BTreeMap<Place, UnreadRecords>) -> Option<Offer
     let first = part.progress.start.min(part.progress.first_kept.unwrap_or(u64::MAX));
     let found = found.get(&part.place).filter(|found| found.log_start > first)?;
     let span = Span::new(part.partition, found.log_start..found.log_start);
-    Some(Offer { name: part.name, span, stable_end: found.log_start, hidden: found.hidden_below_start })
+    Some(Offer {
+        name: part.name,
+        span,
+        stable_end: found.log_start,
+        hidden: found.hidden_below_start,
+    })
 }
 
 fn describe(
@@ -140,8 +176,11 @@ fn describe(
     found: &BTreeMap<Place, UnreadRecords>,
 ) -> MeasuredQueue {
     // The coordinator learns of a deleted topic only later.
-    let deleted = status.partitions.iter().filter(|((topic, _), _)| catalogue.was_topic_deleted(*topic));
-    let dropped = deleted.map(|(_, it)| Dropped::with_topic(it, wall_clock().0)).fold(status.dropped, Dropped::plus);
+    let deleted =
+        status.partitions.iter().filter(|((topic, _), _)| catalogue.was_topic_deleted(*topic));
+    let dropped = deleted
+        .map(|(_, it)| Dropped::with_topic(it, wall_clock().0))
+        .fold(status.dropped, Dropped::plus);
     let mut measured = MeasuredQueue {
         dropped: dropped.count,
         dropped_ms: dropped.at_ms,
@@ -162,9 +201,14 @@ fn describe(
         measured.dropped_ms = measured.dropped_ms.max(progress.dropped_ms);
         let since_ms = ready_since_ms(&progress, found.get(&place));
         measured.ready_since_ms = measured.ready_since_ms.into_iter().chain(since_ms).min();
-        let Progress { start, next, due, delayed, locked, dying, dead, lost, lost_ms, trouble, .. } = progress;
+        let Progress {
+            start, next, due, delayed, locked, dying, dead, lost, lost_ms, trouble, ..
+        } = progress;
         let new = |found: &UnreadRecords| {
-            found.high_watermark.saturating_sub(next.max(found.log_start)).saturating_sub(found.removed)
+            found
+                .high_watermark
+                .saturating_sub(next.max(found.log_start))
+                .saturating_sub(found.removed)
         };
         let ready = found.get(&place).map(|found| due + new(found));
         sum.ready = sum.ready.zip(ready).map(|(sum, ready)| sum + ready);
@@ -175,11 +219,24 @@ fn describe(
         sum.lost += lost;
         let jobs = Some(JobCounts { ready, locked, delayed, dying, dead, lost });
         let trouble = trouble.unwrap_or_default();
-        partitions.push(QueuePartition { topic: name, partition: partition.1.0, start, next, jobs, trouble, lost_ms });
+        partitions.push(QueuePartition {
+            topic: name,
+            partition: partition.1.0,
+            start,
+            next,
+            jobs,
+            trouble,
+            lost_ms,
+        });
     }
     let definition = Some(definition(queue, status.definition));
-    let described =
-        DescribeQueueResponse { definition, jobs: Some(sum), partitions, full: status.is_full, hidden_topics: 0 };
+    let described = DescribeQueueResponse {
+        definition,
+        jobs: Some(sum),
+        partitions,
+        full: status.is_full,
+        hidden_topics: 0,
+    };
     // The jobs of restored and mirrored letters have died elsewhere.
     MeasuredQueue { described, died: measured.died.max(measured.kept), ..measured }
 }
@@ -187,7 +244,12 @@ fn describe(
 /// Surveys all queues here.
 pub async fn survey_all(context: &Arc<NodeContext>) -> Vec<MeasuredQueue> {
     let mut queues = Vec::new();
-    for listed in Groups::list_here(context, None).await.into_values().flatten().filter(|listed| listed.is_queue) {
+    for listed in Groups::list_here(context, None)
+        .await
+        .into_values()
+        .flatten()
+        .filter(|listed| listed.is_queue)
+    {
         queues.extend(status(context, &listed.group).await.map(|status| (listed.group, status)));
     }
     if queues.is_empty() { Vec::new() } else { survey(context, queues).await }
@@ -221,9 +283,16 @@ pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
 
 fn uncopied(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<Warning> {
     let why = &described.partitions.iter().find(|partition| !partition.trouble.is_empty())?.trouble;
-    let detail = format!("{} dead jobs can't be copied to its dead-letter topic: {why}", described.jobs?.dying);
+    let detail = format!(
+        "{} dead jobs can't be copied to its dead-letter topic: {why}",
+        described.jobs?.dying
+    );
     let alter = text::command("dlog queue alter", &[queue], "--dead-letter TOPIC");
-    Some(("queue_dead_letters_wait", detail, format!("remove that cause, or choose another topic: `{alter}`")))
+    Some((
+        "queue_dead_letters_wait",
+        detail,
+        format!("remove that cause, or choose another topic: `{alter}`"),
+    ))
 }
 
 fn full(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<Warning> {
@@ -235,10 +304,17 @@ fn full(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<
         "it hands out only retries, since its coordinator keeps too many unfinished jobs: {delayed} of its own are delayed, and {dying} dying"
     );
     let describe = text::command("dlog queue describe", &[queue], "");
-    Some(("queue_full", detail, format!("delay fewer jobs, or find out why they fail; `{describe}` counts them")))
+    Some((
+        "queue_full",
+        detail,
+        format!("delay fewer jobs, or find out why they fail; `{describe}` counts them"),
+    ))
 }
 
-fn half_full(queue: &str, MeasuredQueue { described, is_half_full, .. }: &MeasuredQueue) -> Option<Warning> {
+fn half_full(
+    queue: &str,
+    MeasuredQueue { described, is_half_full, .. }: &MeasuredQueue,
+) -> Option<Warning> {
     let JobCounts { delayed, dying, .. } = described.jobs?;
     if !*is_half_full || described.full {
         return None;
@@ -247,12 +323,17 @@ fn half_full(queue: &str, MeasuredQueue { described, is_half_full, .. }: &Measur
         "half of the room for unfinished jobs is used, and at the limit new jobs wait: {delayed} of its own are delayed, and {dying} dying"
     );
     let describe = text::command("dlog queue describe", &[queue], "");
-    Some(("queue_half_full", detail, format!("delay fewer jobs, or find out why they fail; `{describe}` counts them")))
+    Some((
+        "queue_half_full",
+        detail,
+        format!("delay fewer jobs, or find out why they fail; `{describe}` counts them"),
+    ))
 }
 
 fn deletes_delayed(_: &str, measured: &MeasuredQueue) -> Option<Warning> {
     let (topic, setting) = measured.short_retention.as_ref()?;
-    let detail = format!("topic {topic} has {setting}, and may delete jobs while they wait for their time");
+    let detail =
+        format!("topic {topic} has {setting}, and may delete jobs while they wait for their time");
     let next = "keep retention.ms at twice the queue's --delay-max or more, and set retention.discard=new beside retention.bytes";
     Some(("queue_retention_short", detail, next.to_owned()))
 }
@@ -277,10 +358,18 @@ fn dropped(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
         measured.dropped
     );
     let settings = &measured.described.definition.as_ref()?.settings;
-    let cure = match settings.get(dlog_core::queue::settings::DEAD_LETTER).filter(|topic| !topic.is_empty()) {
-        Some(topic) => format!("retry dead jobs sooner, or increase the retention of topic {topic}"),
+    let cure = match settings
+        .get(dlog_core::queue::settings::DEAD_LETTER)
+        .filter(|topic| !topic.is_empty())
+    {
+        Some(topic) => {
+            format!("retry dead jobs sooner, or increase the retention of topic {topic}")
+        }
         None => {
-            format!("`{}` copies all later ones", text::command("dlog queue alter", &[queue], "--dead-letter TOPIC"))
+            format!(
+                "`{}` copies all later ones",
+                text::command("dlog queue alter", &[queue], "--dead-letter TOPIC")
+            )
         }
     };
     Some(("queue_dropped_jobs", detail, format!("{cure}; this warning ends a day after the last")))
@@ -291,13 +380,20 @@ fn dead(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
     if measured.counted > 0 {
         detail += &format!(", and knows {} of them only by their letters", measured.counted);
     }
-    let [retry, discard] = ["dlog queue retry", "dlog queue discard"].map(|it| text::command(it, &[queue], "--dead"));
-    Some(("queue_dead_jobs", detail, format!("remove the cause, and run `{retry}`; or give them up with `{discard}`")))
+    let [retry, discard] =
+        ["dlog queue retry", "dlog queue discard"].map(|it| text::command(it, &[queue], "--dead"));
+    Some((
+        "queue_dead_jobs",
+        detail,
+        format!("remove the cause, and run `{retry}`; or give them up with `{discard}`"),
+    ))
 }
 
 fn uncounted(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
     let why = measured.counting_trouble.as_ref()?;
-    let detail = format!("it may have dead jobs whose letters are not counted, and expire without a warning: {why}");
+    let detail = format!(
+        "it may have dead jobs whose letters are not counted, and expire without a warning: {why}"
+    );
     let list = text::command("dlog queue jobs", &[queue], "--state dead");
     Some((
         "queue_dead_letters_uncounted",
@@ -307,7 +403,8 @@ fn uncounted(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
 }
 
 fn behind(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
-    let age_ms = Some(wall_clock().0.saturating_sub(measured.ready_since_ms?)).filter(|age| *age > BEHIND_AFTER_MS)?;
+    let age_ms = Some(wall_clock().0.saturating_sub(measured.ready_since_ms?))
+        .filter(|age| *age > BEHIND_AFTER_MS)?;
     let detail = format!("its oldest ready job is {} minutes old", age_ms / 60_000);
     let describe = text::command("dlog queue describe", &[queue], "");
     Some(("queue_behind", detail, format!("start or add workers; `{describe}` counts the jobs")))

@@ -22,7 +22,9 @@ pub async fn unreachable(context: &NodeContext) -> BTreeMap<NodeId, Reason> {
     let mut tries = JoinSet::new();
     for info in context.catalogue().nodes().filter(|info| info.is_registered()) {
         // One of several listeners may serve the host of a container, which can't be tried from here.
-        let can_try = |address: &&String| info.further_client_addresses.is_empty() || !is_local(host_of(address));
+        let can_try = |address: &&String| {
+            info.further_client_addresses.is_empty() || !is_local(host_of(address))
+        };
         for address in info.client_addresses().filter(can_try).cloned() {
             let node = info.node;
             let name = info.name.clone();
@@ -53,23 +55,28 @@ pub async fn direct_address(config: &NodeConfig) -> Option<String> {
     let (host, _) = config.peer_advertise.rsplit_once(':')?;
     let mut own = names::resolve(&config.peer_advertise).await.ok()?;
     // Only an address of this machine can be bound.
-    own.retain(|peer| peer.port() == config.peer_listen.port() && UdpSocket::bind((peer.ip(), 0)).is_ok());
+    own.retain(|peer| {
+        peer.port() == config.peer_listen.port() && UdpSocket::bind((peer.ip(), 0)).is_ok()
+    });
     let takes = |bound: &SocketAddr, peer: &SocketAddr| {
-        bound.ip() == peer.ip() || (bound.ip().is_unspecified() && (bound.is_ipv6() || peer.is_ipv4()))
+        bound.ip() == peer.ip()
+            || (bound.ip().is_unspecified() && (bound.is_ipv6() || peer.is_ipv4()))
     };
     let bound = || config.clients.iter().flat_map(|client| client.listen.addresses());
     match bound().find(|bound| own.iter().any(|peer| takes(bound, peer))) {
         Some(bound) => Some(format!("{host}:{}", bound.port())),
         None if own.is_empty() => None,
-        None => {
-            bound().find(|bound| !bound.ip().is_loopback() && !bound.ip().is_unspecified()).map(ToString::to_string)
-        }
+        None => bound()
+            .find(|bound| !bound.ip().is_loopback() && !bound.ip().is_unspecified())
+            .map(ToString::to_string),
     }
 }
 
 /// This is only a warning: clients on other machines may reach the node.
 fn warning(asked: &str, name: &str, address: &str, why: &str) -> Reason {
-    let detail = format!("it advertises the address {address} to clients, but {asked} can't connect to it: {why}");
+    let detail = format!(
+        "it advertises the address {address} to clients, but {asked} can't connect to it: {why}"
+    );
     let next = format!(
         "if clients can't connect either, restart {name} with --advertise HOST:PORT set to an address that they can \
          reach"
@@ -89,7 +96,11 @@ mod tests {
         drop(listener);
         let why = connect(&address).await.expect_err("nobody listens");
         let told = warning("n1", "n2", &address, &why);
-        assert!(told.detail.contains(&address) && told.detail.contains(&why) && told.next.contains("--advertise"));
+        assert!(
+            told.detail.contains(&address)
+                && told.detail.contains(&why)
+                && told.next.contains("--advertise")
+        );
         connect("no address").await.expect_err("nonsense");
     }
 }

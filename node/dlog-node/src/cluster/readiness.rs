@@ -28,7 +28,10 @@ pub struct Readiness {
 
 impl Default for Readiness {
     fn default() -> Readiness {
-        Readiness { waits: Mutex::new(("the node is starting".to_string(), Instant::now())), running: OnceLock::new() }
+        Readiness {
+            waits: Mutex::new(("the node is starting".to_string(), Instant::now())),
+            running: OnceLock::new(),
+        }
     }
 }
 
@@ -70,9 +73,15 @@ impl Readiness {
             return Err("the node is shutting down".into());
         }
         if !*context.registered.borrow() {
-            return Err("the node isn't registered yet: is a majority of the metadata group's nodes up?".into());
+            return Err(
+                "the node isn't registered yet: is a majority of the metadata group's nodes up?"
+                    .into(),
+            );
         }
-        context.config.single_node_rule(context.catalogue().nodes_ever()).map_err(|error| error.message)?;
+        context
+            .config
+            .single_node_rule(context.catalogue().nodes_ever())
+            .map_err(|error| error.message)?;
         if context.auth.awaits_users() {
             return Err("the users of --dev-users don't exist yet".into());
         }
@@ -83,11 +92,17 @@ impl Readiness {
             return Err(issue.detail);
         }
         if context.links.is_behind() {
-            return Err("this node's cluster metadata is out of date: see `dlog cluster health`".into());
+            return Err(
+                "this node's cluster metadata is out of date: see `dlog cluster health`".into()
+            );
         }
-        let leader = context.replicas.get(LogId::GROUP_ZERO).and_then(|replica| replica.progress().leader);
+        let leader =
+            context.replicas.get(LogId::GROUP_ZERO).and_then(|replica| replica.progress().leader);
         if leader.is_none() {
-            return Err("this node knows no leader of the metadata group: is a majority of its nodes up?".into());
+            return Err(
+                "this node knows no leader of the metadata group: is a majority of its nodes up?"
+                    .into(),
+            );
         }
         Ok(())
     }

@@ -39,7 +39,9 @@ impl Held {
         let mut released = Vec::new();
         for action in std::mem::take(&mut self.actions).into_values().flatten().chain(new) {
             match &action {
-                LocalAction::Start(start) if room.is_some_and(|room| self.started.len() as u64 >= room) => {
+                LocalAction::Start(start)
+                    if room.is_some_and(|room| self.started.len() as u64 >= room) =>
+                {
                     self.actions.insert(start.replica, vec![action]);
                     continue;
                 }
@@ -85,7 +87,9 @@ impl Reconciler {
                 self.book.forget(node.node);
                 self.outboxes.forget(node.node);
             }
-            for action in held.release(self.local.follow(&now), room_for_replicas(&self.context.config.data_dir)) {
+            for action in held
+                .release(self.local.follow(&now), room_for_replicas(&self.context.config.data_dir))
+            {
                 self.note(&action, &before, &now);
                 self.carry_out(action);
             }
@@ -108,14 +112,16 @@ impl Reconciler {
     fn note(&self, action: &LocalAction, before: &Catalogue, now: &Catalogue) {
         match action {
             LocalAction::Start(start) => {
-                self.context
-                    .grouped_log
-                    .note("creating replicas of partitions on this node", name_of_log(now, start.log));
+                self.context.grouped_log.note(
+                    "creating replicas of partitions on this node",
+                    name_of_log(now, start.log),
+                );
             }
             LocalAction::Delete { log, .. } => {
-                self.context
-                    .grouped_log
-                    .note("deleting replicas of partitions on this node", name_of_log(before, *log));
+                self.context.grouped_log.note(
+                    "deleting replicas of partitions on this node",
+                    name_of_log(before, *log),
+                );
             }
             LocalAction::Configure { .. } | LocalAction::Intend { .. } => {}
         }

@@ -11,7 +11,8 @@ use dlog_core::error::ErrorDetail;
 use dlog_replication::command::SetTopicDefaults;
 use dlog_replication::level::LEVEL_OF_ACCESS;
 use dlog_replication::{
-    Catalogue, Command, CommandBody, CommandId, CommandOutcome, FoundCluster, RegisterNode, Rejection,
+    Catalogue, Command, CommandBody, CommandId, CommandOutcome, FoundCluster, RegisterNode,
+    Rejection,
 };
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -38,10 +39,14 @@ pub fn command(body: CommandBody) -> Command {
 ///
 /// # Errors
 /// The catalogue's refusal: this node can't be part of the cluster as it is.
-pub async fn register(context: &Arc<NodeContext>, registered: &watch::Sender<bool>) -> Result<(), Rejection> {
+pub async fn register(
+    context: &Arc<NodeContext>,
+    registered: &watch::Sender<bool>,
+) -> Result<(), Rejection> {
     let identity = &context.identity;
     // A node that joined later isn't in the founders' set.
-    let founders = bootstrap::set_of(identity).ok().filter(|set| set.names_directory(identity.directory.0));
+    let founders =
+        bootstrap::set_of(identity).ok().filter(|set| set.names_directory(identity.directory.0));
     let mut addresses = context.config.clients.iter().map(|client| client.advertise.clone());
     let register = RegisterNode {
         node: identity.node.0,
@@ -58,7 +63,8 @@ pub async fn register(context: &Arc<NodeContext>, registered: &watch::Sender<boo
     if context.catalogue().cluster().is_none()
         && let Some(founders) = founders
     {
-        let level = upgrade::founding_level(context, founders.members().map(|member| member.node)).await;
+        let level =
+            upgrade::founding_level(context, founders.members().map(|member| member.node)).await;
         // Founders with certificates have connected with TLS, so none runs an older version.
         let closed = context.config.certificates.is_some();
         let level = if closed { level.max(LEVEL_OF_ACCESS) } else { level };
@@ -70,12 +76,22 @@ pub async fn register(context: &Arc<NodeContext>, registered: &watch::Sender<boo
         let known_to_all = RegisterNode { further_client_addresses: Vec::new(), ..register };
         enter(context, &command(CommandBody::RegisterNode(known_to_all))).await?;
         registered.send_replace(true);
-        if context.catalogue.clone().wait_for(|catalogue| catalogue.level() >= whole.level()).await.is_err() {
+        if context
+            .catalogue
+            .clone()
+            .wait_for(|catalogue| catalogue.level() >= whole.level())
+            .await
+            .is_err()
+        {
             return Ok(());
         }
     }
     enter(context, &command(whole)).await?;
-    let level = context.config.topic_defaults.clone().map_or(0, |set| CommandBody::SetTopicDefaults(set).level());
+    let level = context
+        .config
+        .topic_defaults
+        .clone()
+        .map_or(0, |set| CommandBody::SetTopicDefaults(set).level());
     let has_level = |catalogue: &Arc<Catalogue>| catalogue.level() >= level;
     if !has_level(&context.catalogue()) {
         tracing::warn!("--topic-defaults takes effect after `dlog cluster finish-upgrade`");
@@ -95,12 +111,17 @@ pub async fn register(context: &Arc<NodeContext>, registered: &watch::Sender<boo
 async fn set_first_defaults(context: &Arc<NodeContext>) {
     let Some(set) = &context.config.topic_defaults else { return };
     if context.catalogue().topic_defaults().is_none() {
-        let first = CommandBody::SetTopicDefaults(SetTopicDefaults { only_first: true, ..set.clone() });
+        let first =
+            CommandBody::SetTopicDefaults(SetTopicDefaults { only_first: true, ..set.clone() });
         if let Err(why) = execute_until_applied(context, &command(first)).await {
             tracing::warn!("--topic-defaults is refused: {}", why.message);
         }
     }
-    if context.catalogue().topic_defaults().is_some_and(|now| now.changed(set, 1).ok().as_ref() != Some(now)) {
+    if context
+        .catalogue()
+        .topic_defaults()
+        .is_some_and(|now| now.changed(set, 1).ok().as_ref() != Some(now))
+    {
         tracing::warn!(
             "--topic-defaults is ignored, since the cluster has others; `dlog cluster defaults` changes those"
         );
@@ -121,11 +142,16 @@ async fn offer_while_moved(context: &NodeContext, registration: &Command) -> Inf
     let own = context.node_id();
     loop {
         tokio::time::sleep(OFFER_INTERVAL).await;
-        let knows_leader = context.replicas.get(LogId::GROUP_ZERO).is_some_and(|zero| zero.progress().leader.is_some());
+        let knows_leader = context
+            .replicas
+            .get(LogId::GROUP_ZERO)
+            .is_some_and(|zero| zero.progress().leader.is_some());
         if knows_leader || !has_left_its_address(context).await {
             continue;
         }
-        for (node, _) in context.peers.book().connections().into_iter().filter(|(node, _)| *node != own) {
+        for (node, _) in
+            context.peers.book().connections().into_iter().filter(|(node, _)| *node != own)
+        {
             // Only the leader takes it. The outcome arrives here with the log.
             let _ = context.peers.forward(node, registration.encode(), OFFER_INTERVAL).await;
         }
@@ -135,15 +161,22 @@ async fn offer_while_moved(context: &NodeContext, registration: &Command) -> Inf
 /// Whether the catalogue has another address for this node, and the node isn't there any more. If
 /// it is, this process runs on a copy of its directory, which version 0.2 may have admitted.
 async fn has_left_its_address(context: &NodeContext) -> bool {
-    let registered = context.catalogue().node(context.node_id()).map(|info| info.peer_address.clone());
-    let Some(old) = registered.filter(|old| !old.is_empty() && *old != context.config.peer_advertise) else {
+    let registered =
+        context.catalogue().node(context.node_id()).map(|info| info.peer_address.clone());
+    let Some(old) =
+        registered.filter(|old| !old.is_empty() && *old != context.config.peer_advertise)
+    else {
         return false;
     };
-    let asker = BootstrapState::new(&context.identity, &BTreeMap::new(), context.auth.tls_to_peers());
+    let asker =
+        BootstrapState::new(&context.identity, &BTreeMap::new(), context.auth.tls_to_peers());
     !bootstrap::ask(&asker, &old).await.is_ok_and(|answer| asker.is_own(&answer))
 }
 
-async fn execute_until_applied(context: &Arc<NodeContext>, command: &Command) -> Result<(), Rejection> {
+async fn execute_until_applied(
+    context: &Arc<NodeContext>,
+    command: &Command,
+) -> Result<(), Rejection> {
     let mut is_logged = false;
     loop {
         match context.group_zero.execute(command, TRY_FOR).await {

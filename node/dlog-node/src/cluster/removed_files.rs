@@ -21,8 +21,7 @@ const LOOKS_PER_STATE_CHECK: usize = 1800;
 const LOOKS_PER_RECHECK: usize = 15;
 /// How long health tells of saved files. The program that removed them will run again.
 const REPORTED_FOR: Duration = Duration::from_secs(24 * 3600);
-const NEXT: &str =
-    "find the program that removes files there, such as tmpfiles or a cron job, and exclude the directory";
+const NEXT: &str = "find the program that removes files there, such as tmpfiles or a cron job, and exclude the directory";
 
 /// Runs until the node stops.
 pub async fn keep_looking(context: Arc<NodeContext>, disk: OsDisk) {
@@ -31,7 +30,9 @@ pub async fn keep_looking(context: Arc<NodeContext>, disk: OsDisk) {
         tokio::time::sleep(LOOK_EVERY).await;
         let node = Arc::clone(&context);
         let disk = disk.clone();
-        let Ok((saved, failure)) = tokio::task::spawn_blocking(move || look_once(&node, &disk, look)).await else {
+        let Ok((saved, failure)) =
+            tokio::task::spawn_blocking(move || look_once(&node, &disk, look)).await
+        else {
             return;
         };
         let trouble = |detail, warning| NodeTrouble {
@@ -42,20 +43,37 @@ pub async fn keep_looking(context: Arc<NodeContext>, disk: OsDisk) {
             warning,
         };
         if let Some(first) = saved.first() {
-            tracing::error!(count = saved.len(), first, "another program has removed files; they were written again");
-            let detail =
-                format!("another program has removed {} from its data directory; it was saved", text::escape(first));
+            tracing::error!(
+                count = saved.len(),
+                first,
+                "another program has removed files; they were written again"
+            );
+            let detail = format!(
+                "another program has removed {} from its data directory; it was saved",
+                text::escape(first)
+            );
             last_saved = Some((Instant::now(), trouble(detail, true)));
         }
-        let unsaved = failure.map(|error| trouble(format!("a file was removed, and can't be saved: {error}"), false));
-        let recent = last_saved.clone().filter(|(at, _)| at.elapsed() < REPORTED_FOR).map(|(_, trouble)| trouble);
+        let unsaved = failure.map(|error| {
+            trouble(format!("a file was removed, and can't be saved: {error}"), false)
+        });
+        let recent = last_saved
+            .clone()
+            .filter(|(at, _)| at.elapsed() < REPORTED_FOR)
+            .map(|(_, trouble)| trouble);
         *context.replicas.files_removed.lock().expect("no holder panics") = unsaved.or(recent);
     }
 }
 
 /// Returns the files that were saved since the last look, and the first failure.
-fn look_once(context: &NodeContext, disk: &OsDisk, look: usize) -> (Vec<String>, Option<StorageError>) {
-    let rescues = Vec::from_iter((0..context.identity.shards).map(|shard| rescue_shard(disk, ShardId(shard))));
+fn look_once(
+    context: &NodeContext,
+    disk: &OsDisk,
+    look: usize,
+) -> (Vec<String>, Option<StorageError>) {
+    let rescues = Vec::from_iter(
+        (0..context.identity.shards).map(|shard| rescue_shard(disk, ShardId(shard))),
+    );
     let mut failure = rescues.into_iter().find_map(Result::err);
     let mut saved = disk.take_rescued();
     match identity::restore(disk, "", &context.identity) {
@@ -64,7 +82,9 @@ fn look_once(context: &NodeContext, disk: &OsDisk, look: usize) -> (Vec<String>,
     }
     if let Some(place) = disk.journal_dir().map(|dir| Place::Folder(dir.display().to_string())) {
         match with_dirs(&context.config.data_dir, &context.identity, |dirs| dirs.restore(&place)) {
-            Ok(was_removed) => saved.extend(was_removed.then(|| "the stamp of its journal".to_owned())),
+            Ok(was_removed) => {
+                saved.extend(was_removed.then(|| "the stamp of its journal".to_owned()))
+            }
             Err(error) => failure = failure.or(Some(error)),
         }
     }
@@ -87,7 +107,11 @@ fn check_state(context: &NodeContext, look: usize) {
     let known = || context.replicas.state_damaged.lock().expect("no holder panics");
     let database = &context.groups.states.database;
     let is_damaged = known().is_some();
-    let reads_all = (look + 1).is_multiple_of(if is_damaged { LOOKS_PER_RECHECK } else { LOOKS_PER_STATE_CHECK });
+    let reads_all = (look + 1).is_multiple_of(if is_damaged {
+        LOOKS_PER_RECHECK
+    } else {
+        LOOKS_PER_STATE_CHECK
+    });
     if is_damaged && !reads_all {
         return;
     }

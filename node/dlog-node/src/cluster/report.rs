@@ -8,7 +8,9 @@ use crate::state::context::NodeContext;
 use dlog_consensus::{Role, Standing, Status};
 use dlog_core::error::ErrorDetail;
 use dlog_core::{LogId, NodeId};
-use dlog_protocol::v1::{Compaction, NodeReportRequest, NodeReportResponse, ReplicaReport, ReplicaRole};
+use dlog_protocol::v1::{
+    Compaction, NodeReportRequest, NodeReportResponse, ReplicaReport, ReplicaRole,
+};
 use dlog_replication::Catalogue;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,19 +24,30 @@ pub const REPORT_TIMEOUT: Duration = Duration::from_millis(1000);
 const ABSENT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// This node's own report. The caller must check the cluster id of `request`.
-pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) -> NodeReportResponse {
+pub async fn local_report(
+    context: &NodeContext,
+    request: &NodeReportRequest,
+) -> NodeReportResponse {
     let logs = BTreeSet::from_iter(request.logs.iter().copied().map(LogId));
     let named = || Vec::from_iter(logs.iter().filter_map(|log| context.replicas.get(*log)));
-    let only = (request.replicas_only && !logs.is_empty()).then(|| Vec::from_iter(named().iter().map(|h| h.replica)));
+    let only = (request.replicas_only && !logs.is_empty())
+        .then(|| Vec::from_iter(named().iter().map(|h| h.replica)));
     for shard in &context.shards {
         shard.refresh_status_of(only.clone()).await;
     }
     if request.lagging_only {
         let replicas = lagging(context);
-        return NodeReportResponse { node_id: context.node_id().0, replicas, ..NodeReportResponse::default() };
+        return NodeReportResponse {
+            node_id: context.node_id().0,
+            replicas,
+            ..NodeReportResponse::default()
+        };
     }
-    let direct_address =
-        if request.with_direct_address { super::reach::direct_address(&context.config).await } else { None };
+    let direct_address = if request.with_direct_address {
+        super::reach::direct_address(&context.config).await
+    } else {
+        None
+    };
     let catalogue = context.catalogue();
     let wanted = if request.totals_only {
         Vec::new()
@@ -45,11 +58,17 @@ pub async fn local_report(context: &NodeContext, request: &NodeReportRequest) ->
     };
     let replica = |handle: &Arc<ReplicaHandle>| {
         let shard = &context.shards[shard_of(handle.replica, context.shards.len())];
-        let status = shard.status.lock().expect("no holder panics").get(&handle.replica).cloned()?;
+        let status =
+            shard.status.lock().expect("no holder panics").get(&handle.replica).cloned()?;
         // Before the progress: a leader that is deposed in between must not report that its pass has
         // ended.
         let compaction = compacts(&catalogue, handle.log).then(|| compaction(handle));
-        let report = replica_report(&status, &handle.progress(), handle.log_start().0, handle.stored_bytes());
+        let report = replica_report(
+            &status,
+            &handle.progress(),
+            handle.log_start().0,
+            handle.stored_bytes(),
+        );
         let is_in_all_lists = context.groups.is_in_all_lists(handle.log, context.clock.now());
         Some(ReplicaReport { compaction, is_in_all_lists, ..report })
     };
@@ -76,7 +95,8 @@ pub fn of_logs(logs: Vec<u64>) -> NodeReportRequest {
 fn totals(context: &NodeContext) -> NodeReportResponse {
     let mut report = NodeReportResponse {
         troubles: health_issues(context),
-        room_bytes: space(context).map(|space| space.free_bytes.saturating_sub(space.reserve_bytes)),
+        room_bytes: space(context)
+            .map(|space| space.free_bytes.saturating_sub(space.reserve_bytes)),
         ..NodeReportResponse::default()
     };
     for handle in context.replicas.all() {
@@ -91,18 +111,26 @@ fn totals(context: &NodeContext) -> NodeReportResponse {
 
 /// The reports of the replicas that lead a log in which a voter isn't in sync, without their sizes.
 fn lagging(context: &NodeContext) -> Vec<ReplicaReport> {
-    let lags = |status: &&Status| status.peers.iter().any(|peer| peer.standing == Standing::Voter && !peer.in_sync);
+    let lags = |status: &&Status| {
+        status.peers.iter().any(|peer| peer.standing == Standing::Voter && !peer.in_sync)
+    };
     let mut reports = Vec::new();
     for shard in &context.shards {
         let statuses = shard.status.lock().expect("no holder panics");
-        reports.extend(statuses.values().filter(lags).map(|status| replica_report(status, &status.progress, 0, 0)));
+        reports.extend(
+            statuses
+                .values()
+                .filter(lags)
+                .map(|status| replica_report(status, &status.progress, 0, 0)),
+        );
     }
     reports
 }
 
 /// Whether the policy of a log's topic compacts.
 pub fn compacts(catalogue: &Catalogue, log: LogId) -> bool {
-    let topic = catalogue.partition_of_log(log).and_then(|partition| catalogue.topic(partition.topic));
+    let topic =
+        catalogue.partition_of_log(log).and_then(|partition| catalogue.topic(partition.topic));
     topic.is_some_and(|topic| topic.settings.cleanup_policy().compacts())
 }
 
@@ -121,7 +149,12 @@ pub fn compaction(replica: &ReplicaHandle) -> Compaction {
 
 /// The report about one replica. Its members are from the last update of the status. Its offsets
 /// are current, so that they include all acked records.
-fn replica_report(status: &Status, progress: &ReplicaProgress, log_start: u64, bytes: u64) -> ReplicaReport {
+fn replica_report(
+    status: &Status,
+    progress: &ReplicaProgress,
+    log_start: u64,
+    bytes: u64,
+) -> ReplicaReport {
     let membership = &status.membership;
     let role = match progress.role {
         Role::Leader => ReplicaRole::Leader,
@@ -156,7 +189,12 @@ fn replica_report(status: &Status, progress: &ReplicaProgress, log_start: u64, b
         compaction: None,
         is_in_all_lists: false,
         held_bytes: status.held_bytes,
-        waits_for: status.change.iter().flat_map(|change| &change.waits_for).map(|replica| replica.0).collect(),
+        waits_for: status
+            .change
+            .iter()
+            .flat_map(|change| &change.waits_for)
+            .map(|replica| replica.0)
+            .collect(),
     }
 }
 
@@ -182,7 +220,9 @@ pub async fn ask(
     let is_cut = context.links.cut().contains(&node);
     match is_cut.then(|| context.connectivity().relay_to(node)).flatten() {
         Some(relay) => context.peers.report_through((relay, node), request, REPORT_TIMEOUT).await,
-        None if context.may_be_up(node) => context.peers.report(node, request, REPORT_TIMEOUT).await,
+        None if context.may_be_up(node) => {
+            context.peers.report(node, request, REPORT_TIMEOUT).await
+        }
         None => context.peers.report(node, request, ABSENT_TIMEOUT).await,
     }
 }
@@ -212,12 +252,23 @@ pub async fn gather_of(
                 let name = |node| context.replicas.names.of_node(node);
                 let node = name(node);
                 let answered = name(NodeId(report.node_id));
-                if let Some(times) = context.grouped_log.warns(&format!("{answered} answers for {node}")) {
-                    tracing::warn!(node, answered, times, "a different node answers at a peer's address");
+                if let Some(times) =
+                    context.grouped_log.warns(&format!("{answered} answers for {node}"))
+                {
+                    tracing::warn!(
+                        node,
+                        answered,
+                        times,
+                        "a different node answers at a peer's address"
+                    );
                 }
             }
             Ok((node, Err(error))) => {
-                tracing::debug!(node = context.replicas.names.of_node(node), error = error.message, "no report")
+                tracing::debug!(
+                    node = context.replicas.names.of_node(node),
+                    error = error.message,
+                    "no report"
+                )
             }
             Err(error) => tracing::warn!(%error, "a request for a node report failed"),
         }

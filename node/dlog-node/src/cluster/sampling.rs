@@ -57,7 +57,11 @@ impl Counts {
 
 /// The 99th percentile of the durations between two readings, as a bucket's upper bound.
 fn p99_us(before: &Reading, after: &Reading) -> Option<u64> {
-    let counts = after.buckets.iter().zip(&before.buckets).map(|((bound, now), (_, then))| (*bound, now - then));
+    let counts = after
+        .buckets
+        .iter()
+        .zip(&before.buckets)
+        .map(|((bound, now), (_, then))| (*bound, now - then));
     let all: u64 = counts.clone().map(|(_, count)| count).sum();
     let mut left = all.checked_sub(1)? - all / 100;
     let longest = after.buckets.iter().rev().nth(1)?.0;
@@ -85,19 +89,25 @@ impl Marks {
         let catalogue = context.catalogue();
         let before = std::mem::take(&mut self.replicas);
         let mut topics: BTreeMap<TopicId, (u32, u32)> = BTreeMap::new();
-        let more = |sum: u32, records: u64| sum.saturating_add(u32::try_from(records).unwrap_or(u32::MAX));
+        let more =
+            |sum: u32, records: u64| sum.saturating_add(u32::try_from(records).unwrap_or(u32::MAX));
         for handle in context.replicas.all() {
             let Some(partition) = catalogue.partition_of_log(handle.log) else { continue };
             let progress = handle.progress();
             let read = handle.reads.records.get();
             let end = progress.high_watermark.0;
             self.replicas.insert(handle.replica, (progress.leader.map(|_| end), read));
-            let (end_before, read_before) = before.get(&handle.replica).copied().unwrap_or_default();
+            let (end_before, read_before) =
+                before.get(&handle.replica).copied().unwrap_or_default();
             // The records of a replica that is seen for the first time may be old, unless its topic
             // is new.
-            let end_before = end_before.or(self.newest.filter(|newest| partition.topic.0 > *newest).map(|_| 0));
-            let led =
-                if progress.role == Role::Leader { end_before.map_or(0, |then| end.saturating_sub(then)) } else { 0 };
+            let end_before =
+                end_before.or(self.newest.filter(|newest| partition.topic.0 > *newest).map(|_| 0));
+            let led = if progress.role == Role::Leader {
+                end_before.map_or(0, |then| end.saturating_sub(then))
+            } else {
+                0
+            };
             let sum = topics.entry(partition.topic).or_default();
             *sum = (more(sum.0, led), more(sum.1, read.saturating_sub(read_before)));
         }
@@ -111,7 +121,11 @@ fn lags(of_topics: &[TopicLag]) -> BTreeMap<String, i64> {
     let mut sums = BTreeMap::new();
     for lag in of_topics {
         let sum: &mut i64 = sums.entry(lag.group.clone()).or_default();
-        *sum = if lag.is_partial || *sum == UNKNOWN { UNKNOWN } else { sum.saturating_add_unsigned(lag.records) };
+        *sum = if lag.is_partial || *sum == UNKNOWN {
+            UNKNOWN
+        } else {
+            sum.saturating_add_unsigned(lag.records)
+        };
     }
     sums
 }
@@ -143,8 +157,12 @@ mod tests {
 
     #[test]
     fn a_lag_with_a_part_missing_is_unknown() {
-        let lag =
-            |group: &str, is_partial| TopicLag { group: group.into(), records: 4, is_partial, ..TopicLag::default() };
+        let lag = |group: &str, is_partial| TopicLag {
+            group: group.into(),
+            records: 4,
+            is_partial,
+            ..TopicLag::default()
+        };
         let found = lags(&[lag("a", false), lag("a", false), lag("b", true), lag("b", false)]);
         assert_eq!((found["a"], found["b"]), (8, UNKNOWN));
     }

@@ -37,7 +37,10 @@ pub async fn take(context: &Arc<NodeContext>, max_age_ms: u32) -> Arc<ClusterSna
 ///
 /// # Errors
 /// `not_yet_available` if this node doesn't catch up in time. The client then asks another one.
-pub async fn for_list(context: &Arc<NodeContext>, max_age_ms: u32) -> Result<Arc<ClusterSnapshot>, ErrorDetail> {
+pub async fn for_list(
+    context: &Arc<NodeContext>,
+    max_age_ms: u32,
+) -> Result<Arc<ClusterSnapshot>, ErrorDetail> {
     let snapshot = take(context, max_age_ms).await;
     if snapshot.catalogue.applied() >= snapshot.reported {
         return Ok(snapshot);
@@ -77,7 +80,8 @@ mod tests {
     async fn callers_that_allow_an_age_share_one_round() {
         let dir = tempfile::tempdir().expect("a folder");
         let node = PlayedNode::start(dir.path());
-        let (first, second) = tokio::join!(take(&node.context, u32::MAX), take(&node.context, u32::MAX));
+        let (first, second) =
+            tokio::join!(take(&node.context, u32::MAX), take(&node.context, u32::MAX));
         assert!(Arc::ptr_eq(&first, &second));
         assert!(!Arc::ptr_eq(&first, &take(&node.context, 0).await));
     }
@@ -95,7 +99,8 @@ mod tests {
         let create = CreateTopic { name: "new".into(), partitions: 1, ..CreateTopic::default() };
         let learn = async {
             tokio::task::yield_now().await;
-            node.catalogue.send_modify(|known| apply(Arc::make_mut(known), CommandBody::CreateTopic(create)));
+            node.catalogue
+                .send_modify(|known| apply(Arc::make_mut(known), CommandBody::CreateTopic(create)));
         };
         let (snapshot, ()) = tokio::join!(for_list(&node.context, u32::MAX), learn);
         assert!(snapshot.expect("it has caught up").topics().contains_key("new"));

@@ -28,7 +28,9 @@ pub const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Waits at most [`STORE_TIMEOUT`] for requests to the store. The error continues a sentence that
 /// begins with the node.
-pub async fn in_time<T>(requests: impl Future<Output = Result<T, StoreError>>) -> Result<T, String> {
+pub async fn in_time<T>(
+    requests: impl Future<Output = Result<T, StoreError>>,
+) -> Result<T, String> {
     match tokio::time::timeout(STORE_TIMEOUT, requests).await {
         Ok(done) => done.map_err(|error| format!("can't use the store: {error}")),
         Err(_) => Err(format!("got no answer from the store within {STORE_TIMEOUT:?}")),
@@ -49,7 +51,12 @@ pub async fn run(context: &Arc<NodeContext>) -> Checked {
 
 /// As [`run`]. A new store needn't have the cluster's mark.
 pub async fn run_for(context: &Arc<NodeContext>, is_new_store: bool) -> Checked {
-    let check = Check { context: Arc::clone(context), id: random_seed(), is_new_store, errors: BTreeMap::new() };
+    let check = Check {
+        context: Arc::clone(context),
+        id: random_seed(),
+        is_new_store,
+        errors: BTreeMap::new(),
+    };
     // A task of its own deletes the probes also if the caller goes away.
     match tokio::spawn(check.run()).await {
         Ok(checked) => checked,
@@ -69,13 +76,15 @@ struct Check {
 impl Check {
     async fn run(mut self) -> Checked {
         let catalogue = self.context.catalogue();
-        let writers = self.step(ProbeStep::Write, catalogue.nodes().map(|info| info.node).collect()).await;
+        let writers =
+            self.step(ProbeStep::Write, catalogue.nodes().map(|info| info.node).collect()).await;
         let writers = Vec::from_iter(writers.into_keys());
         let seen = self.step(ProbeStep::List, writers.clone()).await;
         let outsiders = outsiders(&seen);
         let first = outsiders.first().map(|(node, _)| catalogue.node_name(*node));
         for (node, unseen) in outsiders {
-            let unseen = Vec::from_iter(unseen.into_iter().map(|other| catalogue.node_name(other))).join(", ");
+            let unseen = Vec::from_iter(unseen.into_iter().map(|other| catalogue.node_name(other)))
+                .join(", ");
             let error = format!(
                 "uses another store: it doesn't find the probes of {unseen}; give all nodes the same bucket and prefix, \
                  or check that the folder is mounted"
@@ -88,7 +97,10 @@ impl Check {
             error: self.errors.get(&info.node).map(|error| format!("node {} {error}", info.name)),
         }));
         nodes.sort_by(|a, b| a.node.cmp(&b.node));
-        Checked { outsider: nodes.iter().find(|check| Some(&check.node) == first.as_ref()).cloned(), nodes }
+        Checked {
+            outsider: nodes.iter().find(|check| Some(&check.node) == first.as_ref()).cloned(),
+            nodes,
+        }
     }
 
     /// Runs a step on these nodes at the same time. Returns the nodes on which it succeeded.
@@ -120,11 +132,17 @@ impl Check {
     }
 }
 
-async fn ask(context: &NodeContext, node: NodeId, request: ProbeTierRequest) -> Result<BTreeSet<NodeId>, String> {
+async fn ask(
+    context: &NodeContext,
+    node: NodeId,
+    request: ProbeTierRequest,
+) -> Result<BTreeSet<NodeId>, String> {
     let answer = if node == context.node_id() {
         probe(context, &request).await
     } else {
-        context.peers.probe_tier(node, request, PEER_TIMEOUT).await.map_err(|error| match error.code {
+        context.peers.probe_tier(node, request, PEER_TIMEOUT).await.map_err(|error| match error
+            .code
+        {
             ErrorCode::Unsupported => "runs a version without tiering: restart it with the new one",
             _ => "does not answer: start it, or see `dlog cluster health`",
         })?
@@ -138,7 +156,9 @@ async fn ask(context: &NodeContext, node: NodeId, request: ProbeTierRequest) -> 
 /// The nodes that don't share the store of the majority, each with the nodes whose probes it misses.
 /// Without a majority, these are all nodes.
 fn outsiders(seen: &Seen) -> Vec<(NodeId, Vec<NodeId>)> {
-    let unseen = |node: &NodeId| Vec::from_iter(seen.keys().copied().filter(|other| !seen[node].contains(other)));
+    let unseen = |node: &NodeId| {
+        Vec::from_iter(seen.keys().copied().filter(|other| !seen[node].contains(other)))
+    };
     let sees_most = |node: &NodeId| 2 * unseen(node).len() < seen.len();
     let is_outsider = |node: &&NodeId| !sees_most(node) || unseen(node).iter().any(sees_most);
     seen.keys().filter(is_outsider).map(|node| (*node, unseen(node))).collect()
@@ -151,7 +171,10 @@ mod tests {
     /// Takes what nodes 1, 2, … have listed.
     fn blamed(listings: &[&[u32]]) -> Vec<u32> {
         let listings = listings.iter().map(|listing| listing.iter().copied().map(NodeId).collect());
-        outsiders(&(1..).map(NodeId).zip(listings).collect()).into_iter().map(|(node, _)| node.0).collect()
+        outsiders(&(1..).map(NodeId).zip(listings).collect())
+            .into_iter()
+            .map(|(node, _)| node.0)
+            .collect()
     }
 
     #[test]

@@ -34,14 +34,18 @@ const COMPARE_TRIES: u32 = 3;
 
 /// Runs until the node stops. It begins anew whenever the catalogue names another store.
 pub async fn run(context: Arc<NodeContext>) {
-    let (Some(remote), Some(config)) = (context.replicas.tier.remote(), &context.config.tier) else { return };
+    let (Some(remote), Some(config)) = (context.replicas.tier.remote(), &context.config.tier)
+    else {
+        return;
+    };
     let watch = Watch { context: &context, remote, delay: config.delete_delay };
     let mut catalogue = context.catalogue.clone();
     loop {
         let id = catalogue.borrow_and_update().tier_store();
         remote.set_sharing(false, false);
         remote.expect(id);
-        let changed = async { catalogue.wait_for(|catalogue| catalogue.tier_store() != id).await.is_ok() };
+        let changed =
+            async { catalogue.wait_for(|catalogue| catalogue.tier_store() != id).await.is_ok() };
         let is_running = tokio::select! {
             is_running = changed => is_running,
             () = watch.verify() => false,
@@ -101,10 +105,13 @@ impl Watch<'_> {
             if matches!(event, Event::ReadOther | Event::ReadNothing) {
                 timers.cancel(|wait| wait == Wait::StoreUnshared);
             }
-            let is_alone = timers.waited(Wait::StoreUnshared, self.context.clock.now()) >= self.delay;
+            let is_alone =
+                timers.waited(Wait::StoreUnshared, self.context.clock.now()) >= self.delay;
             self.remote.set_sharing(claim.is_shared, claim.may_delete && is_alone);
             if matches!(event, Event::ReadOther) && self.warns("the store is shared") {
-                tracing::warn!("a copy of this node uses the same store; no object is deleted until it has stopped");
+                tracing::warn!(
+                    "a copy of this node uses the same store; no object is deleted until it has stopped"
+                );
             }
             match event {
                 // The write follows at once.
@@ -139,7 +146,9 @@ impl Watch<'_> {
             let _ = catalogue.wait_for(|catalogue| catalogue.has_tiered_topics()).await;
             let began = boots(&self.context.catalogue());
             let tier_check::Checked { nodes, outsider } = tier_check::run(self.context).await;
-            let failed = Vec::from_iter(nodes.iter().filter(|check| check.error.is_some()).map(|check| &check.node));
+            let failed = Vec::from_iter(
+                nodes.iter().filter(|check| check.error.is_some()).map(|check| &check.node),
+            );
             // A node that can't use its store learns nothing about the others.
             let is_blind = failed.iter().any(|node| **node == *self.context.config.name);
             failures = if is_blind || failed.is_empty() { 0 } else { failures + 1 };
@@ -153,7 +162,9 @@ impl Watch<'_> {
             if outsider.is_some() || failed.is_empty() || failures >= COMPARE_TRIES {
                 *self.remote.comparison() = Some(Comparison { boots: began.clone(), outsider });
             }
-            match timeout(pause, catalogue.wait_for(|catalogue| boots(catalogue) != began)).await.map(|end| end.is_ok())
+            match timeout(pause, catalogue.wait_for(|catalogue| boots(catalogue) != began))
+                .await
+                .map(|end| end.is_ok())
             {
                 Ok(true) => failures = 0,
                 Ok(false) => return std::future::pending().await,
@@ -176,7 +187,8 @@ impl Watch<'_> {
         let folders = self.remote.folders(keys::LOGS).await?;
         let catalogue = self.context.catalogue();
         let timers = &self.context.replicas.timers;
-        let logs = BTreeSet::from_iter(folders.iter().filter_map(|name| name.parse().ok().map(LogId)));
+        let logs =
+            BTreeSet::from_iter(folders.iter().filter_map(|name| name.parse().ok().map(LogId)));
         timers.cancel(|wait| matches!(wait, Wait::LogDeleted(log) if !logs.contains(&LogId(log))));
         for log in logs {
             let Some(which) = catalogue.deleted_objects(log) else { continue };

@@ -43,7 +43,11 @@ struct Keepers {
 }
 
 pub async fn run(context: Arc<NodeContext>) {
-    let (Some(remote), Some(config)) = (context.replicas.tier.remote().cloned(), &context.config.tier) else { return };
+    let (Some(remote), Some(config)) =
+        (context.replicas.tier.remote().cloned(), &context.config.tier)
+    else {
+        return;
+    };
     let delete_delay = config.delete_delay;
     let turns = Semaphore::new(ROUNDS_AT_ONCE.min(context.config.memory.uploads_max()));
     let keepers = Arc::new(Keepers { context, remote, delete_delay, turns });
@@ -52,7 +56,8 @@ pub async fn run(context: Arc<NodeContext>) {
         let catalogue = keepers.context.catalogue();
         let mut handles = keepers.context.replicas.all();
         handles.retain(|handle| tiered_partition(&catalogue, handle.log).is_some());
-        let before = std::mem::replace(&mut kept, handles.iter().map(|handle| handle.replica).collect());
+        let before =
+            std::mem::replace(&mut kept, handles.iter().map(|handle| handle.replica).collect());
         for handle in handles.into_iter().filter(|handle| !before.contains(&handle.replica)) {
             keepers.remote.spawn(Arc::clone(&keepers).keep(handle));
         }
@@ -95,7 +100,11 @@ impl Keepers {
                 keeper = same;
                 handle.tiering.keeping().gap = keeper.gaps().first().map(|gap| gap.offsets.clone());
                 let is_stuck = round.failure.is_some() && round.entry.is_none();
-                back_off = if is_stuck { (2 * back_off).clamp(self.pause(), BACK_OFF_MAX) } else { Duration::ZERO };
+                back_off = if is_stuck {
+                    (2 * back_off).clamp(self.pause(), BACK_OFF_MAX)
+                } else {
+                    Duration::ZERO
+                };
                 if self.carry_out(&handle, round, whole).await {
                     continue;
                 }
@@ -156,14 +165,20 @@ impl Keepers {
     }
 
     /// Returns whether the next round should begin at once.
-    async fn carry_out(&self, handle: &Arc<ReplicaHandle>, round: Round, whole: RetentionLimits) -> bool {
+    async fn carry_out(
+        &self,
+        handle: &Arc<ReplicaHandle>,
+        round: Round,
+        whole: RetentionLimits,
+    ) -> bool {
         let replica = handle.replica;
         if let Some(failure) = &round.failure {
             self.report(handle, failure);
         }
         if round.end_segment {
             let shard = &self.context.shards[shard_of(replica, self.context.shards.len())];
-            let _ = shard.disk.send(CommitterMessage::Segments(SegmentCommand::EndSegment(replica)));
+            let _ =
+                shard.disk.send(CommitterMessage::Segments(SegmentCommand::EndSegment(replica)));
         }
         let proposals = async {
             if let Some(entry) = round.entry {
@@ -200,7 +215,8 @@ impl Keepers {
 
 /// Returns once the log's reader shows the entry. `None` if this replica no longer leads.
 async fn propose(handle: &ReplicaHandle, entry: Entry) -> Option<()> {
-    let message = |reply| ShardMessage::Tier { replica: handle.replica, entry: Box::new(entry), reply };
+    let message =
+        |reply| ShardMessage::Tier { replica: handle.replica, entry: Box::new(entry), reply };
     let Reply::Command { index } = ask(handle, message).await? else { return None };
     while handle.reader()?.tier().as_of < index {
         tokio::time::sleep(ENTRY_CHECK_EVERY).await;

@@ -85,15 +85,20 @@ fn sweep(context: &NodeContext) -> Sweep {
     let handles = context.replicas.all();
     let timers = context.replicas.timers.lock();
     let now = context.clock.now();
-    let bounds = handles.iter().filter(|handle| handle.progress().role == Role::Leader).filter_map(|handle| {
-        let through = LogIndex(timers.replicas.get(&handle.replica.0)?.producers.before(expiry, now));
-        (through > LogIndex::ZERO && handle.reader().is_some()).then_some((handle.log, through))
-    });
+    let bounds = handles.iter().filter(|handle| handle.progress().role == Role::Leader).filter_map(
+        |handle| {
+            let through =
+                LogIndex(timers.replicas.get(&handle.replica.0)?.producers.before(expiry, now));
+            (through > LogIndex::ZERO && handle.reader().is_some()).then_some((handle.log, through))
+        },
+    );
     Sweep { expiry, bounds: bounds.collect() }
 }
 
 fn pause(context: &NodeContext) -> Duration {
-    if context.running_since.elapsed() < EAGER_FOR && context.replicas.timers.lock().lacks_downtime() {
+    if context.running_since.elapsed() < EAGER_FOR
+        && context.replicas.timers.lock().lacks_downtime()
+    {
         return LOOK_EVERY / 10;
     }
     context.config.tier.as_ref().map_or(LOOK_EVERY, |tier| LOOK_EVERY.min(tier.delete_delay / 4))
@@ -105,7 +110,9 @@ async fn keep_saving(context: &Arc<NodeContext>, disk: &OsDisk) {
         if context.replicas.timers.take_change() {
             let context = Arc::clone(context);
             let disk = disk.clone();
-            let bytes = tokio::task::spawn_blocking(move || save(&context, &disk)).await.unwrap_or_default();
+            let bytes = tokio::task::spawn_blocking(move || save(&context, &disk))
+                .await
+                .unwrap_or_default();
             let pause = Duration::from_secs((bytes / SAVED_BYTES_PER_SECOND) as u64);
             tokio::time::sleep(pause.clamp(SAVE_EVERY_MIN, SAVE_EVERY_MAX)).await;
         }
@@ -155,7 +162,9 @@ fn note_all(context: &NodeContext, Looks { told, agreed_at }: &mut Looks) {
     }
     if timers.replicas.len() > handles.len() {
         handles.sort_unstable_by_key(|handle| handle.replica.0);
-        timers.replicas.retain(|id, _| handles.binary_search_by_key(id, |handle| handle.replica.0).is_ok());
+        timers
+            .replicas
+            .retain(|id, _| handles.binary_search_by_key(id, |handle| handle.replica.0).is_ok());
         told.retain(|replica, _| timers.replicas.contains_key(&replica.0));
     }
     if has_changed {

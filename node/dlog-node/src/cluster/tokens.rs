@@ -25,9 +25,14 @@ pub async fn keep_deleting(context: Arc<NodeContext>) {
         if count == 0 {
             continue;
         }
-        let change = command(CommandBody::ChangeAccess(ChangeAccess { end_tokens, ..ChangeAccess::default() }));
+        let change = command(CommandBody::ChangeAccess(ChangeAccess {
+            end_tokens,
+            ..ChangeAccess::default()
+        }));
         // After a failure, the next look finds them again.
-        if let Ok(CommandOutcome::AccessChanged { .. }) = context.group_zero.execute(&change, LOOK_EVERY).await {
+        if let Ok(CommandOutcome::AccessChanged { .. }) =
+            context.group_zero.execute(&change, LOOK_EVERY).await
+        {
             tracing::info!(count, "deleted expired tokens");
         }
     }
@@ -39,8 +44,12 @@ fn expired(context: &NodeContext) -> Vec<EndToken> {
         return Vec::new();
     }
     let catalogue = context.catalogue();
-    let before_ms = if catalogue.access().tokens().count() < MANY { wall.0 - KEPT_MS } else { wall.0 };
-    let old = catalogue.access().tokens().filter(|token| token.expires_ms.is_some_and(|end| end < before_ms));
+    let before_ms =
+        if catalogue.access().tokens().count() < MANY { wall.0 - KEPT_MS } else { wall.0 };
+    let old = catalogue
+        .access()
+        .tokens()
+        .filter(|token| token.expires_ms.is_some_and(|end| end < before_ms));
     old.map(|token| EndToken { id: token.id.clone(), at_ms: None }).collect()
 }
 
@@ -50,7 +59,9 @@ pub fn near_limit(context: &NodeContext) -> Option<NodeTrouble> {
         code: "too_many_tokens".into(),
         subject: "cluster".into(),
         detail: format!("it has {count} tokens; at {TOKENS_MAX}, no token or user can be created"),
-        next: "find unused ones with `dlog token list`, and remove them with `dlog token revoke ID`".into(),
+        next:
+            "find unused ones with `dlog token list`, and remove them with `dlog token revoke ID`"
+                .into(),
         warning: true,
     })
 }

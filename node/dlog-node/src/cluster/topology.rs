@@ -29,7 +29,10 @@ pub async fn keep_telling(context: Arc<NodeContext>) {
             continue;
         }
         let catalogue = context.catalogue();
-        context.replicas.throttle.set_rate(catalogue.replication_settings().and_then(|it| it.throttled_rate));
+        context
+            .replicas
+            .throttle
+            .set_rate(catalogue.replication_settings().and_then(|it| it.throttled_rate));
         let topology = topology(&catalogue, context.node_id(), round_trips);
         if topology != *told {
             told = Arc::new(topology);
@@ -54,8 +57,13 @@ fn round_trips(context: &NodeContext, mut known: BTreeMap<NodeId, u32>) -> BTree
 fn topology(catalogue: &Catalogue, own: NodeId, round_trips: BTreeMap<NodeId, u32>) -> Topology {
     let own_places = catalogue.replicas_on(own).filter_map(|(_, partition)| {
         let racks = LeaderRacks::own(catalogue, partition)?;
-        let places = partition.holders.iter().map(|replica| (replica.node(), racks.place(replica.node())));
+        let places =
+            partition.holders.iter().map(|replica| (replica.node(), racks.place(replica.node())));
         Some((partition.log, places.collect()))
     });
-    Topology { round_trips, places: LeaderRacks::of_cluster(catalogue).places(), places_by_log: own_places.collect() }
+    Topology {
+        round_trips,
+        places: LeaderRacks::of_cluster(catalogue).places(),
+        places_by_log: own_places.collect(),
+    }
 }

@@ -24,7 +24,8 @@ pub async fn keep_watching(context: Arc<NodeContext>) {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let states = context.groups.led_states(&context);
-        let read = move || states.iter().flat_map(|(_, state)| transactions::busy(&**state)).collect();
+        let read =
+            move || states.iter().flat_map(|(_, state)| transactions::busy(&**state)).collect();
         let busy = Arc::new(tokio::task::spawn_blocking(read).await.unwrap_or_default());
         *context.groups.busy.lock().expect("no holder panics") = busy;
         if searched.elapsed() >= context.config.expiry_check_interval {
@@ -37,7 +38,8 @@ pub async fn keep_watching(context: Arc<NodeContext>) {
 async fn forget_expired(context: &NodeContext) {
     let Some(wall) = context.clock_agreement.wall_clock() else { return };
     for (number, state) in context.groups.led_states(context) {
-        let expired = tokio::task::spawn_blocking(move || transactions::expired(&*state, wall.0)).await;
+        let expired =
+            tokio::task::spawn_blocking(move || transactions::expired(&*state, wall.0)).await;
         for ids in expired.unwrap_or_default().chunks(FORGOTTEN_AT_ONCE) {
             let request = Request::Transaction(transactions::Request::Forget(ids.to_vec()));
             if context.groups.ask_number(context, number, request).await.is_err() {
@@ -60,9 +62,17 @@ fn warning(id: &Described, now_ms: i64) -> Option<NodeTrouble> {
         (ms >= least).then(|| units::show_duration(Duration::from_secs(ms.unsigned_abs() / 1000)))
     };
     let (what, next) = if id.decided_ms.is_some() {
-        let what = format!("was decided {} ago, and hasn't ended everywhere", since(id.decided_ms, STUCK_ENDING_MS)?);
+        let what = format!(
+            "was decided {} ago, and hasn't ended everywhere",
+            since(id.decided_ms, STUCK_ENDING_MS)?
+        );
         let describe = text::command("dlog transaction describe", &[&id.id], "");
-        (what, format!("one of its partitions or groups needs a majority again; {describe} lists them"))
+        (
+            what,
+            format!(
+                "one of its partitions or groups needs a majority again; {describe} lists them"
+            ),
+        )
     } else {
         let abort = text::command("dlog transaction abort", &[&id.id], "");
         (
@@ -73,7 +83,9 @@ fn warning(id: &Described, now_ms: i64) -> Option<NodeTrouble> {
     Some(NodeTrouble {
         code: "transaction_stuck".into(),
         subject: format!("transaction {}", text::escape(&id.id)),
-        detail: format!("it {what}; readers, retention and compaction of its partitions wait for it"),
+        detail: format!(
+            "it {what}; readers, retention and compaction of its partitions wait for it"
+        ),
         next,
         warning: true,
     })
@@ -102,6 +114,8 @@ mod tests {
         assert!(stuck.warning && stuck.next.ends_with("dlog transaction abort 'a b'"), "{stuck:?}");
         let ending = Described { decided_ms: Some(700_000), ..open };
         assert_eq!(warning(&ending, 709_999), None);
-        assert!(warning(&ending, 710_000).is_some_and(|stuck| stuck.detail.contains("decided 10s ago")));
+        assert!(
+            warning(&ending, 710_000).is_some_and(|stuck| stuck.detail.contains("decided 10s ago"))
+        );
     }
 }

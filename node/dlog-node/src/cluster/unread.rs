@@ -28,11 +28,14 @@ pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRec
     let confirmed_by = Instant::now() + CONFIRMED_WITHIN;
     let start = |place: LogPlace| {
         let reader = PartitionReader::committed(&context.leading_replica(LogId(place.log)).ok()?.0);
-        let passed = reader.pass_hidden_tiered(Offset(place.offset).max(reader.replica.log_start()), deadline);
+        let passed = reader
+            .pass_hidden_tiered(Offset(place.offset).max(reader.replica.log_start()), deadline);
         Some((reader, place, passed))
     };
     let started: Vec<_> = places.into_iter().filter_map(start).collect();
-    let replicas = BTreeMap::from_iter(started.iter().map(|(reader, ..)| (reader.replica.log, &reader.replica)));
+    let replicas = BTreeMap::from_iter(
+        started.iter().map(|(reader, ..)| (reader.replica.log, &reader.replica)),
+    );
     let confirm = |replica: &Arc<ReplicaHandle>| {
         let replica = Arc::clone(replica);
         async move {
@@ -41,7 +44,9 @@ pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRec
         }
     };
     let confirmations = Vec::from_iter(replicas.into_values().map(confirm));
-    let confirmed = BTreeSet::from_iter(futures_util::future::join_all(confirmations).await.into_iter().flatten());
+    let confirmed = BTreeSet::from_iter(
+        futures_util::future::join_all(confirmations).await.into_iter().flatten(),
+    );
     let mut led = Vec::new();
     for (reader, place, passed) in started {
         if confirmed.contains(&reader.replica.log) {
@@ -49,14 +54,22 @@ pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRec
         }
     }
     let context = context.clone();
-    let read =
-        move || led.into_iter().map(|(reader, place, passed)| behind(&context, &reader, place, passed)).collect();
+    let read = move || {
+        led.into_iter()
+            .map(|(reader, place, passed)| behind(&context, &reader, place, passed))
+            .collect()
+    };
     // Reading the time stamps from disk would block the runtime.
     tokio::task::spawn_blocking(read).await.unwrap_or_default()
 }
 
 /// Between the place and `passed`, all offsets are known to be hidden.
-fn behind(context: &NodeContext, reader: &PartitionReader, place: LogPlace, passed: Offset) -> UnreadRecords {
+fn behind(
+    context: &NodeContext,
+    reader: &PartitionReader,
+    place: LogPlace,
+    passed: Offset,
+) -> UnreadRecords {
     let handle = &reader.replica;
     let log_start = handle.log_start();
     let high_watermark = handle.progress().high_watermark;
@@ -66,9 +79,13 @@ fn behind(context: &NodeContext, reader: &PartitionReader, place: LogPlace, pass
     let (first, since) = reader.blocking_first_visible(next.max(passed)..high_watermark);
     let offsets = high_watermark.0.saturating_sub(next.0);
     // If the records can't be counted, every offset counts, so that lag is never too low.
-    let records =
-        if offsets > 0 { handle.reader().and_then(|log| log.count_records(first..high_watermark).ok()) } else { None };
-    let records = records.map(|records| records.saturating_sub(context.skipped_in(handle, first..high_watermark)));
+    let records = if offsets > 0 {
+        handle.reader().and_then(|log| log.count_records(first..high_watermark).ok())
+    } else {
+        None
+    };
+    let records = records
+        .map(|records| records.saturating_sub(context.skipped_in(handle, first..high_watermark)));
     UnreadRecords {
         place: Some(place),
         log_start: log_start.0,
@@ -81,13 +98,22 @@ fn behind(context: &NodeContext, reader: &PartitionReader, place: LogPlace, pass
 
 /// Like [`here`], for the whole cluster. Asks every node that has a replica, and leaves out places
 /// whose leader doesn't answer.
-pub async fn find(context: &Arc<NodeContext>, places: BTreeSet<Place>) -> BTreeMap<Place, UnreadRecords> {
+pub async fn find(
+    context: &Arc<NodeContext>,
+    places: BTreeSet<Place>,
+) -> BTreeMap<Place, UnreadRecords> {
     let catalogue = context.catalogue();
     let mut by_node: BTreeMap<NodeId, Vec<LogPlace>> = BTreeMap::new();
     for (log, offset) in places {
-        let holders = catalogue.partition_of_log(log).map(|partition| partition.holders.as_slice()).unwrap_or_default();
+        let holders = catalogue
+            .partition_of_log(log)
+            .map(|partition| partition.holders.as_slice())
+            .unwrap_or_default();
         for replica in holders {
-            by_node.entry(replica.node()).or_default().push(LogPlace { log: log.0, offset: offset.0 });
+            by_node
+                .entry(replica.node())
+                .or_default()
+                .push(LogPlace { log: log.0, offset: offset.0 });
         }
     }
     let own = by_node.remove(&context.node_id()).unwrap_or_default();

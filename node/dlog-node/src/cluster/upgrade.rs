@@ -45,11 +45,15 @@ pub async fn levels(context: &Arc<NodeContext>) -> Levels {
 
 /// The feature level of a new cluster: the lowest among its founders. A founder that doesn't answer
 /// is assumed to run the previous version.
-pub async fn founding_level(context: &Arc<NodeContext>, founders: impl Iterator<Item = NodeId>) -> u32 {
+pub async fn founding_level(
+    context: &Arc<NodeContext>,
+    founders: impl Iterator<Item = NodeId>,
+) -> u32 {
     let founders: Vec<NodeId> = founders.collect();
     let asked = Instant::now();
     loop {
-        let levels = levels_of(&report::gather_of(context, founders.iter().copied(), &question()).await);
+        let levels =
+            levels_of(&report::gather_of(context, founders.iter().copied(), &question()).await);
         if let Some(all) = levels.into_values().collect::<Option<Vec<u32>>>() {
             return all.into_iter().min().unwrap_or(LEVEL_BEFORE);
         }
@@ -66,7 +70,10 @@ fn question() -> NodeReportRequest {
 }
 
 fn levels_of(reports: &BTreeMap<NodeId, Option<NodeReportResponse>>) -> Levels {
-    reports.iter().map(|(node, report)| (*node, report.as_ref().map(|report| report.level))).collect()
+    reports
+        .iter()
+        .map(|(node, report)| (*node, report.as_ref().map(|report| report.level)))
+        .collect()
 }
 
 /// The feature level after the upgrade is finished; the current one if there is nothing to finish.
@@ -79,10 +86,11 @@ pub fn finished_level(catalogue: &Catalogue, levels: &Levels) -> Result<u32, Err
         return Ok(catalogue.level());
     }
     let refused = |text| Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
-    let behind = catalogue.nodes().find_map(|info| match levels.get(&info.node).copied().flatten() {
-        Some(level) if level == newest => None,
-        said => Some((info, said)),
-    });
+    let behind =
+        catalogue.nodes().find_map(|info| match levels.get(&info.node).copied().flatten() {
+            Some(level) if level == newest => None,
+            said => Some((info, said)),
+        });
     match behind {
         None => Ok(newest),
         Some((info, Some(_))) => refused(format!(
@@ -109,22 +117,35 @@ mod tests {
     fn an_upgrade_is_finished_once_every_node_says_that_it_has_it() {
         let catalogue = catalogue();
         let finish = |levels: [Option<u32>; 3]| {
-            finished_level(&catalogue, &(1..).map(NodeId).zip(levels).collect()).map_err(|error| error.message)
+            finished_level(&catalogue, &(1..).map(NodeId).zip(levels).collect())
+                .map_err(|error| error.message)
         };
         let reached = catalogue.level();
         let [now, more, most] = [0, 1, 2].map(|by| Some(reached + by));
         assert_eq!(finish([most; 3]), Ok(reached + 2));
         assert_eq!(finish([now, None, now]), Ok(reached), "nobody knows more");
-        assert!(finish([most, more, most]).expect_err("one is older").contains("node n2 runs dlog"));
-        assert!(finish([most, most, None]).expect_err("one is silent").contains("node n3 doesn't answer"));
+        assert!(
+            finish([most, more, most]).expect_err("one is older").contains("node n2 runs dlog")
+        );
+        assert!(
+            finish([most, most, None])
+                .expect_err("one is silent")
+                .contains("node n3 doesn't answer")
+        );
     }
 
     #[test]
     fn what_an_older_node_does_not_know_is_not_said() {
         let old = Catalogue::new();
         let admit = CommandBody::AdmitNode(AdmitNode::default());
-        assert_eq!(check_level(&old, &admit).expect_err("older nodes").code, ErrorCode::Unsupported);
-        assert_eq!(check_level(&old, &CommandBody::AllocateProducerIds(AllocateProducerIds { count: 1 })), Ok(()));
+        assert_eq!(
+            check_level(&old, &admit).expect_err("older nodes").code,
+            ErrorCode::Unsupported
+        );
+        assert_eq!(
+            check_level(&old, &CommandBody::AllocateProducerIds(AllocateProducerIds { count: 1 })),
+            Ok(())
+        );
         assert_eq!(check_level(&catalogue(), &admit), Ok(()));
     }
 }

@@ -44,12 +44,15 @@ pub async fn keep_healthy(context: Arc<NodeContext>) {
         let observed = absences.update(&status, Instant::now());
         let Some(set) = improve(&context.catalogue(), &observed) else { continue };
         let name = |node| context.replicas.names.of_node(node);
-        let voters = set.nodes.iter().map(|node| name(NodeId(*node))).collect::<Vec<_>>().join(", ");
+        let voters =
+            set.nodes.iter().map(|node| name(NodeId(*node))).collect::<Vec<_>>().join(", ");
         let lost = observed.lost.iter().map(|node| name(*node)).collect::<Vec<_>>().join(", ");
         tracing::info!(voters, lost, "changing the voters of the metadata group");
         let command = command(CommandBody::SetMetadataVoters(set));
         match context.group_zero.execute(&command, TIMEOUT).await {
-            Ok(CommandOutcome::Rejected(rejection)) => tracing::debug!(%rejection, "a change of voters was rejected"),
+            Ok(CommandOutcome::Rejected(rejection)) => {
+                tracing::debug!(%rejection, "a change of voters was rejected")
+            }
             Ok(_) => {}
             Err(error) => tracing::debug!(%error, "a change of voters failed; it will be retried"),
         }
@@ -60,7 +63,9 @@ pub async fn keep_healthy(context: Arc<NodeContext>) {
 fn led_here(context: &NodeContext) -> Option<Status> {
     context.shards.iter().find_map(|shard| {
         let statuses = shard.status.lock().expect("no holder panics");
-        let leads = |status: &&Status| status.log == LogId::GROUP_ZERO && status.progress.role == Role::Leader;
+        let leads = |status: &&Status| {
+            status.log == LogId::GROUP_ZERO && status.progress.role == Role::Leader
+        };
         statuses.values().find(leads).cloned()
     })
 }

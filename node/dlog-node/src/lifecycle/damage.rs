@@ -14,7 +14,11 @@ use std::path::Path;
 ///
 /// # Errors
 /// [`StorageError::Corrupt`], and the disk's errors.
-pub fn check_shards(disk: &OsDisk, identity: &Identity, applied: LogIndex) -> Result<(), StorageError> {
+pub fn check_shards(
+    disk: &OsDisk,
+    identity: &Identity,
+    applied: LogIndex,
+) -> Result<(), StorageError> {
     let has_run = applied > LogIndex::ZERO || disk.modified(identity::SPARE_FILE).is_ok();
     for shard in 0..identity.shards {
         if has_run && is_shard_empty(disk, ShardId(shard))? {
@@ -48,5 +52,8 @@ pub(super) fn explain(error: anyhow::Error, config: &NodeConfig) -> anyhow::Erro
     if !is_damage {
         return error;
     }
-    StartError::needs_operator(format!("{error:#}\nnext: {}", ways_back(&config.data_dir, &config.name)))
+    StartError::needs_operator(format!(
+        "{error:#}\nnext: {}",
+        ways_back(&config.data_dir, &config.name)
+    ))
 }

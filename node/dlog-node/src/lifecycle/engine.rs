@@ -74,9 +74,15 @@ pub struct EngineThreads {
 struct Background(mpsc::Sender<()>, JoinHandle<()>);
 
 impl Background {
-    fn spawn(name: &str, run: impl FnOnce(mpsc::Receiver<()>) + Send + 'static) -> std::io::Result<Background> {
+    fn spawn(
+        name: &str,
+        run: impl FnOnce(mpsc::Receiver<()>) + Send + 'static,
+    ) -> std::io::Result<Background> {
         let (sender, stop) = mpsc::channel();
-        Ok(Background(sender, std::thread::Builder::new().name(name.to_owned()).spawn(move || run(stop))?))
+        Ok(Background(
+            sender,
+            std::thread::Builder::new().name(name.to_owned()).spawn(move || run(stop))?,
+        ))
     }
 
     fn stop(self) -> std::thread::Result<()> {
@@ -130,8 +136,10 @@ pub fn start(
     let trash = Trash::open(disk.clone(), space.ample_from().saturating_mul(2));
     let trash = Background::spawn("dlog-trash", move |stop| trash.run(&stop))?;
     let memory = config.memory.of_shard(identity.shards);
-    let (inboxes, queues): (Vec<Inbox>, Vec<_>) = (0..identity.shards).map(|_| Inbox::sized(memory.received)).unzip();
-    let (disk_senders, disk_queues): (Vec<_>, Vec<_>) = (0..identity.shards).map(|_| mpsc::channel()).unzip();
+    let (inboxes, queues): (Vec<Inbox>, Vec<_>) =
+        (0..identity.shards).map(|_| Inbox::sized(memory.received)).unzip();
+    let (disk_senders, disk_queues): (Vec<_>, Vec<_>) =
+        (0..identity.shards).map(|_| mpsc::channel()).unzip();
     let group_zero = group_zero_replica(identity.node);
     let database = open_state(config, identity, disk)?;
     let store = database.of_group_zero()?;
@@ -139,7 +147,8 @@ pub fn start(
     let mut found = coordinators.found()?;
     found.insert(group_zero, StateFound { applied: store.applied(), origin: store.origin()? });
     let group_zero_inbox = inboxes[shard_of(group_zero, inboxes.len())].clone();
-    let (machine, catalogue, applied) = CatalogueMachine::new(store, group_zero_inbox, disk_senders.clone())?;
+    let (machine, catalogue, applied) =
+        CatalogueMachine::new(store, group_zero_inbox, disk_senders.clone())?;
     check_catalogue(config, &catalogue.borrow())?;
     crate::base::journal_dir::settle(config, identity, disk, catalogue.borrow().level())?;
     let replicas = open_replicas(config, identity, disk, (&catalogue, &applied), metrics)?;
@@ -177,9 +186,14 @@ pub fn start(
         shards.push(started.threads);
     }
     with_room(disk, (0..identity.shards).map(ShardId), || save_spare(disk, "", identity))?;
-    let standing_ids: BTreeSet<ReplicaId> = standing.iter().map(|local: &LocalReplica| local.replica).collect();
+    let standing_ids: BTreeSet<ReplicaId> =
+        standing.iter().map(|local: &LocalReplica| local.replica).collect();
     coordinators.keep(|replica| standing_ids.contains(&replica))?;
-    let states = StatesMachine { states: coordinators.clone(), inboxes: inboxes.clone(), disks: disk_senders.clone() };
+    let states = StatesMachine {
+        states: coordinators.clone(),
+        inboxes: inboxes.clone(),
+        disks: disk_senders.clone(),
+    };
     let apply_handles = [
         spawn_apply("dlog-apply", machine, catalogue_queue, disk_senders.clone())?,
         spawn_apply("dlog-apply-groups", states, coordinators_queue, disk_senders.clone())?,
@@ -190,7 +204,17 @@ pub fn start(
         local.add(start_group_zero(identity, group_zero, &inboxes)?);
     }
     let threads = EngineThreads { shards, synced, apply, apply_handles, scrub, trash };
-    Ok(Engine { clock_agreement, replicas, outboxes, catalogue, applied, coordinators, confirmed, local, threads })
+    Ok(Engine {
+        clock_agreement,
+        replicas,
+        outboxes,
+        catalogue,
+        applied,
+        coordinators,
+        confirmed,
+        local,
+        threads,
+    })
 }
 
 /// The registry of replicas, which is still empty, with the timers of the last run.
@@ -202,17 +226,28 @@ fn open_replicas(
     metrics: &Arc<Metrics>,
 ) -> anyhow::Result<Arc<Replicas>> {
     let reads = CatalogueReads::new(catalogue.clone(), applied.clone());
-    let replicas = Replicas::new(Names::new(catalogue.clone()), reads, Tier::start(config, identity.cluster, metrics)?);
+    let replicas = Replicas::new(
+        Names::new(catalogue.clone()),
+        reads,
+        Tier::start(config, identity.cluster, metrics)?,
+    );
     match timers::load(disk, identity.cluster) {
         Ok(loaded) => *replicas.timers.lock() = loaded,
-        Err(error) => tracing::warn!(%error, "the timers can't be read, so retention may be late by one period"),
+        Err(error) => {
+            tracing::warn!(%error, "the timers can't be read, so retention may be late by one period")
+        }
     }
     Ok(Arc::new(replicas))
 }
 
-fn open_state(config: &NodeConfig, identity: &Identity, disk: &OsDisk) -> anyhow::Result<StateDatabase> {
+fn open_state(
+    config: &NodeConfig,
+    identity: &Identity,
+    disk: &OsDisk,
+) -> anyhow::Result<StateDatabase> {
     let state = config.data_dir.join("state");
-    let database = with_room(disk, (0..identity.shards).map(ShardId), || StateDatabase::open(&state))?;
+    let database =
+        with_room(disk, (0..identity.shards).map(ShardId), || StateDatabase::open(&state))?;
     // Damage that a later read meets would end the node, again after every restart.
     database.check()?;
     super::damage::check_shards(disk, identity, database.of_group_zero()?.applied())?;
@@ -267,7 +302,11 @@ fn space_of(config: &NodeConfig, identity: &Identity) -> SpaceOptions {
 }
 
 /// The first start of group 0 here: its members follow from the bootstrap set alone.
-fn start_group_zero(identity: &Identity, replica: ReplicaId, inboxes: &[Inbox]) -> anyhow::Result<LocalReplica> {
+fn start_group_zero(
+    identity: &Identity,
+    replica: ReplicaId,
+    inboxes: &[Inbox],
+) -> anyhow::Result<LocalReplica> {
     let members = crate::cluster::bootstrap::set_of(identity)?.group_zero();
     let preferred = members.voters.first() == Some(&replica);
     inboxes[shard_of(replica, inboxes.len())].send(ShardMessage::Start(NewReplica {

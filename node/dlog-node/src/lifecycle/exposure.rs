@@ -29,7 +29,9 @@ pub fn begin(config: &NodeConfig, auth: &Auth, catalogue: &Catalogue, identity: 
 /// A node that was restarted without its usual settings would only say that it waits for the others.
 fn warn_if_only_local(config: &NodeConfig, catalogue: &Catalogue) {
     if is_local(host_of(&config.peer_advertise))
-        && let Some(other) = catalogue.nodes().find(|it| it.name != config.name && !is_local(host_of(&it.peer_address)))
+        && let Some(other) = catalogue
+            .nodes()
+            .find(|it| it.name != config.name && !is_local(host_of(&it.peer_address)))
     {
         tracing::warn!(
             "the peer address is {}, which {} at {} can't reach from another machine: is --peer-listen or --config \

@@ -35,7 +35,11 @@ impl Formation {
             }
             None => draw(config, disk)?,
         };
-        let state = Arc::new(BootstrapState::new(&identity, &config.initial_cluster, config.tls_to_peers()));
+        let state = Arc::new(BootstrapState::new(
+            &identity,
+            &config.initial_cluster,
+            config.tls_to_peers(),
+        ));
         Ok(Formation { identity, state })
     }
 
@@ -105,7 +109,9 @@ fn check_known(config: &NodeConfig, disk: &OsDisk, identity: &Identity) -> anyho
 fn lists_founders(config: &NodeConfig, identity: &Identity) -> bool {
     let list = &config.initial_cluster;
     let founders = &identity.bootstrap;
-    list.is_empty() || (list.len() == founders.len() && founders.iter().all(|member| list.contains_key(&member.name)))
+    list.is_empty()
+        || (list.len() == founders.len()
+            && founders.iter().all(|member| list.contains_key(&member.name)))
 }
 
 /// Whether this node joined later, or has met one that did. `--initial-cluster` may then list the
@@ -119,9 +125,13 @@ fn draw(config: &NodeConfig, disk: &OsDisk) -> anyhow::Result<Identity> {
     let entries = disk.list("")?;
     // Hidden files are left by others in any folder (.gitkeep, .DS_Store, .snapshot); none is
     // dlog's. An incomplete identity comes from a crash, and no other node knows it.
-    let expected =
-        |name: &str| name.starts_with('.') || matches!(name, "lock" | "lost+found") || identity::is_unfinished(name);
-    let foreign: Vec<&str> = entries.iter().map(String::as_str).filter(|name| !expected(name)).collect();
+    let expected = |name: &str| {
+        name.starts_with('.')
+            || matches!(name, "lock" | "lost+found")
+            || identity::is_unfinished(name)
+    };
+    let foreign: Vec<&str> =
+        entries.iter().map(String::as_str).filter(|name| !expected(name)).collect();
     if !foreign.is_empty() {
         bail!(StartError::needs_operator(format!(
             "the data directory {} isn't empty ({}) but has no identity file: it is not a dlog data directory, or it \
@@ -149,6 +159,8 @@ fn draw(config: &NodeConfig, disk: &OsDisk) -> anyhow::Result<Identity> {
 pub fn known_addresses(config: &NodeConfig, identity: &Identity) -> Vec<(NodeId, String)> {
     let numbered = (1u32..).zip(&identity.bootstrap);
     numbered
-        .filter_map(|(number, member)| Some((NodeId(number), config.initial_cluster.get(&member.name)?.clone())))
+        .filter_map(|(number, member)| {
+            Some((NodeId(number), config.initial_cluster.get(&member.name)?.clone()))
+        })
         .collect()
 }

@@ -52,8 +52,12 @@ pub struct Connected<'a> {
 impl AddressBook {
     /// The book of the node that runs this start at this address.
     pub fn new(own: NodeId, boot: Boot, address: &str) -> AddressBook {
-        let entry = Entry { found: Some(address.to_string()), connected: Some(boot), ..Entry::default() };
-        AddressBook { by_node: RwLock::new(BTreeMap::from([(own, entry)])), generation: AtomicU64::new(0) }
+        let entry =
+            Entry { found: Some(address.to_string()), connected: Some(boot), ..Entry::default() };
+        AddressBook {
+            by_node: RwLock::new(BTreeMap::from([(own, entry)])),
+            generation: AtomicU64::new(0),
+        }
     }
 
     fn read(&self) -> RwLockReadGuard<'_, BTreeMap<NodeId, Entry>> {
@@ -68,7 +72,9 @@ impl AddressBook {
     pub fn get(&self, node: NodeId) -> Option<String> {
         let by_node = self.read();
         let entry = by_node.get(&node)?;
-        let is_free = |address: &&String| by_node.values().all(|other| other.found.as_ref() != Some(*address));
+        let is_free = |address: &&String| {
+            by_node.values().all(|other| other.found.as_ref() != Some(*address))
+        };
         entry.found.as_ref().or_else(|| entry.addresses().find(is_free)).cloned()
     }
 
@@ -86,7 +92,8 @@ impl AddressBook {
 
     /// The node that is connected at an address. That may be this one.
     pub fn node_at(&self, address: &str) -> Option<NodeId> {
-        let is_there = |entry: &Entry| entry.connection().is_some_and(|(found, _)| found == address);
+        let is_there =
+            |entry: &Entry| entry.connection().is_some_and(|(found, _)| found == address);
         self.read().iter().find(|(_, entry)| is_there(entry)).map(|(node, _)| *node)
     }
 
@@ -138,7 +145,10 @@ impl AddressBook {
 
     /// The connected nodes, and this one, with their addresses.
     pub fn connections(&self) -> Vec<(NodeId, String)> {
-        self.read().iter().filter_map(|(node, entry)| Some((*node, entry.connection()?.0.clone()))).collect()
+        self.read()
+            .iter()
+            .filter_map(|(node, entry)| Some((*node, entry.connection()?.0.clone())))
+            .collect()
     }
 
     /// A number that changes whenever [`AddressBook::connections`] gains a node.

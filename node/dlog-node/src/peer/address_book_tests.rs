@@ -24,7 +24,11 @@ fn a_hint_is_used_only_once_the_node_has_answered_there() {
     let connected = book.connect(N2, BOOT, "new:1");
     book.set_registered(N2, "b:1");
     book.hint(N2, "false:1");
-    assert_eq!(book.get(N2).as_deref(), Some("new:1"), "neither the catalogue nor a hint leads away");
+    assert_eq!(
+        book.get(N2).as_deref(),
+        Some("new:1"),
+        "neither the catalogue nor a hint leads away"
+    );
     assert_eq!(book.connections(), [(NodeId(1), "a:1".to_string()), (N2, "new:1".to_string())]);
 
     drop(connected);

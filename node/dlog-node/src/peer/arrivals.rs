@@ -31,7 +31,9 @@ pub struct Arrivals {
 impl Arrivals {
     /// Adds the arrival times for a message to its `bundle`.
     pub fn add(&self, message: &PeerMessage, bundle: &mut v1::StreamBundle) {
-        let (Some(first), Some(last)) = (message.entries.first(), message.entries.last()) else { return };
+        let (Some(first), Some(last)) = (message.entries.first(), message.entries.last()) else {
+            return;
+        };
         if last.index > message.commit || matches!(self.agreement.verdict(), Verdict::Differs(_)) {
             return;
         }
@@ -41,10 +43,13 @@ impl Arrivals {
         let wall = wall_clock();
         let own_counts = self.own_times_count(message.log);
         let vouch = |end, own| {
-            let confirmed = ages.age(end, now).map(|age| TimestampMs(wall.0.saturating_sub_unsigned(age)));
+            let confirmed =
+                ages.age(end, now).map(|age| TimestampMs(wall.0.saturating_sub_unsigned(age)));
             confirmed.or(own_counts.then_some(own))
         };
-        let arrivals = handle.reader().map(|reader| reader.arrivals(first.index, (last.index, last.term), vouch));
+        let arrivals = handle
+            .reader()
+            .map(|reader| reader.arrivals(first.index, (last.index, last.term), vouch));
         bundle.arrivals.extend(arrivals.into_iter().flatten().map(|arrival| v1::Arrival {
             to: message.to.0,
             index: arrival.index.0,
@@ -57,17 +62,26 @@ impl Arrivals {
     /// Whether there is nobody to confirm this replica's times.
     fn own_times_count(&self, log: LogId) -> bool {
         let catalogue = self.catalogue.borrow();
-        catalogue.level() < LEVEL_OF_AGES || catalogue.partition_of_log(log).is_some_and(|it| it.intended.len() == 1)
+        catalogue.level() < LEVEL_OF_AGES
+            || catalogue.partition_of_log(log).is_some_and(|it| it.intended.len() == 1)
     }
 }
 
 /// The arrival times in a bundle, for replicas of node `own`.
-pub fn unpack(own: NodeId, bundle: &v1::StreamBundle) -> impl Iterator<Item = (ReplicaId, Arrival)> {
-    let here = bundle.arrivals.iter().filter(move |arrival| ReplicaId(arrival.to).node() == own && arrival.at_ms >= 0);
+pub fn unpack(
+    own: NodeId,
+    bundle: &v1::StreamBundle,
+) -> impl Iterator<Item = (ReplicaId, Arrival)> {
+    let here = bundle
+        .arrivals
+        .iter()
+        .filter(move |arrival| ReplicaId(arrival.to).node() == own && arrival.at_ms >= 0);
     here.map(|arrival| {
         let index = LogIndex(arrival.index);
         let term = Term(arrival.term);
-        let at = arrival.age_ms.map_or(arrival.at_ms, |age| wall_clock().0.saturating_sub_unsigned(age).max(0));
+        let at = arrival
+            .age_ms
+            .map_or(arrival.at_ms, |age| wall_clock().0.saturating_sub_unsigned(age).max(0));
         (ReplicaId(arrival.to), Arrival { index, term, at: TimestampMs(at) })
     })
 }

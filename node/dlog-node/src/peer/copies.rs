@@ -18,7 +18,11 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// A permanent refusal if the earlier start answers a call now: a directory is locked while it is
 /// used, so the two can't have the same. Otherwise `unavailable`, since the connection to a machine
 /// that has failed lasts a few seconds longer.
-pub async fn refuse(check: &HelloCheck, peers: &PeerPool, hello: &v1::Hello) -> Result<(), HelloRefusal> {
+pub async fn refuse(
+    check: &HelloCheck,
+    peers: &PeerPool,
+    hello: &v1::Hello,
+) -> Result<(), HelloRefusal> {
     let node = NodeId(hello.node_id);
     let name = &hello.name;
     let Some((address, running)) = peers.book().connection(node) else {
@@ -30,10 +34,15 @@ pub async fn refuse(check: &HelloCheck, peers: &PeerPool, hello: &v1::Hello) -> 
     let request = v1::NodeReportRequest { totals_only: true, ..v1::NodeReportRequest::default() };
     let answer = peers.report(node, request, ASK_TIMEOUT).await;
     let refusal = |code, text: String, start| {
-        Err(HelloRefusal { error: Box::new(ErrorDetail::rejected(code, Stage::Connection, text)), start })
+        Err(HelloRefusal {
+            error: Box::new(ErrorDetail::rejected(code, Stage::Connection, text)),
+            start,
+        })
     };
     if answer.is_ok_and(|report| report.boot_number == running.number) {
-        let text = format!("node {name} is still running at {address}, so this is a copy of its directory");
+        let text = format!(
+            "node {name} is still running at {address}, so this is a copy of its directory"
+        );
         let v1::Hello { node_id, boot_number, boot_value, .. } = *hello;
         let start = v1::RefusedStart { node_id, boot_number, boot_value, removed: false };
         return refusal(ErrorCode::WrongCluster, text, Some(start));

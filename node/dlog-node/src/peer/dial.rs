@@ -58,13 +58,16 @@ pub async fn dial(
     address: &str,
     priority: StreamPriority,
 ) -> Result<Dialed, Down> {
-    let (transport, (mut notices, mut bundles)) = connect(address, auth.tls_to_peers().as_ref()).await?;
+    let (transport, (mut notices, mut bundles)) =
+        connect(address, auth.tls_to_peers().as_ref()).await?;
     let first = PeerBundle { hello: Some(check.own(priority)), ..PeerBundle::default() };
     let sent = Instant::now();
     bundles.send(&first).await.map_err(|error| ended(&error))?;
     let answer = timeout(HELLO_TIMEOUT, notices.next::<Welcome>()).await;
     let round_trip = sent.elapsed();
-    let first = answer.map_err(|_| format!("{address} did not answer the hello"))?.map_err(|error| ended(&error))?;
+    let first = answer
+        .map_err(|_| format!("{address} did not answer the hello"))?
+        .map_err(|error| ended(&error))?;
     let first = first.ok_or("the peer ended the stream")?;
     let name = first.hello.as_ref().map(|hello| hello.name.as_str());
     auth.admit_node(&transport, name).map_err(|error| Down::refused(error.message))?;
@@ -75,7 +78,8 @@ pub async fn dial(
         let is_passing = error.code == u32::from(ErrorCode::Unavailable.number());
         return Err(Down { refused: !is_passing, ..error.message.as_str().into() });
     }
-    let hello = first.hello.ok_or_else(|| Down::refused("the stream doesn't begin with a hello"))?;
+    let hello =
+        first.hello.ok_or_else(|| Down::refused("the stream doesn't begin with a hello"))?;
     check.check_own_journal(peer, &first.reported).map_err(Down::refused)?;
     Ok(Dialed { transport, hello, halves: (notices, bundles), round_trip })
 }
@@ -86,7 +90,9 @@ async fn connect(address: &str, tls: Option<&TlsClient>) -> Result<(Transport, H
         let wire = tls::open(address, tls, ACCEPT_TIMEOUT).await?;
         io::Result::Ok((Transport::of(&wire, None), peer_stream::begin(wire).await?))
     };
-    let begun = timeout(CONNECT_TIMEOUT, begun).await.map_err(|_| format!("the handshake with {address} timed out"))?;
+    let begun = timeout(CONNECT_TIMEOUT, begun)
+        .await
+        .map_err(|_| format!("the handshake with {address} timed out"))?;
     begun.map_err(|error| Down {
         text: format!("{address}: {error}"),
         no_listener: error.kind() == io::ErrorKind::ConnectionRefused,

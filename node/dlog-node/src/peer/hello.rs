@@ -7,7 +7,9 @@ use crate::base::version;
 use crate::shard::ShardHandle;
 use crate::shard::synced::SyncedGroups;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::{Boot, ClusterId, DirectoryId, EarlierBoots, GroupNumber, Identity, NodeId, ShardId, limits};
+use dlog_core::{
+    Boot, ClusterId, DirectoryId, EarlierBoots, GroupNumber, Identity, NodeId, ShardId, limits,
+};
 use dlog_protocol::v1;
 use dlog_replication::{PeerIdentity, PeerRefused, PeerTable};
 use dlog_shard::CommitterMessage;
@@ -77,7 +79,18 @@ impl HelloCheck {
         let unsaved = AtomicBool::new(false);
         let refused = watch::Sender::new(None);
         let level = AtomicU32::new(0);
-        HelloCheck { identity, peer_address, synced, peers, unsaved, saving, disk, shards, refused, level }
+        HelloCheck {
+            identity,
+            peer_address,
+            synced,
+            peers,
+            unsaved,
+            saving,
+            disk,
+            shards,
+            refused,
+            level,
+        }
     }
 
     /// This node's own hello.
@@ -102,8 +115,9 @@ impl HelloCheck {
     /// The answer to a hello that was admitted.
     pub fn welcome(&self, peer: Admitted, priority: v1::StreamPriority) -> v1::Welcome {
         let reported = self.peers.lock().expect("no holder panics").reported(peer.node).into_iter();
-        let reported =
-            reported.map(|(shard, group)| v1::SyncedGroup { shard: shard.0.into(), group: group.0 }).collect();
+        let reported = reported
+            .map(|(shard, group)| v1::SyncedGroup { shard: shard.0.into(), group: group.0 })
+            .collect();
         v1::Welcome { hello: Some(self.own(priority)), reported, ..v1::Welcome::default() }
     }
 
@@ -112,7 +126,11 @@ impl HelloCheck {
     ///
     /// # Errors
     /// The reason.
-    pub fn check_own_journal(&self, peer: &str, reported: &[v1::SyncedGroup]) -> Result<(), String> {
+    pub fn check_own_journal(
+        &self,
+        peer: &str,
+        reported: &[v1::SyncedGroup],
+    ) -> Result<(), String> {
         if groups_of(reported).all(|(shard, group)| self.synced.has(shard, group)) {
             return Ok(());
         }
@@ -153,9 +171,9 @@ impl HelloCheck {
             );
             return Err(refuse(text, None));
         }
-        let verdict = self
-            .admit(&peer)
-            .map_err(|error| refuse(format!("can't record the start of node {}: {error}", peer.node), None))?;
+        let verdict = self.admit(&peer).map_err(|error| {
+            refuse(format!("can't record the start of node {}: {error}", peer.node), None)
+        })?;
         verdict.map_err(|refused| {
             let start = v1::RefusedStart {
                 node_id: hello.node_id,
@@ -273,7 +291,9 @@ impl HelloCheck {
     /// have lost something that was acked.
     pub fn note_refused(&self, peer: &str, start: &v1::RefusedStart, text: &str) {
         let Identity { node, boot, .. } = &self.identity;
-        if (start.node_id, start.boot_number, start.boot_value) != (node.0, boot.number, boot.random) {
+        if (start.node_id, start.boot_number, start.boot_value)
+            != (node.0, boot.number, boot.random)
+        {
             tracing::warn!(node = peer, ?start, "a peer refused a different start of this node");
             return;
         }
@@ -304,7 +324,9 @@ impl HelloCheck {
 /// Reads a hello, if its ids have the right lengths.
 fn peer_of(hello: &v1::Hello) -> Result<PeerIdentity, String> {
     let id = |bytes: &[u8], what: &str| -> Result<[u8; 16], String> {
-        bytes.try_into().map_err(|_| format!("node {} sent a {what} id that is not 16 bytes long", hello.name))
+        bytes
+            .try_into()
+            .map_err(|_| format!("node {} sent a {what} id that is not 16 bytes long", hello.name))
     };
     Ok(PeerIdentity {
         cluster: ClusterId(id(&hello.cluster_id, "cluster")?),
@@ -319,8 +341,11 @@ fn peer_of(hello: &v1::Hello) -> Result<PeerIdentity, String> {
 
 /// The groups of shards that a node may have.
 fn groups_of(synced: &[v1::SyncedGroup]) -> impl Iterator<Item = (ShardId, GroupNumber)> {
-    let shard = |number: u32| u16::try_from(number).ok().filter(|number| *number < limits::SHARDS_MAX);
-    synced.iter().filter_map(move |messages| Some((ShardId(shard(messages.shard)?), GroupNumber(messages.group))))
+    let shard =
+        |number: u32| u16::try_from(number).ok().filter(|number| *number < limits::SHARDS_MAX);
+    synced.iter().filter_map(move |messages| {
+        Some((ShardId(shard(messages.shard)?), GroupNumber(messages.group)))
+    })
 }
 
 #[cfg(test)]

@@ -35,10 +35,14 @@ async fn a_copy_of_the_same_boot_is_refused_and_learns_it() {
     let dir = tempfile::tempdir().expect("a folder");
     let (judge, before) = (node(&dir, 1, 1, [0, 0]), node(&dir, 2, 5, [10, 20]));
     let peer = judge.check(Some(&hello(&before))).expect("a first boot");
-    judge.note_synced(peer, &[v1::SyncedGroup { shard: 1, group: 23 }, v1::SyncedGroup { shard: 70_000, group: 1 }]);
+    judge.note_synced(
+        peer,
+        &[v1::SyncedGroup { shard: 1, group: 23 }, v1::SyncedGroup { shard: 70_000, group: 1 }],
+    );
     let restarted = node(&dir, 2, 7, [10, 23]);
     let copy = node(&dir, 2, 6, [10, 22]);
-    let HelloRefusal { error, start } = judge.check(Some(&hello(&copy))).expect_err("it has less than it told");
+    let HelloRefusal { error, start } =
+        judge.check(Some(&hello(&copy))).expect_err("it has less than it told");
     assert!(error.message.contains("had reported group 23 as synced"), "{error}");
     // It is told which start is meant, and ends only for its own.
     let start = start.expect("it is refused for good");
@@ -74,7 +78,8 @@ fn a_foreign_node_is_refused_but_not_for_good() {
 #[tokio::test]
 async fn a_process_that_is_resumed_from_a_snapshot_ends() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (judge, original, resumed) = (node(&dir, 1, 1, [0, 0]), node(&dir, 2, 5, [10, 20]), node(&dir, 2, 5, [10, 20]));
+    let (judge, original, resumed) =
+        (node(&dir, 1, 1, [0, 0]), node(&dir, 2, 5, [10, 20]), node(&dir, 2, 5, [10, 20]));
     let peer = judge.check(Some(&hello(&original))).expect("a first boot");
     original.synced().note(ShardId(1), GroupNumber(23));
     judge.note_synced(peer, &[v1::SyncedGroup { shard: 1, group: 23 }]);

@@ -48,7 +48,9 @@ impl Introduction {
             }
             match dial(&self.auth, &self.hello, &peer, &address, StreamPriority::Bulk).await {
                 Ok(Dialed { halves: (notices, bundles), .. }) => bundles.finish(notices).await,
-                Err(down) => tracing::debug!(address, error = down.text, "no node has accepted a greeting"),
+                Err(down) => {
+                    tracing::debug!(address, error = down.text, "no node has accepted a greeting")
+                }
             }
         }
     }

@@ -65,7 +65,10 @@ impl LinkWatch {
             let up_since = Instant::now();
             let round_trips = [round_trip; 3];
             state.ended.remove(&node);
-            state.peers.insert(node, Peer { up_since, round_trips, bulk_failed: None, suspect_links: 0, state: None });
+            state.peers.insert(
+                node,
+                Peer { up_since, round_trips, bulk_failed: None, suspect_links: 0, state: None },
+            );
         }
     }
 
@@ -140,16 +143,29 @@ impl LinkWatch {
     }
 
     pub fn peer_states(&self) -> BTreeMap<NodeId, PeerState> {
-        self.state().peers.iter().filter_map(|(node, peer)| Some((*node, peer.state.clone()?))).collect()
+        self.state()
+            .peers
+            .iter()
+            .filter_map(|(node, peer)| Some((*node, peer.state.clone()?)))
+            .collect()
     }
 
     /// The last command that the catalogue of a connected peer has.
     pub fn newest_catalogue(&self) -> LogIndex {
-        self.state().peers.values().filter_map(|peer| Some(peer.state.as_ref()?.catalogue)).max().unwrap_or_default()
+        self.state()
+            .peers
+            .values()
+            .filter_map(|peer| Some(peer.state.as_ref()?.catalogue))
+            .max()
+            .unwrap_or_default()
     }
 
     pub fn is_peer_behind(&self, node: NodeId) -> bool {
-        self.state().peers.get(&node).and_then(|peer| peer.state.as_ref()).is_some_and(|state| state.is_behind)
+        self.state()
+            .peers
+            .get(&node)
+            .and_then(|peer| peer.state.as_ref())
+            .is_some_and(|state| state.is_behind)
     }
 
     pub fn is_behind(&self) -> bool {
@@ -179,7 +195,8 @@ impl LinkWatch {
     pub fn avoided(&self, now: MonotonicTime) -> Vec<NodeId> {
         let state = self.state();
         let own = state.links.suspect(now);
-        let avoided = state.peers.iter().filter(|(node, peer)| avoids(&own, **node, peer.suspect_links));
+        let avoided =
+            state.peers.iter().filter(|(node, peer)| avoids(&own, **node, peer.suspect_links));
         avoided.map(|(node, _)| *node).collect()
     }
 

@@ -19,7 +19,9 @@ use crate::shard::outbox::{FULL_BUNDLE_BYTES, OutboxEnd, OutboxItem, Priority};
 use crate::shard::synced::Reported;
 use dlog_core::NodeId;
 use dlog_protocol::peer_stream::fields::Fields;
-use dlog_protocol::peer_stream::{BEAT_INTERVAL, MessageReader, MessageWriter, ReadHalf, WriteHalf};
+use dlog_protocol::peer_stream::{
+    BEAT_INTERVAL, MessageReader, MessageWriter, ReadHalf, WriteHalf,
+};
 use dlog_protocol::v1::{Hello, StateNotice, StreamBundle, StreamPriority};
 use dlog_replication::Catalogue;
 use std::sync::Arc;
@@ -85,10 +87,15 @@ impl Outgoing {
                 self.note_down(&mut link, &"no address is known".into());
             }
             for (tried, address) in addresses.iter().enumerate() {
-                let Err(down) = self.connect_and_send(address, &mut queue, &mut link).await else { return };
+                let Err(down) = self.connect_and_send(address, &mut queue, &mut link).await else {
+                    return;
+                };
                 let was_up = link.is_up;
                 // A closed port at a mere guess doesn't show that the process has ended.
-                self.note_down(&mut link, &Down { no_listener: down.no_listener && tried == 0, ..down });
+                self.note_down(
+                    &mut link,
+                    &Down { no_listener: down.no_listener && tried == 0, ..down },
+                );
                 if was_up {
                     backoff = BACKOFF_FIRST;
                     break;
@@ -113,7 +120,9 @@ impl Outgoing {
         self.log_down(link, down);
         self.links.note_down(self.node, self.priority);
         // All its messages were delivered before its streams count as closed.
-        let has_ended = down.no_listener && self.priority == Priority::Consensus && !self.presence.has(self.node);
+        let has_ended = down.no_listener
+            && self.priority == Priority::Consensus
+            && !self.presence.has(self.node);
         if has_ended {
             self.links.note_ended(self.node);
         }
@@ -145,12 +154,19 @@ impl Outgoing {
     }
 
     /// `Ok` when the queue is closed, else why the stream ended.
-    async fn connect_and_send(&self, address: &str, queue: &mut OutboxEnd, link: &mut Link) -> Result<(), Down> {
+    async fn connect_and_send(
+        &self,
+        address: &str,
+        queue: &mut OutboxEnd,
+        link: &mut Link,
+    ) -> Result<(), Down> {
         let priority = match self.priority {
             Priority::Consensus => StreamPriority::Consensus,
             Priority::Bulk => StreamPriority::Bulk,
         };
-        let dialed = dial(&self.auth, &self.hello, &self.names.of_node(self.node), address, priority).await?;
+        let dialed =
+            dial(&self.auth, &self.hello, &self.names.of_node(self.node), address, priority)
+                .await?;
         let Dialed { transport, hello, halves: (mut notices, mut bundles), round_trip } = dialed;
         let peer = self.admit(address, &transport, &hello)?;
         link.is_up = true;
@@ -179,10 +195,15 @@ impl Outgoing {
     /// since it may be a copy of a node that runs.
     fn admit(&self, address: &str, transport: &Transport, hello: &Hello) -> Result<Admitted, Down> {
         if hello.node_id != self.node.0 {
-            return Err(Down::refused(format!("{address} is node {}, not node {}", hello.node_id, self.node)));
+            return Err(Down::refused(format!(
+                "{address} is node {}, not node {}",
+                hello.node_id, self.node
+            )));
         }
         let name = self.catalogue.borrow().node(self.node).map(|info| info.name.clone());
-        self.auth.admit_node(transport, name.as_deref()).map_err(|error| Down::refused(error.message))?;
+        self.auth
+            .admit_node(transport, name.as_deref())
+            .map_err(|error| Down::refused(error.message))?;
         if self.book.connection(self.node).is_some() && self.hello.is_new_start(hello) {
             return Err("an earlier start of the node is still connected".into());
         }
@@ -232,7 +253,12 @@ impl Outgoing {
                 Ok(Some(StateNotice { error: Some(error), .. })) => {
                     if let Some(times) = self.grouped_log.warns(&error.message) {
                         let node = self.names.of_node(self.node);
-                        tracing::warn!(node, error = error.message, times, "a node rejected a message from this one");
+                        tracing::warn!(
+                            node,
+                            error = error.message,
+                            times,
+                            "a node rejected a message from this one"
+                        );
                     }
                 }
                 Ok(Some(StateNotice { addresses, state, .. })) => {

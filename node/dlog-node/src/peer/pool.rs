@@ -21,9 +21,10 @@ use dlog_protocol::v1::queues_client::QueuesClient;
 use dlog_protocol::v1::transactions_client::TransactionsClient;
 use dlog_protocol::v1::{
     AccessReportRequest, AccessReportResponse, AgesRequest, AgesResponse, CheckTransactionRequest,
-    CheckTransactionResponse, DigestsRequest, DigestsResponse, EchoRequest, EchoResponse, ForwardRequest, LogEnds,
-    LogPlace, NodeReportRequest, NodeReportResponse, ProbeTierRequest, ProbeTierResponse, RelayReportRequest,
-    TierReportRequest, TierReportResponse, UnreadRequest, UnreadResponse, WriteMarkerRequest,
+    CheckTransactionResponse, DigestsRequest, DigestsResponse, EchoRequest, EchoResponse,
+    ForwardRequest, LogEnds, LogPlace, NodeReportRequest, NodeReportResponse, ProbeTierRequest,
+    ProbeTierResponse, RelayReportRequest, TierReportRequest, TierReportResponse, UnreadRequest,
+    UnreadResponse, WriteMarkerRequest,
 };
 use dlog_replication::CommandOutcome;
 use dlog_storage::ClusterId;
@@ -72,8 +73,8 @@ enum Lane {
 /// # Errors
 /// If `address` is no `HOST:PORT`.
 pub fn endpoint(address: &str) -> Result<Endpoint, String> {
-    let endpoint =
-        Endpoint::from_shared(format!("http://{address}")).map_err(|e| format!("{address}: {}", chain(&e)))?;
+    let endpoint = Endpoint::from_shared(format!("http://{address}"))
+        .map_err(|e| format!("{address}: {}", chain(&e)))?;
     Ok(endpoint
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
@@ -99,7 +100,12 @@ pub async fn connect(address: &str, tls: Option<&TlsClient>) -> Result<Channel, 
 }
 
 impl PeerPool {
-    pub fn new(cluster: ClusterId, node: NodeId, book: Arc<AddressBook>, auth: Arc<Auth>) -> PeerPool {
+    pub fn new(
+        cluster: ClusterId,
+        node: NodeId,
+        book: Arc<AddressBook>,
+        auth: Arc<Auth>,
+    ) -> PeerPool {
         PeerPool { cluster, node, book, auth, links: Arc::default(), channels: Mutex::default() }
     }
 
@@ -192,16 +198,21 @@ impl PeerPool {
     }
 
     fn channel_of(&self, node: NodeId, lane: Lane) -> Result<Channel, ErrorDetail> {
-        let unavailable = |text: String| ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, text);
-        let address = self.book.get(node).ok_or_else(|| unavailable(format!("node {node} has no known address")))?;
+        let unavailable =
+            |text: String| ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, text);
+        let address = self
+            .book
+            .get(node)
+            .ok_or_else(|| unavailable(format!("node {node} has no known address")))?;
         let tls = self.auth.tls_to_peers();
         let mut channels = self.channels.lock().expect("no holder panics");
         let channel = match channels.get(&(address.clone(), lane)) {
             // A new certificate or a revocation needs a new handshake.
             Some((made_with, channel)) if *made_with == tls => channel.clone(),
             _ => {
-                let channel =
-                    endpoint(&address).map_err(unavailable)?.connect_with_connector_lazy(connector(tls.as_ref()));
+                let channel = endpoint(&address)
+                    .map_err(unavailable)?
+                    .connect_with_connector_lazy(connector(tls.as_ref()));
                 channels.insert((address, lane), (tls, channel.clone()));
                 channel
             }
@@ -228,9 +239,11 @@ impl PeerPool {
             timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),
         });
         request.set_timeout(timeout);
-        let answer = client.forward(request).await.map_err(|status| from_status(&status))?.into_inner();
+        let answer =
+            client.forward(request).await.map_err(|status| from_status(&status))?.into_inner();
         let outcome = CommandOutcome::decode(&answer.outcome).ok_or_else(|| {
-            let text = "the metadata leader's answer can't be read: do all nodes run the same version?";
+            let text =
+                "the metadata leader's answer can't be read: do all nodes run the same version?";
             ErrorDetail::unknown(ErrorCode::Internal, Stage::Connection, text)
         })?;
         Ok((LogIndex(answer.index), outcome))
@@ -270,7 +283,12 @@ impl PeerPool {
     ///
     /// # Errors
     /// As [`PeerPool::digests`].
-    pub async fn ages(&self, node: NodeId, logs: Vec<LogEnds>, timeout: Duration) -> Result<AgesResponse, ErrorDetail> {
+    pub async fn ages(
+        &self,
+        node: NodeId,
+        logs: Vec<LogEnds>,
+        timeout: Duration,
+    ) -> Result<AgesResponse, ErrorDetail> {
         let request = AgesRequest { cluster_id: self.cluster.0.to_vec().into(), logs };
         self.answered(node, timeout, self.client(node)?.ages(request)).await
     }
@@ -279,10 +297,22 @@ impl PeerPool {
     ///
     /// # Errors
     /// As [`PeerPool::digests`].
-    pub async fn echo(&self, node: NodeId, bytes: usize, timeout: Duration) -> Result<EchoResponse, ErrorDetail> {
-        let request = EchoRequest { cluster_id: self.cluster.0.to_vec().into(), padding: vec![0; bytes].into() };
-        self.answered(node, timeout, self.channel_of(node, Lane::Probes).map(services::peer_client)?.echo(request))
-            .await
+    pub async fn echo(
+        &self,
+        node: NodeId,
+        bytes: usize,
+        timeout: Duration,
+    ) -> Result<EchoResponse, ErrorDetail> {
+        let request = EchoRequest {
+            cluster_id: self.cluster.0.to_vec().into(),
+            padding: vec![0; bytes].into(),
+        };
+        self.answered(
+            node,
+            timeout,
+            self.channel_of(node, Lane::Probes).map(services::peer_client)?.echo(request),
+        )
+        .await
     }
 
     /// Lets the next probe use a new connection. A lost packet holds up all behind it.
@@ -360,7 +390,8 @@ impl PeerPool {
         with_callers: bool,
         timeout: Duration,
     ) -> Result<AccessReportResponse, ErrorDetail> {
-        let request = AccessReportRequest { cluster_id: self.cluster.0.to_vec().into(), with_callers };
+        let request =
+            AccessReportRequest { cluster_id: self.cluster.0.to_vec().into(), with_callers };
         self.answered(node, timeout, self.client(node)?.access_report(request)).await
     }
 
@@ -376,7 +407,8 @@ impl PeerPool {
     ) -> Result<NodeReportResponse, ErrorDetail> {
         request.cluster_id = self.cluster.0.to_vec().into();
         let mut client = self.client(node)?;
-        let report = self.answered(node, timeout, client.node_report(tonic::Request::new(request))).await?;
+        let report =
+            self.answered(node, timeout, client.node_report(tonic::Request::new(request))).await?;
         if report.node_id != node.0 {
             let text = format!("node {} has taken over the address of node {node}", report.node_id);
             return Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, text));
@@ -396,7 +428,12 @@ impl PeerPool {
     ) -> Result<NodeReportResponse, ErrorDetail> {
         request.cluster_id = self.cluster.0.to_vec().into();
         let request = RelayReportRequest { node_id: node.0, request: Some(request) };
-        self.answered(relay, timeout, self.channel(relay).map(services::relay_peer_client)?.report(request)).await
+        self.answered(
+            relay,
+            timeout,
+            self.channel(relay).map(services::relay_peer_client)?.report(request),
+        )
+        .await
     }
 
     /// Awaits a call. Callers choose `timeout` for a near node, so the round trips to a far one are added.
@@ -406,7 +443,8 @@ impl PeerPool {
         timeout: Duration,
         call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     ) -> Result<T, ErrorDetail> {
-        let timeout = timeout.saturating_add(ROUND_TRIPS_PER_CALL * self.links.round_trip(node).unwrap_or_default());
+        let timeout = timeout
+            .saturating_add(ROUND_TRIPS_PER_CALL * self.links.round_trip(node).unwrap_or_default());
         match tokio::time::timeout(timeout, call).await {
             Ok(Ok(answer)) => Ok(answer.into_inner()),
             Ok(Err(status)) => Err(from_status(&status)),

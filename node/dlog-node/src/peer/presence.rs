@@ -32,7 +32,11 @@ impl Presence {
 
     /// Whether the node has an open stream.
     pub fn has(&self, node: NodeId) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&node).is_some_and(|streams| streams.open > 0)
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&node)
+            .is_some_and(|streams| streams.open > 0)
     }
 
     /// The time since the node's last stream closed. `None` if it has one, or never had one.

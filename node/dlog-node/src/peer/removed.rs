@@ -14,7 +14,9 @@ use tokio::sync::watch;
 /// # Errors
 /// The error for the node, with the command that brings the machine back.
 pub fn refuse(catalogue: &Catalogue, peer: Admitted) -> Result<Admitted, HelloRefusal> {
-    let Some(info) = catalogue.removed_nodes().find(|info| info.node == peer.node) else { return Ok(peer) };
+    let Some(info) = catalogue.removed_nodes().find(|info| info.node == peer.node) else {
+        return Ok(peer);
+    };
     let text = format!(
         "node {name} (id {id}) was decommissioned or removed: it is no longer a node of this cluster. To use the machine again, \
          start a new node with an empty data directory (dlog serve {named} --data-dir DIR)",
@@ -54,7 +56,10 @@ mod tests {
         assert!(refuse(&catalogue, peer).is_ok());
         let (publish, receiver) = watch::channel(Arc::new(catalogue.clone()));
         let state = NodeState::Removed.number();
-        apply(&mut catalogue, CommandBody::SetNodeState(SetNodeState { node: 3, state, from: None, lost: true }));
+        apply(
+            &mut catalogue,
+            CommandBody::SetNodeState(SetNodeState { node: 3, state, from: None, lost: true }),
+        );
         let refused = refuse(&catalogue, peer).expect_err("it is gone");
         assert!(refused.error.message.contains("n3 (id 3)"), "{}", refused.error.message);
         assert!(refused.start.is_some_and(|start| start.removed && start.boot_value == 9));

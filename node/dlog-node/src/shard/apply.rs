@@ -138,7 +138,8 @@ impl<M: StateMachine> Thread<'_, M> {
     fn run(mut self) -> Result<(), StorageError> {
         let mut last_sync = Instant::now();
         loop {
-            let next = self.behind.pop_front().map_or_else(|| self.queue.recv_timeout(SYNC_EVERY), Ok);
+            let next =
+                self.behind.pop_front().map_or_else(|| self.queue.recv_timeout(SYNC_EVERY), Ok);
             match next {
                 Ok(ApplyMessage::Stop) | Err(RecvTimeoutError::Disconnected) => break,
                 Err(RecvTimeoutError::Timeout) => {}

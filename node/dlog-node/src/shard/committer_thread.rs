@@ -10,7 +10,10 @@ use crate::base::clock::{Clock, wall_clock};
 use crate::shard::synced::SyncedGroups;
 use dlog_core::{MonotonicTime, ShardId, Space, SpaceLevel};
 use dlog_metrics::Metrics;
-use dlog_shard::{Committed, Committer, CommitterMessage, CommitterOutput, CommitterPort, DiskLoad, FlusherMessage};
+use dlog_shard::{
+    Committed, Committer, CommitterMessage, CommitterOutput, CommitterPort, DiskLoad,
+    FlusherMessage,
+};
 use dlog_storage::{OsDisk, StorageError};
 use std::sync::{Arc, mpsc};
 
@@ -86,7 +89,9 @@ impl CommitterPort for Port {
                 channels.stalls.committer.set(None, channels.clock.now());
                 channels.health.committer.rest();
             }
-            CommitterOutput::Waits(work) => channels.stalls.committer.set(Some(work), channels.clock.now()),
+            CommitterOutput::Waits(work) => {
+                channels.stalls.committer.set(Some(work), channels.clock.now())
+            }
             CommitterOutput::Committed(committed) => {
                 let now = channels.clock.now();
                 channels.stalls.committed(now);
@@ -166,8 +171,12 @@ impl Port {
 fn log_level(before: SpaceLevel, space: Space) {
     match space.level {
         same if same == before => {}
-        SpaceLevel::Ample => tracing::info!(%space, "the disk has free space again: accepting records"),
-        SpaceLevel::Full => tracing::error!(%space, "the disk is full: refusing records from producers"),
+        SpaceLevel::Ample => {
+            tracing::info!(%space, "the disk has free space again: accepting records")
+        }
+        SpaceLevel::Full => {
+            tracing::error!(%space, "the disk is full: refusing records from producers")
+        }
         SpaceLevel::Exhausted => {
             tracing::error!(%space, "the disk is exhausted: refusing all records, including replicated ones")
         }
@@ -176,7 +185,9 @@ fn log_level(before: SpaceLevel, space: Space) {
 
 fn log_load(ShardId(shard): ShardId, before: DiskLoad, load: DiskLoad) {
     match (before.logs_written_once, load.logs_written_once) {
-        (0, partitions @ 1..) => tracing::info!(shard, partitions, "the disk is saturated: records skip the journal"),
+        (0, partitions @ 1..) => {
+            tracing::info!(shard, partitions, "the disk is saturated: records skip the journal")
+        }
         (1.., 0) => tracing::info!(shard, "records go through the journal again"),
         _ => {}
     }

@@ -55,8 +55,11 @@ pub fn write(message: PeerMessage, bundle: &mut Fields) {
 }
 
 fn write_entry(entry: WireEntry, fields: &mut Fields) {
-    let base_offset =
-        if entry.kind == FrameKind::Records { BatchHeader::raw_base_offset(&entry.payload) } else { None };
+    let base_offset = if entry.kind == FrameKind::Records {
+        BatchHeader::raw_base_offset(&entry.payload)
+    } else {
+        None
+    };
     fields.number(1, entry.term.0);
     fields.number(2, entry.index.0);
     fields.number(3, entry.kind as u64);
@@ -80,7 +83,8 @@ pub fn read_bundle(
         match take_field(&mut rest)? {
             (tag, Value::Bytes(fields)) if tag == u64::from(MESSAGES) => {
                 let nobody = (LogId(0), ReplicaId(0), ReplicaId(0));
-                let mut message = PeerMessage::blank(MessageKind::Append, nobody, Term::ZERO, LogIndex::ZERO);
+                let mut message =
+                    PeerMessage::blank(MessageKind::Append, nobody, Term::ZERO, LogIndex::ZERO);
                 match read(fields, bundle, &mut message) {
                     Ok(()) => take(Ok(message)),
                     Err(why) => take(Err((message.log, why))),
@@ -110,19 +114,24 @@ fn read(mut rest: &[u8], bundle: &Bytes, message: &mut PeerMessage) -> Result<()
             (12, Value::Number(index)) => message.reject_hint = LogIndex(index),
             (13, Value::Bytes(context)) => message.context = Bytes::copy_from_slice(context).into(),
             (14, Value::Number(signed)) => {
-                message.priority = i32::try_from(signed >> 1).map_err(|_| Malformed)? ^ -((signed & 1) as i32);
+                message.priority =
+                    i32::try_from(signed >> 1).map_err(|_| Malformed)? ^ -((signed & 1) as i32);
             }
             (15, Value::Bytes(fields)) => message.snapshot = Some(read_snapshot(fields)?),
             (0..=15, _) => return Err(Malformed.into()),
             _ => {}
         }
     }
-    message.kind = u8::try_from(kind).ok().and_then(MessageKind::from_number).ok_or(Unreadable::MessageKind(kind))?;
+    message.kind = u8::try_from(kind)
+        .ok()
+        .and_then(MessageKind::from_number)
+        .ok_or(Unreadable::MessageKind(kind))?;
     Ok(())
 }
 
 fn read_snapshot(fields: &[u8]) -> Result<Box<WireSnapshot>, Malformed> {
-    let v1::RaftSnapshot { index, term, membership, data } = Message::decode(fields).map_err(|_| Malformed)?;
+    let v1::RaftSnapshot { index, term, membership, data } =
+        Message::decode(fields).map_err(|_| Malformed)?;
     Ok(Box::new(WireSnapshot { index: LogIndex(index), term: Term(term), membership, data }))
 }
 
@@ -142,8 +151,15 @@ fn read_entry(mut rest: &[u8], bundle: &Bytes) -> Result<WireEntry, Unreadable> 
     if base_offset.is_some() && base_offset != BatchHeader::raw_base_offset(payload) {
         return Err(Unreadable::BaseOffset(index));
     }
-    let kind = u8::try_from(kind).ok().and_then(FrameKind::from_number).ok_or(Unreadable::EntryKind(kind))?;
-    let payload = if is_shared(kind, payload) { bundle.slice_ref(payload) } else { Bytes::copy_from_slice(payload) };
+    let kind = u8::try_from(kind)
+        .ok()
+        .and_then(FrameKind::from_number)
+        .ok_or(Unreadable::EntryKind(kind))?;
+    let payload = if is_shared(kind, payload) {
+        bundle.slice_ref(payload)
+    } else {
+        Bytes::copy_from_slice(payload)
+    };
     Ok(WireEntry { term, index, kind, payload })
 }
 

@@ -14,7 +14,8 @@ fn generated(message: &PeerMessage) -> v1::RaftMessage {
         index: entry.index.0,
         kind: entry.kind as u32,
         payload: entry.payload.clone(),
-        base_offset: BatchHeader::raw_base_offset(&entry.payload).filter(|_| entry.kind == FrameKind::Records),
+        base_offset: BatchHeader::raw_base_offset(&entry.payload)
+            .filter(|_| entry.kind == FrameKind::Records),
     };
     let snapshot = |it: &WireSnapshot| v1::RaftSnapshot {
         index: it.index.0,
@@ -59,7 +60,12 @@ fn read_one(message: v1::RaftMessage) -> Result<PeerMessage, Unreadable> {
 
 fn append(entries: impl IntoIterator<Item = (FrameKind, Bytes)>) -> PeerMessage {
     let entry = |(kind, payload)| WireEntry { term: Term(1), index: LogIndex(2), kind, payload };
-    let blank = PeerMessage::blank(MessageKind::Append, (LogId(1), ReplicaId(2), ReplicaId(3)), Term(1), LogIndex(1));
+    let blank = PeerMessage::blank(
+        MessageKind::Append,
+        (LogId(1), ReplicaId(2), ReplicaId(3)),
+        Term(1),
+        LogIndex(1),
+    );
     PeerMessage { entries: entries.into_iter().map(entry).collect(), ..blank }
 }
 
@@ -69,7 +75,8 @@ fn number() -> impl Strategy<Value = u64> {
 
 fn bytes() -> impl Strategy<Value = Bytes> {
     let length = prop_oneof![0..3usize, 0..300usize, SHARED_BYTES_MIN - 1..5 * SHARED_BYTES_MIN];
-    (length, 0..3u8).prop_map(|(length, step)| (0..length).map(|at| (at as u8).wrapping_mul(step)).collect())
+    (length, 0..3u8)
+        .prop_map(|(length, step)| (0..length).map(|at| (at as u8).wrapping_mul(step)).collect())
 }
 
 prop_compose! {
@@ -135,7 +142,8 @@ proptest! {
 #[test]
 fn every_kind_has_its_published_number() {
     for kind in MessageKind::ALL {
-        let published = RaftMessageKind::try_from(i32::from(kind.number())).expect("a number of peer.proto");
+        let published =
+            RaftMessageKind::try_from(i32::from(kind.number())).expect("a number of peer.proto");
         assert_eq!(format!("{kind:?}"), format!("{published:?}"));
     }
 }
@@ -144,7 +152,11 @@ fn every_kind_has_its_published_number() {
 fn only_large_batches_stay_in_their_bundle_until_they_are_copied() {
     let of = |bytes| Bytes::from(vec![1; bytes]);
     let (large, small) = (of(SHARED_BYTES_MIN), of(SHARED_BYTES_MIN - 1));
-    let sent = append([(FrameKind::Records, large.clone()), (FrameKind::Records, small), (FrameKind::Command, large)]);
+    let sent = append([
+        (FrameKind::Records, large.clone()),
+        (FrameKind::Records, small),
+        (FrameKind::Command, large),
+    ]);
     let bundle = written(std::slice::from_ref(&sent));
     let mut read = [read_all(&bundle).expect("a bundle").0.remove(0).expect("a message")];
     let is_inside = |entry: &WireEntry| bundle.as_ptr_range().contains(&entry.payload.as_ptr());
@@ -167,10 +179,16 @@ fn a_damaged_base_offset_is_no_gap() {
 #[test]
 fn unknown_kinds_are_refused_and_unknown_fields_skipped() {
     for kind in [-1, 0, 99, 257] {
-        assert_eq!(read_one(v1::RaftMessage { kind, ..Default::default() }), Err(Unreadable::MessageKind(kind as u64)));
+        assert_eq!(
+            read_one(v1::RaftMessage { kind, ..Default::default() }),
+            Err(Unreadable::MessageKind(kind as u64))
+        );
     }
     let entries = vec![v1::RaftEntry { kind: 99, ..Default::default() }];
-    assert_eq!(read_one(v1::RaftMessage { entries, ..generated(&append([])) }), Err(Unreadable::EntryKind(99)));
+    assert_eq!(
+        read_one(v1::RaftMessage { entries, ..generated(&append([])) }),
+        Err(Unreadable::EntryKind(99))
+    );
     // The tags 16 to 19, with a varint, eight bytes, a length and four bytes.
     let newer = [&[0x80, 1, 5, 0x89, 1][..], &[0; 8], &[0x92, 1, 1, 0, 0x9d, 1], &[0; 4]].concat();
     let fields = [generated(&append([])).encode_to_vec(), newer].concat();

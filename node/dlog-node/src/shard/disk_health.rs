@@ -132,8 +132,10 @@ impl DiskWatch {
     /// Call it with every tick. Returns the state for the replicas, if it has changed. Ends the
     /// process if the disk hasn't answered for too long.
     pub fn check(&mut self, now: MonotonicTime) -> Option<DiskState> {
-        let watched =
-            self.stalls.iter_mut().zip([(&self.health.committer, "journal"), (&self.health.flusher, "segments")]);
+        let watched = self
+            .stalls
+            .iter_mut()
+            .zip([(&self.health.committer, "journal"), (&self.health.flusher, "segments")]);
         let busy = watched.filter_map(|(stall, (thread, files))| match stall.look(now, thread.operation()) {
             Stall::Well => None,
             Stall::Stuck(busy) => Some(busy),
@@ -149,7 +151,9 @@ impl DiskWatch {
             self.health.set(self.told, busy.unwrap_or_default());
         }
         match (before, self.told.stuck) {
-            (false, true) => tracing::error!("the disk doesn't answer: transferring this node's leaderships"),
+            (false, true) => {
+                tracing::error!("the disk doesn't answer: transferring this node's leaderships")
+            }
             (true, false) => tracing::info!("the disk answers again"),
             _ => return None,
         }
@@ -162,8 +166,10 @@ mod tests {
     use super::*;
     use std::sync::Arc;
 
-    const BOUNDS: StallBounds =
-        StallBounds { stuck_after: Duration::from_secs(2), hopeless_after: Duration::from_secs(3600) };
+    const BOUNDS: StallBounds = StallBounds {
+        stuck_after: Duration::from_secs(2),
+        hopeless_after: Duration::from_secs(3600),
+    };
 
     #[test]
     fn an_operation_is_in_flight_until_the_next_or_the_rest() {
@@ -184,7 +190,9 @@ mod tests {
         let mut watch = DiskWatch::new(Arc::clone(&health), BOUNDS);
         health.committer.begin();
         let looks = |watch: &mut DiskWatch, seconds: std::ops::Range<u64>| -> Vec<DiskState> {
-            seconds.filter_map(|second| watch.check(MonotonicTime(second * 1_000_000_000))).collect()
+            seconds
+                .filter_map(|second| watch.check(MonotonicTime(second * 1_000_000_000)))
+                .collect()
         };
         let told = looks(&mut watch, 0..10);
         assert_eq!(told.iter().map(|state| state.stuck).collect::<Vec<_>>(), [true]);
@@ -202,10 +210,18 @@ mod tests {
     fn a_full_disk_is_shown_with_its_figures() {
         let health = Arc::new(DiskHealth::default());
         let mut watch = DiskWatch::new(Arc::clone(&health), BOUNDS);
-        let space = Space { level: SpaceLevel::Full, free_bytes: 96 << 20, reserve_bytes: 512 << 20, inodes: None };
+        let space = Space {
+            level: SpaceLevel::Full,
+            free_bytes: 96 << 20,
+            reserve_bytes: 512 << 20,
+            inodes: None,
+        };
         assert_eq!(watch.set_space(space).space, space);
         let issue = health.issue().expect("a trouble");
-        assert!(issue.code == "disk_full" && issue.detail.contains("96 MiB are free, 512 MiB"), "{issue:?}");
+        assert!(
+            issue.code == "disk_full" && issue.detail.contains("96 MiB are free, 512 MiB"),
+            "{issue:?}"
+        );
         assert!(watch.check(MonotonicTime(1)).is_none(), "it isn't stuck");
         assert!(health.state().space.is_full());
         watch.set_space(Space { level: SpaceLevel::Ample, ..space });

@@ -9,7 +9,9 @@ use super::sync_times::SyncTimes;
 use crate::base::clock::{Clock, wall_clock};
 use crate::shard::replicas::Replicas;
 use dlog_core::ReplicaId;
-use dlog_shard::{CommitterMessage, Flusher, FlusherMessage, FlusherOutput, FlusherPort, FlusherReport};
+use dlog_shard::{
+    CommitterMessage, Flusher, FlusherMessage, FlusherOutput, FlusherPort, FlusherReport,
+};
 use dlog_storage::{LogReader, OsDisk, StorageError, WrittenOut};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
@@ -87,7 +89,11 @@ impl FlusherPort<OsDisk> for Port {
         self.channels.inbox.send(message);
     }
 
-    fn add_readers(&mut self, written: &[WrittenOut], open: impl Fn(ReplicaId) -> Option<LogReader<OsDisk>>) {
+    fn add_readers(
+        &mut self,
+        written: &[WrittenOut],
+        open: impl Fn(ReplicaId) -> Option<LogReader<OsDisk>>,
+    ) {
         self.channels.replicas.add_readers(written, open);
     }
 }

@@ -46,7 +46,8 @@ impl Heartbeat {
 impl From<Heartbeat> for PeerMessage {
     fn from(heartbeat: Heartbeat) -> PeerMessage {
         let Heartbeat { log, from, to, term, commit, is_response } = heartbeat;
-        let kind = if is_response { MessageKind::HeartbeatResponse } else { MessageKind::Heartbeat };
+        let kind =
+            if is_response { MessageKind::HeartbeatResponse } else { MessageKind::Heartbeat };
         PeerMessage { commit, ..PeerMessage::blank(kind, (log, from, to), term, LogIndex::ZERO) }
     }
 }
@@ -68,15 +69,18 @@ impl Packer {
         if all.is_empty() {
             return;
         }
-        let (mut responses, mut heartbeats): (Vec<_>, Vec<_>) = all.into_iter().partition(|it| it.is_response);
+        let (mut responses, mut heartbeats): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(|it| it.is_response);
         if let Some([of_heartbeats, of_responses]) = &mut self.histories {
-            let unless_empty = |runs: v1::HeartbeatRuns| Some(runs).filter(|runs| !runs.logs.is_empty());
+            let unless_empty =
+                |runs: v1::HeartbeatRuns| Some(runs).filter(|runs| !runs.logs.is_empty());
             let (runs, new) = of_heartbeats.shorten(heartbeats);
             (bundle.repeated_heartbeats, heartbeats) = (unless_empty(runs), new);
             let (runs, new) = of_responses.shorten(responses);
             (bundle.repeated_responses, responses) = (unless_empty(runs), new);
         }
-        (bundle.heartbeats, bundle.heartbeat_responses) = (columns(&heartbeats), columns(&responses));
+        (bundle.heartbeats, bundle.heartbeat_responses) =
+            (columns(&heartbeats), columns(&responses));
     }
 }
 
@@ -115,18 +119,30 @@ impl Unpacker {
             return Ok(Vec::new());
         }
         let heartbeats = self.of_columns(bundle.heartbeats.take().unwrap_or_default(), false)?;
-        let responses = self.of_columns(bundle.heartbeat_responses.take().unwrap_or_default(), true)?;
+        let responses =
+            self.of_columns(bundle.heartbeat_responses.take().unwrap_or_default(), true)?;
         let [of_heartbeats, of_responses] = &mut self.histories;
-        let mut all = of_heartbeats.expand(&bundle.repeated_heartbeats.take().unwrap_or_default(), heartbeats)?;
-        all.extend(of_responses.expand(&bundle.repeated_responses.take().unwrap_or_default(), responses)?);
+        let mut all = of_heartbeats
+            .expand(&bundle.repeated_heartbeats.take().unwrap_or_default(), heartbeats)?;
+        all.extend(
+            of_responses
+                .expand(&bundle.repeated_responses.take().unwrap_or_default(), responses)?,
+        );
         Ok(all)
     }
 
-    fn of_columns(&self, columns: v1::Heartbeats, is_response: bool) -> Result<Vec<Heartbeat>, String> {
+    fn of_columns(
+        &self,
+        columns: v1::Heartbeats,
+        is_response: bool,
+    ) -> Result<Vec<Heartbeat>, String> {
         let count = columns.logs.len();
-        let others = [columns.from.len(), columns.to.len(), columns.terms.len(), columns.commits.len()];
+        let others =
+            [columns.from.len(), columns.to.len(), columns.terms.len(), columns.commits.len()];
         if others != [count; 4] {
-            return Err(format!("a bundle of {count} heartbeats has columns of the lengths {others:?}"));
+            return Err(format!(
+                "a bundle of {count} heartbeats has columns of the lengths {others:?}"
+            ));
         }
         let heartbeat = |at: usize| Heartbeat {
             log: LogId(columns.logs[at]),
@@ -150,7 +166,8 @@ mod tests {
     const PEER: NodeId = NodeId(1);
 
     fn any_heartbeat() -> impl Strategy<Value = Heartbeat> {
-        let numbers = (any::<u64>(), any::<u32>(), any::<u32>(), any::<u64>(), any::<u64>(), any::<bool>());
+        let numbers =
+            (any::<u64>(), any::<u32>(), any::<u32>(), any::<u64>(), any::<u64>(), any::<bool>());
         numbers.prop_map(|(log, from, to, term, commit, is_response)| Heartbeat {
             log: LogId(log),
             from: ReplicaId::new(PEER, from),
@@ -207,8 +224,13 @@ mod tests {
 
     #[test]
     fn uneven_columns_are_refused() {
-        let columns =
-            v1::Heartbeats { logs: vec![1, 2], from: vec![1, 2], to: vec![1, 2], terms: vec![1], commits: vec![1, 2] };
+        let columns = v1::Heartbeats {
+            logs: vec![1, 2],
+            from: vec![1, 2],
+            to: vec![1, 2],
+            terms: vec![1],
+            commits: vec![1, 2],
+        };
         let mut bundle = v1::StreamBundle { heartbeats: Some(columns), ..Default::default() };
         assert!(Unpacker::new(PEER, OWN).unpack(&mut bundle).is_err());
     }

@@ -9,7 +9,9 @@ use super::repair::RepairMessage;
 use super::replicas::deletions::Confirmed;
 use crate::shard::heartbeats::Heartbeat;
 use bytes::Bytes;
-use dlog_consensus::{FetchId, LogStart, PeerMessage, ProducerStatus, Proposal, Reply, Span, StateImage, WriteId};
+use dlog_consensus::{
+    FetchId, LogStart, PeerMessage, ProducerStatus, Proposal, Reply, Span, StateImage, WriteId,
+};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::transaction::{CheckId, Marker};
 use dlog_core::write::LogPoint;
@@ -35,16 +37,40 @@ pub enum ShardMessage {
     /// See [`Inbox::await_segments`].
     SegmentsAwaited,
     /// A producer's batch for a replica led here. `permit` is released with the reply.
-    Propose { replica: ReplicaId, proposal: Proposal, permit: AdmissionPermit, reply: oneshot::Sender<ReplyResult> },
+    Propose {
+        replica: ReplicaId,
+        proposal: Proposal,
+        permit: AdmissionPermit,
+        reply: oneshot::Sender<ReplyResult>,
+    },
     /// A command for the state machine of a log. If `term` is given, the command is refused in any
     /// other term.
-    Command { replica: ReplicaId, command: Bytes, term: Option<Term>, reply: oneshot::Sender<ReplyResult> },
+    Command {
+        replica: ReplicaId,
+        command: Bytes,
+        term: Option<Term>,
+        reply: oneshot::Sender<ReplyResult>,
+    },
     /// An entry of compaction, which is refused in any other term.
-    Compaction { replica: ReplicaId, entry: Confirmed<Bytes>, term: Term, reply: oneshot::Sender<ReplyResult> },
+    Compaction {
+        replica: ReplicaId,
+        entry: Confirmed<Bytes>,
+        term: Term,
+        reply: oneshot::Sender<ReplyResult>,
+    },
     /// Moves the tiered end or the floor.
-    Tier { replica: ReplicaId, entry: Box<dlog_core::tier::Entry>, reply: oneshot::Sender<ReplyResult> },
+    Tier {
+        replica: ReplicaId,
+        entry: Box<dlog_core::tier::Entry>,
+        reply: oneshot::Sender<ReplyResult>,
+    },
     /// Ends a transaction in a partition that is led here.
-    Marker { replica: ReplicaId, marker: Marker, at: TimestampMs, reply: oneshot::Sender<ReplyResult> },
+    Marker {
+        replica: ReplicaId,
+        marker: Marker,
+        at: TimestampMs,
+        reply: oneshot::Sender<ReplyResult>,
+    },
     /// A coordinator's answer about the transaction of held batches.
     Checked { replica: ReplicaId, check: CheckId, result: Result<u64, ErrorDetail> },
     /// Asks for the producers that a partition remembers.
@@ -52,7 +78,11 @@ pub enum ShardMessage {
     /// Asks for the end of a log, which a leader confirms with a read index.
     ReadIndex { replica: ReplicaId, reply: oneshot::Sender<ReplyResult> },
     /// Delete the records below `to`. A leader replies once the new log start is committed.
-    MoveLogStart { replica: ReplicaId, to: Confirmed<LogStart>, reply: oneshot::Sender<ReplyResult> },
+    MoveLogStart {
+        replica: ReplicaId,
+        to: Confirmed<LogStart>,
+        reply: oneshot::Sender<ReplyResult>,
+    },
     /// Messages from replicas on other nodes. Their bytes are already counted as received.
     Peers(FromPeers),
     /// The committer has checked its disk's free space.

@@ -143,7 +143,12 @@ impl OutboxEnd {
 fn new_queue(priority: Priority) -> (Outbox, OutboxEnd) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let queued = Arc::<AtomicUsize>::default();
-    let end = OutboxEnd { receiver, items: FairQueue::new(FULL_BUNDLE_BYTES), priority, queued: Arc::clone(&queued) };
+    let end = OutboxEnd {
+        receiver,
+        items: FairQueue::new(FULL_BUNDLE_BYTES),
+        priority,
+        queued: Arc::clone(&queued),
+    };
     (Outbox { sender, queued }, end)
 }
 
@@ -173,14 +178,17 @@ impl Outboxes {
     /// Bytes that wait for each peer, by priority.
     pub fn queued(&self) -> Vec<(NodeId, Priority, usize)> {
         let map = self.by_peer.read().expect("no holder panics");
-        let bytes = |outboxes: &[Outbox]| outboxes.iter().map(|outbox| outbox.queued.load(Ordering::Relaxed)).sum();
+        let bytes = |outboxes: &[Outbox]| {
+            outboxes.iter().map(|outbox| outbox.queued.load(Ordering::Relaxed)).sum()
+        };
         map.iter().map(|((node, priority), outboxes)| (*node, *priority, bytes(outboxes))).collect()
     }
 
     /// The bytes that wait in a shard's stream of appends to a node.
     pub fn appends_queued(&self, node: NodeId, shard: ShardId) -> usize {
         let map = self.by_peer.read().expect("no holder panics");
-        map.get(&(node, Priority::Bulk)).map_or(0, |outboxes| of_shard(outboxes, shard).queued.load(Ordering::Relaxed))
+        map.get(&(node, Priority::Bulk))
+            .map_or(0, |outboxes| of_shard(outboxes, shard).queued.load(Ordering::Relaxed))
     }
 
     /// Closes the queues to a node that was removed.
@@ -283,8 +291,13 @@ mod tests {
         assert!(outboxes.open(NodeId(2), Priority::Bulk, 1).is_empty(), "it is open already");
         let size = limits::PEER_QUEUE_BYTES_MAX / 2;
         outboxes.send(&mut turn_of([append(size), append(size), append(1)]), ShardId(0), &inbox);
-        assert!(matches!(queue.try_recv(), Ok(ShardMessage::Dropped { peer, .. }) if peer == append(0).to));
-        assert_eq!(outboxes.queued(), [(NodeId(2), Priority::Bulk, weight(&append(size)) + weight(&append(1)))]);
+        assert!(
+            matches!(queue.try_recv(), Ok(ShardMessage::Dropped { peer, .. }) if peer == append(0).to)
+        );
+        assert_eq!(
+            outboxes.queued(),
+            [(NodeId(2), Priority::Bulk, weight(&append(size)) + weight(&append(1)))]
+        );
         assert_eq!(payload(end.try_next()), Some(size), "the first fits");
         assert_eq!(payload(end.try_next()), Some(1), "a small one fits behind it");
         assert!(end.try_next().is_none());
@@ -301,7 +314,9 @@ mod tests {
             outboxes.send(&mut turn_of([append(shard.into())]), ShardId(shard), &Inbox::new().0);
         }
         assert_eq!(outboxes.queued(), [(NodeId(2), Priority::Bulk, 5 * weight(&append(0)) + 4)]);
-        let shards = ends.iter_mut().map(|end| Vec::from_iter(std::iter::from_fn(|| payload(end.try_next()))));
+        let shards = ends
+            .iter_mut()
+            .map(|end| Vec::from_iter(std::iter::from_fn(|| payload(end.try_next()))));
         assert_eq!(Vec::from_iter(shards), [vec![0, 2, 0], vec![1, 1]]);
     }
 
@@ -309,10 +324,21 @@ mod tests {
     fn a_small_append_passes_those_of_other_logs() {
         let outboxes = Outboxes::default();
         let mut end = outboxes.open(NodeId(2), Priority::Bulk, 1).remove(0);
-        outboxes.send(&mut turn_of([append(90_000), append(180_000), append(2)]), ShardId(0), &Inbox::new().0);
+        outboxes.send(
+            &mut turn_of([append(90_000), append(180_000), append(2)]),
+            ShardId(0),
+            &Inbox::new().0,
+        );
         assert_eq!(payload(end.try_next()), Some(90_000));
-        outboxes.send(&mut turn_of([PeerMessage { log: LogId(2), ..append(100) }]), ShardId(0), &Inbox::new().0);
-        assert_eq!(Vec::from_iter(std::iter::from_fn(|| payload(end.try_next_within(5000)))), [100]);
+        outboxes.send(
+            &mut turn_of([PeerMessage { log: LogId(2), ..append(100) }]),
+            ShardId(0),
+            &Inbox::new().0,
+        );
+        assert_eq!(
+            Vec::from_iter(std::iter::from_fn(|| payload(end.try_next_within(5000)))),
+            [100]
+        );
         assert_eq!(Vec::from_iter(std::iter::from_fn(|| payload(end.try_next()))), [180_000, 2]);
     }
 
@@ -321,10 +347,17 @@ mod tests {
         let outboxes = Outboxes::default();
         let mut end = outboxes.open(NodeId(2), Priority::Consensus, 1).remove(0);
         let of_kind = |kind| PeerMessage { kind, entries: Vec::new(), ..append(0) };
-        let (heartbeat, vote) = (of_kind(MessageKind::Heartbeat), of_kind(MessageKind::RequestVote));
-        outboxes.send(&mut turn_of([heartbeat.clone(), vote.clone(), heartbeat.clone()]), ShardId(0), &Inbox::new().0);
+        let (heartbeat, vote) =
+            (of_kind(MessageKind::Heartbeat), of_kind(MessageKind::RequestVote));
+        outboxes.send(
+            &mut turn_of([heartbeat.clone(), vote.clone(), heartbeat.clone()]),
+            ShardId(0),
+            &Inbox::new().0,
+        );
         let expected = Heartbeat::of(&heartbeat).expect("it says no more");
-        assert!(matches!(end.try_next(), Some(OutboxItem::Heartbeats(both)) if both == [expected; 2]));
+        assert!(
+            matches!(end.try_next(), Some(OutboxItem::Heartbeats(both)) if both == [expected; 2])
+        );
         assert!(matches!(end.try_next(), Some(OutboxItem::Message(message)) if message == vote));
         assert!(end.try_next().is_none());
         assert_eq!(outboxes.queued(), [(NodeId(2), Priority::Consensus, 0)]);

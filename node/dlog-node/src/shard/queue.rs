@@ -29,7 +29,9 @@ impl<M> Queue<M> {
         match next {
             Next::Now => {}
             // A committer takes no message while a stop waits for earlier writes.
-            Next::After(wait) if self.first.is_some() => std::thread::sleep(wait.min(UNTAKEN_PAUSE)),
+            Next::After(wait) if self.first.is_some() => {
+                std::thread::sleep(wait.min(UNTAKEN_PAUSE))
+            }
             Next::After(wait) => match self.receiver.recv_timeout(wait) {
                 Ok(message) => self.first = Some(message),
                 Err(RecvTimeoutError::Timeout) => {}

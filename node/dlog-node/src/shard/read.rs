@@ -93,12 +93,20 @@ impl PartitionReader {
 
     /// The offset at which reads must stop.
     pub fn bound(&self, progress: &ReplicaProgress) -> Offset {
-        if self.isolation == Isolation::Committed { progress.committed_bound() } else { progress.durable_bound }
+        if self.isolation == Isolation::Committed {
+            progress.committed_bound()
+        } else {
+            progress.durable_bound
+        }
     }
 
     /// The end of the log for this reader. The bound follows it closely.
     pub fn end(&self, progress: &ReplicaProgress) -> Offset {
-        if self.isolation == Isolation::Committed { progress.last_stable() } else { progress.high_watermark }
+        if self.isolation == Isolation::Committed {
+            progress.last_stable()
+        } else {
+            progress.high_watermark
+        }
     }
 
     /// Reads at least one batch of a range, and at most about `bytes_max` bytes. With `is_cached` they
@@ -113,7 +121,9 @@ impl PartitionReader {
             let range = range.clone();
             let aborts = self.aborts();
             let tail = Arc::clone(&self.replica.tail);
-            let read = move |segments: &_| from_replica((segments, &tail), range, bytes_max, aborts.as_deref());
+            let read = move |segments: &_| {
+                from_replica((segments, &tail), range, bytes_max, aborts.as_deref())
+            };
             match self.with_segments(is_cached, read).await? {
                 None => return Ok(Read::Wait(Wait::Segment)),
                 Some(Local::Batches(read)) => return Ok(Read::of(read)),
@@ -135,13 +145,17 @@ impl PartitionReader {
     }
 
     fn is_only_in_store(&self, offset: Offset) -> bool {
-        let is_dropped = self.replica.reader().is_some_and(|segments| offset < segments.local_start().next_offset);
+        let is_dropped = self
+            .replica
+            .reader()
+            .is_some_and(|segments| offset < segments.local_start().next_offset);
         is_dropped && self.replica.tiered_offsets().contains(&offset)
     }
 
     /// The aborts that a read needs. The read must take its bound first.
     fn aborts(&self) -> Option<Arc<AbortIndex>> {
-        let hides = self.isolation == Isolation::Committed && self.replica.progress().has_transactions;
+        let hides =
+            self.isolation == Isolation::Committed && self.replica.progress().has_transactions;
         hides.then(|| self.replica.aborts())
     }
 
@@ -156,8 +170,13 @@ impl PartitionReader {
             read(segments)
         } else {
             let segments = segments.clone();
-            tokio::task::spawn_blocking(move || read(&segments)).await.map_err(|_| shutting_down())?
+            tokio::task::spawn_blocking(move || read(&segments))
+                .await
+                .map_err(|_| shutting_down())?
         };
-        result.map(Some).inspect_err(|error| self.replica.report(error)).map_err(|error| from_storage(&error))
+        result
+            .map(Some)
+            .inspect_err(|error| self.replica.report(error))
+            .map_err(|error| from_storage(&error))
     }
 }

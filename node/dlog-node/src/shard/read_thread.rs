@@ -66,10 +66,15 @@ pub fn run(
                 pacer.count(clock.now(), fetch(&request, inbox, replicas) as u64);
             }
             ReadRequest::Measure { replica, log, span } => {
-                inbox.send(ShardMessage::Measured { replica, span, result: measure(log, span, replicas) });
+                inbox.send(ShardMessage::Measured {
+                    replica,
+                    span,
+                    result: measure(log, span, replicas),
+                });
             }
             ReadRequest::Examine { replica, log, segment } => {
-                let found = replicas.reader(log).map(|reader| reader.faults_in(segment, &mut |_| true));
+                let found =
+                    replicas.reader(log).map(|reader| reader.faults_in(segment, &mut |_| true));
                 let faults = found.unwrap_or_else(|| Ok(Vec::new())).unwrap_or_else(|error| {
                     tracing::error!(partition = replicas.names.of_log(log), %error, "can't examine a damaged segment");
                     Vec::new()
@@ -91,12 +96,14 @@ fn fetch(request: &FetchRequest, inbox: &Inbox, replicas: &Arc<Replicas>) -> usi
     let log = request.log;
     let replica = request.replica;
     let frames = match replicas.reader(log) {
-        Some(reader) => reader.read_frames(request.from, request.to, request.max_bytes).map_err(|error| {
-            if let Some(segment) = error.segment() {
-                inbox.send(ShardMessage::Repair(RepairMessage::Met { replica, segment }));
-            }
-            format!("reading {log} for another replica: {error}")
-        }),
+        Some(reader) => {
+            reader.read_frames(request.from, request.to, request.max_bytes).map_err(|error| {
+                if let Some(segment) = error.segment() {
+                    inbox.send(ShardMessage::Repair(RepairMessage::Met { replica, segment }));
+                }
+                format!("reading {log} for another replica: {error}")
+            })
+        }
         None => Err(format!("log {log} has no segments here yet")),
     };
     if let Err(error) = &frames {
@@ -119,7 +126,12 @@ fn measure(log: LogId, span: Span, replicas: &Replicas) -> Result<u64, String> {
 
 /// A replica that can't be loaded after its repair stays stopped, and its status says why. The rest
 /// of the node continues to work.
-fn load(restored: RestoredReplica, seed: u64, replicas: &Arc<Replicas>, states: &StatesFound) -> Option<Loaded> {
+fn load(
+    restored: RestoredReplica,
+    seed: u64,
+    replicas: &Arc<Replicas>,
+    states: &StatesFound,
+) -> Option<Loaded> {
     let log = restored.state.log;
     let reader = replicas.reader(log);
     match restore(reader.as_ref(), restored.clone(), states, seed, &replicas.names) {
@@ -127,7 +139,9 @@ fn load(restored: RestoredReplica, seed: u64, replicas: &Arc<Replicas>, states: 
         Err(error) => {
             tracing::error!(partition = replicas.names.of_log(log), %error, "a replica can't be loaded after its repair");
             // This can only fail if the membership can't be decoded, and that succeeded before.
-            DamagedReplica::stuck(restored, error.to_string()).ok().map(|stuck| Loaded::Waits(Box::new(stuck)))
+            DamagedReplica::stuck(restored, error.to_string())
+                .ok()
+                .map(|stuck| Loaded::Waits(Box::new(stuck)))
         }
     }
 }

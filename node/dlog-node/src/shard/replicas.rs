@@ -91,7 +91,8 @@ impl ReplicaHandle {
             // The cell is new, so this can't fail.
             let _ = cell.set(reader);
         }
-        let (reads, difference, cleaning, lag_check, aborts, ages, indexed, shared_end) = Default::default();
+        let (reads, difference, cleaning, lag_check, aborts, ages, indexed, shared_end) =
+            Default::default();
         let tiering = Tiering::new(Arc::default(), log);
         ReplicaHandle {
             log,
@@ -175,7 +176,8 @@ impl ReplicaHandle {
 
     /// Has a segment examined, and repaired if it is damaged.
     pub(crate) fn report_segment(&self, segment: SegmentName) {
-        self.inbox.send(ShardMessage::Repair(RepairMessage::Met { replica: self.replica, segment }));
+        self.inbox
+            .send(ShardMessage::Repair(RepairMessage::Met { replica: self.replica, segment }));
     }
 
     /// The reader of its segments; `None` until the first frames are in a segment.
@@ -227,7 +229,10 @@ impl Replicas {
 
     pub fn insert(&self, handle: Arc<ReplicaHandle>) {
         if handle.reader().is_none() {
-            self.unread.lock().expect("no holder panics").insert(handle.replica, Arc::clone(&handle));
+            self.unread
+                .lock()
+                .expect("no holder panics")
+                .insert(handle.replica, Arc::clone(&handle));
         }
         self.by_log.write().expect("no holder panics").insert(handle.log, handle);
     }
@@ -235,7 +240,10 @@ impl Replicas {
     /// Removes a deleted replica, unless its log already has another one here.
     pub fn remove(&self, replica: ReplicaId) {
         self.unread.lock().expect("no holder panics").remove(&replica);
-        self.by_log.write().expect("no holder panics").retain(|_, handle| handle.replica != replica);
+        self.by_log
+            .write()
+            .expect("no holder panics")
+            .retain(|_, handle| handle.replica != replica);
     }
 
     /// A reader of a log.
@@ -244,7 +252,11 @@ impl Replicas {
     }
 
     /// Adds readers to replicas whose first write has just reached its segment.
-    pub fn add_readers(&self, written: &[WrittenOut], open: impl Fn(ReplicaId) -> Option<LogReader<OsDisk>>) {
+    pub fn add_readers(
+        &self,
+        written: &[WrittenOut],
+        open: impl Fn(ReplicaId) -> Option<LogReader<OsDisk>>,
+    ) {
         let mut unread = self.unread.lock().expect("no holder panics");
         for replica in written.iter().map(|written| written.replica) {
             if let Entry::Occupied(entry) = unread.entry(replica)

@@ -19,7 +19,9 @@ use crate::shard::confirmation::Confirmation;
 use crate::shard::outbox::Outboxes;
 use crate::shard::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
 use dlog_consensus::ProducerStatus;
-use dlog_consensus::{FetchError, FetchId, Host, Input, LogStart, PeerMessage, ReplicaOptions, Role, Status};
+use dlog_consensus::{
+    FetchError, FetchId, Host, Input, LogStart, PeerMessage, ReplicaOptions, Role, Status,
+};
 use dlog_core::ErrorDetail;
 use dlog_core::transaction::CheckId;
 use dlog_core::write::{Create, LogPoint};
@@ -141,8 +143,12 @@ impl ReplicatorShell {
         self.port.logs.insert(replica, log);
         let handle = ReplicaHandle::new(log, replica, self.port.inbox.clone(), receiver, reader)
             .with_tier(&self.port.replicas.tier);
-        handle.set_aborts(self.replicator.host().get(replica).map(|found| found.aborts()).unwrap_or_default());
-        self.port.published.insert(replica, Published { progress: sender, tail: Arc::clone(&handle.tail) });
+        handle.set_aborts(
+            self.replicator.host().get(replica).map(|found| found.aborts()).unwrap_or_default(),
+        );
+        self.port
+            .published
+            .insert(replica, Published { progress: sender, tail: Arc::clone(&handle.tail) });
         self.port.replicas.insert(Arc::new(handle));
     }
 
@@ -203,14 +209,27 @@ impl ReplicatorShell {
         let now = self.clock.now();
         match message {
             ShardMessage::Propose { replica, proposal, permit, reply } => {
-                self.replicator.propose(now, replica, proposal, PendingReply { reply, _permit: Some(permit) });
+                self.replicator.propose(
+                    now,
+                    replica,
+                    proposal,
+                    PendingReply { reply, _permit: Some(permit) },
+                );
             }
             ShardMessage::Command { replica, command, term, reply } => {
-                self.ask(replica, reply, |request| Input::ProposeCommand { request, command, term });
+                self.ask(replica, reply, |request| Input::ProposeCommand {
+                    request,
+                    command,
+                    term,
+                });
             }
             ShardMessage::Compaction { replica, entry, term, reply } => {
                 let entry = entry.into_bound();
-                self.ask(replica, reply, |request| Input::ProposeCompaction { request, entry, term });
+                self.ask(replica, reply, |request| Input::ProposeCompaction {
+                    request,
+                    entry,
+                    term,
+                });
             }
             ShardMessage::Tier { replica, entry, reply } => {
                 self.ask(replica, reply, |request| Input::ProposeTier { request, entry: *entry });
@@ -218,24 +237,38 @@ impl ReplicatorShell {
             ShardMessage::Marker { replica, marker, at, reply } => {
                 self.ask(replica, reply, |request| Input::ProposeMarker { request, marker, at });
             }
-            ShardMessage::Checked { replica, check, result } => self.checked(replica, check, result),
+            ShardMessage::Checked { replica, check, result } => {
+                self.checked(replica, check, result)
+            }
             ShardMessage::Producers { replica, reply } => drop(reply.send(self.producers(replica))),
             ShardMessage::ReadIndex { replica, reply } => {
                 self.ask(replica, reply, |request| Input::ReadIndex { request });
             }
-            ShardMessage::MoveLogStart { replica, to, reply } => self.delete_below(replica, to, reply),
+            ShardMessage::MoveLogStart { replica, to, reply } => {
+                self.delete_below(replica, to, reply)
+            }
             ShardMessage::Peers(messages) => self.hear(now, messages),
             ShardMessage::Space(space) => self.replicator.set_disk(now, self.disk.set_space(space)),
             ShardMessage::Committed { group, writes, truncated } => {
                 self.replicator.committed(now, group, writes, truncated);
             }
-            ShardMessage::Written { as_of, written } => self.replicator.written(now, as_of, written),
-            ShardMessage::LocalStarts(starts) => {
-                starts.into_iter().for_each(|(replica, start)| self.step(replica, Input::LocalStart { start }));
+            ShardMessage::Written { as_of, written } => {
+                self.replicator.written(now, as_of, written)
             }
-            ShardMessage::EntriesRead { replica, fetch, frames } => self.entries_read(replica, fetch, frames),
-            ShardMessage::Measured { replica, span, result } => self.step(replica, Input::Measured { span, result }),
-            ShardMessage::Applied { replica, index } => self.step(replica, Input::Applied { index }),
+            ShardMessage::LocalStarts(starts) => {
+                starts
+                    .into_iter()
+                    .for_each(|(replica, start)| self.step(replica, Input::LocalStart { start }));
+            }
+            ShardMessage::EntriesRead { replica, fetch, frames } => {
+                self.entries_read(replica, fetch, frames)
+            }
+            ShardMessage::Measured { replica, span, result } => {
+                self.step(replica, Input::Measured { span, result })
+            }
+            ShardMessage::Applied { replica, index } => {
+                self.step(replica, Input::Applied { index })
+            }
             ShardMessage::StateTaken { replica, index, state } => {
                 self.step(replica, Input::StateTaken { index, state })
             }
@@ -243,7 +276,9 @@ impl ReplicatorShell {
                 self.step(replica, Input::StateInstalled { index, result });
             }
             ShardMessage::Unreachable { node } => self.replicator.unreachable(now, node),
-            ShardMessage::Dropped { replica, peer } => self.step(replica, Input::Unreachable { peer }),
+            ShardMessage::Dropped { replica, peer } => {
+                self.step(replica, Input::Unreachable { peer })
+            }
             ShardMessage::Topology(topology) => self.replicator.set_topology(now, topology),
             ShardMessage::Blocked { node } => self.replicator.blocked(now, node),
             ShardMessage::Ended { node } => self.replicator.ended(now, node),
@@ -253,30 +288,53 @@ impl ReplicatorShell {
                 self.set_limits(replica, retention, has_bound);
             }
             ShardMessage::SettingsAsOf(index) => self.retention.as_of = index,
-            ShardMessage::Intend { replica, intent } => self.replicator.intend(now, replica, intent),
+            ShardMessage::Intend { replica, intent } => {
+                self.replicator.intend(now, replica, intent)
+            }
             ShardMessage::Repair(message) => self.take_repair(message),
             ShardMessage::Delete { replica, ended } => self.delete(replica, ended),
-            ShardMessage::Transfer { replica, to } => self.step(replica, Input::TransferLeadership { to: Some(to) }),
+            ShardMessage::Transfer { replica, to } => {
+                self.step(replica, Input::TransferLeadership { to: Some(to) })
+            }
             ShardMessage::RefreshStatus { only, done } => self.refresh_status(only, done),
             ShardMessage::TakeProducers => {
                 self.replicator.take_producers(now, &mut |output| self.port.carry_out(output));
             }
             ShardMessage::HandOver { reply } => _ = reply.send(self.replicator.hand_over(now)),
-            ShardMessage::RetriesEnded(replica, through) => self.step(replica, Input::RetriesEnded { through }),
-            ShardMessage::ExpireProducers(replica, through) => self.expire_producers(replica, through),
+            ShardMessage::RetriesEnded(replica, through) => {
+                self.step(replica, Input::RetriesEnded { through })
+            }
+            ShardMessage::ExpireProducers(replica, through) => {
+                self.expire_producers(replica, through)
+            }
             ShardMessage::HasReaders { replica } => self.step(replica, Input::HasReaders),
-            ShardMessage::SegmentsAwaited => drop(self.port.channels.disk.send(CommitterMessage::Awaited)),
+            ShardMessage::SegmentsAwaited => {
+                drop(self.port.channels.disk.send(CommitterMessage::Awaited))
+            }
             ShardMessage::Stop => self.stopping = true,
         }
     }
 
-    fn entries_read(&mut self, replica: ReplicaId, fetch: FetchId, frames: Result<Vec<Frame>, String>) {
+    fn entries_read(
+        &mut self,
+        replica: ReplicaId,
+        fetch: FetchId,
+        frames: Result<Vec<Frame>, String>,
+    ) {
         let bytes = frames.iter().flatten().map(Frame::encoded_bytes).sum();
         self.port.catch_up.finish((replica, fetch), bytes, &self.port.replicas.throttle);
-        self.step(replica, Input::EntriesRead { fetch, result: frames.map_err(|reason| FetchError { reason }) });
+        self.step(
+            replica,
+            Input::EntriesRead { fetch, result: frames.map_err(|reason| FetchError { reason }) },
+        );
     }
 
-    fn delete_below(&mut self, replica: ReplicaId, to: Confirmed<LogStart>, reply: oneshot::Sender<ReplyResult>) {
+    fn delete_below(
+        &mut self,
+        replica: ReplicaId,
+        to: Confirmed<LogStart>,
+        reply: oneshot::Sender<ReplyResult>,
+    ) {
         self.ask(replica, reply, |request| Input::MoveLogStart { request, to: to.into_bound() });
     }
 
@@ -314,8 +372,18 @@ impl ReplicatorShell {
         self.replicator.step(self.clock.now(), replica, input);
     }
 
-    fn ask(&mut self, replica: ReplicaId, reply: oneshot::Sender<ReplyResult>, input: impl FnOnce(RequestId) -> Input) {
-        self.replicator.ask(self.clock.now(), replica, PendingReply { reply, _permit: None }, input);
+    fn ask(
+        &mut self,
+        replica: ReplicaId,
+        reply: oneshot::Sender<ReplyResult>,
+        input: impl FnOnce(RequestId) -> Input,
+    ) {
+        self.replicator.ask(
+            self.clock.now(),
+            replica,
+            PendingReply { reply, _permit: None },
+            input,
+        );
     }
 
     fn start(&mut self, start: NewReplica) {
@@ -325,8 +393,18 @@ impl ReplicatorShell {
         self.port.command(SegmentCommand::SegmentBytes(start.replica, start.segment_bytes));
         let now = self.clock.now();
         let options = ReplicaOptions { first_term: start.first_term, ..ReplicaOptions::of_node() };
-        let create = Create { intent: start.intent, membership: start.membership, start: LogPoint::default() };
-        match self.replicator.start(now, options, (start.replica, start.log), create, start.preferred) {
+        let create = Create {
+            intent: start.intent,
+            membership: start.membership,
+            start: LogPoint::default(),
+        };
+        match self.replicator.start(
+            now,
+            options,
+            (start.replica, start.log),
+            create,
+            start.preferred,
+        ) {
             Ok(()) => {
                 self.adopt(start.log, start.replica, ReplicaProgress::default(), None);
                 self.set_limits(start.replica, start.retention, start.has_bound);
@@ -349,7 +427,10 @@ impl ReplicatorShell {
     fn retain(&mut self, now: MonotonicTime) {
         for (replica, to) in self.retention.take_searches() {
             // The limits may have changed during the search.
-            if self.plan_retention(now, replica).is_some_and(|(_, allowed)| allowed >= to.bound().offset) {
+            if self
+                .plan_retention(now, replica)
+                .is_some_and(|(_, allowed)| allowed >= to.bound().offset)
+            {
                 self.move_log_start(replica, to);
             }
         }
@@ -357,19 +438,26 @@ impl ReplicatorShell {
             let Some((handle, to)) = self.plan_retention(now, replica) else { continue };
             let (limits, result) = self.retention.begin_search(replica);
             let replicas = Arc::clone(&self.port.replicas);
-            let search = async move { result.send(confirmed_log_start(&replicas, &handle, to, limits).await) };
+            let search = async move {
+                result.send(confirmed_log_start(&replicas, &handle, to, limits).await)
+            };
             self.port.channels.runtime.spawn(search);
         }
     }
 
     /// Ends the active segment of a log if it is due, and returns a leader's new log start.
-    fn plan_retention(&mut self, now: MonotonicTime, replica: ReplicaId) -> Option<(Arc<ReplicaHandle>, Offset)> {
+    fn plan_retention(
+        &mut self,
+        now: MonotonicTime,
+        replica: ReplicaId,
+    ) -> Option<(Arc<ReplicaHandle>, Offset)> {
         let progress = *self.port.published.get(&replica)?.progress.borrow();
         let handle = self.port.replicas.get(*self.port.logs.get(&replica)?)?;
         let segments = handle.reader()?.segments()?;
         let bound = self.replicator.host().get(replica)?.bound();
         let offsets = (progress.log_start, progress.last_stable());
-        let plan = self.retention.plan(replica, now, offsets, bound.as_of, (&segments, &handle.ages()));
+        let plan =
+            self.retention.plan(replica, now, offsets, bound.as_of, (&segments, &handle.ages()));
         if plan.end_segment {
             self.port.command(SegmentCommand::EndSegment(replica));
         }
@@ -391,7 +479,8 @@ impl ReplicatorShell {
             None => self.publish_status(),
             Some(replicas) => {
                 let host = self.replicator.host();
-                let statuses = replicas.into_iter().filter_map(|id| Some((id, host.get(id)?.status())));
+                let statuses =
+                    replicas.into_iter().filter_map(|id| Some((id, host.get(id)?.status())));
                 self.status.lock().expect("no holder panics").extend(statuses);
             }
         }
@@ -400,6 +489,8 @@ impl ReplicatorShell {
 
     fn publish_status(&mut self) {
         self.ticks_until_status = STATUS_TICKS;
-        self.replicator.host_mut().collect_statuses(&mut self.status.lock().expect("no holder panics"));
+        self.replicator
+            .host_mut()
+            .collect_statuses(&mut self.status.lock().expect("no holder panics"));
     }
 }

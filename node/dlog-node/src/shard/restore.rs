@@ -22,7 +22,8 @@ pub fn restore(
     names: &Names,
 ) -> Result<Loaded, RestoreError> {
     let partition = names.of_log(restored.state.log);
-    let options = RestoreOptions { states, replica: ReplicaOptions::of_node(), read_bytes: REPLAY_BYTES };
+    let options =
+        RestoreOptions { states, replica: ReplicaOptions::of_node(), read_bytes: REPLAY_BYTES };
     dlog_shard::restore(reader, restored, &options, seed, |error, faults| {
         tracing::warn!(partition, %error, faults = faults.len(), "a replica is waiting for its log to be repaired from its peers");
     })

@@ -51,7 +51,12 @@ pub async fn confirmed_log_start(
     } else {
         to.into()
     };
-    replicas.confirm_unchanged(to, limits, |catalogue| settings_of(catalogue, handle.log).map(limits_of)).await.ok()
+    replicas
+        .confirm_unchanged(to, limits, |catalogue| {
+            settings_of(catalogue, handle.log).map(limits_of)
+        })
+        .await
+        .ok()
 }
 
 /// The state of a log between two passes.
@@ -94,7 +99,11 @@ impl Retention {
 
     /// The replicas to check in this tick. `wall` is called once in each pass. If it returns
     /// `None`, no record is deleted by age in this pass.
-    pub fn due(&mut self, now: MonotonicTime, wall: impl FnOnce() -> Option<TimestampMs>) -> Vec<ReplicaId> {
+    pub fn due(
+        &mut self,
+        now: MonotonicTime,
+        wall: impl FnOnce() -> Option<TimestampMs>,
+    ) -> Vec<ReplicaId> {
         if self.queue.is_empty() {
             if now < self.next_pass {
                 return Vec::new();
@@ -122,7 +131,8 @@ impl Retention {
         bound_as_of: LogIndex,
         (segments, ages): (&[SegmentFacts], &Ages),
     ) -> RetentionPlan {
-        let watched = if self.searches.contains_key(&replica) { None } else { self.logs.get_mut(&replica) };
+        let watched =
+            if self.searches.contains_key(&replica) { None } else { self.logs.get_mut(&replica) };
         let Some(watched) = watched else { return RetentionPlan::default() };
         if let Some(asked) = &mut watched.asked
             && matches!(asked.try_recv(), Err(oneshot::error::TryRecvError::Empty))
@@ -135,13 +145,21 @@ impl Retention {
             bytes: if self.as_of >= bound_as_of { watched.limits.bytes } else { None },
             ..watched.limits
         };
-        let segments = Vec::from_iter(segments.iter().map(|segment| ages.dated(*segment, now, self.wall)));
-        plan(&LogFacts { log_start, high_watermark, segments: &segments, active_ms }, limits, self.wall)
+        let segments =
+            Vec::from_iter(segments.iter().map(|segment| ages.dated(*segment, now, self.wall)));
+        plan(
+            &LogFacts { log_start, high_watermark, segments: &segments, active_ms },
+            limits,
+            self.wall,
+        )
     }
 
     /// Notes that the search for a planned log start begins. Returns the limits of that plan, and where
     /// to send the result.
-    pub fn begin_search(&mut self, replica: ReplicaId) -> (RetentionLimits, oneshot::Sender<Found>) {
+    pub fn begin_search(
+        &mut self,
+        replica: ReplicaId,
+    ) -> (RetentionLimits, oneshot::Sender<Found>) {
         let (sender, result) = oneshot::channel();
         self.searches.insert(replica, result);
         (self.logs.get(&replica).expect("only a log with limits has a plan").limits, sender)
@@ -150,7 +168,9 @@ impl Retention {
     /// The log starts that searches have found.
     pub fn take_searches(&mut self) -> Vec<(ReplicaId, Confirmed<LogStart>)> {
         let ended = self.searches.extract_if(.., |_, result| !result.is_empty());
-        ended.filter_map(|(replica, mut result)| Some((replica, result.try_recv().ok()??))).collect()
+        ended
+            .filter_map(|(replica, mut result)| Some((replica, result.try_recv().ok()??)))
+            .collect()
     }
 
     /// Stores the pending answer to a request to move the log start.

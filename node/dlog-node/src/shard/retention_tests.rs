@@ -61,7 +61,9 @@ fn limits_that_are_older_than_the_logs_bound_delete_nothing_by_size() {
     for (as_of, log_start) in [(6, None), (7, Some(Offset(20)))] {
         retention.as_of = LogIndex(as_of);
         assert_eq!(
-            retention.plan(id(1), at(10), ALL, LogIndex(7), (&segments(wall(0)), &Ages::default())).log_start,
+            retention
+                .plan(id(1), at(10), ALL, LogIndex(7), (&segments(wall(0)), &Ages::default()))
+                .log_start,
             log_start
         );
     }
@@ -109,7 +111,10 @@ fn only_a_confirmed_age_counts() {
     retention.set(id(1), limits(None, Some(1000)));
     let segments = segments(wall(0));
     pass(&mut retention, 10);
-    assert_eq!(retention.plan(id(1), at(10), ALL, NO_BOUND, (&segments, &Ages::default())), RetentionPlan::default());
+    assert_eq!(
+        retention.plan(id(1), at(10), ALL, NO_BOUND, (&segments, &Ages::default())),
+        RetentionPlan::default()
+    );
     let plan = retention.plan(id(1), at(10), ALL, NO_BOUND, (&segments, &aged(&segments, 10)));
     assert_eq!((plan.log_start, plan.end_segment), (Some(Offset(10)), true));
 }
@@ -121,8 +126,18 @@ fn a_clock_that_the_others_do_not_have_decides_nothing() {
     let segments = segments(wall(0));
     for seconds in (10..100).step_by(10) {
         retention.due(at(seconds), || None);
-        let plan = retention.plan(id(1), at(seconds), ALL, NO_BOUND, (&segments, &aged(&segments, seconds)));
-        assert_eq!((plan.log_start, plan.end_segment), (Some(Offset(10)), false), "by size all the same");
+        let plan = retention.plan(
+            id(1),
+            at(seconds),
+            ALL,
+            NO_BOUND,
+            (&segments, &aged(&segments, seconds)),
+        );
+        assert_eq!(
+            (plan.log_start, plan.end_segment),
+            (Some(Offset(10)), false),
+            "by size all the same"
+        );
     }
 }
 
@@ -135,10 +150,14 @@ fn a_slow_topic_ends_its_active_segment_after_its_age() {
     for seconds in (10..100).step_by(10) {
         pass(&mut retention, seconds);
         // Records keep coming.
-        let plan = retention.plan(id(1), at(seconds), ALL, NO_BOUND, (&segments(wall(seconds)), &ages));
+        let plan =
+            retention.plan(id(1), at(seconds), ALL, NO_BOUND, (&segments(wall(seconds)), &ages));
         assert_eq!(plan.end_segment, seconds >= 70, "at {seconds}");
     }
     let mut next = segments(wall(100));
     next[2].start = Offset(25);
-    assert!(!retention.plan(id(1), at(100), ALL, NO_BOUND, (&next, &ages)).end_segment, "another segment is active");
+    assert!(
+        !retention.plan(id(1), at(100), ALL, NO_BOUND, (&next, &ages)).end_segment,
+        "another segment is active"
+    );
 }

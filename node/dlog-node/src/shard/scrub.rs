@@ -27,7 +27,12 @@ pub struct Scrub {
 }
 
 impl Scrub {
-    pub fn new(replicas: Arc<Replicas>, metrics: Arc<Metrics>, shards: Vec<ShardHandle>, stop: Receiver<()>) -> Scrub {
+    pub fn new(
+        replicas: Arc<Replicas>,
+        metrics: Arc<Metrics>,
+        shards: Vec<ShardHandle>,
+        stop: Receiver<()>,
+    ) -> Scrub {
         let every = Duration::from_secs(SCRUB_EVERY_SECONDS);
         Scrub { replicas, metrics, stop, shards, every }
     }
@@ -87,7 +92,11 @@ impl Scrub {
             match faults {
                 Ok(faults) if faults.is_empty() => {}
                 Ok(faults) => {
-                    handle.inbox.send(ShardMessage::Repair(RepairMessage::Found { replica, segment, faults }));
+                    handle.inbox.send(ShardMessage::Repair(RepairMessage::Found {
+                        replica,
+                        segment,
+                        faults,
+                    }));
                 }
                 Err(error) => {
                     let partition = self.replicas.names.of_log(handle.log);

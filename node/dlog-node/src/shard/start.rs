@@ -29,11 +29,13 @@ use dlog_memory::budget::ShardShare;
 use dlog_metrics::Metrics;
 use dlog_replication::reconcile::LocalReplica;
 use dlog_shard::{
-    Backlog, BudgetOptions, Committer, CommitterMessage, CommitterOptions, Flusher, Loaded, RestoreError, StatesFound,
+    Backlog, BudgetOptions, Committer, CommitterMessage, CommitterOptions, Flusher, Loaded,
+    RestoreError, StatesFound,
 };
 use dlog_storage::space::space_keeper::open_store;
 use dlog_storage::{
-    Identity, LogReader, OsDisk, ShardIdentity, ShardStore, SpaceKeeper, SpaceOptions, StorageError, StoreOptions,
+    Identity, LogReader, OsDisk, ShardIdentity, ShardStore, SpaceKeeper, SpaceOptions,
+    StorageError, StoreOptions,
 };
 use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc};
@@ -110,9 +112,13 @@ pub fn start_shard(
     // At most half of the open files may belong to unsynced logs, so that the others can be closed
     // without a sync.
     let unsynced_logs = plan.disk.open_max() / 2 / usize::from(plan.identity.shards);
-    let options = StoreOptions { unsynced_logs, tail_cache_bytes: plan.memory.cache, ..StoreOptions::default() };
-    let (store, restored) =
-        open_store(plan.disk, identity, options).with_context(|| format!("shard {number} can't be opened"))?;
+    let options = StoreOptions {
+        unsynced_logs,
+        tail_cache_bytes: plan.memory.cache,
+        ..StoreOptions::default()
+    };
+    let (store, restored) = open_store(plan.disk, identity, options)
+        .with_context(|| format!("shard {number} can't be opened"))?;
     let keeper = SpaceKeeper::open(plan.disk.clone(), identity.shard, plan.space)?;
     inbox.send(ShardMessage::Space(keeper.space()));
     plan.synced.begin(identity.shard, store.last_group());
@@ -125,7 +131,9 @@ pub fn start_shard(
     let local = restored.iter().map(untold).collect();
     let adopted = restored
         .into_iter()
-        .map(|replica| take_in(plan, store.reader(replica.state.replica), replica, &beyond_repair, &mut host))
+        .map(|replica| {
+            take_in(plan, store.reader(replica.state.replica), replica, &beyond_repair, &mut host)
+        })
         .collect::<anyhow::Result<Vec<Adopted>>>()?;
     let sync_times = Arc::new(SyncTimes::default());
     let status = ShardStatus::default();
@@ -144,7 +152,8 @@ pub fn start_shard(
     for (log, replica, progress, reader) in adopted {
         replicator.adopt(log, replica, progress, reader);
     }
-    let handle = ShardHandle { inbox: inbox.clone(), status, disk: disk_sender, sync_times, disk_health };
+    let handle =
+        ShardHandle { inbox: inbox.clone(), status, disk: disk_sender, sync_times, disk_health };
     let committer = start_store(plan, identity.shard, (store, keeper), &handle, disk_queue)?;
     let replicator = SharedReplicator::new(replicator, inbox.woken());
     tokio::spawn(Arc::clone(&replicator).serve());
@@ -154,7 +163,9 @@ pub fn start_shard(
     // The read thread ends when the replicator drops the sender of its queue.
     let states = plan.states.clone();
     let disk = Arc::clone(&threads.handle.disk_health);
-    spawn(format!("dlog-read-{number}"), move || read_thread::run(&read_queue, &inbox, &replicas, &states, &disk))?;
+    spawn(format!("dlog-read-{number}"), move || {
+        read_thread::run(&read_queue, &inbox, &replicas, &states, &disk)
+    })?;
     Ok(Started { threads, local, tombstones })
 }
 
@@ -189,7 +200,11 @@ fn start_store(
     })?;
     let budget = BudgetOptions::new(plan.identity.shards, plan.disk.journal_dir().is_some());
     let budget = BudgetOptions { allows_trial: plan.config.disk_direct_trial, ..budget };
-    let options = CommitterOptions { budget, held_bytes_max: plan.memory.unwritten / 2, ..Default::default() };
+    let options = CommitterOptions {
+        budget,
+        held_bytes_max: plan.memory.unwritten / 2,
+        ..Default::default()
+    };
     let committer = Committer::new((journal, keeper), backlog, options, now);
     let channels = CommitterChannels {
         stalls,
@@ -222,7 +237,10 @@ fn report_damage(
     let mut beyond_repair = BTreeMap::new();
     for (replica, error) in store.damage() {
         if let Some(segment) = error.segment() {
-            let log = restored.iter().find(|found| found.state.replica == replica).map(|found| found.state.log);
+            let log = restored
+                .iter()
+                .find(|found| found.state.replica == replica)
+                .map(|found| found.state.log);
             tracing::error!(partition = log.map(|log| plan.replicas.names.of_log(log)), %error, "damage was found at the start");
             inbox.send(ShardMessage::Repair(RepairMessage::Met { replica, segment }));
         } else {
@@ -252,9 +270,9 @@ fn take_in(
     } else {
         restore(reader.as_ref(), restored, &plan.states, host.draw_seed(), &plan.replicas.names)
     };
-    let progress = match loaded
-        .with_context(|| format!("the replica of {} can't be restored", plan.replicas.names.of_log(log)))?
-    {
+    let progress = match loaded.with_context(|| {
+        format!("the replica of {} can't be restored", plan.replicas.names.of_log(log))
+    })? {
         Loaded::Running(machine) => {
             let progress = machine.progress();
             host.add(*machine);
@@ -290,7 +308,10 @@ fn channels(
     }
 }
 
-fn spawn<T: Send + 'static>(name: String, body: impl FnOnce() -> T + Send + 'static) -> anyhow::Result<JoinHandle<T>> {
+fn spawn<T: Send + 'static>(
+    name: String,
+    body: impl FnOnce() -> T + Send + 'static,
+) -> anyhow::Result<JoinHandle<T>> {
     std::thread::Builder::new()
         .name(name)
         .spawn(body)

@@ -50,8 +50,13 @@ impl Late {
 
 impl Default for SyncTimes {
     fn default() -> SyncTimes {
-        let histogram = Histogram::new_with_bounds(1, LONGEST_US, 3).expect("the bounds are constants that fit");
-        SyncTimes { histogram: Mutex::new(histogram), late: Mutex::default(), sizes: Mutex::default() }
+        let histogram = Histogram::new_with_bounds(1, LONGEST_US, 3)
+            .expect("the bounds are constants that fit");
+        SyncTimes {
+            histogram: Mutex::new(histogram),
+            late: Mutex::default(),
+            sizes: Mutex::default(),
+        }
     }
 }
 

@@ -48,7 +48,9 @@ impl SyncedGroups {
     /// The groups that this start recovered, for the hello.
     pub fn recovered(&self) -> Vec<v1::SyncedGroup> {
         let numbered = (0u32..).zip(&self.recovered);
-        numbered.map(|(shard, group)| v1::SyncedGroup { shard, group: group.load(Ordering::Acquire) }).collect()
+        numbered
+            .map(|(shard, group)| v1::SyncedGroup { shard, group: group.load(Ordering::Acquire) })
+            .collect()
     }
 
     /// The shards whose numbers have risen since the stream's last report, and notes them as
@@ -76,7 +78,11 @@ mod tests {
         let group = |shard, group| v1::SyncedGroup { shard, group };
         assert_eq!(synced.recovered(), [group(0, 4), group(1, 0)]);
         let mut reported = Reported::default();
-        assert_eq!(synced.take_risen(&mut reported), [group(0, 4), group(1, 0)], "a new stream tells all");
+        assert_eq!(
+            synced.take_risen(&mut reported),
+            [group(0, 4), group(1, 0)],
+            "a new stream tells all"
+        );
         assert_eq!(synced.take_risen(&mut reported), []);
         synced.note(ShardId(1), GroupNumber(7));
         assert_eq!(synced.take_risen(&mut reported), [group(1, 7)]);

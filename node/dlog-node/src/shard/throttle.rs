@@ -33,7 +33,8 @@ impl Throttle {
         };
         let now = now.max(allowance.as_of);
         let earned = now.since(allowance.as_of).as_secs_f64() * rate;
-        (allowance.bytes, allowance.as_of) = ((allowance.bytes + earned).min(SAVED_SECONDS * rate), now);
+        (allowance.bytes, allowance.as_of) =
+            ((allowance.bytes + earned).min(SAVED_SECONDS * rate), now);
         let has_some = allowance.bytes > 0.0;
         if has_some {
             allowance.bytes -= bytes as f64;
@@ -59,9 +60,13 @@ mod tests {
     #[test]
     fn reads_of_any_size_get_the_rate_and_a_new_one_applies_at_once() {
         let (throttle, mut now) = (Throttle::default(), MonotonicTime(0));
-        for (rate, size) in
-            [(1_000_000, 250_000), (1, 250_000), (20_000_000, 250_000), (50_000, 100), (500_000, 900_000)]
-        {
+        for (rate, size) in [
+            (1_000_000, 250_000),
+            (1, 250_000),
+            (20_000_000, 250_000),
+            (50_000, 100),
+            (500_000, 900_000),
+        ] {
             throttle.set_rate(Some(rate));
             let mut sent = 0;
             for _ in 0..2000 {
@@ -71,7 +76,10 @@ mod tests {
                     sent += size as u64;
                 }
             }
-            assert!(sent.abs_diff(100 * rate) <= rate + 1_000_000, "{sent} bytes in 100 s at {rate}");
+            assert!(
+                sent.abs_diff(100 * rate) <= rate + 1_000_000,
+                "{sent} bytes in 100 s at {rate}"
+            );
         }
         throttle.set_rate(None);
         assert!((0..100).all(|_| throttle.take(now, 250_000)));

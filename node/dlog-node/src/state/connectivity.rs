@@ -11,7 +11,8 @@ impl NodeContext {
     pub(crate) fn own_state(&self) -> PeerState {
         let mut reaches = self.links.connected();
         reaches.insert(self.node_id());
-        let leader = self.replicas.get(LogId::GROUP_ZERO).and_then(|replica| replica.progress().leader);
+        let leader =
+            self.replicas.get(LogId::GROUP_ZERO).and_then(|replica| replica.progress().leader);
         PeerState {
             catalogue: self.catalogue().applied(),
             metadata_leader: leader.map(ReplicaId::node).filter(|leader| reaches.contains(leader)),
@@ -22,7 +23,12 @@ impl NodeContext {
 
     pub(crate) fn connectivity(&self) -> Connectivity {
         let nodes = self.catalogue().nodes().map(|info| info.node).collect();
-        Connectivity { node: self.node_id(), own: self.own_state(), peers: self.links.peer_states(), nodes }
+        Connectivity {
+            node: self.node_id(),
+            own: self.own_state(),
+            peers: self.links.peer_states(),
+            nodes,
+        }
     }
 
     /// Whether a peer says that its catalogue has stayed behind.
@@ -45,7 +51,8 @@ impl NodeContext {
         let catalogue = self.catalogue();
         let voters = &catalogue.metadata_voters().intended;
         !voters.is_empty()
-            && voters.iter().filter(|node| !self.links.has_ended(**node)).count() < majority(voters.len())
+            && voters.iter().filter(|node| !self.links.has_ended(**node)).count()
+                < majority(voters.len())
     }
 
     /// Waits until the catalogue has every change that a peer has told of. It sends no message, so it
@@ -62,7 +69,12 @@ impl NodeContext {
             return Ok(());
         }
         let mut catalogue = self.catalogue.clone();
-        match tokio::time::timeout(BEHIND_AFTER, catalogue.wait_for(|known| known.applied() >= newest)).await {
+        match tokio::time::timeout(
+            BEHIND_AFTER,
+            catalogue.wait_for(|known| known.applied() >= newest),
+        )
+        .await
+        {
             Ok(Ok(_)) => Ok(()),
             _ => Err(self.behind()),
         }

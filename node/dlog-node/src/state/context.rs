@@ -109,9 +109,16 @@ impl NodeContext {
 
     /// What to subtract from a count of records, because recoveries have skipped these offsets.
     /// The compacted part needs no correction, since its count is exact.
-    pub(crate) fn skipped_in(&self, handle: &ReplicaHandle, offsets: std::ops::Range<Offset>) -> u64 {
-        let offsets = offsets.start.max(handle.compacted().to).max(handle.log_start()).0..offsets.end.0;
-        self.catalogue().partition_of_log(handle.log).map_or(0, |partition| partition.gaps.count_in(offsets))
+    pub(crate) fn skipped_in(
+        &self,
+        handle: &ReplicaHandle,
+        offsets: std::ops::Range<Offset>,
+    ) -> u64 {
+        let offsets =
+            offsets.start.max(handle.compacted().to).max(handle.log_start()).0..offsets.end.0;
+        self.catalogue()
+            .partition_of_log(handle.log)
+            .map_or(0, |partition| partition.gaps.count_in(offsets))
     }
 
     /// The same context for clients of another listener.
@@ -166,8 +173,10 @@ impl NodeContext {
     /// Whether another node has a stream of messages open to this one, or only their link is cut. Just
     /// after a start, a peer that wasn't heard yet isn't known to be down.
     pub fn may_be_up(&self, node: NodeId) -> bool {
-        let is_expected =
-            || self.running_since.elapsed() < FIRST_MOMENTS || self.peers.book().connection(node).is_some();
+        let is_expected = || {
+            self.running_since.elapsed() < FIRST_MOMENTS
+                || self.peers.book().connection(node).is_some()
+        };
         self.presence.has(node)
             || (self.presence.absent_for(node).is_none() && is_expected())
             || self.links.cut().contains(&node)
@@ -190,10 +199,13 @@ impl NodeContext {
     pub fn replica(&self, log: LogId) -> Result<Arc<ReplicaHandle>, ErrorDetail> {
         let text = match self.replicas.get(log) {
             Some(handle) if !handle.progress().is_stopped => return Ok(handle),
-            Some(_) => "this node's replica of the partition is damaged, and can't start; see `dlog cluster health`",
+            Some(_) => {
+                "this node's replica of the partition is damaged, and can't start; see `dlog cluster health`"
+            }
             None => "this node has no replica of the partition; ask for its leader again",
         };
-        Err(ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text).with_node(&self.config.name))
+        Err(ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text)
+            .with_node(&self.config.name))
     }
 
     /// The replica of `log` on this node, if there is one.
@@ -203,17 +215,31 @@ impl NodeContext {
 
     /// The members as the leader of this term saw them within the last second.
     pub(crate) fn peers_of(&self, handle: &ReplicaHandle, term: Term) -> Option<Vec<PeerStatus>> {
-        let statuses =
-            self.shards[shard_of(handle.replica, self.shards.len())].status.lock().expect("no holder panics");
-        let status = statuses.get(&handle.replica).filter(|status| status.term == term && !status.peers.is_empty());
+        let statuses = self.shards[shard_of(handle.replica, self.shards.len())]
+            .status
+            .lock()
+            .expect("no holder panics");
+        let status = statuses
+            .get(&handle.replica)
+            .filter(|status| status.term == term && !status.peers.is_empty());
         status.map(|status| status.peers.clone())
     }
 
     /// The nodes of a log's voters, as its replica here knew them within the last second.
     pub(crate) fn voters_of(&self, handle: &ReplicaHandle) -> Option<Vec<NodeId>> {
-        let statuses =
-            self.shards[shard_of(handle.replica, self.shards.len())].status.lock().expect("no holder panics");
-        Some(statuses.get(&handle.replica)?.membership.voters.iter().map(|voter| voter.node()).collect())
+        let statuses = self.shards[shard_of(handle.replica, self.shards.len())]
+            .status
+            .lock()
+            .expect("no holder panics");
+        Some(
+            statuses
+                .get(&handle.replica)?
+                .membership
+                .voters
+                .iter()
+                .map(|voter| voter.node())
+                .collect(),
+        )
     }
 
     /// All replicas on this node.
@@ -225,7 +251,10 @@ impl NodeContext {
     ///
     /// # Errors
     /// `not_leader` or `no_leader`, both retryable.
-    pub fn leading_replica(&self, log: LogId) -> Result<(Arc<ReplicaHandle>, ReplicaProgress), ErrorDetail> {
+    pub fn leading_replica(
+        &self,
+        log: LogId,
+    ) -> Result<(Arc<ReplicaHandle>, ReplicaProgress), ErrorDetail> {
         let handle = self.replica(log)?;
         let progress = handle.progress();
         match progress.role {
@@ -264,6 +293,9 @@ impl NodeContext {
         // This node may have moved, and can't register its new address without a majority.
         let is_outdated = node == self.node_id() && info.boot < self.identity.boot.number;
         let own = if is_outdated { self.config.clients.get(self.listener) } else { None };
-        Some(own.map_or(info.client_address_at(self.listener), |own| own.advertise.as_str()).to_string())
+        Some(
+            own.map_or(info.client_address_at(self.listener), |own| own.advertise.as_str())
+                .to_string(),
+        )
     }
 }

@@ -48,7 +48,11 @@ impl GroupZero {
     /// # Errors
     /// `timeout` with outcome unknown if the command may yet be applied, `no_leader` rejected if it
     /// never left this node, `unsupported` while not every node understands it.
-    pub async fn execute(&self, command: &Command, timeout: Duration) -> Result<CommandOutcome, ErrorDetail> {
+    pub async fn execute(
+        &self,
+        command: &Command,
+        timeout: Duration,
+    ) -> Result<CommandOutcome, ErrorDetail> {
         check_level(&self.catalogue.borrow(), &command.body)?;
         let bytes = command.encode();
         let deadline = Instant::now() + timeout;
@@ -61,7 +65,9 @@ impl GroupZero {
             let attempt = tokio::time::timeout(left, self.attempt(bytes.clone(), left)).await;
             match attempt {
                 Ok(Ok((index, outcome))) => {
-                    self.wait_applied(index, deadline).await.map_err(|()| gave_up(true, timeout))?;
+                    self.wait_applied(index, deadline)
+                        .await
+                        .map_err(|()| gave_up(true, timeout))?;
                     return Ok(outcome);
                 }
                 Ok(Err(error)) if error.is_retryable() => {
@@ -76,7 +82,11 @@ impl GroupZero {
 
     /// One try, here if group 0 is led here. Returns the index of the command's entry and its
     /// outcome.
-    async fn attempt(&self, command: Bytes, left: Duration) -> Result<(LogIndex, CommandOutcome), ErrorDetail> {
+    async fn attempt(
+        &self,
+        command: Bytes,
+        left: Duration,
+    ) -> Result<(LogIndex, CommandOutcome), ErrorDetail> {
         let Some(handle) = self.replicas.get(LogId::GROUP_ZERO) else {
             return Err(no_leader("this node has no replica of the metadata group yet"));
         };
@@ -86,7 +96,8 @@ impl GroupZero {
             Some(leader) => {
                 // Over a cut link no answer comes, and the next leader takes the command just as well.
                 let mut progress = handle.watch();
-                let replaced = progress.wait_for(|now| now.leader.is_some_and(|other| other.node() != leader));
+                let replaced =
+                    progress.wait_for(|now| now.leader.is_some_and(|other| other.node() != leader));
                 tokio::select! {
                     answer = self.peers.forward(leader, command, left) => answer,
                     true = async { replaced.await.is_ok() } => {
@@ -104,15 +115,25 @@ impl GroupZero {
     /// # Errors
     /// The replica's error; `not_leader` if it doesn't lead; `invalid_argument` if the bytes are no
     /// command.
-    pub async fn execute_here(&self, command: Bytes) -> Result<(LogIndex, CommandOutcome), ErrorDetail> {
+    pub async fn execute_here(
+        &self,
+        command: Bytes,
+    ) -> Result<(LogIndex, CommandOutcome), ErrorDetail> {
         let id = Command::decode(&command)
-            .map_err(|rejection| ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Service, rejection.message))?
+            .map_err(|rejection| {
+                ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Service, rejection.message)
+            })?
             .id;
         let Some(handle) = self.replicas.get(LogId::GROUP_ZERO) else {
             return Err(no_leader("this node has no replica of the metadata group yet"));
         };
         let (reply, answer) = oneshot::channel();
-        handle.inbox.send(ShardMessage::Command { replica: handle.replica, command, term: None, reply });
+        handle.inbox.send(ShardMessage::Command {
+            replica: handle.replica,
+            command,
+            term: None,
+            reply,
+        });
         let stopped = || {
             let text = "the node stopped before it could confirm whether the command was applied";
             ErrorDetail::unknown(ErrorCode::ShuttingDown, Stage::Service, text)
@@ -120,7 +141,8 @@ impl GroupZero {
         let index = match answer.await.map_err(|_| stopped())?? {
             Reply::Command { index } => index,
             other => {
-                let text = format!("unexpected response from the metadata group to a command: {other:?}");
+                let text =
+                    format!("unexpected response from the metadata group to a command: {other:?}");
                 return Err(ErrorDetail::unknown(ErrorCode::Internal, Stage::Service, text));
             }
         };
@@ -144,13 +166,18 @@ impl GroupZero {
 }
 
 fn no_leader(message: &str) -> ErrorDetail {
-    ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, format!("{message}; is a majority of its nodes up?"))
-        .with_retry_after_ms(50)
+    ErrorDetail::rejected(
+        ErrorCode::NoLeader,
+        Stage::Service,
+        format!("{message}; is a majority of its nodes up?"),
+    )
+    .with_retry_after_ms(50)
 }
 
 fn gave_up(may_be_applied: bool, timeout: Duration) -> ErrorDetail {
-    let text =
-        format!("the metadata group did not answer within {timeout:?}; `dlog cluster health` shows what is wrong");
+    let text = format!(
+        "the metadata group did not answer within {timeout:?}; `dlog cluster health` shows what is wrong"
+    );
     if may_be_applied {
         ErrorDetail::unknown(ErrorCode::Timeout, Stage::Service, text)
     } else {

@@ -94,7 +94,16 @@ impl Groups {
     /// Creates the coordinators over the stored states of this node's replicas.
     pub fn new(states: States) -> Groups {
         let (queues, caught_up, lags, busy, took_over, led) = Default::default();
-        Groups { states, queues, caught_up, lags, busy, described_queues: Mutex::default(), took_over, led }
+        Groups {
+            states,
+            queues,
+            caught_up,
+            lags,
+            busy,
+            described_queues: Mutex::default(),
+            took_over,
+            led,
+        }
     }
 
     /// The lag of the groups that this node coordinates, as last measured.
@@ -141,8 +150,8 @@ impl Groups {
 
     /// The states of the coordinators that this node leads, by their numbers.
     pub(crate) fn led_states(&self, context: &NodeContext) -> Vec<(u32, Arc<LogState>)> {
-        let led =
-            (0..COORDINATORS).filter_map(|number| Some((number, context.leading_replica(log_of(number)).ok()?.0)));
+        let led = (0..COORDINATORS)
+            .filter_map(|number| Some((number, context.leading_replica(log_of(number)).ok()?.0)));
         led.map(|(number, handle)| (number, self.states.of(handle.replica))).collect()
     }
 
@@ -152,7 +161,11 @@ impl Groups {
     }
 
     /// The queue of the coordinator of a log that this node leads. The first call starts its task.
-    fn queue(&self, context: &NodeContext, log: LogId) -> Result<mpsc::UnboundedSender<Asked>, ErrorDetail> {
+    fn queue(
+        &self,
+        context: &NodeContext,
+        log: LogId,
+    ) -> Result<mpsc::UnboundedSender<Asked>, ErrorDetail> {
         let (handle, _) = context.leading_replica(log)?;
         let mut queues = self.queues.lock().expect("no holder panics");
         queues.retain(|_, queue| !queue.is_closed());
@@ -196,7 +209,11 @@ impl NodeContext {
     /// `not_leader` with a hint if another node coordinates the group, `no_leader` while no node
     /// does. The request can be repeated in both cases. The inner result is the coordinator's
     /// answer.
-    pub async fn ask_group(&self, group: &str, request: Request) -> Result<Result<Answer, GroupError>, ErrorDetail> {
+    pub async fn ask_group(
+        &self,
+        group: &str,
+        request: Request,
+    ) -> Result<Result<Answer, GroupError>, ErrorDetail> {
         let before = self.catalogue();
         let mut topics = deleted_topics::stored_by(&request);
         let answer = self.groups.ask_number(self, coordinator_of(group), request).await?;

@@ -80,7 +80,8 @@ impl Ids {
             return Err(error.with_reason(ErrorReason::NodeIdTooHigh));
         }
         let positions = tokio::time::timeout(TIMEOUT, self.take(count)).await.map_err(|_| {
-            let text = "too many ids are requested from this node, or its disk is slow; ask another node";
+            let text =
+                "too many ids are requested from this node, or its disk is slow; ask another node";
             ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text)
         })??;
         Ok(positions.map(|position| unique_id::at_position(self.node, position)).collect())
@@ -95,7 +96,9 @@ impl Ids {
         // Only after the wait: callers that give up must not make the others wait longer.
         state.pace.charge(count, self.clock.now());
         let now = wall_clock();
-        if let Some(positions) = state.generator.as_mut().and_then(|generator| generator.try_take(count, now)) {
+        if let Some(positions) =
+            state.generator.as_mut().and_then(|generator| generator.try_take(count, now))
+        {
             return Ok(positions);
         }
         // The runtime's threads acknowledge records, so they must not sync. The lock moves along:
@@ -104,7 +107,10 @@ impl Ids {
         let taken = tokio::task::spawn_blocking(move || {
             let generator = match &mut state.generator {
                 Some(generator) => generator,
-                none => none.insert(Generator::open(&disk).map_err(|error| explain(Refusal::Storage(error), now))?),
+                none => none.insert(
+                    Generator::open(&disk)
+                        .map_err(|error| explain(Refusal::Storage(error), now))?,
+                ),
             };
             generator.take(count, now).map_err(|refusal| explain(refusal, now))
         });
@@ -120,7 +126,9 @@ fn explain(refusal: Refusal, now: TimestampMs) -> ErrorDetail {
             let code = if error.is_full() { ErrorCode::DiskFull } else { ErrorCode::Unavailable };
             return ErrorDetail::rejected(code, Stage::Storage, error.to_string());
         }
-        Refusal::ClockBehind { .. } if now < EPOCH => "but ids begin in 2026: correct the clock".to_owned(),
+        Refusal::ClockBehind { .. } if now < EPOCH => {
+            "but ids begin in 2026: correct the clock".to_owned()
+        }
         Refusal::ClockBehind { ceiling } => format!(
             "decades before its last ids ({}): correct the clock; if it is right, replace the node",
             show_time(ceiling.0)
@@ -131,8 +139,12 @@ fn explain(refusal: Refusal, now: TimestampMs) -> ErrorDetail {
             show_time(ceiling.0),
             since_epoch_ms(now) / 1000
         ),
-        Refusal::UsedUp => "and its ids would be after 2095, where ids end: correct the clock".to_owned(),
+        Refusal::UsedUp => {
+            "and its ids would be after 2095, where ids end: correct the clock".to_owned()
+        }
     };
-    let text = format!("this node gives no ids, because its clock says {}, {what}", show_time(now.0));
-    ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text).with_reason(ErrorReason::ClockWrong)
+    let text =
+        format!("this node gives no ids, because its clock says {}, {what}", show_time(now.0));
+    ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text)
+        .with_reason(ErrorReason::ClockWrong)
 }

@@ -44,7 +44,8 @@ impl<S: StateStore> CatalogueMachine<S> {
         let catalogue = Arc::new(Catalogue::load(applied, store.scan(b"")?)?);
         let (publish, catalogue_watch) = watch::channel(Arc::clone(&catalogue));
         let (applied_sender, applied_watch) = watch::channel(applied);
-        let machine = CatalogueMachine { store, catalogue, publish, applied: applied_sender, inbox, disks };
+        let machine =
+            CatalogueMachine { store, catalogue, publish, applied: applied_sender, inbox, disks };
         Ok((machine, catalogue_watch, applied_watch))
     }
 

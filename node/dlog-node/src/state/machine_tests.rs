@@ -20,10 +20,13 @@ fn last(shard: &mut UnboundedReceiver<ShardMessage>) -> Option<ShardMessage> {
 }
 
 /// A thread over this store, what it says to its shard, and to its disk.
-fn thread(store: &MemoryStateStore) -> (Thread, UnboundedReceiver<ShardMessage>, mpsc::Receiver<CommitterMessage>) {
+fn thread(
+    store: &MemoryStateStore,
+) -> (Thread, UnboundedReceiver<ShardMessage>, mpsc::Receiver<CommitterMessage>) {
     let (inbox, shard) = Inbox::new();
     let (disk, disk_end) = mpsc::channel();
-    let (thread, ..) = CatalogueMachine::new(store.clone(), inbox, vec![disk]).expect("an empty store");
+    let (thread, ..) =
+        CatalogueMachine::new(store.clone(), inbox, vec![disk]).expect("an empty store");
     (thread, shard, disk_end)
 }
 
@@ -44,14 +47,29 @@ fn register(node: u32) -> Frame {
         directory: vec![node as u8; 16],
         further_client_addresses: Vec::new(),
     };
-    let payload = Command::new(CommandId(u128::from(node)), CommandBody::RegisterNode(body)).encode();
+    let payload =
+        Command::new(CommandId(u128::from(node)), CommandBody::RegisterNode(body)).encode();
     let index = LogIndex(u64::from(node));
-    Frame::new(LogId::GROUP_ZERO, FrameKind::Command, Term(1), index, dlog_core::Offset(0), 0, 0, payload)
+    Frame::new(
+        LogId::GROUP_ZERO,
+        FrameKind::Command,
+        Term(1),
+        index,
+        dlog_core::Offset(0),
+        0,
+        0,
+        payload,
+    )
 }
 
-fn taken(thread: &mut Thread, shard: &mut UnboundedReceiver<ShardMessage>) -> (LogIndex, StateImage) {
+fn taken(
+    thread: &mut Thread,
+    shard: &mut UnboundedReceiver<ShardMessage>,
+) -> (LogIndex, StateImage) {
     thread.take(replica()).expect("readable");
-    let Some(ShardMessage::StateTaken { index, state, .. }) = last(shard) else { panic!("it says what it has") };
+    let Some(ShardMessage::StateTaken { index, state, .. }) = last(shard) else {
+        panic!("it says what it has")
+    };
     (index, state)
 }
 
@@ -67,7 +85,10 @@ fn a_state_moves_from_one_node_to_another() {
     receiver.install(replica(), index, &state, Bytes::from_static(b"origin")).expect("installed");
     // A power loss takes nothing of it back.
     to.crash();
-    assert_eq!((to.applied(), to.origin().expect("read")), (index, Some(Bytes::from_static(b"origin"))));
+    assert_eq!(
+        (to.applied(), to.origin().expect("read")),
+        (index, Some(Bytes::from_static(b"origin")))
+    );
     assert_eq!(to.scan(b"").expect("read"), from.scan(b"").expect("read"));
     assert_eq!(receiver.catalogue, sender.catalogue);
     assert_eq!((receiver.publish.borrow().nodes().len(), *receiver.applied.borrow()), (3, index));
@@ -91,7 +112,9 @@ fn a_state_that_can_not_be_read_is_refused() {
     thread.apply(replica(), &[register(1)]).expect("applied");
     let strange = StateImage::of_entries([(Bytes::from_static(b"no such key"), Bytes::new())]);
     thread.install(replica(), LogIndex(9), &strange, Bytes::new()).expect("the thread goes on");
-    let Some(ShardMessage::StateInstalled { result: Err(reason), .. }) = last(&mut told) else { panic!("taken") };
+    let Some(ShardMessage::StateInstalled { result: Err(reason), .. }) = last(&mut told) else {
+        panic!("taken")
+    };
     assert!(reason.contains("no such key"), "{reason}");
     assert_eq!((store.applied(), thread.publish.borrow().nodes().len()), (LogIndex(1), 1));
     assert!(strange.len() < STATE_BYTES_MAX);
@@ -106,9 +129,13 @@ struct FullStore {
 
 impl FullStore {
     fn room(&self) -> Result<(), StorageError> {
-        let left = self.refuses.fetch_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(1));
+        let left = self
+            .refuses
+            .fetch_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(1));
         match left {
-            Ok(_) => Err(StorageError::io("write", "state", std::io::ErrorKind::StorageFull.into())),
+            Ok(_) => {
+                Err(StorageError::io("write", "state", std::io::ErrorKind::StorageFull.into()))
+            }
             Err(_) => Ok(()),
         }
     }
@@ -131,7 +158,12 @@ impl StateStore for FullStore {
         self.room()?;
         self.store.write(changes, applied)
     }
-    fn replace(&self, entries: Vec<(Vec<u8>, Vec<u8>)>, applied: LogIndex, origin: Bytes) -> Result<(), StorageError> {
+    fn replace(
+        &self,
+        entries: Vec<(Vec<u8>, Vec<u8>)>,
+        applied: LogIndex,
+        origin: Bytes,
+    ) -> Result<(), StorageError> {
         self.room()?;
         self.store.replace(entries, applied, origin)
     }
@@ -157,18 +189,24 @@ fn a_full_disk_holds_the_state_back_and_loses_nothing() {
         messages.send(ApplyMessage::Frames { replica: replica(), frames }).expect("open");
     }
     let running = std::thread::spawn(move || crate::shard::apply::run(thread, &queue, disks));
-    let applied = std::iter::from_fn(|| shard.blocking_recv()).take(3).map(|message| match message {
-        ShardMessage::Applied { index, .. } => index.0,
-        _ => panic!("something else was said"),
-    });
+    let applied =
+        std::iter::from_fn(|| shard.blocking_recv()).take(3).map(|message| match message {
+            ShardMessage::Applied { index, .. } => index.0,
+            _ => panic!("something else was said"),
+        });
     assert_eq!(applied.collect::<Vec<_>>(), [1, 2, 3], "in order, once there was room");
     assert_eq!((catalogue.borrow().nodes().len(), store.applied()), (3, LogIndex(3)));
-    let asked = disk_end.try_iter().filter(|message| matches!(message, CommitterMessage::NoRoom(_))).count();
+    let asked = disk_end
+        .try_iter()
+        .filter(|message| matches!(message, CommitterMessage::NoRoom(_)))
+        .count();
     assert_eq!(asked, 2, "the shard's disk is asked for its ballast");
 
     // A node can be stopped all the same; its next start applies what is missing.
     store.refuses.store(u32::MAX, Ordering::Release);
-    messages.send(ApplyMessage::Frames { replica: replica(), frames: vec![register(4)] }).expect("open");
+    messages
+        .send(ApplyMessage::Frames { replica: replica(), frames: vec![register(4)] })
+        .expect("open");
     messages.send(ApplyMessage::Stop).expect("open");
     running.join().expect("no panic").expect("a good end");
     assert_eq!(store.applied(), LogIndex(3));

@@ -26,7 +26,8 @@ fn opened(report: &NodeReportResponse, node: &str) -> BTreeSet<(&'static str, us
     let mut opened = BTreeSet::new();
     for trouble in &report.troubles {
         if let Some((_, flag)) = FLAGS.iter().find(|(code, _)| *code == trouble.code) {
-            let position = (0..POSITIONS).find(|position| subject(*position, node) == trouble.subject);
+            let position =
+                (0..POSITIONS).find(|position| subject(*position, node) == trouble.subject);
             opened.extend(position.map(|position| (*flag, position)));
         }
     }
@@ -46,13 +47,20 @@ pub fn differences(
     }
     let mut warnings = Vec::new();
     for (node, own) in &by_node {
-        let lacking = by_node.iter().find_map(|(other, theirs)| Some((other, theirs.difference(own).next()?)));
+        let lacking = by_node
+            .iter()
+            .find_map(|(other, theirs)| Some((other, theirs.difference(own).next()?)));
         if let Some((other, (flag, position))) = lacking {
             let other = catalogue.node_name(*other);
             let number = position + 1;
-            let detail = format!("its listener {number} lacks the {flag} of {other}, so it refuses those clients");
+            let detail = format!(
+                "its listener {number} lacks the {flag} of {other}, so it refuses those clients"
+            );
             let next = "give every node the same flag, for the same position in --listen";
-            warnings.push((*node, Reason::new("logins_differ", catalogue.node_name(*node), &detail, next)));
+            warnings.push((
+                *node,
+                Reason::new("logins_differ", catalogue.node_name(*node), &detail, next),
+            ));
         }
     }
     warnings
@@ -75,7 +83,10 @@ mod tests {
                 ..NodeTrouble::default()
             };
             let troubles = positions.map(|positions| positions.iter().map(trouble).collect());
-            reports.insert(node, troubles.map(|troubles| NodeReportResponse { troubles, ..Default::default() }));
+            reports.insert(
+                node,
+                troubles.map(|troubles| NodeReportResponse { troubles, ..Default::default() }),
+            );
         }
         differences(&reports, &catalogue).into_iter().map(|(node, _)| node.0).collect()
     }

@@ -32,7 +32,10 @@ impl Oversized {
 
 /// Whether a topic's setting promises room for so many bytes, and the topic has none.
 pub fn is_oversized(topic: &TopicInfo, bytes: u64) -> bool {
-    topic.settings.unmet_batch_bytes().is_some_and(|given| bytes <= given && bytes > topic.settings.max_batch_bytes())
+    topic
+        .settings
+        .unmet_batch_bytes()
+        .is_some_and(|given| bytes <= given && bytes > topic.settings.max_batch_bytes())
 }
 
 impl NodeContext {
@@ -43,12 +46,18 @@ impl NodeContext {
         if !is_oversized(topic, bytes) {
             return;
         }
-        let text = format!("refused a batch for topic {} that its max.batch.bytes allows", topic.name);
+        let text =
+            format!("refused a batch for topic {} that its max.batch.bytes allows", topic.name);
         if let Some(times) = self.warns(&text) {
             tracing::warn!(times, bytes, limit = topic.settings.max_batch_bytes(), "{text}");
         }
         let mut all = self.oversized.0.lock().expect("no holder panics");
-        let before = all.entry(topic.topic).or_insert(Refusals { count: 0, largest_bytes: 0, last });
-        *before = Refusals { count: before.count + 1, largest_bytes: before.largest_bytes.max(bytes), last };
+        let before =
+            all.entry(topic.topic).or_insert(Refusals { count: 0, largest_bytes: 0, last });
+        *before = Refusals {
+            count: before.count + 1,
+            largest_bytes: before.largest_bytes.max(bytes),
+            last,
+        };
     }
 }

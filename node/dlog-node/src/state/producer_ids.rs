@@ -40,7 +40,9 @@ impl ProducerIds {
         if ProducerId(left.next).is_counted() {
             left.count = 0;
         }
-        self.reserve.send_if_modified(|reserve| reserve.take_if(|it| ProducerId(it.next).is_counted()).is_some());
+        self.reserve.send_if_modified(|reserve| {
+            reserve.take_if(|it| ProducerId(it.next).is_counted()).is_some()
+        });
     }
 
     /// Waits until there is no block in reserve.
@@ -60,12 +62,18 @@ impl ProducerIds {
     /// # Errors
     /// `invalid_argument` for a count of 0 or more than [`PRODUCER_ID_BLOCK`]; those of
     /// `take_block`.
-    pub async fn take<F>(&self, count: u32, take_block: impl FnOnce() -> F) -> Result<(ProducerId, u32), ErrorDetail>
+    pub async fn take<F>(
+        &self,
+        count: u32,
+        take_block: impl FnOnce() -> F,
+    ) -> Result<(ProducerId, u32), ErrorDetail>
     where
         F: Future<Output = Result<(ProducerId, u32), ErrorDetail>>,
     {
         if !(1..=PRODUCER_ID_BLOCK).contains(&count) {
-            let text = format!("{count} producer ids were requested; the allowed range is 1 to {PRODUCER_ID_BLOCK}");
+            let text = format!(
+                "{count} producer ids were requested; the allowed range is 1 to {PRODUCER_ID_BLOCK}"
+            );
             return Err(ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Service, text));
         }
         let asked = Instant::now();
@@ -77,13 +85,17 @@ impl ProducerIds {
                 (None, Some((at, error))) if *at > asked => return Err(error.clone()),
                 (None, _) => {
                     let taken = take_block().await;
-                    let (first, count) = taken.inspect_err(|error| *failure = Some((Instant::now(), error.clone())))?;
+                    let (first, count) = taken
+                        .inspect_err(|error| *failure = Some((Instant::now(), error.clone())))?;
                     Block { next: first.0, count }
                 }
             };
         }
         if left.count < count {
-            let text = format!("the catalogue gave {} producer ids instead of {PRODUCER_ID_BLOCK}", left.count);
+            let text = format!(
+                "the catalogue gave {} producer ids instead of {PRODUCER_ID_BLOCK}",
+                left.count
+            );
             return Err(ErrorDetail::rejected(ErrorCode::Internal, Stage::Apply, text));
         }
         let first = ProducerId(left.next);
@@ -123,7 +135,10 @@ mod tests {
             for count in [1, 1, 998, 1, 1000, 500, 501, 499] {
                 let (first, got) = node.take(count, || catalogue.block()).await.expect("given");
                 assert_eq!(got, count);
-                assert!((first.0..first.0 + i64::from(count)).all(|id| given.insert(id)), "{first:?} was given before");
+                assert!(
+                    (first.0..first.0 + i64::from(count)).all(|id| given.insert(id)),
+                    "{first:?} was given before"
+                );
             }
         }
         assert_eq!(catalogue.blocks.load(Ordering::Relaxed), 15, "five for each start");
@@ -161,9 +176,13 @@ mod tests {
     #[tokio::test]
     async fn the_reserve_serves_while_the_catalogue_refuses() {
         let (catalogue, node) = (Catalogue::default(), ProducerIds::default());
-        let refuse = || async { Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Service, "no")) };
+        let refuse =
+            || async { Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Service, "no")) };
         node.set_reserve(catalogue.block().await.expect("given"));
-        assert_eq!(node.take(PRODUCER_ID_BLOCK, refuse).await, Ok((ProducerId(0), PRODUCER_ID_BLOCK)));
+        assert_eq!(
+            node.take(PRODUCER_ID_BLOCK, refuse).await,
+            Ok((ProducerId(0), PRODUCER_ID_BLOCK))
+        );
         node.lacks_reserve().await;
         assert_eq!(node.take(1, refuse).await.expect_err("used up").code, ErrorCode::Timeout);
     }
@@ -171,12 +190,16 @@ mod tests {
     #[tokio::test]
     async fn a_refusal_loses_nothing() {
         let (catalogue, node) = (Catalogue::default(), ProducerIds::default());
-        let refuse = || async { Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Service, "no")) };
+        let refuse =
+            || async { Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Service, "no")) };
         assert_eq!(node.take(1, refuse).await.expect_err("refused").code, ErrorCode::Timeout);
         assert_eq!(node.take(1, || catalogue.block()).await.expect("given").0, ProducerId(0));
         assert_eq!(node.take(1, refuse).await.expect("from memory").0, ProducerId(1));
         for wrong in [0, PRODUCER_ID_BLOCK + 1] {
-            assert_eq!(node.take(wrong, refuse).await.expect_err("refused").code, ErrorCode::InvalidArgument);
+            assert_eq!(
+                node.take(wrong, refuse).await.expect_err("refused").code,
+                ErrorCode::InvalidArgument
+            );
         }
     }
 }

@@ -32,9 +32,17 @@ impl ClusterSnapshot {
         catalogue: Arc<Catalogue>,
         reports: BTreeMap<NodeId, Option<NodeReportResponse>>,
     ) -> ClusterSnapshot {
-        let reported = LogIndex(reports.values().flatten().map(|report| report.applied_index).max().unwrap_or(0));
+        let reported = LogIndex(
+            reports.values().flatten().map(|report| report.applied_index).max().unwrap_or(0),
+        );
         let view = ClusterView::new(reports, &catalogue);
-        ClusterSnapshot { catalogue, view, reported, health: OnceLock::new(), topics: OnceLock::new() }
+        ClusterSnapshot {
+            catalogue,
+            view,
+            reported,
+            health: OnceLock::new(),
+            topics: OnceLock::new(),
+        }
     }
 
     pub fn health(&self) -> &Health {
@@ -43,8 +51,9 @@ impl ClusterSnapshot {
 
     /// All topics, dlog's internal ones too.
     pub fn topics(&self) -> &BTreeMap<TopicName, TopicSummary> {
-        self.topics
-            .get_or_init(|| self.catalogue.topics().map(|info| (info.name.clone(), self.summary(info))).collect())
+        self.topics.get_or_init(|| {
+            self.catalogue.topics().map(|info| (info.name.clone(), self.summary(info))).collect()
+        })
     }
 
     fn summary(&self, info: &TopicInfo) -> TopicSummary {
@@ -61,10 +70,13 @@ impl ClusterSnapshot {
             let leader = self.view.leader(partition.log);
             let best = self.view.best(partition.log);
             topic.bytes += best.map_or(0, |replica| replica.bytes);
-            topic.records =
-                topic.records.zip(best).map(|(sum, replica)| sum.saturating_add(records(replica, &partition.gaps)));
+            topic.records = topic
+                .records
+                .zip(best)
+                .map(|(sum, replica)| sum.saturating_add(records(replica, &partition.gaps)));
             topic.without_leader += u32::from(leader.is_none());
-            topic.under_replicated += u32::from(leader.is_none_or(|led| led.in_sync.len() < replicas as usize));
+            topic.under_replicated +=
+                u32::from(leader.is_none_or(|led| led.in_sync.len() < replicas as usize));
         }
         topic
     }
@@ -86,9 +98,15 @@ mod tests {
     #[test]
     fn deleted_and_compacted_records_are_not_counted() {
         let count = |log_start, clean: Option<(u64, u64)>| {
-            let compaction = clean.map(|(to, records)| Compaction { to, records, ..Compaction::default() });
+            let compaction =
+                clean.map(|(to, records)| Compaction { to, records, ..Compaction::default() });
             records(
-                &ReplicaReport { log_start, high_watermark: 100, compaction, ..ReplicaReport::default() },
+                &ReplicaReport {
+                    log_start,
+                    high_watermark: 100,
+                    compaction,
+                    ..ReplicaReport::default()
+                },
                 &RecoveryGaps::default(),
             )
         };

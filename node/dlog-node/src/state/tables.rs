@@ -41,7 +41,9 @@ impl Tables {
         let tables = Arc::clone(self);
         let done = tokio::task::spawn_blocking(move || {
             let index = tables.index.read().expect("no holder panics");
-            work(index.as_ref()?).map_err(|error| tables.failure.send_replace(Some(error.to_string()))).ok()
+            work(index.as_ref()?)
+                .map_err(|error| tables.failure.send_replace(Some(error.to_string())))
+                .ok()
         });
         done.await.ok()?
     }

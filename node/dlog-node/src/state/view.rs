@@ -32,7 +32,10 @@ pub struct ClusterView {
 
 impl ClusterView {
     /// The view of these reports; `None` is a node that didn't answer.
-    pub fn new(mut nodes: BTreeMap<NodeId, Option<NodeReportResponse>>, catalogue: &Catalogue) -> ClusterView {
+    pub fn new(
+        mut nodes: BTreeMap<NodeId, Option<NodeReportResponse>>,
+        catalogue: &Catalogue,
+    ) -> ClusterView {
         let mut by_log: BTreeMap<LogId, Vec<ReplicaReport>> = BTreeMap::new();
         let mut health_reports = BTreeMap::new();
         for (node, report) in &mut nodes {
@@ -41,7 +44,8 @@ impl ClusterView {
                 continue;
             };
             report.replicas.retain(|replica| ReplicaId(replica.replica).node() == *node);
-            let version = catalogue.node(*node).map(|info| info.version.clone()).unwrap_or_default();
+            let version =
+                catalogue.node(*node).map(|info| info.version.clone()).unwrap_or_default();
             health_reports.insert(*node, health_report(report, version));
             for replica in &report.replicas {
                 by_log.entry(LogId(replica.log)).or_default().push(replica.clone());
@@ -50,8 +54,12 @@ impl ClusterView {
         for (node, warning) in open_listeners::differences(&nodes, catalogue) {
             health_reports.entry(node).or_default().warnings.push(warning);
         }
-        let leaders = health::leaders(&health_reports).into_iter().map(|(log, found)| (log, found.leader)).collect();
-        let damaged = damaged_logs(nodes.values().flatten().flat_map(|report| &report.troubles), catalogue);
+        let leaders = health::leaders(&health_reports)
+            .into_iter()
+            .map(|(log, found)| (log, found.leader))
+            .collect();
+        let damaged =
+            damaged_logs(nodes.values().flatten().flat_map(|report| &report.troubles), catalogue);
         ClusterView { nodes, by_log, leaders, health_reports, damaged }
     }
 
@@ -72,14 +80,19 @@ impl ClusterView {
         if let Some(leader) = self.leader(log) {
             return Some((ReplicaId(leader.replica).node(), Term(leader.term)));
         }
-        let named = self.by_log.get(&log)?.iter().filter_map(|r| Some((Term(r.term), ReplicaId(r.leader?).node())));
+        let named = self
+            .by_log
+            .get(&log)?
+            .iter()
+            .filter_map(|r| Some((Term(r.term), ReplicaId(r.leader?).node())));
         named.max_by_key(|(term, _)| *term).map(|(term, node)| (node, term))
     }
 
     /// The leader's report. Without a leader, the report of the replica with the highest high
     /// watermark.
     pub fn best(&self, log: LogId) -> Option<&ReplicaReport> {
-        let furthest = || self.by_log.get(&log)?.iter().max_by_key(|replica| replica.high_watermark);
+        let furthest =
+            || self.by_log.get(&log)?.iter().max_by_key(|replica| replica.high_watermark);
         self.leader(log).or_else(furthest)
     }
 
@@ -121,9 +134,13 @@ impl ClusterView {
 }
 
 /// The partitions that these troubles call damaged.
-fn damaged_logs<'a>(troubles: impl Iterator<Item = &'a NodeTrouble>, catalogue: &Catalogue) -> BTreeSet<LogId> {
+fn damaged_logs<'a>(
+    troubles: impl Iterator<Item = &'a NodeTrouble>,
+    catalogue: &Catalogue,
+) -> BTreeSet<LogId> {
     let damage = troubles.filter(|trouble| DAMAGE.contains(&trouble.code.as_str()));
-    let names: BTreeSet<&str> = damage.filter_map(|trouble| trouble.subject.split(' ').next()).collect();
+    let names: BTreeSet<&str> =
+        damage.filter_map(|trouble| trouble.subject.split(' ').next()).collect();
     if names.is_empty() {
         return BTreeSet::new();
     }
@@ -146,7 +163,8 @@ fn health_report(report: &NodeReportResponse, version: String) -> NodeReport {
 
 fn health_replica(replica: &ReplicaReport) -> health::ReplicaReport {
     let leads = replica.leader == Some(replica.replica);
-    let replicas = |ids: &[u64]| if leads { ids.iter().copied().map(ReplicaId).collect() } else { Vec::new() };
+    let replicas =
+        |ids: &[u64]| if leads { ids.iter().copied().map(ReplicaId).collect() } else { Vec::new() };
     health::ReplicaReport {
         replica: ReplicaId(replica.replica),
         log: LogId(replica.log),
@@ -166,7 +184,13 @@ mod tests {
     use super::*;
     use crate::testing::catalogue;
 
-    fn replica(log: u64, node: u32, term: u64, leader: Option<u32>, high_watermark: u64) -> ReplicaReport {
+    fn replica(
+        log: u64,
+        node: u32,
+        term: u64,
+        leader: Option<u32>,
+        high_watermark: u64,
+    ) -> ReplicaReport {
         let id = |node| ReplicaId::new(NodeId(node), 2).0;
         ReplicaReport {
             log,
@@ -181,22 +205,35 @@ mod tests {
     }
 
     fn view(replicas: Vec<ReplicaReport>) -> ClusterView {
-        let mut nodes: BTreeMap<NodeId, Option<NodeReportResponse>> = (1..=3).map(|n| (NodeId(n), None)).collect();
+        let mut nodes: BTreeMap<NodeId, Option<NodeReportResponse>> =
+            (1..=3).map(|n| (NodeId(n), None)).collect();
         for replica in replicas {
             let node = ReplicaId(replica.replica).node();
-            nodes.get_mut(&node).expect("one of three").get_or_insert_default().replicas.push(replica);
+            nodes
+                .get_mut(&node)
+                .expect("one of three")
+                .get_or_insert_default()
+                .replicas
+                .push(replica);
         }
         ClusterView::new(nodes, &catalogue())
     }
 
     #[test]
     fn the_leader_of_the_highest_term_counts() {
-        let view =
-            view(vec![replica(7, 1, 4, Some(1), 90), replica(7, 2, 5, Some(2), 80), replica(7, 3, 5, Some(2), 70)]);
+        let view = view(vec![
+            replica(7, 1, 4, Some(1), 90),
+            replica(7, 2, 5, Some(2), 80),
+            replica(7, 3, 5, Some(2), 70),
+        ]);
         let leader = view.leader(LogId(7)).expect("one leads");
         assert_eq!(ReplicaId(leader.replica).node(), NodeId(2));
         assert_eq!(view.leader_hint(LogId(7)), Some((NodeId(2), Term(5))));
-        assert_eq!(view.best(LogId(7)).map(|r| r.high_watermark), Some(80), "the leader's, not the highest");
+        assert_eq!(
+            view.best(LogId(7)).map(|r| r.high_watermark),
+            Some(80),
+            "the leader's, not the highest"
+        );
         assert_eq!(view.term(LogId(7)), 5);
     }
 
@@ -213,8 +250,10 @@ mod tests {
     #[test]
     fn a_node_speaks_only_for_its_own_replicas() {
         let mut nodes = BTreeMap::new();
-        let report =
-            NodeReportResponse { replicas: vec![replica(7, 2, 9, Some(2), 5)], ..NodeReportResponse::default() };
+        let report = NodeReportResponse {
+            replicas: vec![replica(7, 2, 9, Some(2), 5)],
+            ..NodeReportResponse::default()
+        };
         nodes.insert(NodeId(1), Some(report));
         assert!(ClusterView::new(nodes, &catalogue()).best(LogId(7)).is_none());
     }
@@ -222,18 +261,26 @@ mod tests {
     #[test]
     fn silence_and_troubles_reach_health() {
         // A node of an older version doesn't say that it is a warning.
-        let troubles = [("disk_full", false), (INSECURE, false), ("disk_slow", true)]
-            .map(|(code, warning)| NodeTrouble { code: code.into(), warning, ..NodeTrouble::default() });
-        let report = NodeReportResponse { troubles: troubles.into(), ..NodeReportResponse::default() };
+        let troubles = [("disk_full", false), (INSECURE, false), ("disk_slow", true)].map(
+            |(code, warning)| NodeTrouble { code: code.into(), warning, ..NodeTrouble::default() },
+        );
+        let report =
+            NodeReportResponse { troubles: troubles.into(), ..NodeReportResponse::default() };
         let nodes = BTreeMap::from([(NodeId(1), Some(report)), (NodeId(2), None)]);
         let catalogue = catalogue();
         let health = ClusterView::new(nodes, &catalogue).health(&catalogue);
         let codes: Vec<&str> = health.reasons.iter().map(|r| r.code.as_str()).collect();
         assert!(
-            codes.contains(&"disk_full") && !codes.contains(&INSECURE) && !codes.contains(&"disk_slow"),
+            codes.contains(&"disk_full")
+                && !codes.contains(&INSECURE)
+                && !codes.contains(&"disk_slow"),
             "{codes:?}"
         );
-        assert_eq!(codes.iter().filter(|c| **c == "node_down").count(), 2, "2 and 3 don't answer: {codes:?}");
+        assert_eq!(
+            codes.iter().filter(|c| **c == "node_down").count(),
+            2,
+            "2 and 3 don't answer: {codes:?}"
+        );
         let warned: Vec<&str> = health.warnings.iter().map(|w| w.code.as_str()).collect();
         assert_eq!(warned, [INSECURE, "disk_slow"]);
     }

@@ -42,7 +42,8 @@ fn lead(
                     let _ = reply.send(commit(command).map(|index| Reply::Command { index }));
                 }
                 ShardMessage::ReadIndex { reply, .. } => {
-                    let end = Reply::ReadIndex { high_watermark: Offset::ZERO, index: LogIndex::ZERO };
+                    let end =
+                        Reply::ReadIndex { high_watermark: Offset::ZERO, index: LogIndex::ZERO };
                     let _ = reply.send(read().map(|()| end));
                 }
                 _ => {}
@@ -63,7 +64,8 @@ impl<N: Deref<Target = PlayedNode>> Coordinating<N> {
         // Each command and each read brings the node's catalogue up to date.
         let update = move |command: Option<Bytes>| {
             let mut newest = shared.lock().expect("no holder panics");
-            let failed = || ErrorDetail::rejected(ErrorCode::Internal, Stage::Service, "group 0 fails");
+            let failed =
+                || ErrorDetail::rejected(ErrorCode::Internal, Stage::Service, "group 0 fails");
             let newest = newest.as_mut().ok_or_else(failed)?;
             if let Some(command) = command {
                 newest.apply(newest.applied().next(), &command);
@@ -73,15 +75,22 @@ impl<N: Deref<Target = PlayedNode>> Coordinating<N> {
         };
         let read = update.clone();
         let group_zero = (LogId::GROUP_ZERO, ReplicaId::new(NodeId(1), 1000));
-        lead(&node, group_zero, move |command| update(Some(command)).map(|()| LogIndex::ZERO), move || read(None));
+        lead(
+            &node,
+            group_zero,
+            move |command| update(Some(command)).map(|()| LogIndex::ZERO),
+            move || read(None),
+        );
         let log = log_of(dlog_groups::coordinator_of(group));
         let replica = ReplicaId::new(NodeId(1), 1001);
         let states = node.context.groups.states.clone();
-        let mut machine = StatesMachine { states, inboxes: vec![Inbox::new().0], disks: Vec::new() };
+        let mut machine =
+            StatesMachine { states, inboxes: vec![Inbox::new().0], disks: Vec::new() };
         let mut index = LogIndex::ZERO;
         let commit = move |command| {
             index = index.next();
-            let frame = Frame::new(log, FrameKind::Command, Term(1), index, Offset::ZERO, 0, 0, command);
+            let frame =
+                Frame::new(log, FrameKind::Command, Term(1), index, Offset::ZERO, 0, 0, command);
             machine.apply(replica, &[frame]).expect("there is space");
             Ok(index)
         };

@@ -47,7 +47,8 @@ struct Entry<V> {
 
 impl<K: Ord + Copy, V: Clone> Cache<K, V> {
     pub fn new(capacity: u64) -> Cache<K, V> {
-        let state = State { entries: BTreeMap::new(), by_expiry: BTreeSet::new(), taken: 0, expected: 0 };
+        let state =
+            State { entries: BTreeMap::new(), by_expiry: BTreeSet::new(), taken: 0, expected: 0 };
         Cache { capacity, state: Mutex::new(state), turn: tokio::sync::Mutex::new(()) }
     }
 
@@ -133,7 +134,10 @@ impl<K: Ord + Copy, V> State<K, V> {
         let had = self.entries[key].bytes;
         let now = Instant::now();
         while self.taken - had + bytes > capacity {
-            let Some(&(_, oldest)) = self.by_expiry.first().filter(|(expiry, _)| *expiry <= now) else { return false };
+            let Some(&(_, oldest)) = self.by_expiry.first().filter(|(expiry, _)| *expiry <= now)
+            else {
+                return false;
+            };
             self.remove(&oldest);
         }
         self.taken = self.taken - had + bytes;

@@ -50,7 +50,12 @@ impl std::fmt::Display for Damage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Range { start, end } = self.offsets;
         let cause = self.cause.as_deref().unwrap_or("their object is missing");
-        write!(f, "offsets {} to {} can't be read from {TIERED_STORAGE}: {cause}; ", start.0, end.0 - 1)?;
+        write!(
+            f,
+            "offsets {} to {} can't be read from {TIERED_STORAGE}: {cause}; ",
+            start.0,
+            end.0 - 1
+        )?;
         write!(f, "put the object back, or give the records up with `dlog topic trim`")
     }
 }
@@ -90,7 +95,12 @@ impl LogObjects {
     ///
     /// # Errors
     /// `unavailable`; `corrupt_data` if no intact object has the offset.
-    pub async fn find(&self, tiered: Tiered, offset: Offset, time: TimestampMs) -> Result<Found, ErrorDetail> {
+    pub async fn find(
+        &self,
+        tiered: Tiered,
+        offset: Offset,
+        time: TimestampMs,
+    ) -> Result<Found, ErrorDetail> {
         let parts = self.tier.parts()?;
         self.include_intact_parts(tiered, offset);
         for _ in 0..ATTEMPTS {
@@ -145,7 +155,8 @@ impl LogObjects {
     pub async fn fresh_chain(&self, tiered: Tiered) -> Result<Arc<Chain>, ErrorDetail> {
         let asked = Instant::now();
         // A listing that is under way may be a partial one, or for an earlier end.
-        let is_fresh = |known: &Known| known.listed_at >= Some(asked) && known.listed_end >= tiered.end;
+        let is_fresh =
+            |known: &Known| known.listed_at >= Some(asked) && known.listed_end >= tiered.end;
         while !is_fresh(&self.known()) {
             self.list(self.tier.parts()?, tiered, Offset::ZERO).await?;
         }
@@ -156,7 +167,9 @@ impl LogObjects {
     /// call has it.
     pub fn time_near(&self, tiered: Tiered, offset: Offset) -> Option<TimestampMs> {
         let found = self.chain(tiered).find(offset).map(|object| object.name.greatest_time);
-        if let (None, Ok(parts), Some(from)) = (found, self.tier.parts(), self.listing_needed(offset)) {
+        if let (None, Ok(parts), Some(from)) =
+            (found, self.tier.parts(), self.listing_needed(offset))
+        {
             self.start_listing(parts, tiered, from);
         }
         found
@@ -172,13 +185,25 @@ impl LogObjects {
         }
     }
 
-    async fn list(&self, parts: &Arc<Parts>, tiered: Tiered, from: Offset) -> Result<(), ErrorDetail> {
+    async fn list(
+        &self,
+        parts: &Arc<Parts>,
+        tiered: Tiered,
+        from: Offset,
+    ) -> Result<(), ErrorDetail> {
         let listed = landed(self.start_listing(parts, tiered, from)).await;
-        listed.map_err(|(FetchError::Unavailable(reason) | FetchError::Damaged(reason))| unavailable(reason))
+        listed.map_err(|(FetchError::Unavailable(reason) | FetchError::Damaged(reason))| {
+            unavailable(reason)
+        })
     }
 
     /// Starts a listing, unless one is under way.
-    fn start_listing(&self, parts: &Arc<Parts>, tiered: Tiered, from: Offset) -> Flight<Result<(), FetchError>> {
+    fn start_listing(
+        &self,
+        parts: &Arc<Parts>,
+        tiered: Tiered,
+        from: Offset,
+    ) -> Flight<Result<(), FetchError>> {
         let mut known = self.known();
         if let Some(flight) = known.flight.clone().filter(|flight| flight.result().is_none()) {
             return flight;
@@ -226,15 +251,18 @@ impl LogObjects {
         let one = offset..offset.plus(1);
         let mut known = self.known();
         let gap = chain.gap_in(&one).map_or(one, |gap| gap.offsets.clone());
-        let damage = match known.excluded.clone().filter(|(_, damage)| damage.offsets.contains(&offset)) {
-            Some((_, Damage { offsets, cause })) => {
-                Damage { offsets: offsets.start.max(gap.start)..offsets.end.min(gap.end), cause }
-            }
-            None => Damage { offsets: gap, cause: None },
-        };
+        let damage =
+            match known.excluded.clone().filter(|(_, damage)| damage.offsets.contains(&offset)) {
+                Some((_, Damage { offsets, cause })) => Damage {
+                    offsets: offsets.start.max(gap.start)..offsets.end.min(gap.end),
+                    cause,
+                },
+                None => Damage { offsets: gap, cause: None },
+            };
         let text = damage.to_string();
         known.damage = Some((offset, damage));
-        ErrorDetail::rejected(ErrorCode::CorruptData, Stage::Storage, text).with_reason(ErrorReason::TieredStorage)
+        ErrorDetail::rejected(ErrorCode::CorruptData, Stage::Storage, text)
+            .with_reason(ErrorReason::TieredStorage)
     }
 
     /// The damage that a reader has met last.

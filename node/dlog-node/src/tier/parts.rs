@@ -52,7 +52,9 @@ impl From<StoreError> for FetchError {
 
 impl From<NoRoom> for FetchError {
     fn from(_: NoRoom) -> FetchError {
-        FetchError::Unavailable("too many readers wait for the cache; raise --tier-cache".to_owned())
+        FetchError::Unavailable(
+            "too many readers wait for the cache; raise --tier-cache".to_owned(),
+        )
     }
 }
 
@@ -72,7 +74,9 @@ impl Batches {
         for frame in block.frames(log, &bytes)? {
             let start = position + FRAME_HEADER_BYTES as u32;
             position += frame.encoded_bytes() as u32;
-            places.extend((frame.kind == FrameKind::Records).then(|| (frame.next_offset(), start..position)));
+            places.extend(
+                (frame.kind == FrameKind::Records).then(|| (frame.next_offset(), start..position)),
+            );
         }
         places.shrink_to_fit();
         Ok(Batches { bytes, places })
@@ -81,7 +85,9 @@ impl Batches {
     /// The batches that end after an offset, each with the offset after it.
     pub fn ending_after(&self, offset: Offset) -> impl Iterator<Item = (Bytes, Offset)> {
         let places = &self.places[self.places.partition_point(|(next, _)| *next <= offset)..];
-        places.iter().map(|(next, place)| (self.bytes.slice(place.start as usize..place.end as usize), *next))
+        places.iter().map(|(next, place)| {
+            (self.bytes.slice(place.start as usize..place.end as usize), *next)
+        })
     }
 
     /// The memory that a single batch keeps alive.
@@ -113,13 +119,23 @@ pub(super) struct Parts {
 }
 
 impl Parts {
-    pub async fn summary(self: &Arc<Self>, log: LogId, object: Object) -> Result<Arc<Summary>, FetchError> {
-        let Part::Summary(summary) = landed(self.start(log, object, None)).await? else { unreachable!("by its key") };
+    pub async fn summary(
+        self: &Arc<Self>,
+        log: LogId,
+        object: Object,
+    ) -> Result<Arc<Summary>, FetchError> {
+        let Part::Summary(summary) = landed(self.start(log, object, None)).await? else {
+            unreachable!("by its key")
+        };
         self.cache.keep(&(log, object.name, None), BEGUN_KEPT);
         Ok(summary)
     }
 
-    pub async fn block(self: &Arc<Self>, log: LogId, place: &Place) -> Result<Arc<Batches>, FetchError> {
+    pub async fn block(
+        self: &Arc<Self>,
+        log: LogId,
+        place: &Place,
+    ) -> Result<Arc<Batches>, FetchError> {
         let flight = self.start(log, place.object, Some((place.number, place.block())));
         let Part::Block(batches) = landed(flight).await? else { unreachable!("by its key") };
         Ok(batches)
@@ -139,7 +155,8 @@ impl Parts {
         let mut parts = 0;
         // Returns `None` when enough is on its way, else the part if it is there.
         let mut want = |object: &Object, block: Option<(usize, &Block)>| {
-            let size = block.map_or(Summary::USUAL_BYTES, |(_, block)| block.bytes.end - block.bytes.start);
+            let size = block
+                .map_or(Summary::USUAL_BYTES, |(_, block)| block.bytes.end - block.bytes.start);
             (bytes, parts) = (bytes + size, parts + 1);
             if bytes > AHEAD_BYTES || parts > AHEAD_PARTS {
                 return None;
@@ -149,7 +166,9 @@ impl Parts {
             }
             Some(self.start(log, *object, block).result())
         };
-        for object in place.chain.objects_from(from).iter().take_while(|object| object.offsets().start < end) {
+        for object in
+            place.chain.objects_from(from).iter().take_while(|object| object.offsets().start < end)
+        {
             let Some(summary) = want(object, None) else { return };
             let Some(Ok(Part::Summary(summary))) = summary else { continue };
             let blocks = summary.blocks.iter().enumerate().skip(summary.block_at(from));
@@ -168,15 +187,25 @@ impl Parts {
         block: Option<(usize, &Block)>,
     ) -> Flight<Result<Part, FetchError>> {
         let key = (log, object.name, block.map(|(number, _)| number));
-        let bytes = block.map_or(Summary::USUAL_BYTES, |(_, block)| block.bytes.end - block.bytes.start);
+        let bytes =
+            block.map_or(Summary::USUAL_BYTES, |(_, block)| block.bytes.end - block.bytes.start);
         self.cache.get_or_start(key, bytes, || {
-            let (flight, task) = Flight::of(Arc::clone(self).fetch(key, object, block.map(|(_, block)| block.clone())));
+            let (flight, task) = Flight::of(Arc::clone(self).fetch(
+                key,
+                object,
+                block.map(|(_, block)| block.clone()),
+            ));
             self.remote.spawn(task);
             flight
         })
     }
 
-    async fn fetch(self: Arc<Self>, key: Key, object: Object, block: Option<Block>) -> Result<Part, FetchError> {
+    async fn fetch(
+        self: Arc<Self>,
+        key: Key,
+        object: Object,
+        block: Option<Block>,
+    ) -> Result<Part, FetchError> {
         let mut tries = 0;
         let result = loop {
             tries += 1;
@@ -211,7 +240,8 @@ impl Parts {
     }
 
     async fn fetch_block(&self, key: &Key, block: &Block) -> Result<Part, FetchError> {
-        let places = (block.last.index.0 - block.before.index.0).saturating_mul(size_of::<BatchPlace>() as u64);
+        let places = (block.last.index.0 - block.before.index.0)
+            .saturating_mul(size_of::<BatchPlace>() as u64);
         let bytes = self.get(key, block.bytes.clone(), places).await?;
         Ok(Part::Block(Arc::new(Batches::decode(key.0, block, bytes)?)))
     }
@@ -231,6 +261,11 @@ impl Parts {
     }
 }
 
-pub(super) async fn landed<T: Clone>(flight: Flight<Result<T, FetchError>>) -> Result<T, FetchError> {
-    flight.wait().await.unwrap_or_else(|| Err(FetchError::Unavailable("the node is shutting down".to_owned())))
+pub(super) async fn landed<T: Clone>(
+    flight: Flight<Result<T, FetchError>>,
+) -> Result<T, FetchError> {
+    flight
+        .wait()
+        .await
+        .unwrap_or_else(|| Err(FetchError::Unavailable("the node is shutting down".to_owned())))
 }

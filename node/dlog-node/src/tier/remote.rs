@@ -70,7 +70,11 @@ impl Remote {
     ///
     /// # Errors
     /// If the client or its threads can't be set up.
-    pub fn start(config: &TierConfig, cluster: ClusterId, metrics: Arc<Metrics>) -> anyhow::Result<Arc<Remote>> {
+    pub fn start(
+        config: &TierConfig,
+        cluster: ClusterId,
+        metrics: Arc<Metrics>,
+    ) -> anyhow::Result<Arc<Remote>> {
         let store = ObjectStore::open(&config.location)?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .enable_all()
@@ -117,7 +121,8 @@ impl Remote {
     /// Waits for the rate of uploads.
     pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
         self.pay(&self.upload_rate, bytes.len() as u64).await?;
-        self.request(Request::Put, key, |store, key| async move { store.put(&key, bytes).await }).await
+        self.request(Request::Put, key, |store, key| async move { store.put(&key, bytes).await })
+            .await
     }
 
     /// A range waits for the rate of reads. A whole object is read only after its upload, which has paid.
@@ -127,20 +132,30 @@ impl Remote {
             _permit = self.reads.acquire().await.ok();
             self.pay(&self.read_rate, range.end.saturating_sub(range.start)).await?;
         }
-        self.request(Request::Get, key, |store, key| async move { store.get(&key, range).await }).await
+        self.request(Request::Get, key, |store, key| async move { store.get(&key, range).await })
+            .await
     }
 
     pub async fn list(&self, folder: &str, after: &str) -> Result<Vec<Listed>, StoreError> {
         let after = after.to_owned();
-        self.request(Request::List, folder, |store, folder| async move { store.list(&folder, &after).await }).await
+        self.request(Request::List, folder, |store, folder| async move {
+            store.list(&folder, &after).await
+        })
+        .await
     }
 
     pub async fn folders(&self, folder: &str) -> Result<Vec<String>, StoreError> {
-        self.request(Request::List, folder, |store, folder| async move { store.folders(&folder).await }).await
+        self.request(
+            Request::List,
+            folder,
+            |store, folder| async move { store.folders(&folder).await },
+        )
+        .await
     }
 
     pub async fn delete(&self, key: &str) -> Result<(), StoreError> {
-        self.request(Request::Delete, key, |store, key| async move { store.delete(&key).await }).await
+        self.request(Request::Delete, key, |store, key| async move { store.delete(&key).await })
+            .await
     }
 
     /// Takes the store's id from the catalogue.
@@ -169,7 +184,9 @@ impl Remote {
             }
         };
         self.request(Request::Verify, &keys::store(id.unwrap_or_default()), read).await?;
-        let unknown = || StoreError::Failed("this node doesn't know the id of the store yet; try again".into());
+        let unknown = || {
+            StoreError::Failed("this node doesn't know the id of the store yet; try again".into())
+        };
         self.gate().verified(id.ok_or_else(unknown)?);
         Ok(())
     }
@@ -240,7 +257,10 @@ impl Remote {
     }
 
     /// Sends a request, counts it, and tells the gate how it ended.
-    async fn request<T: Send + 'static, F: Future<Output = Result<T, StoreError>> + Send + 'static>(
+    async fn request<
+        T: Send + 'static,
+        F: Future<Output = Result<T, StoreError>> + Send + 'static,
+    >(
         &self,
         kind: Request,
         key: &str,
@@ -251,7 +271,9 @@ impl Remote {
         let result = self.run(send(self.store.clone(), format!("{}/{key}", self.cluster))).await?;
         match &result {
             // It says nothing about the store. Its reader verifies that, and reports the object.
-            Err(StoreError::Refused(_)) if kind == Request::Get => self.metrics.tier.of(kind).failed.add(1),
+            Err(StoreError::Refused(_)) if kind == Request::Get => {
+                self.metrics.tier.of(kind).failed.add(1)
+            }
             Ok(_) | Err(StoreError::NotFound(_)) => self.note(kind, began, None),
             Err(error) => self.note(kind, began, Some(error)),
         }
@@ -270,7 +292,10 @@ impl Remote {
 
     /// Runs `work` on the store's runtime, as long as the caller waits for it. Everything that uses a
     /// timer must go through here: elsewhere, a timer of a stopped runtime panics.
-    async fn run<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> Result<T, StoreError> {
+    async fn run<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Result<T, StoreError> {
         let (mut sender, receiver) = oneshot::channel();
         self.spawn(async move {
             tokio::select! {
@@ -292,7 +317,10 @@ impl Drop for Remote {
 struct Blocking<'a>(&'a Remote);
 
 impl Blocking<'_> {
-    fn wait<T>(&self, request: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
+    fn wait<T>(
+        &self,
+        request: impl Future<Output = Result<T, StoreError>>,
+    ) -> Result<T, StoreError> {
         self.0.handle.block_on(async {
             self.0.usable().await?;
             request.await

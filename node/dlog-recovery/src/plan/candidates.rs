@@ -27,7 +27,11 @@ impl<'a> Candidates<'a> {
         let furthest = usable.clone().max_by_key(|it| it.commit)?;
         let whole = usable.filter(|it| it.has_committed_of(furthest));
         let rank = |it: &&ReplicaReport| (it.term_at(it.last), it.last);
-        if mutants::is(Mutant::RecoveryDropsTail) { whole.min_by_key(rank) } else { whole.max_by_key(rank) }
+        if mutants::is(Mutant::RecoveryDropsTail) {
+            whole.min_by_key(rank)
+        } else {
+            whole.max_by_key(rank)
+        }
     }
 
     /// The replicas with which a forced log goes on: `best`, and those with the same entries. A node has
@@ -43,10 +47,13 @@ impl<'a> Candidates<'a> {
     pub(super) fn quorum(&self, counts: impl Fn(ReplicaId) -> bool) -> Option<Vec<ReplicaId>> {
         let intact = self.0.iter().filter(|it| it.damage.is_none() && counts(it.id()));
         let ids = BTreeSet::from_iter(intact.clone().map(|it| it.id()));
-        let is_majority =
-            |voters: &BTreeSet<_>| voters.is_empty() || voters.intersection(&ids).count() >= majority(voters.len());
-        let is_quorum = |it: Membership| is_majority(&it.voters) && is_majority(&it.voters_outgoing);
-        (!ids.is_empty() && intact.flat_map(|it| it.memberships()).all(is_quorum)).then(|| ids.into_iter().collect())
+        let is_majority = |voters: &BTreeSet<_>| {
+            voters.is_empty() || voters.intersection(&ids).count() >= majority(voters.len())
+        };
+        let is_quorum =
+            |it: Membership| is_majority(&it.voters) && is_majority(&it.voters_outgoing);
+        (!ids.is_empty() && intact.flat_map(|it| it.memberships()).all(is_quorum))
+            .then(|| ids.into_iter().collect())
     }
 
     /// The damage of a replica that has committed entries which the best one lacks.
@@ -66,7 +73,8 @@ mod tests {
     /// `damaged`, `aside`, and `forked` for other entries in the same terms.
     fn replica(text: &str) -> ReplicaReport {
         let parts = Vec::from_iter(text.split(':'));
-        let [node, commit] = [parts[0], parts[2]].map(|number| number.parse::<u32>().expect("a number"));
+        let [node, commit] =
+            [parts[0], parts[2]].map(|number| number.parse::<u32>().expect("a number"));
         let is_aside = parts.contains(&"aside");
         ReplicaReport {
             replica: ReplicaId::new(NodeId(node), is_aside.into()).0,
@@ -90,7 +98,12 @@ mod tests {
             ("the whole tail stays", "1:1111:2 2:11:2 3:11:2", &[0], false),
             ("a later term beats a longer log", "1:1111:1 2:12:1", &[1], false),
             ("but not a commit", "1:1111:3 2:12:1", &[0], false),
-            ("equal terms don't prove equal entries", "1:11:2:forked 2:11:2 3:11:2", &[1, 2], false),
+            (
+                "equal terms don't prove equal entries",
+                "1:11:2:forked 2:11:2 3:11:2",
+                &[1, 2],
+                false,
+            ),
             ("a damaged one goes", "1:11:2:damaged 2:11:2", &[1], false),
             ("its commits are not given up unasked", "1:111:3:damaged 2:11:2", &[1], true),
             ("only a damaged one", "1:11:2:damaged", &[], true),
@@ -102,7 +115,11 @@ mod tests {
             let replicas = Vec::from_iter(replicas.split(' ').map(replica));
             let found = Candidates(replicas.iter().collect());
             let chosen = found.best().map(|best| found.equal_to(best)).unwrap_or_default();
-            assert_eq!(chosen, Vec::from_iter(staying.iter().map(|at: &usize| replicas[*at].id())), "{case}");
+            assert_eq!(
+                chosen,
+                Vec::from_iter(staying.iter().map(|at: &usize| replicas[*at].id())),
+                "{case}"
+            );
             assert_eq!(found.damage_in_the_way().is_some(), is_refused, "{case}");
         }
     }

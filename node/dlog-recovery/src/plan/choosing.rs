@@ -38,11 +38,14 @@ impl<'a> Chooser<'a> {
         let mut candidates = BTreeMap::<_, Candidates>::new();
         let mut read = BTreeMap::<_, Vec<_>>::new();
         for replica in all {
-            let by_catalogue = || Some(catalogue.partitions().find(|it| it.holders.contains(&replica.id()))?.log);
+            let by_catalogue =
+                || Some(catalogue.partitions().find(|it| it.holders.contains(&replica.id()))?.log);
             if let Some(log) = replica.log.map(LogId).or_else(by_catalogue) {
                 candidates.entry(log).or_default().0.push(replica);
             }
-            for (_, partition, at) in replica.state.iter().flat_map(committed_offsets::of_all_groups) {
+            for (_, partition, at) in
+                replica.state.iter().flat_map(committed_offsets::of_all_groups)
+            {
                 read.entry(partition).or_default().extend(at.next_offset().map(|offset| offset.0));
             }
         }
@@ -90,15 +93,24 @@ impl<'a> Chooser<'a> {
         }
     }
 
-    fn choose(&mut self, topic: &TopicInfo, partition: &PartitionInfo, found: &Candidates) -> LogPlan {
+    fn choose(
+        &mut self,
+        topic: &TopicInfo,
+        partition: &PartitionInfo,
+        found: &Candidates,
+    ) -> LogPlan {
         // In a kept log, only a coordinator can end a transaction.
         let has_coordinators = self.catalogue.partition_of_log(LogId::FIRST_STATE).is_some();
-        let may_keep =
-            !self.choices.is_rolled_back && (has_coordinators || found.0.iter().all(|it| it.transactions.is_empty()));
+        let may_keep = !self.choices.is_rolled_back
+            && (has_coordinators || found.0.iter().all(|it| it.transactions.is_empty()));
         if let Some(replicas) = found.quorum(|replica| partition.holders.contains(&replica))
             && may_keep
         {
-            return LogPlan { action: Action::Keep, remaining: Remaining::Kept(replicas), change: Change::None };
+            return LogPlan {
+                action: Action::Keep,
+                remaining: Remaining::Kept(replicas),
+                change: Change::None,
+            };
         }
         let (action, remaining, after, membership) = if let Some(best) = found.best() {
             let membership = best.memberships().last().expect("a usable replica has one");
@@ -114,9 +126,15 @@ impl<'a> Chooser<'a> {
             )
         };
         // A mirror copies the lost records again, at their offsets.
-        let has_gap = topic.settings.mirrors().is_none() && !mutants::is(Mutant::RecoveryWithoutGap);
-        let end = if has_gap { self.end_of_gap(partition, found, after) } else { after.next_offset };
-        LogPlan { action, remaining, change: Change::Append { after, membership, markers: Vec::new(), end } }
+        let has_gap =
+            topic.settings.mirrors().is_none() && !mutants::is(Mutant::RecoveryWithoutGap);
+        let end =
+            if has_gap { self.end_of_gap(partition, found, after) } else { after.next_offset };
+        LogPlan {
+            action,
+            remaining,
+            change: Change::Append { after, membership, markers: Vec::new(), end },
+        }
     }
 
     fn end_of_gap(&self, partition: &PartitionInfo, found: &Candidates, after: LogPoint) -> Offset {
@@ -125,7 +143,8 @@ impl<'a> Chooser<'a> {
         let least = if is_unknown { UNKNOWN_END * recoveries_before(self.index) } else { 0 };
         let stored = found.0.iter().map(|it| it.end).fold(least, u64::max);
         // A client can commit any number.
-        let read = self.read.get(&(partition.topic, partition.index)).into_iter().flatten().copied();
+        let read =
+            self.read.get(&(partition.topic, partition.index)).into_iter().flatten().copied();
         let known = read.filter(|offset| *offset < stored + UNKNOWN_END / 2).fold(stored, u64::max);
         Offset((known + self.choices.gap).next_multiple_of(GAP_DEFAULT))
     }

@@ -7,8 +7,7 @@ use dlog_replication::Catalogue;
 use dlog_replication::catalogue::LoadError;
 use dlog_replication::level::LEVEL_OF_COPIES;
 
-const BACKUP: &str =
-    "save the records with `dlog cluster backup DIR --data-dir DATA`, and restore them into a new cluster";
+const BACKUP: &str = "save the records with `dlog cluster backup DIR --data-dir DATA`, and restore them into a new cluster";
 
 #[derive(Debug, thiserror::Error)]
 pub enum Refusal {
@@ -24,7 +23,9 @@ pub enum Refusal {
     NoCatalogue,
     #[error("the cluster's feature level is {0}, and a recovery needs {LEVEL_OF_COPIES} to {most}; {BACKUP}", most = dlog_replication::LEVEL)]
     Level(u32),
-    #[error("{0} was removed from the cluster, or had not joined it yet; leave it out of --survivors")]
+    #[error(
+        "{0} was removed from the cluster, or had not joined it yet; leave it out of --survivors"
+    )]
     Removed(String),
     #[error(
         "{0} has less than another survivor has seen of it. If its report is old, copy the present one; if its directory comes from a snapshot or has lost a shard, add --rolled-back"
@@ -45,7 +46,9 @@ pub enum Refusal {
     Damaged { partitions: String, why: String },
     #[error("--discard names {0}, which is no partition; write TOPIC/N")]
     UnknownPartition(String),
-    #[error("the recovered metadata would be invalid ({0}); this is a bug in dlog, please report it")]
+    #[error(
+        "the recovered metadata would be invalid ({0}); this is a bug in dlog, please report it"
+    )]
     Inconsistent(LoadError),
 }
 
@@ -54,7 +57,8 @@ pub(super) fn check_reports(reports: &[&Report]) -> Result<(), Refusal> {
     if let Some(other) = reports.iter().find(|report| report.choices != first.choices) {
         return Err(Refusal::OtherChoices(format!("{} or {}", first.name, other.name)));
     }
-    let are_all = first.choices.survivors == reports.iter().map(|report| report.name.clone()).collect();
+    let are_all =
+        first.choices.survivors == reports.iter().map(|report| report.name.clone()).collect();
     if are_all && reports.iter().all(|report| report.cluster == first.cluster) {
         Ok(())
     } else {
@@ -68,15 +72,20 @@ pub(super) fn check_survivors(reports: &[&Report], catalogue: &Catalogue) -> Res
         return Err(Refusal::Level(catalogue.level()));
     }
     for report in reports {
-        let info = catalogue.node(NodeId(report.node)).ok_or_else(|| Refusal::Removed(report.name.clone()))?;
-        let metadata = report.replicas.iter().find(|it| it.log == Some(LogId::GROUP_ZERO.0) && it.last > 0);
-        if metadata.is_some_and(|it| recoveries_before(LogIndex(it.last)) < recoveries_before(catalogue.applied())) {
+        let info = catalogue
+            .node(NodeId(report.node))
+            .ok_or_else(|| Refusal::Removed(report.name.clone()))?;
+        let metadata =
+            report.replicas.iter().find(|it| it.log == Some(LogId::GROUP_ZERO.0) && it.last > 0);
+        if metadata.is_some_and(|it| {
+            recoveries_before(LogIndex(it.last)) < recoveries_before(catalogue.applied())
+        }) {
             return Err(Refusal::MissedRecovery(report.name.clone()));
         }
         let lacks = |(shard, group): (&u16, &u64)| report.groups.get(shard).unwrap_or(&0) < group;
         let mut seen = reports.iter().filter_map(|other| other.peers.get(&report.node));
-        let is_behind =
-            info.boot > report.boot.0 || seen.any(|(boot, groups)| *boot > report.boot.0 || groups.iter().any(lacks));
+        let is_behind = info.boot > report.boot.0
+            || seen.any(|(boot, groups)| *boot > report.boot.0 || groups.iter().any(lacks));
         if is_behind && !report.choices.is_rolled_back {
             return Err(Refusal::RolledBack(report.name.clone()));
         }

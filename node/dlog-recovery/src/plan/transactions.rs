@@ -27,23 +27,35 @@ pub(super) fn end_all(
     let mut open = BTreeMap::<Numbered, (Marker, BTreeSet<Target>)>::new();
     if !mutants::is(Mutant::RecoveryWithoutMarkers) {
         for replica in all.iter() {
-            let Some(partition) = replica.log.and_then(|log| catalogue.partition_of_log(LogId(log))) else { continue };
-            let Some(plan) = logs.get_mut(&partition.log).filter(|it| it.remaining.replicas().contains(&replica.id()))
+            let Some(partition) =
+                replica.log.and_then(|log| catalogue.partition_of_log(LogId(log)))
+            else {
+                continue;
+            };
+            let Some(plan) = logs
+                .get_mut(&partition.log)
+                .filter(|it| it.remaining.replicas().contains(&replica.id()))
             else {
                 continue;
             };
             // The replicas of a forced log are equal, and all get the same markers.
-            if matches!(plan.change, Change::Append { .. }) && plan.remaining.replicas()[0] != replica.id() {
+            if matches!(plan.change, Change::Append { .. })
+                && plan.remaining.replicas()[0] != replica.id()
+            {
                 continue;
             }
             // The next leader of a kept log may lack any marker that isn't committed.
-            let stays = if matches!(plan.change, Change::None) { replica.commit } else { replica.last };
-            let unmarked =
-                replica.transactions.iter().filter(|(_, it)| it.marker.is_none_or(|(index, _)| index > stays));
+            let stays =
+                if matches!(plan.change, Change::None) { replica.commit } else { replica.last };
+            let unmarked = replica
+                .transactions
+                .iter()
+                .filter(|(_, it)| it.marker.is_none_or(|(index, _)| index > stays));
             for (&(producer, number), transaction) in unmarked {
                 let numbered = (ProducerId(producer), number);
-                let (marker, targets) =
-                    open.entry(numbered).or_insert((marker(numbered, transaction.epoch), BTreeSet::new()));
+                let (marker, targets) = open
+                    .entry(numbered)
+                    .or_insert((marker(numbered, transaction.epoch), BTreeSet::new()));
                 match &mut plan.change {
                     Change::Append { markers, .. } => markers.push(*marker),
                     _ => _ = targets.insert(Target::Partition((partition.topic, partition.index))),
@@ -54,7 +66,10 @@ pub(super) fn end_all(
     for plan in logs.values_mut() {
         let Change::Restart { state, .. } = &mut plan.change else { continue };
         for (numbered, group) in recovery::staged(state) {
-            open.entry(numbered).or_insert((marker(numbered, 0), BTreeSet::new())).1.insert(Target::Group(group));
+            open.entry(numbered)
+                .or_insert((marker(numbered, 0), BTreeSet::new()))
+                .1
+                .insert(Target::Group(group));
         }
         state.change(recovery::fence_all(state));
     }
@@ -74,11 +89,14 @@ fn outcomes(all: &[&ReplicaReport], logs: &BTreeMap<LogId, LogPlan>) -> BTreeMap
     let mut outcomes = BTreeMap::new();
     for plan in logs.values() {
         if let Change::Restart { state, .. } = &plan.change {
-            outcomes.extend(recovery::committed(state).into_iter().map(|numbered| (numbered, true)));
+            outcomes
+                .extend(recovery::committed(state).into_iter().map(|numbered| (numbered, true)));
         }
     }
     for (&(producer, number), transaction) in all.iter().flat_map(|replica| &replica.transactions) {
-        outcomes.extend(transaction.marker.map(|(_, commits)| ((ProducerId(producer), number), commits)));
+        outcomes.extend(
+            transaction.marker.map(|(_, commits)| ((ProducerId(producer), number), commits)),
+        );
     }
     outcomes
 }

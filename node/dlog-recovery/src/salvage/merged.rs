@@ -78,7 +78,9 @@ impl<D: Disk> Source<D> {
     fn compare(&self, other: &Source<D>, end: Offset) -> Likeness {
         let end = end.min(self.salvage.end()).min(other.salvage.end());
         let gaps = [self, other].into_iter().filter_map(|it| it.salvage.gap_at(end));
-        let Some(last) = gaps.map(|gap| gap.start).fold(end, Ord::min).0.checked_sub(1) else { return Likeness::Same };
+        let Some(last) = gaps.map(|gap| gap.start).fold(end, Ord::min).0.checked_sub(1) else {
+            return Likeness::Same;
+        };
         match [self, other].map(|it| it.salvage.point_at(&it.disk, Offset(last))) {
             [Some(ours), Some(theirs)] if ours == theirs => Likeness::Same,
             [Some(ours), Some(theirs)] if ours.term == theirs.term => Likeness::Forked,
@@ -121,7 +123,9 @@ impl<D: Disk> Merged<D> {
         }
         sources.sort_by_key(|it| Reverse((it.salvage.last.term, it.salvage.last.index)));
         // The highest term may be that of a leader who has committed nothing.
-        let is_whole = |it: &Source<D>| sources.iter().all(|other| !it.differs_below(other, other.salvage.confirmed()));
+        let is_whole = |it: &Source<D>| {
+            sources.iter().all(|other| !it.differs_below(other, other.salvage.confirmed()))
+        };
         if let Some(best) = sources.iter().position(is_whole) {
             sources[..=best].rotate_right(1);
         }
@@ -151,14 +155,21 @@ impl<D: Disk> Merged<D> {
         let best = &self.sources[0].salvage;
         let mut readable = Vec::from_iter(self.sources.iter().filter(|it| from < it.usable_below));
         // A replica that ends in a recovery's gap has records that the recovery went on without.
-        let ends_in_gap = |it: &&Source<D>| best.gap_at(from).is_some_and(|gap| it.usable_below < gap.end);
+        let ends_in_gap =
+            |it: &&Source<D>| best.gap_at(from).is_some_and(|gap| it.usable_below < gap.end);
         if readable.iter().any(ends_in_gap) {
             readable.retain(ends_in_gap);
         }
-        let next_gap = best.gaps.iter().map(|gap| gap.start).find(|start| *start > from).unwrap_or(Offset::MAX);
+        let next_gap = best
+            .gaps
+            .iter()
+            .map(|gap| gap.start)
+            .find(|start| *start > from)
+            .unwrap_or(Offset::MAX);
         let mut flawed = Vec::new();
         for source in readable {
-            let part = source.salvage.read(&source.disk, from).below(source.usable_below.min(next_gap));
+            let part =
+                source.salvage.read(&source.disk, from).below(source.usable_below.min(next_gap));
             if part.batches.is_some() && !part.has_undecided {
                 return part;
             }

@@ -104,10 +104,15 @@ impl Budget {
     }
 
     /// How long so many bytes of so many logs still wait for their round. If not at all, it begins.
-    pub(super) fn round_pause(&mut self, now: MonotonicTime, (bytes, logs): (usize, usize)) -> Duration {
+    pub(super) fn round_pause(
+        &mut self,
+        now: MonotonicTime,
+        (bytes, logs): (usize, usize),
+    ) -> Duration {
         let interval = self.options.time_per_log * (self.once.len() as u32 + LOGS_PER_COMMIT);
         let pause = interval.saturating_sub(now.since(self.round_began));
-        if pause.is_zero() || self.once.is_empty() || bytes >= logs * self.options.enough_log_bytes {
+        if pause.is_zero() || self.once.is_empty() || bytes >= logs * self.options.enough_log_bytes
+        {
             self.round_began = now;
             return Duration::ZERO;
         }
@@ -141,13 +146,20 @@ impl Budget {
             && self.load.bytes_per_second >= 0.9 * journal_rate;
         self.pause = self.pause.saturating_sub(1);
         if let Some(trial) = self.trial.take() {
-            self.trial = self.judge(Trial { journal_rate: trial.journal_rate.max(journal_rate), ..trial });
-        } else if lacks_bytes && self.pause == 0 && self.options.allows_trial && !self.options.has_journal_disk {
+            self.trial =
+                self.judge(Trial { journal_rate: trial.journal_rate.max(journal_rate), ..trial });
+        } else if lacks_bytes
+            && self.pause == 0
+            && self.options.allows_trial
+            && !self.options.has_journal_disk
+        {
             self.trial = Some(Trial { journal_rate, windows: 0, low_windows: 0 });
         }
         // A log is worth its sync if the journal would need longer for its part of a round.
-        let least =
-            self.trial.as_ref().map_or(f64::MAX, |it| it.journal_rate * self.options.time_per_log.as_secs_f64());
+        let least = self
+            .trial
+            .as_ref()
+            .map_or(f64::MAX, |it| it.journal_rate * self.options.time_per_log.as_secs_f64());
         bytes_of.retain(|replica, bytes| {
             let part = ROUND_BYTES * *bytes as f64 / total as f64;
             can(*replica) && part >= if self.once.contains(replica) { least / 4.0 } else { least }
@@ -165,7 +177,8 @@ impl Budget {
     /// Returns the trial if it goes on.
     fn judge(&mut self, mut trial: Trial) -> Option<Trial> {
         trial.windows += 1;
-        trial.low_windows = if self.load.bytes_per_second < trial.journal_rate { trial.low_windows + 1 } else { 0 };
+        trial.low_windows =
+            if self.load.bytes_per_second < trial.journal_rate { trial.low_windows + 1 } else { 0 };
         let has_gained = trial.windows > 2 * LOW_WINDOWS_MAX;
         if has_gained {
             self.backoff = BACKOFF[0];
@@ -210,8 +223,17 @@ mod tests {
             (0..logs).for_each(|log| budget.note_write(ReplicaId(log), (bytes / logs) as usize));
             budget.note_write(quiet, 1000);
             let slow_time = second * (offered > takes).into();
-            budget.effort = Effort { bytes, syncs: groups.into(), slow_syncs: 10, slow_time, ..Effort::default() };
-            let flusher = Effort { bytes: if budget.once.is_empty() { bytes } else { 0 }, ..Effort::default() };
+            budget.effort = Effort {
+                bytes,
+                syncs: groups.into(),
+                slow_syncs: 10,
+                slow_time,
+                ..Effort::default()
+            };
+            let flusher = Effort {
+                bytes: if budget.once.is_empty() { bytes } else { 0 },
+                ..Effort::default()
+            };
             budget.end_window(budget.window_began.plus(second), flusher, |_| true);
             assert!(!budget.once.contains(&quiet));
             !budget.once.is_empty()
@@ -225,15 +247,25 @@ mod tests {
             ("short of bytes", SHORT, 595..600),
             ("within its budget", Case { offered: 10, ..SHORT }, 0..1),
             ("too many logs", Case { logs: 1000, ..SHORT }, 0..1),
-            ("also on a very slow disk", Case { logs: 1000, takes: [1, 2], groups: 5, ..SHORT }, 0..1),
+            (
+                "also on a very slow disk",
+                Case { logs: 1000, takes: [1, 2], groups: 5, ..SHORT },
+                0..1,
+            ),
             ("too many for a faster disk", Case { offered: 99, takes: [60, 58], ..SHORT }, 0..1),
             ("short of operations", Case { groups: 1500, ..SHORT }, 0..1),
             ("syncs cost more than expected", Case { takes: [14, 9], ..SHORT }, 1..30),
         ] {
-            let found = seconds_once(&mut Budget::new(BudgetOptions::new(1, false), MonotonicTime(0)), case);
+            let found = seconds_once(
+                &mut Budget::new(BudgetOptions::new(1, false), MonotonicTime(0)),
+                case,
+            );
             assert!(seconds.contains(&found), "{what}: {found}");
         }
-        assert_eq!(seconds_once(&mut Budget::new(BudgetOptions::new(1, true), MonotonicTime(0)), SHORT), 0);
+        assert_eq!(
+            seconds_once(&mut Budget::new(BudgetOptions::new(1, true), MonotonicTime(0)), SHORT),
+            0
+        );
     }
 
     #[test]
@@ -246,7 +278,9 @@ mod tests {
 
     #[test]
     fn the_journal_returns_with_a_lower_load_or_a_larger_volume() {
-        for (then, seconds) in [(Case { offered: 10, ..SHORT }, 3), (Case { takes: [60, 110], ..SHORT }, 480)] {
+        for (then, seconds) in
+            [(Case { offered: 10, ..SHORT }, 3), (Case { takes: [60, 110], ..SHORT }, 480)]
+        {
             let mut budget = Budget::new(BudgetOptions::new(1, false), MonotonicTime(0));
             seconds_once(&mut budget, SHORT);
             assert!(budget.load.is_the_limit());

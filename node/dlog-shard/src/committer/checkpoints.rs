@@ -50,7 +50,8 @@ impl Checkpoints {
     }
 
     fn excess_at(&self, now: MonotonicTime) -> u64 {
-        self.excess.saturating_sub(self.since_last(now).as_secs().saturating_mul(self.bytes_per_second))
+        self.excess
+            .saturating_sub(self.since_last(now).as_secs().saturating_mul(self.bytes_per_second))
     }
 
     fn burst(&self) -> u64 {
@@ -64,7 +65,9 @@ mod tests {
 
     #[test]
     fn idle_checkpoints_take_their_rate_or_as_much_as_the_records() {
-        for (bytes, records, expected) in [(500, 0, 1000), (50_000, 0, 22), (2_000_000, 0, 1), (50_000, 50_000, 1000)] {
+        for (bytes, records, expected) in
+            [(500, 0, 1000), (50_000, 0, 22), (2_000_000, 0, 1), (50_000, 50_000, 1000)]
+        {
             let (mut checkpoints, mut made) = (Checkpoints::new(1000), 0);
             for now in (0..1000).map(|second| MonotonicTime(0).plus(Duration::from_secs(second))) {
                 checkpoints.note_records(records);

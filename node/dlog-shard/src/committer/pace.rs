@@ -37,13 +37,22 @@ impl Pace {
     pub(super) fn new(options: CommitterOptions, now: MonotonicTime) -> Pace {
         let writers = Writers::default();
         let short_bytes = options.short_group_bytes;
-        Pace { options, period_began: now, writers, quiet: BTreeSet::new(), fastest_sync: Duration::MAX, short_bytes }
+        Pace {
+            options,
+            period_began: now,
+            writers,
+            quiet: BTreeSet::new(),
+            fastest_sync: Duration::MAX,
+            short_bytes,
+        }
     }
 
     /// A log that is written once is busy, however small its writes are.
     pub(super) fn note_write(&mut self, write: &ReplicaWrite, is_written_once: bool) {
-        let appends =
-            write.ops.iter().filter_map(|op| if let WriteOp::Append(frames) = op { Some(frames) } else { None });
+        let appends = write
+            .ops
+            .iter()
+            .filter_map(|op| if let WriteOp::Append(frames) = op { Some(frames) } else { None });
         let records = appends.flatten().filter(|frame| frame.kind == FrameKind::Records);
         match records.map(|frame| frame.payload.len()).sum() {
             0 => {}
@@ -56,10 +65,14 @@ impl Pace {
     pub(super) fn note_group(&mut self, bytes: usize, took: Duration) {
         self.fastest_sync = self.fastest_sync.min(took);
         if bytes >= self.options.short_group_bytes && !took.is_zero() {
-            let wanted = self.options.short_group_time.max(self.fastest_sync.saturating_mul(SYNCS_PER_GROUP));
+            let wanted = self
+                .options
+                .short_group_time
+                .max(self.fastest_sync.saturating_mul(SYNCS_PER_GROUP));
             let fitting = (bytes as f64 * wanted.div_duration_f64(took)) as usize;
-            self.short_bytes =
-                self.short_bytes.midpoint(fitting.clamp(self.options.short_group_bytes, self.options.group_bytes));
+            self.short_bytes = self
+                .short_bytes
+                .midpoint(fitting.clamp(self.options.short_group_bytes, self.options.group_bytes));
         }
     }
 
@@ -80,7 +93,9 @@ mod tests {
     #[test]
     fn a_short_group_fits_the_disk() {
         // Microseconds for a bare sync and for a MiB, and the KiB of a group.
-        for (sync, mib, wanted) in [(100, 1000, 5000..5100), (300, 20_000, 1024..1025), (5000, 5000, 4000..4200)] {
+        for (sync, mib, wanted) in
+            [(100, 1000, 5000..5100), (300, 20_000, 1024..1025), (5000, 5000, 4000..4200)]
+        {
             let mut pace = Pace::new(CommitterOptions::default(), MonotonicTime(0));
             pace.note_group(0, Duration::from_micros(sync));
             for _ in 0..50 {

@@ -65,7 +65,9 @@ impl WriteQueue {
             let weight = GroupWeight::of(&write);
             let log = write.log;
             let queued = Queued { ticket: Ticket { id, weight, batch }, write };
-            if self.gathered.contains_key(&log) || (weight.frames > 0 && once.contains(&queued.write.replica)) {
+            if self.gathered.contains_key(&log)
+                || (weight.frames > 0 && once.contains(&queued.write.replica))
+            {
                 self.gathered_bytes += weight.bytes;
                 self.gathered.entry(log).or_default().push(queued);
             } else {
@@ -99,19 +101,31 @@ impl WriteQueue {
     /// last write may exceed that, or else a steady stream of small ones would keep a large one out.
     ///
     /// If it is full, the writes of quiet logs at its front are a group of their own.
-    pub(super) fn choose(&mut self, bytes: usize, quiet: &BTreeSet<LogId>) -> impl Iterator<Item = GroupWeight> {
+    pub(super) fn choose(
+        &mut self,
+        bytes: usize,
+        quiet: &BTreeSet<LogId>,
+    ) -> impl Iterator<Item = GroupWeight> {
         let mut sum: usize = self.chosen.iter().map(|queued| queued.ticket.weight.bytes).sum();
         // A log's writes stay together, since only much of one log is written to its segment directly.
         let mut run = None;
         while sum < bytes
-            && let Some(next) = run.and_then(|log| self.waiting.pop_of(log)).or_else(|| self.waiting.pop())
+            && let Some(next) =
+                run.and_then(|log| self.waiting.pop_of(log)).or_else(|| self.waiting.pop())
         {
             (sum, run) = (sum + next.ticket.weight.bytes, Some(next.write.log));
             self.chosen.push_back(next);
         }
         let has_frames = |queued: &Queued| queued.ticket.weight.frames > 0;
-        let front = self.chosen.iter().take_while(|queued| !has_frames(queued) || quiet.contains(&queued.write.log));
-        let count = if sum >= bytes && front.clone().any(has_frames) { front.count() } else { self.chosen.len() };
+        let front = self
+            .chosen
+            .iter()
+            .take_while(|queued| !has_frames(queued) || quiet.contains(&queued.write.log));
+        let count = if sum >= bytes && front.clone().any(has_frames) {
+            front.count()
+        } else {
+            self.chosen.len()
+        };
         self.chosen.iter().take(count).map(|queued| queued.ticket.weight)
     }
 
@@ -129,7 +143,10 @@ impl WriteQueue {
 
     /// Notes that a write is durable. Returns its batch if it was the last of that.
     pub(super) fn finish(&mut self, ticket: Ticket) -> Option<Batch> {
-        let batch = self.batches.get_mut(&ticket.batch).expect("a batch stays until its writes are durable");
+        let batch = self
+            .batches
+            .get_mut(&ticket.batch)
+            .expect("a batch stays until its writes are durable");
         batch.left -= 1;
         if batch.left == 0 { self.batches.remove(&ticket.batch) } else { None }
     }
@@ -155,9 +172,13 @@ mod tests {
     fn push(queue: &mut WriteQueue, writes: &[(u64, usize)]) {
         let write = |&(log, kib): &(u64, usize)| {
             let (log, payload) = (LogId(log), vec![0; kib << 10].into());
-            let frame = Frame::new(log, FrameKind::Command, Term(1), LogIndex(1), Offset(0), 0, 0, payload);
+            let frame =
+                Frame::new(log, FrameKind::Command, Term(1), LogIndex(1), Offset(0), 0, 0, payload);
             let ops = vec![WriteOp::Append(vec![frame])];
-            (WriteId(kib as u64), ReplicaWrite { replica: ReplicaId(log.0), log, commit: LogIndex(0), ops })
+            (
+                WriteId(kib as u64),
+                ReplicaWrite { replica: ReplicaId(log.0), log, commit: LogIndex(0), ops },
+            )
         };
         queue.push(writes.iter().map(write).collect(), 0, MonotonicTime(0), &[ReplicaId(7)].into());
     }

@@ -34,7 +34,14 @@ pub(super) struct SyncPace {
 impl SyncPace {
     pub(super) fn new(now: MonotonicTime) -> SyncPace {
         let [bytes, steps] = [Pacer::new(now); 2];
-        SyncPace { bytes, steps, window: (now, 0), rate: 0.0, last_group: now, checkpoint_began: now }
+        SyncPace {
+            bytes,
+            steps,
+            window: (now, 0),
+            rate: 0.0,
+            last_group: now,
+            checkpoint_began: now,
+        }
     }
 
     /// Takes the bytes that have been written to segments so far.
@@ -60,8 +67,11 @@ impl SyncPace {
 
     /// The pause before a checkpoint's next step.
     pub(super) fn step_pause(&mut self, now: MonotonicTime) -> Duration {
-        let pause = self.steps.pause(now, STEPS_PER_SECOND_MIN.max(2.0 * self.rate / PART_BYTES_MIN as f64));
-        let yields = now.since(self.last_group) < IDLE_AFTER && now.since(self.checkpoint_began) < CHECKPOINT_TIME_MAX;
+        let pause = self
+            .steps
+            .pause(now, STEPS_PER_SECOND_MIN.max(2.0 * self.rate / PART_BYTES_MIN as f64));
+        let yields = now.since(self.last_group) < IDLE_AFTER
+            && now.since(self.checkpoint_began) < CHECKPOINT_TIME_MAX;
         if yields { pause.max(self.pause(now)) } else { Duration::ZERO }
     }
 

@@ -14,22 +14,38 @@ const TEXT_CHARS_MAX: usize = 200;
 
 pub(crate) fn explain(error: &object_store::Error, variables: &Variables) -> StoreError {
     let Some(answer) = Answer::of(error) else {
-        return StoreError::Failed(format!("{}; check the endpoint and the network", cause(error, variables)));
+        return StoreError::Failed(format!(
+            "{}; check the endpoint and the network",
+            cause(error, variables)
+        ));
     };
-    let text = variables.hide(format!("the store answered {} {}", answer.status, answer.code).trim_end());
-    let (kind, advice): (fn(String) -> StoreError, _) = match (answer.status, answer.code.as_str()) {
-        (_, "NoSuchBucket" | "ContainerNotFound") => (StoreError::Failed, "create the bucket, or correct the URL"),
-        (404, _) if matches!(error, object_store::Error::NotFound { .. }) => return StoreError::NotFound(text),
+    let text =
+        variables.hide(format!("the store answered {} {}", answer.status, answer.code).trim_end());
+    let (kind, advice): (fn(String) -> StoreError, _) = match (answer.status, answer.code.as_str())
+    {
+        (_, "NoSuchBucket" | "ContainerNotFound") => {
+            (StoreError::Failed, "create the bucket, or correct the URL")
+        }
+        (404, _) if matches!(error, object_store::Error::NotFound { .. }) => {
+            return StoreError::NotFound(text);
+        }
         (_, "RequestTimeTooSkewed") => (StoreError::Failed, "correct this machine's clock"),
-        (_, "InvalidObjectState" | "BlobArchived" | "BlobBeingRehydrated") => {
-            (StoreError::Refused, "the object is in an archive class: restore it, and remove the rule that moved it")
+        (_, "InvalidObjectState" | "BlobArchived" | "BlobBeingRehydrated") => (
+            StoreError::Refused,
+            "the object is in an archive class: restore it, and remove the rule that moved it",
+        ),
+        (_, code)
+            if code.starts_with("KMS") && !code.contains("Throttling") && answer.status < 500 =>
+        {
+            (
+                StoreError::Refused,
+                "check that the KMS key is enabled, and that the credentials may use it",
+            )
         }
-        (_, code) if code.starts_with("KMS") && !code.contains("Throttling") && answer.status < 500 => {
-            (StoreError::Refused, "check that the KMS key is enabled, and that the credentials may use it")
-        }
-        (401 | 403, _) => {
-            (StoreError::Refused, "check the credentials, and that they may read, write, list and delete there")
-        }
+        (401 | 403, _) => (
+            StoreError::Refused,
+            "check the credentials, and that they may read, write, list and delete there",
+        ),
         (429 | 500.., _) => (StoreError::Busy, "it is overloaded or down"),
         _ => (StoreError::Failed, "check the URL, the endpoint and the region"),
     };
@@ -41,7 +57,9 @@ pub(crate) fn without_token(error: &object_store::Error, bucket: &Bucket) -> Sto
     let (service, advice) = bucket.variables.token_service(bucket.provider, bucket.credentials);
     let answer = Answer::of(error);
     let why = match &answer {
-        Some(answer) => bucket.variables.hide(format!("it answered {} {}", answer.status, answer.code).trim_end()),
+        Some(answer) => bucket
+            .variables
+            .hide(format!("it answered {} {}", answer.status, answer.code).trim_end()),
         None => cause(error, &bucket.variables),
     };
     let text = format!("no token for the store could be obtained from {service}: {why}");
@@ -77,9 +95,14 @@ impl Answer {
     fn of(error: &object_store::Error) -> Option<Answer> {
         let text = innermost(error);
         let status = text.strip_prefix(STATUS)?.get(..3)?.parse().ok()?;
-        let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>")).map(|(code, _)| code);
-        let code = code
-            .filter(|code| code.len() <= TEXT_CHARS_MAX && code.chars().all(|c| c.is_ascii_alphanumeric() || c == '.'));
+        let code = text
+            .split_once("<Code>")
+            .and_then(|(_, rest)| rest.split_once("</Code>"))
+            .map(|(code, _)| code);
+        let code = code.filter(|code| {
+            code.len() <= TEXT_CHARS_MAX
+                && code.chars().all(|c| c.is_ascii_alphanumeric() || c == '.')
+        });
         Some(Answer { status, code: code.unwrap_or_default().to_owned() })
     }
 }

@@ -50,8 +50,12 @@ const AMAZON: Known = Known {
     ],
 };
 
-const GOOGLE: Known =
-    Known { keys: &[&[GOOGLE_KEY_TEXT], &[GOOGLE_KEY_FILE]], identity: &[], required: &[], optional: &[] };
+const GOOGLE: Known = Known {
+    keys: &[&[GOOGLE_KEY_TEXT], &[GOOGLE_KEY_FILE]],
+    identity: &[],
+    required: &[],
+    optional: &[],
+};
 
 const AZURE: Known = Known {
     keys: &[
@@ -59,7 +63,12 @@ const AZURE: Known = Known {
         &["AZURE_STORAGE_SAS_TOKEN"],
         &["AZURE_CLIENT_ID", "AZURE_CLIENT_SECRET", "AZURE_TENANT_ID"],
     ],
-    identity: &["AZURE_CLIENT_ID", "AZURE_TENANT_ID", "AZURE_FEDERATED_TOKEN_FILE", "IDENTITY_ENDPOINT"],
+    identity: &[
+        "AZURE_CLIENT_ID",
+        "AZURE_TENANT_ID",
+        "AZURE_FEDERATED_TOKEN_FILE",
+        "IDENTITY_ENDPOINT",
+    ],
     required: &["AZURE_STORAGE_ACCOUNT_NAME"],
     optional: &["AZURE_AUTHORITY_HOST"],
 };
@@ -80,7 +89,11 @@ impl Provider {
     /// The endpoint that the cloud's own tools would use. If it were ignored, requests that are
     /// meant for a private server would go to the cloud.
     pub fn endpoint(self, environment: &dyn Fn(&str) -> Option<String>) -> Option<String> {
-        let names: Names = if self == Provider::Amazon { &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"] } else { &[] };
+        let names: Names = if self == Provider::Amazon {
+            &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]
+        } else {
+            &[]
+        };
         set(names, environment).into_iter().next().map(|(_, value)| value)
     }
 
@@ -107,17 +120,24 @@ impl Variables {
         environment: &dyn Fn(&str) -> Option<String>,
     ) -> Result<Variables, String> {
         let known = provider.known();
-        let complete = |names: &Names| Some(set(names, environment)).filter(|found| found.len() == names.len());
+        let complete = |names: &Names| {
+            Some(set(names, environment)).filter(|found| found.len() == names.len())
+        };
         let credentials = match credentials {
-            Credentials::Env => known.keys.iter().find_map(complete).ok_or_else(|| no_keys(known.keys))?,
+            Credentials::Env => {
+                known.keys.iter().find_map(complete).ok_or_else(|| no_keys(known.keys))?
+            }
             Credentials::Machine => set(known.identity, environment),
         };
-        let mut settings =
-            complete(&known.required).ok_or_else(|| format!("the store needs {}", known.required.join(" and ")))?;
+        let mut settings = complete(&known.required)
+            .ok_or_else(|| format!("the store needs {}", known.required.join(" and ")))?;
         settings.extend(set(known.optional, environment));
         let variables = Variables { credentials, settings };
-        if let Some((name, _)) = variables.all().find(|(name, value)| !is_well_formed(name, value)) {
-            return Err(format!("{name} has a character that doesn't belong there; check its value"));
+        if let Some((name, _)) = variables.all().find(|(name, value)| !is_well_formed(name, value))
+        {
+            return Err(format!(
+                "{name} has a character that doesn't belong there; check its value"
+            ));
         }
         Ok(variables)
     }
@@ -125,13 +145,21 @@ impl Variables {
     /// Refuses what `object_store` would silently drop or misread.
     pub fn check_combination(&self, bucket: &str, endpoint: Option<&str>) -> Result<(), String> {
         let value = |wanted| self.all().find(|(name, _)| *name == wanted).map(|(_, value)| value);
-        let is_kms = value("AWS_SERVER_SIDE_ENCRYPTION").is_some_and(|kind| kind.starts_with("aws:kms"));
+        let is_kms =
+            value("AWS_SERVER_SIDE_ENCRYPTION").is_some_and(|kind| kind.starts_with("aws:kms"));
         if value("AWS_SSE_KMS_KEY_ID").is_some() && !is_kms {
-            return Err("AWS_SSE_KMS_KEY_ID has no effect without AWS_SERVER_SIDE_ENCRYPTION=aws:kms".to_owned());
+            return Err(
+                "AWS_SSE_KMS_KEY_ID has no effect without AWS_SERVER_SIDE_ENCRYPTION=aws:kms"
+                    .to_owned(),
+            );
         }
-        let is_on = |text: &str| ["1", "true", "on", "yes", "y"].contains(&text.to_ascii_lowercase().as_str());
+        let is_on = |text: &str| {
+            ["1", "true", "on", "yes", "y"].contains(&text.to_ascii_lowercase().as_str())
+        };
         let lacks_bucket = |endpoint: &str| !endpoint.contains(&format!("://{bucket}."));
-        if value("AWS_VIRTUAL_HOSTED_STYLE_REQUEST").is_some_and(is_on) && endpoint.is_some_and(lacks_bucket) {
+        if value("AWS_VIRTUAL_HOSTED_STYLE_REQUEST").is_some_and(is_on)
+            && endpoint.is_some_and(lacks_bucket)
+        {
             return Err(
                 "with AWS_VIRTUAL_HOSTED_STYLE_REQUEST, the endpoint's host must begin with the bucket's name, \
                         as in https://BUCKET.HOST"
@@ -142,7 +170,11 @@ impl Variables {
     }
 
     /// Who gives the tokens with these variables, and what to do if it gives none.
-    pub fn token_service(&self, provider: Provider, credentials: Credentials) -> (&'static str, &'static str) {
+    pub fn token_service(
+        &self,
+        provider: Provider,
+        credentials: Credentials,
+    ) -> (&'static str, &'static str) {
         let has = |prefix| self.credentials.iter().any(|(name, _)| name.starts_with(prefix));
         match provider {
             Provider::Amazon if has("AWS_WEB_IDENTITY") => {
@@ -155,11 +187,16 @@ impl Variables {
                 "the instance's metadata service",
                 "check that the instance has a role; a container needs a hop limit of 2 for that service",
             ),
-            Provider::Azure if has("AZURE_CLIENT_SECRET") || has("AZURE_FEDERATED") => {
-                ("Microsoft Entra ID", "check AZURE_TENANT_ID, AZURE_CLIENT_ID, and the secret or federated credential")
+            Provider::Azure if has("AZURE_CLIENT_SECRET") || has("AZURE_FEDERATED") => (
+                "Microsoft Entra ID",
+                "check AZURE_TENANT_ID, AZURE_CLIENT_ID, and the secret or federated credential",
+            ),
+            Provider::Azure => {
+                ("Azure's metadata service", "check that the machine has a managed identity")
             }
-            Provider::Azure => ("Azure's metadata service", "check that the machine has a managed identity"),
-            Provider::Google if credentials == Credentials::Env => ("Google's token service", "check the key"),
+            Provider::Google if credentials == Credentials::Env => {
+                ("Google's token service", "check the key")
+            }
             Provider::Google => (
                 "Google's metadata service",
                 "check that the machine or pod has a service account; a key in GOOGLE_APPLICATION_CREDENTIALS needs \
@@ -176,13 +213,16 @@ impl Variables {
     pub fn hide(&self, text: &str) -> String {
         let mut longest_first: Vec<_> = self.credentials.iter().collect();
         longest_first.sort_by_key(|(_, value)| std::cmp::Reverse(value.len()));
-        longest_first.iter().fold(text.to_owned(), |text, (name, value)| text.replace(value, &format!("${name}")))
+        longest_first
+            .iter()
+            .fold(text.to_owned(), |text, (name, value)| text.replace(value, &format!("${name}")))
     }
 }
 
 /// Those of the variables that have a value. One that was made from a file often ends with a newline.
 fn set(names: Names, environment: &dyn Fn(&str) -> Option<String>) -> Vec<(&'static str, String)> {
-    let values = names.iter().filter_map(|name| Some((*name, environment(name)?.trim().to_owned())));
+    let values =
+        names.iter().filter_map(|name| Some((*name, environment(name)?.trim().to_owned())));
     values.filter(|(_, value)| !value.is_empty()).collect()
 }
 
@@ -190,16 +230,23 @@ fn set(names: Names, environment: &dyn Fn(&str) -> Option<String>) -> Vec<(&'sta
 fn is_well_formed(name: &str, value: &str) -> bool {
     match name {
         GOOGLE_KEY_TEXT | GOOGLE_KEY_FILE => true,
-        "AWS_REGION" | "AWS_DEFAULT_REGION" => value.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c)),
+        "AWS_REGION" | "AWS_DEFAULT_REGION" => {
+            value.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
+        }
         "AWS_SECRET_ACCESS_KEY" => !value.contains(char::is_control),
         _ => value.chars().all(|c| c.is_ascii_graphic()),
     }
 }
 
 fn no_keys(keys: &[Names]) -> String {
-    let has_a_smaller = |names: Names| keys.iter().any(|other| other.len() < names.len() && names.starts_with(other));
-    let ways: Vec<String> =
-        keys.iter().filter(|names| !has_a_smaller(names)).map(|names| names.join(" and ")).collect();
+    let has_a_smaller = |names: Names| {
+        keys.iter().any(|other| other.len() < names.len() && names.starts_with(other))
+    };
+    let ways: Vec<String> = keys
+        .iter()
+        .filter(|names| !has_a_smaller(names))
+        .map(|names| names.join(" and "))
+        .collect();
     format!(
         "there are no keys for the store: set {}, or use the identity of this instance or pod with \
          --tier-credentials machine",
@@ -213,7 +260,9 @@ mod tests {
 
     /// The variables that a client gets with `env`, if `set` are those in the environment.
     fn passed(provider: Provider, set: &[&str]) -> Result<Vec<&'static str>, String> {
-        let variables = Variables::read(provider, Credentials::Env, &|name| set.contains(&name).then(|| "x\n".into()))?;
+        let variables = Variables::read(provider, Credentials::Env, &|name| {
+            set.contains(&name).then(|| "x\n".into())
+        })?;
         assert!(variables.all().all(|(_, value)| value == "x"), "without the newline");
         Ok(variables.all().map(|(name, _)| name).collect())
     }
@@ -222,11 +271,15 @@ mod tests {
     fn an_identity_is_no_substitute_for_keys() {
         for provider in [Provider::Amazon, Provider::Google, Provider::Azure] {
             let Known { identity, required, optional, .. } = provider.known();
-            let error = passed(provider, &[identity, required, optional].concat()).expect_err("no keys");
+            let error =
+                passed(provider, &[identity, required, optional].concat()).expect_err("no keys");
             assert!(error.contains("there are no keys"), "{error}");
         }
         let error = passed(Provider::Amazon, &["AWS_ACCESS_KEY_ID"]).expect_err("half of a set");
-        assert!(error.contains("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use"), "{error}");
+        assert!(
+            error.contains("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use"),
+            "{error}"
+        );
     }
 
     #[test]
@@ -234,7 +287,10 @@ mod tests {
         for provider in [Provider::Amazon, Provider::Google, Provider::Azure] {
             let Known { keys, identity, required, .. } = provider.known();
             for keys in keys {
-                assert_eq!(passed(provider, &[keys, identity, required].concat()), Ok([keys, required].concat()));
+                assert_eq!(
+                    passed(provider, &[keys, identity, required].concat()),
+                    Ok([keys, required].concat())
+                );
             }
         }
     }
@@ -242,8 +298,10 @@ mod tests {
     #[test]
     fn a_malformed_value_is_named_and_not_shown() {
         for bad in ["AWS_ACCESS_KEY_ID", "AWS_SESSION_TOKEN", "AWS_REGION"] {
-            let environment = |name: &str| Some(if name == bad { "hunter\n2" } else { "x" }.to_owned());
-            let error = Variables::read(Provider::Amazon, Credentials::Env, &environment).err().expect(bad);
+            let environment =
+                |name: &str| Some(if name == bad { "hunter\n2" } else { "x" }.to_owned());
+            let error =
+                Variables::read(Provider::Amazon, Credentials::Env, &environment).err().expect(bad);
             assert!(error.starts_with(bad) && !error.contains("hunter"), "{error}");
         }
     }

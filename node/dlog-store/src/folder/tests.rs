@@ -5,7 +5,8 @@ use crate::{Credentials, Location, ObjectStore};
 use std::time::SystemTime;
 
 fn store_at(root: &Path) -> ObjectStore {
-    let location = Location::new(&format!("file://{}", root.display()), None, Credentials::Env).expect("valid");
+    let location = Location::new(&format!("file://{}", root.display()), None, Credentials::Env)
+        .expect("valid");
     ObjectStore::open(&location).expect("opens")
 }
 
@@ -19,7 +20,8 @@ async fn store_with(keys: &[&str]) -> (tempfile::TempDir, ObjectStore) {
 }
 
 async fn names(store: &ObjectStore, folder: &str, after: &str) -> Vec<String> {
-    let mut names: Vec<String> = store.list(folder, after).await.expect("listed").into_iter().map(|o| o.name).collect();
+    let mut names: Vec<String> =
+        store.list(folder, after).await.expect("listed").into_iter().map(|o| o.name).collect();
     names.sort();
     names
 }
@@ -27,7 +29,9 @@ async fn names(store: &ObjectStore, folder: &str, after: &str) -> Vec<String> {
 #[tokio::test]
 async fn a_range_gives_the_bytes_that_are_there() {
     let (_root, store) = store_with(&["c/a"]).await;
-    for (range, expected) in [(None, "0123456789"), (Some(2..4), "23"), (Some(8..20), "89"), (Some(15..20), "")] {
+    for (range, expected) in
+        [(None, "0123456789"), (Some(2..4), "23"), (Some(8..20), "89"), (Some(15..20), "")]
+    {
         assert_eq!(store.get("c/a", range).await.expect("read"), expected);
     }
     store.put("c/a", Bytes::new()).await.expect("replaced");
@@ -69,7 +73,10 @@ async fn a_missing_root_is_a_failure_and_stays_missing() {
         store.folders("").await.err(),
         store.delete("c/a").await.err(),
     ] {
-        assert!(matches!(&error, Some(StoreError::Failed(text)) if text.contains("or mount it")), "{error:?}");
+        assert!(
+            matches!(&error, Some(StoreError::Failed(text)) if text.contains("or mount it")),
+            "{error:?}"
+        );
     }
     assert!(!root.exists());
 }
@@ -78,7 +85,9 @@ async fn a_missing_root_is_a_failure_and_stays_missing() {
 async fn a_write_removes_what_a_crash_left_long_ago() {
     let (root, store) = store_with(&["c/a"]).await;
     let [old, new] = ["old", "new"].map(|name| root.path().join("c").join(UNFINISHED).join(name));
-    File::create(&old).and_then(|file| file.set_modified(SystemTime::now() - 2 * ABANDONED_AFTER)).expect("a file");
+    File::create(&old)
+        .and_then(|file| file.set_modified(SystemTime::now() - 2 * ABANDONED_AFTER))
+        .expect("a file");
     File::create(&new).expect("a file");
     store.put("c/logs/7/b", Bytes::new()).await.expect("written");
     assert_eq!((old.exists(), new.exists()), (false, true));

@@ -59,8 +59,12 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
         let mut bytes = 0;
         let passed = chain.objects_from(self.state.floor.next_offset).iter();
         let passed = passed.take_while(|object| object.name.before.index < wanted.index);
-        let is_known = |object: &&Object| self.keeper.checked.has(object) || mutants::is(Mutant::FloorTrustsNames);
-        for (count, object) in Vec::from_iter(passed.filter(|object| !is_known(object))).into_iter().enumerate() {
+        let is_known = |object: &&Object| {
+            self.keeper.checked.has(object) || mutants::is(Mutant::FloorTrustsNames)
+        };
+        for (count, object) in
+            Vec::from_iter(passed.filter(|object| !is_known(object))).into_iter().enumerate()
+        {
             if count == ROUND_OBJECTS || bytes >= ROUND_BYTES {
                 self.round.has_more = true;
                 return allowed.min(object.name.before);
@@ -70,7 +74,10 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
                 Ok(None) => self.note_intact(object),
                 Ok(Some(flaw)) => {
                     self.keeper.listing.exclude(object.name);
-                    self.round.failure.get_or_insert(Failure::Object(format!("{} {flaw}", self.key(&object.name))));
+                    self.round.failure.get_or_insert(Failure::Object(format!(
+                        "{} {flaw}",
+                        self.key(&object.name)
+                    )));
                     allowed = allowed.min(object.name.before);
                 }
                 Err(error) => {
@@ -88,12 +95,18 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
         for _ in 0..2 {
             let bytes = match self.store.get(&self.key(&object.name), Some(0..object.bytes)) {
                 // A missing mount and wrong credentials give the same answers.
-                Err(StoreError::NotFound(_)) => return self.store.verify().map(|()| Some(Flaw::Missing)),
-                Err(StoreError::Refused(why)) => return self.store.verify().map(|()| Some(Flaw::Refused(why))),
+                Err(StoreError::NotFound(_)) => {
+                    return self.store.verify().map(|()| Some(Flaw::Missing));
+                }
+                Err(StoreError::Refused(why)) => {
+                    return self.store.verify().map(|()| Some(Flaw::Refused(why)));
+                }
                 result => result?,
             };
             let why = match read_whole(&bytes, object) {
-                Ok((summary, _)) if summary.origin.is_same_partition(&self.settings.origin) => return Ok(None),
+                Ok((summary, _)) if summary.origin.is_same_partition(&self.settings.origin) => {
+                    return Ok(None);
+                }
                 Ok(_) => "it belongs to another topic".to_owned(),
                 Err(error) => error.to_string(),
             };
@@ -103,7 +116,9 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
             }
         }
         let key = self.key(&object.name);
-        Err(StoreError::Failed(format!("the store returns other bytes for {key} each time; check the way to it")))
+        Err(StoreError::Failed(format!(
+            "the store returns other bytes for {key} each time; check the way to it"
+        )))
     }
 
     /// Whether an object's summary is intact, and names another topic.

@@ -14,10 +14,12 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
         if !self.leader.may_delete {
             return Ok(());
         }
-        let settled = self.leader.ages.seen.log_starts.before(self.settings.delete_delay, self.leader.now);
+        let settled =
+            self.leader.ages.seen.log_starts.before(self.settings.delete_delay, self.leader.now);
         let log_start = Offset(settled).min(self.leader.log_start);
         for _ in 0..ROUND_DELETIONS {
-            let oldest = self.keeper.listing.oldest().filter(|object| object.offsets().end <= log_start);
+            let oldest =
+                self.keeper.listing.oldest().filter(|object| object.offsets().end <= log_start);
             let Some(&object) = oldest else { return Ok(()) };
             if self.is_foreign(&object)? {
                 self.keeper.listing.disown(object.name);

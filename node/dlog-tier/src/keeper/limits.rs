@@ -18,13 +18,15 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
             self.list(first.facts.start)?;
         }
         // Without a listing of this term, every object would seem to be missing.
-        let is_listed = wanted.is_some() || self.keeper.listed.is_some_and(|(_, term)| term == self.leader.term);
+        let is_listed = wanted.is_some()
+            || self.keeper.listed.is_some_and(|(_, term)| term == self.leader.term);
         if is_listed
             && self.fill_local_gaps()?
             && let Some(floor) = wanted.map(|wanted| self.check_through(wanted))
             && floor > self.state.floor
         {
-            let time = if self.settings.notes_floor_time { self.greatest_time_below(floor) } else { None };
+            let time =
+                if self.settings.notes_floor_time { self.greatest_time_below(floor) } else { None };
             (self.entry().floor, self.entry().floor_time) = (floor, time);
         }
         Ok(())
@@ -34,13 +36,19 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
         let chain = self.chain();
         // A gap is below the old floor, since the floor passes none.
         let of_gaps = if chain.gaps.is_empty() { TimestampMs(0) } else { self.state.floor_time? };
-        let below = chain.objects.iter().take_while(|object| object.name.before.index < floor.index);
+        let below =
+            chain.objects.iter().take_while(|object| object.name.before.index < floor.index);
         Some(below.map(|object| object.name.greatest_time).fold(of_gaps, Ord::max))
     }
 
     fn wanted_floor(&mut self) -> Option<Point> {
-        let end = if mutants::is(Mutant::FloorAboveTieredEnd) { self.committed_end()? } else { self.state.end };
-        let segments: Vec<SegmentFacts> = self.segments.iter().map(|segment| segment.facts).collect();
+        let end = if mutants::is(Mutant::FloorAboveTieredEnd) {
+            self.committed_end()?
+        } else {
+            self.state.end
+        };
+        let segments: Vec<SegmentFacts> =
+            self.segments.iter().map(|segment| segment.facts).collect();
         let local = LogFacts {
             log_start: self.state.floor.next_offset.max(self.leader.log_start),
             high_watermark: end.next_offset,
@@ -59,7 +67,10 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
 
     /// The end of the last committed segment. Only a mutant needs it.
     fn committed_end(&self) -> Option<Point> {
-        self.segments.iter().map(|segment| segment.last.into()).rfind(|last: &Point| last.index <= self.leader.commit)
+        self.segments
+            .iter()
+            .map(|segment| segment.last.into())
+            .rfind(|last: &Point| last.index <= self.leader.commit)
     }
 
     /// Plans the log start from the chain and the later segments. The shard plans on the segments
@@ -71,9 +82,15 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
             return;
         }
         let mut segments: Vec<SegmentFacts> = self.chain().objects.iter().map(facts_of).collect();
-        for facts in self.segments.iter().map(|segment| segment.facts).filter(|facts| facts.end > tiered) {
+        for facts in
+            self.segments.iter().map(|segment| segment.facts).filter(|facts| facts.end > tiered)
+        {
             // The bytes of a partly tiered segment would count twice.
-            segments.push(if facts.start < tiered { SegmentFacts { start: tiered, bytes: 0, ..facts } } else { facts });
+            segments.push(if facts.start < tiered {
+                SegmentFacts { start: tiered, bytes: 0, ..facts }
+            } else {
+                facts
+            });
         }
         self.date_unknown(&mut segments);
         let whole = LogFacts {
@@ -103,5 +120,12 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
 fn facts_of(object: &Object) -> SegmentFacts {
     let start = object.offsets().start;
     let end = object.offsets().end;
-    SegmentFacts { start, end, bytes: object.bytes, written: object.name.arrival, ended: true, generation: 0 }
+    SegmentFacts {
+        start,
+        end,
+        bytes: object.bytes,
+        written: object.name.arrival,
+        ended: true,
+        generation: 0,
+    }
 }

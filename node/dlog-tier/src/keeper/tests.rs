@@ -32,16 +32,26 @@ impl Store for Memory {
     fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError> {
         self.reads.set(self.reads.get() + 1);
         self.read_error.borrow().clone().map_or(Ok(()), Err)?;
-        let bytes = self.objects.borrow().get(key).cloned().ok_or(StoreError::NotFound(key.to_owned()))?;
-        Ok(range.map_or(bytes.clone(), |range| bytes.slice(range.start as usize..bytes.len().min(range.end as usize))))
+        let bytes =
+            self.objects.borrow().get(key).cloned().ok_or(StoreError::NotFound(key.to_owned()))?;
+        Ok(range.map_or(bytes.clone(), |range| {
+            bytes.slice(range.start as usize..bytes.len().min(range.end as usize))
+        }))
     }
 
     fn list(&self, folder: &str, after: &str) -> Result<Vec<Listed>, StoreError> {
         let listed = |(key, bytes): (&String, &Bytes)| {
-            let name = key.strip_prefix(&format!("{folder}/")).filter(|name| *name > after)?.to_owned();
+            let name =
+                key.strip_prefix(&format!("{folder}/")).filter(|name| *name > after)?.to_owned();
             Some(Listed { name, bytes: bytes.len() as u64, modified: TimestampMs(1) })
         };
-        Ok(self.objects.borrow().iter().filter_map(listed).filter(|_| !self.is_unmounted.get()).collect())
+        Ok(self
+            .objects
+            .borrow()
+            .iter()
+            .filter_map(listed)
+            .filter(|_| !self.is_unmounted.get())
+            .collect())
     }
 
     fn delete(&self, key: &str) -> Result<(), StoreError> {
@@ -50,7 +60,11 @@ impl Store for Memory {
     }
 
     fn verify(&self) -> Result<(), StoreError> {
-        if self.is_unmounted.get() { Err(StoreError::Failed("no mount".to_owned())) } else { Ok(()) }
+        if self.is_unmounted.get() {
+            Err(StoreError::Failed("no mount".to_owned()))
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -71,11 +85,14 @@ struct Bench {
 impl Bench {
     /// A log with this many records, of which about five fill a segment.
     fn new(records: i64) -> Bench {
-        let identity = LogIdentity { cluster: origin().cluster, log: origin().log, replica: ReplicaId(1) };
+        let identity =
+            LogIdentity { cluster: origin().cluster, log: origin().log, replica: ReplicaId(1) };
         let options = LogOptions { segment_bytes: SEGMENT_BYTES, index_interval_bytes: 200 };
         let disk = SimDisk::with_seed(1);
         disk.create_dir("log").expect("created");
-        let log = Log::create(disk, "log", identity, Default::default(), options, TailCache::new(0)).expect("created");
+        let log =
+            Log::create(disk, "log", identity, Default::default(), options, TailCache::new(0))
+                .expect("created");
         let settings = Settings {
             origin: origin(),
             uploads: true,
@@ -124,7 +141,8 @@ impl Bench {
             };
             let round = self.keeper.round(&self.store, &reader, &self.settings, &leader);
             if let Some(entry) = round.entry {
-                let (frame, mut state) = (self.frames.next(FrameKind::Tier, 0, entry.encode()), reader.tier());
+                let (frame, mut state) =
+                    (self.frames.next(FrameKind::Tier, 0, entry.encode()), reader.tier());
                 state.apply(&frame, reader.log_start()).expect("an entry");
                 self.log.append(&[frame]).expect("appended");
                 self.log.set_tier(state);
@@ -174,7 +192,11 @@ impl Bench {
         assert!(self.local_start() >= 80 && self.keeper.gaps().is_empty());
         let listed = self.store.list(&keys::log(origin().log), "").expect("listed");
         let is_intact = |object: &Object| {
-            read_whole(&self.store.objects.borrow()[&keys::object(origin().log, &object.name)], object).is_ok()
+            read_whole(
+                &self.store.objects.borrow()[&keys::object(origin().log, &object.name)],
+                object,
+            )
+            .is_ok()
         };
         let intact = listed.iter().filter_map(Object::of).filter(is_intact);
         assert_eq!(Chain::back_from(self.log.reader().tier().end, Offset::ZERO, intact).gaps, []);
@@ -184,7 +206,8 @@ impl Bench {
     fn stored(&self) -> Vec<u64> {
         let listed = self.store.list(&keys::log(origin().log), "").expect("listed");
         let frames = listed.iter().filter_map(Object::of).flat_map(|object| {
-            let bytes = self.store.get(&keys::object(origin().log, &object.name), None).expect("there");
+            let bytes =
+                self.store.get(&keys::object(origin().log, &object.name), None).expect("there");
             read_whole(&bytes, &object).expect("intact").1
         });
         frames.filter(|frame| frame.record_count > 0).map(|frame| frame.base_offset.0).collect()
@@ -239,7 +262,10 @@ fn a_missing_object_is_uploaded_again_if_it_can_be_and_else_reported() {
     bench.store.is_unmounted.set(false);
     let (key, bytes) = bench.store.objects.borrow_mut().pop_first().expect("an object");
     bench.after(DELAY);
-    assert_eq!(bench.keeper.gaps().iter().map(|gap| gap.offsets.start).collect::<Vec<_>>(), [Offset(0)]);
+    assert_eq!(
+        bench.keeper.gaps().iter().map(|gap| gap.offsets.start).collect::<Vec<_>>(),
+        [Offset(0)]
+    );
     bench.store.put(&key, bytes).expect("put back");
     bench.after(LIST_EVERY_IF_DAMAGED);
     assert!(bench.keeper.gaps().is_empty());
@@ -293,7 +319,12 @@ fn a_recent_read_back_is_not_repeated() {
 
 #[test]
 fn nothing_is_dropped_while_objects_can_not_be_read() {
-    let mut bench = Bench { keeper: Keeper::new(2), may_drop: true, ages: Ages::default(), ..Bench::uploaded() };
+    let mut bench = Bench {
+        keeper: Keeper::new(2),
+        may_drop: true,
+        ages: Ages::default(),
+        ..Bench::uploaded()
+    };
     bench.store.read_error.replace(Some(StoreError::Busy("503".to_owned())));
     let objects = bench.store.objects.borrow().len();
     assert!(bench.settle().is_some());
@@ -319,7 +350,8 @@ fn failed_read_backs_leave_no_copies() {
 fn retention_spares_the_objects_of_a_topic_that_had_the_same_ids() {
     let mut bench = Bench::new(100);
     let other = Origin { topic_name: "lost".to_owned(), ..origin() };
-    let (name, bytes) = crate::encode(&other, &[Frames::default().record(7, 10)], Vec::new(), (TimestampMs(1), 1));
+    let (name, bytes) =
+        crate::encode(&other, &[Frames::default().record(7, 10)], Vec::new(), (TimestampMs(1), 1));
     let key = keys::object(other.log, &name);
     bench.store.put(&key, bytes).expect("written");
     bench.settle();
@@ -340,7 +372,11 @@ fn objects_do_not_expire_by_a_time_that_one_machine_gave_them() {
             bench.now = MonotonicTime::default().plus(HOUR * hours);
             bench.wall = Some(TimestampMs(1_800_000_000_000 + (HOUR * hours).as_millis() as i64));
             assert!(bench.settle().is_none());
-            assert_eq!(bench.log.reader().log_start() > Offset::ZERO, has_expired, "{hours} h, {wall_at_upload:?}");
+            assert_eq!(
+                bench.log.reader().log_start() > Offset::ZERO,
+                has_expired,
+                "{hours} h, {wall_at_upload:?}"
+            );
         }
     }
 }

@@ -40,7 +40,8 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
         self.store.verify()?;
         let entry = self.entry();
         (entry.from, entry.to) = (first.name.before, last.name.last);
-        entry.greatest_time = uploaded.iter().map(|object| object.name.greatest_time).fold(TimestampMs(0), Ord::max);
+        entry.greatest_time =
+            uploaded.iter().map(|object| object.name.greatest_time).fold(TimestampMs(0), Ord::max);
         self.round.has_more = true;
         Ok(())
     }
@@ -63,16 +64,22 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
     fn next_end(&self, after: Point) -> Option<LogIndex> {
         let covered = after.next_offset.max(self.leader.log_start);
         let last = waiting_segments(&self.segments, covered).next()?.last;
-        let is_stable = last.next_offset <= self.leader.bound || mutants::is(Mutant::UploadAboveStable);
+        let is_stable =
+            last.next_offset <= self.leader.bound || mutants::is(Mutant::UploadAboveStable);
         (last.index <= self.leader.commit && is_stable).then_some(last.index)
     }
 
     /// Uploads what the store lacks and the segments still have. Returns whether nothing is left.
     pub(super) fn fill_local_gaps(&mut self) -> Result<bool, Failure> {
-        let Some(local_start) = self.segments.first().map(|first| Point::from(first.before)) else { return Ok(true) };
+        let Some(local_start) = self.segments.first().map(|first| Point::from(first.before)) else {
+            return Ok(true);
+        };
         let chain = self.chain();
-        let Some(gap) = chain.gap_in(&(local_start.next_offset..Offset::MAX)) else { return Ok(true) };
-        self.round.has_more |= self.upload(gap.from.unwrap_or_default().max(local_start), gap.to.index)?.is_some();
+        let Some(gap) = chain.gap_in(&(local_start.next_offset..Offset::MAX)) else {
+            return Ok(true);
+        };
+        self.round.has_more |=
+            self.upload(gap.from.unwrap_or_default().max(local_start), gap.to.index)?.is_some();
         Ok(false)
     }
 
@@ -81,12 +88,15 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
         let earlier = self.settle_unconfirmed()?;
         let frames = self.read(after, through)?;
         let (Some(first), Some(last)) = (frames.first(), frames.last()) else { return Ok(None) };
-        if earlier.is_some_and(|Object { name, .. }| name.before == Point::before(first) && name.last.index <= through)
-        {
+        if earlier.is_some_and(|Object { name, .. }| {
+            name.before == Point::before(first) && name.last.index <= through
+        }) {
             return Ok(earlier);
         }
         let offsets = first.base_offset.max(self.leader.log_start)..last.next_offset();
-        let Some(aborts) = self.log.aborts_of(self.leader.aborts, &offsets)? else { return Ok(None) };
+        let Some(aborts) = self.log.aborts_of(self.leader.aborts, &offsets)? else {
+            return Ok(None);
+        };
         let stamps = (self.arrival(last.next_offset()), self.keeper.random.u64(..));
         let (name, bytes) = format::encode(&self.settings.origin, &frames, aborts, stamps);
         drop(frames);
@@ -129,12 +139,17 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
     fn read(&self, after: Point, through: LogIndex) -> Result<Vec<Frame>, Failure> {
         let log_start = self.leader.log_start;
         let starts = self.segments.iter().map(|segment| segment.before);
-        let deleted = starts.take_while(|before| before.next_offset <= log_start).last().unwrap_or_default();
+        let deleted =
+            starts.take_while(|before| before.next_offset <= log_start).last().unwrap_or_default();
         let mut next = after.index.max(deleted.index).next();
         let mut frames = Vec::new();
         let mut bytes = 0;
         while next <= through && bytes < self.settings.object_bytes_max {
-            let read = self.log.read_frames(next, through.next(), self.settings.object_bytes_max - bytes)?;
+            let read = self.log.read_frames(
+                next,
+                through.next(),
+                self.settings.object_bytes_max - bytes,
+            )?;
             let Some(last) = read.last() else { break };
             next = last.index.next();
             for frame in read.into_iter().filter(|frame| frame.next_offset() > log_start) {
@@ -147,8 +162,13 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
 
     /// When the records before an offset had arrived, or 0.
     fn arrival(&self, end: Offset) -> TimestampMs {
-        let written =
-            self.segments.iter().find(|segment| segment.facts.end >= end).map(|segment| segment.facts.written);
-        written.filter(|at| self.leader.wall.is_some() && at.0 > 0 && *at != TIME_UNKNOWN).unwrap_or_default()
+        let written = self
+            .segments
+            .iter()
+            .find(|segment| segment.facts.end >= end)
+            .map(|segment| segment.facts.written);
+        written
+            .filter(|at| self.leader.wall.is_some() && at.0 > 0 && *at != TIME_UNKNOWN)
+            .unwrap_or_default()
     }
 }

@@ -18,12 +18,16 @@ impl Dialect {
     pub(super) fn calendar(&self, name: &str, args: &[Typed]) -> Result<Option<Expr>> {
         let now = || {
             Typed(
-                lit(ScalarValue::TimestampMicrosecond(Some(self.now), Some(self.zone.name.clone()))),
+                lit(ScalarValue::TimestampMicrosecond(
+                    Some(self.now),
+                    Some(self.zone.name.clone()),
+                )),
                 self.zone.data_type(),
             )
         };
         let unit = |unit: &Typed, default| udf::constant(name, &unit.0, default).map(singular);
-        let is_postgres = |format: &Typed| udf::literal(&format.0).is_none_or(|format| !format.contains('%'));
+        let is_postgres =
+            |format: &Typed| udf::literal(&format.0).is_none_or(|format| !format.contains('%'));
         Ok(Some(match (name, args) {
             ("now", []) => now().0,
             ("current_date", []) => self.convert(now(), &Date32)?,
@@ -33,20 +37,34 @@ impl Dialect {
                 self.at_zone(Zone::parse(udf::constant(name, &zone.0, times::UTC)?)?, time)?
             }
             ("date_part", [part, time]) => self.part(unit(part, "epoch")?, time)?,
-            ("date_trunc", [_, Typed(_, Time64(_) | Time32(_) | Interval(_) | Duration(_))]) => return Ok(None),
-            ("date_trunc", [part, time]) => truncate(unit(part, "day")?, self.time(time)?, self.zone.clone())?,
+            ("date_trunc", [_, Typed(_, Time64(_) | Time32(_) | Interval(_) | Duration(_))]) => {
+                return Ok(None);
+            }
+            ("date_trunc", [part, time]) => {
+                truncate(unit(part, "day")?, self.time(time)?, self.zone.clone())?
+            }
             ("date_trunc", [part, time, zone]) => {
-                let instant = Typed(self.convert(time.clone(), &self.zone.data_type())?, self.zone.data_type());
-                truncate(unit(part, "day")?, instant, Zone::parse(udf::constant(name, &zone.0, times::UTC)?)?)?
+                let instant = Typed(
+                    self.convert(time.clone(), &self.zone.data_type())?,
+                    self.zone.data_type(),
+                );
+                truncate(
+                    unit(part, "day")?,
+                    instant,
+                    Zone::parse(udf::constant(name, &zone.0, times::UTC)?)?,
+                )?
             }
             ("date_bin", [stride, time, origin @ ..]) if origin.len() <= 1 => {
                 return self.bin(stride, time, origin.first());
             }
             ("to_timestamp", [seconds]) if seconds.1.is_numeric() => {
                 let micros = plain(seconds.clone(), &Float64) * lit(SECOND as f64);
-                udf::arrays(name, vec![self.convert(Typed(micros, Float64), &Int64)?], &self.zone.data_type(), |args| {
-                    Ok(args[0].clone())
-                })
+                udf::arrays(
+                    name,
+                    vec![self.convert(Typed(micros, Float64), &Int64)?],
+                    &self.zone.data_type(),
+                    |args| Ok(args[0].clone()),
+                )
             }
             ("to_char", [value, format]) if is_postgres(format) => {
                 if !matches!(value.1, Timestamp(..) | Date32 | Null) {
@@ -57,7 +75,10 @@ impl Dialect {
             }
             ("to_date" | "to_timestamp", [text, format]) if is_postgres(format) => {
                 let local = Typed(formats::to_timestamp(text.0.clone(), format.0.clone()), LOCAL);
-                self.convert(local, &if name == "to_date" { Date32 } else { self.zone.data_type() })?
+                self.convert(
+                    local,
+                    &if name == "to_date" { Date32 } else { self.zone.data_type() },
+                )?
             }
             _ => return Ok(None),
         }))
@@ -75,32 +96,44 @@ impl Dialect {
         let zone = self.zone.clone();
         let kind = self.zone.data_type();
         let sign = if is_back { -1 } else { 1 };
-        udf::rows(&format!("shift {sign}"), vec![plain(instant, &kind), interval], &kind, move |values| {
-            let mut instant = udf::int(&values[0])?;
-            let interval = casts::interval(&values[1])?;
-            if interval.months != 0 || interval.days != 0 {
-                let local = times::civil(zone.local(instant))?;
-                let months = Months::new(interval.months.unsigned_abs());
-                let moved = if is_back == (interval.months < 0) {
-                    local.checked_add_months(months)
-                } else {
-                    local.checked_sub_months(months)
-                };
-                let days = chrono::TimeDelta::days(sign * i64::from(interval.days));
-                let moved = moved.and_then(|moved| moved.checked_add_signed(days));
-                instant = zone.instant(times::micros(moved.ok_or_else(|| Kind::Data.error("a time is out of range"))?));
-            }
-            Ok(Some(instant + sign * (interval.nanoseconds / 1_000)))
-        })
+        udf::rows(
+            &format!("shift {sign}"),
+            vec![plain(instant, &kind), interval],
+            &kind,
+            move |values| {
+                let mut instant = udf::int(&values[0])?;
+                let interval = casts::interval(&values[1])?;
+                if interval.months != 0 || interval.days != 0 {
+                    let local = times::civil(zone.local(instant))?;
+                    let months = Months::new(interval.months.unsigned_abs());
+                    let moved = if is_back == (interval.months < 0) {
+                        local.checked_add_months(months)
+                    } else {
+                        local.checked_sub_months(months)
+                    };
+                    let days = chrono::TimeDelta::days(sign * i64::from(interval.days));
+                    let moved = moved.and_then(|moved| moved.checked_add_signed(days));
+                    instant = zone.instant(times::micros(
+                        moved.ok_or_else(|| Kind::Data.error("a time is out of range"))?,
+                    ));
+                }
+                Ok(Some(instant + sign * (interval.nanoseconds / 1_000)))
+            },
+        )
     }
 
     fn at_zone(&self, zone: Zone, time: &Typed) -> Result<Expr> {
         let name = format!("at {}", zone.name);
         Ok(match self.time(time)? {
-            Typed(local, Timestamp(_, None)) => {
-                udf::ints(&name, local, &self.zone.data_type(), move |local| Ok(zone.instant(local)))
+            Typed(local, Timestamp(_, None)) => udf::ints(
+                &name,
+                local,
+                &self.zone.data_type(),
+                move |local| Ok(zone.instant(local)),
+            ),
+            Typed(instant, _) => {
+                udf::ints(&name, instant, &LOCAL, move |instant| Ok(zone.local(instant)))
             }
-            Typed(instant, _) => udf::ints(&name, instant, &LOCAL, move |instant| Ok(zone.local(instant))),
         })
     }
 
@@ -126,13 +159,16 @@ impl Dialect {
                 let arg = plain(time.clone(), &casts::TIME);
                 udf::ints(&name, arg, &returns, move |time| part_of_time(&unit, time))
             }
-            Timestamp(_, Some(_)) if unit == "epoch" => udf::ints(&name, self.time(time)?.0, &returns, Ok),
+            Timestamp(_, Some(_)) if unit == "epoch" => {
+                udf::ints(&name, self.time(time)?.0, &returns, Ok)
+            }
             Timestamp(_, Some(_)) if unit == "timezone" => {
                 udf::ints(&name, self.time(time)?.0, &returns, move |at| Ok(zone.offset(at)))
             }
             other => {
                 part_of_time(&unit, 0)?;
-                let local = self.local(if *other == Date32 { time.clone() } else { self.time(time)? });
+                let local =
+                    self.local(if *other == Date32 { time.clone() } else { self.time(time)? });
                 udf::ints(&name, local, &returns, move |local| part_of_time(&unit, local))
             }
         };
@@ -142,16 +178,20 @@ impl Dialect {
     /// DataFusion's own has strides of months, which PostgreSQL lacks.
     fn bin(&self, stride: &Typed, time: &Typed, origin: Option<&Typed>) -> Result<Option<Expr>> {
         let stride = self.convert(stride.clone(), &INTERVAL)?;
-        if matches!(stride.as_literal(), Some(ScalarValue::IntervalMonthDayNano(Some(it))) if it.months != 0) {
+        if matches!(stride.as_literal(), Some(ScalarValue::IntervalMonthDayNano(Some(it))) if it.months != 0)
+        {
             return Ok(None);
         }
         let Typed(time, kind) = self.time(time)?;
         let origin = origin.map_or(Ok(lit(0_i64)), |origin| self.convert(origin.clone(), &kind))?;
         Ok(Some(udf::rows("date_bin", vec![stride, time, origin], &kind, |values| {
-            let stride =
-                Some(casts::interval(&values[0])?).filter(|it| it.months == 0).map(casts::span).filter(|it| *it > 0);
-            let stride = stride
-                .ok_or_else(|| Kind::Data.error("the stride of date_bin must be above zero, and without months"))?;
+            let stride = Some(casts::interval(&values[0])?)
+                .filter(|it| it.months == 0)
+                .map(casts::span)
+                .filter(|it| *it > 0);
+            let stride = stride.ok_or_else(|| {
+                Kind::Data.error("the stride of date_bin must be above zero, and without months")
+            })?;
             let time = udf::int(&values[1])?;
             Ok(Some(time - (time - udf::int(&values[2])?).rem_euclid(stride)))
         })))

@@ -7,18 +7,22 @@ use crate::engine::text;
 use crate::error::{Kind, Result};
 use crate::records::numbers::{self, Exact};
 use datafusion::sql::sqlparser::ast::{
-    self, BinaryOperator as Op, CastKind, DataType, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Value,
+    self, BinaryOperator as Op, CastKind, DataType, Expr, FunctionArg, FunctionArgExpr,
+    FunctionArguments, Ident, Value,
 };
 
 /// Refuses what must be seen before its parts are rewritten.
 pub fn check(expr: &Expr) -> Result<()> {
     let is_jsonb = |expr: &Expr| matches!(expr, Expr::Cast { data_type: DataType::JSONB, .. });
     match expr {
-        Expr::BinaryOp { left, op: Op::Eq | Op::NotEq, right } if is_jsonb(left) || is_jsonb(right) => {
+        Expr::BinaryOp { left, op: Op::Eq | Op::NotEq, right }
+            if is_jsonb(left) || is_jsonb(right) =>
+        {
             Err(refuse("comparing jsonb", "compare members, as in x->>'a' = 'b'"))
         }
         Expr::Cast {
-            data_type: DataType::Timestamp(Some(1 | 2 | 4 | 5), _) | DataType::Time(Some(..6), _), ..
+            data_type: DataType::Timestamp(Some(1 | 2 | 4 | 5), _) | DataType::Time(Some(..6), _),
+            ..
         } => Err(refuse("a time with this precision", "write date_trunc('second', x)")),
         _ => Ok(()),
     }
@@ -53,55 +57,95 @@ pub fn rewrite(expr: Expr) -> Result<Expr> {
             compare_rows(left, op, right)?
         }
         Expr::InList { ref expr, ref list, negated } if let Expr::Tuple(row) = &**expr => {
-            let equals = list
-                .iter()
-                .map(|item| compare_rows(row, &Op::Eq, if let Expr::Tuple(item) = item { item } else { &[] }));
-            let any = equals.collect::<Result<Vec<_>>>()?.into_iter().reduce(|any, next| binary(any, Op::Or, next));
+            let equals = list.iter().map(|item| {
+                compare_rows(row, &Op::Eq, if let Expr::Tuple(item) = item { item } else { &[] })
+            });
+            let any = equals
+                .collect::<Result<Vec<_>>>()?
+                .into_iter()
+                .reduce(|any, next| binary(any, Op::Or, next));
             not_if(negated, any.unwrap_or_else(null))
         }
-        Expr::Value(ast::ValueWithSpan { value: Value::Number(digits, _), .. }) => exact_number(digits),
+        Expr::Value(ast::ValueWithSpan { value: Value::Number(digits, _), .. }) => {
+            exact_number(digits)
+        }
         Expr::BinaryOp { left, op, right } => binary(*left, plain_operator(op), *right),
         Expr::UnaryOp { op: ast::UnaryOperator::PGAbs, .. } => {
-            return Err(refuse("the operator @", "write abs(x), or put a name like \"@timestamp\" in double quotes"));
+            return Err(refuse(
+                "the operator @",
+                "write abs(x), or put a name like \"@timestamp\" in double quotes",
+            ));
         }
         Expr::UnaryOp { op: ast::UnaryOperator::Minus, expr } => negative(*expr),
         Expr::Between { expr, negated, low, high } => {
-            let both = binary(binary((*expr).clone(), Op::GtEq, *low), Op::And, binary(*expr, Op::LtEq, *high));
+            let both = binary(
+                binary((*expr).clone(), Op::GtEq, *low),
+                Op::And,
+                binary(*expr, Op::LtEq, *high),
+            );
             not_if(negated, both)
         }
         Expr::InList { expr, list, negated } => not_if(negated, is_in(*expr, list)),
-        Expr::AnyOp { left, compare_op, right, is_some } => match (items(&right), plain_operator(compare_op)) {
-            (Some(list), Op::Eq) => is_in(*left, list),
-            (_, compare_op) => Expr::AnyOp { left, compare_op, right, is_some },
-        },
-        Expr::AllOp { left, compare_op, right } => match (items(&right), plain_operator(compare_op)) {
-            (Some(list), Op::NotEq) => not_if(true, is_in(*left, list)),
-            (_, compare_op) => Expr::AllOp { left, compare_op, right },
-        },
-        Expr::Cast { kind: CastKind::Cast | CastKind::DoubleColon, expr, data_type, format: None } => {
-            cast(*expr, data_type)
+        Expr::AnyOp { left, compare_op, right, is_some } => {
+            match (items(&right), plain_operator(compare_op)) {
+                (Some(list), Op::Eq) => is_in(*left, list),
+                (_, compare_op) => Expr::AnyOp { left, compare_op, right, is_some },
+            }
         }
+        Expr::AllOp { left, compare_op, right } => {
+            match (items(&right), plain_operator(compare_op)) {
+                (Some(list), Op::NotEq) => not_if(true, is_in(*left, list)),
+                (_, compare_op) => Expr::AllOp { left, compare_op, right },
+            }
+        }
+        Expr::Cast {
+            kind: CastKind::Cast | CastKind::DoubleColon,
+            expr,
+            data_type,
+            format: None,
+        } => cast(*expr, data_type),
         Expr::TypedString(typed) => cast(Expr::Value(typed.value), typed.data_type),
-        Expr::Interval(ast::Interval { value, leading_field: None, .. }) if may_have_clock(&value) => {
+        Expr::Interval(ast::Interval { value, leading_field: None, .. })
+            if may_have_clock(&value) =>
+        {
             cast(*value, DataType::Interval { fields: None, precision: None })
         }
         Expr::AtTimeZone { timestamp, time_zone } => call("timezone", [*time_zone, *timestamp]),
-        Expr::Extract { field, expr, .. } => call("date_part", [string(field.to_string().trim_matches('\'')), *expr]),
-        Expr::Collate { expr, collation } if ["c", "posix", "default"].contains(&last_word(&collation).as_str()) => {
+        Expr::Extract { field, expr, .. } => {
+            call("date_part", [string(field.to_string().trim_matches('\'')), *expr])
+        }
+        Expr::Collate { expr, collation }
+            if ["c", "posix", "default"].contains(&last_word(&collation).as_str()) =>
+        {
             *expr
         }
-        Expr::Collate { .. } => return Err(refuse("a collation", "text is ordered by its bytes; order by lower(x)")),
-        Expr::SimilarTo { negated, expr, pattern, escape_char } => {
-            not_if(negated, binary(*expr, Op::PGRegexMatch, similar(*pattern, escape_char.is_some())?))
+        Expr::Collate { .. } => {
+            return Err(refuse("a collation", "text is ordered by its bytes; order by lower(x)"));
         }
-        Expr::Like { negated, any, expr, pattern, escape_char } => {
-            Expr::Like { negated, any, expr: call("dlog_spelled", [*expr]).into(), pattern, escape_char }
-        }
-        Expr::Substring { expr, substring_from, substring_for, shorthand, .. } => {
-            substring(*expr, substring_from.map(|from| *from), substring_for.map(|count| *count), shorthand)
-        }
+        Expr::SimilarTo { negated, expr, pattern, escape_char } => not_if(
+            negated,
+            binary(*expr, Op::PGRegexMatch, similar(*pattern, escape_char.is_some())?),
+        ),
+        Expr::Like { negated, any, expr, pattern, escape_char } => Expr::Like {
+            negated,
+            any,
+            expr: call("dlog_spelled", [*expr]).into(),
+            pattern,
+            escape_char,
+        },
+        Expr::Substring { expr, substring_from, substring_for, shorthand, .. } => substring(
+            *expr,
+            substring_from.map(|from| *from),
+            substring_for.map(|count| *count),
+            shorthand,
+        ),
         Expr::Case { case_token, end_token, operand, mut conditions, mut else_result } => {
-            type_branches(conditions.iter_mut().map(|when| &mut when.result).chain(else_result.as_deref_mut()));
+            type_branches(
+                conditions
+                    .iter_mut()
+                    .map(|when| &mut when.result)
+                    .chain(else_result.as_deref_mut()),
+            );
             Expr::Case { case_token, end_token, operand, conditions, else_result }
         }
         Expr::Function(function) => rewrite_call(function)?,
@@ -118,7 +162,10 @@ fn substring(text: Expr, from: Option<Expr>, count: Option<Expr>, is_shorthand: 
         }
         _ => arg,
     };
-    call("substr", [text, typed(from.unwrap_or_else(|| number(1)))].into_iter().chain(count.map(typed)))
+    call(
+        "substr",
+        [text, typed(from.unwrap_or_else(|| number(1)))].into_iter().chain(count.map(typed)),
+    )
 }
 
 /// Lets a parameter or a quoted number take the type of another branch. DataFusion would make all
@@ -132,7 +179,9 @@ fn type_branches<'a>(branches: impl Iterator<Item = &'a mut Expr>) {
             Some(Value::SingleQuotedString(_) | Value::Placeholder(_)) => untyped.push(branch),
             Some(Value::Null) => {}
             // It is copied, so a nested one would double the statement at each level.
-            _ if typed.is_none() && !has_expr(&*branch, |part| matches!(part, Expr::Case { .. })) => {
+            _ if typed.is_none()
+                && !has_expr(&*branch, |part| matches!(part, Expr::Case { .. })) =>
+            {
                 typed = Some(&*branch)
             }
             _ => {}
@@ -145,10 +194,14 @@ fn type_branches<'a>(branches: impl Iterator<Item = &'a mut Expr>) {
 }
 
 fn rewrite_call(mut function: ast::Function) -> Result<Expr> {
-    function.name.0.retain(|part| part.as_ident().is_none_or(|word| !word.value.eq_ignore_ascii_case("pg_catalog")));
+    function.name.0.retain(|part| {
+        part.as_ident().is_none_or(|word| !word.value.eq_ignore_ascii_case("pg_catalog"))
+    });
     let name = last_word(&function.name);
     let mut wrap = |wrapper: &str| {
-        for arg in arguments(&mut function.args).into_iter().filter(|arg| !matches!(arg, Expr::Value(_))) {
+        for arg in
+            arguments(&mut function.args).into_iter().filter(|arg| !matches!(arg, Expr::Value(_)))
+        {
             *arg = call(wrapper, [take(arg)]);
         }
     };
@@ -191,7 +244,9 @@ fn rewrite_call(mut function: ast::Function) -> Result<Expr> {
 /// Whether the text of an interval may have a part like `1:30`, which DataFusion can't read.
 fn may_have_clock(text: &Expr) -> bool {
     match text {
-        Expr::Value(literal) => literal.clone().into_string().is_some_and(|text| text.contains(':')),
+        Expr::Value(literal) => {
+            literal.clone().into_string().is_some_and(|text| text.contains(':'))
+        }
         Expr::UnaryOp { expr, .. } => may_have_clock(expr),
         _ => true,
     }
@@ -214,7 +269,10 @@ fn percentile(mut function: ast::Function) -> Result<Expr> {
     if let Expr::Function(values) = &mut values {
         values.filter = function.filter;
     }
-    Ok(call("dlog_percentile", [values, if is_descending { binary(number(1), Op::Minus, share) } else { share }]))
+    Ok(call(
+        "dlog_percentile",
+        [values, if is_descending { binary(number(1), Op::Minus, share) } else { share }],
+    ))
 }
 
 fn arguments(args: &mut FunctionArguments) -> Vec<&mut Expr> {
@@ -235,7 +293,9 @@ fn similar(pattern: Expr, has_escape: bool) -> Result<Expr> {
     } else {
         None
     };
-    let text = text.ok_or_else(|| refuse("SIMILAR TO with ESCAPE or a computed pattern", "write x ~ '^(a|b).*$'"))?;
+    let text = text.ok_or_else(|| {
+        refuse("SIMILAR TO with ESCAPE or a computed pattern", "write x ~ '^(a|b).*$'")
+    })?;
     let mut is_escaped = false;
     let mut is_in_class = false;
     let translate = |c: char| {
@@ -265,11 +325,12 @@ fn negative(expr: Expr) -> Expr {
 
 /// A number is a `bigint` or a `double`, unless neither holds it.
 fn exact_number(digits: String) -> Expr {
-    let needs_decimal =
-        digits.parse::<i64>().is_err() && (!digits.contains(['.', 'e', 'E']) || numbers::is_rounded(&digits));
+    let needs_decimal = digits.parse::<i64>().is_err()
+        && (!digits.contains(['.', 'e', 'E']) || numbers::is_rounded(&digits));
     match Exact::parse(&digits) {
         Some(exact) if needs_decimal => {
-            let sizes = ast::ExactNumberInfo::PrecisionAndScale(exact.digits().into(), exact.scale.into());
+            let sizes =
+                ast::ExactNumberInfo::PrecisionAndScale(exact.digits().into(), exact.scale.into());
             cast(string(&digits), DataType::Decimal(sizes))
         }
         _ => number(digits),
@@ -280,8 +341,18 @@ fn exact_number(digits: String) -> Expr {
 fn plain_operator(op: Op) -> Op {
     let Op::PGCustomBinaryOperator(parts) = &op else { return op };
     let compares = [Op::Eq, Op::NotEq, Op::Lt, Op::LtEq, Op::Gt, Op::GtEq];
-    let matches = [Op::PGRegexMatch, Op::PGRegexIMatch, Op::PGRegexNotMatch, Op::PGRegexNotIMatch, Op::PGLikeMatch];
-    compares.into_iter().chain(matches).find(|known| parts.last() == Some(&known.to_string())).unwrap_or(op)
+    let matches = [
+        Op::PGRegexMatch,
+        Op::PGRegexIMatch,
+        Op::PGRegexNotMatch,
+        Op::PGRegexNotIMatch,
+        Op::PGLikeMatch,
+    ];
+    compares
+        .into_iter()
+        .chain(matches)
+        .find(|known| parts.last() == Some(&known.to_string()))
+        .unwrap_or(op)
 }
 
 /// The items of an array that is written out.
@@ -289,9 +360,12 @@ fn items(array: &Expr) -> Option<Vec<Expr>> {
     match array {
         Expr::Array(array) => Some(array.elem.clone()),
         Expr::Nested(inner) => items(inner),
-        Expr::Value(ast::ValueWithSpan { value: Value::SingleQuotedString(array), .. }) => {
-            Some(text::items(array)?.iter().map(|item| item.as_deref().map_or_else(null, string)).collect())
-        }
+        Expr::Value(ast::ValueWithSpan { value: Value::SingleQuotedString(array), .. }) => Some(
+            text::items(array)?
+                .iter()
+                .map(|item| item.as_deref().map_or_else(null, string))
+                .collect(),
+        ),
         _ => None,
     }
 }
@@ -301,7 +375,12 @@ fn is_in(expr: Expr, list: Vec<Expr>) -> Expr {
 }
 
 fn cast(expr: Expr, data_type: DataType) -> Expr {
-    let plain = |expr: Expr, data_type| Expr::Cast { kind: CastKind::Cast, expr: expr.into(), data_type, format: None };
+    let plain = |expr: Expr, data_type| Expr::Cast {
+        kind: CastKind::Cast,
+        expr: expr.into(),
+        data_type,
+        format: None,
+    };
     if let DataType::Array(ast::ArrayElemTypeDef::SquareBracket(item, _)) = &data_type
         && let Some(elem) = items(&expr).filter(|elem| !elem.is_empty())
     {
@@ -313,14 +392,21 @@ fn cast(expr: Expr, data_type: DataType) -> Expr {
     match data_type {
         DataType::Varchar(Some(ast::CharacterLength::IntegerLength { length, .. }))
         | DataType::Char(Some(ast::CharacterLength::IntegerLength { length, .. }))
-        | DataType::CharacterVarying(Some(ast::CharacterLength::IntegerLength { length, .. })) => {
-            call("left", [cast(expr, DataType::Text), number(length)])
-        }
+        | DataType::CharacterVarying(Some(ast::CharacterLength::IntegerLength {
+            length, ..
+        })) => call("left", [cast(expr, DataType::Text), number(length)]),
         DataType::Timestamp(Some(digits @ (0 | 3)), zone) => {
-            let (unit, half) = if digits == 0 { ("second", "0.5 seconds") } else { ("millisecond", "0.0005 seconds") };
+            let (unit, half) = if digits == 0 {
+                ("second", "0.5 seconds")
+            } else {
+                ("millisecond", "0.0005 seconds")
+            };
             call(
                 "date_trunc",
-                [string(unit), binary(cast(expr, DataType::Timestamp(None, zone)), Op::Plus, string(half))],
+                [
+                    string(unit),
+                    binary(cast(expr, DataType::Timestamp(None, zone)), Op::Plus, string(half)),
+                ],
             )
         }
         DataType::Uuid => call("lower", [cast(expr, DataType::Text)]),

@@ -51,7 +51,9 @@ fn pieces(format: &str) -> Result<Vec<Piece<'_>>> {
     let mut rest = format;
     let mut pieces = Vec::new();
     while let Some(first) = rest.chars().next() {
-        let starts = |text: &str, start: &str| text.get(..start.len()).is_some_and(|it| it.eq_ignore_ascii_case(start));
+        let starts = |text: &str, start: &str| {
+            text.get(..start.len()).is_some_and(|it| it.eq_ignore_ascii_case(start))
+        };
         let is_bare = starts(rest, "FM");
         let after = if is_bare { &rest[2..] } else { rest };
         let (piece, tail) = match PATTERNS.into_iter().find(|(name, _)| starts(after, name)) {
@@ -66,8 +68,10 @@ fn pieces(format: &str) -> Result<Vec<Piece<'_>>> {
                 (Piece::Text(&rest[..first.len_utf8()]), &rest[first.len_utf8()..])
             }
             _ => {
-                let error = Kind::Unsupported.error(format!("the pattern at {rest:?} is not supported"));
-                return Err(error.with_advice("put letters that are no pattern in double quotes, as in \"T\""));
+                let error =
+                    Kind::Unsupported.error(format!("the pattern at {rest:?} is not supported"));
+                return Err(error
+                    .with_advice("put letters that are no pattern in double quotes, as in \"T\""));
             }
         };
         pieces.push(piece);
@@ -91,7 +95,9 @@ pub(super) fn to_char(Typed(time, kind): Typed, format: Expr, zone: Zone) -> Exp
                 "WW" => format!("{:02}", local.ordinal0() / 7 + 1),
                 "Q" => local.quarter().to_string(),
                 "OF" => text::offset(offset),
-                "MONTH" | "DAY" if !is_bare => format!("{:NAME_WIDTH$}", local.format(chrono).to_string()),
+                "MONTH" | "DAY" if !is_bare => {
+                    format!("{:NAME_WIDTH$}", local.format(chrono).to_string())
+                }
                 _ => local.format(chrono).to_string(),
             };
             match text.parse::<u32>() {
@@ -117,16 +123,18 @@ pub(super) fn to_timestamp(text: Expr, format: Expr) -> Expr {
         };
         let pattern = String::from_iter(pieces(format)?.into_iter().map(translate));
         let mut parsed = Parsed::new();
-        let time = chrono::format::parse(&mut parsed, text.trim(), StrftimeItems::new(&pattern)).and_then(|()| {
-            // Setting a part that was read fails, and changes nothing.
-            if parsed.ordinal().is_none() && parsed.isoweek().is_none() {
-                let _ = (parsed.set_month(1), parsed.set_day(1));
-            }
-            let _ = (parsed.set_ampm(false), parsed.set_hour12(12), parsed.set_minute(0));
-            parsed.to_naive_datetime_with_offset(0)
-        });
-        let time =
-            time.map_err(|why| Kind::Misfit.error(format!("{text:?} doesn't fit the format {format:?}: {why}")))?;
+        let time = chrono::format::parse(&mut parsed, text.trim(), StrftimeItems::new(&pattern))
+            .and_then(|()| {
+                // Setting a part that was read fails, and changes nothing.
+                if parsed.ordinal().is_none() && parsed.isoweek().is_none() {
+                    let _ = (parsed.set_month(1), parsed.set_day(1));
+                }
+                let _ = (parsed.set_ampm(false), parsed.set_hour12(12), parsed.set_minute(0));
+                parsed.to_naive_datetime_with_offset(0)
+            });
+        let time = time.map_err(|why| {
+            Kind::Misfit.error(format!("{text:?} doesn't fit the format {format:?}: {why}"))
+        })?;
         Ok(Some(times::micros(time)))
     })
 }

@@ -6,7 +6,8 @@ use datafusion::arrow::datatypes::{DataType, Float64Type};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Result, ScalarValue, internal_err};
 use datafusion::logical_expr::{
-    Accumulator, Expr, ExprSchemable, LogicalPlan, Volatility, WindowFunctionDefinition, create_udaf,
+    Accumulator, Expr, ExprSchemable, LogicalPlan, Volatility, WindowFunctionDefinition,
+    create_udaf,
 };
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -20,12 +20,12 @@ use datafusion::logical_expr::{Expr, Operator, lit};
 pub const WHOLE: DataType = Decimal128(19, 0);
 
 /// These take decimals as they are.
-const ON_DECIMALS: &str =
-    "abs arrow_cast arrow_typeof ceil coalesce floor greatest least make_array nullif nvl round trunc";
+const ON_DECIMALS: &str = "abs arrow_cast arrow_typeof ceil coalesce floor greatest least make_array nullif nvl round trunc";
 /// These return one of their arguments.
 const OF_ONE_TYPE: &str = "coalesce greatest least nullif";
 /// These take only floats.
-const ON_FLOATS: &str = "acos asin atan atan2 cbrt cos degrees exp power radians signum sin sqrt tan";
+const ON_FLOATS: &str =
+    "acos asin atan atan2 cbrt cos degrees exp power radians signum sin sqrt tan";
 /// These take a time as its text. Version 0.4 had text where a sample now finds times.
 const ON_TEXT: &str = "character_length left replace right split_part starts_with substr";
 
@@ -48,26 +48,35 @@ impl Dialect {
             ("dlog_branch", [value, _]) => value.0.clone(),
             ("dlog_in", [value, items @ ..]) => self.is_in(value, items)?,
             ("dlog_summand" | "dlog_real", [Typed(text, Utf8)]) => {
-                let error = Kind::Misfit.error(format!("{} is text, which has no sum or average", text.schema_name()));
+                let error = Kind::Misfit
+                    .error(format!("{} is text, which has no sum or average", text.schema_name()));
                 return Err(
                     error.with_advice("cast it with ::numeric, or declare its type with topic('NAME', 'FIELD double')")
                 );
             }
             ("dlog_bound", [bound]) => match udf::literal(&bound.0) {
-                Some(text) if Written::parse(text).is_some() => self.convert(bound.clone(), &self.zone.data_type())?,
+                Some(text) if Written::parse(text).is_some() => {
+                    self.convert(bound.clone(), &self.zone.data_type())?
+                }
                 Some(_) => self.convert(bound.clone(), &INTERVAL)?,
                 None if bound.1.is_integer() => plain(bound.clone(), &Int64),
                 None => bound.0.clone(),
             },
-            ("dlog_percentile", [values, share]) => {
-                udf::rows("percentile", vec![values.0.clone(), plain(share.clone(), &Float64)], &Float64, percentile)
-            }
-            ("array_remove", [array, item]) if item.0.as_literal().is_some_and(ScalarValue::is_null) => {
+            ("dlog_percentile", [values, share]) => udf::rows(
+                "percentile",
+                vec![values.0.clone(), plain(share.clone(), &Float64)],
+                &Float64,
+                percentile,
+            ),
+            ("array_remove", [array, item])
+                if item.0.as_literal().is_some_and(ScalarValue::is_null) =>
+            {
                 array_compact(array.0.clone())
             }
-            ("array_length", _) => {
-                nullif(array_length_udf().call(args.iter().map(|arg| arg.0.clone()).collect()), lit(0_u64))
-            }
+            ("array_length", _) => nullif(
+                array_length_udf().call(args.iter().map(|arg| arg.0.clone()).collect()),
+                lit(0_u64),
+            ),
             ("dlog_summand", [value]) if value.1.is_integer() => plain(value.clone(), &WHOLE),
             ("dlog_real", [value]) if value.1.is_decimal() => plain(value.clone(), &Float64),
             ("dlog_spelled", [value]) => self.spelled(value.clone())?,
@@ -79,21 +88,29 @@ impl Dialect {
             ("div", [left, right]) => {
                 let quotient = self.arithmetic(Operator::Divide, left.clone(), right.clone())?;
                 let quotient = quotient.ok_or_else(|| udf::wrong_arguments(name))?;
-                if left.1.is_integer() && right.1.is_integer() { quotient } else { trunc(vec![quotient]) }
+                if left.1.is_integer() && right.1.is_integer() {
+                    quotient
+                } else {
+                    trunc(vec![quotient])
+                }
             }
             ("round", [value, digits @ ..]) if value.1.is_floating() && digits.len() <= 1 => {
                 round(value, digits.first())
             }
-            ("substr", [text, pattern]) if udf::literal(&pattern.0).is_some_and(|it| it.parse::<i64>().is_err()) => {
+            ("substr", [text, pattern])
+                if udf::literal(&pattern.0).is_some_and(|it| it.parse::<i64>().is_err()) =>
+            {
                 array_element(regexp_match(text.0.clone(), pattern.0.clone(), None), lit(1_i64))
             }
-            ("md5", [value]) => udf::rows(name, vec![plain(value.clone(), &Binary)], &Utf8, |values| {
-                let ScalarValue::Binary(Some(bytes)) = &values[0] else { return Ok(None) };
-                Ok(Some(format!("{:x}", md5::compute(bytes))))
-            }),
-            ("quote_ident", [value]) => {
-                udf::rows(name, vec![value.0.clone()], &Utf8, |values| Ok(Some(columns::quote(udf::text(&values[0])))))
+            ("md5", [value]) => {
+                udf::rows(name, vec![plain(value.clone(), &Binary)], &Utf8, |values| {
+                    let ScalarValue::Binary(Some(bytes)) = &values[0] else { return Ok(None) };
+                    Ok(Some(format!("{:x}", md5::compute(bytes))))
+                })
             }
+            ("quote_ident", [value]) => udf::rows(name, vec![value.0.clone()], &Utf8, |values| {
+                Ok(Some(columns::quote(udf::text(&values[0]))))
+            }),
             _ => match self.calendar(name, args)?.or(self.json(name, args)?) {
                 None if is_among(name, FUNCTIONS) => return Err(udf::wrong_arguments(name)),
                 planned => return Ok(planned),
@@ -104,7 +121,9 @@ impl Dialect {
     /// The arguments of one of DataFusion's functions, in types with which it gives PostgreSQL's
     /// answer.
     pub(super) fn arguments(&self, name: &str, args: Vec<Typed>) -> Result<Vec<Expr>> {
-        let has = |test: fn(&DataType) -> bool| is_among(name, OF_ONE_TYPE) && args.iter().any(|arg| test(&arg.1));
+        let has = |test: fn(&DataType) -> bool| {
+            is_among(name, OF_ONE_TYPE) && args.iter().any(|arg| test(&arg.1))
+        };
         let time = match () {
             () if has(|kind| matches!(kind, Timestamp(_, Some(_)))) => Some(self.zone.data_type()),
             () if has(|kind| matches!(kind, Timestamp(..))) => Some(LOCAL),
@@ -119,10 +138,14 @@ impl Dialect {
             {
                 self.convert(arg, number)
             }
-            kind if kind.is_numeric() && is_among(name, "ln log log10 log2") => Ok(positive(plain(arg, &Float64))),
-            Boolean if name.starts_with("concat") => Ok(udf::rows("to letter", vec![arg.0], &Utf8, |values| {
-                Ok(Some(if values[0] == true.into() { "t" } else { "f" }))
-            })),
+            kind if kind.is_numeric() && is_among(name, "ln log log10 log2") => {
+                Ok(positive(plain(arg, &Float64)))
+            }
+            Boolean if name.starts_with("concat") => {
+                Ok(udf::rows("to letter", vec![arg.0], &Utf8, |values| {
+                    Ok(Some(if values[0] == true.into() { "t" } else { "f" }))
+                }))
+            }
             _ if name.starts_with("concat") => self.convert(arg, &Utf8),
             Timestamp(..) if is_among(name, ON_TEXT) => self.spelled(arg),
             kind if kind.is_numeric() && is_among(name, ON_FLOATS) => Ok(plain(arg, &Float64)),
@@ -146,7 +169,8 @@ fn percentile(args: &[ScalarValue]) -> Result<Option<f64>> {
     values.sort_unstable_by(f64::total_cmp);
     let place = share * values.len().saturating_sub(1) as f64;
     let around = values.get(place.floor() as usize).zip(values.get(place.ceil() as usize));
-    Ok(around.map(|(low, high)| if low == high { *low } else { low + (high - low) * place.fract() }))
+    Ok(around
+        .map(|(low, high)| if low == high { *low } else { low + (high - low) * place.fract() }))
 }
 
 fn positive(number: Expr) -> Expr {
@@ -164,13 +188,23 @@ fn round(value: &Typed, digits: Option<&Typed>) -> Expr {
     udf::rows("round", vec![plain(value.clone(), &Float64), digits], &Float64, |values| {
         let number = udf::float(&values[0])?;
         let digits = udf::int(&values[1])?.clamp(-400, DIGITS_MAX.into()) as i32;
-        let exact = if number.abs() < 1e14 { Exact::of_double(number) } else { Exact::parse(&format!("{number:e}")) };
-        match exact.filter(|exact| digits < exact.scale.into()).and_then(|exact| exact.rounded(digits)) {
-            Some(units) => format!("{units}e{}", -digits).parse().map(Some).map_err(|why| Kind::Internal.error(why)),
+        let exact = if number.abs() < 1e14 {
+            Exact::of_double(number)
+        } else {
+            Exact::parse(&format!("{number:e}"))
+        };
+        match exact
+            .filter(|exact| digits < exact.scale.into())
+            .and_then(|exact| exact.rounded(digits))
+        {
+            Some(units) => format!("{units}e{}", -digits)
+                .parse()
+                .map(Some)
+                .map_err(|why| Kind::Internal.error(why)),
             None if number.abs() < 1e-20 && digits < 20 => Ok(Some(0.0)),
-            None => Ok(Some(
-                exact.map_or(number, |exact| format!("{}e-{}", exact.units, exact.scale).parse().unwrap_or(number)),
-            )),
+            None => Ok(Some(exact.map_or(number, |exact| {
+                format!("{}e-{}", exact.units, exact.scale).parse().unwrap_or(number)
+            }))),
         }
     })
 }

@@ -13,15 +13,24 @@ use datafusion::logical_expr::{BinaryExpr, Expr, Operator, lit, when};
 pub fn in_turn(condition: Expr) -> Result<Expr> {
     let may_fail = |expr: &Expr| expr.exists(|part| Ok(udf::is_own(part))).unwrap_or(false);
     let op = match &condition {
-        Expr::BinaryExpr(BinaryExpr { op: op @ (Operator::And | Operator::Or), .. }) if may_fail(&condition) => *op,
+        Expr::BinaryExpr(BinaryExpr { op: op @ (Operator::And | Operator::Or), .. })
+            if may_fail(&condition) =>
+        {
+            *op
+        }
         _ => return Ok(condition),
     };
-    let (risky, safe): (Vec<_>, Vec<_>) = split_binary_owned(condition, op).into_iter().partition(may_fail);
+    let (risky, safe): (Vec<_>, Vec<_>) =
+        split_binary_owned(condition, op).into_iter().partition(may_fail);
     let safe = if op == Operator::And { Vec::from_iter(conjunction(safe)) } else { safe };
     let mut all = when(lit(false), lit(false));
     for part in safe.into_iter().chain(risky) {
         let part = in_turn(part)?;
-        all = if op == Operator::And { all.when(part.is_not_true(), lit(false)) } else { all.when(part, lit(true)) };
+        all = if op == Operator::And {
+            all.when(part.is_not_true(), lit(false))
+        } else {
+            all.when(part, lit(true))
+        };
     }
     all.otherwise(lit(op == Operator::And))
 }

@@ -50,8 +50,12 @@ fn items(json: &str) -> Option<Vec<&str>> {
 /// The member with this name, or the item at this index, which counts from the end if it is
 /// negative.
 fn member<'a>(json: &'a str, key: &str) -> Option<&'a str> {
-    if let Some((items, index)) = key.parse::<isize>().ok().and_then(|index| Some((items(json)?, index))) {
-        return items.get(if index < 0 { items.len().checked_add_signed(index)? } else { index as usize }).copied();
+    if let Some((items, index)) =
+        key.parse::<isize>().ok().and_then(|index| Some((items(json)?, index)))
+    {
+        return items
+            .get(if index < 0 { items.len().checked_add_signed(index)? } else { index as usize })
+            .copied();
     }
     let mut found = None;
     json_text::members(json, |place, member| {
@@ -72,41 +76,57 @@ pub(super) fn step(from: Typed, key: Typed, op: &Op, gives_text: bool) -> Expr {
     udf::rows(&op.to_string(), vec![bytes(from), plain(key, &Utf8)], &Utf8, move |values| {
         let key = udf::text(&values[1]);
         let path = if is_path { text::items(key) } else { Some(vec![Some(key.to_owned())]) };
-        let path = path.ok_or_else(|| Kind::Misfit.error(format!("{key:?} is no path like '{{a,0,b}}'")))?;
+        let path =
+            path.ok_or_else(|| Kind::Misfit.error(format!("{key:?} is no path like '{{a,0,b}}'")))?;
         let document = document(&values[0]);
-        let found = path.iter().try_fold(json_text::of_value(&document), |json, key| member(json, key.as_deref()?));
+        let found = path
+            .iter()
+            .try_fold(json_text::of_value(&document), |json, key| member(json, key.as_deref()?));
         Ok(if gives_text { found.and_then(as_text) } else { found.map(str::to_owned) })
     })
 }
 
 impl Dialect {
     pub(super) fn json(&self, name: &str, args: &[Typed]) -> Result<Option<Expr>> {
-        let on_document = |json: &Typed, returns: &DataType, run: fn(&str) -> Result<ScalarValue>| {
-            udf::rows(name, vec![bytes(json.clone())], returns, move |values| {
-                run(document(&values[0]).trim()).map(Some)
-            })
-        };
+        let on_document =
+            |json: &Typed, returns: &DataType, run: fn(&str) -> Result<ScalarValue>| {
+                udf::rows(name, vec![bytes(json.clone())], returns, move |values| {
+                    run(document(&values[0]).trim()).map(Some)
+                })
+            };
         let texts = DataType::new_list(Utf8, true);
         Ok(Some(match (name.replace("jsonb_", "json_").as_str(), args) {
-            ("json_get", [json, pointer]) if !json.1.is_primitive() => self.warn_of_order(self.get(json, pointer)),
+            ("json_get", [json, pointer]) if !json.1.is_primitive() => {
+                self.warn_of_order(self.get(json, pointer))
+            }
             ("json_extract_path_text", [json, keys @ .., last]) => {
-                let inner =
-                    keys.iter().fold(json.clone(), |json, key| Typed(step(json, key.clone(), &Op::Arrow, false), Utf8));
+                let inner = keys.iter().fold(json.clone(), |json, key| {
+                    Typed(step(json, key.clone(), &Op::Arrow, false), Utf8)
+                });
                 step(inner, last.clone(), &Op::LongArrow, true)
             }
-            ("json_array_length", [json]) => on_document(json, &Int64, |json| Ok((array(json)?.len() as i64).into())),
-            ("dlog_json_items", [json]) => on_document(json, &texts, |json| list(json, |item| Some(item.to_owned()))),
+            ("json_array_length", [json]) => {
+                on_document(json, &Int64, |json| Ok((array(json)?.len() as i64).into()))
+            }
+            ("dlog_json_items", [json]) => {
+                on_document(json, &texts, |json| list(json, |item| Some(item.to_owned())))
+            }
             ("dlog_json_texts", [json]) => on_document(json, &texts, |json| list(json, as_text)),
             ("json_typeof", [json]) => on_document(json, &Utf8, |json| Ok(kind_of(json).into())),
-            ("header", [headers, key]) => {
-                udf::rows(name, vec![headers.0.clone(), plain(key.clone(), &Utf8)], &Utf8, |values| {
+            ("header", [headers, key]) => udf::rows(
+                name,
+                vec![headers.0.clone(), plain(key.clone(), &Utf8)],
+                &Utf8,
+                |values| {
                     let is_it = |header: &&str| {
-                        member(header, "key").is_some_and(|key| json::text(key) == udf::text(&values[1]))
+                        member(header, "key")
+                            .is_some_and(|key| json::text(key) == udf::text(&values[1]))
                     };
-                    let last = items(udf::text(&values[0])).unwrap_or_default().into_iter().rfind(is_it);
+                    let last =
+                        items(udf::text(&values[0])).unwrap_or_default().into_iter().rfind(is_it);
                     Ok(last.and_then(|header| as_text(member(header, "value")?)))
-                })
-            }
+                },
+            ),
             _ => return Ok(None),
         }))
     }
@@ -114,25 +134,39 @@ impl Dialect {
     /// The text at a JSON pointer, or NULL if there is none.
     fn get(&self, json: &Typed, pointer: &Typed) -> Expr {
         let warnings = self.warnings.clone();
-        udf::arrays("json_get", vec![bytes(json.clone()), plain(pointer.clone(), &Utf8)], &Utf8, move |args| {
-            let mut found = StringBuilder::new();
-            let mut last = None::<(&str, Pointer)>;
-            for (bytes, text) in args[0].as_binary::<i32>().iter().zip(args[1].as_string::<i32>()) {
-                let (Some(bytes), Some(text)) = (bytes, text) else {
-                    found.append_null();
-                    continue;
-                };
-                if let Some(format) = json::foreign_format(bytes) {
-                    warnings.once("json_get's format".into(), || format!("json_get has met what seems to be {format}"));
+        udf::arrays(
+            "json_get",
+            vec![bytes(json.clone()), plain(pointer.clone(), &Utf8)],
+            &Utf8,
+            move |args| {
+                let mut found = StringBuilder::new();
+                let mut last = None::<(&str, Pointer)>;
+                for (bytes, text) in
+                    args[0].as_binary::<i32>().iter().zip(args[1].as_string::<i32>())
+                {
+                    let (Some(bytes), Some(text)) = (bytes, text) else {
+                        found.append_null();
+                        continue;
+                    };
+                    if let Some(format) = json::foreign_format(bytes) {
+                        warnings.once("json_get's format".into(), || {
+                            format!("json_get has met what seems to be {format}")
+                        });
+                    }
+                    let (_, pointer) = match &mut last {
+                        Some(parsed) if parsed.0 == text => parsed,
+                        other => other.insert((
+                            text,
+                            Pointer::new(text).map_err(|why| Kind::Syntax.error(why))?,
+                        )),
+                    };
+                    found.append_option(
+                        pointer.find(json_text::of_value(&json::value(bytes))).and_then(as_text),
+                    );
                 }
-                let (_, pointer) = match &mut last {
-                    Some(parsed) if parsed.0 == text => parsed,
-                    other => other.insert((text, Pointer::new(text).map_err(|why| Kind::Syntax.error(why))?)),
-                };
-                found.append_option(pointer.find(json_text::of_value(&json::value(bytes))).and_then(as_text));
-            }
-            Ok(Arc::new(found.finish()))
-        })
+                Ok(Arc::new(found.finish()))
+            },
+        )
     }
 
     pub(super) fn warn_of_order(&self, text: Expr) -> Expr {

@@ -1,7 +1,9 @@
 //! The names of result columns. PostgreSQL's may be equal and DataFusion's must differ, so an alias
 //! may have a number behind a mark, which the result leaves out.
 
-use datafusion::sql::sqlparser::ast::{Expr, Ident, ObjectName, Select, SelectItem, TrimWhereField};
+use datafusion::sql::sqlparser::ast::{
+    Expr, Ident, ObjectName, Select, SelectItem, TrimWhereField,
+};
 use std::collections::BTreeSet;
 
 pub const MARK: char = '\u{1}';
@@ -19,7 +21,11 @@ pub fn marked(name: &str, place: usize) -> String {
 
 /// A function's or a type's name, without its schema and in lower case.
 pub fn last_word(name: &ObjectName) -> String {
-    name.0.last().and_then(|part| part.as_ident()).map(|word| word.value.to_lowercase()).unwrap_or_default()
+    name.0
+        .last()
+        .and_then(|part| part.as_ident())
+        .map(|word| word.value.to_lowercase())
+        .unwrap_or_default()
 }
 
 /// The name that PostgreSQL gives to an expression.
@@ -28,7 +34,9 @@ pub fn of(expr: &Expr) -> String {
         Expr::Identifier(name) => return name.value.clone(),
         Expr::CompoundIdentifier(parts) => parts.last().map_or(NAMELESS, |name| &name.value),
         Expr::Function(function) => return last_word(&function.name),
-        Expr::Nested(inner) | Expr::Collate { expr: inner, .. } | Expr::CompoundFieldAccess { root: inner, .. } => {
+        Expr::Nested(inner)
+        | Expr::Collate { expr: inner, .. }
+        | Expr::CompoundFieldAccess { root: inner, .. } => {
             return of(inner);
         }
         Expr::Cast { expr, data_type, .. } => {
@@ -69,7 +77,8 @@ pub fn of_item(item: &SelectItem) -> Option<String> {
 /// can refer to. In the outermost `select`, all others get a marked one.
 pub fn give(select: &mut Select, is_outermost: bool, is_used: impl Fn(&str) -> bool) {
     let has_wildcard = select.projection.iter().any(|item| of_item(item).is_none());
-    let is_named = |item: &&SelectItem| !matches!(item, SelectItem::UnnamedExpr(expr) if !is_column(expr));
+    let is_named =
+        |item: &&SelectItem| !matches!(item, SelectItem::UnnamedExpr(expr) if !is_column(expr));
     let named = BTreeSet::from_iter(select.projection.iter().filter(is_named).filter_map(of_item));
     let mut seen = BTreeSet::new();
     for (place, item) in select.projection.iter_mut().enumerate() {
@@ -90,7 +99,10 @@ pub fn give(select: &mut Select, is_outermost: bool, is_used: impl Fn(&str) -> b
         };
         if is_plain || is_outermost || name == NAMELESS || named.contains(&name) {
             let alias = Ident::with_quote('"', if is_plain { name } else { marked(&name, place) });
-            *item = SelectItem::ExprWithAlias { expr: std::mem::replace(expr, super::tree::null()), alias };
+            *item = SelectItem::ExprWithAlias {
+                expr: std::mem::replace(expr, super::tree::null()),
+                alias,
+            };
         }
     }
 }

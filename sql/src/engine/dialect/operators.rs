@@ -35,16 +35,22 @@ impl Dialect {
         let compare = |op| Ok(Some(self.compare(op, left.clone(), right.clone())?));
         let text = |operand: Typed| self.convert(operand, &Utf8);
         match op {
-            Op::Arrow | Op::HashArrow => Ok(Some(self.warn_of_order(json::step(left, right, op, false)))),
+            Op::Arrow | Op::HashArrow => {
+                Ok(Some(self.warn_of_order(json::step(left, right, op, false))))
+            }
             Op::LongArrow | Op::HashLongArrow => Ok(Some(json::step(left, right, op, true))),
             Op::AtArrow | Op::ArrowAt | Op::Question if left.1 == Utf8 => {
-                let error = Kind::Unsupported.error(format!("the operator {op} on JSON is not supported"));
-                Err(error.with_advice("compare a member, as in x->>'a' = 'b' or x->'a' is not null"))
+                let error =
+                    Kind::Unsupported.error(format!("the operator {op} on JSON is not supported"));
+                Err(error
+                    .with_advice("compare a member, as in x->>'a' = 'b' or x->'a' is not null"))
             }
             Op::PGExp => Ok(Some(power(plain(left, &Float64), plain(right, &Float64)))),
             Op::PGOverlap => Ok(Some(array_has_any(left.0, right.0))),
             Op::PGStartsWith => Ok(Some(starts_with(left.0, right.0))),
-            Op::StringConcat if matches!(left.1, List(_)) && right.0 == lit(ScalarValue::Null) => Ok(Some(left.0)),
+            Op::StringConcat if matches!(left.1, List(_)) && right.0 == lit(ScalarValue::Null) => {
+                Ok(Some(left.0))
+            }
             // DataFusion infers the type of a parameter from the other operand.
             _ if left.1 == Null || right.1 == Null => Ok(None),
             Op::Eq => compare(Operator::Eq),
@@ -58,7 +64,9 @@ impl Dialect {
             Op::Multiply => arithmetic(Operator::Multiply),
             Op::Divide => arithmetic(Operator::Divide),
             Op::Modulo => arithmetic(Operator::Modulo),
-            Op::StringConcat if ![&left.1, &right.1].iter().any(|kind| matches!(kind, List(_) | Binary)) => {
+            Op::StringConcat
+                if ![&left.1, &right.1].iter().any(|kind| matches!(kind, List(_) | Binary)) =>
+            {
                 Ok(Some(binary_expr(text(left)?, Operator::StringConcat, text(right)?)))
             }
             _ => Ok(None),
@@ -67,11 +75,13 @@ impl Dialect {
 
     fn compare(&self, op: Operator, left: Typed, right: Typed) -> Result<Expr> {
         if matches!(op, Operator::Eq | Operator::NotEq) {
-            let [left, right] = [left, right].map(|Typed(expr, kind)| Typed(json::without_warning(expr), kind));
+            let [left, right] =
+                [left, right].map(|Typed(expr, kind)| Typed(json::without_warning(expr), kind));
             return self.align(left, right).map(|(left, right)| binary_expr(left, op, right));
         }
         for (text, other) in [(&left, &right), (&right, &left)] {
-            let is_time = udf::literal(&other.0).and_then(Written::parse).is_some_and(|time| time.has_time);
+            let is_time =
+                udf::literal(&other.0).and_then(Written::parse).is_some_and(|time| time.has_time);
             if is_time && text.1.is_string() && text.0.as_literal().is_none() {
                 let name = text.0.schema_name();
                 self.warnings
@@ -93,7 +103,11 @@ impl Dialect {
                 None => lists.push((own, vec![item])),
             }
         }
-        let any = lists.into_iter().map(|(own, list)| own.in_list(list, false)).reduce(Expr::or).unwrap_or(lit(false));
+        let any = lists
+            .into_iter()
+            .map(|(own, list)| own.in_list(list, false))
+            .reduce(Expr::or)
+            .unwrap_or(lit(false));
         if items.len() <= VISIBLE_ITEMS_MAX {
             return Ok(any);
         }
@@ -102,8 +116,9 @@ impl Dialect {
 
     /// The letters of UUIDs may have either case.
     fn are_uuids(&self, column: &Typed, other: &Typed) -> bool {
-        let is_column =
-            |it: &Typed| it.1.is_string() && it.0.try_as_col().is_some_and(|it| self.uuids.contains(&it.name));
+        let is_column = |it: &Typed| {
+            it.1.is_string() && it.0.try_as_col().is_some_and(|it| self.uuids.contains(&it.name))
+        };
         is_column(column) && (is_column(other) || udf::literal(&other.0).is_some())
     }
 
@@ -132,8 +147,8 @@ impl Dialect {
                     if !other.1.is_floating()
                         && let Some(exact) = Exact::parse(digits.trim()) =>
                 {
-                    let [left, right] =
-                        [&left, &right].map(|it| if it.1.is_string() { literal(exact).0 } else { it.0.clone() });
+                    let [left, right] = [&left, &right]
+                        .map(|it| if it.1.is_string() { literal(exact).0 } else { it.0.clone() });
                     return Ok((left, right));
                 }
                 None if other
@@ -146,10 +161,12 @@ impl Dialect {
                 }
                 _ => other.1.clone(),
             },
-            () if left.1.is_numeric() && right.1.is_numeric() => match as_exact(&left).zip(as_exact(&right)) {
-                Some((left, right)) => return Ok((left.0, right.0)),
-                None => return Ok((plain(left, &Float64), plain(right, &Float64))),
-            },
+            () if left.1.is_numeric() && right.1.is_numeric() => {
+                match as_exact(&left).zip(as_exact(&right)) {
+                    Some((left, right)) => return Ok((left.0, right.0)),
+                    None => return Ok((plain(left, &Float64), plain(right, &Float64))),
+                }
+            }
             () => return Ok((left.0, right.0)),
         };
         Ok((self.convert(left, &common)?, self.convert(right, &common)?))
@@ -159,32 +176,43 @@ impl Dialect {
     pub(super) fn widen(&self, value: &Typed, other: &Typed) -> Result<Expr> {
         let is = |test: fn(&DataType) -> bool| test(&value.1) || test(&other.1);
         let both = |test: fn(&DataType) -> bool| test(&value.1) && test(&other.1);
-        let common = if value.1 == other.1 || is(DataType::is_null) || udf::literal(&other.0).is_some() {
-            value.1.clone()
-        } else if udf::literal(&value.0).is_some() {
-            other.1.clone()
-        } else if both(|kind| matches!(kind, Timestamp(..) | Date32)) {
-            if is(|kind| matches!(kind, Timestamp(_, Some(_)))) { self.zone.data_type() } else { LOCAL }
-        } else if both(|kind| matches!(kind, Duration(_) | Interval(_))) {
-            INTERVAL
-        } else if both(DataType::is_integer) {
-            Int64
-        } else if !both(DataType::is_numeric) {
-            value.1.clone()
-        } else if is(DataType::is_decimal)
-            && let Some((value, other)) = as_exact(value).zip(as_exact(other))
-        {
-            let [(digits, scale), (other_digits, other_scale)] = [sizes(&value), sizes(&other)];
-            let whole = (digits as i8 - scale).max(other_digits as i8 - other_scale);
-            let scale = scale.max(other_scale);
-            return self.convert(value, &Decimal128(DIGITS_MAX.min((whole + scale) as u8), scale));
-        } else {
-            Float64
-        };
+        let common =
+            if value.1 == other.1 || is(DataType::is_null) || udf::literal(&other.0).is_some() {
+                value.1.clone()
+            } else if udf::literal(&value.0).is_some() {
+                other.1.clone()
+            } else if both(|kind| matches!(kind, Timestamp(..) | Date32)) {
+                if is(|kind| matches!(kind, Timestamp(_, Some(_)))) {
+                    self.zone.data_type()
+                } else {
+                    LOCAL
+                }
+            } else if both(|kind| matches!(kind, Duration(_) | Interval(_))) {
+                INTERVAL
+            } else if both(DataType::is_integer) {
+                Int64
+            } else if !both(DataType::is_numeric) {
+                value.1.clone()
+            } else if is(DataType::is_decimal)
+                && let Some((value, other)) = as_exact(value).zip(as_exact(other))
+            {
+                let [(digits, scale), (other_digits, other_scale)] = [sizes(&value), sizes(&other)];
+                let whole = (digits as i8 - scale).max(other_digits as i8 - other_scale);
+                let scale = scale.max(other_scale);
+                return self
+                    .convert(value, &Decimal128(DIGITS_MAX.min((whole + scale) as u8), scale));
+            } else {
+                Float64
+            };
         self.convert(value.clone(), &common)
     }
 
-    pub(super) fn arithmetic(&self, op: Operator, left: Typed, right: Typed) -> Result<Option<Expr>> {
+    pub(super) fn arithmetic(
+        &self,
+        op: Operator,
+        left: Typed,
+        right: Typed,
+    ) -> Result<Option<Expr>> {
         let read = |text: Typed, other: &DataType| -> Result<Typed> {
             let to = match other {
                 _ if udf::literal(&text.0).is_none() || other.is_string() => return Ok(text),
@@ -209,19 +237,25 @@ impl Dialect {
                 cast(numbers(op, left, right)?, Date32)
             }
             // Arrow fails where the result lies in an hour that the zone skips or repeats.
-            (Operator::Plus | Operator::Minus, Timestamp(_, Some(_)), Interval(_) | Duration(_))
-                if &*self.zone.name != UTC =>
-            {
+            (
+                Operator::Plus | Operator::Minus,
+                Timestamp(_, Some(_)),
+                Interval(_) | Duration(_),
+            ) if &*self.zone.name != UTC => {
                 self.shift(left, op == Operator::Minus, self.convert(right, &INTERVAL)?)
             }
-            (Operator::Plus | Operator::Minus, Timestamp(..) | Date32, Interval(_) | Duration(_)) => {
-                binary_expr(as_time(left), op, self.convert(right, &INTERVAL)?)
-            }
+            (
+                Operator::Plus | Operator::Minus,
+                Timestamp(..) | Date32,
+                Interval(_) | Duration(_),
+            ) => binary_expr(as_time(left), op, self.convert(right, &INTERVAL)?),
             (Operator::Plus | Operator::Minus, Interval(_), Duration(_))
             | (Operator::Plus | Operator::Minus, Duration(_), Interval(_)) => {
                 binary_expr(self.convert(left, &INTERVAL)?, op, self.convert(right, &INTERVAL)?)
             }
-            (Operator::Multiply | Operator::Divide, Interval(_) | Duration(_), factor) if factor.is_numeric() => {
+            (Operator::Multiply | Operator::Divide, Interval(_) | Duration(_), factor)
+                if factor.is_numeric() =>
+            {
                 scaled(op, left.0, right.0)
             }
             (Operator::Plus, Interval(_) | Duration(_) | Int64, Timestamp(..) | Date32) => {
@@ -248,9 +282,9 @@ pub(super) fn literal(exact: Exact) -> Typed {
 fn as_exact(number: &Typed) -> Option<Typed> {
     match &number.0 {
         _ if !number.1.is_floating() => Some(number.clone()),
-        Expr::Literal(ScalarValue::Float64(Some(value)), _) => {
-            Exact::parse(&format!("{value:e}")).filter(|exact| exact.digits() <= DIGITS_MAX / 2).map(literal)
-        }
+        Expr::Literal(ScalarValue::Float64(Some(value)), _) => Exact::parse(&format!("{value:e}"))
+            .filter(|exact| exact.digits() <= DIGITS_MAX / 2)
+            .map(literal),
         Expr::ScalarFunction(call) if call.name() == INEXACT => {
             Some(Typed(call.args[0].clone(), call.args[1].as_literal()?.data_type()))
         }
@@ -277,7 +311,8 @@ fn numbers(op: Operator, left: Typed, right: Typed) -> Result<Expr> {
     let fits = |(left, right): &(Typed, Typed)| {
         !is_inexact || op != Operator::Multiply || sizes(left).0 + sizes(right).0 < DIGITS_MAX
     };
-    let exact = as_exact(&left).zip(as_exact(&right)).filter(|pair| op != Operator::Divide && fits(pair));
+    let exact =
+        as_exact(&left).zip(as_exact(&right)).filter(|pair| op != Operator::Divide && fits(pair));
     let Some((left, right)) = exact else {
         return Ok(checked(op, plain(left, &Float64), plain(right, &Float64), &Float64));
     };
@@ -300,10 +335,12 @@ fn checked(op: Operator, left: Expr, right: Expr, kind: &DataType) -> Expr {
     udf::arrays(&op.to_string(), vec![left, right], kind, move |args| {
         let left = &args[0];
         let right = &args[1];
-        let floats = left.as_primitive_opt::<Float64Type>().zip(right.as_primitive_opt::<Float64Type>());
+        let floats =
+            left.as_primitive_opt::<Float64Type>().zip(right.as_primitive_opt::<Float64Type>());
         let divides_by_zero = matches!(op, Operator::Divide | Operator::Modulo)
-            && floats
-                .is_some_and(|(left, right)| left.iter().zip(right).any(|pair| matches!(pair, (Some(_), Some(0.0)))));
+            && floats.is_some_and(|(left, right)| {
+                left.iter().zip(right).any(|pair| matches!(pair, (Some(_), Some(0.0))))
+            });
         let result = match op {
             _ if divides_by_zero => Err(ArrowError::DivideByZero),
             Operator::Plus => numeric::add(left, right),
@@ -313,10 +350,12 @@ fn checked(op: Operator, left: Expr, right: Expr, kind: &DataType) -> Expr {
             _ => numeric::rem(left, right),
         };
         result.map_err(|error| match error {
-            ArrowError::DivideByZero => Kind::Data.error("division by zero").with_advice("divide by nullif(x, 0)"),
-            ArrowError::ArithmeticOverflow(_) => {
-                Kind::Data.error("bigint out of range").with_advice("cast an operand with ::decimal(38,0)")
+            ArrowError::DivideByZero => {
+                Kind::Data.error("division by zero").with_advice("divide by nullif(x, 0)")
             }
+            ArrowError::ArithmeticOverflow(_) => Kind::Data
+                .error("bigint out of range")
+                .with_advice("cast an operand with ::decimal(38,0)"),
             other => other.into(),
         })
     })
@@ -328,10 +367,12 @@ fn scaled(op: Operator, interval: Expr, factor: Expr) -> Expr {
     udf::rows(&format!("interval {op}"), vec![interval, factor], &INTERVAL, move |values| {
         let interval = casts::interval(&values[0])?;
         let factor = udf::float(&values[1])?;
-        let scale = |count: f64| if op == Operator::Divide { count / factor } else { count * factor };
+        let scale =
+            |count: f64| if op == Operator::Divide { count / factor } else { count * factor };
         let months = scale(interval.months.into());
         let days = scale(interval.days.into()) + (months.fract() * 30e6).round() / 1e6;
-        let micros = (scale((interval.nanoseconds / 1_000) as f64) + days.fract() * DAY as f64).round();
+        let micros =
+            (scale((interval.nanoseconds / 1_000) as f64) + days.fract() * DAY as f64).round();
         if !(months.abs() < 2e9 && days.abs() < 2e9 && micros.abs() < 9e15) {
             return Err(Kind::Data.error("interval out of range"));
         }

@@ -26,7 +26,10 @@ pub struct Parameters {
 
 /// The index of `$1`, `$2` and so on.
 pub fn place(name: &str) -> Result<usize> {
-    let number = name.strip_prefix('$').and_then(|number| number.parse::<i16>().ok()).filter(|number| *number > 0);
+    let number = name
+        .strip_prefix('$')
+        .and_then(|number| number.parse::<i16>().ok())
+        .filter(|number| *number > 0);
     number
         .map(|number| number as usize - 1)
         .ok_or_else(|| Kind::Syntax.error(format!("{name} is no parameter like $1")))
@@ -34,16 +37,23 @@ pub fn place(name: &str) -> Result<usize> {
 
 fn name(expr: &ast::Expr) -> Option<&str> {
     match expr {
-        ast::Expr::Value(ast::ValueWithSpan { value: ast::Value::Placeholder(name), .. }) => Some(name),
+        ast::Expr::Value(ast::ValueWithSpan { value: ast::Value::Placeholder(name), .. }) => {
+            Some(name)
+        }
         _ => None,
     }
 }
 
 impl Parameters {
     /// While a statement is prepared, `known` has a NULL for each parameter whose type is declared.
-    pub fn insert(statement: &mut ast::Statement, known: &[Option<ScalarValue>]) -> Result<Parameters> {
+    pub fn insert(
+        statement: &mut ast::Statement,
+        known: &[Option<ScalarValue>],
+    ) -> Result<Parameters> {
         let mut parameters = Parameters::default();
-        let visit = |expr: &mut _| parameters.visit(expr, known).map_or_else(ControlFlow::Break, ControlFlow::Continue);
+        let visit = |expr: &mut _| {
+            parameters.visit(expr, known).map_or_else(ControlFlow::Break, ControlFlow::Continue)
+        };
         visit_expressions_mut(statement, visit).break_value().map_or(Ok(parameters), Err)
     }
 
@@ -57,9 +67,12 @@ impl Parameters {
         let Some(place) = name(expr).map(place).transpose()? else { return Ok(()) };
         self.count = self.count.max(place + 1);
         match known.get(place).and_then(Option::as_ref) {
-            Some(whole @ ScalarValue::List(list)) if !whole.is_null() && !list.value(0).is_empty() => {
+            Some(whole @ ScalarValue::List(list))
+                if !whole.is_null() && !list.value(0).is_empty() =>
+            {
                 let items = list.value(0);
-                let values = (0..items.len()).map(|row| Ok(self.add(ScalarValue::try_from_array(&items, row)?)));
+                let values = (0..items.len())
+                    .map(|row| Ok(self.add(ScalarValue::try_from_array(&items, row)?)));
                 *expr = array(values.collect::<Result<_>>()?);
             }
             Some(value) => *expr = self.add(value.clone()),
@@ -90,7 +103,8 @@ impl ExprPlanner for Parameters {
         raw: RawScalarExpr,
         _: &DFSchema,
     ) -> datafusion::common::Result<PlannerResult<RawScalarExpr>> {
-        if let (FUNCTION, [Expr::Literal(ScalarValue::Int64(Some(index)), _)]) = (raw.func.name(), &raw.args[..])
+        if let (FUNCTION, [Expr::Literal(ScalarValue::Int64(Some(index)), _)]) =
+            (raw.func.name(), &raw.args[..])
             && let Some(value) = self.values.get(*index as usize)
         {
             return Ok(PlannerResult::Planned(Expr::Literal(value.clone(), None)));

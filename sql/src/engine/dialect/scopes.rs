@@ -4,8 +4,8 @@ use super::names;
 use super::tree::{call, refuse, take};
 use crate::error::Result;
 use datafusion::sql::sqlparser::ast::{
-    self, BinaryOperator as Op, Expr, Ident, JoinConstraint, JoinOperator, OrderBy, OrderByKind, Query, Select,
-    SelectItem, SetExpr, TableFactor, VisitMut, VisitorMut,
+    self, BinaryOperator as Op, Expr, Ident, JoinConstraint, JoinOperator, OrderBy, OrderByKind,
+    Query, Select, SelectItem, SetExpr, TableFactor, VisitMut, VisitorMut,
 };
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::parser::Parser;
@@ -53,9 +53,8 @@ fn quoted(name: impl Into<String>) -> Ident {
 
 fn name_of(table: &TableFactor) -> Option<Ident> {
     match table {
-        TableFactor::Table { alias: Some(alias), .. } | TableFactor::Derived { alias: Some(alias), .. } => {
-            Some(alias.name.clone())
-        }
+        TableFactor::Table { alias: Some(alias), .. }
+        | TableFactor::Derived { alias: Some(alias), .. } => Some(alias.name.clone()),
         TableFactor::Table { name, args: None, .. } => name.0.last()?.as_ident().cloned(),
         _ => None,
     }
@@ -66,23 +65,36 @@ type Merged = Vec<(Ident, Expr)>;
 
 /// Turns `USING` into `ON`. DataFusion takes a key from either side, also from one that has no row.
 pub fn merge_keys(select: &mut Select, order: Option<&mut OrderBy>) -> Result<()> {
-    let constraints =
-        select.from.iter_mut().flat_map(|from| &mut from.joins).filter_map(|join| sides(&mut join.join_operator));
-    let merging =
-        constraints.filter(|(constraint, ..)| matches!(constraint, JoinConstraint::Using(_) | JoinConstraint::Natural));
-    let kinds = Vec::from_iter(merging.map(|(_, keeps_left, keeps_right)| (keeps_left, keeps_right)));
+    let constraints = select
+        .from
+        .iter_mut()
+        .flat_map(|from| &mut from.joins)
+        .filter_map(|join| sides(&mut join.join_operator));
+    let merging = constraints.filter(|(constraint, ..)| {
+        matches!(constraint, JoinConstraint::Using(_) | JoinConstraint::Natural)
+    });
+    let kinds =
+        Vec::from_iter(merging.map(|(_, keeps_left, keeps_right)| (keeps_left, keeps_right)));
     let mut joined = select.from.clone();
     let rewritten = if kinds.is_empty() { None } else { as_on(&mut joined[..]) };
     let Some((merged, star)) = rewritten else {
         let has_star = select.projection.iter().any(|item| matches!(item, SelectItem::Wildcard(_)));
-        return if kinds.iter().any(|(keeps_left, keeps_right)| *keeps_right || (*keeps_left && has_star)) {
-            Err(refuse("this outer join with USING or NATURAL", "give the tables aliases, and write ON a.id = b.id"))
+        return if kinds
+            .iter()
+            .any(|(keeps_left, keeps_right)| *keeps_right || (*keeps_left && has_star))
+        {
+            Err(refuse(
+                "this outer join with USING or NATURAL",
+                "give the tables aliases, and write ON a.id = b.id",
+            ))
         } else {
             Ok(())
         };
     };
     select.from = joined;
-    let value = |name: &str| merged.iter().find(|(key, _)| key.value == name).map(|(_, value)| value.clone());
+    let value = |name: &str| {
+        merged.iter().find(|(key, _)| key.value == name).map(|(_, value)| value.clone())
+    };
     let key_item = |(key, value): &(Ident, Expr)| match value {
         Expr::CompoundIdentifier(_) => SelectItem::UnnamedExpr(value.clone()),
         _ => SelectItem::ExprWithAlias { expr: value.clone(), alias: key.clone() },
@@ -98,7 +110,8 @@ pub fn merge_keys(select: &mut Select, order: Option<&mut OrderBy>) -> Result<()
         }
         _ => vec![item],
     };
-    select.projection = std::mem::take(&mut select.projection).into_iter().flat_map(expand).collect();
+    select.projection =
+        std::mem::take(&mut select.projection).into_iter().flat_map(expand).collect();
     for_names(select, value);
     let is_alias = |name: &Ident| {
         select
@@ -116,9 +129,15 @@ pub fn merge_keys(select: &mut Select, order: Option<&mut OrderBy>) -> Result<()
 /// A join's constraint, and whether it keeps the left and the right rows without a match.
 fn sides(join: &mut JoinOperator) -> Option<(&mut JoinConstraint, bool, bool)> {
     match join {
-        JoinOperator::Join(constraint) | JoinOperator::Inner(constraint) => Some((constraint, false, false)),
-        JoinOperator::Left(constraint) | JoinOperator::LeftOuter(constraint) => Some((constraint, true, false)),
-        JoinOperator::Right(constraint) | JoinOperator::RightOuter(constraint) => Some((constraint, false, true)),
+        JoinOperator::Join(constraint) | JoinOperator::Inner(constraint) => {
+            Some((constraint, false, false))
+        }
+        JoinOperator::Left(constraint) | JoinOperator::LeftOuter(constraint) => {
+            Some((constraint, true, false))
+        }
+        JoinOperator::Right(constraint) | JoinOperator::RightOuter(constraint) => {
+            Some((constraint, false, true))
+        }
         JoinOperator::FullOuter(constraint) => Some((constraint, true, true)),
         _ => None,
     }
@@ -133,9 +152,10 @@ fn as_on(from: &mut [ast::TableWithJoins]) -> Option<(Merged, Vec<SelectItem>)> 
         let table = name_of(&join.relation)?;
         let (constraint, keeps_left, keeps_right) = sides(&mut join.join_operator)?;
         let names = match constraint {
-            JoinConstraint::Using(names) => {
-                names.iter().map(|name| name.0.first()?.as_ident().cloned()).collect::<Option<_>>()?
-            }
+            JoinConstraint::Using(names) => names
+                .iter()
+                .map(|name| name.0.first()?.as_ident().cloned())
+                .collect::<Option<_>>()?,
             JoinConstraint::Natural => return None,
             _ => Vec::new(),
         };
@@ -150,10 +170,16 @@ fn as_on(from: &mut [ast::TableWithJoins]) -> Option<(Merged, Vec<SelectItem>)> 
             let (_, value) = merged.iter_mut().find(|(known, _)| known.value == key.value)?;
             equal.push(super::tree::binary(value.clone(), Op::Eq, column(&table)));
             if keeps_right {
-                *value = if keeps_left { call("coalesce", [take(value), column(&table)]) } else { column(&table) };
+                *value = if keeps_left {
+                    call("coalesce", [take(value), column(&table)])
+                } else {
+                    column(&table)
+                };
             }
         }
-        if let Some(all) = equal.into_iter().reduce(|all, next| super::tree::binary(all, Op::And, next)) {
+        if let Some(all) =
+            equal.into_iter().reduce(|all, next| super::tree::binary(all, Op::And, next))
+        {
             *constraint = JoinConstraint::On(all);
         }
         tables.push((table, names));
@@ -164,24 +190,35 @@ fn as_on(from: &mut [ast::TableWithJoins]) -> Option<(Merged, Vec<SelectItem>)> 
         } else {
             format!(" except ({})", Vec::from_iter(keys.iter().map(Ident::to_string)).join(", "))
         };
-        Parser::new(&GenericDialect).try_with_sql(&format!("{table}.*{except}")).ok()?.parse_select_item().ok()
+        Parser::new(&GenericDialect)
+            .try_with_sql(&format!("{table}.*{except}"))
+            .ok()?
+            .parse_select_item()
+            .ok()
     };
     Some((merged, tables.iter().map(rest).collect::<Option<_>>()?))
 }
 
 /// Inside an expression of `ORDER BY`, a name means a column even if an alias has it too. So such
 /// aliases are marked. `fields` are the columns of the statement's topics.
-pub fn hide_aliases(query: &mut Query, is_outermost: bool, fields: &BTreeSet<String>) -> Result<()> {
+pub fn hide_aliases(
+    query: &mut Query,
+    is_outermost: bool,
+    fields: &BTreeSet<String>,
+) -> Result<()> {
     let SetExpr::Select(select) = &mut *query.body else { return Ok(()) };
     let mut keys = keys(query.order_by.as_mut());
     let [mut columns, mut inside] = [fields.clone(), BTreeSet::new()];
-    for_names(&mut select.projection, |name| columns.insert(name.to_owned()).then_some(None).flatten());
+    for_names(&mut select.projection, |name| {
+        columns.insert(name.to_owned()).then_some(None).flatten()
+    });
     for key in keys.iter_mut().filter(|key| !matches!(key, Expr::Identifier(_))) {
         for_names(*key, |name| inside.insert(name.to_owned()).then_some(None).flatten());
     }
     let hides = |item: &SelectItem| match item {
         SelectItem::UnnamedExpr(Expr::Identifier(_) | Expr::CompoundIdentifier(_)) => false,
-        _ => names::of_item(item).is_some_and(|name| inside.contains(&name) && columns.contains(&name)),
+        _ => names::of_item(item)
+            .is_some_and(|name| inside.contains(&name) && columns.contains(&name)),
     };
     if !select.projection.iter().any(hides) {
         return Ok(());
@@ -195,20 +232,27 @@ pub fn hide_aliases(query: &mut Query, is_outermost: bool, fields: &BTreeSet<Str
             if is_outermost {
                 continue;
             } else {
-                return Err(refuse("an alias that hides a sorted column, beside *", "give it another name"));
+                return Err(refuse(
+                    "an alias that hides a sorted column, beside *",
+                    "give it another name",
+                ));
             }
         };
         let own = quoted(if is_marked { names::marked(&name, place) } else { name.clone() });
         *item = SelectItem::ExprWithAlias { expr: take(expr), alias: own.clone() };
-        for key in keys.iter_mut().filter(|key| matches!(key, Expr::Identifier(bare) if bare.value == name)) {
+        for key in keys
+            .iter_mut()
+            .filter(|key| matches!(key, Expr::Identifier(bare) if bare.value == name))
+        {
             **key = Expr::Identifier(own.clone());
         }
         shown.push(SelectItem::ExprWithAlias { expr: Expr::Identifier(own), alias: quoted(name) });
     }
     if !is_outermost {
         // The query around this one needs the names without their marks.
-        let mut outer =
-            Parser::new(&GenericDialect).try_with_sql("select 1 from (select 1) as sorted")?.parse_query()?;
+        let mut outer = Parser::new(&GenericDialect)
+            .try_with_sql("select 1 from (select 1) as sorted")?
+            .parse_query()?;
         if let SetExpr::Select(select) = &mut *outer.body
             && let TableFactor::Derived { subquery, .. } = &mut select.from[0].relation
         {

@@ -12,7 +12,8 @@ pub fn count_copies(plan: LogicalPlan) -> Result<LogicalPlan> {
             let (left, left_keys) = numbered(&join.left, "left copy")?;
             let (right, right_keys) = numbered(&join.right, "right copy")?;
             let keys = (left_keys, right_keys);
-            let joined = left.join_detailed(right.build()?, join.join_type, keys, None, join.null_equality)?;
+            let joined =
+                left.join_detailed(right.build()?, join.join_type, keys, None, join.null_equality)?;
             Ok(Transformed::yes(joined.project(columns(&join.left))?.build()?))
         }
         other => Ok(Transformed::no(other)),

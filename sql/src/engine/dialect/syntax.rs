@@ -8,8 +8,8 @@ use crate::engine::script::Words;
 use crate::error::{Error, Result};
 use crate::records::warnings::Warnings;
 use datafusion::sql::sqlparser::ast::{
-    self, Expr, FunctionArg, FunctionArgExpr, LimitClause, Query, Select, SelectItem, SetExpr, TableFactor, Visit,
-    VisitMut, VisitorMut,
+    self, Expr, FunctionArg, FunctionArgExpr, LimitClause, Query, Select, SelectItem, SetExpr,
+    TableFactor, Visit, VisitMut, VisitorMut,
 };
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -70,7 +70,8 @@ impl VisitorMut for Rewriter<'_> {
 impl Rewriter<'_> {
     pub fn rewrite(mut self, statement: &mut ast::Statement) -> Result<()> {
         if self.words.has_any(&["natural"]) {
-            let text = "NATURAL JOIN of topics also compares _partition, _offset, _timestamp and _key";
+            let text =
+                "NATURAL JOIN of topics also compares _partition, _offset, _timestamp and _key";
             self.warnings.add(format!("{text}; name the keys with USING"));
         }
         statement.visit(&mut self).break_value().map_or(Ok(()), Err)
@@ -87,12 +88,17 @@ impl Rewriter<'_> {
         }
         if let Some(fetch) = query.fetch.take() {
             if fetch.with_ties || fetch.percent {
-                return Err(refuse("FETCH with ties or a percentage", "filter by rank() over (order by …)"));
+                return Err(refuse(
+                    "FETCH with ties or a percentage",
+                    "filter by rank() over (order by …)",
+                ));
             }
             set_limit(query, fetch.quantity.unwrap_or_else(|| number(1)));
         }
-        let takes_order = self.words.has_any(&["array_agg", "string_agg"]) || self.words.has_run(&["over", "(", ")"]);
-        if self.depth > 1 && takes_order && query.order_by.is_some() && query.limit_clause.is_none() {
+        let takes_order = self.words.has_any(&["array_agg", "string_agg"])
+            || self.words.has_run(&["over", "(", ")"]);
+        if self.depth > 1 && takes_order && query.order_by.is_some() && query.limit_clause.is_none()
+        {
             set_limit(query, number(ALL_ROWS));
         }
         sort_by_place(query);
@@ -104,7 +110,9 @@ impl Rewriter<'_> {
         let is_outermost = self.depth == 1;
         let is_used = |name: &str| {
             if is_outermost {
-                sorted_by.iter().any(|key| matches!(&key.expr, Expr::Identifier(key) if key.value == name))
+                sorted_by
+                    .iter()
+                    .any(|key| matches!(&key.expr, Expr::Identifier(key) if key.value == name))
             } else {
                 self.has_postgres_names || self.words.has_name(name)
             }
@@ -117,8 +125,12 @@ impl Rewriter<'_> {
 
     fn table(&self, table: &mut TableFactor) -> Result<()> {
         let alias = match table {
-            TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. } => {
-                return Err(refuse("TABLESAMPLE", "for a tenth of the rows, write where random() < 0.1"));
+            TableFactor::Table { sample: Some(_), .. }
+            | TableFactor::Derived { sample: Some(_), .. } => {
+                return Err(refuse(
+                    "TABLESAMPLE",
+                    "for a tenth of the rows, write where random() < 0.1",
+                ));
             }
             TableFactor::Table { with_ordinality: true, .. } => {
                 return Err(refuse("WITH ORDINALITY", "select row_number() over ()"));
@@ -131,7 +143,9 @@ impl Rewriter<'_> {
                     &format!("select id, {name}(items) as item from TOPIC"),
                 ));
             }
-            TableFactor::Table { name, args: Some(bounds), alias, .. } if last_word(name) == "generate_series" => {
+            TableFactor::Table { name, args: Some(bounds), alias, .. }
+                if last_word(name) == "generate_series" =>
+            {
                 for bound in &mut bounds.args {
                     if let FunctionArg::Unnamed(FunctionArgExpr::Expr(bound)) = bound {
                         *bound = call("dlog_bound", [take(bound)]);
@@ -144,8 +158,12 @@ impl Rewriter<'_> {
             _ => return Ok(()),
         };
         // The alias of a function names its column too. DataFusion calls that `value`.
-        if let Some(alias) = alias.as_mut().filter(|alias| alias.columns.is_empty() && !self.words.has_name("value")) {
-            alias.columns.push(ast::TableAliasColumnDef { name: alias.name.clone(), data_type: None });
+        if let Some(alias) =
+            alias.as_mut().filter(|alias| alias.columns.is_empty() && !self.words.has_name("value"))
+        {
+            alias
+                .columns
+                .push(ast::TableAliasColumnDef { name: alias.name.clone(), data_type: None });
         }
         Ok(())
     }
@@ -183,17 +201,26 @@ fn uses(part: &impl Visit, name: &ast::Ident) -> usize {
 
 /// With `DISTINCT`, DataFusion doesn't find a sort's expression among those that have an alias.
 fn sort_by_place(query: &mut Query) {
-    if let (SetExpr::Select(select), Some(ast::OrderBy { kind: ast::OrderByKind::Expressions(keys), .. })) =
-        (&*query.body, &mut query.order_by)
+    if let (
+        SetExpr::Select(select),
+        Some(ast::OrderBy { kind: ast::OrderByKind::Expressions(keys), .. }),
+    ) = (&*query.body, &mut query.order_by)
         && select.distinct == Some(ast::Distinct::Distinct)
     {
-        for key in keys.iter_mut().filter(|key| !matches!(key.expr, Expr::Identifier(_) | Expr::Value(_))) {
+        for key in
+            keys.iter_mut().filter(|key| !matches!(key.expr, Expr::Identifier(_) | Expr::Value(_)))
+        {
             let is_it = |item: &SelectItem| match item {
-                SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => *expr == key.expr,
+                SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => {
+                    *expr == key.expr
+                }
                 _ => false,
             };
-            if let Some(place) =
-                select.projection.iter().take_while(|item| names::of_item(item).is_some()).position(is_it)
+            if let Some(place) = select
+                .projection
+                .iter()
+                .take_while(|item| names::of_item(item).is_some())
+                .position(is_it)
             {
                 key.expr = number(place + 1);
             }
@@ -206,5 +233,6 @@ fn set_limit(query: &mut Query, count: Expr) {
         Some(LimitClause::LimitOffset { offset, .. }) => offset,
         _ => None,
     };
-    query.limit_clause = Some(LimitClause::LimitOffset { limit: Some(count), offset, limit_by: Vec::new() });
+    query.limit_clause =
+        Some(LimitClause::LimitOffset { limit: Some(count), offset, limit_by: Vec::new() });
 }

@@ -2,7 +2,8 @@
 
 use crate::error::{Error, Kind, Result};
 use datafusion::sql::sqlparser::ast::{
-    self, BinaryOperator as Op, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Select, SetExpr, Value,
+    self, BinaryOperator as Op, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident,
+    Select, SetExpr, Value,
 };
 use std::ops::ControlFlow;
 
@@ -18,15 +19,19 @@ pub fn refuse(what: &str, instead: &str) -> Error {
 pub fn selects(body: &mut SetExpr) -> Vec<&mut Select> {
     match body {
         SetExpr::Select(select) => vec![select],
-        SetExpr::SetOperation { left, right, .. } => selects(left).into_iter().chain(selects(right)).collect(),
+        SetExpr::SetOperation { left, right, .. } => {
+            selects(left).into_iter().chain(selects(right)).collect()
+        }
         _ => Vec::new(),
     }
 }
 
 /// Whether `test` holds for any expression in a part of a statement.
 pub fn has_expr(part: &impl ast::Visit, test: impl Fn(&Expr) -> bool) -> bool {
-    ast::visit_expressions(part, |expr| if test(expr) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
-        .is_break()
+    ast::visit_expressions(part, |expr| {
+        if test(expr) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })
+    .is_break()
 }
 
 pub fn binary(left: Expr, op: Op, right: Expr) -> Expr {
@@ -50,7 +55,8 @@ pub fn string(text: &str) -> Expr {
 }
 
 pub fn call(name: &str, args: impl IntoIterator<Item = Expr>) -> Expr {
-    let args = args.into_iter().map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg))).collect();
+    let args =
+        args.into_iter().map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg))).collect();
     Expr::Function(ast::Function {
         name: Ident::new(name).into(),
         uses_odbc_syntax: false,

@@ -55,7 +55,10 @@ impl ScalarUDFImpl for Closure {
         Ok(self.returns.clone())
     }
 
-    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> datafusion::common::Result<ColumnarValue> {
+    fn invoke_with_args(
+        &self,
+        call: ScalarFunctionArgs,
+    ) -> datafusion::common::Result<ColumnarValue> {
         let args = call.args.iter().map(|arg| arg.to_array(call.number_rows));
         let result = (self.run)(&args.collect::<Result<Vec<_>, _>>()?)?;
         Ok(ColumnarValue::Array(cast(&result, &self.returns)?))
@@ -105,7 +108,8 @@ pub fn ints(
     run: impl Fn(i64) -> Result<i64> + Send + Sync + 'static,
 ) -> Expr {
     arrays(name, vec![arg], returns, move |args| {
-        let results: Int64Array = cast(&args[0], &DataType::Int64)?.as_primitive::<Int64Type>().try_unary(&run)?;
+        let results: Int64Array =
+            cast(&args[0], &DataType::Int64)?.as_primitive::<Int64Type>().try_unary(&run)?;
         Ok(Arc::new(results))
     })
 }
@@ -120,7 +124,10 @@ pub fn rows<T: Into<ScalarValue>>(
     let data_type = returns.clone();
     arrays(name, args, returns, move |args| {
         let row = |row| -> Result<ScalarValue> {
-            let values = args.iter().map(|arg| ScalarValue::try_from_array(arg, row)).collect::<Result<Vec<_>, _>>()?;
+            let values = args
+                .iter()
+                .map(|arg| ScalarValue::try_from_array(arg, row))
+                .collect::<Result<Vec<_>, _>>()?;
             let result = if values.iter().any(ScalarValue::is_null) { None } else { run(&values)? };
             Ok(match result.map(Into::into) {
                 Some(value) if value.data_type() == data_type => value,
@@ -129,7 +136,11 @@ pub fn rows<T: Into<ScalarValue>>(
             })
         };
         let values = (0..args[0].len()).map(row).collect::<Result<Vec<_>>>()?;
-        Ok(if values.is_empty() { new_empty_array(&data_type) } else { ScalarValue::iter_to_array(values)? })
+        Ok(if values.is_empty() {
+            new_empty_array(&data_type)
+        } else {
+            ScalarValue::iter_to_array(values)?
+        })
     })
 }
 
@@ -157,7 +168,8 @@ pub fn constant<'a>(function: &str, expr: &'a Expr, default: &'a str) -> Result<
     match expr {
         Expr::Placeholder(_) => Ok(default),
         Expr::Literal(value, _) if value.is_null() => Ok(default),
-        _ => literal(expr)
-            .ok_or_else(|| Kind::Unsupported.error(format!("{function} needs a constant like '{default}'"))),
+        _ => literal(expr).ok_or_else(|| {
+            Kind::Unsupported.error(format!("{function} needs a constant like '{default}'"))
+        }),
     }
 }

@@ -40,7 +40,8 @@ pub struct System {
 impl System {
     pub fn table(self: &Arc<System>, name: &TableReference) -> Result<Arc<dyn TableProvider>> {
         let layout = Layout::of(name.schema().unwrap_or_default(), name.table());
-        let layout = layout.ok_or_else(|| Kind::Unsupported.error(format!("dlog has no {name}")))?;
+        let layout =
+            layout.ok_or_else(|| Kind::Unsupported.error(format!("dlog has no {name}")))?;
         let system = Arc::clone(self);
         let name = name.table().to_owned();
         Ok(Arc::new(Scan { system, name, schema: layout.schema(), layout, wanted: Vec::new() }))
@@ -55,7 +56,9 @@ impl System {
         match sample.await {
             Err(error) if error.kind == Kind::UnknownTopic => Ok(None),
             Err(error) if error.kind == Kind::Cluster => {
-                self.snapshots.warnings.add(format!("the columns of {name} are unknown, and left out: {error}"));
+                self.snapshots
+                    .warnings
+                    .add(format!("the columns of {name} are unknown, and left out: {error}"));
                 Ok(None)
             }
             sample => Ok(Some(sample?.columns())),
@@ -80,7 +83,9 @@ impl Scan {
 
     async fn batch(self) -> Result<RecordBatch> {
         if !self.lists_columns() {
-            return self.layout.batch(&Vec::from_iter(self.wanted.iter().map(|(_, row)| row.clone())));
+            return self
+                .layout
+                .batch(&Vec::from_iter(self.wanted.iter().map(|(_, row)| row.clone())));
         }
         let joined = if self.name == "pg_attribute" { self.system.joined.as_ref() } else { None };
         let joined = joined.map(|places| places.lock().expect("no holder panics").clone());
@@ -94,8 +99,17 @@ impl Scan {
             if *schema != RAW && !sampled.contains_key(name) {
                 sampled.insert(name, self.system.sample(name).await?);
             }
-            let columns = if *schema == RAW { &columns::RAW[..] } else { sampled[name].as_deref().unwrap_or_default() };
-            rows.extend(columns.iter().zip(1..).map(|(column, number)| tables::column_row(row, column, number)));
+            let columns = if *schema == RAW {
+                &columns::RAW[..]
+            } else {
+                sampled[name].as_deref().unwrap_or_default()
+            };
+            rows.extend(
+                columns
+                    .iter()
+                    .zip(1..)
+                    .map(|(column, number)| tables::column_row(row, column, number)),
+            );
         }
         self.layout.batch(&rows)
     }
@@ -129,10 +143,14 @@ impl TableProvider for Scan {
         let batch = self.layout.batch(&rows)?;
         let schema = DFSchema::try_from(Arc::clone(&self.schema))?;
         let mut wanted = Vec::from_iter(rows.into_iter().enumerate());
-        let is_known = |filter: &&Expr| filter.column_refs().iter().all(|column| OF_RELATION.contains(&column.name()));
+        let is_known = |filter: &&Expr| {
+            filter.column_refs().iter().all(|column| OF_RELATION.contains(&column.name()))
+        };
         for filter in filters.iter().filter(|filter| !self.lists_columns() || is_known(filter)) {
             // A condition that can't be judged here only narrows nothing.
-            let holds = state.create_physical_expr(filter.clone(), &schema).and_then(|filter| filter.evaluate(&batch));
+            let holds = state
+                .create_physical_expr(filter.clone(), &schema)
+                .and_then(|filter| filter.evaluate(&batch));
             if let Ok(holds) = holds.and_then(|holds| holds.into_array(batch.num_rows())) {
                 let holds = Vec::from_iter(holds.as_boolean());
                 wanted.retain(|(place, _)| holds[*place] == Some(true));
@@ -144,7 +162,14 @@ impl TableProvider for Scan {
             joined.lock().expect("no holder panics").extend(wanted.iter().map(|(place, _)| place));
         }
         let scan = Arc::new(Scan { wanted, ..self.clone() });
-        Ok(Arc::new(StreamingTableExec::try_new(Arc::clone(&self.schema), vec![scan], projection, [], false, limit)?))
+        Ok(Arc::new(StreamingTableExec::try_new(
+            Arc::clone(&self.schema),
+            vec![scan],
+            projection,
+            [],
+            false,
+            limit,
+        )?))
     }
 }
 

@@ -4,20 +4,22 @@ use super::{INFORMATION_SCHEMA, PG_CATALOG, tables};
 use crate::engine::dialect::names::{self, last_word};
 use crate::engine::dialect::tree::{call, has_expr, null, selects, take};
 use datafusion::sql::sqlparser::ast::{
-    self, Expr, FunctionArguments, GroupByExpr, Ident, JoinOperator, ObjectName, ObjectNamePart, Query, Select,
-    SelectItem, SetExpr, TableFactor, TableWithJoins, Value, VisitMut, VisitorMut, visit_expressions,
-    visit_expressions_mut, visit_relations, visit_relations_mut,
+    self, Expr, FunctionArguments, GroupByExpr, Ident, JoinOperator, ObjectName, ObjectNamePart,
+    Query, Select, SelectItem, SetExpr, TableFactor, TableWithJoins, Value, VisitMut, VisitorMut,
+    visit_expressions, visit_expressions_mut, visit_relations, visit_relations_mut,
 };
 use std::ops::ControlFlow::{self, Break, Continue};
 
-const AGGREGATES: [&str; 9] = ["count", "sum", "avg", "min", "max", "array_agg", "string_agg", "bool_and", "bool_or"];
+const AGGREGATES: [&str; 9] =
+    ["count", "sum", "avg", "min", "max", "array_agg", "string_agg", "bool_and", "bool_or"];
 
 fn schema_of(name: &ObjectName) -> Option<String> {
     Some(name.0.iter().nth_back(1)?.as_ident()?.value.to_lowercase())
 }
 
 fn is_system(name: &ObjectName) -> bool {
-    schema_of(name).is_some_and(|schema| [PG_CATALOG, INFORMATION_SCHEMA].contains(&schema.as_str()))
+    schema_of(name)
+        .is_some_and(|schema| [PG_CATALOG, INFORMATION_SCHEMA].contains(&schema.as_str()))
 }
 
 /// What a statement needs of the system.
@@ -39,7 +41,11 @@ pub fn rewrite(statement: &mut ast::Statement) -> Needs {
         Continue::<()>(())
     });
     let has_topics = visit_relations(statement, |name| {
-        if is_system(name) || last_word(name) == "generate_series" { Continue(()) } else { Break(()) }
+        if is_system(name) || last_word(name) == "generate_series" {
+            Continue(())
+        } else {
+            Break(())
+        }
     });
     if needs.relations {
         let mut pruner = Pruner { folds_case: has_topics.is_continue(), joins: 0 };
@@ -58,7 +64,8 @@ pub fn rewrite(statement: &mut ast::Statement) -> Needs {
         {
             *expr = call(&format!("to_{kind}"), [take(inner)]);
         }
-        needs.relations |= matches!(expr, Expr::Function(function) if last_word(&function.name) == "to_regclass");
+        needs.relations |=
+            matches!(expr, Expr::Function(function) if last_word(&function.name) == "to_regclass");
         Continue::<()>(())
     });
     needs
@@ -87,7 +94,10 @@ impl VisitorMut for Pruner {
             && has_no_input(select)
             && !is_one_group(select)
         {
-            let item = |name| SelectItem::ExprWithAlias { expr: null(), alias: Ident::with_quote('"', name) };
+            let item = |name| SelectItem::ExprWithAlias {
+                expr: null(),
+                alias: Ident::with_quote('"', name),
+            };
             select.projection = names.into_iter().map(item).collect();
             select.from.clear();
             select.selection = Some(never());
@@ -113,8 +123,10 @@ impl VisitorMut for Pruner {
                 if let [select] = &mut selects(&mut query.body)[..]
                     && !is_one_group(select)
                     && is_by_oid(select)
-                    && let [SelectItem::UnnamedExpr(only) | SelectItem::ExprWithAlias { expr: only, .. }] =
-                        &mut select.projection[..]
+                    && let [
+                        SelectItem::UnnamedExpr(only)
+                        | SelectItem::ExprWithAlias { expr: only, .. },
+                    ] = &mut select.projection[..]
                 {
                     *only = call("max", [take(only)]);
                 }
@@ -133,8 +145,11 @@ fn never() -> Expr {
 
 fn is_of_arrays(function: &ast::Function) -> bool {
     let FunctionArguments::List(list) = &function.args else { return false };
-    let is_array = |expr: &Expr| column_of(expr).is_some_and(|name| name.ends_with("acl") || name == "reloptions");
-    last_word(&function.name) == "array_to_string" && list.args.first().is_some_and(|first| has_expr(first, is_array))
+    let is_array = |expr: &Expr| {
+        column_of(expr).is_some_and(|name| name.ends_with("acl") || name == "reloptions")
+    };
+    last_word(&function.name) == "array_to_string"
+        && list.args.first().is_some_and(|first| has_expr(first, is_array))
 }
 
 fn column_of(expr: &Expr) -> Option<&str> {
@@ -147,13 +162,16 @@ fn column_of(expr: &Expr) -> Option<&str> {
 
 /// Whether a `select` looks one table's row up by its id.
 fn is_by_oid(select: &Select) -> bool {
-    matches!(&select.from[..], [only] if only.joins.is_empty()) && select.selection.as_ref().is_some_and(fixes_oid)
+    matches!(&select.from[..], [only] if only.joins.is_empty())
+        && select.selection.as_ref().is_some_and(fixes_oid)
 }
 
 fn fixes_oid(condition: &Expr) -> bool {
     match condition {
         Expr::Nested(inner) => fixes_oid(inner),
-        Expr::BinaryOp { left, op: ast::BinaryOperator::And, right } => fixes_oid(left) || fixes_oid(right),
+        Expr::BinaryOp { left, op: ast::BinaryOperator::And, right } => {
+            fixes_oid(left) || fixes_oid(right)
+        }
         Expr::BinaryOp { left, op: ast::BinaryOperator::Eq, .. } => column_of(left) == Some("oid"),
         _ => false,
     }
@@ -161,8 +179,7 @@ fn fixes_oid(condition: &Expr) -> bool {
 
 /// Whether it has a row even without any input.
 fn is_one_group(select: &Select) -> bool {
-    let is_aggregate =
-        |expr: &Expr| matches!(expr, Expr::Function(it) if AGGREGATES.contains(&last_word(&it.name).as_str()));
+    let is_aggregate = |expr: &Expr| matches!(expr, Expr::Function(it) if AGGREGATES.contains(&last_word(&it.name).as_str()));
     let mut items = select.projection.clone();
     let _ = visit_expressions_mut(&mut items, |expr| {
         if matches!(expr, Expr::Subquery(_)) {
@@ -170,15 +187,21 @@ fn is_one_group(select: &Select) -> bool {
         }
         Continue::<()>(())
     });
-    matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty()) && has_expr(&items, is_aggregate)
+    matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty())
+        && has_expr(&items, is_aggregate)
 }
 
 /// The tables without which a `select` has no row.
 fn required(from: &TableWithJoins) -> Vec<&TableFactor> {
     let is_inner = |join: &&ast::Join| {
-        matches!(join.join_operator, JoinOperator::Join(_) | JoinOperator::Inner(_) | JoinOperator::CrossJoin(_))
+        matches!(
+            join.join_operator,
+            JoinOperator::Join(_) | JoinOperator::Inner(_) | JoinOperator::CrossJoin(_)
+        )
     };
-    let is_left = |join: &ast::Join| matches!(join.join_operator, JoinOperator::Left(_) | JoinOperator::LeftOuter(_));
+    let is_left = |join: &ast::Join| {
+        matches!(join.join_operator, JoinOperator::Left(_) | JoinOperator::LeftOuter(_))
+    };
     if !from.joins.iter().all(|join| is_inner(&join) || is_left(join)) {
         return Vec::new();
     }
@@ -187,7 +210,9 @@ fn required(from: &TableWithJoins) -> Vec<&TableFactor> {
 
 fn has_no_input(select: &Select) -> bool {
     select.from.iter().flat_map(required).any(|table| match table {
-        TableFactor::Table { name, .. } => tables::is_empty(&schema_of(name).unwrap_or_default(), &last_word(name)),
+        TableFactor::Table { name, .. } => {
+            tables::is_empty(&schema_of(name).unwrap_or_default(), &last_word(name))
+        }
         TableFactor::Derived { subquery, .. } => has_no_rows(subquery),
         _ => false,
     })
@@ -209,14 +234,18 @@ fn joins_columns(select: &Select) -> bool {
         TableFactor::Table { name, .. } => last_word(name) == wanted,
         _ => false,
     };
-    let mut all =
-        select.from.iter().flat_map(|from| from.joins.iter().map(|join| &join.relation).chain([&from.relation]));
+    let mut all = select
+        .from
+        .iter()
+        .flat_map(|from| from.joins.iter().map(|join| &join.relation).chain([&from.relation]));
     let ends_with = |expr: &Expr, name: &str| {
         matches!(expr, Expr::Identifier(_) | Expr::CompoundIdentifier(_)) && names::of(expr) == name
     };
     let links = visit_expressions(select, |expr| match expr {
         Expr::BinaryOp { left, op: ast::BinaryOperator::Eq, right }
-            if [(left, right), (right, left)].iter().any(|(a, b)| ends_with(a, "attrelid") && ends_with(b, "oid")) =>
+            if [(left, right), (right, left)]
+                .iter()
+                .any(|(a, b)| ends_with(a, "attrelid") && ends_with(b, "oid")) =>
         {
             Break(())
         }

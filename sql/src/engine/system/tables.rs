@@ -48,11 +48,17 @@ const FILLED: [(&str, &str); 15] = [
          rolcanlogin=false rolreplication=false rolconnlimit=-1 rolvaliduntil rolbypassrls=false",
     ),
     ("pg_settings", "name setting unit category short_desc context=user vartype=string"),
-    ("pg_tables", "schemaname tablename tableowner=dlog tablespace hasindexes=false hasrules=false hastriggers=false"),
+    (
+        "pg_tables",
+        "schemaname tablename tableowner=dlog tablespace hasindexes=false hasrules=false hastriggers=false",
+    ),
     ("pg_am", "oid=2 amname=heap amtype=t"),
     ("pg_cursors", "name statement"),
     ("schemata", "catalog_name=dlog schema_name schema_owner=dlog"),
-    ("tables", "table_catalog=dlog table_schema table_name table_type is_insertable_into=NO is_typed=NO"),
+    (
+        "tables",
+        "table_catalog=dlog table_schema table_name table_type is_insertable_into=NO is_typed=NO",
+    ),
     (
         "columns",
         "table_catalog=dlog table_schema table_name column_name ordinal_position=0 column_default \
@@ -69,7 +75,10 @@ const EMPTY: [(&str, &str); 28] = [
     ("pg_attrdef", "oid# adrelid# adnum# adbin"),
     ("pg_description", "objoid# classoid# objsubid# description"),
     ("pg_shdescription", "objoid# classoid# description"),
-    ("pg_constraint", "oid# conname connamespace# contype conrelid# contypid# conindid# confrelid# conkey confkey"),
+    (
+        "pg_constraint",
+        "oid# conname connamespace# contype conrelid# contypid# conindid# confrelid# conkey confkey",
+    ),
     ("pg_index", "indexrelid# indrelid# indisunique=false indisprimary=false indkey"),
     ("pg_indexes", "schemaname tablename indexname tablespace indexdef"),
     ("pg_inherits", "inhrelid# inhparent# inhseqno#"),
@@ -101,7 +110,10 @@ const EMPTY: [(&str, &str); 28] = [
         "constraint_catalog constraint_schema constraint_name table_catalog table_schema table_name \
          column_name ordinal_position#",
     ),
-    ("referential_constraints", "constraint_catalog constraint_schema constraint_name unique_constraint_name"),
+    (
+        "referential_constraints",
+        "constraint_catalog constraint_schema constraint_name unique_constraint_name",
+    ),
 ];
 
 fn is_in(schema: &str, name: &str) -> bool {
@@ -118,10 +130,17 @@ pub struct Layout(Row);
 
 impl Layout {
     pub fn of(schema: &str, name: &str) -> Option<Layout> {
-        let (_, columns) = FILLED.into_iter().chain(EMPTY).find(|(known, _)| *known == name && is_in(schema, name))?;
-        let column = |column: &'static str| match (column.split_once('='), column.strip_suffix('#')) {
+        let (_, columns) = FILLED
+            .into_iter()
+            .chain(EMPTY)
+            .find(|(known, _)| *known == name && is_in(schema, name))?;
+        let column = |column: &'static str| match (column.split_once('='), column.strip_suffix('#'))
+        {
             (Some((name, text)), _) => {
-                let parsed = text.parse::<i64>().map(ScalarValue::from).or(text.parse::<bool>().map(ScalarValue::from));
+                let parsed = text
+                    .parse::<i64>()
+                    .map(ScalarValue::from)
+                    .or(text.parse::<bool>().map(ScalarValue::from));
                 (name, parsed.unwrap_or_else(|_| text.into()))
             }
             (None, Some(name)) => (name, ScalarValue::Int64(None)),
@@ -131,20 +150,27 @@ impl Layout {
     }
 
     pub fn schema(&self) -> SchemaRef {
-        Schema::new(Vec::from_iter(self.0.iter().map(|(name, usual)| Field::new(*name, usual.data_type(), true))))
-            .into()
+        Schema::new(Vec::from_iter(
+            self.0.iter().map(|(name, usual)| Field::new(*name, usual.data_type(), true)),
+        ))
+        .into()
     }
 
     pub fn batch(&self, rows: &[Row]) -> Result<RecordBatch> {
         let array = |(name, usual): &(&str, ScalarValue)| {
-            let value = |row: &Row| row.iter().find(|(own, _)| own == name).map_or(usual, |(_, value)| value).clone();
+            let value = |row: &Row| {
+                row.iter().find(|(own, _)| own == name).map_or(usual, |(_, value)| value).clone()
+            };
             if rows.is_empty() {
                 Ok(new_empty_array(&usual.data_type()))
             } else {
                 ScalarValue::iter_to_array(rows.iter().map(value))
             }
         };
-        Ok(RecordBatch::try_new(self.schema(), self.0.iter().map(array).collect::<Result<_, _>>()?)?)
+        Ok(RecordBatch::try_new(
+            self.schema(),
+            self.0.iter().map(array).collect::<Result<_, _>>()?,
+        )?)
     }
 }
 
@@ -158,21 +184,31 @@ pub fn rows(name: &str, relations: &[Relation], settings: &Settings) -> Vec<Row>
     let relation = |Relation { oid, schema, name }: &Relation| {
         let namespace = namespaces().find(|(_, known)| known == schema).map(|(oid, _)| oid);
         let ids = ["oid", "attrelid"].map(|column| (column, (*oid).into()));
-        let names = ["relname", "tablename", "table_name"].map(|column| (column, name.as_str().into()));
+        let names =
+            ["relname", "tablename", "table_name"].map(|column| (column, name.as_str().into()));
         let schemas = ["schemaname", "table_schema"].map(|column| (column, (*schema).into()));
         let others = [("relnamespace", namespace.into()), ("table_type", "BASE TABLE".into())];
         ids.into_iter().chain(names).chain(schemas).chain(others).collect()
     };
     match name {
-        "pg_class" | "pg_tables" | "tables" | "pg_attribute" | "columns" => relations.iter().map(relation).collect(),
-        "pg_namespace" | "schemata" => namespaces()
-            .map(|(oid, name)| vec![("oid", oid.into()), ("nspname", name.into()), ("schema_name", name.into())])
-            .collect(),
-        "pg_type" => types::ALL.iter().flat_map(|(item, array, _)| type_rows(item, array)).collect(),
-        "pg_settings" => {
-            settings.all().map(|(name, value)| vec![("name", name.into()), ("setting", value.into())]).collect()
+        "pg_class" | "pg_tables" | "tables" | "pg_attribute" | "columns" => {
+            relations.iter().map(relation).collect()
         }
-        "pg_cursors" => settings.cursors.iter().map(|name| vec![("name", name.as_str().into())]).collect(),
+        "pg_namespace" | "schemata" => namespaces()
+            .map(|(oid, name)| {
+                vec![("oid", oid.into()), ("nspname", name.into()), ("schema_name", name.into())]
+            })
+            .collect(),
+        "pg_type" => {
+            types::ALL.iter().flat_map(|(item, array, _)| type_rows(item, array)).collect()
+        }
+        "pg_settings" => settings
+            .all()
+            .map(|(name, value)| vec![("name", name.into()), ("setting", value.into())])
+            .collect(),
+        "pg_cursors" => {
+            settings.cursors.iter().map(|name| vec![("name", name.as_str().into())]).collect()
+        }
         _ if FILLED.iter().any(|(known, _)| *known == name) => vec![Row::new()],
         _ => Vec::new(),
     }
@@ -182,7 +218,12 @@ fn type_rows(item: &Type, array: &Type) -> [Row; 2] {
     let oid = |kind: &Type| ScalarValue::from(i64::from(kind.oid()));
     let input = format!("{}in", item.name());
     [
-        vec![("oid", oid(item)), ("typname", item.name().into()), ("typarray", oid(array)), ("typinput", input.into())],
+        vec![
+            ("oid", oid(item)),
+            ("typname", item.name().into()),
+            ("typarray", oid(array)),
+            ("typinput", input.into()),
+        ],
         vec![
             ("oid", oid(array)),
             ("typname", array.name().into()),
@@ -201,7 +242,9 @@ pub fn column_row(relation: &Row, column: &Column, number: i64) -> Row {
         DataType::Int32 => (Some(32), Some(2), Some(0)),
         DataType::Int64 => (Some(64), Some(2), Some(0)),
         DataType::Float64 => (Some(53), Some(2), None),
-        DataType::Decimal128(precision, scale) => (Some(i64::from(precision)), Some(10_i64), Some(i64::from(scale))),
+        DataType::Decimal128(precision, scale) => {
+            (Some(i64::from(precision)), Some(10_i64), Some(i64::from(scale)))
+        }
         _ => (None, None, None),
     };
     let own = [
@@ -216,7 +259,10 @@ pub fn column_row(relation: &Row, column: &Column, number: i64) -> Row {
         ("numeric_precision", precision.into()),
         ("numeric_precision_radix", radix.into()),
         ("numeric_scale", scale.into()),
-        ("datetime_precision", matches!(data_type, DataType::Timestamp(..)).then_some(6_i64).into()),
+        (
+            "datetime_precision",
+            matches!(data_type, DataType::Timestamp(..)).then_some(6_i64).into(),
+        ),
     ];
     relation.iter().cloned().chain(own).collect()
 }

@@ -51,13 +51,17 @@ pub fn of(data_type: &DataType) -> Type {
 }
 
 pub fn array_of(item: &Type) -> Type {
-    ALL.into_iter().find(|(known, ..)| known == item).map_or(Type::TEXT_ARRAY, |(_, array, _)| array)
+    ALL.into_iter()
+        .find(|(known, ..)| known == item)
+        .map_or(Type::TEXT_ARRAY, |(_, array, _)| array)
 }
 
 /// The precision and the scale of a decimal in one number, or else -1.
 pub fn modifier(data_type: &DataType) -> i64 {
     match data_type {
-        DataType::Decimal128(precision, scale) => (i64::from(*precision) << 16) + i64::from(*scale) + HEADER_BYTES,
+        DataType::Decimal128(precision, scale) => {
+            (i64::from(*precision) << 16) + i64::from(*scale) + HEADER_BYTES
+        }
         _ => -1,
     }
 }

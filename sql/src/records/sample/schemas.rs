@@ -24,7 +24,13 @@ pub struct Caveats {
 
 impl Caveats {
     /// Warns of the columns that are used. Text misleads only where something `is_compared`.
-    pub fn warn(&self, topic: &str, warnings: &Warnings, is_used: impl Fn(&str) -> bool, is_compared: bool) {
+    pub fn warn(
+        &self,
+        topic: &str,
+        warnings: &Warnings,
+        is_used: impl Fn(&str) -> bool,
+        is_compared: bool,
+    ) {
         for (name, kind) in self.untyped.iter().filter(|(name, _)| is_compared && is_used(name)) {
             warnings.add(format!(
                 "{} of {topic} is compared as the text of its JSON; --typed makes it {kind}",
@@ -32,12 +38,19 @@ impl Caveats {
             ));
         }
         for (old, new) in self.renamed.iter().filter(|(old, _)| is_used(old)) {
-            warnings.add(format!("only old records of {topic} have {}; all have it as {}", quote(old), quote(new)));
+            warnings.add(format!(
+                "only old records of {topic} have {}; all have it as {}",
+                quote(old),
+                quote(new)
+            ));
         }
     }
 
     fn note_untyped(&mut self, name: &str, kind: Option<Type>) {
-        self.untyped.insert(name.to_owned(), kind.map_or_else(|| "decimal".to_owned(), |kind| kind.to_string()));
+        self.untyped.insert(
+            name.to_owned(),
+            kind.map_or_else(|| "decimal".to_owned(), |kind| kind.to_string()),
+        );
     }
 }
 
@@ -112,7 +125,9 @@ impl Inference {
     /// Returns whether the schema fixes the fields.
     fn declare(&mut self, decoder: &Decoder, codec: &Codec, message: Option<&str>) -> bool {
         let fields = |forms| match scalar_type(codec) {
-            Some(kind) if decoder.wraps_scalars() => Some(vec![TopField { name: VALUE.into(), former: None, kind }]),
+            Some(kind) if decoder.wraps_scalars() => {
+                Some(vec![TopField { name: VALUE.into(), former: None, kind }])
+            }
             _ => codec.fields(message, forms),
         };
         let Some(shown) = fields(decoder.forms()) else { return false };
@@ -123,14 +138,18 @@ impl Inference {
             for name in field.former.iter().chain([&field.name]) {
                 let Some(place) = self.place(position, name) else { continue };
                 self.fields[place].1.declare(field.kind, is_typed);
-                if Type::of_schema(field.kind, is_typed) == Some(Type::Text) && better != Some(Type::Text) {
+                if Type::of_schema(field.kind, is_typed) == Some(Type::Text)
+                    && better != Some(Type::Text)
+                {
                     self.caveats.note_untyped(name, better);
                 }
                 if typed.kind == FieldType::Uuid {
                     self.caveats.uuids.insert(name.clone());
                 }
             }
-            self.caveats.renamed.extend(field.former.clone().map(|former| (former, field.name.clone())));
+            self.caveats
+                .renamed
+                .extend(field.former.clone().map(|former| (former, field.name.clone())));
         }
         true
     }
@@ -170,7 +189,12 @@ impl Inference {
     }
 }
 
-async fn common_scalar(decoder: &Decoder, topic: &str, part: Part, records: &[ConsumedRecord]) -> Result<Option<Type>> {
+async fn common_scalar(
+    decoder: &Decoder,
+    topic: &str,
+    part: Part,
+    records: &[ConsumedRecord],
+) -> Result<Option<Type>> {
     let mut seen = None;
     for found in records.iter().filter(|found| part.readable(&found.record).is_some()) {
         let json = match decoder.part(topic, part, found).await {

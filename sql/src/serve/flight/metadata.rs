@@ -54,15 +54,23 @@ fn constant(command: Command) -> Result<RecordBatch> {
             facts.append(SqlInfo::SqlIdentifierQuoteChar, "\"");
             command.into_builder(&facts.build()?).build()?
         }
-        other => return Err(Kind::Unsupported.error(format!("{} is not supported", other.type_url()))),
+        other => {
+            return Err(Kind::Unsupported.error(format!("{} is not supported", other.type_url())));
+        }
     })
 }
 
-async fn tables(session: &Session, command: CommandGetTables, warnings: &Warnings) -> Result<RecordBatch> {
+async fn tables(
+    session: &Session,
+    command: CommandGetTables,
+    warnings: &Warnings,
+) -> Result<RecordBatch> {
     // A client that looks a table up by its name expects one, so other schemas are listed only on
     // request.
-    let schema =
-        SCHEMAS.into_iter().find(|known| command.db_schema_filter_pattern.as_deref() == Some(known)).unwrap_or(PUBLIC);
+    let schema = SCHEMAS
+        .into_iter()
+        .find(|known| command.db_schema_filter_pattern.as_deref() == Some(known))
+        .unwrap_or(PUBLIC);
     let mut names = CommandGetTables { include_schema: false, ..command.clone() }.into_builder();
     for name in session.source.readable_topics().await? {
         names.append(CATALOG, schema, name, TABLE_TYPE, &Schema::empty())?;
@@ -74,7 +82,13 @@ async fn tables(session: &Session, command: CommandGetTables, warnings: &Warning
     }
     let mut list = command.into_builder();
     for name in names["table_name"].as_string::<i32>().iter().flatten() {
-        match session.prepare(Query::new(format!("SELECT * FROM {schema}.{}", columns::quote(name))), warnings).await {
+        match session
+            .prepare(
+                Query::new(format!("SELECT * FROM {schema}.{}", columns::quote(name))),
+                warnings,
+            )
+            .await
+        {
             Err(error) if matches!(error.kind, Kind::Permission | Kind::UnknownTopic) => {}
             prepared => list.append(CATALOG, schema, name, TABLE_TYPE, &prepared?.schema)?,
         }

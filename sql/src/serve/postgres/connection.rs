@@ -18,7 +18,9 @@ use pgwire::messages::extendedquery::{
     Bind, BindComplete, CloseComplete, Describe, Execute, Parse, ParseComplete, PortalSuspended,
     TARGET_TYPE_BYTE_STATEMENT,
 };
-use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, ReadyForQuery, TransactionStatus};
+use pgwire::messages::response::{
+    CommandComplete, EmptyQueryResponse, ReadyForQuery, TransactionStatus,
+};
 use pgwire::messages::startup::ParameterStatus;
 use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend};
 use std::collections::HashMap;
@@ -73,7 +75,8 @@ impl<'a> Connection<'a> {
     pub fn new(wire: &'a mut Wire, session: Session, idle: &[String]) -> Connection<'a> {
         let (prepared, portals, warnings) = Default::default();
         let initial = session.settings.clone();
-        let connection = Connection { wire, session, initial, warnings, prepared, portals, transaction: None };
+        let connection =
+            Connection { wire, session, initial, warnings, prepared, portals, transaction: None };
         idle.iter().for_each(|name| connection.warn_of_setting(name));
         connection
     }
@@ -82,8 +85,8 @@ impl<'a> Connection<'a> {
         // After an error, the extended protocol skips all messages up to the next Sync.
         let mut has_failed = false;
         while let Some(message) = self.wire.receive().await? {
-            let is_last =
-                matches!(message, Frontend::Sync(_)) || (matches!(message, Frontend::Query(_)) && !has_failed);
+            let is_last = matches!(message, Frontend::Sync(_))
+                || (matches!(message, Frontend::Query(_)) && !has_failed);
             if matches!(message, Frontend::Terminate(_)) {
                 break;
             }
@@ -96,8 +99,11 @@ impl<'a> Connection<'a> {
             if is_last {
                 has_failed = false;
                 self.portals.retain(|_, portal| self.transaction.is_some() || portal.is_held);
-                let status =
-                    if self.transaction.is_some() { TransactionStatus::Transaction } else { TransactionStatus::Idle };
+                let status = if self.transaction.is_some() {
+                    TransactionStatus::Transaction
+                } else {
+                    TransactionStatus::Idle
+                };
                 self.wire.send(Backend::ReadyForQuery(ReadyForQuery::new(status))).await?;
             }
         }
@@ -158,9 +164,13 @@ impl<'a> Connection<'a> {
     /// The columns of a cursor, and whether it is binary.
     fn declared(&self, name: &str) -> Result<(SchemaRef, bool)> {
         let portal = self.portals.get(&Some(name.to_owned()));
-        let found = portal.and_then(|portal| Some((portal.cursor.as_ref()?, portal.encoder.as_ref()?)));
+        let found =
+            portal.and_then(|portal| Some((portal.cursor.as_ref()?, portal.encoder.as_ref()?)));
         let (cursor, encoder) = found.ok_or_else(|| unknown(&Some(name.to_owned())))?;
-        Ok((cursor.rows.schema.clone(), encoder.description().fields.iter().any(|field| field.format_code != 0)))
+        Ok((
+            cursor.rows.schema.clone(),
+            encoder.description().fields.iter().any(|field| field.format_code != 0),
+        ))
     }
 
     async fn parse(&mut self, parse: Parse) -> Result<()> {
@@ -171,24 +181,35 @@ impl<'a> Connection<'a> {
         };
         let known = |oid: &u32| Type::from_oid(*oid).filter(|found| *found != Type::UNKNOWN);
         let declared = Vec::from_iter(parse.type_oids.iter().map(known));
-        let has_rows = matches!(statement, Statement::Select(_) | Statement::Fetch(Fetch { is_move: false, .. }));
+        let has_rows = matches!(
+            statement,
+            Statement::Select(_) | Statement::Fetch(Fetch { is_move: false, .. })
+        );
         let (schema, implied) = match &mut statement {
             Statement::Select(Select::Query(query))
             | Statement::Declare(_, Select::Query(query), _)
             | Statement::Copy(Select::Query(query), _) => {
                 let zone = &self.session.settings.zone;
-                let types = declared.iter().map(|it| it.as_ref().map(|it| parameters::arrow_type(it, zone))).collect();
-                let prepared =
-                    self.wire.wait(self.session.prepare(query.clone().with_types(types), &self.warnings)).await?;
+                let types = declared
+                    .iter()
+                    .map(|it| it.as_ref().map(|it| parameters::arrow_type(it, zone)))
+                    .collect();
+                let prepared = self
+                    .wire
+                    .wait(self.session.prepare(query.clone().with_types(types), &self.warnings))
+                    .await?;
                 *query = prepared.query;
                 (Some(prepared.schema), prepared.parameters)
             }
-            Statement::Select(other) => (Some(self.open(other, &[]).await?.rows.schema), Vec::new()),
+            Statement::Select(other) => {
+                (Some(self.open(other, &[]).await?.rows.schema), Vec::new())
+            }
             Statement::Fetch(fetch) => (Some(self.declared(&fetch.cursor)?.0), Vec::new()),
             _ => (None, Vec::new()),
         };
         let parameter = |place: usize| {
-            let implied = implied.get(place).and_then(Option::as_ref).map(parameters::postgres_type);
+            let implied =
+                implied.get(place).and_then(Option::as_ref).map(parameters::postgres_type);
             declared.get(place).cloned().flatten().or(implied).unwrap_or(Type::TEXT)
         };
         let parameters = (0..declared.len().max(implied.len())).map(parameter).collect();
@@ -201,16 +222,25 @@ impl<'a> Connection<'a> {
     }
 
     async fn bind(&mut self, bind: Bind) -> Result<()> {
-        let prepared =
-            self.prepared.get(&bind.statement_name).ok_or_else(|| unknown_statement(&bind.statement_name))?;
-        let parameters = parameters::decode(&bind, &prepared.parameters, &self.session.settings.zone)?;
+        let prepared = self
+            .prepared
+            .get(&bind.statement_name)
+            .ok_or_else(|| unknown_statement(&bind.statement_name))?;
+        let parameters =
+            parameters::decode(&bind, &prepared.parameters, &self.session.settings.zone)?;
         // A cursor of this name may have been declared anew since.
         let schema = match &prepared.statement {
             Statement::Fetch(fetch) if !fetch.is_move => Some(self.declared(&fetch.cursor)?.0),
             _ => prepared.schema.clone(),
         };
-        let encoder = schema.map(|schema| self.encoder(&schema, &bind.result_column_format_codes)).transpose()?;
-        insert(&mut self.portals, bind.portal_name, Portal::new(prepared.statement.clone(), parameters, encoder))?;
+        let encoder = schema
+            .map(|schema| self.encoder(&schema, &bind.result_column_format_codes))
+            .transpose()?;
+        insert(
+            &mut self.portals,
+            bind.portal_name,
+            Portal::new(prepared.statement.clone(), parameters, encoder),
+        )?;
         self.wire.send(Backend::BindComplete(BindComplete::new())).await
     }
 
@@ -227,9 +257,18 @@ impl<'a> Connection<'a> {
                 .as_ref()
                 .map(Encoder::description)
         } else {
-            self.portals.get(&name).ok_or_else(|| unknown(&name))?.encoder.as_ref().map(Encoder::description)
+            self.portals
+                .get(&name)
+                .ok_or_else(|| unknown(&name))?
+                .encoder
+                .as_ref()
+                .map(Encoder::description)
         };
-        self.wire.send(description.map_or_else(|| Backend::NoData(NoData::new()), Backend::RowDescription)).await
+        self.wire
+            .send(
+                description.map_or_else(|| Backend::NoData(NoData::new()), Backend::RowDescription),
+            )
+            .await
     }
 
     async fn execute(&mut self, Execute { name, max_rows, .. }: Execute) -> Result<()> {
@@ -258,7 +297,9 @@ impl<'a> Connection<'a> {
                     Some(cursor) => cursor,
                     none => none.insert(self.open(select, &portal.parameters).await?),
                 };
-                let count = cursor.send(self.wire, encoder, most, |row| Some(Backend::DataRow(row))).await?;
+                let count = cursor
+                    .send(self.wire, encoder, most, |row| Some(Backend::DataRow(row)))
+                    .await?;
                 portal.is_open = count == most;
                 if portal.is_open {
                     self.send_warnings().await?;
@@ -283,7 +324,8 @@ impl<'a> Connection<'a> {
         let cursor = self.open(select, values).await?;
         let encoder = self.encoder(&cursor.rows.schema, &[options.is_binary.into()])?;
         let portal = Portal::new(Statement::Select(select.clone()), Vec::new(), Some(encoder));
-        let portal = Portal { cursor: Some(cursor), is_open: true, is_held: options.is_held, ..portal };
+        let portal =
+            Portal { cursor: Some(cursor), is_open: true, is_held: options.is_held, ..portal };
         insert(&mut self.portals, Some(name.to_owned()), portal)?;
         Ok("DECLARE CURSOR".to_owned())
     }
@@ -292,7 +334,8 @@ impl<'a> Connection<'a> {
     async fn fetch(&mut self, fetch: &Fetch, encoder: Option<&Encoder>) -> Result<String> {
         let name = Some(fetch.cursor.clone());
         let mut portal = self.portals.remove(&name).ok_or_else(|| unknown(&name))?;
-        let (cursor, own) = portal.cursor.as_mut().zip(portal.encoder.as_ref()).ok_or_else(|| unknown(&name))?;
+        let (cursor, own) =
+            portal.cursor.as_mut().zip(portal.encoder.as_ref()).ok_or_else(|| unknown(&name))?;
         let message = |row| encoder.map(|_| Backend::DataRow(row));
         let count = cursor.send(self.wire, encoder.unwrap_or(own), fetch.count, message).await?;
         portal.is_open = count == fetch.count;
@@ -303,10 +346,15 @@ impl<'a> Connection<'a> {
     async fn command(&mut self, command: &Command) -> Result<()> {
         let zone = self.session.settings.get(TIME_ZONE)?.to_owned();
         let tag = match command {
-            Command::Empty => return self.wire.send(Backend::EmptyQueryResponse(EmptyQueryResponse::new())).await,
+            Command::Empty => {
+                return self.wire.send(Backend::EmptyQueryResponse(EmptyQueryResponse::new())).await;
+            }
             Command::Begin(is_isolated) => {
                 if *is_isolated {
-                    self.warnings.add("a transaction isolates nothing here: each statement sees the log anew".into());
+                    self.warnings.add(
+                        "a transaction isolates nothing here: each statement sees the log anew"
+                            .into(),
+                    );
                 }
                 self.transaction.get_or_insert_with(|| Transaction::begin(&self.session.settings));
                 "BEGIN"
@@ -350,7 +398,9 @@ impl<'a> Connection<'a> {
         };
         let now = self.session.settings.get(TIME_ZONE)?.to_owned();
         if now != zone {
-            self.wire.send(Backend::ParameterStatus(ParameterStatus::new("TimeZone".into(), now))).await?;
+            self.wire
+                .send(Backend::ParameterStatus(ParameterStatus::new("TimeZone".into(), now)))
+                .await?;
         }
         self.complete(tag.to_owned()).await
     }
@@ -364,7 +414,9 @@ impl<'a> Connection<'a> {
     }
 
     fn set(&mut self, change: &Change) -> Result<()> {
-        if (change.is_local && self.transaction.is_none()) || !self.session.settings.apply(change, &self.initial)? {
+        if (change.is_local && self.transaction.is_none())
+            || !self.session.settings.apply(change, &self.initial)?
+        {
             self.warn_of_setting(&change.name);
         }
         if let Some(transaction) = self.transaction.as_mut()
@@ -381,7 +433,8 @@ impl<'a> Connection<'a> {
 
     async fn open(&mut self, select: &Select, parameters: &[ScalarValue]) -> Result<Cursor> {
         if self.portals.values().filter(|portal| portal.is_open).count() >= OPEN_MAX {
-            return Err(Kind::Memory.error(format!("a connection has at most {OPEN_MAX} cursors with rows left")));
+            return Err(Kind::Memory
+                .error(format!("a connection has at most {OPEN_MAX} cursors with rows left")));
         }
         self.session.settings.cursors = self.portals.keys().flatten().cloned().collect();
         let rows = select.clone().run(&self.session, parameters.to_vec(), &self.warnings);
@@ -403,16 +456,20 @@ impl<'a> Connection<'a> {
 
 fn insert<T>(named: &mut HashMap<Option<String>, T>, name: Option<String>, value: T) -> Result<()> {
     if named.len() >= NAMED_MAX && name.is_some() {
-        return Err(Kind::Memory.error(format!("a connection has at most {NAMED_MAX} prepared statements or portals")));
+        return Err(Kind::Memory.error(format!(
+            "a connection has at most {NAMED_MAX} prepared statements or portals"
+        )));
     }
     named.insert(name, value);
     Ok(())
 }
 
 fn unknown(name: &Option<String>) -> crate::error::Error {
-    Kind::UnknownCursor.error(format!("there is no portal or cursor {:?}", name.as_deref().unwrap_or_default()))
+    Kind::UnknownCursor
+        .error(format!("there is no portal or cursor {:?}", name.as_deref().unwrap_or_default()))
 }
 
 fn unknown_statement(name: &Option<String>) -> crate::error::Error {
-    Kind::UnknownStatement.error(format!("there is no prepared statement {:?}", name.as_deref().unwrap_or_default()))
+    Kind::UnknownStatement
+        .error(format!("there is no prepared statement {:?}", name.as_deref().unwrap_or_default()))
 }

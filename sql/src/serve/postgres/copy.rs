@@ -31,10 +31,14 @@ impl Copy {
         let rest = script::after(sql, "copy").unwrap_or_default();
         let target = rest.to_ascii_lowercase().rfind("stdout").map(|at| rest.split_at(at));
         let parts = target.and_then(|(before, after)| {
-            let (source, to) = before.trim_end().split_at_checked(before.trim_end().len().checked_sub(2)?)?;
+            let (source, to) =
+                before.trim_end().split_at_checked(before.trim_end().len().checked_sub(2)?)?;
             to.eq_ignore_ascii_case("to").then(|| (source.trim(), &after["stdout".len()..]))
         });
-        let refusal = || Kind::Write.error("the statement is refused: SQL is read-only, and COPY works only TO STDOUT");
+        let refusal = || {
+            Kind::Write
+                .error("the statement is refused: SQL is read-only, and COPY works only TO STDOUT")
+        };
         let (source, options) = parts.ok_or_else(refusal)?;
         let query = match source.strip_suffix(')').and_then(|open| open.split_once('(')) {
             Some(("", query)) => query.to_owned(),
@@ -53,7 +57,9 @@ impl Copy {
                 _ => None,
             };
             match (option, word.trim_matches(['\'', '"']), text) {
-                ("delimiter", _, Some(text)) if text.len() == 1 => copy.delimiter = text.bytes().next(),
+                ("delimiter", _, Some(text)) if text.len() == 1 => {
+                    copy.delimiter = text.bytes().next()
+                }
                 ("null", _, Some(text)) => copy.null = Some(text.clone()),
                 ("header", "false" | "off" | "0", _) => copy.has_header = false,
                 ("header", "true" | "on" | "1", _) | ("encoding", "utf8" | "utf-8", _) => {}
@@ -63,7 +69,8 @@ impl Copy {
                 (_, "binary", _) => copy.is_binary = true,
                 (
                     _,
-                    name @ ("format" | "header" | "delimiter" | "null" | "encoding" | "force_quote" | "force"),
+                    name @ ("format" | "header" | "delimiter" | "null" | "encoding" | "force_quote"
+                    | "force"),
                     None,
                 ) => {
                     copy.has_header |= name == "header";
@@ -79,7 +86,9 @@ impl Copy {
     pub fn header<'a>(&self, names: impl Iterator<Item = &'a str>) -> Vec<u8> {
         match self {
             Copy { is_binary: true, .. } => BINARY_HEADER.to_vec(),
-            Copy { has_header: true, .. } => self.line(names.map(|name| Some(name.as_bytes().to_vec().into()))),
+            Copy { has_header: true, .. } => {
+                self.line(names.map(|name| Some(name.as_bytes().to_vec().into())))
+            }
             _ => Vec::new(),
         }
     }
@@ -89,7 +98,9 @@ impl Copy {
             return [&field_count.to_be_bytes()[..], &data].concat();
         }
         self.line(
-            (0..field_count).map(|_| usize::try_from(data.get_i32()).ok().map(|length| data.copy_to_bytes(length))),
+            (0..field_count).map(|_| {
+                usize::try_from(data.get_i32()).ok().map(|length| data.copy_to_bytes(length))
+            }),
         )
     }
 
@@ -102,12 +113,19 @@ impl Copy {
             line.extend((place > 0).then_some(delimiter));
             match cell {
                 None => line.put_slice(null),
-                Some(cell) if !self.is_csv => cell.iter().for_each(|byte| escape(*byte, delimiter, &mut line)),
-                Some(cell) if self.quotes_all || cell == null || cell == b"\\."[..] || cell.iter().any(is_special) => {
+                Some(cell) if !self.is_csv => {
+                    cell.iter().for_each(|byte| escape(*byte, delimiter, &mut line))
+                }
+                Some(cell)
+                    if self.quotes_all
+                        || cell == null
+                        || cell == b"\\."[..]
+                        || cell.iter().any(is_special) =>
+                {
                     line.push(b'"');
-                    line.extend(
-                        cell.iter().flat_map(|byte| std::iter::repeat_n(*byte, 1 + usize::from(*byte == b'"'))),
-                    );
+                    line.extend(cell.iter().flat_map(|byte| {
+                        std::iter::repeat_n(*byte, 1 + usize::from(*byte == b'"'))
+                    }));
                     line.push(b'"');
                 }
                 Some(cell) => line.put_slice(&cell),

@@ -54,15 +54,22 @@ impl Cursor {
     pub async fn copy(&mut self, wire: &mut Wire, encoder: &Encoder, copy: &Copy) -> Result<u64> {
         let data = |bytes: Vec<u8>| Backend::CopyData(CopyData::new(bytes.into()));
         let formats = vec![i16::from(copy.is_binary); self.rows.schema.fields().len()];
-        wire.send(Backend::CopyOutResponse(CopyOutResponse::new(copy.is_binary.into(), formats.len() as i16, formats)))
-            .await?;
-        let mut header = copy.header(self.rows.schema.fields().iter().map(|field| field.name().as_str()));
+        wire.send(Backend::CopyOutResponse(CopyOutResponse::new(
+            copy.is_binary.into(),
+            formats.len() as i16,
+            formats,
+        )))
+        .await?;
+        let mut header =
+            copy.header(self.rows.schema.fields().iter().map(|field| field.name().as_str()));
         if !copy.is_binary && !header.is_empty() {
             wire.send(data(std::mem::take(&mut header))).await?;
         }
         // Readers expect the binary header in the message of the first row.
         let count = self
-            .send(wire, encoder, u64::MAX, |row| Some(data([std::mem::take(&mut header), copy.row(row)].concat())))
+            .send(wire, encoder, u64::MAX, |row| {
+                Some(data([std::mem::take(&mut header), copy.row(row)].concat()))
+            })
             .await?;
         if copy.is_binary {
             wire.send(data([&header, BINARY_TRAILER].concat())).await?;

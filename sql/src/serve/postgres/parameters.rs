@@ -24,7 +24,9 @@ pub fn arrow_type(postgres: &Type, zone: &Zone) -> DataType {
         // Drivers choose the smallest type for a number, in which arithmetic would overflow.
         Type::INT2 | Type::INT4 | Type::OID => DataType::Int64,
         Type::NUMERIC => text::NUMERIC,
-        _ if let Some(item) = values::item_type(postgres) => DataType::new_list(arrow_type(&item, zone), true),
+        _ if let Some(item) = values::item_type(postgres) => {
+            DataType::new_list(arrow_type(&item, zone), true)
+        }
         _ => values::arrow_type(postgres, zone).unwrap_or(DataType::Utf8),
     }
 }
@@ -42,30 +44,50 @@ pub fn decode(bind: &Bind, types: &[Type], zone: &Zone) -> Result<Vec<ScalarValu
     let given = bind.parameters.len();
     let needed = types.len();
     if given != needed {
-        return Err(Kind::Protocol.error(format!("the statement has {needed} parameters, and got {given}")));
+        return Err(
+            Kind::Protocol.error(format!("the statement has {needed} parameters, and got {given}"))
+        );
     }
     let are_binary = values::are_binary(&bind.parameter_format_codes, needed)?;
     let one = |place: usize| {
-        let value = value(bind.parameters[place].as_deref(), &types[place], are_binary[place], zone);
+        let value =
+            value(bind.parameters[place].as_deref(), &types[place], are_binary[place], zone);
         let is_time = [Type::DATE, Type::TIMESTAMP, Type::TIMESTAMPTZ].contains(&types[place]);
-        let hint = if is_time { "; it is invalid, or infinity, which is not supported" } else { "" };
-        value.ok_or_else(|| Kind::Misfit.error(format!("can't read ${} as {}{hint}", place + 1, types[place])))
+        let hint =
+            if is_time { "; it is invalid, or infinity, which is not supported" } else { "" };
+        value.ok_or_else(|| {
+            Kind::Misfit.error(format!("can't read ${} as {}{hint}", place + 1, types[place]))
+        })
     };
     (0..needed).map(one).collect()
 }
 
-fn value(bytes: Option<&[u8]>, postgres: &Type, is_binary: bool, zone: &Zone) -> Option<ScalarValue> {
-    let Some(bytes) = bytes else { return ScalarValue::try_new_null(&arrow_type(postgres, zone)).ok() };
+fn value(
+    bytes: Option<&[u8]>,
+    postgres: &Type,
+    is_binary: bool,
+    zone: &Zone,
+) -> Option<ScalarValue> {
+    let Some(bytes) = bytes else {
+        return ScalarValue::try_new_null(&arrow_type(postgres, zone)).ok();
+    };
     if let Some(item) = values::item_type(postgres) {
-        let as_bytes =
-            |items: Vec<Option<String>>| items.into_iter().map(|item| item.map(String::into_bytes)).collect();
-        let items =
-            if is_binary { binary_items(bytes)? } else { text::items(str::from_utf8(bytes).ok()?).map(as_bytes)? };
+        let as_bytes = |items: Vec<Option<String>>| {
+            items.into_iter().map(|item| item.map(String::into_bytes)).collect()
+        };
+        let items = if is_binary {
+            binary_items(bytes)?
+        } else {
+            text::items(str::from_utf8(bytes).ok()?).map(as_bytes)?
+        };
         let items = items.iter().map(|bytes| value(bytes.as_deref(), &item, is_binary, zone));
         return list(items.collect::<Option<_>>()?, arrow_type(&item, zone));
     }
-    let value =
-        if is_binary { from_binary(bytes, postgres)? } else { from_text(str::from_utf8(bytes).ok()?, postgres, zone)? };
+    let value = if is_binary {
+        from_binary(bytes, postgres)?
+    } else {
+        from_text(str::from_utf8(bytes).ok()?, postgres, zone)?
+    };
     if *postgres != Type::NUMERIC {
         return value.cast_to(&arrow_type(postgres, zone)).ok();
     }
@@ -75,7 +97,9 @@ fn value(bytes: Option<&[u8]>, postgres: &Type, is_binary: bool, zone: &Zone) ->
     let scale = if is_binary {
         usize::from((&bytes[6..]).get_u16())
     } else {
-        text.split_once('.').filter(|(_, digits)| !digits.contains(['e', 'E'])).map_or(0, |(_, digits)| digits.len())
+        text.split_once('.')
+            .filter(|(_, digits)| !digits.contains(['e', 'E']))
+            .map_or(0, |(_, digits)| digits.len())
     };
     if let Ok(scale @ ..=ZEROS_SCALE_MAX) = u8::try_from(scale)
         && let Some(units) = exact.in_decimal(DIGITS_MAX, scale)
@@ -87,9 +111,11 @@ fn value(bytes: Option<&[u8]>, postgres: &Type, is_binary: bool, zone: &Zone) ->
 
 /// Decimals get the scale of the finest.
 fn list(items: Vec<ScalarValue>, usual: DataType) -> Option<ScalarValue> {
-    let scale =
-        |item: &ScalarValue| if let ScalarValue::Decimal128(Some(_), _, scale) = item { Some(*scale) } else { None };
-    let common = items.iter().filter_map(scale).max().map_or(usual, |scale| DataType::Decimal128(38, scale));
+    let scale = |item: &ScalarValue| {
+        if let ScalarValue::Decimal128(Some(_), _, scale) = item { Some(*scale) } else { None }
+    };
+    let common =
+        items.iter().filter_map(scale).max().map_or(usual, |scale| DataType::Decimal128(38, scale));
     let items = items.iter().map(|item| item.cast_to(&common).ok()).collect::<Option<Vec<_>>>()?;
     Some(ScalarValue::List(ScalarValue::new_list_nullable(&items, &common)))
 }
@@ -118,12 +144,13 @@ fn from_text(text: &str, postgres: &Type, zone: &Zone) -> Option<ScalarValue> {
         (&Type::TIMESTAMP, Some(time)) => times::micros(time.local).into(),
         (&Type::TIMESTAMPTZ, Some(time)) => time.instant(zone).into(),
         (&Type::TIME, _) => text.split(['+', '-']).next()?.into(),
-        (&Type::BYTEA, _) => {
-            ScalarValue::Binary(Some(Vec::from_sql_text(postgres, text.as_bytes(), &FormatOptions::default()).ok()?))
-        }
-        (&Type::UUID, _) => {
-            from_binary(&u128::from_str_radix(&text.replace('-', ""), 16).ok()?.to_be_bytes(), postgres)?
-        }
+        (&Type::BYTEA, _) => ScalarValue::Binary(Some(
+            Vec::from_sql_text(postgres, text.as_bytes(), &FormatOptions::default()).ok()?,
+        )),
+        (&Type::UUID, _) => from_binary(
+            &u128::from_str_radix(&text.replace('-', ""), 16).ok()?.to_be_bytes(),
+            postgres,
+        )?,
         (&Type::INTERVAL, _) => ScalarValue::IntervalMonthDayNano(Some(parse_interval(text).ok()?)),
         _ => text.into(),
     })
@@ -141,7 +168,9 @@ fn from_binary(mut bytes: &[u8], postgres: &Type) -> Option<ScalarValue> {
         (&Type::FLOAT4, 4) => bytes.get_f32().into(),
         (&Type::FLOAT8, 8) => bytes.get_f64().into(),
         (&Type::DATE, 4) => bytes.get_i32().checked_add(EPOCH_DAYS)?.into(),
-        (&Type::TIMESTAMP | &Type::TIMESTAMPTZ, 8) => bytes.get_i64().checked_add(EPOCH_MICROS)?.into(),
+        (&Type::TIMESTAMP | &Type::TIMESTAMPTZ, 8) => {
+            bytes.get_i64().checked_add(EPOCH_MICROS)?.into()
+        }
         (&Type::INTERVAL, 16) => {
             let micros = bytes.get_i64();
             let days = bytes.get_i32();

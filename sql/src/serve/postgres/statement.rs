@@ -107,7 +107,8 @@ impl Statement {
                 Command::Set(change, if verb == "set" { "SET" } else { "RESET" })
             }
             ["copy", ..] => {
-                return Copy::parse(sql).map(|(query, copy)| Statement::Copy(Select::Query(Query::new(query)), copy));
+                return Copy::parse(sql)
+                    .map(|(query, copy)| Statement::Copy(Select::Query(Query::new(query)), copy));
             }
             ["declare", ..] => return declare(sql, &all),
             ["fetch" | "move", .., _] => return fetch(&words, last_name()).map(Statement::Fetch),
@@ -125,15 +126,18 @@ impl Statement {
 
 fn declare(sql: &str, words: &Words) -> Result<Statement> {
     let parts = words.name(1).zip(words.find_run(&["for"])).zip(script::after(sql, "for"));
-    let ((name, end), query) = parts.ok_or_else(|| Kind::Syntax.error("write DECLARE name CURSOR FOR query"))?;
+    let ((name, end), query) =
+        parts.ok_or_else(|| Kind::Syntax.error("write DECLARE name CURSOR FOR query"))?;
     let is_set = |run: &[&str]| words.find_run(run).is_some_and(|at| (2..end).contains(&at));
-    let options = CursorOptions { is_binary: is_set(&["binary"]), is_held: is_set(&["with", "hold"]) };
+    let options =
+        CursorOptions { is_binary: is_set(&["binary"]), is_held: is_set(&["with", "hold"]) };
     Ok(Statement::Declare(name, Select::Query(Query::new(query)), options))
 }
 
 fn fetch(words: &[&str], cursor: Option<String>) -> Result<Fetch> {
     let direction = &words[1..words.len() - 1];
-    let direction = direction.strip_suffix(&["from"]).or(direction.strip_suffix(&["in"])).unwrap_or(direction);
+    let direction =
+        direction.strip_suffix(&["from"]).or(direction.strip_suffix(&["in"])).unwrap_or(direction);
     let count = match direction.strip_prefix(&["forward"]).unwrap_or(direction) {
         [] | ["next"] => Some(1),
         ["all"] => Some(u64::MAX),
@@ -141,7 +145,9 @@ fn fetch(words: &[&str], cursor: Option<String>) -> Result<Fetch> {
         _ => None,
     };
     let (cursor, count) = cursor.zip(count).ok_or_else(|| {
-        Kind::Unsupported.error("a cursor only goes forward").with_advice("write FETCH FORWARD 100 FROM name")
+        Kind::Unsupported
+            .error("a cursor only goes forward")
+            .with_advice("write FETCH FORWARD 100 FROM name")
     })?;
     Ok(Fetch { cursor, count, is_move: words[0] == "move" })
 }
@@ -151,28 +157,41 @@ fn show(name: &str, settings: &Settings) -> Result<RecordBatch> {
         "time_zone" => TIME_ZONE,
         "transaction_isolation_level" => "transaction_isolation",
         "all" => {
-            return Ok(texts(["name", "setting"], settings.all().map(|(name, value)| [name.into(), value.into()])));
+            return Ok(texts(
+                ["name", "setting"],
+                settings.all().map(|(name, value)| [name.into(), value.into()]),
+            ));
         }
         name => name,
     };
-    let heading = ["TimeZone", "DateStyle", "IntervalStyle"].into_iter().find(|it| it.eq_ignore_ascii_case(name));
+    let heading = ["TimeZone", "DateStyle", "IntervalStyle"]
+        .into_iter()
+        .find(|it| it.eq_ignore_ascii_case(name));
     Ok(texts([heading.unwrap_or(name)], [[settings.get(name)?.to_owned()]]))
 }
 
 fn recognise(all: &Words, words: &[&str]) -> Option<Select> {
     let lists = |table, alias| {
-        all.has_run(&["information_schema", ".", table]) && all.has_run(&["as", alias]) && all.has_any(&["quote_ident"])
+        all.has_run(&["information_schema", ".", table])
+            && all.has_run(&["as", alias])
+            && all.has_any(&["quote_ident"])
     };
     // The first text after a run of words.
     let text_after = |run: &[&str]| {
         let mut tokens = all.tokens[all.find_run(run)?..].iter();
-        tokens.find_map(|token| if let Token::SingleQuotedString(text) = token { Some(text.clone()) } else { None })
+        tokens.find_map(|token| {
+            if let Token::SingleQuotedString(text) = token { Some(text.clone()) } else { None }
+        })
     };
     Some(match words {
         // Pools call it when they take a connection back.
-        ["select", name @ "pg_advisory_unlock_all", "(", ")"] => Select::Constant(texts([*name], [[String::new()]])),
+        ["select", name @ "pg_advisory_unlock_all", "(", ")"] => {
+            Select::Constant(texts([*name], [[String::new()]]))
+        }
         ["with", "recursive", "typeinfo_tree", ..] => Select::Query(Query::new(ARRAY_TYPES)),
-        _ if lists("schemata", "\"name\"") => Select::Constant(texts(["name"], SCHEMAS.map(|name| [name.into()]))),
+        _ if lists("schemata", "\"name\"") => {
+            Select::Constant(texts(["name"], SCHEMAS.map(|name| [name.into()])))
+        }
         _ if lists("tables", "\"table\"") => Select::Tables,
         _ if lists("columns", "\"column\"") => Select::Columns(text_after(&["table_name"])?),
         _ => return None,
@@ -180,19 +199,31 @@ fn recognise(all: &Words, words: &[&str]) -> Option<Select> {
 }
 
 impl Select {
-    pub async fn run(self, session: &Session, parameters: Vec<ScalarValue>, warnings: &Warnings) -> Result<Rows> {
+    pub async fn run(
+        self,
+        session: &Session,
+        parameters: Vec<ScalarValue>,
+        warnings: &Warnings,
+    ) -> Result<Rows> {
         Ok(Rows::of(match self {
             Select::Query(query) => return session.run(query, parameters, warnings).await,
             Select::Show(name) => show(&name, &session.settings)?,
             Select::Constant(batch) => batch,
-            Select::Tables => {
-                texts(["table"], session.source.readable_topics().await?.iter().map(|name| [quote(name)]))
-            }
+            Select::Tables => texts(
+                ["table"],
+                session.source.readable_topics().await?.iter().map(|name| [quote(name)]),
+            ),
             Select::Columns(table) => {
-                let schema = session.prepare(Query::new(format!("select * from {table}")), warnings).await?.schema;
+                let schema = session
+                    .prepare(Query::new(format!("select * from {table}")), warnings)
+                    .await?
+                    .schema;
                 texts(
                     ["column", "type"],
-                    schema.fields().iter().map(|field| [quote(field.name()), types::long_name(field.data_type())]),
+                    schema
+                        .fields()
+                        .iter()
+                        .map(|field| [quote(field.name()), types::long_name(field.data_type())]),
                 )
             }
         }))

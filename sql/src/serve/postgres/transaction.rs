@@ -21,7 +21,11 @@ struct Savepoint {
 
 impl Transaction {
     pub fn begin(current: &Settings) -> Transaction {
-        Transaction { at_commit: current.clone(), at_rollback: current.clone(), savepoints: VecDeque::new() }
+        Transaction {
+            at_commit: current.clone(),
+            at_rollback: current.clone(),
+            savepoints: VecDeque::new(),
+        }
     }
 
     pub fn save(&mut self, name: &Option<String>, current: &Settings) {
@@ -48,8 +52,10 @@ impl Transaction {
     }
 
     fn find(&self, name: &Option<String>) -> Result<usize> {
-        let missing =
-            || Kind::UnknownSavepoint.error(format!("there is no savepoint {:?}", name.as_deref().unwrap_or_default()));
+        let missing = || {
+            Kind::UnknownSavepoint
+                .error(format!("there is no savepoint {:?}", name.as_deref().unwrap_or_default()))
+        };
         self.savepoints.iter().rposition(|savepoint| savepoint.name == *name).ok_or_else(missing)
     }
 }

@@ -10,8 +10,9 @@ use crate::records::warnings::Warnings;
 use bytes::{BufMut, BytesMut};
 use datafusion::arrow::array::{Array, ArrayRef, AsArray, IntervalMonthDayNanoArray, RecordBatch};
 use datafusion::arrow::datatypes::{
-    DataType, Date32Type, DurationMicrosecondType, Float32Type, Float64Type, Int16Type, Int32Type, Int64Type,
-    IntervalMonthDayNanoType, IntervalUnit, Schema, Time64MicrosecondType, TimeUnit, TimestampMicrosecondType,
+    DataType, Date32Type, DurationMicrosecondType, Float32Type, Float64Type, Int16Type, Int32Type,
+    Int64Type, IntervalMonthDayNanoType, IntervalUnit, Schema, Time64MicrosecondType, TimeUnit,
+    TimestampMicrosecondType,
 };
 use pgwire::api::Type;
 use pgwire::messages::data::{DataRow, FORMAT_CODE_BINARY, FieldDescription, RowDescription};
@@ -51,8 +52,13 @@ pub fn arrow_type(postgres: &Type, zone: &Zone) -> Option<DataType> {
 pub fn are_binary(codes: &[i16], count: usize) -> Result<Vec<bool>> {
     match codes {
         [] | [_] => Ok(vec![codes == [FORMAT_CODE_BINARY]; count]),
-        _ if codes.len() == count => Ok(codes.iter().map(|code| *code == FORMAT_CODE_BINARY).collect()),
-        _ => Err(Kind::Protocol.error(format!("there are {} formats for {count} values", codes.len()))),
+        _ if codes.len() == count => {
+            Ok(codes.iter().map(|code| *code == FORMAT_CODE_BINARY).collect())
+        }
+        _ => {
+            Err(Kind::Protocol
+                .error(format!("there are {} formats for {count} values", codes.len())))
+        }
     }
 }
 
@@ -71,24 +77,46 @@ struct Column {
 }
 
 impl Encoder {
-    pub fn new(schema: &Schema, format_codes: &[i16], zone: &Zone, warnings: &Warnings) -> Result<Encoder> {
-        i16::try_from(schema.fields().len()).map_err(|_| Kind::Unsupported.error("the result has too many columns"))?;
+    pub fn new(
+        schema: &Schema,
+        format_codes: &[i16],
+        zone: &Zone,
+        warnings: &Warnings,
+    ) -> Result<Encoder> {
+        i16::try_from(schema.fields().len())
+            .map_err(|_| Kind::Unsupported.error("the result has too many columns"))?;
         let columns =
-            schema.fields().iter().zip(are_binary(format_codes, schema.fields().len())?).map(|(field, is_binary)| {
-                Column { name: without_nul(field.name()), postgres: types::of(field.data_type()), is_binary }
-            });
+            schema.fields().iter().zip(are_binary(format_codes, schema.fields().len())?).map(
+                |(field, is_binary)| Column {
+                    name: without_nul(field.name()),
+                    postgres: types::of(field.data_type()),
+                    is_binary,
+                },
+            );
         Ok(Encoder { columns: columns.collect(), zone: zone.clone(), warnings: warnings.clone() })
     }
 
     pub fn description(&self) -> RowDescription {
-        let field =
-            |it: &Column| FieldDescription::new(it.name.clone(), 0, 0, it.postgres.oid(), -1, -1, it.is_binary.into());
+        let field = |it: &Column| {
+            FieldDescription::new(
+                it.name.clone(),
+                0,
+                0,
+                it.postgres.oid(),
+                -1,
+                -1,
+                it.is_binary.into(),
+            )
+        };
         RowDescription::new(self.columns.iter().map(field).collect())
     }
 
     pub fn encode(&self, batch: &RecordBatch) -> Result<Vec<DataRow>> {
-        let arrays =
-            batch.columns().iter().zip(&self.columns).map(|(array, column)| self.conform(array, &column.postgres));
+        let arrays = batch
+            .columns()
+            .iter()
+            .zip(&self.columns)
+            .map(|(array, column)| self.conform(array, &column.postgres));
         let arrays = arrays.collect::<Result<Vec<_>>>()?;
         let mut out = BytesMut::new();
         let encode_row = |row| {
@@ -109,7 +137,9 @@ impl Encoder {
                 Ok(Arc::new(intervals))
             }
             (from, Some(to))
-                if to.is_integer() && !from.is_integer() && cast(&cast(array, &to)?, from)? != Arc::clone(array) =>
+                if to.is_integer()
+                    && !from.is_integer()
+                    && cast(&cast(array, &to)?, from)? != Arc::clone(array) =>
             {
                 Err(Kind::Data
                     .error("a parameter has made an integer column fractional")
@@ -121,7 +151,14 @@ impl Encoder {
     }
 
     /// Appends a value after its length.
-    fn put(&self, array: &ArrayRef, row: usize, postgres: &Type, is_binary: bool, out: &mut BytesMut) -> Result<()> {
+    fn put(
+        &self,
+        array: &ArrayRef,
+        row: usize,
+        postgres: &Type,
+        is_binary: bool,
+        out: &mut BytesMut,
+    ) -> Result<()> {
         // The length of NULL, until a value replaces it.
         out.put_i32(-1);
         if array.is_null(row) {
@@ -132,11 +169,16 @@ impl Encoder {
             (_, Some((list, item))) if is_binary => self.put_array(&list.value(row), &item, out)?,
             (&Type::NUMERIC, _) if is_binary && array.data_type().is_floating() => {
                 put_numeric(
-                    &cast(&array.slice(row, 1), &DataType::Float64)?.as_primitive::<Float64Type>().value(0).to_string(),
+                    &cast(&array.slice(row, 1), &DataType::Float64)?
+                        .as_primitive::<Float64Type>()
+                        .value(0)
+                        .to_string(),
                     out,
                 )?;
             }
-            (&Type::NUMERIC, _) if is_binary => put_numeric(&text::of(array, row, &self.zone)?, out)?,
+            (&Type::NUMERIC, _) if is_binary => {
+                put_numeric(&text::of(array, row, &self.zone)?, out)?
+            }
             _ if is_binary && *postgres != Type::TEXT => put_binary(array, row, out)?,
             _ => self.put_text(&text::of(array, row, &self.zone)?, out),
         }
@@ -150,8 +192,10 @@ impl Encoder {
         if !text.contains('\0') {
             return out.put_slice(text.as_bytes());
         }
-        self.warnings
-            .add("PostgreSQL's text can't have a zero byte, so it is sent as U+FFFD; ::bytea keeps it".to_owned());
+        self.warnings.add(
+            "PostgreSQL's text can't have a zero byte, so it is sent as U+FFFD; ::bytea keeps it"
+                .to_owned(),
+        );
         out.put_slice(without_nul(text).as_bytes());
     }
 
@@ -177,10 +221,19 @@ fn put_binary(array: &dyn Array, row: usize, out: &mut BytesMut) -> Result<()> {
         DataType::Float32 => out.put_f32(array.as_primitive::<Float32Type>().value(row)),
         DataType::Float64 => out.put_f64(array.as_primitive::<Float64Type>().value(row)),
         DataType::Binary => out.put_slice(array.as_binary::<i32>().value(row)),
-        DataType::Date32 => out.put_i32(array.as_primitive::<Date32Type>().value(row).saturating_sub(EPOCH_DAYS)),
-        DataType::Time64(_) => out.put_i64(array.as_primitive::<Time64MicrosecondType>().value(row)),
+        DataType::Date32 => {
+            out.put_i32(array.as_primitive::<Date32Type>().value(row).saturating_sub(EPOCH_DAYS))
+        }
+        DataType::Time64(_) => {
+            out.put_i64(array.as_primitive::<Time64MicrosecondType>().value(row))
+        }
         DataType::Timestamp(..) => {
-            out.put_i64(array.as_primitive::<TimestampMicrosecondType>().value(row).saturating_sub(EPOCH_MICROS));
+            out.put_i64(
+                array
+                    .as_primitive::<TimestampMicrosecondType>()
+                    .value(row)
+                    .saturating_sub(EPOCH_MICROS),
+            );
         }
         DataType::Interval(_) => {
             let interval = array.as_primitive::<IntervalMonthDayNanoType>().value(row);
@@ -203,8 +256,10 @@ fn put_numeric(decimal: &str, out: &mut BytesMut) -> Result<()> {
     let before = whole.len().next_multiple_of(4);
     let after = fraction.len().next_multiple_of(4);
     let padded = format!("{whole:0>before$}{fraction:0<after$}");
-    let groups =
-        padded.as_bytes().chunks(4).map(|group| group.iter().fold(0, |sum, digit| sum * 10 + u16::from(digit - b'0')));
+    let groups = padded
+        .as_bytes()
+        .chunks(4)
+        .map(|group| group.iter().fold(0, |sum, digit| sum * 10 + u16::from(digit - b'0')));
     let digits = Vec::from_iter(groups.skip_while(|digit| *digit == 0));
     out.put_u16(digits.len() as u16);
     out.put_i16(if digits.is_empty() { 0 } else { digits.len() as i16 - (after / 4) as i16 - 1 });

@@ -58,7 +58,10 @@ impl Wire {
     }
 
     pub async fn send_error(&mut self, error: &Error) -> Result<()> {
-        self.send(Backend::ErrorResponse(info("ERROR", sql_state(error.kind), &error.message).into())).await
+        self.send(Backend::ErrorResponse(
+            info("ERROR", sql_state(error.kind), &error.message).into(),
+        ))
+        .await
     }
 
     pub async fn send_warning(&mut self, text: &str) -> Result<()> {
@@ -67,7 +70,8 @@ impl Wire {
 
     pub async fn close(mut self, error: Option<Error>) -> Result<()> {
         if let Some(Error { kind, message }) = error {
-            self.send(Backend::ErrorResponse(info("FATAL", sql_state(kind), &message).into())).await?;
+            self.send(Backend::ErrorResponse(info("FATAL", sql_state(kind), &message).into()))
+                .await?;
         }
         Ok(self.socket.close().await?)
     }
@@ -91,9 +95,9 @@ impl Wire {
 
 async fn read(socket: &mut Socket) -> Result<Option<Frontend>> {
     std::future::poll_fn(|context| match socket.poll_next_unpin(context) {
-        Poll::Pending if socket.read_buffer().len() > MESSAGE_BYTES_MAX => {
-            Poll::Ready(Err(Kind::Protocol.error(format!("a message has more than {MESSAGE_BYTES_MAX} bytes"))))
-        }
+        Poll::Pending if socket.read_buffer().len() > MESSAGE_BYTES_MAX => Poll::Ready(Err(
+            Kind::Protocol.error(format!("a message has more than {MESSAGE_BYTES_MAX} bytes")),
+        )),
         polled => polled.map(|message| Ok(message.transpose()?)),
     })
     .await

@@ -48,7 +48,8 @@ impl Brokers {
         env: &[(String, String)],
     ) -> Brokers {
         let nodes = NODES.map(|name| NodeOptions::new(folder, name));
-        let members = nodes.each_ref().map(|node| format!("{}={}", node.name, node.peer_address())).join(",");
+        let members =
+            nodes.each_ref().map(|node| format!("{}={}", node.name, node.peer_address())).join(",");
         let start = |node: NodeOptions| {
             let mut command = tied_command(binary);
             command.args(node.args()).args(["--initial-cluster", &members]);
@@ -64,14 +65,20 @@ impl Brokers {
     }
 
     /// Each broker is a controller too. Apart from deleting files soon, they have Kafka's defaults.
-    pub fn kafka_with(folder: &Path, tls: Option<&Tls>, env: &[(String, String)]) -> Result<Brokers> {
+    pub fn kafka_with(
+        folder: &Path,
+        tls: Option<&Tls>,
+        env: &[(String, String)],
+    ) -> Result<Brokers> {
         let protocol = if tls.is_some() { "SSL" } else { "PLAINTEXT" };
         std::fs::create_dir_all(folder)?;
         let nodes = [1, 2, 3].map(|id| (id, ports::free(), ports::free()));
-        let voters = nodes.map(|(id, _, controller)| format!("{id}@127.0.0.1:{controller}")).join(",");
+        let voters =
+            nodes.map(|(id, _, controller)| format!("{id}@127.0.0.1:{controller}")).join(",");
         let (java, mut brokers) = (programs::java_arguments()?, Vec::new());
         for (id, port, controller) in nodes {
-            let (data, file) = (folder.join(format!("n{id}")), folder.join(format!("{id}.properties")));
+            let (data, file) =
+                (folder.join(format!("n{id}")), folder.join(format!("{id}.properties")));
             let settings = format!(
                 "process.roles=broker,controller\nnode.id={id}\nlog.dirs={}\n\
                  listeners={protocol}://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n\
@@ -84,7 +91,13 @@ impl Brokers {
                 tls.map(|tls| tls.java_settings(&format!("n{id}"))).unwrap_or_default(),
             );
             std::fs::write(&file, settings)?;
-            let format = ["kafka.tools.StorageTool", "format", "--cluster-id", "ZGxvZy1iZW5jaC1rYWZrYQ", "--config"];
+            let format = [
+                "kafka.tools.StorageTool",
+                "format",
+                "--cluster-id",
+                "ZGxvZy1iZW5jaC1rYWZrYQ",
+                "--config",
+            ];
             Verb::of(Path::new("java"), "", &java).args(format).args([&file]).ok();
             let mut command = tied_command(Path::new("java"));
             command.args(&java).arg("kafka.Kafka").arg(file);
@@ -138,14 +151,19 @@ impl Brokers {
         let setting = |(name, value): &(&str, &str)| {
             CreatableTopicConfig::default().with_name(text(name)).with_value(Some(text(value)))
         };
-        let topic = CreatableTopic::default().with_name(text(name).into()).with_num_partitions(partitions);
-        let topic = topic.with_replication_factor(3).with_configs(settings.iter().map(setting).collect());
-        let answer = self.brokers[0].connect().ask(5, &CreateTopicsRequest::default().with_topics(vec![topic]));
+        let topic =
+            CreatableTopic::default().with_name(text(name).into()).with_num_partitions(partitions);
+        let topic =
+            topic.with_replication_factor(3).with_configs(settings.iter().map(setting).collect());
+        let answer = self.brokers[0]
+            .connect()
+            .ask(5, &CreateTopicsRequest::default().with_topics(vec![topic]));
         assert_eq!(answer.topics[0].error_code, 0, "{answer:?}");
     }
 
     pub fn delete_topics(&self) {
-        let topics = self.brokers[0].metadata().topics.into_iter().filter(|topic| !topic.is_internal);
+        let topics =
+            self.brokers[0].metadata().topics.into_iter().filter(|topic| !topic.is_internal);
         self.delete(topics.filter_map(|topic| topic.name).collect());
     }
 
@@ -154,10 +172,14 @@ impl Brokers {
     }
 
     fn delete(&self, names: Vec<TopicName>) {
-        let request = DeleteTopicsRequest::default().with_topic_names(names).with_timeout_ms(60_000);
+        let request =
+            DeleteTopicsRequest::default().with_topic_names(names).with_timeout_ms(60_000);
         let answer = self.brokers[0].connect().ask(4, &request);
         // A busy Kafka has answered "unknown topic" for one that it had just listed.
-        assert!(answer.responses.iter().all(|topic| matches!(topic.error_code, 0 | 3)), "{answer:?}");
+        assert!(
+            answer.responses.iter().all(|topic| matches!(topic.error_code, 0 | 3)),
+            "{answer:?}"
+        );
     }
 
     /// Waits until the files of deleted topics are gone: freeing them would slow the next load down.
@@ -170,12 +192,18 @@ impl Brokers {
 
     /// Kills the leader of a topic's first partition `after` the start of `load`, and restarts it
     /// when that has ended.
-    pub fn kill_leader_during<T>(&mut self, topic: &str, after: Duration, load: impl FnOnce() -> T) -> T {
+    pub fn kill_leader_during<T>(
+        &mut self,
+        topic: &str,
+        after: Duration,
+        load: impl FnOnce() -> T,
+    ) -> T {
         let output = std::thread::scope(|scope| {
             scope.spawn(|| {
                 std::thread::sleep(after);
                 let port = leader_port(&self.brokers[0].metadata(), topic);
-                let leader = self.brokers.iter_mut().find(|broker| Some(i32::from(broker.port)) == port);
+                let leader =
+                    self.brokers.iter_mut().find(|broker| Some(i32::from(broker.port)) == port);
                 leader.expect("the partition has a leader").process.kill();
             });
             load()
@@ -200,7 +228,13 @@ impl Brokers {
 
     /// The sum of all partitions' leader epochs, which each election raises.
     pub fn leader_epochs(&self) -> i32 {
-        self.brokers[0].metadata().topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.leader_epoch).sum()
+        self.brokers[0]
+            .metadata()
+            .topics
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .map(|it| it.leader_epoch)
+            .sum()
     }
 
     /// The CPU time that all brokers have used so far.
@@ -210,13 +244,24 @@ impl Brokers {
 
     /// The most memory that any of the running brokers has had.
     pub fn peak_bytes(&self) -> u64 {
-        self.brokers.iter().map(|broker| usage::Memory::of(broker.process.pid()).peak).max().unwrap_or_default()
+        self.brokers
+            .iter()
+            .map(|broker| usage::Memory::of(broker.process.pid()).peak)
+            .max()
+            .unwrap_or_default()
     }
 }
 
 impl Broker {
-    fn start(mut command: Command, env: &[(String, String)], port: u16, data: PathBuf, tls: Option<&Tls>) -> Broker {
-        let process = Process::start(command.envs(env.iter().cloned()), &data.with_extension("log"));
+    fn start(
+        mut command: Command,
+        env: &[(String, String)],
+        port: u16,
+        data: PathBuf,
+        tls: Option<&Tls>,
+    ) -> Broker {
+        let process =
+            Process::start(command.envs(env.iter().cloned()), &data.with_extension("log"));
         Broker { command, process, port, data, tls: tls.cloned() }
     }
 
@@ -239,7 +284,10 @@ fn tied_command(program: &Path) -> Command {
 }
 
 fn leader_port(metadata: &MetadataResponse, topic: &str) -> Option<i32> {
-    let topic = metadata.topics.iter().find(|found| found.name.as_ref().is_some_and(|name| name.as_str() == topic))?;
+    let topic = metadata
+        .topics
+        .iter()
+        .find(|found| found.name.as_ref().is_some_and(|name| name.as_str() == topic))?;
     let leader = topic.partitions.first()?.leader_id;
     metadata.brokers.iter().find(|broker| broker.node_id == leader).map(|broker| broker.port)
 }

@@ -41,15 +41,21 @@ pub fn measure(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result
     sleep(scale.time(AFTER_REMOVAL_MS));
     let started = Instant::now();
     let env = vec![("RUST_LOG".to_owned(), LOG_FILTER.to_owned())];
-    let options = |name| NodeOptions { env: env.clone(), ..NodeOptions::new(&scratch.path("nodes"), name) };
+    let options =
+        |name| NodeOptions { env: env.clone(), ..NodeOptions::new(&scratch.path("nodes"), name) };
     let mut cluster = Cluster::form(NODES.map(options).into());
     let servers = cluster.servers();
     let run = |line: &str| drop(Verb::new(&servers, line.split(' ')).ok());
     let write = |topic: &str, mb_per_s: u32, ms: u64| {
         let rate = format!("{} --record-bytes 100000", mb_per_s * 10);
-        run(&format!("bench produce --topic {topic} --rate {rate} --warm-up 0s --duration {}", scale.flag(ms)));
+        run(&format!(
+            "bench produce --topic {topic} --rate {rate} --warm-up 0s --duration {}",
+            scale.flag(ms)
+        ));
     };
-    let mut during = |name, event: &mut dyn FnMut()| latency_during(name, event, &servers, scratch, scale, samples);
+    let mut during = |name, event: &mut dyn FnMut()| {
+        latency_during(name, event, &servers, scratch, scale, samples)
+    };
 
     cluster.create_topic("acks", 1, &[]);
     during("start", &mut || ())?;
@@ -61,7 +67,9 @@ pub fn measure(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result
     run("partition move moved/0 --replicas n1 --wait");
     write("moved", 50, 2000);
     rest(scratch, scale)?;
-    during("read", &mut || run(&format!("bench consume --topic large --duration {}", scale.flag(3000))))?;
+    during("read", &mut || {
+        run(&format!("bench consume --topic large --duration {}", scale.flag(3000)))
+    })?;
     let follower = (cluster.index_of(&cluster.leader_of("acks", 0)) + 1) % NODES.len();
     during("restart", &mut || {
         cluster.nodes[follower].terminate();
@@ -74,7 +82,11 @@ pub fn measure(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result
     during("move", &mut || run("partition move moved/0 --replicas n2 --wait"))?;
     sleep(scale.time(AFTER_REMOVAL_MS));
     during("delete", &mut || run("topic delete large --yes"))?;
-    cluster.create_topic("short", 1, &["--config", "segment.bytes=16MiB", "--config", "retention.bytes=32MiB"]);
+    cluster.create_topic(
+        "short",
+        1,
+        &["--config", "segment.bytes=16MiB", "--config", "retention.bytes=32MiB"],
+    );
     write("short", 20, 6000);
     during("retention", &mut || write("short", 20, 3000))?;
     cluster.finish();
@@ -90,11 +102,15 @@ fn latency_during(
     samples: &mut Samples,
 ) -> Result<()> {
     let (warm_up, duration) = (scale.flag(200), scale.flag(3800));
-    let load = format!("bench latency --topic acks --rate {RATE} --warm-up {warm_up} --duration {duration} -o json");
+    let load = format!(
+        "bench latency --topic acks --rate {RATE} --warm-up {warm_up} --duration {duration} -o json"
+    );
     let earlier = logged_pauses(scratch)?;
     let (dlog, raw) = std::thread::scope(|scope| {
         let dlog = scope.spawn(|| Verb::new(servers, load.split(' ')).ok().json());
-        let raw = scope.spawn(|| raw_writers(scratch, Layout::Overwritten).quorum_latencies(RATE, scale.time(4000)));
+        let raw = scope.spawn(|| {
+            raw_writers(scratch, Layout::Overwritten).quorum_latencies(RATE, scale.time(4000))
+        });
         // The event begins after the warm-up, so that all of it is measured.
         sleep(scale.time(500));
         event();
@@ -106,10 +122,14 @@ fn latency_during(
 
     eprintln!("    {name}: p99 {dlog:.1} ms, raw disk {raw:.1} ms");
     let (all, mut by_cause) = (logged_pauses(scratch)?, BTreeMap::<&str, Vec<&str>>::new());
-    for (cause, ms) in all.difference(&earlier).filter_map(|line| line.split_once("cause=")?.1.split_once(" ms=")) {
+    for (cause, ms) in
+        all.difference(&earlier).filter_map(|line| line.split_once("cause=")?.1.split_once(" ms="))
+    {
         by_cause.entry(cause).or_default().push(ms);
     }
-    by_cause.iter().for_each(|(cause, times)| eprintln!("      writes waited for {cause}: {} ms", times.join(" ")));
+    by_cause.iter().for_each(|(cause, times)| {
+        eprintln!("      writes waited for {cause}: {} ms", times.join(" "))
+    });
     Ok(())
 }
 

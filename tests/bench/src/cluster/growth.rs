@@ -49,7 +49,10 @@ impl Growth<'_> {
     fn connections(&mut self, count: u32) -> Result<()> {
         let files = rustix::process::Resource::Nofile;
         let limit = rustix::process::getrlimit(files);
-        rustix::process::setrlimit(files, rustix::process::Rlimit { current: limit.maximum, ..limit })?;
+        rustix::process::setrlimit(
+            files,
+            rustix::process::Rlimit { current: limit.maximum, ..limit },
+        )?;
         let (began, mut open) = (Instant::now(), Vec::new());
         for node in self.cluster.nodes.iter().flat_map(|node| (0..count).map(move |_| node)) {
             let mut connection = Kafka::to(node);
@@ -63,8 +66,9 @@ impl Growth<'_> {
     fn partitions(&mut self, count: u32) -> Result<()> {
         let began = Instant::now();
         let each = self.scale.pick(1000, 2);
-        (0..count / each)
-            .for_each(|topic| self.cluster.create_topic(&format!("t{topic}"), each, &["--timeout", "60s"]));
+        (0..count / each).for_each(|topic| {
+            self.cluster.create_topic(&format!("t{topic}"), each, &["--timeout", "60s"])
+        });
         self.wait_healthy();
         self.add("setup", began.elapsed().as_secs_f64());
         // The first checkpoint syncs the folders of all new logs.
@@ -78,7 +82,8 @@ impl Growth<'_> {
         self.cluster.create_topic("data", 6, &[]);
         let (began, mut written) = (Instant::now(), 0.0);
         while written < bytes {
-            let line = format!("bench produce --topic data {BULK} --warm-up 0s --duration 300ms -o json");
+            let line =
+                format!("bench produce --topic data {BULK} --warm-up 0s --duration 300ms -o json");
             written += 1024.0 * field(&self.cluster.dlog(line.split(' ')).ok().json(), "records")?;
         }
         self.add("setup", began.elapsed().as_secs_f64() * bytes / written);
@@ -94,9 +99,17 @@ impl Growth<'_> {
         std::thread::sleep(time);
         let cores = (cpu_seconds(&mut self.cluster) - before) / time.as_secs_f64();
         self.add("idle", 100.0 * cores / NODES.len() as f64);
-        let peak = self.cluster.nodes.iter_mut().map(|node| usage::Memory::of(node.process().pid()).peak).max();
+        let peak = self
+            .cluster
+            .nodes
+            .iter_mut()
+            .map(|node| usage::Memory::of(node.process().pid()).peak)
+            .max();
         self.add("memory", peak.unwrap_or_default() as f64 / MIB as f64);
-        let line = format!("bench produce --topic probe --window 1 --duration {} -o json", self.scale.flag(1000));
+        let line = format!(
+            "bench produce --topic probe --window 1 --duration {} -o json",
+            self.scale.flag(1000)
+        );
         self.add("p50_ms", field(&self.cluster.dlog(line.split(' ')).ok().json(), "p50_ms")?);
         Ok(())
     }
@@ -111,6 +124,9 @@ impl Growth<'_> {
     }
 
     fn wait_healthy(&self) {
-        self.cluster.dlog(["cluster", "health", "--wait", "--timeout", "300s"]).bound(Duration::from_secs(330)).ok();
+        self.cluster
+            .dlog(["cluster", "health", "--wait", "--timeout", "300s"])
+            .bound(Duration::from_secs(330))
+            .ok();
     }
 }

@@ -42,13 +42,19 @@ pub fn measure(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result
 fn raw_disk(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result<()> {
     // Latency comes first, because the disk stays busy for a while after large writes.
     let writers = raw_writers(scratch, Layout::Overwritten);
-    samples.add("disk.open.p99_ms", 1e3 * quantile(&writers.quorum_latencies(1000, scale.time(4000))?, 0.99));
+    samples.add(
+        "disk.open.p99_ms",
+        1e3 * quantile(&writers.quorum_latencies(1000, scale.time(4000))?, 0.99),
+    );
     samples.add("disk.one.p50_ms", 1e3 * writers.latency(KIB, scale.pick(1000, 10))?);
     // As much as a node writes under the bulk load. The first few hundred megabytes are up to twice
     // as fast, because they reuse recently freed memory.
     let total = raw_writers(scratch, Layout::Allocated).throughput(MIB, scale.pick(600, 4))?;
     samples.add("disk.bulk.mb_per_s", total / 1e6 / NODES.len() as f64);
-    samples.add("disk.closed.records_per_s", writers.journaled_throughput(scale.pick(256, 4) * MIB)? / KIB as f64);
+    samples.add(
+        "disk.closed.records_per_s",
+        writers.journaled_throughput(scale.pick(256, 4) * MIB)? / KIB as f64,
+    );
     Ok(())
 }
 
@@ -75,13 +81,19 @@ impl Loads<'_> {
         // Without a warm-up, so that the CPU time belongs to the counted records.
         rest(self.scratch, self.scale)?;
         let before = cpu_seconds(&mut self.cluster);
-        let closed = self.keep("closed.records_per_s", "produce --topic one --window 256 --warm-up 0s", 3000)?;
+        let closed = self.keep(
+            "closed.records_per_s",
+            "produce --topic one --window 256 --warm-up 0s",
+            3000,
+        )?;
         let used = cpu_seconds(&mut self.cluster) - before;
         self.samples.add("closed.server_cpu_s_per_1m", used * 1e6 / field(&closed, "records")?);
 
         // Small records have their own topic, so that only records of 1 KiB are read later.
         let window = self.scale.pick(32_768, 2048);
-        let small = format!("--topic small --record-bytes 100 --window {window} --batch-bytes 1MiB --together 1000");
+        let small = format!(
+            "--topic small --record-bytes 100 --window {window} --batch-bytes 1MiB --together 1000"
+        );
         for (sample, args) in [
             ("bulk.mb_per_s", format!("produce --topic one {BULK}")),
             ("small.mb_per_s", format!("produce {small}")),
@@ -95,7 +107,8 @@ impl Loads<'_> {
 
     fn reading(&mut self) -> Result<()> {
         let leader = self.cluster.index_of(&self.cluster.leader_of("one", 0));
-        let read = |node: usize| format!("consume --topic one --node {}", NODES[node % NODES.len()]);
+        let read =
+            |node: usize| format!("consume --topic one --node {}", NODES[node % NODES.len()]);
         // The first reads don't count: the machine is still busy with the writes before them.
         self.run(&read(leader), 500);
         self.run(&read(leader + 1), 500);

@@ -58,7 +58,10 @@ impl<'a> Side<'a> {
     }
 
     fn plain(binary: &Path, folder: &str, scratch: &'a Scratch, scale: Scale) -> Side<'a> {
-        let options = |name| NodeOptions { binary: binary.to_owned(), ..NodeOptions::new(&scratch.path(folder), name) };
+        let options = |name| NodeOptions {
+            binary: binary.to_owned(),
+            ..NodeOptions::new(&scratch.path(folder), name)
+        };
         Side::new(Cluster::form(NODES.map(options).into()), scratch, scale)
     }
 
@@ -75,7 +78,16 @@ impl<'a> Side<'a> {
 
     fn bench(&self, command: &str) -> Verb {
         let duration = self.scale.flag(TURN_MS);
-        self.cluster.dlog(["bench", command, "--topic", self.topic, "--duration", &duration, "-o", "json"])
+        self.cluster.dlog([
+            "bench",
+            command,
+            "--topic",
+            self.topic,
+            "--duration",
+            &duration,
+            "-o",
+            "json",
+        ])
     }
 
     /// The load has no warm-up, so that the nodes' CPU time belongs to the counted records.
@@ -94,7 +106,10 @@ impl<'a> Side<'a> {
         }
         turns.add(format!("{name}.cpu_s_per_gb"), used * 1e9 / (records * KIB as f64));
         for key in ["mb_per_s", "p50_ms", "p99_ms"] {
-            output[key].as_f64().into_iter().for_each(|value| turns.add(format!("{name}.{key}"), value));
+            output[key]
+                .as_f64()
+                .into_iter()
+                .for_each(|value| turns.add(format!("{name}.{key}"), value));
         }
         Ok(())
     }
@@ -103,18 +118,25 @@ impl<'a> Side<'a> {
 /// Both clients use the same nodes, and read the same batches.
 pub fn kafka(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result<()> {
     let program = librdkafka(scratch)?;
-    let (mut side, mut turns) = (Side::plain(&binary::dlog(), "nodes", scratch, scale), Samples::default());
+    let (mut side, mut turns) =
+        (Side::plain(&binary::dlog(), "nodes", scratch, scale), Samples::default());
     let servers = format!("bootstrap.servers={}", side.cluster.servers());
     let (clients, seconds) = (["grpc", "kafka"], scale.time(TURN_MS).as_secs_f64().to_string());
     for Settings { name, own, window, producer, consumer } in SETTINGS {
-        let librdkafka = |command| Verb::of(&program, "", [command, name, &seconds, window, &servers]);
+        let librdkafka =
+            |command| Verb::of(&program, "", [command, name, &seconds, window, &servers]);
         side.use_new_topic(name);
         for turn in TURNS {
-            let load = if turn == 0 { side.produce(own) } else { librdkafka("produce").args(producer) };
+            let load =
+                if turn == 0 { side.produce(own) } else { librdkafka("produce").args(producer) };
             side.measure(&format!("{}.write.{name}", clients[turn]), load, &mut turns)?;
         }
         for turn in TURNS {
-            let load = if turn == 0 { side.bench("consume") } else { librdkafka("consume").args(consumer) };
+            let load = if turn == 0 {
+                side.bench("consume")
+            } else {
+                librdkafka("consume").args(consumer)
+            };
             side.measure(&format!("{}.read.{name}", clients[turn]), load, &mut turns)?;
         }
     }
@@ -130,14 +152,20 @@ pub fn overlap(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result
     const RECORDS: usize = 15;
     let program = librdkafka(scratch)?;
     let env = slow_syncs(scratch, &scratch.path(""))?;
-    let options = |name| NodeOptions { env: env.clone(), ..NodeOptions::new(&scratch.path("nodes"), name) };
+    let options =
+        |name| NodeOptions { env: env.clone(), ..NodeOptions::new(&scratch.path("nodes"), name) };
     let mut side = Side::new(Cluster::form(NODES.map(options).into()), scratch, scale);
     side.use_new_topic("overlap");
     let servers = format!("bootstrap.servers={}", side.cluster.servers());
     let (seconds, mut turns) = (scale.time(TURN_MS).as_secs_f64().to_string(), Samples::default());
     // Enough records wait in librdkafka to fill each batch. Without Nagle's algorithm, as in Java.
     let kafka = |requests: usize| {
-        Verb::of(&program, "", ["produce", "overlap", &seconds, &(20 * RECORDS).to_string(), &servers]).args([
+        Verb::of(
+            &program,
+            "",
+            ["produce", "overlap", &seconds, &(20 * RECORDS).to_string(), &servers],
+        )
+        .args([
             "batch.size=16384",
             "socket.nagle.disable=true",
             &format!("max.in.flight={requests}"),
@@ -147,14 +175,19 @@ pub fn overlap(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result
         let load = match name {
             "five" => kafka(5),
             "one" => kafka(1),
-            _ => side.produce(&format!("--window {} --together {RECORDS} --batch-bytes 16KiB", 5 * RECORDS)),
+            _ => side.produce(&format!(
+                "--window {} --together {RECORDS} --batch-bytes 16KiB",
+                5 * RECORDS
+            )),
         };
         side.measure(&format!("overlap.{name}"), load, &mut turns)?;
     }
     side.cluster.finish();
     let possible = (RECORDS * KIB) as f64 / 1e3 / SYNC_DELAY_MS;
     if turns.get("overlap.one.mb_per_s").unwrap_or_default().iter().any(|rate| *rate > possible) {
-        return Err("the syncs were not delayed; the part `overlap` needs a dynamically linked dlog".into());
+        return Err(
+            "the syncs were not delayed; the part `overlap` needs a dynamically linked dlog".into(),
+        );
     }
     samples.add_medians(turns);
     Ok(())
@@ -163,13 +196,19 @@ pub fn overlap(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result
 /// The second cluster encrypts both between its nodes and to its clients.
 pub fn tls(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result<()> {
     let plain = Side::plain(&binary::dlog(), "plain", scratch, scale);
-    let tls = Side::new(Cluster::start_closed(&scratch.path("tls"), NODES.len(), &[]), scratch, scale);
+    let tls =
+        Side::new(Cluster::start_closed(&scratch.path("tls"), NODES.len(), &[]), scratch, scale);
     compare([("plain", plain), ("tls", tls)], 1, &[], samples)
 }
 
 /// Both clusters get their load from this version's client. A few percent matter here, so each
 /// round has more turns.
-pub fn versions(scratch: &Scratch, scale: Scale, other: &Path, samples: &mut Samples) -> Result<()> {
+pub fn versions(
+    scratch: &Scratch,
+    scale: Scale,
+    other: &Path,
+    samples: &mut Samples,
+) -> Result<()> {
     let side = |name, binary| (name, Side::plain(binary, name, scratch, scale));
     let this = binary::dlog();
     let wide = [("some", scale.pick(64, 4)), ("thousand", scale.pick(1000, 8))];

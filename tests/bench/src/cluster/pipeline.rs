@@ -84,7 +84,12 @@ const LOADS: [Load; 9] = [
         goal: AtMost(0.2),
         ..QUIET
     },
-    Load { name: "deletion", label: "Its p99 beside the deletion of 800 MB", neighbour: Neighbour::Deletion, ..QUIET },
+    Load {
+        name: "deletion",
+        label: "Its p99 beside the deletion of 800 MB",
+        neighbour: Neighbour::Deletion,
+        ..QUIET
+    },
     Load {
         name: "creation",
         label: "Its p99 beside the creation of 200 partitions",
@@ -119,14 +124,27 @@ const LOADS: [Load; 9] = [
 ];
 
 /// A row against the system with this name and label. Only one against Kafka has a goal.
-pub fn row([system, label]: [&str; 2], text: &str, unit: &'static str, name: &str, goal: Target) -> Row {
-    Row::new(text, unit, format!("dlog.pipeline.{name}"), if system == "kafka" { goal } else { Target::None })
-        .against(label, format!("{system}.pipeline.{name}"))
+pub fn row(
+    [system, label]: [&str; 2],
+    text: &str,
+    unit: &'static str,
+    name: &str,
+    goal: Target,
+) -> Row {
+    Row::new(
+        text,
+        unit,
+        format!("dlog.pipeline.{name}"),
+        if system == "kafka" { goal } else { Target::None },
+    )
+    .against(label, format!("{system}.pipeline.{name}"))
 }
 
 pub fn rows(system: [&str; 2]) -> Vec<Row> {
     let row = |text, unit, name, goal| row(system, text, unit, name, goal);
-    let mut rows = Vec::from_iter(LOADS.iter().map(|load| row(load.label, load.figure.1, load.name, load.goal)));
+    let mut rows = Vec::from_iter(
+        LOADS.iter().map(|load| row(load.label, load.figure.1, load.name, load.goal)),
+    );
     rows.insert(2, row("That bulk load", "records/s", "neighbour", Target::None));
     rows.push(row("Peak memory of a node in these loads", "MiB", "memory", Target::None));
     rows
@@ -169,7 +187,8 @@ pub struct Pipeline<'a> {
 
 impl Pipeline<'_> {
     fn compare(&self, other: (&str, Brokers), samples: &mut Samples) -> Result<()> {
-        let mut systems = [("dlog", Brokers::dlog(&binary::dlog(), &self.scratch.path("dlog"), &[])), other];
+        let mut systems =
+            [("dlog", Brokers::dlog(&binary::dlog(), &self.scratch.path("dlog"), &[])), other];
         // This creates the journal's files.
         self.measure(&systems[0].1, &FULL)?;
         for load in &LOADS {
@@ -182,7 +201,8 @@ impl Pipeline<'_> {
     /// Warms Kafka up with these loads at full speed. Each counts alike, whatever its records' size.
     pub fn until_steady(&self, brokers: &Brokers, loads: &[Load]) -> Result<()> {
         warm_up::until_steady(self.bench.scale, || {
-            let rates = loads.iter().map(|load| field(&self.measure(brokers, load)?, "records_per_s"));
+            let rates =
+                loads.iter().map(|load| field(&self.measure(brokers, load)?, "records_per_s"));
             Ok(rates.product::<Result<f64>>()?.powf(1.0 / loads.len() as f64))
         })
     }
@@ -202,9 +222,13 @@ impl Pipeline<'_> {
                 if let Some(cpu) = output["cpu_us"].as_f64() {
                     samples.add(format!("{system}.pipeline.{}.cpu", load.name), cpu);
                 }
-                samples.add(format!("{system}.pipeline.{}", load.name), field(&output, load.figure.0)?);
+                samples.add(
+                    format!("{system}.pipeline.{}", load.name),
+                    field(&output, load.figure.0)?,
+                );
                 if load.neighbour == Neighbour::BulkLoad {
-                    samples.add(format!("{system}.pipeline.neighbour"), field(&output, "neighbour")?);
+                    samples
+                        .add(format!("{system}.pipeline.neighbour"), field(&output, "neighbour")?);
                 }
             }
             systems.reverse();
@@ -216,7 +240,8 @@ impl Pipeline<'_> {
         let (servers, scale) = (brokers.servers(), self.bench.scale);
         let (warm_up, round) = (scale.flag(WARM_UP_MS), scale.flag(ROUND_MS));
         let flights = dlog_cluster_tests::repository().join("tests/data/flights-20k.jsonl.gz");
-        let line = format!("-servers {servers} -topic {topic} -warm-up {warm_up} -for {round} {flags}");
+        let line =
+            format!("-servers {servers} -topic {topic} -warm-up {warm_up} -for {round} {flags}");
         let tls = brokers.tls().map(|tls| format!("-tls={}", tls.folder.display()));
         Verb::of(&self.program, "", line.split(' '))
             .args(tls)
@@ -229,15 +254,28 @@ impl Pipeline<'_> {
     /// Runs one round of a load on new topics, and deletes them.
     pub fn measure(&self, brokers: &Brokers, load: &Load) -> Result<Value> {
         let scale = self.bench.scale;
-        let flags = format!("-partitions {} -for {} {}", load.partitions, scale.flag(load.round_ms), load.flags);
+        let flags = format!(
+            "-partitions {} -for {} {}",
+            load.partitions,
+            scale.flag(load.round_ms),
+            load.flags
+        );
         brokers.create_topic("measured", load.partitions, load.topic_settings);
         // Kafka calls replicas in sync long before it has created a thousand logs.
-        self.run(brokers, "measured", &format!("-partitions {0} -readers 0 -records {0}0", load.partitions));
+        self.run(
+            brokers,
+            "measured",
+            &format!("-partitions {0} -readers 0 -records {0}0", load.partitions),
+        );
         if matches!(load.neighbour, Neighbour::BulkLoad | Neighbour::Deletion) {
             brokers.create_topic("neighbour", 6, &[]);
         }
         if load.neighbour == Neighbour::Deletion {
-            self.run(brokers, "neighbour", &format!("{BULK} -records {}", scale.pick(800_000, 8000)));
+            self.run(
+                brokers,
+                "neighbour",
+                &format!("{BULK} -records {}", scale.pick(800_000, 8000)),
+            );
         }
         rest(self.scratch, scale)?;
         let round = scale.time(load.round_ms);
@@ -250,9 +288,14 @@ impl Pipeline<'_> {
             });
             let neighbour = scope.spawn(|| self.disturb(brokers, load.neighbour));
             let output = self.run(brokers, "measured", &flags);
-            (output, cpu.join().expect("it only reads"), neighbour.join().expect("the neighbour's work succeeds"))
+            (
+                output,
+                cpu.join().expect("it only reads"),
+                neighbour.join().expect("the neighbour's work succeeds"),
+            )
         });
-        output["cpu_us"] = (cpu.div_duration_f64(round) * 1e6 / field(&output, "records_per_s")?).into();
+        output["cpu_us"] =
+            (cpu.div_duration_f64(round) * 1e6 / field(&output, "records_per_s")?).into();
         output["neighbour"] = neighbour["records_per_s"].clone();
         brokers.delete_topics();
         brokers.wait_empty();

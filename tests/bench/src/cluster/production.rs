@@ -69,7 +69,8 @@ const WIDE_RETENTION: Load = Load {
     goal: AtLeast(3.3),
     ..RETENTION
 };
-const WITH_CONSUMERS: [Load; 6] = [FLIGHTS, STEADY_FLIGHTS, PRODUCERS, DELAY, RETENTION, WIDE_RETENTION];
+const WITH_CONSUMERS: [Load; 6] =
+    [FLIGHTS, STEADY_FLIGHTS, PRODUCERS, DELAY, RETENTION, WIDE_RETENTION];
 const BACKLOG: Load = Load {
     name: "backlog",
     label: "Reading a backlog that is not in the page cache",
@@ -91,8 +92,17 @@ pub fn rows(system: [&str; 2]) -> Vec<Row> {
     let loads = WITH_CONSUMERS.iter().chain([&BACKLOG, &PERF_TEST]);
     let row = |load: &Load| pipeline::row(system, load.label, load.figure.1, load.name, load.goal);
     let mut rows = Vec::from_iter(loads.map(row));
-    rows.insert(4, pipeline::row(system, "CPU for one of these records", "µs", "delay.cpu", AtMost(0.6)));
-    rows.push(pipeline::row(system, "Peak memory of a node in these loads", "MiB", MEMORY, Target::None));
+    rows.insert(
+        4,
+        pipeline::row(system, "CPU for one of these records", "µs", "delay.cpu", AtMost(0.6)),
+    );
+    rows.push(pipeline::row(
+        system,
+        "Peak memory of a node in these loads",
+        "MiB",
+        MEMORY,
+        Target::None,
+    ));
     rows
 }
 
@@ -112,10 +122,13 @@ pub fn compare(bench: &Bench, other: Option<&Path>, samples: &mut Samples) -> Re
     };
     let mut systems = [start_dlog("dlog", &binary::dlog())?, other];
     for load in &WITH_CONSUMERS {
-        pipeline.alternate(&mut systems, load, samples, |brokers| pipeline.measure(brokers, load))?;
+        pipeline
+            .alternate(&mut systems, load, samples, |brokers| pipeline.measure(brokers, load))?;
     }
     backlog(&pipeline, &mut systems, samples)?;
-    pipeline.alternate(&mut systems, &PERF_TEST, samples, |brokers| perf_test(&pipeline, brokers, &tls))?;
+    pipeline.alternate(&mut systems, &PERF_TEST, samples, |brokers| {
+        perf_test(&pipeline, brokers, &tls)
+    })?;
     pipeline::note_memory(&systems, MEMORY, samples);
     Ok(())
 }
@@ -136,14 +149,19 @@ fn backlog(pipeline: &Pipeline, systems: &mut Systems, samples: &mut Samples) ->
     let records = scale.pick(800_000, 2000);
     for (_, brokers) in &*systems {
         brokers.create_topic(name, partitions, &[]);
-        pipeline.run(brokers, name, &format!("-partitions {partitions} -records {records} {flags}"));
+        pipeline.run(
+            brokers,
+            name,
+            &format!("-partitions {partitions} -records {records} {flags}"),
+        );
     }
     rest(pipeline.scratch, scale)?;
     pipeline.alternate(systems, &BACKLOG, samples, |brokers| {
         let (mut read, mut seconds) = (0, 0.0);
         while seconds < scale.time(round_ms).as_secs_f64() {
             brokers.drop_page_cache();
-            seconds += field(&pipeline.run(brokers, name, &format!("-backlog {records}")), "seconds")?;
+            seconds +=
+                field(&pipeline.run(brokers, name, &format!("-backlog {records}")), "seconds")?;
             read += records;
         }
         Ok(json!({"records_per_s": f64::from(read) / seconds}))
@@ -168,18 +186,23 @@ fn perf_test(pipeline: &Pipeline, brokers: &Brokers, tls: &Tls) -> Result<Value>
         brokers.servers()
     );
     let java = Verb::of(Path::new("timeout"), "", [&time.as_secs().to_string(), "java"]);
-    let tool = java.args(programs::java_arguments()?).args(line.split(' ')).args(tls.java_settings("client").lines());
+    let tool = java
+        .args(programs::java_arguments()?)
+        .args(line.split(' '))
+        .args(tls.java_settings("client").lines());
     let ran = tool.bound(2 * time).run().expect_code(TIMED_OUT);
     brokers.delete_topics();
     brokers.wait_empty();
-    let rate = overall_rate(ran.text()).ok_or_else(|| format!("Kafka's tool printed no rate: {ran}"))?;
+    let rate =
+        overall_rate(ran.text()).ok_or_else(|| format!("Kafka's tool printed no rate: {ran}"))?;
     Ok(json!({"records_per_s": rate}))
 }
 
 fn overall_rate(reports: &str) -> Option<f64> {
     let (mut all_records, mut seconds) = (0.0, 0.0);
     for (records, rest) in reports.lines().filter_map(|line| line.split_once(" records sent, ")) {
-        let (records, rate): (f64, f64) = (records.parse().ok()?, rest.split(' ').next()?.parse().ok()?);
+        let (records, rate): (f64, f64) =
+            (records.parse().ok()?, rest.split(' ').next()?.parse().ok()?);
         all_records += records;
         seconds += records / rate;
     }

@@ -29,13 +29,22 @@ pub fn published() -> Vec<Table> {
 pub fn tables() -> Vec<Table> {
     let tables = [
         Table { title: OVER_TLS, rows: production::rows(KAFKA) },
-        Table { title: "With consumers, against Kafka, which doesn't sync", rows: pipeline::rows(KAFKA) },
+        Table {
+            title: "With consumers, against Kafka, which doesn't sync",
+            rows: pipeline::rows(KAFKA),
+        },
         Table { title: ONLY_WRITES, rows: whole(KAFKA).into_iter().chain(limits()).collect() },
         Table { title: BOTH_SYNC, rows: versus(loads::SYNCED, SYNCED) },
-        Table { title: "librdkafka's share of the CPU", rows: STEADY.iter().map(client_share).collect() },
+        Table {
+            title: "librdkafka's share of the CPU",
+            rows: STEADY.iter().map(client_share).collect(),
+        },
         Table { title: "Against Kafka, from the page cache", rows: versus(CACHED_READS, KAFKA) },
         Table { title: "Against Kafka, with its Java tools", rows: versus(JAVA, KAFKA) },
-        Table { title: "The Java tools' share of the CPU", rows: JAVA.iter().map(client_share).collect() },
+        Table {
+            title: "The Java tools' share of the CPU",
+            rows: JAVA.iter().map(client_share).collect(),
+        },
         Table { title: "Growth", rows: growth() },
         Table { title: "With dlog's own client", rows: overview() },
         Table { title: "p99 latency at 500 records/s during events", rows: events() },
@@ -43,7 +52,10 @@ pub fn tables() -> Vec<Table> {
         Table { title: "With syncs delayed by 2 ms", rows: overlap() },
         Table { title: "With TLS", rows: pair("tls", "plain", "plain text") },
         Table { title: "Against another binary, with librdkafka", rows: whole(OTHER) },
-        Table { title: "Against another binary, from the page cache", rows: versus(CACHED_READS, OTHER) },
+        Table {
+            title: "Against another binary, from the page cache",
+            rows: versus(CACHED_READS, OTHER),
+        },
         Table { title: "Against another binary, with consumers", rows: pipeline::rows(OTHER) },
         Table { title: "Against another binary, over TLS", rows: production::rows(OTHER) },
         Table { title: "Against another binary", rows: pair("this", "other", "other binary") },
@@ -58,7 +70,10 @@ pub fn chart() -> Vec<Row> {
 
 fn whole(system @ [name, label]: [&str; 2]) -> Vec<Row> {
     let mut rows = versus(&[STEADY, &[SLOW_SYNCS, FAILOVER]].concat(), system);
-    rows.push(Row::new("Peak memory of a node", "MiB", "dlog.memory", NONE).against(label, format!("{name}.memory")));
+    rows.push(
+        Row::new("Peak memory of a node", "MiB", "dlog.memory", NONE)
+            .against(label, format!("{name}.memory")),
+    );
     rows
 }
 
@@ -111,20 +126,33 @@ fn overview() -> Vec<Row> {
         Row::new(label, "records/s", format!("{load}.records_per_s"), AtLeast(share))
             .against("one partition", "full.records_per_s")
     };
-    let bulk = |label, sample| Row::new(label, "MB/s", sample, AtLeast(0.6)).against(DISK, "disk.bulk.mb_per_s");
+    let bulk = |label, sample| {
+        Row::new(label, "MB/s", sample, AtLeast(0.6)).against(DISK, "disk.bulk.mb_per_s")
+    };
     vec![
         Row::new("Latency of one record at a time, p50", "ms", "one.p50_ms", AtMost(3.0))
             .against(DISK, "disk.one.p50_ms"),
-        Row::new("Latency at 1,000 records/s, p99", "ms", "open.p99_ms", NONE).against(DISK, "disk.open.p99_ms"),
-        Row::new("Throughput with 256 records in flight", "records/s", "closed.records_per_s", NONE)
-            .against(DISK, "disk.closed.records_per_s"),
+        Row::new("Latency at 1,000 records/s, p99", "ms", "open.p99_ms", NONE)
+            .against(DISK, "disk.open.p99_ms"),
+        Row::new(
+            "Throughput with 256 records in flight",
+            "records/s",
+            "closed.records_per_s",
+            NONE,
+        )
+        .against(DISK, "disk.closed.records_per_s"),
         bulk("Bulk writes to one partition", "bulk.mb_per_s"),
         bulk("Bulk writes of 100-byte records", "small.mb_per_s"),
         partitions("Writes to 64 partitions, a batch to each in turn", "some.batch", 0.9),
         partitions("Writes to 64 partitions, a record to each in turn", "some.record", 0.9),
         partitions("Writes to 1,000 partitions, a batch to each in turn", "thousand.batch", 0.8),
         partitions("Writes to 1,000 partitions, a record to each in turn", "thousand.record", 0.8),
-        Row::new("Reading one partition from the page cache", "MB/s", "leader.mb_per_s", AtLeast(500.0)),
+        Row::new(
+            "Reading one partition from the page cache",
+            "MB/s",
+            "leader.mb_per_s",
+            AtLeast(500.0),
+        ),
         Row::new("Reading from a follower", "MB/s", "follower.mb_per_s", AtLeast(0.95))
             .against("leader", "leader.mb_per_s"),
         Row::new("Starting a new cluster", "s", "start.seconds", AtMost(0.5)),
@@ -154,8 +182,14 @@ fn kafka() -> Vec<Row> {
 }
 
 fn overlap() -> Vec<Row> {
-    let five =
-        |ratio| Row::new("Five Kafka requests of 16 KiB in flight", "MB/s", "overlap.five.mb_per_s", AtLeast(ratio));
+    let five = |ratio| {
+        Row::new(
+            "Five Kafka requests of 16 KiB in flight",
+            "MB/s",
+            "overlap.five.mb_per_s",
+            AtLeast(ratio),
+        )
+    };
     vec![
         five(2.0).against("one request", "overlap.one.mb_per_s"),
         five(0.8).against("dlog's client", "overlap.grpc.mb_per_s"),
@@ -178,7 +212,8 @@ fn pair(side: &str, other: &str, other_label: &str) -> Vec<Row> {
         ("CPU time of all nodes, reading", "s/GB", "read.cpu_s_per_gb"),
     ];
     let row = |(label, unit, sample): (&str, &'static str, &str)| {
-        Row::new(label, unit, format!("{side}.{sample}"), NONE).against(other_label, format!("{other}.{sample}"))
+        Row::new(label, unit, format!("{side}.{sample}"), NONE)
+            .against(other_label, format!("{other}.{sample}"))
     };
     measurements.map(row).into()
 }

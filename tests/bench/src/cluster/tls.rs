@@ -17,15 +17,20 @@ pub struct Tls {
 impl Tls {
     pub fn new(folder: &Path) -> Result<Tls> {
         // The nodes get their real addresses by flags.
-        let members = Vec::from_iter((1..).zip(NODES).map(|(number, node)| format!("{node}=127.0.0.1:{number}0")));
+        let members = Vec::from_iter(
+            (1..).zip(NODES).map(|(number, node)| format!("{node}=127.0.0.1:{number}0")),
+        );
         Verb::new("", ["cert", "new", "--initial-cluster", &members.join(",")]).args([folder]).ok();
         for node in NODES {
-            let [key, certificate] = ["tls.key", "tls.crt"].map(|name| fs::read(folder.join(node).join(name)));
+            let [key, certificate] =
+                ["tls.key", "tls.crt"].map(|name| fs::read(folder.join(node).join(name)));
             fs::write(folder.join(format!("{node}.pem")), [key?, certificate?].concat())?;
         }
         let admin = fs::read_to_string(folder.join("admin.login"))?;
         let pem = |name: &str| {
-            let text = admin.split_once(&format!("\n{name} = '''")).and_then(|(_, rest)| rest.split("'''").next());
+            let text = admin
+                .split_once(&format!("\n{name} = '''"))
+                .and_then(|(_, rest)| rest.split("'''").next());
             text.ok_or_else(|| format!("the admin's login has no {name}"))
         };
         let (ca, own) = (pem("ca")?, [pem("key")?, pem("certificate")?].concat());

@@ -51,11 +51,13 @@ struct Versus<'a> {
 pub fn kafka(bench: &Bench, samples: &mut Samples) -> Result<()> {
     let scratch = bench.scratch()?;
     let switch = scratch.path("slow");
-    let mut versus = Versus::with_kafka(bench, &scratch, &programs::slow_syncs(&scratch, &switch)?, samples)?;
+    let mut versus =
+        Versus::with_kafka(bench, &scratch, &programs::slow_syncs(&scratch, &switch)?, samples)?;
     versus.compare(loads::STEADY, &[DLOG, KAFKA])?;
     versus.compare(loads::SYNCED, &[SYNCED])?;
     versus.compare_with_slow_syncs(&switch)?;
-    let bytes = raw_writers(&scratch, Layout::Allocated).throughput(4 * MIB, bench.scale.pick(100, 1))?;
+    let bytes =
+        raw_writers(&scratch, Layout::Allocated).throughput(4 * MIB, bench.scale.pick(100, 1))?;
     versus.samples.add("disk.bulk", bytes / (NODES.len() * KIB) as f64);
     versus.finish([DLOG, KAFKA])
 }
@@ -69,7 +71,13 @@ pub fn variants(bench: &Bench, samples: &mut Samples) -> Result<()> {
 
 pub fn versions(bench: &Bench, other: &Path, samples: &mut Samples) -> Result<()> {
     let scratch = bench.scratch()?;
-    let mut versus = Versus::new(bench, &scratch, Brokers::dlog(other, &scratch.path("other"), &[]), &[], samples)?;
+    let mut versus = Versus::new(
+        bench,
+        &scratch,
+        Brokers::dlog(other, &scratch.path("other"), &[]),
+        &[],
+        samples,
+    )?;
     versus.warm_up(OTHER, &[(loads::BULK, 2000)])?;
     versus.compare(loads::STEADY, &[DLOG, OTHER])?;
     versus.compare(loads::CACHED_READS, &[DLOG, OTHER])?;
@@ -85,7 +93,13 @@ impl<'a> Versus<'a> {
         samples: &'a mut Samples,
     ) -> Result<Versus<'a>> {
         let clusters = [Brokers::dlog(&binary::dlog(), &scratch.path("dlog"), env), other];
-        let mut versus = Versus { clusters, clients: Clients::new(scratch, bench.scale)?, bench, scratch, samples };
+        let mut versus = Versus {
+            clusters,
+            clients: Clients::new(scratch, bench.scale)?,
+            bench,
+            scratch,
+            samples,
+        };
         // This creates the journal's files.
         versus.warm_up(DLOG, &[(loads::BULK, 2000)])?;
         Ok(versus)
@@ -97,11 +111,19 @@ impl<'a> Versus<'a> {
         env: &[(String, String)],
         samples: &'a mut Samples,
     ) -> Result<Versus<'a>> {
-        let mut versus = Versus::new(bench, scratch, Brokers::kafka(&scratch.path("kafka"), env)?, env, samples)?;
+        let mut versus = Versus::new(
+            bench,
+            scratch,
+            Brokers::kafka(&scratch.path("kafka"), env)?,
+            env,
+            samples,
+        )?;
         for _ in 0..bench.scale.pick(WARM_UP_PASSES, 1) {
             versus.warm_up(KAFKA, &loads::WARM_UP)?;
         }
-        warm_up::until_steady(bench.scale, || versus.warm_up(KAFKA, &[(loads::BULK, RATE_ROUND_MS)]))?;
+        warm_up::until_steady(bench.scale, || {
+            versus.warm_up(KAFKA, &[(loads::BULK, RATE_ROUND_MS)])
+        })?;
         Ok(versus)
     }
 
@@ -110,7 +132,8 @@ impl<'a> Versus<'a> {
         self.clusters[system.cluster].create_topic(system.name, loads::BULK.partitions, &[]);
         let mut figure = 0.0;
         for (load, ms) in loads {
-            figure = field(&self.run("warm-up", system, load, load.settings[0], *ms)?, load.figure.0)?;
+            figure =
+                field(&self.run("warm-up", system, load, load.settings[0], *ms)?, load.figure.0)?;
         }
         self.clear();
         Ok(figure)
@@ -121,13 +144,23 @@ impl<'a> Versus<'a> {
         self.clusters.iter().for_each(Brokers::wait_empty);
     }
 
-    fn run(&mut self, stage: &str, system: System, load: &Load, settings: &str, ms: u64) -> Result<Value> {
+    fn run(
+        &mut self,
+        stage: &str,
+        system: System,
+        load: &Load,
+        settings: &str,
+        ms: u64,
+    ) -> Result<Value> {
         self.scratch.settle()?;
         wait_for_quiet()?;
         let run = Run { client: load.client, topic: system.name, settings, ms };
         let output = self.clients.run(&mut self.clusters[system.cluster], &run)?;
         let (figure, unit) = (field(&output, load.figure.0)?, load.figure.1);
-        eprintln!("  {stage}: {} on {} with {settings}: {figure:.2} {unit}", load.name, system.name);
+        eprintln!(
+            "  {stage}: {} on {} with {settings}: {figure:.2} {unit}",
+            load.name, system.name
+        );
         Ok(output)
     }
 
@@ -150,7 +183,9 @@ impl<'a> Versus<'a> {
                 self.clear();
             }
             for _ in 0..self.bench.rounds {
-                turns.iter().try_for_each(|(system, settings)| self.round(*system, load, settings))?;
+                turns
+                    .iter()
+                    .try_for_each(|(system, settings)| self.round(*system, load, settings))?;
                 turns.reverse();
             }
         }
@@ -187,7 +222,8 @@ impl<'a> Versus<'a> {
             return Ok(best.1);
         }
         for settings in load.settings {
-            let figure = field(&self.run("trial", system, load, settings, TRIAL_MS)?, load.figure.0)?;
+            let figure =
+                field(&self.run("trial", system, load, settings, TRIAL_MS)?, load.figure.0)?;
             let score = if load.is_rate() { figure } else { -figure };
             if score > best.0 {
                 best = (score, settings);
@@ -199,7 +235,10 @@ impl<'a> Versus<'a> {
     /// Notes the memory, and then kills leaders.
     fn finish(mut self, systems: [System; 2]) -> Result<()> {
         for System { name, cluster, .. } in systems {
-            self.samples.add(format!("{name}.memory"), self.clusters[cluster].peak_bytes() as f64 / MIB as f64);
+            self.samples.add(
+                format!("{name}.memory"),
+                self.clusters[cluster].peak_bytes() as f64 / MIB as f64,
+            );
         }
         self.compare(&[loads::FAILOVER], &systems)
     }

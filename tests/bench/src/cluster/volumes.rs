@@ -34,7 +34,8 @@ const LOADS: [Load; 5] = [
     Load { rate: 0, partitions: 100, goals: [AtLeast(0.8), AtLeast(0.95)] },
     Load { rate: 0, partitions: 6, goals: [AtLeast(0.95), AtLeast(0.95)] },
 ];
-const WIDE: [Load; 2] = [Load { rate: 5000, partitions: 1000, ..LOADS[0] }, Load { partitions: 1000, ..LOADS[3] }];
+const WIDE: [Load; 2] =
+    [Load { rate: 5000, partitions: 1000, ..LOADS[0] }, Load { partitions: 1000, ..LOADS[3] }];
 
 #[derive(Clone, Copy)]
 struct Disk {
@@ -63,7 +64,13 @@ const PUBLISHED: Disk = Disk { repeats: 3, ..SMALL };
 const DISKS: [Disk; 5] = [
     Disk { round_ms: 10_000, ..SMALL },
     Disk { name: "125 MB/s", mb_per_second: Some(125), round_ms: 10_000, ..SMALL },
-    Disk { name: "125 MB/s, slow syncs", mb_per_second: Some(125), has_slow_syncs: true, round_ms: 10_000, ..SMALL },
+    Disk {
+        name: "125 MB/s, slow syncs",
+        mb_per_second: Some(125),
+        has_slow_syncs: true,
+        round_ms: 10_000,
+        ..SMALL
+    },
     Disk { name: "own disk", mb_per_second: None, round_ms: 10_000, ..SMALL },
     Disk { loads: &WIDE, ..SMALL },
 ];
@@ -77,7 +84,11 @@ enum System<'a> {
 }
 
 pub fn kafka(bench: &Bench, samples: &mut Samples) -> Result<()> {
-    let systems = [("dlog", System::Dlog(&binary::dlog())), ("apart", System::Apart), ("kafka", System::Kafka)];
+    let systems = [
+        ("dlog", System::Dlog(&binary::dlog())),
+        ("apart", System::Apart),
+        ("kafka", System::Kafka),
+    ];
     compare(bench, &systems, PUBLISHED, samples)
 }
 
@@ -86,7 +97,12 @@ pub fn versions(bench: &Bench, other: &Path, samples: &mut Samples) -> Result<()
     DISKS.iter().try_for_each(|disk| compare(bench, &systems, *disk, samples))
 }
 
-fn compare(bench: &Bench, systems: &[(&str, System)], disk: Disk, samples: &mut Samples) -> Result<()> {
+fn compare(
+    bench: &Bench,
+    systems: &[(&str, System)],
+    disk: Disk,
+    samples: &mut Samples,
+) -> Result<()> {
     for (name, system) in systems.repeat(bench.rounds) {
         on_disks(bench, system, disk, |run| {
             for load in disk.loads {
@@ -125,7 +141,9 @@ pub fn strain(bench: &Bench, samples: &mut Samples) -> Result<()> {
         run.create_topic(&LOADS[0]);
         let (epochs, run) = (run.brokers.leader_epochs(), &*run);
         std::thread::scope(|scope| {
-            scope.spawn(|| run.load(&Load { rate: 60_000, ..LOADS[0] }, 120_000, " -in-flight 65536"));
+            scope.spawn(|| {
+                run.load(&Load { rate: 60_000, ..LOADS[0] }, 120_000, " -in-flight 65536")
+            });
             std::thread::sleep(scale.time(40_000));
             samples.add("strain.early", run.peak_mib());
         });
@@ -136,7 +154,12 @@ pub fn strain(bench: &Bench, samples: &mut Samples) -> Result<()> {
 }
 
 /// Starts a system on new disks and warms it up.
-fn on_disks(bench: &Bench, system: System, disk: Disk, work: impl FnOnce(&mut Run) -> Result<()>) -> Result<()> {
+fn on_disks(
+    bench: &Bench,
+    system: System,
+    disk: Disk,
+    work: impl FnOnce(&mut Run) -> Result<()>,
+) -> Result<()> {
     if !Devices::are_possible() {
         return Ok(());
     }
@@ -145,12 +168,18 @@ fn on_disks(bench: &Bench, system: System, disk: Disk, work: impl FnOnce(&mut Ru
     let mut folders = Vec::from(NODES.map(|node| folder.join(node)));
     let journals = matches!(system, System::Apart).then(|| folder.join("journals"));
     folders.extend(journals.iter().flat_map(|journals| NODES.map(|node| journals.join(node))));
-    let devices = disk.mb_per_second.map(|rate| Devices::mount(&folder.join("images"), folders, rate)).transpose()?;
-    let env = if disk.has_slow_syncs { programs::slow_syncs(&scratch, &folder)? } else { Vec::new() };
+    let devices = disk
+        .mb_per_second
+        .map(|rate| Devices::mount(&folder.join("images"), folders, rate))
+        .transpose()?;
+    let env =
+        if disk.has_slow_syncs { programs::slow_syncs(&scratch, &folder)? } else { Vec::new() };
     let (brokers, warm_ups) = match system {
         System::Kafka => (Brokers::kafka(&folder, &env)?, 3),
         System::Dlog(binary) => (Brokers::dlog(binary, &folder, &env), 1),
-        System::Apart => (Brokers::dlog_with(&binary::dlog(), &folder, journals.as_deref(), None, &env), 1),
+        System::Apart => {
+            (Brokers::dlog_with(&binary::dlog(), &folder, journals.as_deref(), None, &env), 1)
+        }
     };
     let pipeline = Pipeline { program: programs::pipeline(&scratch)?, bench, scratch: &scratch };
     let mut run = Run { brokers, devices, pipeline };
@@ -185,7 +214,9 @@ impl Run<'_> {
 
     fn load(&self, Load { rate, partitions, .. }: &Load, ms: u64, more: &str) -> Value {
         let [warm_up, round] = [4000, ms].map(|ms| self.pipeline.bench.scale.flag(ms));
-        let flags = format!("-partitions {partitions} -rate {rate} -linger 5ms -warm-up {warm_up} -for {round}{more}");
+        let flags = format!(
+            "-partitions {partitions} -rate {rate} -linger 5ms -warm-up {warm_up} -for {round}{more}"
+        );
         self.pipeline.run(&self.brokers, "measured", &flags)
     }
 

@@ -33,7 +33,10 @@ fn until_two_agree(mut round: impl FnMut() -> Result<f64>) -> Result<()> {
         }
         before = rate;
     }
-    Err(format!("Kafka's rate isn't steady after {ROUNDS_MAX} rounds at full speed; is the machine quiet?").into())
+    Err(format!(
+        "Kafka's rate isn't steady after {ROUNDS_MAX} rounds at full speed; is the machine quiet?"
+    )
+    .into())
 }
 
 #[cfg(test)]

@@ -13,7 +13,8 @@ use std::process::Command;
 
 /// A source, a target, and the place for a backup.
 fn start(turn: &Turn) -> (Cluster, Cluster, PathBuf) {
-    let [source, target] = ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
+    let [source, target] =
+        ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
     (source, target, turn.dir().join("backup"))
 }
 
@@ -44,10 +45,15 @@ fn added_partitions_are_saved_and_restored() {
     dlog(&source, "topic alter t --partitions 3").ok();
     dlog(&source, "produce t -p 2").stdin("b\nc\n").ok();
     assert_eq!(read(&source, "t -p 2 --group g -n 1"), "2:b");
-    run(&source, "restore", &dir, &["--dry-run"]).expect_code(0).expect_says(&["3 partitions, and 1 in the backup"]);
+    run(&source, "restore", &dir, &["--dry-run"])
+        .expect_code(0)
+        .expect_says(&["3 partitions, and 1 in the backup"]);
     run(&source, "backup", &dir, &[]).expect_code(0);
     let plan = run(&target, "restore", &dir, &["--dry-run", "-o", "json"]).expect_code(0).json();
-    assert_eq!((&plan["topics"][0]["new_partitions"], &plan["topics"][0]["missing"]), (&json!(2), &json!(2)));
+    assert_eq!(
+        (&plan["topics"][0]["new_partitions"], &plan["topics"][0]["missing"]),
+        (&json!(2), &json!(2))
+    );
     run(&target, "restore", &dir, &[]).expect_code(0);
     assert_eq!(read(&target, "t"), "0:a 2:b 2:c");
     assert_eq!(read(&target, "t -p 2 --group g"), "2:c");
@@ -56,7 +62,9 @@ fn added_partitions_are_saved_and_restored() {
     dlog(&target, "produce t -p 0").stdin("own\n").ok();
     dlog(&source, "topic alter t --partitions 4").ok();
     run(&source, "backup", &dir, &[]).expect_code(0);
-    let refused = run(&target, "restore", &dir, &[]).expect_code(11).expect_says(&["records that the backup lacks"]);
+    let refused = run(&target, "restore", &dir, &[])
+        .expect_code(11)
+        .expect_says(&["records that the backup lacks"]);
     assert!(!refused.stderr.contains("delete"), "{refused}");
     source.finish();
     target.finish();
@@ -67,11 +75,17 @@ fn trimmed_records_are_not_copied_and_saved_ones_are_announced() {
     let turn = Turn::take("backup-trimmed");
     let (source, target, dir) = start(&turn);
     let produce = |topic: &str, flags: &str, numbers: std::ops::Range<u32>| {
-        let lines: String = numbers.map(|number| format!("{{\"value\":\"{number:0>200}\"}}\n")).collect();
-        dlog(&source, &format!("produce {topic} --format json --linger 1s {flags}")).stdin(lines).ok();
+        let lines: String =
+            numbers.map(|number| format!("{{\"value\":\"{number:0>200}\"}}\n")).collect();
+        dlog(&source, &format!("produce {topic} --format json --linger 1s {flags}"))
+            .stdin(lines)
+            .ok();
     };
     let numbers = |cluster: &Cluster, args: &str| -> Vec<u32> {
-        read(cluster, args).split(' ').map(|record| record[2..].parse().expect("a number")).collect()
+        read(cluster, args)
+            .split(' ')
+            .map(|record| record[2..].parse().expect("a number"))
+            .collect()
     };
     let topics = ["none", "zstd"];
     for codec in topics {
@@ -91,10 +105,13 @@ fn trimmed_records_are_not_copied_and_saved_ones_are_announced() {
         dlog(&source, &format!("topic trim {codec} --to 13 --yes")).ok();
         assert_eq!(numbers(&source, &format!("{codec} --group g -n 2")), [13, 14]);
     }
-    run(&source, "backup", &dir, &[]).expect_code(0).expect_says(&["zstd/0: retention or a trim deleted 3 records"]);
+    run(&source, "backup", &dir, &[])
+        .expect_code(0)
+        .expect_says(&["zstd/0: retention or a trim deleted 3 records"]);
     let says = ["topic zstd: 5 records that were trimmed or had expired come back"];
     run(&target, "restore", &dir, &["--dry-run"]).expect_code(0).expect_says(&says);
-    let restored = run(&target, "restore", &dir, &["-o", "json"]).expect_code(0).expect_says(&says).json();
+    let restored =
+        run(&target, "restore", &dir, &["-o", "json"]).expect_code(0).expect_says(&says).json();
     assert_eq!(restored["topics"][0]["deleted_records"], 5);
     for codec in topics {
         assert_eq!(numbers(&target, codec), Vec::from_iter((5..10).chain(13..20)));
@@ -103,7 +120,9 @@ fn trimmed_records_are_not_copied_and_saved_ones_are_announced() {
 
     // In the topic that was backed up, offsets keep their meaning.
     dlog(&source, "group delete g --yes").ok();
-    run(&source, "restore", &dir, &[]).expect_code(0).expect_says(&["restore into another cluster"]);
+    run(&source, "restore", &dir, &[])
+        .expect_code(0)
+        .expect_says(&["restore into another cluster"]);
     assert_eq!(numbers(&source, "zstd --group g"), Vec::from_iter(15..20));
     source.finish();
     target.finish();
@@ -121,13 +140,17 @@ fn a_topic_that_was_made_again_is_never_mixed_with_the_earlier_one() {
     recreate(&source, "t", 2);
     run(&source, "backup", &dir, &[]).expect_code(1).expect_says(&["deleted and created again"]);
     fs::remove_file(dir.join("topics/t/topic.json")).expect("our own file");
-    run(&source, "backup", &dir, &[]).expect_code(1).expect_says(&["may belong to an earlier topic"]);
+    run(&source, "backup", &dir, &[])
+        .expect_code(1)
+        .expect_says(&["may belong to an earlier topic"]);
     fs::rename(dir.join("topics/t"), turn.dir().join("earlier")).expect("our own folder");
     // No record of the new topic has a counterpart to be compared with, empty or not.
     for input in ["", "new\n"] {
         dlog(&source, "produce t -p 1").stdin(input).ok();
         run(&source, "backup", &dir, &[]).expect_code(0);
-        run(&target, "restore", &dir, &[]).expect_code(11).expect_says(&["other content", "partition 0"]);
+        run(&target, "restore", &dir, &[])
+            .expect_code(11)
+            .expect_says(&["other content", "partition 0"]);
     }
     assert_eq!(read(&target, "t"), "0:old");
     source.finish();
@@ -151,7 +174,8 @@ fn a_backup_notices_a_topic_that_is_made_again_while_it_runs() {
     fs::remove_file(&path).expect("our own file");
     assert!(Command::new("mkfifo").arg(&path).status().expect("mkfifo runs").success());
     let mut command = crate::cli_verbs::command(&cluster);
-    let mut backup = Process::start(command.args(["cluster", "backup"]).arg(&dir), &turn.dir().join("stderr"));
+    let mut backup =
+        Process::start(command.args(["cluster", "backup"]).arg(&dir), &turn.dir().join("stderr"));
     let at_once = rustix::fs::OFlags::NONBLOCK.bits().cast_signed();
     let open = || File::options().write(true).custom_flags(at_once).open(&path).ok();
     let mut pipe = wait::until("the backup reads the pipe", wait::LONG, open);
@@ -161,12 +185,18 @@ fn a_backup_notices_a_topic_that_is_made_again_while_it_runs() {
     drop(pipe);
     assert_eq!(backup.wait("the backup", wait::LONG).code(), Some(1), "{}", backup.stderr());
     assert!(backup.stderr().contains("created again during the backup"), "{}", backup.stderr());
-    run(&cluster, "restore", &dir, &["--dry-run"]).expect_code(1).expect_says(&["first backup wasn't finished"]);
+    run(&cluster, "restore", &dir, &["--dry-run"])
+        .expect_code(1)
+        .expect_says(&["first backup wasn't finished"]);
 
     run(&cluster, "backup", &dir, &[]).expect_code(0);
     dlog(&cluster, "topic delete b --yes").ok();
     run(&cluster, "restore", &dir, &[]).expect_code(0);
-    assert_eq!(read(&cluster, "b --group g"), "0:new", "the offset in the earlier topic skips nothing");
+    assert_eq!(
+        read(&cluster, "b --group g"),
+        "0:new",
+        "the offset in the earlier topic skips nothing"
+    );
     cluster.finish();
 }
 
@@ -179,7 +209,9 @@ fn a_restore_notices_a_topic_that_is_made_again_while_it_runs() {
     dlog(&cluster, "topic create a b").ok();
     dlog(&cluster, "produce a").stdin("old\n").ok();
     assert_eq!(read(&cluster, "a --group shop"), "0:old");
-    dlog(&cluster, "produce b --compression none").stdin(("x".repeat(600_000) + "\n").repeat(3)).ok();
+    dlog(&cluster, "produce b --compression none")
+        .stdin(("x".repeat(600_000) + "\n").repeat(3))
+        .ok();
     run(&cluster, "backup", &dir, &[]).expect_code(0);
     dlog(&cluster, "topic delete b --yes").ok();
 
@@ -194,6 +226,10 @@ fn a_restore_notices_a_topic_that_is_made_again_while_it_runs() {
     dlog(&cluster, "user quota shop --produce 0").ok();
     assert_eq!(restore.wait("the restore", wait::LONG).code(), Some(1), "{}", restore.stderr());
     assert!(restore.stderr().contains("topic a was deleted"), "{}", restore.stderr());
-    assert_eq!(read(&cluster, "a --group shop"), "0:new", "the offset in the earlier topic skips nothing");
+    assert_eq!(
+        read(&cluster, "a --group shop"),
+        "0:new",
+        "the offset in the earlier topic skips nothing"
+    );
     cluster.finish();
 }

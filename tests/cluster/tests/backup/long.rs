@@ -44,7 +44,8 @@ fn measure(backup: &Path, count: usize, dir: &Path) -> [f64; 2] {
 fn many_small_topics_are_restored_and_saved() {
     let turn = Turn::alone("backup-many");
     for (count, backup) in COUNTS.into_iter().zip(backups(turn.dir())) {
-        let [restoring, saving] = measure(&backup, count, &turn.dir().join(format!("restored-{count}")));
+        let [restoring, saving] =
+            measure(&backup, count, &turn.dir().join(format!("restored-{count}")));
         println!("{count} topics: restore {restoring:.2} s, backup {saving:.2} s");
     }
 }

@@ -31,9 +31,16 @@ fn records_and_groups_follow_the_name(cluster: &Cluster, dir: &Path) {
     restore("--topic orders --topic other --as copy").expect_code(2).expect_says(&["one topic"]);
     restore("--topic orders --as copy --check").expect_code(2);
     restore("--topic orders --as __coordinator").expect_code(1).expect_says(&["__coordinator"]);
-    let plan = restore("--topic orders --as copy --dry-run -o json").expect_code(0).json()["topics"][0].take();
-    assert_eq!(json!([plan["name"], plan["name_in_backup"], plan["action"]]), json!(["copy", "orders", "create"]));
-    let restored = restore("--topic orders --as copy").expect_code(0).expect_says(&["restored 3 records of 1 topic"]);
+    let plan =
+        restore("--topic orders --as copy --dry-run -o json").expect_code(0).json()["topics"][0]
+            .take();
+    assert_eq!(
+        json!([plan["name"], plan["name_in_backup"], plan["action"]]),
+        json!(["copy", "orders", "create"])
+    );
+    let restored = restore("--topic orders --as copy")
+        .expect_code(0)
+        .expect_says(&["restored 3 records of 1 topic"]);
     assert!(!restored.stderr.contains("encrypted"), "{restored}");
     assert_eq!(text("consume copy"), "b\nc\nd\n");
     assert_eq!(cluster.describe("copy")["config"], cluster.describe("orders")["config"]);
@@ -49,7 +56,9 @@ fn records_and_groups_follow_the_name(cluster: &Cluster, dir: &Path) {
         dlog(cluster, "produce").args([topic]).stdin("new\n").ok();
     }
     restore("--topic orders").expect_code(11).expect_says(&["--as NEW"]);
-    restore("--topic orders --as taken").expect_code(11).expect_says(&["topic taken already exists"]);
+    restore("--topic orders --as taken")
+        .expect_code(11)
+        .expect_says(&["topic taken already exists"]);
     restore("--topic orders --as copy").expect_code(0).expect_says(&["restored 1 records"]);
     assert_eq!(
         [text("consume copy"), text("consume orders"), text("consume taken")],
@@ -62,11 +71,15 @@ fn encrypted_records_need_their_first_name(cluster: &Cluster, dir: &Path) {
     let (key, dir) = (dir.join("shop.key").display().to_string(), dir.join("payments"));
     let public = dlog(cluster, "key new").args([&key]).ok().text().trim_end().to_owned();
     dlog(cluster, "topic create payments").ok();
-    dlog(cluster, "produce payments").args(["--encrypt-to", &public, "--sign-with", &key]).stdin("12\n250\n").ok();
+    dlog(cluster, "produce payments")
+        .args(["--encrypt-to", &public, "--sign-with", &key])
+        .stdin("12\n250\n")
+        .ok();
     run(cluster, "backup", &dir, &[]).expect_code(0);
     let restored = run(cluster, "restore", &dir, &["--topic", "payments", "--as", "recovered"]);
     restored.expect_code(0).expect_says(&["encrypted", "--from-topic payments"]);
-    let read = || dlog(cluster, "consume recovered").args(["--decrypt-with", &key, "--trust", &public]);
+    let read =
+        || dlog(cluster, "consume recovered").args(["--decrypt-with", &key, "--trust", &public]);
     read().run().expect_code(1).expect_says(&["--from-topic"]);
     assert_eq!(read().args(["--from-topic", "payments"]).ok().text(), "12\n250\n");
     dlog(cluster, "topic delete payments recovered --yes").ok();
@@ -93,5 +106,7 @@ fn many_topics_keep_their_own_records_and_settings(cluster: &Cluster, dir: &Path
     for name in samples {
         assert_eq!(dlog(cluster, "consume").args([name]).ok().text(), format!("{name}\n"));
     }
-    tier::wait_status(cluster, "t10", "the store can be listed", |status| status.enabled && status.objects.is_some());
+    tier::wait_status(cluster, "t10", "the store can be listed", |status| {
+        status.enabled && status.objects.is_some()
+    });
 }

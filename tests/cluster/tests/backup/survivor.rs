@@ -31,7 +31,10 @@ fn values(cluster: &Cluster, args: &str) -> String {
 /// Waits until a node knows that all records of a topic are committed.
 #[track_caller]
 fn wait_received(cluster: &Cluster, node: &str, topic: &str) {
-    values(cluster, &format!("{topic} --node {node} --read linearizable --isolation uncommitted -f %o\\n"));
+    values(
+        cluster,
+        &format!("{topic} --node {node} --read linearizable --isolation uncommitted -f %o\\n"),
+    );
 }
 
 /// Creates a topic whose only replica is on this node.
@@ -44,7 +47,8 @@ fn create_on(cluster: &Cluster, topic: &str, node: &str) {
 /// A backup lacks `elsewhere`, which only n2 holds, until it is saved from there or from its leader.
 fn assert_later_runs_fill_a_gap(cluster: &Cluster, dir: &Path) {
     let after = |flags: &[&str]| {
-        run(cluster, "backup", dir, &[flags, &["--topic", "elsewhere"][..]].concat()).expect_code(0);
+        run(cluster, "backup", dir, &[flags, &["--topic", "elsewhere"][..]].concat())
+            .expect_code(0);
         check(cluster, dir)
     };
     let (n1, n2) = (["--node", "n1"], ["--node", "n2"]);
@@ -54,7 +58,10 @@ fn assert_later_runs_fill_a_gap(cluster: &Cluster, dir: &Path) {
     assert_eq!(missing(&after(&n1)), ["elsewhere/0 not_held"]);
     for node in [n2, n1] {
         let report = after(&node).json();
-        assert_eq!((&report["may_be_missing"], &report["survivors"]), (&json!([]), &json!(["n1", "n2"])));
+        assert_eq!(
+            (&report["may_be_missing"], &report["survivors"]),
+            (&json!([]), &json!(["n1", "n2"]))
+        );
     }
 }
 
@@ -90,16 +97,31 @@ fn a_restarted_survivor_of_a_closed_cluster_gives_all_that_it_has() {
 
     // A token works as long as the survivor runs.
     let own = turn.dir().join("of-shop");
-    let limited = dlog(&source, "cluster backup --node n1 -o json").args([&own]).env("DLOG_LOGIN", &login).ok().json();
-    assert_eq!((&limited["topics"][0]["records"], &limited["topics"][1]), (&json!(200), &Value::Null));
+    let limited = dlog(&source, "cluster backup --node n1 -o json")
+        .args([&own])
+        .env("DLOG_LOGIN", &login)
+        .ok()
+        .json();
+    assert_eq!(
+        (&limited["topics"][0]["records"], &limited["topics"][1]),
+        (&json!(200), &Value::Null)
+    );
     run(&source, "backup", &dir, &["--timeout", "2s"]).expect_code(1).expect_says(&["--node n1"]);
     source.nodes[0].kill();
     source.nodes[0].start();
 
     let reason = source.wait_reason("majority_lost");
-    assert!(reason["next"].as_str().is_some_and(|next| next.ends_with("backup DIR --node n1")), "{reason}");
-    let health = dlog(&source, "cluster health --wait --timeout 2s -o json").run().expect_code(10).json();
-    let reasons = health["reasons"].as_array().into_iter().flatten().filter(|reason| reason["warning"] != true);
+    assert!(
+        reason["next"].as_str().is_some_and(|next| next.ends_with("backup DIR --node n1")),
+        "{reason}"
+    );
+    let health =
+        dlog(&source, "cluster health --wait --timeout 2s -o json").run().expect_code(10).json();
+    let reasons = health["reasons"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|reason| reason["warning"] != true);
     let codes = Vec::from_iter(reasons.map(|reason| &reason["code"]));
     assert_eq!(codes, ["node_down", "node_down", "metadata_without_leader", "majority_lost"]);
     println!("{reason}");
@@ -113,9 +135,16 @@ fn a_restarted_survivor_of_a_closed_cluster_gives_all_that_it_has() {
 
     let restore = |flags: &[&str]| run(&target, "restore", &dir, flags).expect_code(0);
     let (checked, tried) = (check(&target, &dir), restore(&["--dry-run", "-o", "json"]));
-    for ran in [checked, tried, restore(&["-o", "json"]).expect_says(&["users that are restored: shop"])] {
+    for ran in
+        [checked, tried, restore(&["-o", "json"]).expect_says(&["users that are restored: shop"])]
+    {
         assert_eq!(missing(&ran), ["elsewhere/0 not_held", "paid/0 open_transaction"], "{ran}");
-        ran.expect_says(&["warning: elsewhere/0", "from offset 1 on", "warning: paid/0", "survivors (n1)"]);
+        ran.expect_says(&[
+            "warning: elsewhere/0",
+            "from offset 1 on",
+            "warning: paid/0",
+            "survivors (n1)",
+        ]);
     }
     assert_eq!(records(&target, "mixed"), mixed);
     assert_eq!(target.describe("mixed")["config"]["retention.ms"], "604800000");
@@ -137,7 +166,8 @@ mod slow {
         let (cluster, dir) = (Cluster::start(&turn, 1), turn.dir().join("backup"));
         dlog(&cluster, "topic create aborted committed").ok();
         let [mut first, mut second] = ["first", "second"].map(|id| Writer::new(&cluster, id));
-        let (aborting, committing) = (first.open("aborted", 0, &["open"]), second.open("committed", 0, &["open"]));
+        let (aborting, committing) =
+            (first.open("aborted", 0, &["open"]), second.open("committed", 0, &["open"]));
         for topic in ["aborted", "committed"] {
             dlog(&cluster, &format!("produce {topic}")).stdin("behind\n").ok();
         }
@@ -151,7 +181,10 @@ mod slow {
         for flags in [&["--node", "n1", "-o", "json"][..], &["-o", "json"]] {
             let ran = run(&cluster, "backup", &dir, flags).expect_code(1);
             let report = ran.expect_says(&["offset 0 of committed/0 was committed after"]).json();
-            assert_eq!((&report["failed"], &report["topics"][0]["records"]), (&json!(["committed"]), &json!(2)));
+            assert_eq!(
+                (&report["failed"], &report["topics"][0]["records"]),
+                (&json!(["committed"]), &json!(2))
+            );
         }
         assert_eq!(missing(&check(&cluster, &dir)), ["committed/0 open_transaction"]);
         cluster.finish();
@@ -160,15 +193,20 @@ mod slow {
     #[test]
     fn the_users_are_those_of_the_named_survivor() {
         let turn = Turn::take("backup-survivor-users");
-        let (mut cluster, dir) = (Cluster::start_closed(turn.dir(), 5, &[]), turn.dir().join("backup"));
+        let (mut cluster, dir) =
+            (Cluster::start_closed(turn.dir(), 5, &[]), turn.dir().join("backup"));
         // `None` while the node doesn't answer.
         let knows_user = |cluster: &Cluster, node: &str| {
             let is_saved = save(cluster, &dir, node).code == Some(0);
-            is_saved.then(|| std::fs::read_to_string(dir.join("users.json")).expect("saved").contains("shop"))
+            is_saved.then(|| {
+                std::fs::read_to_string(dir.join("users.json")).expect("saved").contains("shop")
+            })
         };
         assert_eq!(cluster.nodes[0].terminate(), 0);
         dlog(&cluster, "user create shop").ok();
-        wait::until("n5 knows the user", wait::LONG, || knows_user(&cluster, "n5").filter(|knows| *knows));
+        wait::until("n5 knows the user", wait::LONG, || {
+            knows_user(&cluster, "n5").filter(|knows| *knows)
+        });
         (1..4).for_each(|node| cluster.nodes[node].kill());
         // Or n5 might still lead, and tell n1.
         cluster.wait_reason("metadata_without_leader");
@@ -183,7 +221,9 @@ mod slow {
     /// then serves the records from before the compaction. A stop puts all commits on its disk.
     fn store_compaction(cluster: &mut Cluster, node: usize) {
         let read = format!("compacted --node {}", cluster.nodes[node].name());
-        wait::until("the node has compacted", wait::LONG, || (values(cluster, &read) == "3 8 9").then_some(()));
+        wait::until("the node has compacted", wait::LONG, || {
+            (values(cluster, &read) == "3 8 9").then_some(())
+        });
         assert_eq!(cluster.nodes[node].terminate(), 0);
         cluster.nodes[node].start();
         cluster.wait_healthy();
@@ -193,7 +233,8 @@ mod slow {
     fn survivors_add_to_each_other_with_tiered_and_compacted_topics() {
         let turn = Turn::take("backup-survivors");
         let (mut source, store) = tier::start(&turn);
-        let (target, dir) = (Cluster::start_in(&turn.dir().join("target"), 1, &[]), turn.dir().join("backup"));
+        let (target, dir) =
+            (Cluster::start_in(&turn.dir().join("target"), 1, &[]), turn.dir().join("backup"));
         let input = Input::sample().first(3_000);
         tier::create_topic(&source, tier::TOPIC, 1, &[]);
         tier::produce(&source, tier::TOPIC, &input);
@@ -217,27 +258,36 @@ mod slow {
         wait_received(&source, "n3", tier::TOPIC);
         source.nodes[1].kill();
         // It fails if n3 notices first that it has no majority.
-        let alone = dlog(&source, "produce t --acks leader --timeout 2s").stdin("unconfirmed\n").run();
+        let alone =
+            dlog(&source, "produce t --acks leader --timeout 2s").stdin("unconfirmed\n").run();
         source.nodes[2].kill();
 
         store.unmount();
         source.nodes[2].start();
         source.wait_reason("majority_lost");
-        let failed = run(&source, "backup", &dir, &["--node", "n3", "-o", "json", "--timeout", "2s"]);
+        let failed =
+            run(&source, "backup", &dir, &["--node", "n3", "-o", "json", "--timeout", "2s"]);
         let failed = failed.expect_code(1).expect_says(&["--without-store"]);
         let expected = ["flights/0 unreadable", "on-n1/0 not_held", "t/0 unconfirmed"];
         assert!(
-            missing(&failed) == expected || (alone.code != Some(0) && missing(&failed) == expected[..2]),
+            missing(&failed) == expected
+                || (alone.code != Some(0) && missing(&failed) == expected[..2]),
             "{failed}"
         );
-        let of_disk =
-            run(&source, "backup", &turn.dir().join("disk"), &["--node", "n3", "--without-store", "-o", "json"]);
+        let of_disk = run(
+            &source,
+            "backup",
+            &turn.dir().join("disk"),
+            &["--node", "n3", "--without-store", "-o", "json"],
+        );
         assert_eq!(missing(&of_disk)[0], "flights/0 in_store");
         let of_disk = of_disk.expect_code(0);
         let on_disk = of_disk.json()["topics"][1]["records"].as_u64();
         assert!(on_disk.is_some_and(|records| (1..3_000).contains(&records)), "{on_disk:?}");
         store.mount();
-        wait::until("the store is back", wait::LONG, || (save(&source, &dir, "n3").code == Some(0)).then_some(()));
+        wait::until("the store is back", wait::LONG, || {
+            (save(&source, &dir, "n3").code == Some(0)).then_some(())
+        });
         // It is too late for the records that were skipped.
         save(&source, &turn.dir().join("disk"), "n3").expect_code(0);
         assert_eq!(missing(&check(&target, &turn.dir().join("disk"))), missing(&of_disk));
@@ -251,7 +301,10 @@ mod slow {
         input.assert_exact("the tiered topic", &target.consume(tier::TOPIC, None));
         assert_eq!(values(&target, "compacted"), "3 8 9");
         assert_eq!(values(&target, "on-n1"), "only here");
-        assert_eq!((values(&target, "t"), values(&target, "t --group g")), ("a b c".into(), "c".into()));
+        assert_eq!(
+            (values(&target, "t"), values(&target, "t --group g")),
+            ("a b c".into(), "c".into())
+        );
         source.assert_no_panic();
         target.finish();
     }

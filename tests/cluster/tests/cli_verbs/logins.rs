@@ -128,14 +128,20 @@ const REMOTE: &[&str] = &[
 
 /// Commands that the cluster judges and refuses as unsafe: it has only one node, and the transaction
 /// is committed.
-const UNSAFE: [&str; 4] =
-    ["node drain n1", "node decommission n1", "node remove n1 --force", "transaction abort ME --yes"];
+const UNSAFE: [&str; 4] = [
+    "node drain n1",
+    "node decommission n1",
+    "node remove n1 --force",
+    "transaction abort ME --yes",
+];
 
 /// The commands that `--help` lists, from these words on.
 fn commands(words: &[&str]) -> Vec<String> {
     let help = Verb::new("", words).args(["--help"]).ok();
-    let lists = help.text().split("\n\n").filter_map(|section| Some(section.split_once("ommands:\n")?.1));
-    let names = lists.flat_map(str::lines).filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let lists =
+        help.text().split("\n\n").filter_map(|section| Some(section.split_once("ommands:\n")?.1));
+    let names =
+        lists.flat_map(str::lines).filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     let names = Vec::from_iter(names.filter(|name| !["", "help"].contains(name)));
     match words {
         _ if names.is_empty() => vec![words.join(" ")],
@@ -162,7 +168,10 @@ fn every_command_is_listed_here() {
             "mirror verify",
         ];
         let mut lines = LOCAL.iter().chain(REMOTE).chain(&UNSAFE).chain(&others);
-        assert!(lines.any(|line| format!("{line} ").starts_with(&format!("{command} "))), "add `{command}`");
+        assert!(
+            lines.any(|line| format!("{line} ").starts_with(&format!("{command} "))),
+            "add `{command}`"
+        );
     }
 }
 
@@ -193,7 +202,8 @@ fn run_all(cluster: &Cluster, name: &str, dir: &Path) {
         _ => word.replace("ME", name).replace("./", &format!("{}/", dir.display())),
     };
     std::fs::write(dir.join("order.avsc"), ORDER).expect("a file");
-    std::fs::write(dir.join("declared.toml"), format!("[topics.{name}-4]\n[users.{name}]")).expect("a file");
+    std::fs::write(dir.join("declared.toml"), format!("[topics.{name}-4]\n[users.{name}]"))
+        .expect("a file");
     for line in REMOTE {
         let mut words = Vec::from_iter(line.split(' ').map(word));
         if line.ends_with("RECEIPT") {
@@ -205,21 +215,29 @@ fn run_all(cluster: &Cluster, name: &str, dir: &Path) {
     for line in UNSAFE {
         cluster.dlog(line.split(' ').map(word)).run().expect_code(11);
     }
-    assert!(cluster.dlog(["consume", name]).ok().text().ends_with("kept\n"), "the restore brought it back");
+    assert!(
+        cluster.dlog(["consume", name]).ok().text().ends_with("kept\n"),
+        "the restore brought it back"
+    );
     assert!(through_console(cluster, &format!("/v1/topics/{name}/records")).contains("kept"));
 }
 
 /// The answer of `dlog console` to a GET.
 fn through_console(cluster: &Cluster, path: &str) -> String {
     let mut command = super::command(cluster);
-    let mut console = command.args(["console", "--port", "0"]).stdout(Stdio::piped()).spawn().expect("it starts");
+    let mut console =
+        command.args(["console", "--port", "0"]).stdout(Stdio::piped()).spawn().expect("it starts");
     let mut output = BufReader::new(console.stdout.take().expect("piped"));
     let mut ask = || -> std::io::Result<String> {
         let (mut link, mut answer) = (String::new(), String::new());
         output.read_line(&mut link)?;
-        let (address, secret) = link.trim().trim_start_matches("http://").split_once("/#secret=").unwrap_or_default();
+        let (address, secret) =
+            link.trim().trim_start_matches("http://").split_once("/#secret=").unwrap_or_default();
         let mut socket = TcpStream::connect(address)?;
-        write!(socket, "GET {path} HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {secret}\r\n\r\n")?;
+        write!(
+            socket,
+            "GET {path} HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {secret}\r\n\r\n"
+        )?;
         socket.read_to_string(&mut answer).map(|_| answer)
     };
     let answer = ask();

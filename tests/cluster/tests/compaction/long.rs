@@ -11,7 +11,14 @@ const SECRET: &str = "a-value-to-be-forgotten";
 fn no_file_keeps_a_removed_value_though_a_node_is_killed() {
     let turn = Turn::take("compaction-erasure");
     let mut cluster = Cluster::start(&turn, 3);
-    let files = || Command::new("grep").args(["-rlsF", SECRET]).arg(turn.dir()).output().expect("grep runs").stdout;
+    let files = || {
+        Command::new("grep")
+            .args(["-rlsF", SECRET])
+            .arg(turn.dir())
+            .output()
+            .expect("grep runs")
+            .stdout
+    };
     let mut topic = Written::create(&cluster, "people", "compact", &[]);
     topic.write(&cluster, [update("key", SECRET)]);
     topic.write(&cluster, [update("key", "replaced")]);

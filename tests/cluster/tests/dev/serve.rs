@@ -6,7 +6,12 @@ use serde_json::{Value, json};
 
 fn topics(list: Verb) -> Value {
     let listed = list.args(["topic", "list", "-o", "json"]).ok().json();
-    listed.as_array().expect("a list").iter().map(|it| json!([it["name"], it["partitions"], it["replicas"]])).collect()
+    listed
+        .as_array()
+        .expect("a list")
+        .iter()
+        .map(|it| json!([it["name"], it["partitions"], it["replicas"]]))
+        .collect()
 }
 
 #[test]
@@ -15,7 +20,8 @@ fn keeps_its_records_and_stays_away_from_other_directories() {
     let mut node = Node::new(NodeOptions::new(turn.dir(), "n1"));
     let options = node.options().clone();
     // As in a container, commands know only the data directory, and can't reach the advertised port.
-    let inside = |line: &str| Verb::new("", line.split_whitespace()).env("DLOG_DATA_DIR", &options.data_dir);
+    let inside =
+        |line: &str| Verb::new("", line.split_whitespace()).env("DLOG_DATA_DIR", &options.data_dir);
     for declared in ["orders:6,jobs", "orders:2,jobs"] {
         node.set_flags(&["--dev", "--create-topics", declared, "--advertise", "localhost:1"]);
         node.start();
@@ -62,7 +68,9 @@ fn a_command_beside_the_node_needs_no_word_of_its_mapped_port() {
     node.set_flags(&["--dev", "--advertise", "localhost:1"]);
     node.start();
     node.wait_ready();
-    let inside = |line: &str| Verb::new("", line.split_whitespace()).env("DLOG_DEV", "1").env("DLOG_LISTEN", &address);
+    let inside = |line: &str| {
+        Verb::new("", line.split_whitespace()).env("DLOG_DEV", "1").env("DLOG_LISTEN", &address)
+    };
     inside("produce t").stdin("one").ok();
     assert_eq!(inside("consume t").ok().text(), "one\n");
     node.kill();
@@ -85,26 +93,42 @@ fn users_log_in_from_the_first_moment_and_commands_find_the_admin() {
     let mut node = Node::new(NodeOptions::new(turn.dir(), "n1"));
     let (options, open) = (node.options().clone(), format!("127.0.0.1:{}", ports::free()));
     let (address, listen) = (options.client_address(), format!("OPEN://{open}"));
-    let inside = |line: &str| Verb::new("", line.split_whitespace()).env("DLOG_DATA_DIR", &options.data_dir);
+    let inside =
+        |line: &str| Verb::new("", line.split_whitespace()).env("DLOG_DATA_DIR", &options.data_dir);
     for (mechanism, password) in [("PLAIN", "first:s3cret"), ("SCRAM-SHA-512", "second:s3cret")] {
         let users = format!("mail:other,shop:{password}");
-        node.set_flags(&["--dev", "--dev-users", &users, "--listen", &listen, "--anonymous-listener", "OPEN"]);
+        node.set_flags(&[
+            "--dev",
+            "--dev-users",
+            &users,
+            "--listen",
+            &listen,
+            "--anonymous-listener",
+            "OPEN",
+        ]);
         // This command may begin before the node has written the admin's login.
-        let early = inside("cluster health --wait").env("DLOG_DEV", "true").env("DLOG_DEV_USERS", &users);
+        let early =
+            inside("cluster health --wait").env("DLOG_DEV", "true").env("DLOG_DEV_USERS", &users);
         let early = std::thread::spawn(move || early.run());
         node.start();
-        let mut kafka = first_login(&address, mechanism, password).expect("the password of this start");
+        let mut kafka =
+            first_login(&address, mechanism, password).expect("the password of this start");
         node.wait_ready();
         inside("produce used").stdin("one").ok();
         early.join().expect("no panic").expect_code(0);
         assert_eq!(kafka.topics().expect("logged in"), ["used"]);
-        assert_eq!(Kafka::try_at(&open, None).and_then(|mut kafka| kafka.topics()).expect("admitted"), ["used"]);
+        assert_eq!(
+            Kafka::try_at(&open, None).and_then(|mut kafka| kafka.topics()).expect("admitted"),
+            ["used"]
+        );
         assert!(first_login(&address, mechanism, "guess").is_err());
         assert_eq!(Kafka::to(&node).topics(), None, "without a login");
         node.kill();
     }
     assert!(!node.stderr().contains("s3cret"), "{}", node.stderr());
-    let serve = |options: &NodeOptions, flags: &str| Verb::new("", options.args()).args(flags.split(' ')).run();
+    let serve = |options: &NodeOptions, flags: &str| {
+        Verb::new("", options.args()).args(flags.split(' ')).run()
+    };
     serve(&options, "--dev").expect_code(12).expect_says(&["set --dev-users again"]);
     serve(&options, "--dev-users a:b").expect_code(2).expect_says(&["needs --dev"]);
 

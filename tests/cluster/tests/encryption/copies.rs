@@ -18,8 +18,12 @@ fn write(shell: &Shell, topic: &str) -> Vec<String> {
         let (key, value) = [("null", "\"a\""), ("\"k\"", "\"b\""), ("\"k\"", "null")][n / 3];
         format!("{{\"partition\":{},\"key\":{key},\"value\":{value}}}\n", n % 3)
     };
-    let produce = format!("produce {topic} --format json --keep-partitions -H h=1 --encrypt-to ./ada.pub");
-    shell.dlog(&format!("{produce} --sign-with ./shop.key")).stdin(String::from_iter((0..9).map(record))).ok();
+    let produce =
+        format!("produce {topic} --format json --keep-partitions -H h=1 --encrypt-to ./ada.pub");
+    shell
+        .dlog(&format!("{produce} --sign-with ./shop.key"))
+        .stdin(String::from_iter((0..9).map(record)))
+        .ok();
     let written = records(shell, &format!("consume {topic} --decrypt-with ./ada.key"));
     assert_eq!(written.len(), 9);
     written
@@ -28,7 +32,9 @@ fn write(shell: &Shell, topic: &str) -> Vec<String> {
 pub fn sealed_records_stay_readable(shell: &Shell) {
     let written = write(shell, "kept");
     let sealed = shell.text("consume kept -f json");
-    let copy = |flags: &str| shell.dlog(&format!("produce kept-copy --format json{flags}")).stdin(sealed.clone());
+    let copy = |flags: &str| {
+        shell.dlog(&format!("produce kept-copy --format json{flags}")).stdin(sealed.clone())
+    };
     copy(" --encrypt-to ./bob.pub").run().expect_code(1).expect_says(&["line 1", "dlog-envelope"]);
     copy("").ok();
     let read = "consume kept-copy --decrypt-with ./ada.key --trust ./shop.pub";

@@ -18,7 +18,10 @@ fn a_key_is_made_once_and_shown_again() {
     let (dir, shell) = without_cluster();
     let public = shell.key("ada");
     assert_eq!(public.split_whitespace().count(), 1);
-    assert_eq!(dir.path().join("ada.key").metadata().expect("a file").permissions().mode() & 0o777, 0o600);
+    assert_eq!(
+        dir.path().join("ada.key").metadata().expect("a file").permissions().mode() & 0o777,
+        0o600
+    );
     shell.fails("key new ./ada.key", 1, &["ada.key", "exists"]);
     assert_eq!(shell.text("key show ./ada.key"), format!("{public}\n"));
     assert_eq!(shell.dlog("key show ./ada.key -o json").ok().json(), json!({"public_key": public}));
@@ -38,7 +41,9 @@ fn mistakes_are_usage_errors_that_show_no_secret() {
     shell.write("second.pub", format!("{public}\n{}\n", &public[1..]));
     shell.write("empty.pub", "# nobody yet\n");
     shell.write("input.txt", "a line\n");
-    let new = |_| dlog_client::encryption::PrivateKey::generate().expect("a key").public().to_string() + "\n";
+    let new = |_| {
+        dlog_client::encryption::PrivateKey::generate().expect("a key").public().to_string() + "\n"
+    };
     shell.write("many.pub", (0..17).map(new).collect::<String>());
     let conditions = " --where key=a".repeat(17);
     for (line, says) in [
@@ -50,8 +55,14 @@ fn mistakes_are_usage_errors_that_show_no_secret() {
         ("produce t --encrypt-to ./second.pub", &["second.pub", "line 2"]),
         ("produce t --encrypt-to ./empty.pub", &["no key in it"]),
         ("produce t --encrypt-to ./many.pub", &["16", "17"]),
-        ("produce t --encrypt-to ./ada.pub ./input.txt", &["input.txt", "name it before --encrypt-to"]),
-        ("produce t --encrypt-to ./ada.pub --sign-with ./ada.pub", &["--sign-with", "is a public key"]),
+        (
+            "produce t --encrypt-to ./ada.pub ./input.txt",
+            &["input.txt", "name it before --encrypt-to"],
+        ),
+        (
+            "produce t --encrypt-to ./ada.pub --sign-with ./ada.pub",
+            &["--sign-with", "is a public key"],
+        ),
         ("consume t --trust ./ada.pub", &["--decrypt-with"]),
         ("consume t --allow-gaps", &["--decrypt-with"]),
         ("consume t --skip-unverified", &["--decrypt-with"]),

@@ -22,7 +22,10 @@ fn input() -> Vec<u8> {
 /// Runs a command whose output is a pipe. Returns its seconds, and how many bytes it printed.
 fn timed(shell: &Shell, line: &str) -> (f64, usize) {
     let mut command = verb::command(&shell.servers);
-    command.args(line.split_whitespace().map(|word| shell.expand(word))).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+        .args(line.split_whitespace().map(|word| shell.expand(word)))
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
     let (mut buffer, mut printed, began) = (vec![0; 1 << 20], 0, Instant::now());
     let mut child = command.spawn().expect("it starts");
     let mut output = child.stdout.take().expect("piped");
@@ -37,13 +40,17 @@ fn timed(shell: &Shell, line: &str) -> (f64, usize) {
 /// Records a second of producing so many copies of the input, and of reading them.
 fn round(cluster: &Cluster, shell: &Shell, copies: usize, is_encrypted: bool) -> [f64; 2] {
     let (encrypt, decrypt) = match is_encrypted {
-        true => ("--encrypt-to ./ada.pub --sign-with ./shop.key", "--decrypt-with ./ada.key --trust ./shop.pub"),
+        true => (
+            "--encrypt-to ./ada.pub --sign-with ./shop.key",
+            "--decrypt-with ./ada.key --trust ./shop.pub",
+        ),
         false => ("", ""),
     };
     let records = copies * FILE_RECORDS;
     cluster.create_topic("t", 3, &[]);
     let files = "./input ".repeat(copies);
-    let (producing, _) = timed(shell, &format!("produce t {files} --any-bytes --timeout 60s {encrypt}"));
+    let (producing, _) =
+        timed(shell, &format!("produce t {files} --any-bytes --timeout 60s {encrypt}"));
     // A read is short, so one says little.
     let reading = median((0..3).map(|_| {
         let (seconds, printed) = timed(shell, &format!("consume t {decrypt}"));
@@ -73,9 +80,13 @@ fn rates_with_and_without_encryption() {
     }));
     cluster.finish();
     for (at, what) in [(0, "producing"), (1, "reading")] {
-        let [plain, encrypted] = [0, 1].map(|side| median(rounds.iter().map(|rates| rates[side][at])));
-        let each = Vec::from_iter(rounds.iter().map(|[plain, encrypted]| encrypted[at] / plain[at]));
+        let [plain, encrypted] =
+            [0, 1].map(|side| median(rounds.iter().map(|rates| rates[side][at])));
+        let each =
+            Vec::from_iter(rounds.iter().map(|[plain, encrypted]| encrypted[at] / plain[at]));
         let ratio = median(each.iter().copied());
-        println!("{what} 1 KiB: {plain:.0} records/s plain, {encrypted:.0} encrypted; ratio {ratio:.2} of {each:.2?}");
+        println!(
+            "{what} 1 KiB: {plain:.0} records/s plain, {encrypted:.0} encrypted; ratio {ratio:.2} of {each:.2?}"
+        );
     }
 }

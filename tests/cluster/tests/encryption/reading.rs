@@ -9,7 +9,11 @@ pub fn a_reader_without_a_key_is_told_once(shell: &Shell) {
     assert_eq!(shell.dlog("consume sealed --to 1").ok().stderr, "");
     let ran = shell.dlog("consume sealed").ok().expect_says(&["encrypted", "--decrypt-with"]);
     assert_eq!(ran.stderr.lines().count(), 1, "{ran}");
-    assert!(ran.stdout.starts_with(b"plain\n") && !String::from_utf8_lossy(&ran.stdout).contains("secret"), "{ran}");
+    assert!(
+        ran.stdout.starts_with(b"plain\n")
+            && !String::from_utf8_lossy(&ran.stdout).contains("secret"),
+        "{ran}"
+    );
     assert_eq!(shell.text("consume sealed --no-values -f %S,"), "5,32,33,");
     assert_eq!(shell.dlog("consume sealed --from 1 --decrypt-with ./ada.key").ok().stderr, "");
 }
@@ -28,18 +32,27 @@ pub fn a_record_that_fails_ends_the_read_or_is_skipped(shell: &Shell) {
     let read = "consume mixed --decrypt-with ./ada.key";
     for (flags, printed, says) in [
         ("--trust ./shop.pub", "signed\n", ["offset 1 of partition 0", "--trust"]),
-        ("--trust ./shop.pub ./bob.pub", "signed\nstranger\n", ["offset 2 of partition 0", "isn't signed"]),
+        (
+            "--trust ./shop.pub ./bob.pub",
+            "signed\nstranger\n",
+            ["offset 2 of partition 0", "isn't signed"],
+        ),
         ("--allow-gaps", "signed\nstranger\nunsigned\n", ["offset 3 of partition 0", "is plain"]),
         ("--where value*=last", "", ["offset 3 of partition 0", "--skip-unverified"]),
         // The group commits what it has printed, and not the record that failed.
-        ("--trust ./shop.pub --group mixed", "signed\n", ["offset 1 of partition 0", "isn't trusted"]),
+        (
+            "--trust ./shop.pub --group mixed",
+            "signed\n",
+            ["offset 1 of partition 0", "isn't trusted"],
+        ),
         ("--trust ./shop.pub --group mixed", "", ["offset 1 of partition 0", "isn't trusted"]),
     ] {
         let ran = shell.fails(&format!("{read} {flags}"), 1, &says);
         assert!(ran.text() == printed && !ran.stderr.contains("dlog verify"), "{ran}");
     }
     let skipping = format!("{read} --trust ./shop.pub --group mixed --skip-unverified");
-    let ran = shell.dlog(&skipping).ok().expect_says(&["offset 1 of", "offset 2 of", "offset 3 of"]);
+    let ran =
+        shell.dlog(&skipping).ok().expect_says(&["offset 1 of", "offset 2 of", "offset 3 of"]);
     assert_eq!((ran.text(), ran.stderr.lines().count()), ("last\n", 3));
     let again = shell.dlog(&skipping).ok();
     assert_eq!((again.text(), again.stderr.as_str()), ("", ""));
@@ -50,11 +63,19 @@ pub fn gaps_and_repeats_are_refused(shell: &Shell) {
     shell.dlog("produce whole --encrypt-to ./ada.pub").stdin("0\n1\n2\n3\n").ok();
     let sealed = shell.text("consume whole -f json");
     let sealed = Vec::from_iter(sealed.lines());
-    shell.dlog("produce edited --format json").stdin([0, 2, 3, 3, 1].map(|at| sealed[at]).join("\n")).ok();
+    shell
+        .dlog("produce edited --format json")
+        .stdin([0, 2, 3, 3, 1].map(|at| sealed[at]).join("\n"))
+        .ok();
     let read = "consume edited --decrypt-with ./ada.key --from-topic whole";
-    assert_eq!(shell.fails(read, 1, &["offset 1 of partition 0", "gap", "--allow-gaps"]).text(), "0\n");
-    let repeated = shell.fails(&format!("{read} --allow-gaps"), 1, &["offset 3 of partition 0", "repeated"]);
+    assert_eq!(
+        shell.fails(read, 1, &["offset 1 of partition 0", "gap", "--allow-gaps"]).text(),
+        "0\n"
+    );
+    let repeated =
+        shell.fails(&format!("{read} --allow-gaps"), 1, &["offset 3 of partition 0", "repeated"]);
     assert_eq!(repeated.text(), "0\n2\n3\n");
-    let late = shell.fails(&format!("{read} --from 3"), 1, &["offset 4 of partition 0", "out of order"]);
+    let late =
+        shell.fails(&format!("{read} --from 3"), 1, &["offset 4 of partition 0", "out of order"]);
     assert_eq!(late.text(), "3\n");
 }

@@ -32,7 +32,9 @@ pub fn the_nodes_select(shell: &Shell) {
     assert_eq!(shell.text(&format!("{sizes} --where /n=9 -f %k=%v(%S)%h")), "odd=(7)h=1");
     for format in ["-f json", "-o json"] {
         let records = shell.dlog(&format!("{sizes} {format}")).ok().json_lines();
-        let fields = Vec::from_iter(records.iter().map(|record| (record.get("value"), record.get("value_bytes"))));
+        let fields = Vec::from_iter(
+            records.iter().map(|record| (record.get("value"), record.get("value_bytes"))),
+        );
         assert_eq!(fields, [(None, Some(&json!(7))), (None, Some(&json!(null)))]);
     }
 }
@@ -41,9 +43,18 @@ pub fn a_reader_that_decrypts_selects(shell: &Shell) {
     write(shell, "secrets", "--encrypt-to ./ada.pub");
     check_conditions(shell, "secrets", "--decrypt-with ./ada.key");
     assert_eq!(shell.text("consume secrets --where /n>=0"), "", "the nodes see no values");
-    shell.dlog("consume secrets --where /n>=0").ok().expect_says(&["/n>=0 can't match encrypted values"]);
+    shell
+        .dlog("consume secrets --where /n>=0")
+        .ok()
+        .expect_says(&["/n>=0 can't match encrypted values"]);
     let port = shell.servers.rsplit(':').next().and_then(|port| port.parse().ok()).expect("a port");
-    let page = scrape::get(port, "/v1/topics/secrets/records?where=/n=1&where=key==odd", "*/*").expect("a page").body;
-    assert!(page.contains("can't match encrypted values") && page.contains("the operator is a single ="), "{page}");
+    let page = scrape::get(port, "/v1/topics/secrets/records?where=/n=1&where=key==odd", "*/*")
+        .expect("a page")
+        .body;
+    assert!(
+        page.contains("can't match encrypted values")
+            && page.contains("the operator is a single ="),
+        "{page}"
+    );
     assert_eq!(shell.text("consume secrets --where key=gone -f %o"), "10", "but they see keys");
 }

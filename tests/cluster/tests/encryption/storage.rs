@@ -24,7 +24,8 @@ fn start(turn: &Turn, name: &str) -> Cluster {
 fn files_with(shell: &Shell, place: &str, texts: &[&str]) -> String {
     let mut grep = Command::new("grep");
     grep.env("LC_ALL", "C").arg("-rlsF").args(texts.iter().flat_map(|text| ["-e", text]));
-    String::from_utf8_lossy(&grep.arg(shell.dir.join(place)).output().expect("grep runs").stdout).into_owned()
+    String::from_utf8_lossy(&grep.arg(shell.dir.join(place)).output().expect("grep runs").stdout)
+        .into_owned()
 }
 
 /// Searches the data directories, logs and stores of both clusters, and the backups.
@@ -45,10 +46,17 @@ fn write(shell: &Shell, keys: std::ops::Range<usize>, flags: &str) -> String {
     let value = |key: usize, round: usize| Some(format!("{MARKER} {key} {round:01000}"));
     let round = |round| keys.clone().map(move |key| (key, value(key, round)));
     let records = Vec::from_iter(round(0).chain(round(1)).chain([(keys.start, None)]));
-    let lines = records.iter().map(|(key, value)| format!("{}\n", json!({"key": key.to_string(), "value": value})));
-    let produce = format!("produce vault --format json -H h={VISIBLE} --encrypt-to ./ada.pub --sign-with ./shop.key");
+    let lines = records
+        .iter()
+        .map(|(key, value)| format!("{}\n", json!({"key": key.to_string(), "value": value})));
+    let produce = format!(
+        "produce vault --format json -H h={VISIBLE} --encrypt-to ./ada.pub --sign-with ./shop.key"
+    );
     shell.dlog(&format!("{produce} {flags}")).stdin(String::from_iter(lines)).ok();
-    records[keys.len() + 1..].iter().map(|(key, value)| format!("{key}={}\n", value.as_deref().unwrap_or(""))).collect()
+    records[keys.len() + 1..]
+        .iter()
+        .map(|(key, value)| format!("{key}={}\n", value.as_deref().unwrap_or("")))
+        .collect()
 }
 
 #[track_caller]
@@ -66,7 +74,8 @@ fn records_are_verified_after_compaction_tiering_backup_and_restore() {
     first.key("ada");
     first.key("shop");
     first.text("topic create vault --config cleanup.policy=compact");
-    let expected = write(&first, 0..KEYS / 2, "--compression none") + &write(&first, KEYS / 2..KEYS, "--transaction");
+    let expected = write(&first, 0..KEYS / 2, "--compression none")
+        + &write(&first, KEYS / 2..KEYS, "--transaction");
     assert_no_secret(&first, &["first/n1"]);
 
     first.text("topic compact vault --wait");
@@ -76,11 +85,17 @@ fn records_are_verified_after_compaction_tiering_backup_and_restore() {
 
     tier::create_topic(&clusters[1], "vault", 1, &[]);
     let sealed = first.text("consume vault -f json");
-    second.dlog(&format!("produce vault --format json --batch-bytes {}B", tier::BATCH_BYTES)).stdin(sealed).ok();
+    second
+        .dlog(&format!("produce vault --format json --batch-bytes {}B", tier::BATCH_BYTES))
+        .stdin(sealed)
+        .ok();
     tier::wait_tiered(&clusters[1], "vault");
     assert_verified(&second, &expected);
     second.text("cluster backup ./backups/tiered");
-    assert_no_secret(&first, &["first/n1", "second/n1", "second/store", "backups/compacted", "backups/tiered"]);
+    assert_no_secret(
+        &first,
+        &["first/n1", "second/n1", "second/store", "backups/compacted", "backups/tiered"],
+    );
 
     for (shell, backup) in [(&first, "tiered"), (&second, "compacted")] {
         shell.text("topic delete vault --yes");

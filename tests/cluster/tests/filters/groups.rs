@@ -14,7 +14,9 @@ fn following(topic: &str) -> ConsumerOptions {
 /// Polls a consumer that has no further match until its group has committed this offset.
 async fn commits(cluster: &Cluster, consumer: &mut GroupConsumer, offset: u64) {
     while committed(cluster, "by-hand") != offset {
-        tokio::time::timeout(Duration::from_millis(50), consumer.next()).await.expect_err("no match");
+        tokio::time::timeout(Duration::from_millis(50), consumer.next())
+            .await
+            .expect_err("no match");
         consumer.commit().await.expect("committed");
     }
 }
@@ -25,7 +27,9 @@ pub fn by_hand(cluster: &Cluster) {
     write("no\nno\n");
     wire::run(async {
         let client = connect(&cluster.servers(), &["value*=yes"]).await;
-        let open = async |options| client.group_consumer("by-hand", options).await.expect("joined").by_hand();
+        let open = async |options| {
+            client.group_consumer("by-hand", options).await.expect("joined").by_hand()
+        };
         let mut consumer = open(following("by-hand")).await;
         commits(cluster, &mut consumer, 2).await;
         consumer.close().await.expect("left");
@@ -48,11 +52,14 @@ pub fn by_hand(cluster: &Cluster) {
 
 /// Sends each match to `matches`, until `stop` is dropped.
 fn follow(servers: &str, matches: &mpsc::UnboundedSender<String>, mut stop: oneshot::Receiver<()>) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
         let client = connect(servers, &["value*=match"]).await;
         let mut consumer = client.group_consumer("g", following("t")).await.expect("joined");
-        while let Some(found) = tokio::select! { found = consumer.next() => found, _ = &mut stop => None } {
+        while let Some(found) =
+            tokio::select! { found = consumer.next() => found, _ = &mut stop => None }
+        {
             let value = found.expect("no error").record.value.expect("a value");
             matches.send(String::from_utf8_lossy(&value).into_owned()).expect("the test waits");
         }
@@ -85,7 +92,10 @@ fn a_filter_that_matches_nothing_keeps_committing_while_a_node_dies() {
     cluster.nodes[leader].kill();
     producing.finish(wait::LONG).assert_all_acked(count);
     wait_committed(&cluster, count);
-    cluster.dlog(["produce", "t", "-p", "0", "--timeout", "60s"]).stdin("before\nthe match\nafter\n").ok();
+    cluster
+        .dlog(["produce", "t", "-p", "0", "--timeout", "60s"])
+        .stdin("before\nthe match\nafter\n")
+        .ok();
     wait_committed(&cluster, count + 3);
     drop(stop);
     reader.join().expect("no error");

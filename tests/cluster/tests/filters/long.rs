@@ -13,7 +13,10 @@ use tokio::net::{TcpListener, TcpStream};
 
 fn load(cluster: &Cluster, topic: &str, input: &Input, codec: &str) {
     cluster.create_topic(topic, 1, &[]);
-    cluster.dlog(["produce", topic, "--compression", codec, "--timeout", "60s"]).stdin(input.bytes()).ok();
+    cluster
+        .dlog(["produce", topic, "--compression", codec, "--timeout", "60s"])
+        .stdin(input.bytes())
+        .ok();
 }
 
 /// Reads a topic through a relay. Returns its records, and the bytes of TCP payload in both directions.
@@ -26,7 +29,10 @@ async fn on_the_wire(node: &str, topic: &str, selection: &Selection) -> (u64, u6
         tokio::io::copy_bidirectional(&mut client, &mut node).await.expect("both close")
     };
     let ((up, down), answers) = tokio::join!(relay, read(&address, request(topic, selection)));
-    (answers.iter().map(|answer| records_from(&answer.batches, dlog_core::Offset(0))).sum(), up + down)
+    (
+        answers.iter().map(|answer| records_from(&answer.batches, dlog_core::Offset(0))).sum(),
+        up + down,
+    )
 }
 
 #[test]
@@ -38,7 +44,8 @@ fn one_match_in_a_hundred_takes_few_bytes() {
         load(&cluster, codec, &input, codec);
         let [(all, all_bytes), (matches, bytes)] = [&Selection::default(), &rare]
             .map(|selection| wire::run(on_the_wire(&cluster.servers(), codec, selection)));
-        let (share, of_bytes) = (100.0 * matches as f64 / all as f64, 100.0 * bytes as f64 / all_bytes as f64);
+        let (share, of_bytes) =
+            (100.0 * matches as f64 / all as f64, 100.0 * bytes as f64 / all_bytes as f64);
         eprintln!(
             "compression {codec}: {share:.2} % of {all} records match, and take {of_bytes:.2} % of {all_bytes} bytes"
         );
@@ -59,18 +66,27 @@ fn time_of_a_condition_on_json_beside_jq() {
     let expected = late(&input);
     let consume = |flags: &[&str]| {
         let mut command = verb::command(&cluster.servers());
-        command.args(["consume", "flights"]).args(flags).stdout(Stdio::piped()).spawn().expect("dlog starts")
+        command
+            .args(["consume", "flights"])
+            .args(flags)
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("dlog starts")
     };
     let timed = |run: &dyn Fn() -> Vec<u8>| {
         let began = Instant::now();
         let (printed, took) = (run(), began.elapsed());
-        assert!(String::from_utf8_lossy(&printed).lines().eq(&expected), "both print the late flights");
+        assert!(
+            String::from_utf8_lossy(&printed).lines().eq(&expected),
+            "both print the late flights"
+        );
         took
     };
     let by_node = || consume(&LATE).wait_with_output().expect("it ends").stdout;
     let by_jq = || {
         let (mut all, mut jq) = (consume(&[]), Command::new("jq"));
-        jq.args(["-c", r#"select(.origin == "JFK" and .dep_delay > 60)"#]).stdin(all.stdout.take().expect("piped"));
+        jq.args(["-c", r#"select(.origin == "JFK" and .dep_delay > 60)"#])
+            .stdin(all.stdout.take().expect("piped"));
         let printed = jq.output().expect("jq runs").stdout;
         all.wait().expect("it ends");
         printed
@@ -90,13 +106,21 @@ fn time_of_a_condition_on_json_beside_jq() {
 /// The p99 of a producer's acks in milliseconds, while `dlog consume` reads the flights again and again.
 fn p99_beside(cluster: &Cluster, flags: &[&str]) -> f64 {
     let duration = short_or_full("500ms", "4s");
-    let line = format!("bench produce --topic acks --rate 1000 --warm-up 300ms --duration {duration} -o json");
+    let line = format!(
+        "bench produce --topic acks --rate 1000 --warm-up 300ms --duration {duration} -o json"
+    );
     let bench = cluster.dlog(line.split(' '));
     let bench = std::thread::spawn(|| bench.ok().json());
     while !bench.is_finished() {
         let mut reader = verb::command(&cluster.servers());
         assert!(
-            reader.args(["consume", "flights"]).args(flags).stdout(Stdio::null()).status().expect("runs").success()
+            reader
+                .args(["consume", "flights"])
+                .args(flags)
+                .stdout(Stdio::null())
+                .status()
+                .expect("runs")
+                .success()
         );
     }
     bench.join().expect("no error")["p99_ms"].as_f64().expect("a time")
@@ -108,7 +132,8 @@ fn latency_of_acks_beside_a_filtered_reader() {
     let cluster = Cluster::start(&turn, 3);
     load(&cluster, "flights", &Input::chosen(), "none");
     cluster.create_topic("acks", 3, &[]);
-    let rounds = (0..short_or_full(1, 5)).map(|_| (p99_beside(&cluster, &[]), p99_beside(&cluster, &LATE)));
+    let rounds =
+        (0..short_or_full(1, 5)).map(|_| (p99_beside(&cluster, &[]), p99_beside(&cluster, &LATE)));
     let (plain, filtered): (Vec<f64>, Vec<f64>) = rounds.unzip();
     eprintln!(
         "p99 of acks in ms, by round: {plain:.1?} beside an unfiltered reader, {filtered:.1?} beside a filtered one"

@@ -38,7 +38,11 @@ impl Grpc {
         let producer = runtime.block_on(async {
             let servers = cluster.nodes.iter().map(|node| node.options().client_address());
             let client = Client::connect(ClientOptions::new(servers)).await.expect("connected");
-            let options = ProducerOptions { batch_bytes: 1200, timeout: wait::LONG, ..ProducerOptions::default() };
+            let options = ProducerOptions {
+                batch_bytes: 1200,
+                timeout: wait::LONG,
+                ..ProducerOptions::default()
+            };
             client.producer(ProducerOptions { codec: Codec::None, ..options }).expect("valid")
         });
         Grpc { producer, runtime, next: 0 }
@@ -48,9 +52,13 @@ impl Grpc {
     pub fn write(&mut self) -> Results {
         let values = Vec::from_iter((self.next..self.next + 8).map(|number| value("grpc", number)));
         self.next += 8;
-        let records = values.iter().map(|value| (Some(0), Record::new(TimestampMs(1), value.clone()))).collect();
-        let results =
-            self.runtime.block_on(async { self.producer.send_all(TOPIC, records).await.expect("sent").await });
+        let records = values
+            .iter()
+            .map(|value| (Some(0), Record::new(TimestampMs(1), value.clone())))
+            .collect();
+        let results = self
+            .runtime
+            .block_on(async { self.producer.send_all(TOPIC, records).await.expect("sent").await });
         let offsets = results.into_iter().map(|result| match result {
             Ok(delivered) => Some(delivered.offset.0),
             Err(error) if error.reason() == Some(ErrorReason::TopicFull) => None,
@@ -74,9 +82,12 @@ impl Web {
 
     pub fn write(&mut self) -> Results {
         let (id, sequence, value) = (self.id, self.sequence, value("http", self.sequence));
-        let request = format!("POST /v1/topics/{TOPIC}/records?partition=0&producer={id}&sequence={sequence}");
+        let request = format!(
+            "POST /v1/topics/{TOPIC}/records?partition=0&producer={id}&sequence={sequence}"
+        );
         let reply = wait::until("the leader answers", wait::LONG, || {
-            Some(self.http.ask(&request, "", &value)).filter(|reply| !matches!(reply.status, 503 | 504))
+            Some(self.http.ask(&request, "", &value))
+                .filter(|reply| !matches!(reply.status, 503 | 504))
         });
         if reply.status == 507 {
             let problem = reply.json(507);
@@ -103,11 +114,21 @@ impl Pipeline {
         let mut kafka = Kafka::to(node);
         for sequence in self.sequence..self.sequence + 3 {
             let mut builder = BatchBuilder::new(Codec::None).producer(self.id, 0, sequence);
-            builder.push(&Record::new(TimestampMs(1), Bytes::from(value("kafka", sequence)))).expect("it fits");
-            let data = PartitionProduceData::default().with_records(Some(builder.build().expect("a batch")));
-            let data = TopicProduceData::default().with_name(text(TOPIC).into()).with_partition_data(vec![data]);
-            kafka
-                .send(11, &ProduceRequest::default().with_acks(-1).with_timeout_ms(10_000).with_topic_data(vec![data]));
+            builder
+                .push(&Record::new(TimestampMs(1), Bytes::from(value("kafka", sequence))))
+                .expect("it fits");
+            let data = PartitionProduceData::default()
+                .with_records(Some(builder.build().expect("a batch")));
+            let data = TopicProduceData::default()
+                .with_name(text(TOPIC).into())
+                .with_partition_data(vec![data]);
+            kafka.send(
+                11,
+                &ProduceRequest::default()
+                    .with_acks(-1)
+                    .with_timeout_ms(10_000)
+                    .with_topic_data(vec![data]),
+            );
         }
         kafka
     }
@@ -117,7 +138,12 @@ impl Pipeline {
         let ask = |node: &Node| {
             let mut kafka = self.send(node);
             let offset = |_| {
-                let answer = kafka.receive::<ProduceRequest>(11).responses.remove(0).partition_responses.remove(0);
+                let answer = kafka
+                    .receive::<ProduceRequest>(11)
+                    .responses
+                    .remove(0)
+                    .partition_responses
+                    .remove(0);
                 match ResponseError::try_from_code(answer.error_code) {
                     None => Some(Some(answer.base_offset as u64)),
                     Some(ResponseError::PolicyViolation) => Some(None),

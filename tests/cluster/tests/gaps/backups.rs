@@ -9,7 +9,12 @@ fn cluster_command(cluster: &Cluster, command: &str, dir: &Path, topic: &str) ->
     cluster.dlog(["cluster", command, "--topic", topic, "-o", "json"]).args([dir]).run()
 }
 
-pub fn keep_records_and_committed_offsets(source: &Cluster, target: &Cluster, dir: &Path, existing: &[u64]) {
+pub fn keep_records_and_committed_offsets(
+    source: &Cluster,
+    target: &Cluster,
+    dir: &Path,
+    existing: &[u64],
+) {
     let saved = cluster_command(source, "backup", dir, "t").expect_code(0);
     assert_eq!(saved.json()["new_records"], existing.len());
     assert!(!saved.stderr.contains("retention"), "{saved}");
@@ -23,10 +28,15 @@ pub fn keep_records_and_committed_offsets(source: &Cluster, target: &Cluster, di
     let replaced = [existing[0], existing[existing.len() - 1]];
     write(target, "t", replaced.map(|key| (key.to_string(), Some(0))));
     run(target, "topic compact t --wait");
-    assert_eq!(cluster_command(target, "restore", dir, "t").expect_code(0).json()["topics"][0]["action"], "none");
+    assert_eq!(
+        cluster_command(target, "restore", dir, "t").expect_code(0).json()["topics"][0]["action"],
+        "none"
+    );
     run(target, "topic delete t --yes");
     super::prepare(target, "t", &[3, 40], 41);
-    cluster_command(target, "restore", dir, "t").expect_code(11).expect_says(&["different record at offset 3"]);
+    cluster_command(target, "restore", dir, "t")
+        .expect_code(11)
+        .expect_says(&["different record at offset 3"]);
 }
 
 /// Compacts until the tombstone at this offset is gone.
@@ -55,15 +65,19 @@ pub fn never_bring_a_deleted_key_back(source: &Cluster, target: &Cluster, dir: &
     restore();
     assert_eq!(table(target, "deleting"), table(source, "deleting"));
 
-    let end = run(source, "offsets deleting -o json").json()[0]["high_watermark"].as_u64().expect("an offset");
+    let end = run(source, "offsets deleting -o json").json()[0]["high_watermark"]
+        .as_u64()
+        .expect("an offset");
     write(source, "deleting", [("c", None)]);
     remove_tombstone(source, end);
     for _ in 0..2 {
-        let failed = backup().expect_code(1).expect_says(&["deleted keys back", "delete.retention.ms"]);
+        let failed =
+            backup().expect_code(1).expect_says(&["deleted keys back", "delete.retention.ms"]);
         assert_eq!(failed.json()["failed"], json!(["deleting"]));
     }
 
-    std::fs::rename(dir.join("topics/deleting"), dir.with_extension("old")).expect("our own folder");
+    std::fs::rename(dir.join("topics/deleting"), dir.with_extension("old"))
+        .expect("our own folder");
     backup().expect_code(0);
     run(target, "topic delete deleting --yes");
     restore();

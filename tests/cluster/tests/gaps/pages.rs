@@ -11,7 +11,12 @@ fn get(cluster: &Cluster, rest: &str, headers: &str) -> Reply {
 }
 
 fn offsets(records: &Value) -> Vec<u64> {
-    records.as_array().expect("a list").iter().map(|record| record["offset"].as_u64().expect("an offset")).collect()
+    records
+        .as_array()
+        .expect("a list")
+        .iter()
+        .map(|record| record["offset"].as_u64().expect("an offset"))
+        .collect()
 }
 
 /// The offsets on each page, and the number of records that were searched.
@@ -39,7 +44,8 @@ pub fn in_both_directions(cluster: &Cluster, existing: &[u64]) {
             assert_eq!(found, Vec::from_iter(all.chunks(size)), "{name}={size}");
         }
         let (found, searched) = pages(cluster, &format!("{name}=2&contains=00"), side);
-        let wanted = Vec::from_iter(all.iter().copied().filter(|offset| offset.to_string().contains("00")));
+        let wanted =
+            Vec::from_iter(all.iter().copied().filter(|offset| offset.to_string().contains("00")));
         assert_eq!((found.concat(), searched), (wanted, all.len() as u64));
     }
     assert_eq!(pages(cluster, "from=-2", "from").0, [&existing[existing.len() - 2..]]);
@@ -56,7 +62,8 @@ pub fn single_records_and_streams(cluster: &Cluster, existing: &[u64]) {
     let before = sent();
     let export = get(cluster, "", LINES);
     let lines = export.body.split_inclusive(|byte| *byte == b'\n');
-    let records = lines.map(|line| serde_json::from_slice::<Value>(line).expect("a record")).collect();
+    let records =
+        lines.map(|line| serde_json::from_slice::<Value>(line).expect("a record")).collect();
     assert_eq!((export.header("dlog-records"), &offsets(&records)[..]), (None, existing));
     assert_eq!(sent() - before, existing.len() as f64, "fillers are no records");
 

@@ -19,6 +19,7 @@ pub fn json_of(node: &Node, request: &str, body: &str, status: u16) -> Value {
 
 /// The values of a list of records, which are numbers.
 pub fn numbers(records: &Value) -> Vec<usize> {
-    let number = |record: &Value| record["value"].as_str().expect("text").trim().parse().expect("a number");
+    let number =
+        |record: &Value| record["value"].as_str().expect("text").trim().parse().expect("a number");
     records.as_array().expect("a list").iter().map(number).collect()
 }

@@ -15,7 +15,12 @@ fn write(node: &Node, numbers: std::ops::Range<u64>) {
         let flight = json!({"late": number % 100, "from": if number.is_multiple_of(2) { "JFK" } else { "EWR" }});
         json!({"partition": number / 100 % 2, "key": number.to_string(), "json": flight, "timestamp": TIME + number})
     };
-    json_of(node, "POST /v1/topics/t/records", &numbers.map(record).collect::<Value>().to_string(), 200);
+    json_of(
+        node,
+        "POST /v1/topics/t/records",
+        &numbers.map(record).collect::<Value>().to_string(),
+        200,
+    );
 }
 
 fn keys(records: &Value) -> Vec<u64> {
@@ -61,11 +66,13 @@ fn pages_and_exports(node: &Node) {
 
     let newest = page(node, &format!("{WHERE}&newest=3"));
     assert_eq!(keys(&newest["records"]), [1998, 1898, 1798]);
-    let older = page(node, &format!("{WHERE}&newest=100&to={}", newest["next"].as_str().expect("text")));
+    let older =
+        page(node, &format!("{WHERE}&newest=100&to={}", newest["next"].as_str().expect("text")));
     assert_eq!(keys(&older["records"]), Vec::from_iter(matches[..17].iter().rev().copied()));
     assert_eq!(keys(&page(node, &format!("{WHERE}&key_prefix=2"))["records"]), [298]);
     // The second is too long for a node, so the gateway applies it.
-    for nothing in ["where=key=none".to_owned(), format!("no_values&contains={}", "x".repeat(2000))] {
+    for nothing in ["where=key=none".to_owned(), format!("no_values&contains={}", "x".repeat(2000))]
+    {
         let none = page(node, &nothing);
         assert_eq!((&none["records"], &none["next"]), (&json!([]), &json!(cursor(node, 1000))));
     }
@@ -75,12 +82,16 @@ fn pages_and_exports(node: &Node) {
         "Accept: application/x-ndjson\r\n",
         "",
     );
-    let listed: Value = serde_json::Deserializer::from_slice(&lines.body).into_iter::<Value>().flatten().collect();
+    let listed: Value =
+        serde_json::Deserializer::from_slice(&lines.body).into_iter::<Value>().flatten().collect();
     assert_eq!((keys(&listed), lines.header("dlog-records")), (matches, None));
     let bytes = all["records"][0]["value"].as_str().expect("text").len();
     assert_eq!((listed[0].get("value"), &listed[0]["value_bytes"]), (None, &json!(bytes)));
     assert_eq!(json_of(node, "GET /v1/topics/t/records/0/98?no_values", "", 200), listed[0]);
-    assert_eq!(keys(&page(node, "no_values&newest=150")["records"]), Vec::from_iter((1850..2000).rev()));
+    assert_eq!(
+        keys(&page(node, "no_values&newest=150")["records"]),
+        Vec::from_iter((1850..2000).rev())
+    );
 }
 
 /// The cursor at this offset of partition 0, and at the end of partition 1.
@@ -90,11 +101,15 @@ fn cursor(node: &Node, offset: u64) -> String {
 
 fn refusals(node: &Node) {
     let too_many = "where=key=a&".repeat(17);
-    for (query, says) in
-        [("where=late", "header.NAME^=TEXT"), (&too_many, "at most 16"), ("no_values&value_max=1", "give one")]
-    {
+    for (query, says) in [
+        ("where=late", "header.NAME^=TEXT"),
+        (&too_many, "at most 16"),
+        ("no_values&value_max=1", "give one"),
+    ] {
         for accept in ["", EVENTS, "Accept: application/x-ndjson\r\n"] {
-            let problem = Http::to(node).ask(&format!("GET /v1/topics/t/records?{query}"), accept, "").json(400);
+            let problem = Http::to(node)
+                .ask(&format!("GET /v1/topics/t/records?{query}"), accept, "")
+                .json(400);
             assert!(problem["detail"].as_str().expect("text").contains(says), "{problem}");
         }
     }
@@ -104,7 +119,11 @@ fn events(node: &Node) {
     let mut events = follow(node, "");
     assert_eq!(events.event().0, cursor(node, 1000));
     write(node, 2000..2050);
-    assert_eq!(keys_until(&mut events, &cursor(node, 1050)), [0; 0], "the id moves on without a match");
+    assert_eq!(
+        keys_until(&mut events, &cursor(node, 1050)),
+        [0; 0],
+        "the id moves on without a match"
+    );
     write(node, 2050..2099);
     for mut events in [events, follow(node, &cursor(node, 1050))] {
         assert_eq!(keys_until(&mut events, &cursor(node, 1099)), [2098]);

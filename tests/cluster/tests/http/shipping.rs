@@ -17,11 +17,21 @@ type Case<'a> = (&'a str, &'a str, &'a [u8], &'a [&'a str]);
 
 const STORED: [Case<'_>; 11] = [
     ("lines", "application/x-ndjson", b"{\"m\":1}\n\n  \n{\"m\":2}", &["{\"m\":1}", "{\"m\":2}"]),
-    ("lines", "application/json", b"\xef\xbb\xbf{\"m\":1}\r\n{\"m\":2}\r\n", &["{\"m\":1}", "{\"m\":2}"]),
+    (
+        "lines",
+        "application/json",
+        b"\xef\xbb\xbf{\"m\":1}\r\n{\"m\":2}\r\n",
+        &["{\"m\":1}", "{\"m\":2}"],
+    ),
     ("lines", "text/plain", b"a\rb\r", &["a", "b"]),
     ("lines", "text/plain", b"10%\r20%\nM\xfcller\n", &["10%\r20%", "M\u{fffd}ller"]),
     ("", "application/ndjson", b"{\"value\":\"a\"}\r{\"value\":\"b\"}\r", &["a", "b"]),
-    ("", "application/jsonlines", b"\xef\xbb\xbf{\"value\":\"a\"}\r\n{\"value\":\"b\"}", &["a", "b"]),
+    (
+        "",
+        "application/jsonlines",
+        b"\xef\xbb\xbf{\"value\":\"a\"}\r\n{\"value\":\"b\"}",
+        &["a", "b"],
+    ),
     ("", "Application/JSON; charset=utf-8", b"\xef\xbb\xbf[{\"value\":\"a\"}]", &["a"]),
     ("", "application/json", b"{\"value\":\"a\"}\n{\"value\":\"b\"}\n", &["a", "b"]),
     ("", "text/plain", b"\xef\xbb\xbfa\rb\n", &["\u{feff}a\rb\n"]),
@@ -33,14 +43,24 @@ const REFUSED: [Case<'_>; 14] = [
     ("", "application/x-ndjson", b"{\"m\":1}\n{\"m\":2}\n", &["line 1:", "add ?lines"]),
     ("", "application/json", b"{\"m\":1}\n{\"m\":2}\n", &["add ?lines"]),
     ("lines", "application/x-www-form-urlencoded", b"{\"m\":1}{\"m\":2}", &["--data-binary"]),
-    ("", "application/vnd.kafka.json.v2+json", b"{\"records\":[]}", &["as application/json", "?raw"]),
+    (
+        "",
+        "application/vnd.kafka.json.v2+json",
+        b"{\"records\":[]}",
+        &["as application/json", "?raw"],
+    ),
     ("", "multipart/form-data; boundary=x", b"--x--", &["--data-binary"]),
     ("lines", "text/plain", b"\xff\xfea\0\n\0", &["iconv -f UTF-16 "]),
     ("", "application/json", b"{\0\"\0v\0a\0l\0u\0e\0", &["iconv -f UTF-16LE "]),
     ("", "application/json", b"[{\"json\":\"M\xfcller\"}]", &["iconv -f CP1252"]),
     ("", "application/x-ndjson", b"{\"value\":\"M\xfcller\"}\n", &["line 1:", "iconv -f CP1252"]),
     ("lines", "text/plain", b"\x1f\x8b\x08", &["Content-Encoding: gzip"]),
-    ("", "application/json", b"{\"value\":\"a\",\"timestamp\":1766400000}", &["seconds", "?timestamp_unit=s"]),
+    (
+        "",
+        "application/json",
+        b"{\"value\":\"a\",\"timestamp\":1766400000}",
+        &["seconds", "?timestamp_unit=s"],
+    ),
     ("", "application/x-ndjson", b"{\"value\":\"a\",\"timestamp\":-5}", &["timestamp is -5"]),
     ("timestamp=1766400000000000", "text/plain", b"a", &["?timestamp_unit=us"]),
     ("", "application/json", b"{\"value\":{\"a\":1}}", &["`json` in place of `value`"]),
@@ -61,10 +81,13 @@ struct Written<'a> {
 impl Written<'_> {
     /// The values that were written since the last call.
     fn values(&mut self) -> Vec<String> {
-        let page = json_of(self.node, &format!("GET /v1/topics/t/records?from={}", self.next), "", 200);
+        let page =
+            json_of(self.node, &format!("GET /v1/topics/t/records?from={}", self.next), "", 200);
         let offsets = self.next..self.next + page["records"].as_array().expect("a list").len();
         self.next = offsets.end;
-        let value = |offset| Http::to(self.node).ask(&format!("GET /v1/topics/t/records/0/{offset}/value"), "", "");
+        let value = |offset| {
+            Http::to(self.node).ask(&format!("GET /v1/topics/t/records/0/{offset}/value"), "", "")
+        };
         offsets.map(|offset| String::from_utf8_lossy(&value(offset).body).into_owned()).collect()
     }
 }
@@ -76,8 +99,9 @@ fn bodies_are_stored_as_they_are_meant_or_refused_readably() {
     cluster.create_topic("t", 1, &[]);
     let node = &cluster.nodes[0];
     let mut written = Written { node, next: 0 };
-    let post =
-        |query: &str, headers: &str, body: &[u8]| Http::to(node).ask_bytes(&format!("{WRITE}?{query}"), headers, body);
+    let post = |query: &str, headers: &str, body: &[u8]| {
+        Http::to(node).ask_bytes(&format!("{WRITE}?{query}"), headers, body)
+    };
     for (query, kind, body, values) in STORED {
         post(query, &format!("Content-Type: {kind}\r\n"), body).json(200);
         post(query, &format!("Content-Type: {kind}\r\n{GZIP}"), &pack(body)).json(200);
@@ -93,15 +117,22 @@ fn bodies_are_stored_as_they_are_meant_or_refused_readably() {
     assert_eq!(post("lines", GZIP, &cut[..cut.len() - 1]).json(400)["outcome"], "rejected");
     // This client sends all before it reads, and the sockets can't buffer so much.
     let problem = post("", "", &vec![b'x'; 32 << 20]).json(413);
-    assert!(problem["detail"].to_string().contains("16 MiB") && problem["next"].is_null(), "{problem}");
+    assert!(
+        problem["detail"].to_string().contains("16 MiB") && problem["next"].is_null(),
+        "{problem}"
+    );
     assert!(written.values().is_empty(), "what is refused is not there");
     let long = [&b"{\"value\":\"a\"}\nwrong\n"[..], &vec![b'\n'; 32 << 20]].concat();
     let problem = post("", "Content-Type: application/x-ndjson\r\n", &long).json(400);
-    assert_eq!((&problem["report"]["missing"], written.values()), (&json!([[2, null]]), vec!["a".to_owned()]));
+    assert_eq!(
+        (&problem["report"]["missing"], written.values()),
+        (&json!([[2, null]]), vec!["a".to_owned()])
+    );
 
     let producer = json_of(node, "POST /v1/producers", "", 201)["producer"].clone();
-    let once =
-        format!("lines&key=k&timestamp=1766400000.5&timestamp_unit=s&partition=0&producer={producer}&sequence=0");
+    let once = format!(
+        "lines&key=k&timestamp=1766400000.5&timestamp_unit=s&partition=0&producer={producer}&sequence=0"
+    );
     assert_eq!(post(&once, "", b"a\rb").json(200), post(&once, GZIP, &pack(b"a\rb")).json(200));
     let last = json_of(node, "GET /v1/topics/t/records?newest=1", "", 200)["records"][0].clone();
     assert_eq!(written.values(), ["a", "b"]);
@@ -123,7 +154,8 @@ fn basic_authentication_takes_a_token_and_never_asks_a_browser() {
     let post = |login: Option<&Login>, pair: &str, headers: &str| {
         let mut socket = Socket::connect(&cluster.nodes[0].options().client_address(), login);
         let basic = format!("Authorization: Basic {}", crate::backup::base64(pair.as_bytes()));
-        write!(socket, "{WRITE} HTTP/1.0\r\n{basic}\r\n{headers}Content-Length: 1\r\n\r\nx").expect("sent");
+        write!(socket, "{WRITE} HTTP/1.0\r\n{basic}\r\n{headers}Content-Length: 1\r\n\r\nx")
+            .expect("sent");
         let mut reply = String::new();
         socket.read_to_string(&mut reply).expect("a reply");
         reply
@@ -136,9 +168,15 @@ fn basic_authentication_takes_a_token_and_never_asks_a_browser() {
         (post(None, &right, ""), "TLS"),
     ] {
         assert!(reply.starts_with("HTTP/1.0 401") && reply.contains(says), "{reply}");
-        assert!(reply.contains("www-authenticate: Bearer\r\n") && !reply.contains("authenticate: Basic"), "{reply}");
+        assert!(
+            reply.contains("www-authenticate: Bearer\r\n")
+                && !reply.contains("authenticate: Basic"),
+            "{reply}"
+        );
     }
-    assert!(post(Some(&login), &right, "Sec-Fetch-Site: cross-site\r\n").starts_with("HTTP/1.0 403"));
+    assert!(
+        post(Some(&login), &right, "Sec-Fetch-Site: cross-site\r\n").starts_with("HTTP/1.0 403")
+    );
     assert_eq!(cluster.dlog(["consume", "t"]).ok().text(), "x\n");
     cluster.finish();
 }

@@ -24,13 +24,16 @@ fn none_comes_twice_while_nodes_are_killed() {
     let (each, rounds) = short_or_full((50_000, 3), (1_000_000, 20));
     let turn = Turn::alone("ids-kills");
     let mut cluster = Cluster::start(&turn, NODES);
-    let addresses = Vec::from_iter(cluster.nodes.iter().map(|node| node.options().client_address()));
+    let addresses =
+        Vec::from_iter(cluster.nodes.iter().map(|node| node.options().client_address()));
     let (given, stop) = (<[AtomicUsize; NODES]>::default(), AtomicBool::new(false));
     // Each caller has one address. If that node dies in a call, another one may answer.
     let call = |address: &str| {
         let mut ids = Vec::new();
         while !stop.load(Ordering::Relaxed) {
-            let new = lines(&Verb::new(address, ["id", "--timeout", "60s", "-n", &COUNT.to_string()]).ok());
+            let new = lines(
+                &Verb::new(address, ["id", "--timeout", "60s", "-n", &COUNT.to_string()]).ok(),
+            );
             assert_eq!(new.len(), COUNT);
             given[parts(new[0]).node as usize - 1].fetch_add(COUNT, Ordering::Relaxed);
             ids.extend(new);
@@ -48,9 +51,14 @@ fn none_comes_twice_while_nodes_are_killed() {
             victims.iter().for_each(|node| cluster.nodes[*node].kill());
             victims.iter().for_each(|node| cluster.nodes[*node].start());
             kills += victims.len();
-            let goals = given.each_ref().map(|count| count.load(Ordering::Relaxed) + each / rounds + 1);
+            let goals =
+                given.each_ref().map(|count| count.load(Ordering::Relaxed) + each / rounds + 1);
             wait::until("every node gives more ids", wait::LONG, || {
-                given.iter().zip(goals).all(|(count, goal)| count.load(Ordering::Relaxed) >= goal).then_some(())
+                given
+                    .iter()
+                    .zip(goals)
+                    .all(|(count, goal)| count.load(Ordering::Relaxed) >= goal)
+                    .then_some(())
             });
         }
         drop(stop);
@@ -58,7 +66,9 @@ fn none_comes_twice_while_nodes_are_killed() {
     });
     let mut counts = [0; NODES];
     for (node, count) in (1..).zip(&mut counts) {
-        let of_node = |ids: &Vec<i64>| Vec::from_iter(ids.iter().copied().filter(|id| parts(*id).node == node));
+        let of_node = |ids: &Vec<i64>| {
+            Vec::from_iter(ids.iter().copied().filter(|id| parts(*id).node == node))
+        };
         let seen = Vec::from_iter(of_callers.iter().map(of_node));
         seen.iter().for_each(|ids| assert_rising(ids));
         let mut all = seen.concat();
@@ -68,7 +78,9 @@ fn none_comes_twice_while_nodes_are_killed() {
     }
     assert!(counts.iter().all(|count| *count >= each), "{counts:?}");
     assert_eq!(counts.iter().sum::<usize>(), of_callers.iter().map(Vec::len).sum::<usize>());
-    println!("ids: {counts:?} from the three nodes, through {kills} kills; none twice, no call failed");
+    println!(
+        "ids: {counts:?} from the three nodes, through {kills} kills; none twice, no call failed"
+    );
     cluster.finish();
 }
 
@@ -90,11 +102,16 @@ fn rate_of_one_node() {
         calls
     };
     let calls: u32 = thread::scope(|scope| {
-        [scope.spawn(call), scope.spawn(call)].into_iter().map(|caller| caller.join().expect("no call failed")).sum()
+        [scope.spawn(call), scope.spawn(call)]
+            .into_iter()
+            .map(|caller| caller.join().expect("no call failed"))
+            .sum()
     });
     let rate = f64::from(calls) * 100_000.0 / start.elapsed().as_secs_f64();
     let lead = parts(lines(&at(node, "id").ok())[0]).time.0 - super::now_ms();
-    println!("ids: {rate:.0} a second from one node, to two callers; then {lead} ms ahead of the clock");
+    println!(
+        "ids: {rate:.0} a second from one node, to two callers; then {lead} ms ahead of the clock"
+    );
     assert!(lead <= 1_100, "demand moves ids one second ahead at most");
     cluster.finish();
 }

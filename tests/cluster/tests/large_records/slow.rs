@@ -11,17 +11,27 @@ fn settings_of_version_0_5_wait_until_they_are_set_again() {
         Err(why) => return skip("large records in an upgrade", &why),
     };
     let turn = Turn::take("large-upgrade");
-    let mut cluster = Cluster::form(vec![NodeOptions { binary: old.clone(), ..NodeOptions::new(turn.dir(), "n1") }]);
+    let mut cluster = Cluster::form(vec![NodeOptions {
+        binary: old.clone(),
+        ..NodeOptions::new(turn.dir(), "n1")
+    }]);
     let (large, settings) = (text(3), format!("{LARGE} --config compression.type=lz4"));
     dlog(&cluster, &format!("topic create t {settings}")).ok();
     dlog(&cluster, "produce t").stdin("first\n").ok();
     assert_eq!(cluster.nodes[0].terminate(), 0);
     cluster.nodes[0].set_binary(&binary::dlog());
     cluster.restart(0);
-    for step in [&format!("topic alter t {settings}"), "cluster finish-upgrade", "topic alter t --config segment.ms=1d"]
-    {
+    for step in [
+        &format!("topic alter t {settings}"),
+        "cluster finish-upgrade",
+        "topic alter t --config segment.ms=1d",
+    ] {
         dlog(&cluster, step).ok();
-        dlog(&cluster, "produce t").stdin(large.clone()).run().expect_code(1).expect_says(&["max.batch.bytes"]);
+        dlog(&cluster, "produce t")
+            .stdin(large.clone())
+            .run()
+            .expect_code(1)
+            .expect_says(&["max.batch.bytes"]);
         let health = dlog(&cluster, "cluster health -o json").run().json()["reasons"].to_string();
         assert_eq!(health.matches("topic_setting_inactive").count(), 2, "{step}: {health}");
     }
@@ -33,8 +43,14 @@ fn settings_of_version_0_5_wait_until_they_are_set_again() {
     assert_reads(&cluster, "t", &["first", &large, "last"]);
 
     for line in ["consume t", "consume t --group g", "consume t --group g"] {
-        let ran = Verb::of(&old, &cluster.servers(), line.split(' ')).args(["--timeout", "3s"]).run();
-        assert!(ran.code != Some(0) && !ran.text().contains("last"), "{line}: {:?} {}", ran.code, ran.stderr);
+        let ran =
+            Verb::of(&old, &cluster.servers(), line.split(' ')).args(["--timeout", "3s"]).run();
+        assert!(
+            ran.code != Some(0) && !ran.text().contains("last"),
+            "{line}: {:?} {}",
+            ran.code,
+            ran.stderr
+        );
     }
     let backup = Verb::of(&old, &cluster.servers(), ["cluster", "backup", "--timeout", "3s"]);
     assert_ne!(backup.args([turn.dir().join("backup")]).run().code, Some(0));
@@ -49,12 +65,15 @@ fn eight_producers_and_consumers_lose_none_when_a_leader_dies() {
     dlog(&cluster, &format!("topic create t --partitions 8 {LARGE}")).ok();
     cluster.wait_in_sync("t");
     let (leader, large) = (cluster.index_of(&cluster.leader_of("t", 0)), text(4));
-    let input = String::from_iter((0..EACH).map(|number| format!("{number}{}\n", &large[..BYTES - 1])));
+    let input =
+        String::from_iter((0..EACH).map(|number| format!("{number}{}\n", &large[..BYTES - 1])));
     let mut peaks = Vec::new();
     std::thread::scope(|scope| {
         for partition in 0..8 {
-            let producer = dlog(&cluster, &format!("produce t --partition {partition}")).stdin(input.clone());
-            let consumer = dlog(&cluster, &format!("consume t --partition {partition} --follow -n {EACH}"));
+            let producer =
+                dlog(&cluster, &format!("produce t --partition {partition}")).stdin(input.clone());
+            let consumer =
+                dlog(&cluster, &format!("consume t --partition {partition} --follow -n {EACH}"));
             scope.spawn(|| producer.bound(3 * wait::LONG).ok());
             scope.spawn(|| assert!(consumer.bound(3 * wait::LONG).ok().text() == input));
         }

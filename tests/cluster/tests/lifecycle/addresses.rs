@@ -14,9 +14,13 @@ pub fn move_all(life: &mut Life) {
 }
 
 pub fn move_nodes(life: &mut Life, nodes: &[usize]) {
-    let (moved, kills) = (life.pick(&[Moved::PeerPort, Moved::AllPorts]), life.pick(&[false, true]));
+    let (moved, kills) =
+        (life.pick(&[Moved::PeerPort, Moved::AllPorts]), life.pick(&[false, true]));
     let names = Vec::from_iter(nodes.iter().map(|node| format!("n{}", node + 1)));
-    life.note(format!("{} {names:?}, and start them with a new {moved:?}", if kills { "kill -9" } else { "stop" }));
+    life.note(format!(
+        "{} {names:?}, and start them with a new {moved:?}",
+        if kills { "kill -9" } else { "stop" }
+    ));
     for &node in nodes {
         let node = &mut life.nodes()[node];
         match (node.is_started(), kills) {

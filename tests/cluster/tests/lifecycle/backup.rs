@@ -31,7 +31,8 @@ pub fn back_up(life: &mut Life) {
     life.start_all();
     life.note("dlog cluster backup");
     let folder = life.dir.join("saved");
-    let back_up = |life: &Life| life.admin("cluster backup -o json --timeout 60s").args([&folder]).run();
+    let back_up =
+        |life: &Life| life.admin("cluster backup -o json --timeout 60s").args([&folder]).run();
     let first = back_up(life);
     let failed: Vec<String> = serde_json::from_value(first.json()["failed"].take()).expect("names");
     assert_eq!(first.code, Some(i32::from(!failed.is_empty())), "{first}");
@@ -55,12 +56,19 @@ pub fn back_up(life: &mut Life) {
         back_up(life).expect_code(0);
     }
     for topic in life.topics.values() {
-        let saved =
-            life.backup.topics.entry(topic.name).or_insert_with(|| Topic { partitions: Vec::new(), ..topic.clone() });
+        let saved = life
+            .backup
+            .topics
+            .entry(topic.name)
+            .or_insert_with(|| Topic { partitions: Vec::new(), ..topic.clone() });
         saved.settings.clone_from(&topic.settings);
         (saved.tiering, saved.discards_new) = (topic.tiering, topic.discards_new);
         saved.partitions.resize_with(topic.partitions.len(), Partition::default);
-        saved.partitions.iter_mut().zip(&topic.partitions).for_each(|(saved, partition)| save(saved, partition));
+        saved
+            .partitions
+            .iter_mut()
+            .zip(&topic.partitions)
+            .for_each(|(saved, partition)| save(saved, partition));
     }
     life.backup.jobs.clone_from(&life.jobs);
     life.backup.dead = life.dead;
@@ -73,12 +81,15 @@ pub fn save(saved: &mut Partition, partition: &Partition) {
     saved.rows.extend(partition.from(next));
     saved.sealed.clone_from(&partition.sealed);
     let moved = |offset: u64| saved.rows.partition_point(|row| row.offset < offset) as u64;
-    saved.committed = partition.committed.iter().map(|(group, offset)| (*group, moved(*offset))).collect();
+    saved.committed =
+        partition.committed.iter().map(|(group, offset)| (*group, moved(*offset))).collect();
 }
 
 /// The second cluster, which is started when it is first needed.
 fn second(life: &mut Life) -> &Cluster {
-    life.backup.second.get_or_insert_with(|| start_cluster(&life.dir.join("second"), 1, life.login.is_some(), None).0)
+    life.backup.second.get_or_insert_with(|| {
+        start_cluster(&life.dir.join("second"), 1, life.login.is_some(), None).0
+    })
 }
 
 pub fn restore(life: &mut Life) {
@@ -94,7 +105,10 @@ pub fn restore(life: &mut Life) {
         }
     }
     let before = GROUPS.map(|group| committed(second, group));
-    let report = second.dlog(["cluster", "restore", "--timeout", "60s", "-o", "json"]).args([dir.join("saved")]).ok();
+    let report = second
+        .dlog(["cluster", "restore", "--timeout", "60s", "-o", "json"])
+        .args([dir.join("saved")])
+        .ok();
     let restored = report.json()["topics"].as_array().cloned().expect("a list");
     let after = GROUPS.map(|group| committed(second, group));
     for saved in backup.topics.values() {
@@ -103,7 +117,11 @@ pub fn restore(life: &mut Life) {
             assert_described(second, saved);
         }
         let wanted = as_restored(saved).rows();
-        assert_rows(&format!("the restored {}", saved.name), rows_of(second.dlog(["consume", saved.name])), wanted);
+        assert_rows(
+            &format!("the restored {}", saved.name),
+            rows_of(second.dlog(["consume", saved.name])),
+            wanted,
+        );
         // The committed offsets of a deleted topic are gone with it.
         if topics.get(saved.name).is_none_or(|topic| topic.id != saved.id) {
             continue;
@@ -113,7 +131,11 @@ pub fn restore(life: &mut Life) {
                 let place = (saved.name.to_owned(), number);
                 // A restore moves no group back.
                 let wanted = partition.committed.get(group).max(before.get(&place));
-                assert_eq!(after.get(&place), wanted, "the restored offset of {group} in {place:?}");
+                assert_eq!(
+                    after.get(&place),
+                    wanted,
+                    "the restored offset of {group} in {place:?}"
+                );
             }
         }
     }
@@ -141,7 +163,11 @@ pub fn restore_renamed(life: &mut Life, folder: &Path, saved: &Topic) {
         let got = committed(cluster, group);
         for (number, partition) in saved.numbered() {
             let got = got.get(&(RENAMED.to_owned(), number));
-            assert_eq!(got, partition.committed.get(group), "the offset of {group} in partition {number} after {line}");
+            assert_eq!(
+                got,
+                partition.committed.get(group),
+                "the offset of {group} in partition {number} after {line}"
+            );
         }
     }
     let consume = cluster.dlog(["consume", RENAMED, "--from-topic", saved.name]);
@@ -155,7 +181,9 @@ fn as_restored(saved: &Topic) -> Topic {
         let mut restored = Partition::default();
         for (offset, row) in (0..).zip(&saved.rows) {
             restored.rows.push(Row { offset, ..row.clone() });
-            restored.sealed.extend(saved.sealed.get(&row.offset).map(|sealed| (offset, sealed.clone())));
+            restored
+                .sealed
+                .extend(saved.sealed.get(&row.offset).map(|sealed| (offset, sealed.clone())));
         }
         restored
     };

@@ -29,7 +29,9 @@ fn compact_some(life: &mut Life, purges: bool) {
     let (before, keep) = (life.topics[name].clone(), if purges { "0" } else { "1d" });
     let policy = "--config cleanup.policy=compact,delete";
     full::discard_old_for(life, name, policy);
-    life.step(format!("topic alter {name} {policy} --config {LAG}=0 --config delete.retention.ms={keep}"));
+    life.step(format!(
+        "topic alter {name} {policy} --config {LAG}=0 --config delete.retention.ms={keep}"
+    ));
     life.topic(name).partitions.iter_mut().for_each(|partition| remove_replaced(partition, purges));
     if life.random.below(3) == 0 {
         life.step(format!("topic compact {name} --timeout 60s"));
@@ -65,11 +67,16 @@ fn remove_replaced(partition: &mut Partition, purges: bool) {
 fn check_replicas(life: &Life, before: &Topic) -> Result<(), String> {
     for (number, partition) in life.topics[before.name].numbered() {
         for node in replicas_of(life, before.name, number) {
-            let line = format!("consume {} -p {number} --node {node} --read linearizable", before.name);
+            let line =
+                format!("consume {} -p {number} --node {node} --read linearizable", before.name);
             let (got, wanted) = (rows_of(life.user(&line)), partition.from(0));
             assert_eq!(values(&got), values(&before.partitions[number as usize].from(0)), "{line}");
             if got != wanted {
-                return Err(format!("`{line}` gives {} records instead of {}", got.len(), wanted.len()));
+                return Err(format!(
+                    "`{line}` gives {} records instead of {}",
+                    got.len(),
+                    wanted.len()
+                ));
             }
         }
     }
@@ -79,7 +86,11 @@ fn check_replicas(life: &Life, before: &Topic) -> Result<(), String> {
 /// The offset of the value of each key that isn't deleted.
 fn values(rows: &[Row]) -> BTreeMap<&String, u64> {
     let newest = BTreeMap::from_iter(rows.iter().filter_map(|row| Some((row.key.as_ref()?, row))));
-    newest.into_iter().filter(|(_, row)| row.value.is_some()).map(|(key, row)| (key, row.offset)).collect()
+    newest
+        .into_iter()
+        .filter(|(_, row)| row.value.is_some())
+        .map(|(key, row)| (key, row.offset))
+        .collect()
 }
 
 /// Whether tombstones were removed that a backup hasn't saved, and whether a deleted key would

@@ -9,9 +9,13 @@ use serde_json::json;
 pub fn set_short_retention(life: &mut Life) {
     life.some_topic();
     life.start_all();
-    life.step("cluster defaults --config retention.ms=1 --config partitions=2 --timeout 60s".into());
+    life.step(
+        "cluster defaults --config retention.ms=1 --config partitions=2 --timeout 60s".into(),
+    );
     life.step("cluster defaults --config offsets.retention.minutes=90d".into());
-    life.step("cluster defaults --config replication.throttled.rate=20MiB --config leader.racks=a".into());
+    life.step(
+        "cluster defaults --config replication.throttled.rate=20MiB --config leader.racks=a".into(),
+    );
     nodes::kill_all(life);
     life.step("topic create brief --timeout 60s".into());
     life.step("topic alter brief --config retention.ms=1d".into());
@@ -48,5 +52,7 @@ pub fn set_short_retention(life: &mut Life) {
     life.step(
         "cluster defaults --config retention.ms= --config partitions= --config offsets.retention.minutes=".into(),
     );
-    life.step("cluster defaults --config replication.throttled.rate= --config leader.racks=".into());
+    life.step(
+        "cluster defaults --config replication.throttled.rate= --config leader.racks=".into(),
+    );
 }

@@ -39,9 +39,12 @@ impl Keys {
     }
 
     fn decrypting(&self, consume: Verb, allows_gaps: bool) -> Verb {
-        let consume = consume.args(["--decrypt-with"]).args(self.readers.iter().map(|(_, path)| path));
+        let consume =
+            consume.args(["--decrypt-with"]).args(self.readers.iter().map(|(_, path)| path));
         let trusted = self.signer.0.public().to_string();
-        consume.args(["--trust", &trusted, "--skip-unverified"]).args(allows_gaps.then_some("--allow-gaps"))
+        consume
+            .args(["--trust", &trusted, "--skip-unverified"])
+            .args(allows_gaps.then_some("--allow-gaps"))
     }
 }
 
@@ -53,7 +56,8 @@ fn some_readers(life: &mut Life) -> Vec<PublicKey> {
 
 /// Makes a `dlog produce` encrypt and sign.
 pub fn encrypting(life: &mut Life, produce: Verb) -> Verb {
-    let produce = produce.args(["--encrypt-to"]).args(some_readers(life).iter().map(PublicKey::to_string));
+    let produce =
+        produce.args(["--encrypt-to"]).args(some_readers(life).iter().map(PublicKey::to_string));
     produce.args(["--sign-with"]).args([&life.keys.signer.1])
 }
 
@@ -64,12 +68,14 @@ fn append(life: &mut Life, name: &str, number: u32, after: Option<u64>) -> Vec<R
     let rows = life.append_exactly(name, number, RECORDS, padding);
     let partition = life.partition(name, number);
     let last = after.map(|offset| &partition.sealed[&offset]);
-    let (data_key, first) = last.map_or((rows[0].offset, 0), |last| (last.data_key, last.number + 1));
+    let (data_key, first) =
+        last.map_or((rows[0].offset, 0), |last| (last.data_key, last.number + 1));
     for (number, plain) in (first..).zip(rows.clone()) {
         let row = &mut partition.rows[plain.offset as usize];
         row.value = plain.value.as_ref().map(|value| unknown(value.len() + SEAL_BYTES));
         let added = [Some(ENVELOPE_HEADER), plain.value.is_none().then_some(SEAL_HEADER)];
-        row.headers.extend(added.into_iter().flatten().map(|name| (name.to_owned(), String::new())));
+        row.headers
+            .extend(added.into_iter().flatten().map(|name| (name.to_owned(), String::new())));
         partition.sealed.insert(plain.offset, Sealed { plain, data_key, number });
     }
     rows
@@ -84,7 +90,9 @@ pub fn produce_to(life: &mut Life, name: &str) {
     let partitions = 0..life.topics[name].partitions.len() as u32;
     let rows = Vec::from_iter(partitions.flat_map(|number| append(life, name, number, None)));
     let firsts = Vec::from_iter(rows.iter().step_by(RECORDS as usize).map(|row| row.offset));
-    life.note(format!("produce {RECORDS} encrypted records to {name}, from the offsets {firsts:?}"));
+    life.note(format!(
+        "produce {RECORDS} encrypted records to {name}, from the offsets {firsts:?}"
+    ));
     let command = producers::command(life, name, &rows);
     encrypting(life, command).ok();
 }
@@ -102,18 +110,26 @@ pub fn produce_in_transactions(life: &mut Life) {
     life.start_all();
     let topic = life.some_topic();
     let (name, number) = (topic.name, life.some_partition(&topic));
-    let encryption = Encryption::to(some_readers(life)).expect("readers").signed_with(life.keys.signer.0.clone());
-    let options = TransactionOptions::default().with_timeout(Duration::from_secs(600)).with_encryption(encryption);
+    let encryption = Encryption::to(some_readers(life))
+        .expect("readers")
+        .signed_with(life.keys.signer.0.clone());
+    let options = TransactionOptions::default()
+        .with_timeout(Duration::from_secs(600))
+        .with_encryption(encryption);
     let mut writer = Writer::with_options(life.cluster(), life.user_login(), ID, options);
     let mut last = None;
     for (changes_leader, commits) in [(false, true), (true, true), (false, false), (false, true)] {
         let mut rows = append(life, name, number, last);
-        life.note(format!("an encrypted transaction in {name}/{number} from {}; commits: {commits}", rows[0].offset));
+        life.note(format!(
+            "an encrypted transaction in {name}/{number} from {}; commits: {commits}",
+            rows[0].offset
+        ));
         let mut open = writer.open_with(name, number, rows.iter().map(record_of).collect());
         if changes_leader {
             nodes::change_leader(life, &topic, number);
             let more = append(life, name, number, rows.last().map(|row| row.offset));
-            open.try_send(name, number, more.iter().map(record_of).collect()).expect("the new leader takes them");
+            open.try_send(name, number, more.iter().map(record_of).collect())
+                .expect("the new leader takes them");
             rows.extend(more);
         }
         if commits {
@@ -135,7 +151,8 @@ fn opened(partition: &Partition, from: u64, allows_gaps: bool) -> Vec<Row> {
     let mut next_numbers = BTreeMap::new();
     let open = |Row { offset, .. }| {
         let sealed = partition.sealed.get(&offset)?;
-        let expected = next_numbers.insert(sealed.data_key, sealed.number + 1).or(begins_at_zero.then_some(0));
+        let expected =
+            next_numbers.insert(sealed.data_key, sealed.number + 1).or(begins_at_zero.then_some(0));
         let is_behind_a_gap = expected.is_some_and(|expected| expected != sealed.number);
         (allows_gaps || !is_behind_a_gap).then(|| Row { offset, ..sealed.plain.clone() })
     };
@@ -145,7 +162,9 @@ fn opened(partition: &Partition, from: u64, allows_gaps: bool) -> Vec<Row> {
 /// Runs a `dlog consume` of the whole topic. Returns how many records it has opened.
 #[track_caller]
 fn check(life: &Life, consume: Verb, topic: &Topic, allows_gaps: bool) -> usize {
-    let wanted = Vec::from_iter(topic.partitions.iter().flat_map(|partition| opened(partition, 0, allows_gaps)));
+    let wanted = Vec::from_iter(
+        topic.partitions.iter().flat_map(|partition| opened(partition, 0, allows_gaps)),
+    );
     let (got, count) = (rows_of(life.keys.decrypting(consume, allows_gaps)), wanted.len());
     assert_rows(&format!("the decrypted {}; allows gaps: {allows_gaps}", topic.name), got, wanted);
     count
@@ -170,7 +189,9 @@ fn read_topic(life: &mut Life, name: &str) {
 
 /// A record behind one that compaction has removed needs `--allow-gaps`.
 pub fn read_over_gaps(life: &mut Life, name: &str) {
-    let read = |allows_gaps| check(life, life.user(&format!("consume {name}")), &life.topics[name], allows_gaps);
+    let read = |allows_gaps| {
+        check(life, life.user(&format!("consume {name}")), &life.topics[name], allows_gaps)
+    };
     if read(false) < read(true) {
         life.saw("decryption over a gap");
     }
@@ -178,14 +199,20 @@ pub fn read_over_gaps(life: &mut Life, name: &str) {
 
 /// A group reads to the end, and filters what it has opened. The first group is shared for this.
 pub fn read_in_a_group(life: &mut Life) {
-    let (name, group, allows_gaps) = (life.some_topic().name, life.pick(&GROUPS), life.pick(&[false, true]));
+    let (name, group, allows_gaps) =
+        (life.some_topic().name, life.pick(&GROUPS), life.pick(&[false, true]));
     produce_to(life, name);
     let partitions = life.topics[name].partitions.iter();
-    let all = Vec::from_iter(partitions.flat_map(|partition| opened(partition, partition.next_of(group), allows_gaps)));
+    let all = Vec::from_iter(
+        partitions.flat_map(|partition| opened(partition, partition.next_of(group), allows_gaps)),
+    );
     let selection = Selection::draw(life, &all, true);
     let share = if group == GROUPS[0] { " --share" } else { "" };
     let line = format!("consume {name} --group {group}{share} --on-gap earliest");
-    life.note(format!("dlog {line} {:?}, decrypting; allows gaps: {allows_gaps}", selection.flags()));
+    life.note(format!(
+        "dlog {line} {:?}, decrypting; allows gaps: {allows_gaps}",
+        selection.flags()
+    ));
     let consume = life.keys.decrypting(life.user(&line).args(selection.flags()), allows_gaps);
     assert_rows(&line, rows_of(consume), selection.of(all));
     groups::note_end(life, group, name);

@@ -47,7 +47,8 @@ fn start_cluster(dir: &Path, hosts: &Hosts, nodes: usize, is_closed: bool) -> Cl
 }
 
 fn bound_under(kind: Kind) -> Duration {
-    let bound = if std::env::var_os("DLOG_FAULT_PATIENT").is_some() { wait::LONG } else { PROGRESS_WITHIN };
+    let bound =
+        if std::env::var_os("DLOG_FAULT_PATIENT").is_some() { wait::LONG } else { PROGRESS_WITHIN };
     if kind == Kind::Pause { bound + CLIENT_TIMEOUT * TIMEOUTS_IN_A_ROW } else { bound }
 }
 
@@ -76,7 +77,11 @@ fn round(life: &mut Life, hosts: &Hosts, (history, clients): (&History, &mut Cli
     life.note(format!("({fault} has ended)"));
     life.cluster().wait_healthy();
     await_progress(history, clients, Instant::now(), bound);
-    eprintln!("faults: {fault} for {:.0?}; the longest pause was {}", began.elapsed(), history.longest_pause());
+    eprintln!(
+        "faults: {fault} for {:.0?}; the longest pause was {}",
+        began.elapsed(),
+        history.longest_pause()
+    );
     changes.check(life);
     readers::each_replica(life);
     history.note("all replicas agree with the model".to_owned());
@@ -99,16 +104,23 @@ fn of_one_seed() {
     let history = History::new();
     let _report = Report(history.clone());
     let mut clients = Clients::start(&mut life, &history);
-    let background = [offsets::watch(&life, &history, &clients.groups()), worker::work(&life, &history)];
+    let background =
+        [offsets::watch(&life, &history, &clients.groups()), worker::work(&life, &history)];
     await_progress(&history, &mut clients, Instant::now(), wait::LONG);
 
     // Each kind comes once before any comes again.
-    let rounds = std::env::var("DLOG_FAULT_ROUNDS").map_or(Kind::ALL.len(), |it| it.parse().expect("a number"));
-    for kind in Kind::ALL.into_iter().cycle().skip((seed % Kind::ALL.len() as u64) as usize).take(rounds) {
+    let rounds = std::env::var("DLOG_FAULT_ROUNDS")
+        .map_or(Kind::ALL.len(), |it| it.parse().expect("a number"));
+    for kind in
+        Kind::ALL.into_iter().cycle().skip((seed % Kind::ALL.len() as u64) as usize).take(rounds)
+    {
         round(&mut life, &hosts, (&history, &mut clients), kind);
     }
     history.stop();
-    background.into_iter().flatten().for_each(|thread| thread.join().expect("it finds nothing wrong"));
+    background
+        .into_iter()
+        .flatten()
+        .for_each(|thread| thread.join().expect("it finds nothing wrong"));
     clients.finish(&life, &history);
     history.assert_no_violation();
     life.end();

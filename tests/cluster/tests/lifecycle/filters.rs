@@ -20,7 +20,9 @@ const CONDITIONS: &[Condition] = &[
     ("/is_even=true", |row| json(row)["is_even"] == true),
     ("/modulo/11 < 4", |row| json(row)["modulo"]["11"].as_u64().is_some_and(|rest| rest < 4)),
     ("/modulo/11!=7e0", |row| json(row)["modulo"]["11"].as_u64().is_some_and(|rest| rest != 7)),
-    (r#"/text>="record 3""#, |row| json(row)["text"].as_str().is_some_and(|text| text >= "record 3")),
+    (r#"/text>="record 3""#, |row| {
+        json(row)["text"].as_str().is_some_and(|text| text >= "record 3")
+    }),
 ];
 /// How often conditions are drawn in search of some that tell the records apart.
 const DRAWS: usize = 30;
@@ -63,7 +65,9 @@ impl Selection {
     pub fn of(&self, mut rows: Vec<Row>) -> Vec<Row> {
         rows.retain(|row| self.matches(row));
         if !self.has_values {
-            rows.iter_mut().filter_map(|row| row.value.as_mut()).for_each(|value| *value = unknown(value.len()));
+            rows.iter_mut()
+                .filter_map(|row| row.value.as_mut())
+                .for_each(|value| *value = unknown(value.len()));
         }
         rows
     }
@@ -74,8 +78,10 @@ impl Selection {
     }
 
     fn query(&self) -> String {
-        let escaped = |text: &str| String::from_iter(text.bytes().map(|byte| format!("%{byte:02x}")));
-        let conditions = self.conditions.iter().map(|(text, _)| format!("&where={}", escaped(text)));
+        let escaped =
+            |text: &str| String::from_iter(text.bytes().map(|byte| format!("%{byte:02x}")));
+        let conditions =
+            self.conditions.iter().map(|(text, _)| format!("&where={}", escaped(text)));
         conditions.chain((!self.has_values).then(|| "&no_values".to_owned())).collect()
     }
 
@@ -83,7 +89,10 @@ impl Selection {
     #[track_caller]
     fn check(&self, life: &mut Life, how: &str, got: Vec<Row>, all: Vec<Row>) {
         if (1..all.len()).contains(&got.len()) {
-            life.saw(&format!("a filter {how} {} values", if self.has_values { "with" } else { "without" }));
+            life.saw(&format!(
+                "a filter {how} {} values",
+                if self.has_values { "with" } else { "without" }
+            ));
         }
         assert_rows(&format!("{:?} {how}", self.flags()), got, self.of(all));
     }
@@ -103,7 +112,8 @@ pub fn by_http(life: &mut Life) {
     for topic in life.available() {
         let has_values = life.pick(&[true, false]);
         let selection = Selection::draw(life, &topic.rows(), has_values);
-        let (name, query, count) = (topic.name, selection.query(), selection.of(topic.rows()).len());
+        let (name, query, count) =
+            (topic.name, selection.query(), selection.of(topic.rows()).len());
         let pages = http::read_pages(life, name, &query, None).expect("pages").0;
         let events = http::read_events(life, name, &query, None, count).expect("events").0;
         for got in [pages, events, http::read_export(life, name, &query)] {
@@ -114,12 +124,14 @@ pub fn by_http(life: &mut Life) {
 
 /// A group reads some matches of a partition, and then all those of the topic.
 pub fn read_in_a_group(life: &mut Life) {
-    let (name, group, has_values) = (life.some_topic().name, life.pick(&GROUPS), life.pick(&[true, false]));
+    let (name, group, has_values) =
+        (life.some_topic().name, life.pick(&GROUPS), life.pick(&[true, false]));
     producers::by_grpc_to(life, name);
     read_some(life, &life.topics[name].clone(), group, has_values);
     producers::by_grpc_to(life, name);
     let partitions = life.topics[name].partitions.iter();
-    let waiting = Vec::from_iter(partitions.flat_map(|partition| partition.from(partition.next_of(group))));
+    let waiting =
+        Vec::from_iter(partitions.flat_map(|partition| partition.from(partition.next_of(group))));
     let selection = Selection::draw(life, &waiting, !has_values);
     let got = rows_of(consume(life, name, group, &selection, ""));
     selection.check(life, "in a group", got, waiting);
@@ -134,8 +146,15 @@ fn read_some(life: &mut Life, topic: &Topic, group: &'static str, has_values: bo
     let selection = Selection::draw(life, &waiting, has_values);
     let matches = selection.of(waiting.clone());
     let count = life.between(1, matches.len() as u64) as usize;
-    let allowed = matches[count - 1].offset + 1..=matches.get(count).map_or(partition.end(), |next| next.offset);
-    let got = rows_of(consume(life, topic.name, group, &selection, &format!("-p {number} --count {count}")));
+    let allowed = matches[count - 1].offset + 1
+        ..=matches.get(count).map_or(partition.end(), |next| next.offset);
+    let got = rows_of(consume(
+        life,
+        topic.name,
+        group,
+        &selection,
+        &format!("-p {number} --count {count}"),
+    ));
     let passed = waiting.into_iter().filter(|row| row.offset < *allowed.end());
     selection.check(life, "in a group", got, passed.collect());
     let committed = groups::committed(life.cluster(), group)[&(topic.name.to_owned(), number)];

@@ -22,7 +22,9 @@ pub fn fill(life: &mut Life) {
     encryption::produce_to(life, name);
     set_bound(life, name, BOUND);
     // The leader may learn of the bound a moment later.
-    wait::until("the partition is full", wait::LONG, || write_one(life, name, number).is_none().then_some(()));
+    wait::until("the partition is full", wait::LONG, || {
+        write_one(life, name, number).is_none().then_some(())
+    });
     assert_all_are_refused(life, name, number);
     nodes::change_leader(life, &topic, number);
     assert_eq!(write_one(life, name, number), None, "the new leader takes a record");
@@ -53,7 +55,11 @@ fn next_row(life: &mut Life, name: &str, number: u32) -> Row {
 /// Sends a batch by Kafka's protocol. Returns the bytes that it takes; `None` if it is refused.
 fn write_one(life: &mut Life, name: &str, number: u32) -> Option<u64> {
     let (row, producer) = (next_row(life, name, number), producers::kafka_producer(life));
-    let mut batch = BatchBuilder::new(Codec::None).producer(producer, 0, life.partition(name, number).kafka_sequence);
+    let mut batch = BatchBuilder::new(Codec::None).producer(
+        producer,
+        0,
+        life.partition(name, number).kafka_sequence,
+    );
     batch.push(&record_of(&row)).expect("a small record");
     let batches = [batch.build().expect("a small batch")];
     let offsets = Client::new(life).produce_unless_full(name, number, &batches);
@@ -70,11 +76,23 @@ fn write_one(life: &mut Life, name: &str, number: u32) -> Option<u64> {
 fn assert_all_are_refused(life: &mut Life, name: &str, number: u32) {
     life.note(format!("{name}/{number} refuses HTTP, gRPC, and an encrypted transaction"));
     let rows = [next_row(life, name, number)];
-    let reply = http::ask(life, &format!("POST /v1/topics/{name}/records"), http::JSON, &rows[0].to_json().to_string());
+    let reply = http::ask(
+        life,
+        &format!("POST /v1/topics/{name}/records"),
+        http::JSON,
+        &rows[0].to_json().to_string(),
+    );
     assert_eq!(reply.json(507)["code"], "topic_full");
     let transaction = producers::command(life, name, &rows).args(["--transactional-id", ID]);
-    for command in [producers::command(life, name, &rows), encryption::encrypting(life, transaction)] {
-        command.run().expect_code(1).expect_says(&["topic_full", "trim", "retention.bytes", "retention.ms"]);
+    for command in
+        [producers::command(life, name, &rows), encryption::encrypting(life, transaction)]
+    {
+        command.run().expect_code(1).expect_says(&[
+            "topic_full",
+            "trim",
+            "retention.bytes",
+            "retention.ms",
+        ]);
     }
     wait_for_markers(life);
 }

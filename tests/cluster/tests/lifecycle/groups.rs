@@ -23,8 +23,11 @@ pub fn read_by_grpc(life: &mut Life) {
         let waiting = partition.from(partition.next_of(group));
         let wanted = &waiting[..how_many(life, waiting.len())];
         let Some(last) = wanted.last() else { continue };
-        let line =
-            format!("consume {} -p {number} --group {group} --count {} --on-gap earliest", topic.name, wanted.len());
+        let line = format!(
+            "consume {} -p {number} --group {group} --count {} --on-gap earliest",
+            topic.name,
+            wanted.len()
+        );
         life.note(format!("dlog {line}"));
         assert_rows(&line, rows_of(life.user(&line)), wanted.to_vec());
         life.partition(topic.name, number).committed.insert(group, last.offset + 1);
@@ -36,11 +39,14 @@ pub fn read_by_grpc(life: &mut Life) {
 pub fn note_end(life: &mut Life, group: &'static str, name: &str) {
     let committed = committed(life.cluster(), group);
     for (number, partition) in (0..).zip(&mut life.topic(name).partitions) {
-        let (got, before) =
-            (committed.get(&(name.to_owned(), number)).copied(), partition.committed.get(group).copied());
+        let (got, before) = (
+            committed.get(&(name.to_owned(), number)).copied(),
+            partition.committed.get(group).copied(),
+        );
         let least = partition.from(partition.next_of(group)).last().map(|row| row.offset + 1);
         let allowed = least.unwrap_or(partition.next_of(group))..=partition.end();
-        let is_right = got.is_some_and(|got| allowed.contains(&got)) || (least.is_none() && got == before);
+        let is_right =
+            got.is_some_and(|got| allowed.contains(&got)) || (least.is_none() && got == before);
         assert!(is_right, "{group} has committed {got:?} in {name}/{number}, not {allowed:?}");
         partition.committed.extend(got.map(|offset| (group, offset)));
     }
@@ -55,7 +61,10 @@ pub fn read_by_kafka(life: &mut Life) {
             Some((row, epoch)) => Position { offset: row.offset + 1, epoch: *epoch },
             None => start,
         };
-        life.note(format!("Kafka's consumer of group {group} commits {position:?} in {}/{number}", topic.name));
+        life.note(format!(
+            "Kafka's consumer of group {group} commits {position:?} in {}/{number}",
+            topic.name
+        ));
         Client::new(life).commit(group, topic.name, number, position);
         life.partition(topic.name, number).committed.insert(group, position.offset);
     }
@@ -81,13 +90,22 @@ fn resume(
 ) -> (Position, Vec<(Row, i32)>) {
     let (name, what) = (topic.name, format!("group {group} in {}/{number}", topic.name));
     let committed = client.committed(group, name, number);
-    assert_eq!(committed.map(|at| at.offset), model.committed.get(group).copied(), "the committed offset of {what}");
+    assert_eq!(
+        committed.map(|at| at.offset),
+        model.committed.get(group).copied(),
+        "the committed offset of {what}"
+    );
     let start = match committed {
         Some(position) if position.offset >= model.log_start => position,
         _ => {
             let lost = committed.filter(|below| model.has_lost(below.offset));
-            let is_refused = lost.is_none_or(|below| client.fetch(name, number, below.offset).is_none());
-            assert!(is_refused, "{what} can fetch at {committed:?}, below the log start {}", model.log_start);
+            let is_refused =
+                lost.is_none_or(|below| client.fetch(name, number, below.offset).is_none());
+            assert!(
+                is_refused,
+                "{what} can fetch at {committed:?}, below the log start {}",
+                model.log_start
+            );
             client.offset_at(name, number, EARLIEST).expect("a log start")
         }
     };
@@ -97,12 +115,18 @@ fn resume(
     let mut rows: Vec<(Row, i32)> = Vec::new();
     let mut next = start.offset;
     wait::until("a Kafka client has read to the end", wait::LONG, || {
-        let fetched = client.fetch(name, number, next).unwrap_or_else(|| panic!("{what}: {next} is out of range"));
+        let fetched = client
+            .fetch(name, number, next)
+            .unwrap_or_else(|| panic!("{what}: {next} is out of range"));
         rows.extend(fetched.rows);
         next = fetched.next;
         (next >= fetched.end.max(model.end())).then_some(())
     });
-    assert_rows(&what, rows.iter().map(|(row, _)| row.clone()).collect(), model.from(model.next_of(group)));
+    assert_rows(
+        &what,
+        rows.iter().map(|(row, _)| row.clone()).collect(),
+        model.from(model.next_of(group)),
+    );
     (start, rows)
 }
 
@@ -122,7 +146,9 @@ pub fn kafka_resumes_in_a_rack(life: &mut Life) {
     let mut client = Client::new(life);
     client.near = Some(node);
     for topic in &topics {
-        topic.numbered().for_each(|(number, partition)| drop(resume(&mut client, group, topic, number, partition)));
+        topic.numbered().for_each(|(number, partition)| {
+            drop(resume(&mut client, group, topic, number, partition))
+        });
     }
     if client.has_read_a_follower {
         life.saw("a Fetch at a follower");
@@ -136,9 +162,17 @@ pub fn committed(cluster: &Cluster, group: &str) -> BTreeMap<(String, u32), u64>
         return BTreeMap::new();
     }
     let one = |at: &Value| {
-        Some(((at["topic"].as_str()?.to_owned(), at["partition"].as_u64()? as u32), at["committed"].as_u64()?))
+        Some((
+            (at["topic"].as_str()?.to_owned(), at["partition"].as_u64()? as u32),
+            at["committed"].as_u64()?,
+        ))
     };
-    ran.expect_code(0).json()["positions"].as_array().expect("a list").iter().filter_map(one).collect()
+    ran.expect_code(0).json()["positions"]
+        .as_array()
+        .expect("a list")
+        .iter()
+        .filter_map(one)
+        .collect()
 }
 
 /// A group's lag is what it has yet to read in the topics in which it has a committed offset.
@@ -147,7 +181,9 @@ pub fn lag(life: &mut Life) {
         return;
     }
     for group in GROUPS {
-        let reads = |topic: &&Topic| topic.partitions.iter().any(|partition| partition.committed.contains_key(group));
+        let reads = |topic: &&Topic| {
+            topic.partitions.iter().any(|partition| partition.committed.contains_key(group))
+        };
         let topics = life.topics.values().filter(reads);
         let partitions = Vec::from_iter(topics.flat_map(|topic| &topic.partitions));
         if !partitions.is_empty() {
@@ -156,7 +192,9 @@ pub fn lag(life: &mut Life) {
                 let unread = partition.from(partition.next_of(group));
                 least += unread.len() as u64;
                 // Markers and aborted records count if they are behind an unread record.
-                hidden += unread.first().map_or(0, |first| partition.hidden.range(first.offset..).count() as u64);
+                hidden += unread
+                    .first()
+                    .map_or(0, |first| partition.hidden.range(first.offset..).count() as u64);
             }
             let wanted = least..=least + hidden;
             // The figures come from the nodes' reports, which may be a moment old.

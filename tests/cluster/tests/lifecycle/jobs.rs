@@ -44,7 +44,9 @@ pub fn work(life: &mut Life) {
     if life.jobs.is_empty() {
         life.start_all();
         life.step(format!("topic create {TOPIC} --partitions 1 --replicas 3"));
-        life.step(format!("queue create {QUEUE} --topic {TOPIC} --lock 12h --deliveries 1000 --timeout 60s"));
+        life.step(format!(
+            "queue create {QUEUE} --topic {TOPIC} --lock 12h --deliveries 1000 --timeout 60s"
+        ));
         life.cluster().wait_in_sync(TOPIC);
     }
     life.note(format!("work on {QUEUE}"));
@@ -59,7 +61,11 @@ pub fn work(life: &mut Life) {
     let ready = offsets_in(&life.jobs, State::Ready);
     let taken = take(|line| life.user(line), &ready);
     for ((offset, job), &(state, verb)) in taken.into_iter().zip(OUTCOMES.iter().cycle()) {
-        assert_eq!(job.deliveries, life.jobs[offset].deliveries + 1, "the delivery count of job {offset}");
+        assert_eq!(
+            job.deliveries,
+            life.jobs[offset].deliveries + 1,
+            "the delivery count of job {offset}"
+        );
         life.jobs[offset] = job;
         settle(life, offset, state, verb);
     }
@@ -71,8 +77,13 @@ pub fn work(life: &mut Life) {
 fn retry_dead(life: &mut Life) {
     let dead = offsets_in(&life.jobs, State::Dead);
     let listed = life.user(&format!("queue jobs {QUEUE} --state dead -o json --timeout 60s")).run();
-    let kept = Vec::from_iter(listed.json_lines().iter().map(|job| job["offset"].as_u64().expect("a number") as usize));
-    assert!(dead.len() >= kept.len() && kept.iter().all(|offset| dead.contains(offset)), "{kept:?} of {dead:?}");
+    let kept = Vec::from_iter(
+        listed.json_lines().iter().map(|job| job["offset"].as_u64().expect("a number") as usize),
+    );
+    assert!(
+        dead.len() >= kept.len() && kept.iter().all(|offset| dead.contains(offset)),
+        "{kept:?} of {dead:?}"
+    );
     if kept.len() > 1 {
         life.user(&format!("queue retry {QUEUE} --dead --timeout 60s")).ok();
         for offset in kept {
@@ -87,7 +98,8 @@ fn offsets_in(jobs: &[Job], state: State) -> Vec<usize> {
 
 fn produce(life: &mut Life, count: usize) {
     let offsets = life.jobs.len()..life.jobs.len() + count;
-    life.jobs.resize(offsets.end, Job { state: State::Ready, deliveries: 0, receipt: String::new() });
+    life.jobs
+        .resize(offsets.end, Job { state: State::Ready, deliveries: 0, receipt: String::new() });
     let lines = String::from_iter(offsets.map(|offset| format!("job {offset}\n")));
     life.user(&format!("produce {TOPIC} --timeout 60s")).stdin(lines).ok();
 }
@@ -95,7 +107,8 @@ fn produce(life: &mut Life, count: usize) {
 /// The command fails if the job's lock was lost.
 fn settle(life: &mut Life, offset: usize, state: State, verb: Option<&str>) {
     if let Some(verb) = verb {
-        life.user(&format!("queue {verb} {QUEUE} {} --timeout 60s", life.jobs[offset].receipt)).ok();
+        life.user(&format!("queue {verb} {QUEUE} {} --timeout 60s", life.jobs[offset].receipt))
+            .ok();
     }
     life.jobs[offset].state = state;
 }
@@ -106,9 +119,16 @@ fn take(dlog: impl Fn(&str) -> Verb, offsets: &[usize]) -> BTreeMap<usize, Job> 
     wait::until_ok(&format!("a take gets the jobs {offsets:?}"), wait::LONG, || {
         for line in dlog(&format!("queue take {QUEUE} -n 1000 --timeout 60s")).ok().json_lines() {
             let offset = line["offset"].as_u64().expect("a number") as usize;
-            assert!(offsets.contains(&offset) && line["value"] == format!("job {offset}"), "{line} is not ready");
+            assert!(
+                offsets.contains(&offset) && line["value"] == format!("job {offset}"),
+                "{line} is not ready"
+            );
             let receipt = line["receipt"].as_str().expect("a receipt").to_owned();
-            let job = Job { state: State::Locked, deliveries: line["delivery"].as_u64().expect("a number"), receipt };
+            let job = Job {
+                state: State::Locked,
+                deliveries: line["delivery"].as_u64().expect("a number"),
+                receipt,
+            };
             assert!(taken.insert(offset, job).is_none(), "{line} is locked");
         }
         if taken.len() == offsets.len() { Ok(()) } else { Err(format!("{taken:?}")) }
@@ -121,15 +141,17 @@ pub fn count(life: &mut Life) {
         return;
     }
     super::letters::count(life);
-    let [ready, locked, delayed, dead] =
-        [State::Ready, State::Locked, State::Delayed, State::Dead].map(|state| offsets_in(&life.jobs, state).len());
+    let [ready, locked, delayed, dead] = [State::Ready, State::Locked, State::Delayed, State::Dead]
+        .map(|state| offsets_in(&life.jobs, state).len());
     let scheduled = offsets_in(&life.jobs, State::Scheduled).len();
     // A leader whose clock wasn't confirmed yet has asked for a short wait, after which the job counts as ready.
-    let allowed = (0..=scheduled).map(|early| json!([ready + early, locked, delayed + scheduled - early, dead, 0, 0]));
+    let allowed = (0..=scheduled)
+        .map(|early| json!([ready + early, locked, delayed + scheduled - early, dead, 0, 0]));
     let wanted = Vec::from_iter(allowed);
     wait::until_ok(&format!("{QUEUE} counts {}", wanted[0]), wait::LONG, || {
         let found = life.user(&format!("queue describe {QUEUE} -o json --timeout 60s")).ok().json();
-        let counts = ["ready", "locked", "delayed", "dead", "dying", "lost"].map(|state| found[state].clone());
+        let counts = ["ready", "locked", "delayed", "dead", "dying", "lost"]
+            .map(|state| found[state].clone());
         if wanted.contains(&Value::from_iter(counts)) { Ok(()) } else { Err(found.to_string()) }
     });
 }

@@ -32,7 +32,9 @@ fn listed(dlog: impl Fn(&str) -> Verb) -> usize {
 /// The offsets that the letters name, in their order.
 fn letters(life: &Life) -> Vec<String> {
     let headers = life.user(&format!("consume {LETTER_TOPIC} -f %h\\n --timeout 60s")).ok();
-    let offset = |line: &str| line.split(',').find(|it| it.starts_with("__dlq.errors.offset=")).map(str::to_owned);
+    let offset = |line: &str| {
+        line.split(',').find(|it| it.starts_with("__dlq.errors.offset=")).map(str::to_owned)
+    };
     headers.text().lines().map(|line| offset(line).expect("a letter names its job")).collect()
 }
 
@@ -41,9 +43,15 @@ fn reject(life: &Life, jobs: &[Value]) -> usize {
     let before = letters(life).len();
     let receipts = jobs.iter().filter_map(|job| job["receipt"].as_str());
     life.user(&format!("queue reject {QUEUE} --timeout 60s")).args(receipts).ok();
-    wait::until("no job is dying", wait::LONG, || (describe(|line| life.user(line))["dying"] == 0).then_some(()));
+    wait::until("no job is dying", wait::LONG, || {
+        (describe(|line| life.user(line))["dying"] == 0).then_some(())
+    });
     let written = letters(life).split_off(before);
-    assert_eq!(BTreeSet::from_iter(&written).len(), jobs.len(), "each job has a letter: {written:?}");
+    assert_eq!(
+        BTreeSet::from_iter(&written).len(),
+        jobs.len(),
+        "each job has a letter: {written:?}"
+    );
     written.len() - jobs.len()
 }
 
@@ -57,16 +65,28 @@ pub fn fail(life: &mut Life) {
         ));
         [TOPIC, LETTER_TOPIC].into_iter().for_each(|topic| life.cluster().wait_in_sync(topic));
     }
-    let report = life.user(&format!("queue retry {QUEUE} --dead -o json --timeout 60s")).ok().json();
-    assert_eq!(json!([report["in_place"], report["from_letters"]]), json!([count - unremembered, unremembered]));
+    let report =
+        life.user(&format!("queue retry {QUEUE} --dead -o json --timeout 60s")).ok().json();
+    assert_eq!(
+        json!([report["in_place"], report["from_letters"]]),
+        json!([count - unremembered, unremembered])
+    );
     life.user(&format!("produce {TOPIC} --timeout 60s")).stdin(format!("{produced}\n")).ok();
-    let jobs = life.user(&format!("queue take {QUEUE} -n 1000 --max-wait 20s --timeout 60s")).ok().json_lines();
-    let values = BTreeSet::from_iter(jobs.iter().filter_map(|job| job["value"].as_str()?.parse::<usize>().ok()));
+    let jobs = life
+        .user(&format!("queue take {QUEUE} -n 1000 --max-wait 20s --timeout 60s"))
+        .ok()
+        .json_lines();
+    let values = BTreeSet::from_iter(
+        jobs.iter().filter_map(|job| job["value"].as_str()?.parse::<usize>().ok()),
+    );
     assert_eq!(values, BTreeSet::from_iter(0..=produced));
     assert_eq!(jobs.len(), count + 1);
     let (least, repeated) = (count + 1, reject(life, &jobs));
     let count = listed(|line| life.user(line));
-    assert!((least..=least + repeated).contains(&count), "{count} are dead, of {least} jobs and {repeated} repeats");
+    assert!(
+        (least..=least + repeated).contains(&count),
+        "{count} are dead, of {least} jobs and {repeated} repeats"
+    );
     life.dead = Dead { produced: produced + 1, count, unremembered: count - least };
 }
 
@@ -74,7 +94,11 @@ fn assert_dead(dlog: impl Fn(&str) -> Verb, count: usize) {
     assert_eq!(listed(&dlog), count);
     wait::until_ok(&format!("{QUEUE} counts {count} dead jobs"), wait::LONG, || {
         let found = describe(&dlog);
-        if found["dead_waiting"] == count && found["ready"] == 0 { Ok(()) } else { Err(found.to_string()) }
+        if found["dead_waiting"] == count && found["ready"] == 0 {
+            Ok(())
+        } else {
+            Err(found.to_string())
+        }
     });
 }
 

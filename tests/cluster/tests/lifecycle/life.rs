@@ -56,7 +56,8 @@ pub struct Life {
 impl Life {
     /// The nodes run `released` if there is one.
     pub fn begin(dir: &Path, seed: u64, released: Option<&Path>) -> Life {
-        let (cluster, store) = start_cluster(&dir.join("first"), NODES, seed.is_multiple_of(2), released);
+        let (cluster, store) =
+            start_cluster(&dir.join("first"), NODES, seed.is_multiple_of(2), released);
         Life::of(dir, seed, cluster, store)
     }
 
@@ -151,7 +152,8 @@ impl Life {
 
     /// The index of a node that runs.
     pub fn some_node(&mut self) -> usize {
-        let running = Vec::from_iter((0..NODES).filter(|node| self.cluster().nodes[*node].is_started()));
+        let running =
+            Vec::from_iter((0..NODES).filter(|node| self.cluster().nodes[*node].is_started()));
         self.pick(&running)
     }
 
@@ -171,13 +173,23 @@ impl Life {
 
     pub fn wait_in_sync(&self) {
         let table = self.table.as_ref().map(|_| &table::NAME);
-        let jobs = [jobs::TOPIC, letters::TOPIC, letters::LETTER_TOPIC].iter().filter(|_| !self.jobs.is_empty());
-        self.topics.keys().chain(table).chain(jobs).for_each(|name| self.cluster().wait_in_sync(name));
+        let jobs = [jobs::TOPIC, letters::TOPIC, letters::LETTER_TOPIC]
+            .iter()
+            .filter(|_| !self.jobs.is_empty());
+        self.topics
+            .keys()
+            .chain(table)
+            .chain(jobs)
+            .for_each(|name| self.cluster().wait_in_sync(name));
     }
 
     /// Copies of the topics that must work now: with a node down, those with three replicas.
     pub fn available(&self) -> Vec<Topic> {
-        self.topics.values().filter(|topic| topic.replicas == NODES || self.all_nodes_run()).cloned().collect()
+        self.topics
+            .values()
+            .filter(|topic| topic.replicas == NODES || self.all_nodes_run())
+            .cloned()
+            .collect()
     }
 
     /// A copy of a topic that works. Starts a node or creates a topic if there is none.
@@ -210,7 +222,13 @@ impl Life {
     }
 
     /// So many records, whose values are longer by `padding`. Three of five values are JSON.
-    pub fn append_exactly(&mut self, name: &str, partition: u32, count: u64, padding: usize) -> Vec<Row> {
+    pub fn append_exactly(
+        &mut self,
+        name: &str,
+        partition: u32,
+        count: u64,
+        padding: usize,
+    ) -> Vec<Row> {
         let end = self.partition(name, partition).end();
         let rows = Vec::from_iter((end..end + count).map(|offset| {
             self.records += 1;
@@ -238,8 +256,11 @@ impl Life {
 
     /// A time before, among or after those of all records.
     pub fn some_time(&mut self, topic: &Topic) -> i64 {
-        let times = topic.partitions.iter().flat_map(|partition| &partition.rows).map(|row| row.timestamp);
-        let times = Vec::from_iter(times.chain([FIRST_TIMESTAMP, FIRST_TIMESTAMP + 1_000 * self.records + 5_000]));
+        let times =
+            topic.partitions.iter().flat_map(|partition| &partition.rows).map(|row| row.timestamp);
+        let times = Vec::from_iter(
+            times.chain([FIRST_TIMESTAMP, FIRST_TIMESTAMP + 1_000 * self.records + 5_000]),
+        );
         self.pick(&times)
     }
 }
@@ -259,7 +280,12 @@ impl Drop for Life {
 }
 
 /// A cluster with a store of its own. Each node is in the rack of its name.
-pub fn start_cluster(dir: &Path, nodes: usize, is_closed: bool, released: Option<&Path>) -> (Cluster, Folder) {
+pub fn start_cluster(
+    dir: &Path,
+    nodes: usize,
+    is_closed: bool,
+    released: Option<&Path>,
+) -> (Cluster, Folder) {
     let store = Folder::new(dir);
     let mut env = tier::variables(&store.url());
     env.extend(logins::variables(dir).into_iter().filter(|_| is_closed));
@@ -267,7 +293,10 @@ pub fn start_cluster(dir: &Path, nodes: usize, is_closed: bool, released: Option
         binary: released.map_or_else(binary::dlog, Path::to_owned),
         env: env.clone(),
         // With three shards, a node has two streams of appends to each peer.
-        flags: vec![format!("--rack=n{number}"), format!("--shards={}", if number == 2 { 3 } else { 1 })],
+        flags: vec![
+            format!("--rack=n{number}"),
+            format!("--shards={}", if number == 2 { 3 } else { 1 }),
+        ],
         ..NodeOptions::new(dir, &format!("n{number}"))
     }));
     (if is_closed { Cluster::form_closed(dir, options) } else { Cluster::form(options) }, store)

@@ -27,20 +27,30 @@ pub fn each_way(life: &mut Life) {
     let file = life.dir.join("certified.login");
     if !file.exists() {
         life.admin(&format!("user password {USER} --timeout 60s")).stdin(PASSWORD).ok();
-        std::fs::write(&file, login_file(by_token.ca(), &USERS_CA.issue(&[USER], &[]))).expect("our own folder");
+        std::fs::write(&file, login_file(by_token.ca(), &USERS_CA.issue(&[USER], &[])))
+            .expect("our own folder");
         for node in 1..=NODES {
-            std::fs::write(life.dir.join(format!("first/certs/n{node}/users-ca.crt")), &USERS_CA.pem)
-                .expect("its folder");
+            std::fs::write(
+                life.dir.join(format!("first/certs/n{node}/users-ca.crt")),
+                &USERS_CA.pem,
+            )
+            .expect("its folder");
         }
     }
-    let (node, anonymous, jwt) = (life.some_node(), Login::new(by_token.ca(), None).ok(), SIGNER.jwt(USER));
+    let (node, anonymous, jwt) =
+        (life.some_node(), Login::new(by_token.ca(), None).ok(), SIGNER.jwt(USER));
     let node = &life.cluster().nodes[node];
     let sees_all = |mut kafka: Kafka| {
-        kafka.topics().filter(|seen| life.topics.keys().all(|name| seen.iter().any(|it| it == name)))
+        kafka
+            .topics()
+            .filter(|seen| life.topics.keys().all(|name| seen.iter().any(|it| it == name)))
     };
-    for (mechanism, secret) in
-        [("PLAIN", PASSWORD), ("SCRAM-SHA-256", PASSWORD), ("SCRAM-SHA-512", PASSWORD), ("OAUTHBEARER", &jwt)]
-    {
+    for (mechanism, secret) in [
+        ("PLAIN", PASSWORD),
+        ("SCRAM-SHA-256", PASSWORD),
+        ("SCRAM-SHA-512", PASSWORD),
+        ("OAUTHBEARER", &jwt),
+    ] {
         wait::until_ok(mechanism, wait::LONG, || {
             let mut kafka = Kafka::with_login(node, anonymous.as_ref());
             kafka.log_in(mechanism, USER, secret)?;

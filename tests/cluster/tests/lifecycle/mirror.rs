@@ -52,7 +52,8 @@ pub fn copy(life: &mut Life) {
             topic.numbered().flat_map(|one| groups.iter().map(move |group| (one, group)))
         {
             // Offsets that were deleted at the source stay.
-            let (copy, wanted) = (offsets.get(&(topic.name.to_owned(), number)), partition.committed.get(*group));
+            let (copy, wanted) =
+                (offsets.get(&(topic.name.to_owned(), number)), partition.committed.get(*group));
             assert!(
                 wanted.is_none() || copy == wanted,
                 "{group} in {}/{number}: {copy:?} instead of {wanted:?}",

@@ -91,7 +91,9 @@ impl Row {
 
     /// Forgets the random bytes of an encrypted record, which may be valid text by chance.
     pub fn masked(mut self) -> Row {
-        for (_, value) in self.headers.iter_mut().filter(|(key, _)| key == ENVELOPE_HEADER || key == SEAL_HEADER) {
+        for (_, value) in
+            self.headers.iter_mut().filter(|(key, _)| key == ENVELOPE_HEADER || key == SEAL_HEADER)
+        {
             value.clear();
             self.value = self.value.map(|value| unknown(value.len()));
         }
@@ -100,7 +102,9 @@ impl Row {
 
     /// As the command line and HTTP take it.
     pub fn to_json(&self) -> Value {
-        let headers = Value::from_iter(self.headers.iter().map(|(key, value)| json!({"key": key, "value": value})));
+        let headers = Value::from_iter(
+            self.headers.iter().map(|(key, value)| json!({"key": key, "value": value})),
+        );
         let Row { partition, timestamp, key, value, .. } = self;
         json!({"partition": partition, "timestamp": timestamp, "key": key, "value": value, "headers": headers})
     }
@@ -114,12 +118,15 @@ impl Partition {
     /// The records that are kept, from this offset on.
     pub fn from(&self, offset: u64) -> Vec<Row> {
         let rows = self.rows[offset.max(self.log_start) as usize..].iter();
-        rows.filter(|row| !self.removed.contains(&row.offset) && !self.hidden.contains(&row.offset)).cloned().collect()
+        rows.filter(|row| !self.removed.contains(&row.offset) && !self.hidden.contains(&row.offset))
+            .cloned()
+            .collect()
     }
 
     /// Whether retention or a trim has deleted a record from this offset on.
     pub fn has_lost(&self, next: u64) -> bool {
-        (next..self.log_start).any(|offset| !self.removed.contains(&offset) && !self.hidden.contains(&offset))
+        (next..self.log_start)
+            .any(|offset| !self.removed.contains(&offset) && !self.hidden.contains(&offset))
     }
 
     /// The offset of the first encrypted record that is kept.
@@ -156,7 +163,8 @@ pub fn assert_rows(what: &str, mut got: Vec<Row>, mut wanted: Vec<Row>) {
     wanted.sort_by_key(|row| row.partition);
     if got != wanted {
         let at = got.iter().zip(&wanted).take_while(|(got, wanted)| got == wanted).count();
-        let show = |rows: &[Row]| rows.get(at).map_or("nothing".to_owned(), |row| format!("{row:.40?}"));
+        let show =
+            |rows: &[Row]| rows.get(at).map_or("nothing".to_owned(), |row| format!("{row:.40?}"));
         panic!(
             "{what}: {} records instead of {}, first {} instead of {}",
             got.len(),

@@ -19,7 +19,8 @@ pub fn replicas_of(life: &Life, topic: &str, partition: u32) -> Vec<String> {
 
 pub fn move_replicas(life: &mut Life) {
     life.start_all();
-    let movable = Vec::from_iter(life.available().into_iter().filter(|topic| topic.replicas < NODES));
+    let movable =
+        Vec::from_iter(life.available().into_iter().filter(|topic| topic.replicas < NODES));
     if movable.is_empty() {
         return move_leader(life);
     }
@@ -30,7 +31,9 @@ pub fn move_replicas(life: &mut Life) {
 
 fn move_a_replica(life: &mut Life, topic: &Topic, partition: u32) {
     let mut replicas = replicas_of(life, topic.name, partition);
-    let others = Vec::from_iter((1..=NODES).map(|number| format!("n{number}")).filter(|node| !replicas.contains(node)));
+    let others = Vec::from_iter(
+        (1..=NODES).map(|number| format!("n{number}")).filter(|node| !replicas.contains(node)),
+    );
     replicas[life.random.below(topic.replicas)] = life.pick(&others);
     life.step(format!(
         "partition move {}/{partition} --replicas {} --wait --timeout 90s",
@@ -39,7 +42,9 @@ fn move_a_replica(life: &mut Life, topic: &Topic, partition: u32) {
     ));
     // Each node is a rack, and fewer than three replicas need all of theirs.
     let placement = life.admin("placement -o json").ok().json();
-    let rack = placement["racks"].as_array().and_then(|all| all.iter().find(|rack| rack["rack"] == replicas[0]));
+    let rack = placement["racks"]
+        .as_array()
+        .and_then(|all| all.iter().find(|rack| rack["rack"] == replicas[0]));
     let stopped = rack.and_then(|rack| rack["topics"].as_array());
     assert!(stopped.is_some_and(|topics| topics.contains(&topic.name.into())), "{placement}");
 }
@@ -56,12 +61,18 @@ pub fn move_leader(life: &mut Life) {
 /// Gives a partition another leader. All nodes must run.
 pub fn change_leader(life: &mut Life, topic: &Topic, partition: u32) {
     life.cluster().wait_in_sync(topic.name);
-    if topic.replicas > 1 { transfer(life, topic.name, partition) } else { move_a_replica(life, topic, partition) }
+    if topic.replicas > 1 {
+        transfer(life, topic.name, partition)
+    } else {
+        move_a_replica(life, topic, partition)
+    }
 }
 
 fn transfer(life: &mut Life, topic: &str, partition: u32) {
     let leader = life.cluster().leader_of(topic, partition);
-    let followers = Vec::from_iter(replicas_of(life, topic, partition).into_iter().filter(|node| *node != leader));
+    let followers = Vec::from_iter(
+        replicas_of(life, topic, partition).into_iter().filter(|node| *node != leader),
+    );
     let to = life.pick(&followers);
     life.step(format!("partition transfer {topic}/{partition} --to {to} --wait --timeout 90s"));
 }
@@ -75,12 +86,15 @@ pub fn restart(life: &mut Life) {
         remove_open_segments(&mut life.nodes()[node]);
     }
     let address = life.nodes()[node].options().client_address();
-    let level = life.admin(&format!("cluster status -o json --server {address}")).ok().json()["level"].as_u64();
+    let level =
+        life.admin(&format!("cluster status -o json --server {address}")).ok().json()["level"]
+            .as_u64();
     assert_eq!(life.nodes()[node].terminate(), 0);
     if level >= Some(7) {
         life.note("its journal moves to another folder, or back");
         let options = life.nodes()[node].options_mut();
-        let setting = ("DLOG_JOURNAL_DIR".to_owned(), format!("{}-journals", options.data_dir.display()));
+        let setting =
+            ("DLOG_JOURNAL_DIR".to_owned(), format!("{}-journals", options.data_dir.display()));
         if options.env.extract_if(.., |known| *known == setting).count() == 0 {
             options.env.push(setting);
         }
@@ -136,14 +150,20 @@ pub fn rotate_token(life: &mut Life) {
     let Some(old) = life.user_login() else { return };
     life.start_all();
     let shown = life.user("login show").ok();
-    let id = shown.text().lines().find_map(|line| line.strip_prefix("token_id=")).expect("a token's id");
+    let id =
+        shown.text().lines().find_map(|line| line.strip_prefix("token_id=")).expect("a token's id");
     let new = life.dir.join(format!("after-{id}.login"));
     life.note("rotate the token");
     life.admin(&format!("token create {USER} --save")).args([&new]).ok();
     life.admin(&format!("token revoke {id}")).ok();
     life.login = Some(new);
     for node in &life.cluster().nodes {
-        assert_eq!(Http::with_login(node, Some(&old)).ask("GET /v1/topics", "", "").status, 401, "at {}", node.name());
+        assert_eq!(
+            Http::with_login(node, Some(&old)).ask("GET /v1/topics", "", "").status,
+            401,
+            "at {}",
+            node.name()
+        );
     }
 }
 

@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 fn new_rows(life: &mut Life, name: &str, how: &str) -> Vec<Vec<Row>> {
     let topic = life.topics[name].clone();
     let rows = Vec::from_iter(topic.numbered().map(|(number, _)| life.append(topic.name, number)));
-    let offsets = Vec::from_iter(rows.iter().map(|rows| rows[0].offset..rows[0].offset + rows.len() as u64));
+    let offsets =
+        Vec::from_iter(rows.iter().map(|rows| rows[0].offset..rows[0].offset + rows.len() as u64));
     life.note(format!("produce to {} by {how}, offsets {offsets:?}", topic.name));
     rows
 }
@@ -41,8 +42,10 @@ pub fn by_http(life: &mut Life) {
     let name = life.some_topic().name;
     let rows = new_rows(life, name, "HTTP");
     let body = Value::from_iter(rows.iter().flatten().map(Row::to_json)).to_string();
-    let results = http::ask(life, &format!("POST /v1/topics/{name}/records"), http::JSON, &body).json(200);
-    let places = rows.iter().flatten().map(|row| json!({"partition": row.partition, "offset": row.offset}));
+    let results =
+        http::ask(life, &format!("POST /v1/topics/{name}/records"), http::JSON, &body).json(200);
+    let places =
+        rows.iter().flatten().map(|row| json!({"partition": row.partition, "offset": row.offset}));
     assert_eq!(results["results"], Value::from_iter(places));
 }
 
@@ -58,8 +61,9 @@ pub fn by_kafka_overlapping(life: &mut Life) {
 /// of a partition among at most `requests` requests, which are in flight together.
 fn by_kafka_in_requests(life: &mut Life, requests: usize) {
     let (codec, without_greatest_time) = (life.pick(&Codec::ALL), life.pick(&[false, true]));
-    let how =
-        format!("Kafka with {codec}, {requests} in flight, without the greatest timestamp: {without_greatest_time}");
+    let how = format!(
+        "Kafka with {codec}, {requests} in flight, without the greatest timestamp: {without_greatest_time}"
+    );
     let name = life.some_topic().name;
     let rows = new_rows(life, name, &how);
     let producer = kafka_producer(life);
@@ -90,5 +94,7 @@ pub fn kafka_producer(life: &mut Life) -> ProducerId {
 pub fn record_of(row: &Row) -> Record {
     let (key, value) = (row.key.clone().map(Bytes::from), row.value.clone().map(Bytes::from));
     let record = Record { key, value, ..Record::new(TimestampMs(row.timestamp), "") };
-    row.headers.iter().fold(record, |record, (key, value)| record.with_header(key, Some(value.clone().into())))
+    row.headers
+        .iter()
+        .fold(record, |record, (key, value)| record.with_header(key, Some(value.clone().into())))
 }

@@ -16,7 +16,9 @@ pub fn finish_a_topic(life: &mut Life) {
     let topic = topics::some_where(life, |_| true);
     life.note(format!("a queue hands out {}", topic.name));
     let options = ClientOptions::new(life.cluster().servers().split(',')).with_timeout(wait::LONG);
-    let wanted = Vec::from_iter(topic.rows().into_iter().map(|row| (row.partition, row.offset, row.timestamp)));
+    let wanted = Vec::from_iter(
+        topic.rows().into_iter().map(|row| (row.partition, row.offset, row.timestamp)),
+    );
     // An ordered queue needs two synced steps for each job.
     let is_ordered = wanted.len() <= 200;
     let work = async {
@@ -28,17 +30,21 @@ pub fn finish_a_topic(life: &mut Life) {
         let queue = client.queue(QUEUE);
         let held = queue.take(5, Duration::ZERO).await?;
         nodes::move_leader(life);
-        let released =
-            queue.settle(held.iter().map(|job| (&job.receipt, Verdict::ReleaseAfter(Duration::ZERO)))).await?;
+        let released = queue
+            .settle(held.iter().map(|job| (&job.receipt, Verdict::ReleaseAfter(Duration::ZERO))))
+            .await?;
         assert!(released.iter().all(|settled| *settled == Settled::Ok), "a lock was lost");
         let mut finished = Vec::new();
         while let jobs @ [_, ..] = &queue.take(7, Duration::ZERO).await?[..] {
             queue.settle(jobs.iter().map(|job| (&job.receipt, Verdict::Accept))).await?;
-            finished.extend(jobs.iter().map(|job| (job.partition, job.offset.0, job.record.timestamp.0)));
+            finished.extend(
+                jobs.iter().map(|job| (job.partition, job.offset.0, job.record.timestamp.0)),
+            );
         }
         Ok::<_, Error>(finished)
     };
-    let mut finished = tokio::runtime::Runtime::new().expect("a runtime").block_on(work).expect("the queue works");
+    let mut finished =
+        tokio::runtime::Runtime::new().expect("a runtime").block_on(work).expect("the queue works");
     if is_ordered {
         finished.sort_by_key(|(partition, ..)| *partition);
     } else {
@@ -46,6 +52,9 @@ pub fn finish_a_topic(life: &mut Life) {
     }
     assert_eq!(finished, wanted);
     let left = life.user(&format!("queue describe {QUEUE} -o json --timeout 60s")).ok().json();
-    assert!(["ready", "locked", "delayed", "dead", "lost"].iter().all(|state| left[state] == 0), "{left}");
+    assert!(
+        ["ready", "locked", "delayed", "dead", "lost"].iter().all(|state| left[state] == 0),
+        "{left}"
+    );
     life.step(format!("queue delete {QUEUE} --yes"));
 }

@@ -10,15 +10,31 @@ use serde_json::{Value, json};
 /// Runs a `dlog consume`.
 #[track_caller]
 pub fn rows_of(consume: Verb) -> Vec<Row> {
-    consume.args(["--format", "json", "--timeout", "60s"]).ok().json_lines().iter().map(Row::from_json).collect()
+    consume
+        .args(["--format", "json", "--timeout", "60s"])
+        .ok()
+        .json_lines()
+        .iter()
+        .map(Row::from_json)
+        .collect()
 }
 
 /// The topics, their numbers of partitions and replicas, and their settings.
 pub fn description(life: &mut Life) {
     let mut listed = life.user("topic list -o json").ok().json();
-    let others = [super::table::NAME, super::jobs::TOPIC, super::letters::TOPIC, super::letters::LETTER_TOPIC];
-    listed.as_array_mut().expect("a list").retain(|topic| others.iter().all(|other| topic["name"] != *other));
-    let names = Vec::from_iter(listed.as_array().expect("a list").iter().filter_map(|topic| topic["name"].as_str()));
+    let others = [
+        super::table::NAME,
+        super::jobs::TOPIC,
+        super::letters::TOPIC,
+        super::letters::LETTER_TOPIC,
+    ];
+    listed
+        .as_array_mut()
+        .expect("a list")
+        .retain(|topic| others.iter().all(|other| topic["name"] != *other));
+    let names = Vec::from_iter(
+        listed.as_array().expect("a list").iter().filter_map(|topic| topic["name"].as_str()),
+    );
     assert_eq!(names, Vec::from_iter(life.topics.keys().copied()));
     for (one, topic) in listed.as_array().expect("a list").iter().zip(life.topics.values()) {
         assert_eq!(one["replicas"], topic.replicas, "{listed}");
@@ -29,9 +45,21 @@ pub fn description(life: &mut Life) {
 #[track_caller]
 pub fn assert_described(cluster: &Cluster, topic: &Topic) {
     let described = cluster.describe(topic.name);
-    assert_eq!(described["partitions"].as_array().map(Vec::len), Some(topic.partitions.len()), "{described}");
-    assert_eq!(described["config"]["remote.storage.enable"] == "true", topic.tiering == Some(true), "{described}");
-    assert_eq!(described["config"]["retention.discard"] == "new", topic.discards_new, "{described}");
+    assert_eq!(
+        described["partitions"].as_array().map(Vec::len),
+        Some(topic.partitions.len()),
+        "{described}"
+    );
+    assert_eq!(
+        described["config"]["remote.storage.enable"] == "true",
+        topic.tiering == Some(true),
+        "{described}"
+    );
+    assert_eq!(
+        described["config"]["retention.discard"] == "new",
+        topic.discards_new,
+        "{described}"
+    );
     for (setting, value) in &topic.settings {
         assert_eq!(described["config"][setting], value.to_string(), "{setting} in {described}");
     }
@@ -39,18 +67,25 @@ pub fn assert_described(cluster: &Cluster, topic: &Topic) {
 
 /// `dlog consume` of every replica that runs.
 pub fn each_replica(life: &mut Life) {
-    let running = life.cluster().nodes.iter().filter(|node| node.is_started()).map(|node| node.name());
+    let running =
+        life.cluster().nodes.iter().filter(|node| node.is_started()).map(|node| node.name());
     let running = Vec::from_iter(running);
-    let compare =
-        |line: String, wanted| assert_rows(&line, rows_of(life.user(&line).args(["--read", "linearizable"])), wanted);
+    let compare = |line: String, wanted| {
+        assert_rows(&line, rows_of(life.user(&line).args(["--read", "linearizable"])), wanted)
+    };
     for topic in life.available() {
         if topic.replicas == life.cluster().nodes.len() {
-            running.iter().for_each(|node| compare(format!("consume {} --node {node}", topic.name), topic.rows()));
+            running.iter().for_each(|node| {
+                compare(format!("consume {} --node {node}", topic.name), topic.rows())
+            });
             continue;
         }
         for (number, partition) in topic.numbered() {
             for node in replicas_of(life, topic.name, number) {
-                compare(format!("consume {} -p {number} --node {node}", topic.name), partition.from(0));
+                compare(
+                    format!("consume {} -p {number} --node {node}", topic.name),
+                    partition.from(0),
+                );
             }
         }
     }
@@ -87,8 +122,13 @@ pub fn seeks_by_time(life: &mut Life) {
             let found = client.offset_at(topic.name, number, time).map(|position| position.offset);
             // As in Kafka, it may find an aborted record.
             let wanted = partition.offset_at(time);
-            let is_aborted = found.is_some_and(|at| partition.hidden.contains(&at) && wanted.is_none_or(|w| at < w));
-            assert!(found == wanted || is_aborted, "ListOffsets of {}/{number} at {time}: {found:?}", topic.name);
+            let is_aborted = found
+                .is_some_and(|at| partition.hidden.contains(&at) && wanted.is_none_or(|w| at < w));
+            assert!(
+                found == wanted || is_aborted,
+                "ListOffsets of {}/{number} at {time}: {found:?}",
+                topic.name
+            );
         }
     }
 }

@@ -11,7 +11,8 @@ const EVENTS: [Action; 4] = [producers::by_kafka, nodes::kill, addresses::move_o
 pub fn raise_and_lower(life: &mut Life) {
     let topic = life.some_topic();
     let first = another_number(life, topic.replicas);
-    let second = if first > topic.replicas { life.between(1, first as u64 - 1) as usize } else { NODES };
+    let second =
+        if first > topic.replicas { life.between(1, first as u64 - 1) as usize } else { NODES };
     for replicas in [first, second] {
         begin(life, topic.name, replicas);
         producers::by_grpc_to(life, topic.name);
@@ -43,7 +44,10 @@ fn begin(life: &mut Life, name: &str, replicas: usize) {
 
 fn finish(life: &mut Life, name: &str) {
     life.start_all();
-    life.step(format!("topic alter {name} --replicas {} --wait --timeout 90s", life.topics[name].replicas));
+    life.step(format!(
+        "topic alter {name} --replicas {} --wait --timeout 90s",
+        life.topics[name].replicas
+    ));
     for (number, _) in life.topics[name].numbered() {
         assert_eq!(
             replicas_of(life, name, number).len(),

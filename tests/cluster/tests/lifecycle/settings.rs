@@ -7,7 +7,9 @@ use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::wait;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
 use kafka_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 use std::collections::BTreeMap;
 
@@ -32,12 +34,17 @@ pub fn alter(life: &mut Life) {
     let settings = BTreeMap::from([(); 3].map(|()| life.pick(&SETTINGS)));
     life.note(format!("Kafka's IncrementalAlterConfigs of {name}: {settings:?}"));
     let set = |(name, value): (&&str, &u64)| {
-        AlterableConfig::default().with_name(text(in_kafka(name))).with_value(Some(text(&value.to_string())))
+        AlterableConfig::default()
+            .with_name(text(in_kafka(name)))
+            .with_value(Some(text(&value.to_string())))
     };
-    let resource = AlterConfigsResource::default().with_resource_type(TOPIC).with_resource_name(text(name));
+    let resource =
+        AlterConfigsResource::default().with_resource_type(TOPIC).with_resource_name(text(name));
     let resource = resource.with_configs(settings.iter().map(set).collect());
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    let ask = |life: &Life| Kafka::with_login(&life.cluster().nodes[node], life.user_login().as_ref()).ask(1, &request);
+    let ask = |life: &Life| {
+        Kafka::with_login(&life.cluster().nodes[node], life.user_login().as_ref()).ask(1, &request)
+    };
     // That many bytes mean no limit, which a topic that discards new records must have.
     if life.topics[name].discards_new && settings.contains_key("retention.bytes") {
         assert_eq!(ask(life).responses[0].error_code, ResponseError::InvalidConfig.code());
@@ -54,19 +61,32 @@ pub fn read_back(life: &mut Life) {
     for node in life.cluster().nodes.iter().filter(|node| node.is_started()) {
         let mut kafka = Kafka::with_login(node, life.user_login().as_ref());
         for topic in life.topics.values() {
-            wait::until_ok(&format!("{} has the settings of {}", node.name(), topic.name), wait::LONG, || {
-                has_settings(&mut kafka, topic)
-            });
+            wait::until_ok(
+                &format!("{} has the settings of {}", node.name(), topic.name),
+                wait::LONG,
+                || has_settings(&mut kafka, topic),
+            );
         }
     }
 }
 
 fn has_settings(kafka: &mut Kafka, topic: &Topic) -> Result<(), String> {
-    let resource = DescribeConfigsResource::default().with_resource_type(TOPIC).with_resource_name(text(topic.name));
-    let request = DescribeConfigsRequest::default().with_resources(vec![resource.with_configuration_keys(None)]);
+    let resource = DescribeConfigsResource::default()
+        .with_resource_type(TOPIC)
+        .with_resource_name(text(topic.name));
+    let request = DescribeConfigsRequest::default()
+        .with_resources(vec![resource.with_configuration_keys(None)]);
     let answer = kafka.ask(4, &request);
     let own = answer.results[0].configs.iter().filter(|config| config.config_source == OWN);
-    let own = BTreeMap::from_iter(own.map(|config| (config.name.as_str(), config.value.as_deref())));
-    let has = |(name, value): (&&str, &u64)| own.get(in_kafka(name)) == Some(&Some(value.to_string().as_str()));
-    topic.settings.iter().all(has).then_some(()).ok_or_else(|| format!("{own:?} instead of {:?}", topic.settings))
+    let own =
+        BTreeMap::from_iter(own.map(|config| (config.name.as_str(), config.value.as_deref())));
+    let has = |(name, value): (&&str, &u64)| {
+        own.get(in_kafka(name)) == Some(&Some(value.to_string().as_str()))
+    };
+    topic
+        .settings
+        .iter()
+        .all(has)
+        .then_some(())
+        .ok_or_else(|| format!("{own:?} instead of {:?}", topic.settings))
 }

@@ -16,13 +16,21 @@ pub fn read(life: &mut Life) {
         }
         let (time, offset) = (life.some_time(&topic), life.between(0, topic.partitions[0].end()));
         let (condition, holds): (String, &dyn Fn(&Row) -> bool) = match life.random.below(3) {
-            0 => (format!("_timestamp >= to_timestamp_millis({time})"), &|row| row.timestamp >= time),
-            1 => (format!("_partition = 0 and _offset > {offset}"), &|row| row.partition == 0 && row.offset > offset),
+            0 => {
+                (format!("_timestamp >= to_timestamp_millis({time})"), &|row| row.timestamp >= time)
+            }
+            1 => (format!("_partition = 0 and _offset > {offset}"), &|row| {
+                row.partition == 0 && row.offset > offset
+            }),
             _ => ("true".to_owned(), &|_| true),
         };
         let query = format!("select {COLUMNS} from raw.\"{}\" where {condition}", topic.name);
         let got = life.user("sql -o json --timeout 60s").args([&query]).ok().json_lines();
-        assert_rows(&query, got.into_iter().map(row).collect(), topic.rows().into_iter().filter(holds).collect());
+        assert_rows(
+            &query,
+            got.into_iter().map(row).collect(),
+            topic.rows().into_iter().filter(holds).collect(),
+        );
     }
 }
 
@@ -32,18 +40,27 @@ fn read_latest(life: &mut Life, topic: &str, rows: &[Row]) {
     for row in rows.iter().filter(|row| row.key.is_some()) {
         newest.entry(&row.key).or_default().insert(row.partition, row);
     }
-    let current =
-        newest.values().filter(|rows| rows.len() == 1).flat_map(BTreeMap::values).filter(|row| row.value.is_some());
+    let current = newest
+        .values()
+        .filter(|rows| rows.len() == 1)
+        .flat_map(BTreeMap::values)
+        .filter(|row| row.value.is_some());
     let wanted = BTreeSet::from_iter(current.map(|row| (u64::from(row.partition), row.offset)));
     let query = format!("select _partition p, _offset o, _key k from latest('{topic}', '')");
     let got = life.user("sql -o json --timeout 60s").args([&query]).ok().json_lines();
-    let stayed =
-        got.iter().filter(|row| newest.get(&row["k"].as_str().map(str::to_owned)).is_none_or(|rows| rows.len() == 1));
+    let stayed = got.iter().filter(|row| {
+        newest.get(&row["k"].as_str().map(str::to_owned)).is_none_or(|rows| rows.len() == 1)
+    });
     let number = |value: &Value| value.as_u64().expect("a number");
-    assert_eq!(BTreeSet::from_iter(stayed.map(|row| (number(&row["p"]), number(&row["o"])))), wanted, "{query}");
+    assert_eq!(
+        BTreeSet::from_iter(stayed.map(|row| (number(&row["p"]), number(&row["o"])))),
+        wanted,
+        "{query}"
+    );
 }
 
 fn row(mut record: Value) -> Row {
-    record["headers"] = serde_json::from_str(record["headers"].as_str().expect("text")).expect("JSON");
+    record["headers"] =
+        serde_json::from_str(record["headers"].as_str().expect("text")).expect("JSON");
     Row::from_json(&record)
 }

@@ -29,7 +29,9 @@ pub fn lose_the_majority(life: &mut Life) {
     producers::by_grpc_to(life, name);
     let mut topics = life.topics.clone();
     for row in open.rows.iter().flatten() {
-        topics.get_mut(name).expect("its topic").partitions[row.partition as usize].hidden.insert(row.offset);
+        topics.get_mut(name).expect("its topic").partitions[row.partition as usize]
+            .hidden
+            .insert(row.offset);
     }
     let holders = replicas_of(life, name, 0);
     let survivor = life.pick(&holders);
@@ -61,13 +63,20 @@ pub fn rescue(life: &mut Life, survivor: &str, topics: Vec<Topic>, open_in: Opti
 }
 
 /// The topics as a backup of this node must have them, and what it must say.
-fn held_by(life: &Life, node: &str, mut topics: Vec<Topic>, open_in: Option<&str>) -> (Vec<Topic>, Summary) {
+fn held_by(
+    life: &Life,
+    node: &str,
+    mut topics: Vec<Topic>,
+    open_in: Option<&str>,
+) -> (Vec<Topic>, Summary) {
     let mut summary = Summary::default();
     for topic in &mut topics {
         for (number, partition) in (0..).zip(&mut topic.partitions) {
             let subject = format!("{}/{number}", topic.name);
             let committed = partition.committed.iter();
-            summary.committed.extend(committed.map(|(group, at)| (((*group).to_owned(), subject.clone()), *at)));
+            summary
+                .committed
+                .extend(committed.map(|(group, at)| (((*group).to_owned(), subject.clone()), *at)));
             if !replicas_of(life, topic.name, number).iter().any(|holder| holder == node) {
                 partition.log_start = partition.end();
                 summary.missing.insert((subject, "not_held".to_owned()));
@@ -89,16 +98,28 @@ fn held_by(life: &Life, node: &str, mut topics: Vec<Topic>, open_in: Option<&str
 }
 
 fn back_up(life: &Life, node: &str, folder: &Path) -> Summary {
-    let report = life.admin(&format!("cluster backup --node {node} -o json --timeout 60s")).args([folder]).ok().json();
+    let report = life
+        .admin(&format!("cluster backup --node {node} -o json --timeout 60s"))
+        .args([folder])
+        .ok()
+        .json();
     let groups = std::fs::read(folder.join("groups.json")).expect("the committed offsets");
     let groups: Value = serde_json::from_slice(&groups).expect("JSON");
     // These are not among the topics of the model.
     let is_unmodelled = |one: &Value| {
-        let name = one["name"].as_str().or(one["subject"].as_str()).or(one["group"].as_str()).unwrap_or_default();
-        [super::table::NAME, super::letters::TOPIC, super::letters::QUEUE].iter().any(|other| name.starts_with(other))
+        let name = one["name"]
+            .as_str()
+            .or(one["subject"].as_str())
+            .or(one["group"].as_str())
+            .unwrap_or_default();
+        [super::table::NAME, super::letters::TOPIC, super::letters::QUEUE]
+            .iter()
+            .any(|other| name.starts_with(other))
     };
     let list = |list: &Value| {
-        Vec::from_iter(list.as_array().expect("a list").iter().filter(|one| !is_unmodelled(one)).cloned())
+        Vec::from_iter(
+            list.as_array().expect("a list").iter().filter(|one| !is_unmodelled(one)).cloned(),
+        )
     };
     let text = |value: &Value| value.as_str().expect("a text").to_owned();
     let number = |value: &Value| value.as_u64().expect("a number");
@@ -110,8 +131,14 @@ fn back_up(life: &Life, node: &str, folder: &Path) -> Summary {
         }
     }
     Summary {
-        records: list(&report["topics"]).iter().map(|one| (text(&one["name"]), number(&one["records"]))).collect(),
-        missing: list(&report["may_be_missing"]).iter().map(|one| (text(&one["subject"]), text(&one["why"]))).collect(),
+        records: list(&report["topics"])
+            .iter()
+            .map(|one| (text(&one["name"]), number(&one["records"])))
+            .collect(),
+        missing: list(&report["may_be_missing"])
+            .iter()
+            .map(|one| (text(&one["subject"]), text(&one["why"])))
+            .collect(),
         committed,
     }
 }

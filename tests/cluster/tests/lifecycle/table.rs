@@ -16,8 +16,9 @@ const PARTITIONS: u32 = 2;
 pub type Entries = BTreeMap<String, (String, u64)>;
 
 fn entries_of(verb: Verb) -> Entries {
-    let entry =
-        |it: &Value| Some((it["key"].as_str()?.into(), (it["value"].as_str()?.into(), it["revision"].as_u64()?)));
+    let entry = |it: &Value| {
+        Some((it["key"].as_str()?.into(), (it["value"].as_str()?.into(), it["revision"].as_u64()?)))
+    };
     verb.args(["--timeout", "60s"]).ok().json_lines().iter().filter_map(entry).collect()
 }
 
@@ -30,14 +31,20 @@ pub fn write(life: &mut Life) {
     }
     life.note("write to the table");
     for way in [0, 1, 2, 3, 0, 2] {
-        let (key, value) = (format!("key-{}", life.between(0, 5)), life.random.number().to_string());
+        let (key, value) =
+            (format!("key-{}", life.between(0, 5)), life.random.number().to_string());
         let old = life.table.get_or_insert_default().remove(&key);
         let revision = match way {
             0 => {
-                let unchanged =
-                    old.map_or("--if-absent".to_owned(), |(_, revision)| format!("--if-revision {revision}"));
-                let swap =
-                    || life.user(&format!("kv put {NAME} {key} {value} {unchanged} -o json --timeout 60s")).run();
+                let unchanged = old.map_or("--if-absent".to_owned(), |(_, revision)| {
+                    format!("--if-revision {revision}")
+                });
+                let swap = || {
+                    life.user(&format!(
+                        "kv put {NAME} {key} {value} {unchanged} -o json --timeout 60s"
+                    ))
+                    .run()
+                };
                 let revision = swap().expect_code(0).json()["revision"].take();
                 assert_eq!(swap().expect_code(5).json()["revision"], revision);
                 revision.as_u64()
@@ -45,7 +52,8 @@ pub fn write(life: &mut Life) {
             1 => Some(by_kafka(life, &key, &value)),
             2 => {
                 let node = life.some_node();
-                let mut http = Http::with_login(&life.cluster().nodes[node], life.user_login().as_ref());
+                let mut http =
+                    Http::with_login(&life.cluster().nodes[node], life.user_login().as_ref());
                 http.ask(&format!("PUT /v1/topics/{NAME}/keys/{key}"), "", &value).json(200)["revision"].as_u64()
             }
             _ => {
@@ -53,16 +61,25 @@ pub fn write(life: &mut Life) {
                 None
             }
         };
-        life.table.get_or_insert_default().extend(revision.map(|revision| (key, (value, revision))));
+        life.table
+            .get_or_insert_default()
+            .extend(revision.map(|revision| (key, (value, revision))));
     }
     life.step(format!("topic compact {NAME} --wait"));
 }
 
 fn by_kafka(life: &mut Life, key: &str, value: &str) -> u64 {
     let mut client = Client::new(life);
-    let mut builder = BatchBuilder::new(Codec::Lz4).producer(ProducerId(client.producer_id()), 0, 0);
-    builder.push(&Record::new(TimestampMs(1), value.to_owned()).with_key(key.to_owned())).expect("small");
-    client.produce(NAME, partition_for_key(key.as_bytes(), PARTITIONS), &[builder.build().expect("a batch")])[0]
+    let mut builder =
+        BatchBuilder::new(Codec::Lz4).producer(ProducerId(client.producer_id()), 0, 0);
+    builder
+        .push(&Record::new(TimestampMs(1), value.to_owned()).with_key(key.to_owned()))
+        .expect("small");
+    client.produce(
+        NAME,
+        partition_for_key(key.as_bytes(), PARTITIONS),
+        &[builder.build().expect("a batch")],
+    )[0]
 }
 
 /// A replica goes, and a new one builds its index.
@@ -84,6 +101,11 @@ pub fn read(life: &mut Life) {
 
 /// A restore gives new revisions.
 pub fn assert_restored(cluster: &dlog_cluster_tests::Cluster, saved: &Entries) {
-    let values = |entries: Entries| Vec::from_iter(entries.into_iter().map(|(key, (value, _))| (key, value)));
-    assert_eq!(values(entries_of(cluster.dlog(["kv", "list", NAME, "--values", "-o", "json"]))), values(saved.clone()));
+    let values = |entries: Entries| {
+        Vec::from_iter(entries.into_iter().map(|(key, (value, _))| (key, value)))
+    };
+    assert_eq!(
+        values(entries_of(cluster.dlog(["kv", "list", NAME, "--values", "-o", "json"]))),
+        values(saved.clone())
+    );
 }

@@ -9,8 +9,14 @@ use serde_json::json;
 use std::time::{Duration, Instant};
 
 /// What may happen while the store is away.
-const EVENTS: [Action; 6] =
-    [nodes::kill, nodes::restart, nodes::move_leader, nodes::move_replicas, addresses::move_one, replicas::change];
+const EVENTS: [Action; 6] = [
+    nodes::kill,
+    nodes::restart,
+    nodes::move_leader,
+    nodes::move_replicas,
+    addresses::move_one,
+    replicas::change,
+];
 /// The exit code of a command that is refused as unsafe.
 const UNSAFE: i32 = 11;
 /// After a change of the leader, an idle partition may keep its last segment until the next record.
@@ -24,7 +30,9 @@ pub fn turn_on(life: &mut Life) {
 fn tiered_topic(life: &mut Life) -> &'static str {
     let name = topics::some_where(life, |topic| !topic.was_compacted).name;
     full::discard_old_for(life, name, "--config remote.storage.enable=true");
-    let line = format!("topic alter {name} --config remote.storage.enable=true --config local.retention.ms=1");
+    let line = format!(
+        "topic alter {name} --config remote.storage.enable=true --config local.retention.ms=1"
+    );
     life.note(format!("dlog {line}"));
     let ran = wait::until_ok("all nodes pass the check of the store", wait::LONG, || {
         let ran = life.user(&line).run();
@@ -56,7 +64,8 @@ pub fn wait_for_a_drop(life: &mut Life) {
             encryption::produce_to(life, name);
             written = Instant::now();
         }
-        has_sealed_in_the_store(&life.topics[name], &tier::status(life.cluster(), name)).then_some(())
+        has_sealed_in_the_store(&life.topics[name], &tier::status(life.cluster(), name))
+            .then_some(())
     });
 }
 
@@ -87,36 +96,55 @@ pub fn lose_the_store(life: &mut Life) {
         }
     }
     wait_for_a_drop(life);
-    wait::until("no object is missed", wait::LONG, || life.cluster().reasons("tier_damaged").is_empty().then_some(()));
+    wait::until("no object is missed", wait::LONG, || {
+        life.cluster().reasons("tier_damaged").is_empty().then_some(())
+    });
 }
 
 /// Whether a reader of the whole topic gets a record that its leader's disk doesn't have.
 fn needs_the_store(topic: &Topic, status: &[Status]) -> bool {
     let mut partitions = topic.partitions.iter().zip(status);
-    partitions.any(|(partition, status)| partition.from(0).first().is_some_and(|row| row.offset < status.local_start))
+    partitions.any(|(partition, status)| {
+        partition.from(0).first().is_some_and(|row| row.offset < status.local_start)
+    })
 }
 
 fn has_sealed_in_the_store(topic: &Topic, status: &[Status]) -> bool {
     let mut partitions = topic.partitions.iter().zip(status);
-    partitions.any(|(partition, status)| partition.first_sealed().is_some_and(|offset| offset < status.local_start))
+    partitions.any(|(partition, status)| {
+        partition.first_sealed().is_some_and(|offset| offset < status.local_start)
+    })
 }
 
 /// `dlog tier status`, and no report of damage. Notes whether the next readers need the store.
 pub fn status(life: &mut Life) {
     for topic in life.available() {
         let Some(enabled) = topic.tiering else {
-            assert_eq!(life.user(&format!("tier status {} -o json", topic.name)).ok().json(), json!([]));
+            assert_eq!(
+                life.user(&format!("tier status {} -o json", topic.name)).ok().json(),
+                json!([])
+            );
             continue;
         };
-        let wanted = Vec::from_iter(topic.partitions.iter().map(|one| (enabled, one.log_start, one.end())));
+        let wanted =
+            Vec::from_iter(topic.partitions.iter().map(|one| (enabled, one.log_start, one.end())));
         // A new leader may not know the last commit yet.
-        let status = wait::until_ok(&format!("the status of {} is {wanted:?}", topic.name), wait::LONG, || {
-            let status = tier::status(life.cluster(), topic.name);
-            let got = Vec::from_iter(status.iter().map(|one| (one.enabled, one.log_start, one.high_watermark)));
-            if got == wanted { Ok(status) } else { Err(format!("{status:?}")) }
-        });
+        let status = wait::until_ok(
+            &format!("the status of {} is {wanted:?}", topic.name),
+            wait::LONG,
+            || {
+                let status = tier::status(life.cluster(), topic.name);
+                let got = Vec::from_iter(
+                    status.iter().map(|one| (one.enabled, one.log_start, one.high_watermark)),
+                );
+                if got == wanted { Ok(status) } else { Err(format!("{status:?}")) }
+            },
+        );
         for one in &status {
-            assert!([one.log_start, one.local_start, one.tiered_end, one.high_watermark].is_sorted(), "{one:?}");
+            assert!(
+                [one.log_start, one.local_start, one.tiered_end, one.high_watermark].is_sorted(),
+                "{one:?}"
+            );
         }
         if needs_the_store(&topic, &status) {
             life.saw("a read from the store");

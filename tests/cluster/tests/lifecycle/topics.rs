@@ -35,9 +35,13 @@ fn create_named(life: &mut Life, name: &'static str) {
     ));
     life.cluster().wait_in_sync(name);
     let id = life.cluster().describe(name)["id"].as_u64().expect("an id");
-    let (settings, partitions) = (BTreeMap::from([(setting, value)]), vec![Partition::default(); partitions]);
+    let (settings, partitions) =
+        (BTreeMap::from([(setting, value)]), vec![Partition::default(); partitions]);
     let (tiering, was_compacted, discards_new) = (None, false, false);
-    life.topics.insert(name, Topic { name, id, replicas, settings, tiering, was_compacted, discards_new, partitions });
+    life.topics.insert(
+        name,
+        Topic { name, id, replicas, settings, tiering, was_compacted, discards_new, partitions },
+    );
 }
 
 /// A copy of a topic that fits. If there is none, it is a new one with some records. All nodes run
@@ -48,7 +52,10 @@ pub fn some_where(life: &mut Life, fits: fn(&Topic) -> bool) -> Topic {
     if !fitting.is_empty() {
         return life.pick(&fitting);
     }
-    let name = NAMES.into_iter().find(|name| !life.topics.contains_key(name)).unwrap_or_else(|| delete_one(life));
+    let name = NAMES
+        .into_iter()
+        .find(|name| !life.topics.contains_key(name))
+        .unwrap_or_else(|| delete_one(life));
     create_named(life, name);
     producers::by_grpc_to(life, name);
     life.topics[name].clone()
@@ -105,11 +112,21 @@ pub fn expire(life: &mut Life) {
     life.step(format!("topic alter {name} --config retention.ms=1"));
     wait::until_ok("retention has taken all records", wait::LONG, || {
         let offsets = life.admin(&format!("offsets {name} -o json")).ok().json();
-        let is_empty = |partition: &serde_json::Value| partition["log_start"] == partition["high_watermark"];
-        offsets.as_array().expect("a list").iter().all(is_empty).then_some(()).ok_or_else(|| offsets.to_string())
+        let is_empty =
+            |partition: &serde_json::Value| partition["log_start"] == partition["high_watermark"];
+        offsets
+            .as_array()
+            .expect("a list")
+            .iter()
+            .all(is_empty)
+            .then_some(())
+            .ok_or_else(|| offsets.to_string())
     });
     life.step(format!("topic alter {name} --config retention.ms="));
-    life.topic(name).partitions.iter_mut().for_each(|partition| partition.log_start = partition.end());
+    life.topic(name)
+        .partitions
+        .iter_mut()
+        .for_each(|partition| partition.log_start = partition.end());
 }
 
 pub fn delete(life: &mut Life) {

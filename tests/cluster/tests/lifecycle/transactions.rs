@@ -57,7 +57,8 @@ pub fn open(life: &mut Life) -> Open {
     life.note(format!("open a transaction in {name} by Kafka, with an offset of {group}"));
     let producer = Client::new(life).begin(name, rows.len());
     for rows in &rows {
-        let mut batch = BatchBuilder::new(codec).producer(ProducerId(producer.id), producer.epoch, 0);
+        let mut batch =
+            BatchBuilder::new(codec).producer(ProducerId(producer.id), producer.epoch, 0);
         batch.set_transactional(true);
         rows.iter().for_each(|row| batch.push(&record_of(row)).expect("a small record"));
         let batch = batch.build().expect("a small batch");
@@ -89,7 +90,9 @@ fn assert_held_back(life: &mut Life, before: &Topic) {
         (rows.len() >= before.rows().len()).then(|| assert_rows(&line, rows, before.rows()))
     });
     let beyond = before.partitions[0].end() + 1;
-    life.admin(&format!("topic trim {} --partition 0 --to {beyond} --yes", before.name)).run().expect_code(1);
+    life.admin(&format!("topic trim {} --partition 0 --to {beyond} --yes", before.name))
+        .run()
+        .expect_code(1);
 }
 
 /// Ends the transaction in one of four ways. Returns whether it is committed.
@@ -117,6 +120,8 @@ pub fn note_markers(life: &mut Life, topic: &Topic, rows: &[Vec<Row>], commits: 
         let partition = life.partition(topic.name, rows[0].partition);
         let marker = partition.end();
         partition.rows.push(Row { offset: marker, ..rows[0].clone() });
-        partition.hidden.extend(rows.iter().filter(|_| !commits).map(|row| row.offset).chain([marker]));
+        partition
+            .hidden
+            .extend(rows.iter().filter(|_| !commits).map(|row| row.offset).chain([marker]));
     }
 }

@@ -18,7 +18,10 @@ pub fn finish_a_topic(life: &mut Life) {
     (shared.follow, shared.timeout) = (false, wait::LONG);
     let wanted = Vec::from_iter(topic.rows().iter().map(|row| (row.partition, row.offset)));
     let work = async {
-        let mut messages = Client::lazy(options, life.user_login())?.shared_consumer(GROUP, shared).await?.messages();
+        let mut messages = Client::lazy(options, life.user_login())?
+            .shared_consumer(GROUP, shared)
+            .await?
+            .messages();
         let mut held = Vec::new();
         while held.len() < wanted.len().min(5) {
             held.push(messages.try_next().await?.expect("the model has more records"));
@@ -36,13 +39,19 @@ pub fn finish_a_topic(life: &mut Life) {
         messages.close().await?;
         Ok::<_, Error>(finished)
     };
-    let mut finished = tokio::runtime::Runtime::new().expect("a runtime").block_on(work).expect("the workers go on");
+    let mut finished = tokio::runtime::Runtime::new()
+        .expect("a runtime")
+        .block_on(work)
+        .expect("the workers go on");
     finished.sort_unstable();
     assert_eq!(finished, wanted);
     let committed = groups::committed(life.cluster(), GROUP);
     for (partition, offset) in wanted {
         let next = committed.get(&(topic.name.to_owned(), partition));
-        assert!(next > Some(&offset), "{partition}/{offset} is finished, but the commit is at {next:?}");
+        assert!(
+            next > Some(&offset),
+            "{partition}/{offset} is finished, but the commit is at {next:?}"
+        );
     }
     life.step(format!("group delete {GROUP} --yes"));
 }

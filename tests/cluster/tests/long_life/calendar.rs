@@ -37,7 +37,8 @@ impl Calendar {
     }
 
     pub fn start(&self, node: &mut Node, ahead: Duration) {
-        let (library, ahead) = (self.library.display().to_string(), format!("+{}", ahead.as_secs()));
+        let (library, ahead) =
+            (self.library.display().to_string(), format!("+{}", ahead.as_secs()));
         let variables = [
             ("LD_PRELOAD", library.as_str()),
             ("FAKETIME", &ahead),
@@ -45,7 +46,8 @@ impl Calendar {
             ("NO_FAKE_STAT", "1"),
             ("FAKE_UTIME", "0"),
         ];
-        node.options_mut().env = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
+        node.options_mut().env =
+            variables.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
         node.start();
     }
 

@@ -87,18 +87,24 @@ mod long {
         // No segment has room for two of these.
         let lines = format!("{}\n", "x".repeat(33_000)).repeat(1000);
         let [few, many] = [3_000, 30_000].map(|wanted| {
-            let is_segment = |file: &&std::path::PathBuf| file.extension().is_some_and(|end| end == "segment");
-            while files_below(cluster.data_dir(0)).iter().filter(is_segment).count() < wanted - 500 {
+            let is_segment =
+                |file: &&std::path::PathBuf| file.extension().is_some_and(|end| end == "segment");
+            while files_below(cluster.data_dir(0)).iter().filter(is_segment).count() < wanted - 500
+            {
                 dlog(&cluster, "produce past --batch-bytes 40KiB").stdin(lines.clone()).ok();
             }
             usage::cpu_time(restart(&mut cluster))
         });
         // The file system stores a time of access for each new segment that the scrub reads.
-        let has_scrubbed =
-            || (Scrape::of(&cluster.nodes[0]).value("dlog_scrub_bytes_total") > 29_500.0 * 33_000.0).then_some(());
+        let has_scrubbed = || {
+            (Scrape::of(&cluster.nodes[0]).value("dlog_scrub_bytes_total") > 29_500.0 * 33_000.0)
+                .then_some(())
+        };
         wait::until("the scrub has read all segments", 10 * wait::LONG, has_scrubbed);
         let bytes = bytes_per_record(&mut cluster, RECORDS);
-        eprintln!("a start takes {few:?} of CPU time with 3,000 segments, and {many:?} with 30,000");
+        eprintln!(
+            "a start takes {few:?} of CPU time with 3,000 segments, and {many:?} with 30,000"
+        );
         eprintln!("beside 30,000 segments, a record costs {bytes} bytes");
         assert!(many <= 12 * few && bytes < RECORD_BYTES_MAX);
         cluster.finish();

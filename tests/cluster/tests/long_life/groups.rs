@@ -6,11 +6,14 @@ use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::process::Process;
 use dlog_cluster_tests::{Cluster, Scrape, Turn, verb, wait};
 use kafka_protocol::messages::OffsetCommitRequest;
-use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 
 /// Commits offset 0 of these topics, as a client outside the group.
 fn commit(kafka: &mut Kafka, group: &str, topics: &[String], retention_ms: i64) {
-    let of = OffsetCommitRequestTopic::default().with_partitions(vec![OffsetCommitRequestPartition::default()]);
+    let of = OffsetCommitRequestTopic::default()
+        .with_partitions(vec![OffsetCommitRequestPartition::default()]);
     let topics = topics.iter().map(|topic| of.clone().with_name(text(topic).into())).collect();
     let request = OffsetCommitRequest::default()
         .with_group_id(text(group).into())
@@ -39,23 +42,37 @@ fn expire_after_a_warning_by_the_setting_or_their_own_retention() {
         dlog(&cluster, "produce t").stdin("1\n2\n3\n").ok();
         dlog(&cluster, &format!("consume t --group {group}")).ok();
     }
-    commit(&mut Kafka::to(&cluster.nodes[0]), "patient", &["t".into()], (90 * DAY).as_millis() as i64);
+    commit(
+        &mut Kafka::to(&cluster.nodes[0]),
+        "patient",
+        &["t".into()],
+        (90 * DAY).as_millis() as i64,
+    );
 
     calendar.restart_after(&mut cluster, 4 * DAY);
     wait_groups(&cluster, &["done", "monthly", "patient"]);
     let trim = dlog(&cluster, "topic trim t --finished --dry-run").ok();
-    trim.expect_says(&["no consumer runs in group monthly, group patient;", "offsets.retention.minutes"]);
+    trim.expect_says(&[
+        "no consumer runs in group monthly, group patient;",
+        "offsets.retention.minutes",
+    ]);
     let warnings = cluster.reasons("group_expires");
     assert!(warnings.len() == 1 && warnings[0]["subject"] == "group monthly", "{warnings:?}");
     dlog(&cluster, "cluster defaults --config offsets.retention.minutes=40d").ok();
 
     calendar.restart_after(&mut cluster, 30 * DAY);
-    assert!(cluster.wait_reason("group_expires")["detail"].to_string().contains("has 3 unread records"));
+    assert!(
+        cluster.wait_reason("group_expires")["detail"].to_string().contains("has 3 unread records")
+    );
     assert_eq!(dlog(&cluster, "consume t --group monthly").ok().text(), "1\n2\n3\n");
     calendar.restart_after(&mut cluster, 7 * DAY);
     wait_groups(&cluster, &["monthly", "patient"]);
-    let is_logged =
-        || cluster.nodes[0].stderr().lines().any(|line| line.contains("expired") && line.contains("\"done\""));
+    let is_logged = || {
+        cluster.nodes[0]
+            .stderr()
+            .lines()
+            .any(|line| line.contains("expired") && line.contains("\"done\""))
+    };
     wait::until("the log names it", wait::LONG, || is_logged().then_some(()));
     cluster.finish();
 }
@@ -71,8 +88,10 @@ fn that_are_abandoned_hide_no_running_one() {
         dlog(&cluster, &format!("topic trim {topic} --to 1 --yes")).ok();
     }
     let mut consume = verb::command(&cluster.servers());
-    let _billing =
-        Process::start(consume.args(["consume", "t0", "--group", "billing", "--follow"]), &turn.dir().join("billing"));
+    let _billing = Process::start(
+        consume.args(["consume", "t0", "--group", "billing", "--follow"]),
+        &turn.dir().join("billing"),
+    );
     wait_groups(&cluster, &["billing"]);
     let mut kafka = Kafka::to(&cluster.nodes[0]);
     (0..220).for_each(|number| commit(&mut kafka, &format!("console-{number}"), &topics, -1));
@@ -80,14 +99,24 @@ fn that_are_abandoned_hide_no_running_one() {
     // A list measures the lags.
     dlog(&cluster, "group list").ok();
     let metrics = Scrape::of(&cluster.nodes[0]);
-    assert!(metrics.series().any(|series| series.starts_with("dlog_group_lag_seconds{group=\"billing\"")));
+    assert!(
+        metrics
+            .series()
+            .any(|series| series.starts_with("dlog_group_lag_seconds{group=\"billing\""))
+    );
     wait::until("the others are counted", wait::LONG, || {
         (Scrape::of(&cluster.nodes[0]).value("dlog_group_lags_unlisted") == 101.0).then_some(())
     });
     let warnings = cluster.reasons("group_lost_records");
-    assert!(warnings.len() == 20 && warnings[19]["detail"].to_string().contains("1080 more"), "{warnings:?}");
+    assert!(
+        warnings.len() == 20 && warnings[19]["detail"].to_string().contains("1080 more"),
+        "{warnings:?}"
+    );
     let advice = "group delete console-219 --topic t0";
-    assert!(warnings.iter().any(|warning| warning["next"].to_string().contains(advice)), "{warnings:?}");
+    assert!(
+        warnings.iter().any(|warning| warning["next"].to_string().contains(advice)),
+        "{warnings:?}"
+    );
     dlog(&cluster, advice).args(["--yes"]).ok();
     cluster.finish();
 }
@@ -103,9 +132,14 @@ fn have_no_sample_of_a_lag_that_is_unknown() {
     let holder = cluster.index_of(&cluster.leader_of("t", 0));
     cluster.nodes[holder].kill();
     wait::until("the lag is counted as unknown", wait::LONG, || {
-        let pages = Vec::from_iter(cluster.nodes.iter().filter(|node| node.is_started()).map(Scrape::of));
-        let has_lag = pages.iter().flat_map(Scrape::series).any(|series| series.starts_with("dlog_group_lag_"));
-        (!has_lag && pages.iter().any(|page| page.value("dlog_group_lags_unknown") == 1.0)).then_some(())
+        let pages =
+            Vec::from_iter(cluster.nodes.iter().filter(|node| node.is_started()).map(Scrape::of));
+        let has_lag = pages
+            .iter()
+            .flat_map(Scrape::series)
+            .any(|series| series.starts_with("dlog_group_lag_"));
+        (!has_lag && pages.iter().any(|page| page.value("dlog_group_lags_unknown") == 1.0))
+            .then_some(())
     });
     cluster.finish();
 }

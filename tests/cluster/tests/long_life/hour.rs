@@ -29,7 +29,9 @@ fn one_round(cluster: &Cluster, round: usize) {
     let run = |line: &str| dlog(cluster, line).ok().text().to_owned();
     let codec = Codec::ALL[round % Codec::ALL.len()];
     let orders = String::from_iter((0..1000).map(|number| format!("order {round}.{number}\n")));
-    dlog(cluster, &format!("produce orders --transaction --compression {codec}")).stdin(orders.clone()).ok();
+    dlog(cluster, &format!("produce orders --transaction --compression {codec}"))
+        .stdin(orders.clone())
+        .ok();
     // A transaction's markers may follow its acknowledgement.
     let mut read = String::new();
     wait::until("the orders are committed", wait::LONG, || {
@@ -42,7 +44,9 @@ fn one_round(cluster: &Cluster, round: usize) {
     assert_eq!(run("consume bulk --group archive --format %o\\n").lines().count(), 4000);
 
     dlog(cluster, "produce jobs").stdin("x\n").ok();
-    let job = wait::until("the job comes", wait::LONG, || dlog(cluster, "queue take work").run().json_lines().pop());
+    let job = wait::until("the job comes", wait::LONG, || {
+        dlog(cluster, "queue take work").run().json_lines().pop()
+    });
     assert_eq!(job["offset"], round);
     run(&format!("queue accept work {}", job["receipt"].as_str().expect("a receipt")));
     run(&format!("consume jobs --group console-{round}"));
@@ -60,7 +64,8 @@ mod long {
     fn mixed_load_loses_nothing_and_memory_stays_level() {
         let (mut turn, mut random) = (Turn::take("an-hour"), Random::new("an hour"));
         turn.keep_if_failed();
-        let (mut cluster, load, loading) = soak::start(&turn, &["--shards", "4", "--memory", "1GiB"]);
+        let (mut cluster, load, loading) =
+            soak::start(&turn, &["--shards", "4", "--memory", "1GiB"]);
         create_topics(&cluster);
         let (began, mut resident_mib) = (Instant::now(), Vec::new());
         for round in (0..).take_while(|_| began.elapsed() < soak::duration()) {
@@ -68,17 +73,25 @@ mod long {
             one_round(&cluster, round);
             resident_mib.push(Memory::of(cluster.nodes[0].process().pid()).resident >> 20);
             if round % ROUNDS_PER_RESTART == 0 {
-                let restart = soak::restart_one(&mut cluster, 1 + random.below(2), &mut random, load);
+                let restart =
+                    soak::restart_one(&mut cluster, 1 + random.below(2), &mut random, load);
                 cluster.wait_healthy();
-                let (seconds, files) = (began.elapsed().as_secs(), files_below(cluster.data_dir(0)).len());
-                eprintln!("round {round}, {seconds} s: {} MiB, {files} files; {restart}", resident_mib[round]);
+                let (seconds, files) =
+                    (began.elapsed().as_secs(), files_below(cluster.data_dir(0)).len());
+                eprintln!(
+                    "round {round}, {seconds} s: {} MiB, {files} files; {restart}",
+                    resident_mib[round]
+                );
             }
             std::thread::sleep(ROUND.saturating_sub(round_began.elapsed()));
         }
         soak::check_history(&turn, &cluster, load, loading);
         let thirds = resident_mib.chunks(resident_mib.len().div_ceil(3));
         let peaks = Vec::from_iter(thirds.filter_map(|third| third.iter().max()));
-        eprintln!("{} rounds; the first node's peak in each third, in MiB: {peaks:?}", resident_mib.len());
+        eprintln!(
+            "{} rounds; the first node's peak in each third, in MiB: {peaks:?}",
+            resident_mib.len()
+        );
         // The caches fill during the first third.
         assert!(10 * peaks[2] <= 11 * peaks[1]);
         cluster.finish();

@@ -9,17 +9,24 @@ use dlog_cluster_tests::{Cluster, Turn, verb};
 const RECORD_BYTES: u64 = 50_000;
 
 fn records(cluster: &Cluster) -> u64 {
-    partitions(&cluster.describe("t")).iter().filter_map(|partition| partition["high_watermark"].as_u64()).sum()
+    partitions(&cluster.describe("t"))
+        .iter()
+        .filter_map(|partition| partition["high_watermark"].as_u64())
+        .sum()
 }
 
 fn stays_within(budget_mib: u64, shards: u32, bytes: u64) {
     let turn = Turn::double("memory-budget");
     let (memory, shards_text) = (format!("{budget_mib}MiB"), shards.to_string());
-    let mut cluster = Cluster::start_with(&turn, 1, &["--memory", &memory, "--shards", &shards_text]);
+    let mut cluster =
+        Cluster::start_with(&turn, 1, &["--memory", &memory, "--shards", &shards_text]);
     cluster.create_topic("t", shards, &[]);
     let mut readers = ["first", "second"].map(|name| {
         let mut consume = verb::command(&cluster.servers());
-        Process::start(consume.args(["consume", "t", "--follow", "--format", "%o\\n"]), &turn.dir().join(name))
+        Process::start(
+            consume.args(["consume", "t", "--follow", "--format", "%o\\n"]),
+            &turn.dir().join(name),
+        )
     });
     while records(&cluster) * RECORD_BYTES < bytes {
         dlog(&cluster, &format!("bench produce --topic t --record-bytes {RECORD_BYTES} --spread record --duration 1s"))
@@ -27,7 +34,10 @@ fn stays_within(budget_mib: u64, shards: u32, bytes: u64) {
     }
     assert!(readers.iter_mut().all(|reader| reader.ended().is_none()));
     let peak_mib = Memory::of(cluster.nodes[0].process().pid()).peak >> 20;
-    eprintln!("{shards} shards have taken {} MB in {peak_mib} MiB", records(&cluster) * RECORD_BYTES / 1_000_000);
+    eprintln!(
+        "{shards} shards have taken {} MB in {peak_mib} MiB",
+        records(&cluster) * RECORD_BYTES / 1_000_000
+    );
     assert!(peak_mib < budget_mib);
 
     // This is larger than each share of a shard.

@@ -29,12 +29,24 @@ impl Year {
     fn begin(turn: &Turn, shards: &str) -> Option<Year> {
         let (calendar, store) = (Calendar::new("a year")?, turn.dir().join("store"));
         std::fs::create_dir(&store).expect("our own folder");
-        let flags = ["--shards", shards, "--tier", &format!("file://{}", store.display()), "--tier-delete-delay", "2s"];
+        let flags = [
+            "--shards",
+            shards,
+            "--tier",
+            &format!("file://{}", store.display()),
+            "--tier-delete-delay",
+            "2s",
+        ];
         let cluster = Cluster::start_closed(turn.dir(), 3, &[&flags[..], &QUICK_EXPIRY].concat());
-        for (topic, settings) in
-            SLOW_TOPICS.into_iter().chain([("busy", "retention.ms=7d"), ("rare", "retention.ms=7d")])
+        for (topic, settings) in SLOW_TOPICS
+            .into_iter()
+            .chain([("busy", "retention.ms=7d"), ("rare", "retention.ms=7d")])
         {
-            cluster.create_topic(topic, 1, &Vec::from_iter(settings.split(' ').flat_map(|it| ["--config", it])));
+            cluster.create_topic(
+                topic,
+                1,
+                &Vec::from_iter(settings.split(' ').flat_map(|it| ["--config", it])),
+            );
         }
         let year = Year { cluster, calendar, store, month: 0 };
         year.run("cluster defaults --config offsets.retention.minutes=35d");
@@ -75,8 +87,9 @@ impl Year {
             dlog(cluster, &format!("produce {topic} --key-json /key")).stdin(record.clone()).ok();
         }
         assert_eq!(self.run("consume plain --group monthly"), record);
-        let job =
-            wait::until("the job comes", wait::LONG, || dlog(cluster, "queue take work").run().json_lines().pop());
+        let job = wait::until("the job comes", wait::LONG, || {
+            dlog(cluster, "queue take work").run().json_lines().pop()
+        });
         assert_eq!(job["offset"], month);
         self.run(&format!("queue accept work {}", job["receipt"].as_str().expect("a receipt")));
         self.run(&format!("kv put table month {month}"));
@@ -98,10 +111,17 @@ impl Year {
             month - status[0]["local_start"].as_u64().unwrap_or(0)
         };
         // A new leader may upload records again, so the oldest offset in a name counts, and not the objects.
-        let first_offset =
-            |file: PathBuf| file.file_name()?.to_str()?.strip_suffix(".dlog")?.split('-').nth(3)?.parse().ok();
-        let months_stored =
-            || month - files_below(&self.store).into_iter().filter_map(first_offset).min().unwrap_or(month);
+        let first_offset = |file: PathBuf| {
+            file.file_name()?.to_str()?.strip_suffix(".dlog")?.split('-').nth(3)?.parse().ok()
+        };
+        let months_stored = || {
+            month
+                - files_below(&self.store)
+                    .into_iter()
+                    .filter_map(first_offset)
+                    .min()
+                    .unwrap_or(month)
+        };
         let counts: [(&str, u64, u64, &dyn Fn() -> u64); 10] = [
             ("plain records", 1, 3, &|| months_kept("plain")),
             ("jobs", 1, 3, &|| months_kept("jobs")),
@@ -109,23 +129,33 @@ impl Year {
             ("local records", 1, 3, &months_local),
             ("months of objects", 0, 4, &months_stored),
             ("values of one key", 1, 2, &|| cluster.consume("compacted", None).len() as u64),
-            ("producers", 0, 0, &|| remembered(cluster, "busy").map_or(u64::MAX, |count| count as u64)),
+            ("producers", 0, 0, &|| {
+                remembered(cluster, "busy").map_or(u64::MAX, |count| count as u64)
+            }),
             ("transactional ids", 0, 0, &|| self.rows("transaction list --all")),
-            ("groups and queues", LEFT_EACH_MONTH + 2, LEFT_EACH_MONTH + 2, &|| self.rows("group list")),
+            ("groups and queues", LEFT_EACH_MONTH + 2, LEFT_EACH_MONTH + 2, &|| {
+                self.rows("group list")
+            }),
             ("tokens", LEFT_EACH_MONTH + 1, LEFT_EACH_MONTH + 1, &|| self.rows("token list")),
         ];
         for (what, least, most, count) in counts {
-            let left = wait::until_ok(&format!("{what} expire in month {month}"), wait::LONG, || match count() {
-                left if left <= most => Ok(left),
-                left => Err(format!("{left} are left")),
-            });
+            let left =
+                wait::until_ok(&format!("{what} expire in month {month}"), wait::LONG, || {
+                    match count() {
+                        left if left <= most => Ok(left),
+                        left => Err(format!("{left} are left")),
+                    }
+                });
             assert!(left >= least, "only {left} {what} are left in month {month}");
         }
         wait::until("the last month's records expire", wait::LONG, || {
             (log_start(cluster, "busy") >= month * 200).then_some(())
         });
         assert_eq!(self.run("kv get table month").trim(), (month - 1).to_string());
-        assert_eq!(self.run("consume tiered").lines().last(), self.run("consume compacted").lines().last());
+        assert_eq!(
+            self.run("consume tiered").lines().last(),
+            self.run("consume compacted").lines().last()
+        );
     }
 
     /// Sums over all nodes, but for the bytes.
@@ -133,9 +163,18 @@ impl Year {
         let bytes = costs::bytes_per_record(&mut self.cluster, 12);
         let (health, nodes) = (self.rows("cluster health --verbose") + 1, &mut self.cluster.nodes);
         [
-            ("bytes of memory", nodes.iter_mut().map(|node| Memory::of(node.process().pid()).resident).sum()),
-            ("files", nodes.iter().map(|node| files_below(&node.options().data_dir).len() as u64).sum()),
-            ("lines of metrics", nodes.iter().map(|node| Scrape::of(node).series().count() as u64).sum()),
+            (
+                "bytes of memory",
+                nodes.iter_mut().map(|node| Memory::of(node.process().pid()).resident).sum(),
+            ),
+            (
+                "files",
+                nodes.iter().map(|node| files_below(&node.options().data_dir).len() as u64).sum(),
+            ),
+            (
+                "lines of metrics",
+                nodes.iter().map(|node| Scrape::of(node).series().count() as u64).sum(),
+            ),
             ("lines of health", health),
             ("bytes for one record", bytes),
         ]

@@ -7,8 +7,14 @@ use dlog_cluster_tests::{Cluster, Turn, verb, wait};
 use rustix::process::Signal;
 
 fn offset(cluster: &Cluster, group: &str, topic: &str) -> Option<u64> {
-    let described = crate::wire::run(async { client(cluster).admin().describe_group(group).await }).ok()?;
-    described.positions.into_iter().filter_map(|lag| lag.position).find(|at| at.topic == topic).map(|at| at.offset)
+    let described =
+        crate::wire::run(async { client(cluster).admin().describe_group(group).await }).ok()?;
+    described
+        .positions
+        .into_iter()
+        .filter_map(|lag| lag.position)
+        .find(|at| at.topic == topic)
+        .map(|at| at.offset)
 }
 
 fn seek(cluster: &Cluster, group: &str, topic: &str, to: u64) {
@@ -21,14 +27,19 @@ fn the_source_is_followed_until_somebody_commits_in_dlog() {
     let [source, target] = ["source", "target"].map(|name| single(&turn, name));
     run(&source, "topic create t");
     produce(&source, "t", 0..100);
-    ["moved", "stays"].iter().for_each(|group| drop(run(&source, &format!("consume t --group {group} -n 80"))));
+    ["moved", "stays"]
+        .iter()
+        .for_each(|group| drop(run(&source, &format!("consume t --group {group} -n 80"))));
     mirror(&source, &target, "run --once").expect_code(0);
     run(&target, "consume t --group moved -n 5");
     seek(&target, "moved", "t", 10);
     seek(&source, "stays", "t", 20);
     mirror(&source, &target, "run --once").expect_code(0);
     assert_eq!(["moved", "stays"].map(|group| offset(&target, group, "t")), [Some(10), Some(20)]);
-    assert_eq!(codes(&mirror(&source, &target, "promote --dry-run").expect_code(0)), ["group_moved"]);
+    assert_eq!(
+        codes(&mirror(&source, &target, "promote --dry-run").expect_code(0)),
+        ["group_moved"]
+    );
 
     run(&source, "consume t --group moved -n 5");
     assert_eq!(codes(&mirror(&source, &target, "promote").expect_code(11)), ["group_conflict"]);
@@ -54,8 +65,13 @@ fn a_group_with_members_in_dlog_holds_up_a_promotion_and_a_later_one_fetches_its
     }
     mirror(&source, &target, "run --once").expect_code(0);
     let mut command = verb::command(&target.servers());
-    let member = Process::start(command.args(["consume", "a", "--group", "g", "--follow"]), &turn.dir().join("member"));
-    wait::until("it has read on", wait::LONG, || (offset(&target, "g", "a") == Some(100)).then_some(()));
+    let member = Process::start(
+        command.args(["consume", "a", "--group", "g", "--follow"]),
+        &turn.dir().join("member"),
+    );
+    wait::until("it has read on", wait::LONG, || {
+        (offset(&target, "g", "a") == Some(100)).then_some(())
+    });
     run(&source, "consume b --group g -n 70");
     mirror(&source, &target, "promote --topic b")
         .expect_code(11)
@@ -64,7 +80,10 @@ fn a_group_with_members_in_dlog_holds_up_a_promotion_and_a_later_one_fetches_its
     mirror(&source, &target, "promote --no-groups").expect_code(0);
     member.signal(Signal::INT);
     wait::until("it has left", wait::LONG, || {
-        mirror(&source, &target, "status").to_string().contains("another `dlog mirror promote`").then_some(())
+        mirror(&source, &target, "status")
+            .to_string()
+            .contains("another `dlog mirror promote`")
+            .then_some(())
     });
     mirror(&source, &target, "promote").expect_code(0);
     assert_eq!(["a", "b"].map(|topic| offset(&target, "g", topic)), [Some(100), Some(90)]);

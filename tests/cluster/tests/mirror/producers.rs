@@ -36,7 +36,8 @@ impl Sender {
 /// The steps that lost records of both producers while all clusters counted their ids from 0.
 fn assert_no_false_ack(target: &Cluster, topic: &str, old: &mut Sender) {
     let mut new = Sender::new(target, "new");
-    let mut acked = Vec::from_iter((0..6).map(|_| new.send(target, topic).expect("its own producer is taken")));
+    let mut acked =
+        Vec::from_iter((0..6).map(|_| new.send(target, topic).expect("its own producer is taken")));
     acked.extend((0..6).filter_map(|_| old.send(target, topic).ok()));
     acked.extend((0..3).map(|_| new.send(target, topic).expect("its own producer is taken")));
     let stored = run(target, &format!("consume {topic}"));
@@ -46,7 +47,8 @@ fn assert_no_false_ack(target: &Cluster, topic: &str, old: &mut Sender) {
 #[test]
 fn neither_a_promotion_nor_a_restore_mixes_up_producers() {
     let turn = Turn::take("mirror-producers");
-    let [source, standby, restored] = ["source", "standby", "restored"].map(|name| single(&turn, name));
+    let [source, standby, restored] =
+        ["source", "standby", "restored"].map(|name| single(&turn, name));
     run(&source, "topic create t");
     let mut old = Sender::new(&source, "old");
     (0..3).for_each(|_| drop(old.send(&source, "t").expect("an ack")));
@@ -70,7 +72,10 @@ fn producers_and_transactions_of_version_0_4_run_on_after_the_upgrade() {
         Err(why) => return skip("producers of version 0.4", &why),
     };
     let turn = Turn::take("mirror-upgrade");
-    let options = |name| NodeOptions { binary: old.clone(), ..NodeOptions::new(&turn.dir().join(name), "n1") };
+    let options = |name| NodeOptions {
+        binary: old.clone(),
+        ..NodeOptions::new(&turn.dir().join(name), "n1")
+    };
     let [source, mut target] = ["source", "target"].map(|name| Cluster::form(vec![options(name)]));
     run(&source, "topic create early late");
     let mut foreign = Sender::new(&source, "old");
@@ -91,7 +96,10 @@ fn producers_and_transactions_of_version_0_4_run_on_after_the_upgrade() {
     own.send(&target, "early").expect("an ack");
     open.send("early", 0, &["after"]);
     open.commit();
-    assert_eq!(run(&target, "consume early --read linearizable").text(), "own0\nbefore\nown1\nafter\n");
+    assert_eq!(
+        run(&target, "consume early --read linearizable").text(),
+        "own0\nbefore\nown1\nafter\n"
+    );
 
     mirror(&source, &target, "promote --topic late").expect_code(0);
     assert_no_false_ack(&target, "late", &mut foreign);

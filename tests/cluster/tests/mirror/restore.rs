@@ -14,7 +14,9 @@ fn offsets_are_kept_over_an_interrupted_and_a_second_restore() {
         mirror(&source, &standby, "run --once").expect_code(0);
         standby.dlog(["cluster", "backup"]).args([&saved]).ok();
     };
-    let restore = |flags: &str| target.dlog(["cluster", "restore"]).args([&saved]).args(flags.split_whitespace()).run();
+    let restore = |flags: &str| {
+        target.dlog(["cluster", "restore"]).args([&saved]).args(flags.split_whitespace()).run()
+    };
     fill(&source);
     back_up();
 
@@ -26,7 +28,9 @@ fn offsets_are_kept_over_an_interrupted_and_a_second_restore() {
     assert_eq!(numbers(&run(&target, "consume compacted")), [2, 3, 5, 700]);
     fs::write(&file, intact).expect("our own file");
     for topic in ["compacted", "far"] {
-        restore(&format!("--topic {topic}")).expect_code(11).expect_says(&["begun with --keep-offsets"]);
+        restore(&format!("--topic {topic}"))
+            .expect_code(11)
+            .expect_says(&["begun with --keep-offsets"]);
     }
     restore("--keep-offsets").expect_code(0).expect_says(&["restored 1 records"]);
     assert_same(&source, &target, &TOPICS);
@@ -34,7 +38,9 @@ fn offsets_are_kept_over_an_interrupted_and_a_second_restore() {
 
     TOPICS.iter().for_each(|topic| produce(&source, topic, 100..103));
     back_up();
-    restore("--topic trimmed --as dense --keep-offsets").expect_code(11).expect_says(&["begun without"]);
+    restore("--topic trimmed --as dense --keep-offsets")
+        .expect_code(11)
+        .expect_says(&["begun without"]);
     restore("--keep-offsets").expect_code(0).expect_says(&["restored 15 records"]);
     assert_same(&source, &target, &TOPICS);
     produce(&target, "trimmed", 103..104);

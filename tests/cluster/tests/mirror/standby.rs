@@ -8,23 +8,29 @@ use dlog_cluster_tests::{Cluster, Turn, wait};
 #[test]
 fn a_standby_takes_over_with_all_settings_and_tells_its_age() {
     let turn = Turn::take("mirror-standby");
-    let [mut source, other, mut standby] = ["source", "other", "standby"].map(|name| single(&turn, name));
+    let [mut source, other, mut standby] =
+        ["source", "other", "standby"].map(|name| single(&turn, name));
     run(&source, "topic create full --config retention.bytes=16KiB --config retention.discard=new");
-    run(&source, "topic create table --config cleanup.policy=compact --config kv.partitioner=murmur2");
+    run(
+        &source,
+        "topic create table --config cleanup.policy=compact --config kv.partitioner=murmur2",
+    );
     run(&source, "kv put table key value");
     source.dlog(["produce", "full"]).stdin("a record\n".repeat(5000)).run();
     let end = offsets(&source, "full")[0]["high_watermark"].take();
     run(&other, "topic create theirs");
     mirror(&other, &standby, "run --once").expect_code(0);
     let running = start_mirror(&source, &standby, &turn.dir().join("mirror"));
-    let current_ms = || mirror(&source, &standby, "status").json()["topics"][0]["current_ms"].as_u64();
+    let current_ms =
+        || mirror(&source, &standby, "status").json()["topics"][0]["current_ms"].as_u64();
     wait::until("the copy is complete", wait::LONG, current_ms);
 
     drop(running);
     source.nodes[0].kill();
     standby.nodes[0].kill();
     standby.restart(0);
-    let line = format!("mirror status -o json --timeout 1s --topic full --source {}", source.servers());
+    let line =
+        format!("mirror status -o json --timeout 1s --topic full --source {}", source.servers());
     let alone = standby.dlog(line.split(' ')).run().expect_code(1);
     let copy = alone.json()["topics"][0].take();
     assert_eq!(codes(&alone), ["source_unknown"]);
@@ -34,12 +40,18 @@ fn a_standby_takes_over_with_all_settings_and_tells_its_age() {
     let age = Scrape::of(&standby.nodes[0]).value("dlog_mirror_age_seconds{topic=\"full\"}");
     assert!((at_least..at_least + 600.0).contains(&age), "{age} beside {at_least}");
 
-    mirror(&source, &standby, "promote --force --yes").expect_code(2).expect_says(&["several sources", "theirs"]);
+    mirror(&source, &standby, "promote --force --yes")
+        .expect_code(2)
+        .expect_says(&["several sources", "theirs"]);
     let forced = mirror(&source, &standby, "promote --force --yes --exclude theirs").expect_code(0);
     assert_eq!(forced.expect_says(&["loss is unknown"]).json()["verdict"], "unknown");
     assert_eq!(states(&mirror(&other, &standby, "status").expect_code(0)), ["mirroring"]);
     assert_eq!(run(&standby, "kv get table key").text().trim(), "value");
-    standby.dlog(["produce", "full", "--timeout", "1s"]).stdin("x\n").run().expect_says(&["is full"]);
+    standby
+        .dlog(["produce", "full", "--timeout", "1s"])
+        .stdin("x\n")
+        .run()
+        .expect_says(&["is full"]);
     assert_eq!(offsets(&standby, "full")[0]["log_start"], 0);
     [other, standby].into_iter().for_each(Cluster::finish);
 }
@@ -55,11 +67,15 @@ fn a_restored_cluster_becomes_a_standby() {
     standby.dlog(["cluster", "restore", "--keep-offsets"]).args([&saved]).ok();
     produce(&source, "t", 10..20);
     let refused = mirror(&source, &standby, "run --once").expect_code(10).json();
-    let advice =
-        refused["findings"][0]["next"].as_str().and_then(|next| next.rsplit('`').nth(1)?.strip_prefix("dlog "));
+    let advice = refused["findings"][0]["next"]
+        .as_str()
+        .and_then(|next| next.rsplit('`').nth(1)?.strip_prefix("dlog "));
     run(&standby, advice.expect("a command"));
     mirror(&source, &standby, "run --once").expect_code(0);
-    assert_eq!(mirror(&source, &standby, "verify").expect_code(0).json()["topics"][0]["records"], 20);
+    assert_eq!(
+        mirror(&source, &standby, "verify").expect_code(0).json()["topics"][0]["records"],
+        20
+    );
     [source, standby].into_iter().for_each(Cluster::finish);
 }
 
@@ -80,7 +96,8 @@ fn an_offline_partition_holds_up_no_other_topic_or_group() {
     wait::until_ok("the other topic and its group are copied", wait::LONG, || {
         let line = format!("mirror run --once -o json --timeout 3s --source {}", source.servers());
         let ran = standby.dlog(line.split(' ')).run().expect_code(10);
-        let is_copied = states(&ran) == ["failed", "mirroring"] && ran.json()["groups"][0]["state"] == "equal";
+        let is_copied =
+            states(&ran) == ["failed", "mirroring"] && ran.json()["groups"][0]["state"] == "equal";
         if is_copied { Ok(()) } else { Err(ran.to_string()) }
     });
     assert_eq!(offsets(&standby, "sound")[0]["high_watermark"], 10);

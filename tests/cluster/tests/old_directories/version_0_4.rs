@@ -1,6 +1,8 @@
 //! What version 0.4 made: a table, mirrored topics, a shared group, a password, a backup and an export.
 
-use super::{assert_holds, committed, digest, fields, finish_and_verify, lock_ports, sha256, start_closed};
+use super::{
+    assert_holds, committed, digest, fields, finish_and_verify, lock_ports, sha256, start_closed,
+};
 use crate::gaps::run;
 use dlog_client::Login;
 use dlog_cluster_tests::kafka::Kafka;
@@ -18,7 +20,10 @@ fn its_directories_and_backup_hold_all_that_they_held() {
     let (cluster, expected) = start_closed(COMMIT, turn.dir());
     assert_holds(&cluster, &expected);
     assert_eq!(digest_of_table(&cluster), expected["table"]);
-    assert_eq!(run(&cluster, "kv get config lock -o json").json()["revision"], expected["revision_of_lock"]);
+    assert_eq!(
+        run(&cluster, "kv get config lock -o json").json()["revision"],
+        expected["revision_of_lock"]
+    );
     assert_the_password_works(&cluster);
 
     let restored = Cluster::start_closed(&turn.dir().join("restored"), 1, &[]);
@@ -35,9 +40,17 @@ fn its_directories_and_backup_hold_all_that_they_held() {
     let swap = format!("kv put config lock mine --if-revision {}", expected["revision_of_lock"]);
     run(&cluster, &swap);
     cluster.dlog(swap.split(' ')).run().expect_code(5);
-    cluster.dlog(["produce", "standby", "--key", "k"]).stdin("one\n").run().expect_code(1).expect_says(&["mirror"]);
+    cluster
+        .dlog(["produce", "standby", "--key", "k"])
+        .stdin("one\n")
+        .run()
+        .expect_code(1)
+        .expect_says(&["mirror"]);
     cluster.dlog(["produce", "moved", "--key", "k"]).stdin("one\n").ok();
-    assert_eq!(run(&cluster, "consume flights --group team --share").text().lines().count(), 3_000 - 1_200);
+    assert_eq!(
+        run(&cluster, "consume flights --group team --share").text().lines().count(),
+        3_000 - 1_200
+    );
     let saved = cluster.dlog(["cluster", "backup", "-o", "json"]).args([&backup]).ok().json();
     assert_eq!(saved["new_records"], 2, "{saved}");
     for line in ["queue create jobs --topic flights", "queue take jobs"] {
@@ -53,15 +66,24 @@ fn its_export_goes_on_with_the_same_columns() {
     let lake = turn.dir().join("lake");
     let (cluster, _) = start_closed(COMMIT, turn.dir());
     let old_files = || {
-        let names = ["_export.json", "00001-00000000000000000000.parquet", "00002-00000000000000000000.parquet"];
+        let names = [
+            "_export.json",
+            "00001-00000000000000000000.parquet",
+            "00002-00000000000000000000.parquet",
+        ];
         names.map(|name| fs::read(lake.join(name)).expect("it is there"))
     };
     let before = old_files();
-    let export = || cluster.dlog(["sql", "export", "flights", "-o", "json"]).args([&lake]).ok().json();
+    let export =
+        || cluster.dlog(["sql", "export", "flights", "-o", "json"]).args([&lake]).ok().json();
 
     let first = export();
     assert_eq!(first["records"], 1_000, "{first}");
-    assert_eq!(fields(&first["partitions"], &["next_offset"]), json!([[875], [1250], [875]]), "{first}");
+    assert_eq!(
+        fields(&first["partitions"], &["next_offset"]),
+        json!([[875], [1250], [875]]),
+        "{first}"
+    );
     assert_eq!(export()["records"], 0);
     assert!(old_files() == before, "the columns and the old files stay as they are");
     cluster.finish();
@@ -72,7 +94,8 @@ fn digest_of_table(cluster: &Cluster) -> String {
 }
 
 fn assert_the_password_works(cluster: &Cluster) {
-    let admin = Login::read(cluster.login.as_ref().expect("the cluster is closed")).expect("a login");
+    let admin =
+        Login::read(cluster.login.as_ref().expect("the cluster is closed")).expect("a login");
     let anonymous = Login::new(admin.ca(), None).expect("a CA");
     for (node, mechanism) in cluster.nodes.iter().zip(["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]) {
         let mut kafka = Kafka::with_login(node, Some(&anonymous));

@@ -1,6 +1,9 @@
 //! What version 0.5 made: a queue, Avro records, large records, a backup and a decoding export.
 
-use super::{assert_holds, expectations, fields, finish_and_verify, lock_ports, sha256, start_released, unpack};
+use super::{
+    assert_holds, expectations, fields, finish_and_verify, lock_ports, sha256, start_released,
+    unpack,
+};
 use crate::gaps::run;
 use dlog_cluster_tests::{Cluster, Turn, wait};
 use serde_json::{Value, json};
@@ -19,7 +22,9 @@ fn describe(cluster: &Cluster) -> Value {
 
 /// Accepts all unfinished jobs, and returns the offset and the delivery count of each.
 fn finish_jobs(cluster: &Cluster) -> Value {
-    wait::until("no job waits for its retry", wait::LONG, || (describe(cluster)["delayed"] == 0).then_some(()));
+    wait::until("no job waits for its retry", wait::LONG, || {
+        (describe(cluster)["delayed"] == 0).then_some(())
+    });
     let mut all = Vec::new();
     while let jobs @ [_, ..] = &run(cluster, "queue take thumbnails -n 1000").json_lines()[..] {
         let receipts = jobs.iter().map(|job| job["receipt"].as_str().expect("a receipt"));
@@ -40,7 +45,10 @@ fn its_directories_and_backup_hold_all_that_they_held() {
     restored.dlog(["cluster", "restore"]).args([&backup]).ok();
     for cluster in [&cluster, &restored] {
         assert_holds(cluster, &expected);
-        assert_eq!(sha256(run(cluster, "consume orders --decode").text()), expected["decoded_orders"]);
+        assert_eq!(
+            sha256(run(cluster, "consume orders --decode").text()),
+            expected["decoded_orders"]
+        );
     }
     assert_eq!(describe(&restored)["settings"], describe(&cluster)["settings"]);
     // This backup has only the queue's start offset, so every job is redelivered.
@@ -62,10 +70,17 @@ fn its_export_goes_on_decoding() {
     let turn = Turn::take("released-export");
     let (cluster, lake) = (start(&turn), turn.dir().join("lake"));
     let old_files = || {
-        ["_export.json", "00000-00000000000000000000.parquet"].map(|name| fs::read(lake.join(name)).expect("a file"))
+        ["_export.json", "00000-00000000000000000000.parquet"]
+            .map(|name| fs::read(lake.join(name)).expect("a file"))
     };
     let before = old_files();
-    let export = || cluster.dlog(["sql", "export", "orders", "--decode", "-o", "json"]).args([&lake]).ok().json();
+    let export = || {
+        cluster
+            .dlog(["sql", "export", "orders", "--decode", "-o", "json"])
+            .args([&lake])
+            .ok()
+            .json()
+    };
 
     let first = export();
     assert_eq!(first["records"], 100, "{first}");

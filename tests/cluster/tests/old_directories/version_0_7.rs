@@ -27,12 +27,17 @@ fn assert_holds(cluster: &Cluster, expected: &Value) -> Vec<Value> {
 
     let readers = run(cluster, "group describe readers -o json --timeout 60s").json();
     let positions = readers["positions"].as_array().expect("a list");
-    assert_eq!(positions.iter().filter_map(|it| it["committed"].as_u64()).sum::<u64>(), 700, "{readers}");
+    assert_eq!(
+        positions.iter().filter_map(|it| it["committed"].as_u64()).sum::<u64>(),
+        700,
+        "{readers}"
+    );
     let flights = run(cluster, "topic describe flights");
     let is_inherited = |line: &str| line.contains("retention.ms") && line.contains("inherited");
     assert!(flights.text().lines().any(is_inherited), "{flights}");
 
-    let dead = run(cluster, "queue jobs thumbnails --state dead -o json --timeout 60s").json_lines();
+    let dead =
+        run(cluster, "queue jobs thumbnails --state dead -o json --timeout 60s").json_lines();
     assert_eq!(offsets(&dead), expected["dead_jobs"]);
     dead
 }

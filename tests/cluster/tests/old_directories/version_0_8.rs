@@ -34,13 +34,16 @@ fn assert_holds(cluster: &Cluster, expected: &Value) {
 fn reminders(cluster: &Cluster, expected: &Value) -> BTreeSet<u64> {
     let mut found = BTreeSet::new();
     wait::until("the queue has seen its last job", wait::LONG, || {
-        let taken = run(cluster, "queue take remind -n 10 --max-wait 1s --timeout 60s").json_lines();
+        let taken =
+            run(cluster, "queue take remind -n 10 --max-wait 1s --timeout 60s").json_lines();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
         let may_be_due = expected["due_after_ms"].as_u64() <= u64::try_from(now.as_millis()).ok();
-        let is_timed = |job: &Value| job["value"].as_str().is_some_and(|value| value.starts_with("late"));
+        let is_timed =
+            |job: &Value| job["value"].as_str().is_some_and(|value| value.starts_with("late"));
         assert!(may_be_due || !taken.iter().any(is_timed), "some came early: {taken:?}");
 
-        let delayed = run(cluster, "queue jobs remind --state delayed -o json --timeout 60s").json_lines();
+        let delayed =
+            run(cluster, "queue jobs remind --state delayed -o json --timeout 60s").json_lines();
         found.extend(taken.iter().chain(&delayed).filter_map(|job| job["offset"].as_u64()));
         let described = run(cluster, "queue describe remind -o json --timeout 60s").json();
         (described["ready"] == 0 && found.contains(&5)).then_some(())
@@ -64,7 +67,9 @@ fn its_directories_and_backup_hold_all_that_they_held() {
     assert_holds(&cluster, &expected);
     let waiting = reminders(&cluster, &expected);
     assert_eq!(json!(waiting), expected["waiting_jobs"]);
-    wait::until("the leaders are in rack b", wait::LONG, || cluster.leaders("flights").keys().eq(["n2"]).then_some(()));
+    wait::until("the leaders are in rack b", wait::LONG, || {
+        cluster.leaders("flights").keys().eq(["n2"]).then_some(())
+    });
 
     let backup = turn.dir().join("backup");
     let restored = Cluster::start_in(&turn.dir().join("restored"), 1, &[]);

@@ -2,7 +2,8 @@
 
 use super::{recreate, run, write};
 use dlog_client::{
-    Client, ClientOptions, ConsumerOptions, ErrorCode, OffsetsQuery, ProducerOptions, Record, TimestampMs,
+    Client, ClientOptions, ConsumerOptions, ErrorCode, OffsetsQuery, ProducerOptions, Record,
+    TimestampMs,
 };
 use dlog_cluster_tests::{Cluster, Turn};
 use dlog_core::batch::decode_records;
@@ -10,7 +11,9 @@ use tokio::runtime::Runtime;
 
 fn connect(cluster: &Cluster) -> (Runtime, Client) {
     let runtime = Runtime::new().expect("a runtime");
-    let client = runtime.block_on(Client::connect(ClientOptions::new([cluster.servers()]))).expect("connected");
+    let client = runtime
+        .block_on(Client::connect(ClientOptions::new([cluster.servers()])))
+        .expect("connected");
     (runtime, client)
 }
 
@@ -32,7 +35,8 @@ fn a_cached_topic_hides_neither_added_partitions_nor_its_successor() {
     cluster.create_topic("t", 1, &[]);
     let (runtime, client) = connect(&cluster);
     let ends = |partitions: &[u32]| -> Vec<u64> {
-        let offsets = runtime.block_on(client.admin().offsets("t", partitions, OffsetsQuery::default()));
+        let offsets =
+            runtime.block_on(client.admin().offsets("t", partitions, OffsetsQuery::default()));
         offsets.expect("offsets").iter().map(|one| one.high_watermark).collect()
     };
     let grow = |partition: u32| {
@@ -57,8 +61,12 @@ fn a_cached_topic_hides_neither_added_partitions_nor_its_successor() {
     recreate(&cluster, 1);
     runtime.block_on(async {
         let producer = client.producer(ProducerOptions::default()).expect("valid");
-        let send = async || producer.send("t", None, Record::new(TimestampMs::NONE, "0")).await?.await;
-        assert_eq!(send().await.expect_err("it was for the deleted topic").code(), ErrorCode::UnknownTopic);
+        let send =
+            async || producer.send("t", None, Record::new(TimestampMs::NONE, "0")).await?.await;
+        assert_eq!(
+            send().await.expect_err("it was for the deleted topic").code(),
+            ErrorCode::UnknownTopic
+        );
         send().await.expect("the next record goes to the new one");
     });
     cluster.finish();
@@ -71,8 +79,10 @@ fn a_reader_of_a_deleted_topic_commits_nothing_to_its_successor() {
     cluster.create_topic("t", 1, &[]);
     write(&cluster, 0, 0..2);
     let (runtime, client) = connect(&cluster);
-    let mut consumer =
-        runtime.block_on(client.group_consumer("g", ConsumerOptions::new("t"))).expect("joined").by_hand();
+    let mut consumer = runtime
+        .block_on(client.group_consumer("g", ConsumerOptions::new("t")))
+        .expect("joined")
+        .by_hand();
     for _ in 0..2 {
         runtime.block_on(consumer.next()).expect("two records").expect("a record");
     }
@@ -96,8 +106,10 @@ fn batches_have_no_records_below_the_log_start() {
     let read = |offsets| runtime.block_on(client.admin().read_batches("t", 0, offsets, usize::MAX));
     for from in [6, 8] {
         let batches = read(from..12).expect("they are there");
-        let records = batches.iter().flat_map(|batch| decode_records(batch).expect("a valid batch"));
-        let offsets: Vec<u64> = records.map(|record| record.expect("a valid record").offset.0).collect();
+        let records =
+            batches.iter().flat_map(|batch| decode_records(batch).expect("a valid batch"));
+        let offsets: Vec<u64> =
+            records.map(|record| record.expect("a valid record").offset.0).collect();
         assert_eq!(offsets, [6, 7, 8, 9, 10, 11]);
     }
     assert_eq!(read(5..12).expect_err("deleted").code(), ErrorCode::OffsetOutOfRange);

@@ -14,14 +14,20 @@ fn page(cluster: &Cluster, query: &str) -> (Vec<u64>, String) {
 
 fn follow(cluster: &Cluster, query: &str, last_id: &str) -> Http {
     let mut events = Http::to(&cluster.nodes[0]);
-    events.send(&format!("GET /v1/topics/t/records?{query}"), &format!("{EVENTS}Last-Event-ID: {last_id}\r\n"), "");
+    events.send(
+        &format!("GET /v1/topics/t/records?{query}"),
+        &format!("{EVENTS}Last-Event-ID: {last_id}\r\n"),
+        "",
+    );
     assert_eq!(events.head().status, 200);
     events
 }
 
 /// The data of the next event that has any.
 fn next_data(events: &mut Http) -> Value {
-    std::iter::repeat_with(|| events.event().1).find(|data| *data != Value::Array(Vec::new())).expect("it is endless")
+    std::iter::repeat_with(|| events.event().1)
+        .find(|data| *data != Value::Array(Vec::new()))
+        .expect("it is endless")
 }
 
 #[test]
@@ -40,12 +46,19 @@ fn a_cursor_finds_added_partitions() {
     assert_eq!(page(&cluster, &format!("from={all}")).0, [7]);
     assert_eq!(page(&cluster, "").0, [0, 1, 7]);
     assert_eq!(page(&cluster, &format!("from={end}&newest=5")).0, [7]);
-    assert_eq!(page(&cluster, &format!("from=0:0,*&to={end}")).0, [0, 1], "the partition came after the end");
+    assert_eq!(
+        page(&cluster, &format!("from=0:0,*&to={end}")).0,
+        [0, 1],
+        "the partition came after the end"
+    );
     for named in [one.as_str(), "0:2"] {
         assert!(page(&cluster, &format!("from={named}")).0.is_empty(), "{named}");
     }
-    let resumed =
-        [follow(&cluster, "", &id), follow(&cluster, "", "0:2"), follow(&cluster, &format!("from={all}"), "")];
+    let resumed = [
+        follow(&cluster, "", &id),
+        follow(&cluster, "", "0:2"),
+        follow(&cluster, &format!("from={all}"), ""),
+    ];
     for mut events in resumed.into_iter().chain([running]) {
         assert_eq!(numbers(&next_data(&mut events)), [7]);
     }
@@ -88,23 +101,40 @@ fn no_reader_sees_a_record_below_a_log_start_inside_a_batch() {
         assert_eq!(run(&cluster, &format!("consume t --from {from}")), "6\n7\n8\n9\n", "{from}");
         assert_eq!(page(&cluster, &format!("from={from}")).0, [6, 7, 8, 9], "{from}");
         assert_eq!(page(&cluster, &format!("from={from}&newest=8")).0, [9, 8, 7, 6], "{from}");
-        assert_eq!(numbers(&next_data(&mut follow(&cluster, &format!("from={from}"), ""))), [6, 7, 8, 9], "{from}");
-        assert_eq!(run(&cluster, &format!("group seek g --topic t --to {from} --dry-run")), "t/0  no offset → 6\n");
+        assert_eq!(
+            numbers(&next_data(&mut follow(&cluster, &format!("from={from}"), ""))),
+            [6, 7, 8, 9],
+            "{from}"
+        );
+        assert_eq!(
+            run(&cluster, &format!("group seek g --topic t --to {from} --dry-run")),
+            "t/0  no offset → 6\n"
+        );
     }
     assert_eq!(run(&cluster, "group seek g --topic t --to 2 --dry-run"), "t/0  no offset → 6\n");
     assert_eq!(page(&cluster, &format!("newest=8&to={older}")).0, [7, 6]);
     for search in ["contains=5", "contains=5&newest=8"] {
         let page = get(&cluster, search, "").json(200);
-        assert_eq!((numbers(&page["records"]).len(), page["searched"]["records"].as_u64()), (0, Some(4)), "{search}");
+        assert_eq!(
+            (numbers(&page["records"]).len(), page["searched"]["records"].as_u64()),
+            (0, Some(4)),
+            "{search}"
+        );
     }
     let export = get(&cluster, "", "Accept: application/x-ndjson\r\n").body;
     assert_eq!(
-        numbers(&serde_json::Deserializer::from_slice(&export).into_iter::<Value>().flatten().collect()),
+        numbers(
+            &serde_json::Deserializer::from_slice(&export).into_iter::<Value>().flatten().collect()
+        ),
         [6, 7, 8, 9]
     );
     get(&cluster, &format!("from={early}"), "").json(416);
     get(&cluster, "", &format!("{EVENTS}Last-Event-ID: {early}\r\n")).json(416);
     Http::to(&cluster.nodes[0]).ask("GET /v1/topics/t/records/0/5", "", "").json(416);
-    cluster.dlog(["consume", "t", "--from", "5"]).run().expect_code(1).expect_says(&["offset_out_of_range"]);
+    cluster
+        .dlog(["consume", "t", "--from", "5"])
+        .run()
+        .expect_code(1)
+        .expect_says(&["offset_out_of_range"]);
     cluster.finish();
 }

@@ -14,11 +14,13 @@ fn parsed(body: &[u8]) -> Result<Vec<Value>, serde_json::Error> {
 
 /// Begins an export as nginx does. Returns the announced number of records, and the body.
 fn export_by_http_1_0(cluster: &Cluster, query: &str) -> (Option<usize>, BufReader<TcpStream>) {
-    let mut stream = TcpStream::connect(cluster.nodes[0].options().client_address()).expect("it listens");
+    let mut stream =
+        TcpStream::connect(cluster.nodes[0].options().client_address()).expect("it listens");
     stream.set_read_timeout(Some(wait::LONG)).expect("a valid timeout");
     write!(stream, "GET /v1/topics/t/records?{query} HTTP/1.0\r\n{LINES}\r\n").expect("sent");
     let mut body = BufReader::new(stream);
-    let head: Vec<String> = (&mut body).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+    let head: Vec<String> =
+        (&mut body).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
     assert!(head[0].contains(" 200 "), "{head:?}");
     (head.iter().find_map(|line| line.strip_prefix("dlog-records: ")?.parse().ok()), body)
 }
@@ -30,10 +32,16 @@ fn a_complete_export_has_the_records_that_it_announces() {
     cluster.create_topic("t", 2, &[]);
     write(&cluster, 0, 0..6000);
     write(&cluster, 1, 6000..12_000);
-    for (query, count) in [("", 12_000), ("count=3", 3), ("from=latest", 0), ("partition=1&to=10", 10)] {
+    for (query, count) in
+        [("", 12_000), ("count=3", 3), ("from=latest", 0), ("partition=1&to=10", 10)]
+    {
         let reply = get(&cluster, query, LINES);
         let records = parsed(&reply.body).expect("JSON in each line");
-        assert_eq!((reply.header("dlog-records"), records.len()), (Some(&*count.to_string()), count), "{query}");
+        assert_eq!(
+            (reply.header("dlog-records"), records.len()),
+            (Some(&*count.to_string()), count),
+            "{query}"
+        );
         assert!(records.iter().all(|record| record["offset"].is_u64()));
         assert!(count == 0 || reply.body.ends_with(b"\n"));
     }
@@ -56,7 +64,10 @@ fn an_export_that_is_cut_does_not_look_complete() {
     cluster.dlog(["produce", "t", "--compression", "lz4"]).stdin(line.repeat(RECORDS)).ok();
     let assert_cut = |(announced, mut rest): (Option<usize>, BufReader<TcpStream>)| {
         let mut body = Vec::new();
-        assert_eq!(rest.read_to_end(&mut body).map_err(|error| error.kind()), Err(ErrorKind::ConnectionReset));
+        assert_eq!(
+            rest.read_to_end(&mut body).map_err(|error| error.kind()),
+            Err(ErrorKind::ConnectionReset)
+        );
         // A proxy may hide the reset.
         assert_eq!(announced, Some(RECORDS));
         assert!(body.iter().filter(|byte| **byte == b'\n').count() < RECORDS);

@@ -1,6 +1,8 @@
 //! The verbs of `dlog queue` and their routes, with good and bad input.
 
-use super::{await_counts, coordinator, describe, dlog, numbers, ok, produce, receipts, take, with_queue};
+use super::{
+    await_counts, coordinator, describe, dlog, numbers, ok, produce, receipts, take, with_queue,
+};
 use dlog_cluster_tests::http::{Http, JSON};
 use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::{Cluster, Turn, wait};
@@ -16,11 +18,17 @@ fn each_verdict_has_its_effect_and_an_old_receipt_has_none() {
         (numbers(&jobs), &jobs[0]["delivery"], &jobs[0]["lock_ms"]),
         (vec![0, 1, 2, 3], &json!(1), &json!(30_000))
     );
-    let settle =
-        |verb: &str, at: usize| dlog(&cluster, &format!("queue {verb} q {} -o json", receipts(&jobs[at..=at])));
-    for (verb, at) in
-        [("accept", 0), ("accept", 0), ("reject", 1), ("reject", 1), ("release", 2), ("release --delay 1h", 3)]
-    {
+    let settle = |verb: &str, at: usize| {
+        dlog(&cluster, &format!("queue {verb} q {} -o json", receipts(&jobs[at..=at])))
+    };
+    for (verb, at) in [
+        ("accept", 0),
+        ("accept", 0),
+        ("reject", 1),
+        ("reject", 1),
+        ("release", 2),
+        ("release --delay 1h", 3),
+    ] {
         assert_eq!(
             settle(verb, at).expect_code(0).json(),
             json!({"results": [{"receipt": jobs[at]["receipt"], "result": "ok"}]})
@@ -29,8 +37,14 @@ fn each_verdict_has_its_effect_and_an_old_receipt_has_none() {
     await_counts(&cluster, &[("ready", 2), ("delayed", 1), ("dead", 1)]);
     let again = take(&cluster, "-n 9");
     assert_eq!((numbers(&again), &again[0]["delivery"]), (vec![2, 4], &json!(2)));
-    for (verb, at) in [("accept", 2), ("reject", 2), ("release", 2), ("renew", 2), ("renew", 0), ("accept", 3)] {
-        assert_eq!(settle(verb, at).expect_code(5).json()["results"][0]["result"], "lock_lost", "{verb} {at}");
+    for (verb, at) in
+        [("accept", 2), ("reject", 2), ("release", 2), ("renew", 2), ("renew", 0), ("accept", 3)]
+    {
+        assert_eq!(
+            settle(verb, at).expect_code(5).json()["results"][0]["result"],
+            "lock_lost",
+            "{verb} {at}"
+        );
     }
     for line in ["queue seek q --topic t --to earliest", "queue delete q --yes"] {
         dlog(&cluster, line).expect_code(1).expect_says(&["2 of the queue's jobs are locked"]);
@@ -60,7 +74,10 @@ fn bad_input_changes_nothing() {
         "alter q --from latest".to_owned(),
         "alter q --topic failed --from 3".to_owned(),
         "alter q".to_owned(),
-        format!("alter q --topic {}", Vec::from_iter((0..101).map(|number| format!("t{number}"))).join(",")),
+        format!(
+            "alter q --topic {}",
+            Vec::from_iter((0..101).map(|number| format!("t{number}"))).join(",")
+        ),
         "take q -n 1001".to_owned(),
         format!("accept q {receipt} {}", &receipt[1..]),
         format!("accept other {receipt}"),
@@ -104,7 +121,10 @@ fn a_queue_begins_where_its_topic_ended_when_it_was_added() {
     assert_eq!(jobs, [3, 4]);
 
     ok(&cluster, "topic delete t --yes");
-    assert!(take(&cluster, "").is_empty() && ok(&cluster, "queue describe q").text().contains("topic t doesn't exist"));
+    assert!(
+        take(&cluster, "").is_empty()
+            && ok(&cluster, "queue describe q").text().contains("topic t doesn't exist")
+    );
     ok(&cluster, "topic create t");
     produce(&cluster, "t", 7..9);
     assert_eq!(numbers(&take(&cluster, "-n 9")), [7, 8]);
@@ -123,11 +143,19 @@ fn kafkas_seek_in_one_partition_leaves_the_others_of_a_new_topic_at_their_end() 
     let turn = Turn::take("queue-kafka-seek");
     let cluster = Cluster::start(&turn, 1);
     cluster.create_topic("t", 2, &[]);
-    (0..2).for_each(|partition| produce(&cluster, &format!("t -p {partition}"), partition..partition + 1));
-    let topic = Topic::default().with_topic_name(text("t").into()).with_partitions(vec![Default::default()]);
-    let request = AlterShareGroupOffsetsRequest::default().with_group_id(text("q").into()).with_topics(vec![topic]);
+    (0..2).for_each(|partition| {
+        produce(&cluster, &format!("t -p {partition}"), partition..partition + 1)
+    });
+    let topic = Topic::default()
+        .with_topic_name(text("t").into())
+        .with_partitions(vec![Default::default()]);
+    let request = AlterShareGroupOffsetsRequest::default()
+        .with_group_id(text("q").into())
+        .with_topics(vec![topic]);
     let node = &cluster.nodes[coordinator(&cluster)];
-    wait::until("the start is moved", wait::LONG, || (Kafka::to(node).ask(0, &request).error_code == 0).then_some(()));
+    wait::until("the start is moved", wait::LONG, || {
+        (Kafka::to(node).ask(0, &request).error_code == 0).then_some(())
+    });
     await_counts(&cluster, &[("ready", 1)]);
     assert_eq!(numbers(&take(&cluster, "-n 9")), [0]);
     cluster.finish();
@@ -140,7 +168,8 @@ fn curl_is_a_worker() {
     ok(&cluster, "topic create t failed");
     let mut http = Http::to(&cluster.nodes[0]);
     assert_eq!(http.ask("POST /v1/queues/q/take", "", "").json(404)["code"], "unknown_group");
-    let change = json!({"topics": ["t"], "settings": {"lock_ms": 60_000, "dead_letter": "failed"}}).to_string();
+    let change = json!({"topics": ["t"], "settings": {"lock_ms": 60_000, "dead_letter": "failed"}})
+        .to_string();
     assert_eq!(http.ask("PUT /v1/queues/q", JSON, &change).json(200), describe(&cluster));
     assert_eq!(http.ask("POST /v1/queues/q/take", "", "").json(200), json!({"jobs": []}));
     http.send("POST /v1/queues/q/take?count=5&max_wait=20s", "", "");
@@ -159,7 +188,9 @@ fn curl_is_a_worker() {
     ] {
         assert_eq!(http.ask(request, JSON, body).status, 400, "{request} {body}");
     }
-    for (verb, result) in [("renew", "ok"), ("reject?reason=no+good", "ok"), ("release", "lock_lost")] {
+    for (verb, result) in
+        [("renew", "ok"), ("reject?reason=no+good", "ok"), ("release", "lock_lost")]
+    {
         assert_eq!(
             http.ask(&format!("POST /v1/queues/q/{verb}"), JSON, &body).json(200)["results"][0]["result"],
             result
@@ -172,7 +203,9 @@ fn curl_is_a_worker() {
     http.send("POST /v1/queues/q/take?max_wait=20s", "", "");
     drop(http);
     produce(&cluster, "t", 0..1);
-    let jobs = wait::until("the job is ready", wait::LONG, || Some(take(&cluster, "")).filter(|jobs| !jobs.is_empty()));
+    let jobs = wait::until("the job is ready", wait::LONG, || {
+        Some(take(&cluster, "")).filter(|jobs| !jobs.is_empty())
+    });
     assert_eq!(jobs[0]["delivery"], 1);
     cluster.finish();
 }

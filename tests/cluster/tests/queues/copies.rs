@@ -6,7 +6,8 @@ use dlog_cluster_tests::{Cluster, Turn, verb, wait};
 
 /// A queue whose first unfinished job is 4.
 fn source(turn: &Turn) -> Cluster {
-    let cluster = with_queue(turn, 0, "--from latest --lock 7m --deliveries 9 --dead-letter failed");
+    let cluster =
+        with_queue(turn, 0, "--from latest --lock 7m --deliveries 9 --dead-letter failed");
     produce(&cluster, "t", 0..8);
     let mut jobs = take(&cluster, "-n 6");
     ok(&cluster, &format!("queue release q {} --delay 1h", receipts(&[jobs.remove(4)])));
@@ -28,13 +29,25 @@ fn a_restore_makes_the_queue_again() {
         let folder = turn.dir().join(name).display().to_string();
         ok(&source, &format!("cluster backup {folder}{flags}"));
         let target = Cluster::start_in(&turn.dir().join(format!("{name}-target")), 1, &[]);
-        let says = if flags.is_empty() { "up to 1 finished jobs" } else { "this backup doesn't count them" };
-        ok(&target, &format!("cluster restore {folder}")).expect_says(&["queue q will redeliver", says]);
+        let says = if flags.is_empty() {
+            "up to 1 finished jobs"
+        } else {
+            "this backup doesn't count them"
+        };
+        ok(&target, &format!("cluster restore {folder}"))
+            .expect_says(&["queue q will redeliver", says]);
         assert_copied(&source, &target);
         target.finish();
     }
-    ok(&source, &format!("cluster restore {} --topic t --as rescued", turn.dir().join("whole").display()));
-    assert_eq!(describe(&source)["topics"], serde_json::json!(["t"]), "its workers would do the copy's jobs again");
+    ok(
+        &source,
+        &format!("cluster restore {} --topic t --as rescued", turn.dir().join("whole").display()),
+    );
+    assert_eq!(
+        describe(&source)["topics"],
+        serde_json::json!(["t"]),
+        "its workers would do the copy's jobs again"
+    );
     source.finish();
 }
 
@@ -52,7 +65,9 @@ fn a_restore_under_a_queue_that_exists_sets_its_start_first_or_refuses() {
 
     let held = take(&cluster, "");
     let restore = format!("cluster restore {folder} --topic t");
-    dlog(&cluster, &restore).expect_code(1).expect_says(&["queue q has locked jobs", "stop its workers"]);
+    dlog(&cluster, &restore)
+        .expect_code(1)
+        .expect_says(&["queue q has locked jobs", "stop its workers"]);
     assert_eq!(ok(&cluster, "consume t").text(), "");
     ok(&cluster, &format!("queue accept q {}", receipts(&held)));
 
@@ -61,7 +76,8 @@ fn a_restore_under_a_queue_that_exists_sets_its_start_first_or_refuses() {
     let mut command = verb::command(&cluster.servers());
     command.args(["queue", "work", "q", "--follow", "--", "sh", "-c", &script]);
     let _worker = Process::start(&mut command, &turn.dir().join("worker"));
-    ok(&cluster, &restore).expect_says(&["no start for queue later, which gets all 300 records of t"]);
+    ok(&cluster, &restore)
+        .expect_says(&["no start for queue later, which gets all 300 records of t"]);
     produce(&cluster, "t", 300..301);
     let ran = || std::fs::read_to_string(&done).ok().filter(|text| text.contains("300\n"));
     assert_eq!(wait::until("the new job is done", wait::LONG, ran), "300\n");
@@ -73,7 +89,8 @@ fn a_seek_keeps_finished_jobs_or_counts_them() {
     let turn = Turn::take("queue-seeks");
     let cluster = source(&turn);
     for verb in ["queue", "group"] {
-        ok(&cluster, &format!("{verb} seek q --topic t --to 2 --dry-run")).expect_says(&["up to 3 finished jobs"]);
+        ok(&cluster, &format!("{verb} seek q --topic t --to 2 --dry-run"))
+            .expect_says(&["up to 3 finished jobs"]);
     }
     assert!(!ok(&cluster, "queue seek q --topic t --to 5").stderr.contains("redelivered"));
     assert_eq!(numbers(&take(&cluster, "-n 9")), [6, 7]);
@@ -85,11 +102,16 @@ fn a_mirror_keeps_the_start_and_the_settings() {
     let turn = Turn::take("queue-mirror");
     let source = source(&turn);
     let target = Cluster::start_in(&turn.dir().join("target"), 1, &[]);
-    let mirror = |verb: &str| dlog(&target, &format!("mirror {verb} --source {}", source.servers())).expect_code(0);
+    let mirror = |verb: &str| {
+        dlog(&target, &format!("mirror {verb} --source {}", source.servers())).expect_code(0)
+    };
     mirror("run --once");
     ok(&source, "queue alter q --deliveries 11");
     take(&source, "-n 1");
-    mirror("promote").expect_says(&["queue q will redeliver up to 1 finished jobs", "has members at the source"]);
+    mirror("promote").expect_says(&[
+        "queue q will redeliver up to 1 finished jobs",
+        "has members at the source",
+    ]);
     assert_copied(&source, &target);
     [source, target].into_iter().for_each(Cluster::finish);
 }

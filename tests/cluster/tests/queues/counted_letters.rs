@@ -1,6 +1,9 @@
 //! Letters whose jobs a queue doesn't remember are counted, and none expires without a warning.
 
-use super::{await_dead_waiting, client, coordinator, describe, numbers, ok, produce, reject_next, take, with_queue};
+use super::{
+    await_dead_waiting, client, coordinator, describe, numbers, ok, produce, reject_next, take,
+    with_queue,
+};
 use crate::tier;
 use dlog_client::{Record, TimestampMs, TransactionOptions};
 use dlog_cluster_tests::{Cluster, Turn, wait};
@@ -11,8 +14,13 @@ type Forget = fn(&Turn, Cluster) -> Cluster;
 /// The jobs 0 to 5 of `q` have the letters 0 to 2 and 4 to 6. The letter between is another queue's.
 fn with_letters(turn: &Turn) -> Cluster {
     let cluster = with_queue(turn, 6, "--dead-letter failed --lock 1h");
-    ok(&cluster, "queue create other --topic t --dead-letter failed --remember-dead false --lock 1h");
-    [("q", 3), ("other", 1), ("q", 3)].into_iter().for_each(|(queue, count)| reject_next(&cluster, queue, count));
+    ok(
+        &cluster,
+        "queue create other --topic t --dead-letter failed --remember-dead false --lock 1h",
+    );
+    [("q", 3), ("other", 1), ("q", 3)]
+        .into_iter()
+        .for_each(|(queue, count)| reject_next(&cluster, queue, count));
     cluster
 }
 
@@ -42,7 +50,10 @@ fn restore_without_records(turn: &Turn, source: Cluster) -> Cluster {
 
 fn recreate_with_another_topic_and_restore(turn: &Turn, cluster: Cluster) -> Cluster {
     ok(&cluster, "queue delete q --yes");
-    ok(&cluster, "queue create q --topic t --from latest --dead-letter failed --remember-dead false");
+    ok(
+        &cluster,
+        "queue create q --topic t --from latest --dead-letter failed --remember-dead false",
+    );
     ok(&cluster, "topic create later");
     ok(&cluster, "queue alter q --dead-letter later");
     let target = restore(turn, cluster);
@@ -91,7 +102,14 @@ fn in_the_former_topic_of_a_recreated_queue() {
 
 /// Writes letters as version 0.6 has left them.
 fn write_letters(cluster: &Cluster, queue: &str, flags: &str, count: u64) {
-    let origin = ["topic=t", "partition=0", "offset=0", &format!("group={queue}"), "delivery.count=1", "message=m"];
+    let origin = [
+        "topic=t",
+        "partition=0",
+        "offset=0",
+        &format!("group={queue}"),
+        "delivery.count=1",
+        "message=m",
+    ];
     let headers = origin.map(|it| format!(" -H __dlq.errors.{it}")).concat();
     produce(cluster, &format!("failed {flags} --timeout 60s{headers}"), 0..count);
 }
@@ -100,20 +118,30 @@ fn write_letters(cluster: &Cluster, queue: &str, flags: &str, count: u64) {
 fn are_found_unasked_on_other_nodes_in_the_store_and_in_added_partitions() {
     let turn = Turn::take("letters-found");
     let folder = tier::Folder::new(turn.dir());
-    let mut cluster = Cluster::start_with(&turn, 3, &[&tier::flags(&folder.url())[..], &["--shards", "2"]].concat());
+    let mut cluster = Cluster::start_with(
+        &turn,
+        3,
+        &[&tier::flags(&folder.url())[..], &["--shards", "2"]].concat(),
+    );
     cluster.create_topic("t", 1, &[]);
     tier::create_topic(&cluster, "failed", 1, &[]);
     for queue in ["q", "other", "q"] {
         write_letters(&cluster, queue, "--batch-bytes 16KiB", 1_500);
     }
-    tier::wait_status(&cluster, "failed", "only the store has the first", |status| status.local_start > 0);
+    tier::wait_status(&cluster, "failed", "only the store has the first", |status| {
+        status.local_start > 0
+    });
     ok(&cluster, "queue create q --topic t --dead-letter failed --timeout 60s");
     ok(&cluster, "topic alter failed --partitions 3 --yes --timeout 60s");
     crate::wire::run(async {
-        let producer = client(&cluster).transactional_producer("x", TransactionOptions::default()).await;
+        let producer =
+            client(&cluster).transactional_producer("x", TransactionOptions::default()).await;
         let mut producer = producer.expect("an id");
         let mut transaction = producer.begin();
-        transaction.send("failed", Some(1), Record::new(TimestampMs::NONE, "no letter")).await.expect("sent");
+        transaction
+            .send("failed", Some(1), Record::new(TimestampMs::NONE, "no letter"))
+            .await
+            .expect("sent");
         transaction.commit().await.expect("it ends");
     });
     write_letters(&cluster, "q", "-p 1", 5);
@@ -126,7 +154,8 @@ fn are_found_unasked_on_other_nodes_in_the_store_and_in_added_partitions() {
         ok(&cluster, &format!("queue alter q --remember-dead {remembers} --timeout 60s"));
         await_dead_waiting(&cluster, count);
     }
-    ok(&cluster, "queue discard q --dead --dry-run --timeout 60s").expect_says(&["would discard 3025"]);
+    ok(&cluster, "queue discard q --dead --dry-run --timeout 60s")
+        .expect_says(&["would discard 3025"]);
     ok(&cluster, "queue discard q --dead --yes --timeout 60s");
     await_dead_waiting(&cluster, 0);
     cluster.restart(killed);
@@ -154,7 +183,10 @@ fn a_trim_that_moves_the_start_of_the_bookkeeping_settles_no_letter() {
 fn a_users_queue_with_the_name_of_the_bookkeeping_is_left_alone() {
     let turn = Turn::take("letters-namesake");
     let cluster = with_queue(&turn, 0, "--dead-letter failed");
-    cluster.dlog(["produce", "t", "--format", "json"]).stdin(r#"{"timestamp":1700000000000,"value":"old"}"#).ok();
+    cluster
+        .dlog(["produce", "t", "--format", "json"])
+        .stdin(r#"{"timestamp":1700000000000,"value":"old"}"#)
+        .ok();
     ok(&cluster, "queue create q.retried --topic t");
     for list in ["queue list", "group list"] {
         assert!(ok(&cluster, list).text().contains("q.retried"), "{list}");
@@ -174,7 +206,13 @@ fn a_worker_needs_no_access_to_the_letters_and_a_second_copy_is_no_second_job() 
     ok(&cluster, "topic create t failed");
     ok(&cluster, "queue create q --topic t --dead-letter failed --lock 1h --timeout 60s");
     let login = turn.dir().join("worker.login");
-    ok(&cluster, &format!("user create worker --read t --group q --group-admin q --save {}", login.display()));
+    ok(
+        &cluster,
+        &format!(
+            "user create worker --read t --group q --group-admin q --save {}",
+            login.display()
+        ),
+    );
     write_letters(&cluster, "q", "-p 0", 1);
     await_dead_waiting(&cluster, 1);
     let admin = cluster.login.replace(login.clone());

@@ -6,7 +6,8 @@ use dlog_cluster_tests::{Cluster, Scrape, Turn, verb, wait};
 use serde_json::Value;
 
 fn listed(cluster: &Cluster, state: &str) -> Vec<u64> {
-    let jobs = ok(cluster, &format!("queue jobs q --state {state} -o json --timeout 60s")).json_lines();
+    let jobs =
+        ok(cluster, &format!("queue jobs q --state {state} -o json --timeout 60s")).json_lines();
     jobs.iter().map(|job| job["offset"].as_u64().expect("an offset")).collect()
 }
 
@@ -25,15 +26,21 @@ fn are_kept_over_a_failover_and_a_restore_and_come_again_by_one_command() {
     ok(&cluster, "queue create q --topic t --lock 1h --timeout 60s");
     let jobs = take(&cluster, "-n 7 --timeout 60s");
     assert_eq!(listed(&cluster, "locked"), Vec::from_iter(1..8));
-    for (verb, at) in
-        [("reject", 0..2), ("accept", 2..4), ("reject", 4..5), ("release --delay 1h", 5..6), ("accept", 6..7)]
-    {
+    for (verb, at) in [
+        ("reject", 0..2),
+        ("accept", 2..4),
+        ("reject", 4..5),
+        ("release --delay 1h", 5..6),
+        ("accept", 6..7),
+    ] {
         settle(&cluster, verb, &jobs[at]);
     }
     assert_eq!(listed(&cluster, "delayed"), [6]);
     assert_eq!(ok(&cluster, "queue list -o json").json()[0]["lag"], 2, "finished jobs are no lag");
     assert_eq!(ok(&cluster, "group describe q -o json").json()["lag"], 2);
-    assert!(cluster.wait_reason("queue_dead_jobs").to_string().contains("dlog queue retry q --dead"));
+    assert!(
+        cluster.wait_reason("queue_dead_jobs").to_string().contains("dlog queue retry q --dead")
+    );
     let folder = turn.dir().join("backup").display().to_string();
     ok(&cluster, &format!("cluster backup {folder}"));
 
@@ -43,7 +50,10 @@ fn are_kept_over_a_failover_and_a_restore_and_come_again_by_one_command() {
     ok(&cluster, "queue retry q --dead --timeout 60s").expect_says(&["retried 3 dead jobs"]);
     cluster.restart(killed);
     let again = take(&cluster, "-n 9 --timeout 60s");
-    assert!(numbers(&again) == [1, 2, 5, 8] && again.iter().all(|job| job["delivery"] == 1), "{again:?}");
+    assert!(
+        numbers(&again) == [1, 2, 5, 8] && again.iter().all(|job| job["delivery"] == 1),
+        "{again:?}"
+    );
     assert!(listed(&cluster, "dead").is_empty());
     cluster.finish();
 
@@ -60,10 +70,18 @@ fn that_are_trimmed_are_reported_and_those_that_are_discarded_are_not() {
     let turn = Turn::take("queue-dropped");
     let cluster = with_queue(&turn, 4, "");
     settle(&cluster, "reject", &take(&cluster, "-n 4"));
-    cluster.dlog(["produce", "t", "--format", "json"]).stdin(r#"{"timestamp":1700000000000,"value":"old"}"#).ok();
+    cluster
+        .dlog(["produce", "t", "--format", "json"])
+        .stdin(r#"{"timestamp":1700000000000,"value":"old"}"#)
+        .ok();
     ok(&cluster, "topic delete t --dry-run").expect_says(&["queue q loses 4 dead jobs"]);
     ok(&cluster, "topic trim t --to 1 --yes").expect_says(&["queue q loses 1 dead jobs"]);
-    assert!(cluster.wait_reason("queue_dropped_jobs").to_string().contains("1 dead jobs can't be retried"));
+    assert!(
+        cluster
+            .wait_reason("queue_dropped_jobs")
+            .to_string()
+            .contains("1 dead jobs can't be retried")
+    );
     cluster.wait_reason("queue_behind");
     let scrape = Scrape::of(&cluster.nodes[0]);
     assert_eq!(scrape.value(r#"dlog_queue_dead_jobs_kept{queue="q"}"#), 3.0);
@@ -86,9 +104,17 @@ fn in_a_topic_open_and_go_back_to_their_partitions_once_these_take_them() {
     let public = ok(&cluster, &format!("key new {key}")).text().trim().to_owned();
     produce(&cluster, &format!("t -p 1 --encrypt-to {public}"), 0..3);
     for queue in ["q", "other"] {
-        ok(&cluster, &format!("queue create {queue} --topic t --dead-letter failed --remember-dead false --lock 1h"));
+        ok(
+            &cluster,
+            &format!(
+                "queue create {queue} --topic t --dead-letter failed --remember-dead false --lock 1h"
+            ),
+        );
     }
-    ok(&cluster, &format!("queue reject other {}", receipts(&ok(&cluster, "queue take other").json_lines())));
+    ok(
+        &cluster,
+        &format!("queue reject other {}", receipts(&ok(&cluster, "queue take other").json_lines())),
+    );
     let jobs = take(&cluster, "-n 3");
     for (dead, at) in [(1, 2), (2, 1)] {
         settle(&cluster, "reject", &jobs[at..=at]);
@@ -97,19 +123,26 @@ fn in_a_topic_open_and_go_back_to_their_partitions_once_these_take_them() {
     wait::until("all have a letter", wait::LONG, || {
         (ok(&cluster, "consume failed -f json").json_lines().len() == 3).then_some(())
     });
-    let opened = ok(&cluster, &format!("consume failed -f json --decrypt-with {key} --from-topic t")).json_lines();
+    let opened =
+        ok(&cluster, &format!("consume failed -f json --decrypt-with {key} --from-topic t"))
+            .json_lines();
     assert_eq!(std::collections::BTreeSet::from_iter(numbers(&opened)), [0, 1, 2].into());
     assert_eq!(listed(&cluster, "dead"), [2, 1]);
 
     cluster.dlog(["produce", "t", "-p", "1"]).stdin("x".repeat(5_000)).ok();
     settle(&cluster, "accept", &take(&cluster, "-n 9"));
     ok(&cluster, "topic alter t --config retention.bytes=4KiB --config retention.discard=new");
-    dlog(&cluster, "queue retry q --dead").expect_code(1).expect_says(&["retried 0", "were not sent"]);
+    dlog(&cluster, "queue retry q --dead")
+        .expect_code(1)
+        .expect_says(&["retried 0", "were not sent"]);
     ok(&cluster, "topic alter t --config retention.bytes=1MiB");
     ok(&cluster, "queue retry q --dead --timeout 60s").expect_says(&["retried 2"]);
     ok(&cluster, "queue retry q --dead").expect_says(&["retried 0"]);
     let again = take(&cluster, &format!("-n 9 --decrypt-with {key}"));
-    assert!(numbers(&again) == [2, 1] && again.iter().all(|job| job["partition"] == 1), "{again:?}");
+    assert!(
+        numbers(&again) == [2, 1] && again.iter().all(|job| job["partition"] == 1),
+        "{again:?}"
+    );
     cluster.finish();
 }
 
@@ -122,7 +155,9 @@ fn of_a_compacted_topic_replace_no_newer_value_unasked() {
     settle(&cluster, "reject", &take(&cluster, ""));
     await_counts(&cluster, &[("dead", 1)]);
     ok(&cluster, "topic trim failed --to 1 --dry-run").expect_says(&["never retried"]);
-    dlog(&cluster, "queue retry q --dead --timeout 60s").expect_code(1).expect_says(&["retried 0", "--overwrite"]);
+    dlog(&cluster, "queue retry q --dead --timeout 60s")
+        .expect_code(1)
+        .expect_says(&["retried 0", "--overwrite"]);
     ok(&cluster, "queue alter q --dead-letter= --remember-dead true");
     ok(&cluster, "queue retry q --dead --overwrite").expect_says(&["retried 1"]);
     cluster.finish();
@@ -133,9 +168,16 @@ fn in_a_topic_are_sent_once_although_their_retry_is_interrupted() {
     let turn = Turn::take("queue-interrupted");
     let cluster = with_queue(&turn, 0, "--dead-letter failed");
     let origin = ["topic=t", "partition=0", "offset=0", "group=q", "delivery.count=1", "message=m"];
-    produce(&cluster, &format!("failed{}", origin.map(|it| format!(" -H __dlq.errors.{it}")).concat()), 0..20_000);
+    produce(
+        &cluster,
+        &format!("failed{}", origin.map(|it| format!(" -H __dlq.errors.{it}")).concat()),
+        0..20_000,
+    );
     let line = "queue retry q --dead --timeout 60s";
-    let mut retry = Process::start(verb::command(&cluster.servers()).args(line.split(' ')), &turn.dir().join("retry"));
+    let mut retry = Process::start(
+        verb::command(&cluster.servers()).args(line.split(' ')),
+        &turn.dir().join("retry"),
+    );
     ok(&cluster, "consume t --follow -n 1");
     retry.signal(rustix::process::Signal::TERM);
     retry.wait("it ends", wait::LONG);

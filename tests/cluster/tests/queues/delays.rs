@@ -1,6 +1,8 @@
 //! A job that its producer has delayed is never early, and waiting costs it no delivery.
 
-use super::{await_counts, client, coordinator, describe, dlog, numbers, ok, produce, take, with_queue};
+use super::{
+    await_counts, client, coordinator, describe, dlog, numbers, ok, produce, take, with_queue,
+};
 use crate::clocks;
 use dlog_client::ErrorCode;
 use dlog_client::v1::JobRange;
@@ -19,7 +21,8 @@ fn take_due(cluster: &Cluster, count: usize) -> Vec<u64> {
     wait::until("the jobs are due", wait::LONG, || {
         let jobs = take(cluster, "--max-wait 2s --timeout 60s");
         for job in &jobs {
-            let due_ms = job["headers"][0]["value"].as_str().map_or(0, |text| text.parse().expect("a time"));
+            let due_ms =
+                job["headers"][0]["value"].as_str().map_or(0, |text| text.parse().expect("a time"));
             assert!(due_ms <= now_ms() && job["delivery"] == 1, "{job}");
         }
         all.extend(numbers(&jobs));
@@ -42,15 +45,26 @@ fn of_each_door_hold_up_no_other_job_and_wrong_ones_die_with_their_reasons() {
     http.ask("POST /v1/topics/t/records?lines&delay=1h", "", "4000\n").json(200);
     http.ask("POST /v1/topics/t/records?delay=8d", "", "x").json(400);
     produce(&cluster, "t -H dlog.deliver.at=soon", 5_000..5_001);
-    cluster.dlog(["produce", "t", "--delay", "2h"]).stdin("5001\n").ok().expect_says(&["queue q allows less"]);
+    cluster
+        .dlog(["produce", "t", "--delay", "2h"])
+        .stdin("5001\n")
+        .ok()
+        .expect_says(&["queue q allows less"]);
     produce(&cluster, "t", 4..6);
     assert_eq!(take_due(&cluster, 6), [0, 1, 2, 3, 4, 5]);
     await_counts(&cluster, &[("delayed", 3_001), ("locked", 6), ("dead", 2)]);
     let listed = ok(&cluster, "queue jobs q --state dead").text().to_string();
-    assert!(listed.contains("is not a decimal number") && listed.contains("a longer delay than"), "{listed}");
+    assert!(
+        listed.contains("is not a decimal number") && listed.contains("a longer delay than"),
+        "{listed}"
+    );
 
     ok(&cluster, "queue create eager --topic t");
-    cluster.dlog(["produce", "t", "--delay", "1m"]).stdin("6\n").ok().expect_says(&["queue eager ignores the delay"]);
+    cluster
+        .dlog(["produce", "t", "--delay", "1m"])
+        .stdin("6\n")
+        .ok()
+        .expect_says(&["queue eager ignores the delay"]);
     assert_eq!(numbers(&ok(&cluster, "queue take eager").json_lines()), [1_000]);
     cluster.finish();
 }
@@ -135,13 +149,18 @@ fn that_retention_would_cut_short_are_refused_or_warned_of() {
     dlog(&cluster, "queue alter q --ordered").expect_says(&["an ordered queue can't delay jobs"]);
     ok(&cluster, "topic alter short --config retention.ms=7200000");
     ok(&cluster, "queue alter q --topic short");
-    dlog(&cluster, "queue alter q --delay-max 61m").expect_says(&["could delete jobs while they wait"]);
+    dlog(&cluster, "queue alter q --delay-max 61m")
+        .expect_says(&["could delete jobs while they wait"]);
     for setting in ["retention.bytes=1073741824", "retention.ms=3600000"] {
         let altered = ok(&cluster, &format!("topic alter t --config {setting} --dry-run"));
         altered.expect_says(&[setting, "may delete the delayed jobs of queue q"]);
     }
     ok(&cluster, "topic alter t --config retention.ms=3600000");
-    assert!(cluster.wait_reason("queue_retention_short")["detail"].to_string().contains("topic t has retention.ms"));
+    assert!(
+        cluster.wait_reason("queue_retention_short")["detail"]
+            .to_string()
+            .contains("topic t has retention.ms")
+    );
     cluster.finish();
 }
 
@@ -149,7 +168,9 @@ fn that_retention_would_cut_short_are_refused_or_warned_of() {
 fn are_listed_and_discarded_before_any_worker_has_asked() {
     let turn = Turn::take("queue-delay-unexamined");
     let cluster = with_queue(&turn, 0, "--delay-max 1h --lock 1h");
-    for (number, flags) in (0..).zip(["--delay 1h", "", "--delay 1h", "", "--delay 1h", "--delay 1h", ""]) {
+    for (number, flags) in
+        (0..).zip(["--delay 1h", "", "--delay 1h", "", "--delay 1h", "--delay 1h", ""])
+    {
         produce(&cluster, format!("t {flags}").trim(), number..number + 1);
     }
     let delayed = || {
@@ -157,24 +178,39 @@ fn are_listed_and_discarded_before_any_worker_has_asked() {
         Vec::from_iter(jobs.iter().map(|job| job["offset"].as_u64().expect("an offset")))
     };
     assert_eq!(delayed(), [0, 2, 4, 5]);
-    let some = dlog(&cluster, "queue discard q --delayed --job t:0:4 --job t:0:3 --job t:0:99 --yes");
+    let some =
+        dlog(&cluster, "queue discard q --delayed --job t:0:4 --job t:0:3 --job t:0:99 --yes");
     some.expect_code(1).expect_says(&["discarded 1 delayed", "2 of these jobs are not delayed"]);
     assert_eq!(delayed(), [0, 2, 5], "the jobs before a discarded one are found too");
     assert_eq!(take_due(&cluster, 1), [1]);
     let mut http = Http::to(&cluster.nodes[0]);
-    assert_eq!(http.ask("GET /v1/queues/q/jobs?state=delayed", "", "").json(200)["jobs"][2]["offset"], 5);
-    assert_eq!(http.ask("POST /v1/queues/q/discard?state=delayed&all", "", "").json(200)["discarded"], 3);
+    assert_eq!(
+        http.ask("GET /v1/queues/q/jobs?state=delayed", "", "").json(200)["jobs"][2]["offset"],
+        5
+    );
+    assert_eq!(
+        http.ask("POST /v1/queues/q/discard?state=delayed&all", "", "").json(200)["discarded"],
+        3
+    );
     assert_eq!(take_due(&cluster, 2), [3, 6]);
     await_counts(&cluster, &[("locked", 3)]);
 
-    let beyond =
-        JobRange { topic_id: cluster.describe("t")["id"].as_u64().expect("an id"), end: 99, ..JobRange::default() };
+    let beyond = JobRange {
+        topic_id: cluster.describe("t")["id"].as_u64().expect("an id"),
+        end: 99,
+        ..JobRange::default()
+    };
     let discard = async { client(&cluster).admin().discard_jobs("q", &[beyond], true).await };
-    let refused = tokio::runtime::Runtime::new().expect("a runtime").block_on(discard).expect_err("it ends at 7");
+    let refused = tokio::runtime::Runtime::new()
+        .expect("a runtime")
+        .block_on(discard)
+        .expect_err("it ends at 7");
     assert_eq!(refused.code(), ErrorCode::InvalidArgument);
     produce(&cluster, "t --delay 1h", 7..8);
-    ok(&cluster, "queue alter q --delay-max 0s --ordered").expect_says(&["may come before their time"]);
-    ok(&cluster, "topic alter t --partitions 2 --dry-run").expect_says(&["in queue q their new jobs can overtake"]);
+    ok(&cluster, "queue alter q --delay-max 0s --ordered")
+        .expect_says(&["may come before their time"]);
+    ok(&cluster, "topic alter t --partitions 2 --dry-run")
+        .expect_says(&["in queue q their new jobs can overtake"]);
     cluster.finish();
 }
 
@@ -183,7 +219,9 @@ fn of_a_file_are_checked_before_anything_is_applied() {
     let turn = Turn::take("queue-delay-apply");
     let cluster = Cluster::start(&turn, 1);
     let apply = |retention: &str, settings: &str| {
-        let text = format!("[topics.t]\nconfig.retention.ms = '{retention}'\n[queues.q]\ntopics = ['t']\n{settings}");
+        let text = format!(
+            "[topics.t]\nconfig.retention.ms = '{retention}'\n[queues.q]\ntopics = ['t']\n{settings}"
+        );
         let file = turn.dir().join("dlog.toml");
         std::fs::write(&file, text).expect("a small file");
         dlog(&cluster, &format!("apply {} --yes", file.display()))

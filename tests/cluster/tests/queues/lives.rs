@@ -27,11 +27,19 @@ impl World {
     fn new(turn: &Turn, letters: Letters) -> World {
         let cluster = Cluster::start(turn, 3);
         ok(&cluster, "topic create t failed --partitions 1 --timeout 60s");
-        for (queue, has_letters) in [("q", letters != Letters::None), ("other", letters == Letters::Shared)] {
+        for (queue, has_letters) in
+            [("q", letters != Letters::None), ("other", letters == Letters::Shared)]
+        {
             let topic = if has_letters { "failed" } else { "" };
-            ok(&cluster, &format!("queue create {queue} --topic t --lock 1h --dead-letter={topic} --timeout 60s"));
+            ok(
+                &cluster,
+                &format!(
+                    "queue create {queue} --topic t --lock 1h --dead-letter={topic} --timeout 60s"
+                ),
+            );
         }
-        (0..JOBS).for_each(|job| produce(&cluster, &format!("t --key k{}", job.min(10)), job..job + 1));
+        (0..JOBS)
+            .for_each(|job| produce(&cluster, &format!("t --key k{}", job.min(10)), job..job + 1));
         let theirs = ok(&cluster, "queue take other -n 99 --timeout 60s").json_lines();
         ok(&cluster, &format!("queue reject other {}", receipts(&theirs[..1])));
         ok(&cluster, &format!("queue accept other {}", receipts(&theirs[1..])));
@@ -45,32 +53,44 @@ impl World {
 
     fn await_letters(&self, queue: &str) {
         let line = format!("queue describe {queue} -o json --timeout 60s");
-        wait::until("no job is dying", wait::LONG, || (ok(&self.cluster, &line).json()["dying"] == 0).then_some(()));
+        wait::until("no job is dying", wait::LONG, || {
+            (ok(&self.cluster, &line).json()["dying"] == 0).then_some(())
+        });
     }
 
     fn reject(&self, jobs: &[Value]) {
-        ok(&self.cluster, &format!("queue reject q {} --reason broken --timeout 60s", receipts(jobs)));
+        ok(
+            &self.cluster,
+            &format!("queue reject q {} --reason broken --timeout 60s", receipts(jobs)),
+        );
         self.await_letters("q");
     }
 
     fn dead(&self, queue: &str) -> Vec<Value> {
-        ok(&self.cluster, &format!("queue jobs {queue} --state dead -o json --timeout 60s")).json_lines()
+        ok(&self.cluster, &format!("queue jobs {queue} --state dead -o json --timeout 60s"))
+            .json_lines()
     }
 
     #[track_caller]
     fn await_dead(&self, wanted: impl IntoIterator<Item = u64>) {
         let wanted = Vec::from_iter(wanted);
         wait::until_ok(&format!("the dead jobs are {wanted:?}"), wait::LONG, || {
-            let mut dead = Vec::from_iter(self.dead("q").iter().filter_map(|job| job["offset"].as_u64()));
+            let mut dead =
+                Vec::from_iter(self.dead("q").iter().filter_map(|job| job["offset"].as_u64()));
             dead.sort_unstable();
             let count = describe(&self.cluster)["dead_waiting"].take();
-            if dead == wanted && count == wanted.len() { Ok(()) } else { Err(format!("{count}: {dead:?}")) }
+            if dead == wanted && count == wanted.len() {
+                Ok(())
+            } else {
+                Err(format!("{count}: {dead:?}"))
+            }
         });
     }
 
     /// Accepts all jobs that a queue gets, and returns their values.
     fn work(&self, queue: &str) -> Vec<u64> {
-        let jobs = ok(&self.cluster, &format!("queue take {queue} -n 99 --timeout 60s")).json_lines();
+        let jobs =
+            ok(&self.cluster, &format!("queue take {queue} -n 99 --timeout 60s")).json_lines();
         if !jobs.is_empty() {
             ok(&self.cluster, &format!("queue accept {queue} {} --timeout 60s", receipts(&jobs)));
         }
@@ -86,24 +106,45 @@ impl World {
 
 fn list(world: &mut World) {
     let job = &world.dead("q")[3];
-    assert!(job["reason"] == "broken" && job["deliveries"] == 1 && job["died_ms"].as_u64() > Some(0), "{job}");
+    assert!(
+        job["reason"] == "broken" && job["deliveries"] == 1 && job["died_ms"].as_u64() > Some(0),
+        "{job}"
+    );
     assert_eq!(job["letter"].is_null(), world.letters == Letters::None);
-    let page = Http::to(&world.cluster.nodes[0]).ask("GET /v1/queues/q/jobs?skip=3&limit=2", "", "").json(200);
-    assert_eq!([&page["jobs"][1]["record"]["value"], &page["more"]], [&json!("4"), &json!(true)], "{page}");
-    Http::to(&world.cluster.nodes[0]).ask("POST /v1/queues/q/discard?all", JSON, r#"{"dry_run":true}"#).json(400);
+    let page = Http::to(&world.cluster.nodes[0])
+        .ask("GET /v1/queues/q/jobs?skip=3&limit=2", "", "")
+        .json(200);
+    assert_eq!(
+        [&page["jobs"][1]["record"]["value"], &page["more"]],
+        [&json!("4"), &json!(true)],
+        "{page}"
+    );
+    Http::to(&world.cluster.nodes[0])
+        .ask("POST /v1/queues/q/discard?all", JSON, r#"{"dry_run":true}"#)
+        .json(400);
     world.cluster.wait_reason("queue_dead_jobs");
     let preview = ok(&world.cluster, "topic alter t --config retention.ms=1 --dry-run");
-    assert_eq!(preview.stderr.contains("queue q loses up to 11 dead jobs"), world.letters == Letters::None);
+    assert_eq!(
+        preview.stderr.contains("queue q loses up to 11 dead jobs"),
+        world.letters == Letters::None
+    );
     ok(&world.cluster, "queue retry q --dead --dry-run").expect_says(&["would retry 11"]);
     ok(&world.cluster, "queue discard q --dead --dry-run").expect_says(&["would discard 11"]);
     world.await_dead(0..11);
 }
 
 fn retry_twice_at_once(world: &mut World) {
-    let retry = || dlog(&world.cluster, "queue retry q --job t:0:4 --job t:0:5 -o json --timeout 60s").json();
-    let reports =
-        std::thread::scope(|scope| [scope.spawn(retry), scope.spawn(retry)].map(|it| it.join().expect("it ends")));
-    assert_eq!(reports.iter().filter_map(|report| report["in_place"].as_u64()).sum::<u64>(), 2, "{reports:?}");
+    let retry = || {
+        dlog(&world.cluster, "queue retry q --job t:0:4 --job t:0:5 -o json --timeout 60s").json()
+    };
+    let reports = std::thread::scope(|scope| {
+        [scope.spawn(retry), scope.spawn(retry)].map(|it| it.join().expect("it ends"))
+    });
+    assert_eq!(
+        reports.iter().filter_map(|report| report["in_place"].as_u64()).sum::<u64>(),
+        2,
+        "{reports:?}"
+    );
     let again = take(&world.cluster, "-n 99");
     assert_eq!(numbers(&again), [4, 5]);
     world.reject(&again[1..]);
@@ -114,7 +155,9 @@ fn retry_twice_at_once(world: &mut World) {
 
 fn discard(world: &mut World) {
     ok(&world.cluster, "queue discard q --job t:0:6 --yes").expect_says(&["discarded 1"]);
-    dlog(&world.cluster, "queue retry q --job t:0:6").expect_code(1).expect_says(&["retried 0", "not dead"]);
+    dlog(&world.cluster, "queue retry q --job t:0:6")
+        .expect_code(1)
+        .expect_says(&["retried 0", "not dead"]);
     world.await_dead([0, 1, 2, 3, 5, 7, 8, 9, 10]);
 }
 
@@ -131,7 +174,10 @@ fn fail_over(world: &mut World) {
 fn restore_elsewhere(world: &mut World, turn: &Turn) {
     let folder = turn.dir().join("backup").display().to_string();
     ok(&world.cluster, &format!("cluster backup {folder} --timeout 60s"));
-    let copy = World { cluster: Cluster::start_in(&turn.dir().join("target"), 1, &[]), letters: world.letters };
+    let copy = World {
+        cluster: Cluster::start_in(&turn.dir().join("target"), 1, &[]),
+        letters: world.letters,
+    };
     ok(&copy.cluster, &format!("cluster restore {folder}"));
     ok(&copy.cluster, "queue retry q --dead");
     copy.assert_gets(&[0, 1, 2, 3, 5, 8, 9, 10], &[]);
@@ -146,8 +192,10 @@ fn compact(world: &mut World) {
         let ran = dlog(&world.cluster, "queue retry q --job t:0:10 --dry-run");
         if ran.code == Some(1) { Ok(ran) } else { Err(ran.stderr) }
     });
-    refused
-        .expect_says(&["retry 0", if world.letters == Letters::None { "lost their records" } else { "--overwrite" }]);
+    refused.expect_says(&[
+        "retry 0",
+        if world.letters == Letters::None { "lost their records" } else { "--overwrite" },
+    ]);
     ok(&world.cluster, "queue discard q --job t:0:10 --yes");
     ok(&world.cluster, "topic alter t --config cleanup.policy=delete");
 }
@@ -176,7 +224,8 @@ fn lose_records(world: &mut World) {
 
 fn lose_letters(world: &mut World) {
     if world.letters != Letters::None {
-        ok(&world.cluster, "topic delete failed --dry-run").expect_says(&["queue q loses 5 dead letters"]);
+        ok(&world.cluster, "topic delete failed --dry-run")
+            .expect_says(&["queue q loses 5 dead letters"]);
         ok(&world.cluster, "topic alter failed --config retention.ms=1 --yes");
         wait::until("the jobs have no letters", wait::LONG, || {
             describe(&world.cluster);
@@ -197,8 +246,16 @@ fn live(name: &str, letters: Letters) {
     let turn = Turn::take(name);
     let mut world = World::new(&turn, letters);
     let restore = |world: &mut World| restore_elsewhere(world, &turn);
-    let steps: [&dyn Fn(&mut World); 8] =
-        [&list, &retry_twice_at_once, &discard, &fail_over, &restore, &compact, &lose_records, &lose_letters];
+    let steps: [&dyn Fn(&mut World); 8] = [
+        &list,
+        &retry_twice_at_once,
+        &discard,
+        &fail_over,
+        &restore,
+        &compact,
+        &lose_records,
+        &lose_letters,
+    ];
     steps.iter().for_each(|step| step(&mut world));
     world.cluster.finish();
 }
@@ -221,12 +278,19 @@ fn with_letters_in_a_shared_topic() {
 #[test]
 fn a_compressed_job_that_is_not_remembered_goes_back_once() {
     let turn = Turn::take("queue-life-large");
-    let cluster = super::with_queue(&turn, 0, "--dead-letter failed --remember-dead false --lock 1h");
-    cluster.dlog("produce t --compression zstd".split(' ')).stdin("1".repeat(1_300_000) + "\n2\n").ok();
+    let cluster =
+        super::with_queue(&turn, 0, "--dead-letter failed --remember-dead false --lock 1h");
+    cluster
+        .dlog("produce t --compression zstd".split(' '))
+        .stdin("1".repeat(1_300_000) + "\n2\n")
+        .ok();
     let jobs = [take(&cluster, "-n 1"), take(&cluster, "-n 1")].concat();
     let world = World { cluster, letters: Letters::Own };
     world.reject(&jobs);
-    assert_eq!((describe(&world.cluster)["dead_waiting"].as_u64(), world.dead("q").len()), (Some(0), 2));
+    assert_eq!(
+        (describe(&world.cluster)["dead_waiting"].as_u64(), world.dead("q").len()),
+        (Some(0), 2)
+    );
     let retry = || dlog(&world.cluster, "queue retry q --dead --timeout 60s");
     std::thread::scope(|scope| [0; 2].map(|_| drop(scope.spawn(retry))));
     assert_eq!(describe(&world.cluster)["ready"], 2);
@@ -238,11 +302,14 @@ fn a_compressed_job_that_is_not_remembered_goes_back_once() {
 fn jobs_that_die_again_during_their_retry_stay_dead() {
     let turn = Turn::take("queue-life-again");
     let cluster = super::with_queue(&turn, 50, "--dead-letter failed --lock 1h");
-    let (runtime, client) = (tokio::runtime::Runtime::new().expect("a runtime"), super::client(&cluster));
+    let (runtime, client) =
+        (tokio::runtime::Runtime::new().expect("a runtime"), super::client(&cluster));
     runtime.spawn(async move {
         let queue = client.queue("q");
         while let Ok(jobs) = queue.take(50, Duration::from_secs(1)).await {
-            let _ = queue.settle(jobs.iter().map(|job| (&job.receipt, Verdict::Reject(String::new())))).await;
+            let _ = queue
+                .settle(jobs.iter().map(|job| (&job.receipt, Verdict::Reject(String::new()))))
+                .await;
         }
     });
     let world = World { cluster, letters: Letters::Own };
@@ -259,17 +326,26 @@ fn jobs_that_die_again_during_their_retry_stay_dead() {
 #[test]
 fn a_restore_keeps_jobs_that_have_only_letters_in_a_former_topic() {
     let turn = Turn::take("queue-life-restore");
-    let world = World { cluster: super::with_queue(&turn, 6, "--dead-letter failed --lock 1h"), letters: Letters::Own };
+    let world = World {
+        cluster: super::with_queue(&turn, 6, "--dead-letter failed --lock 1h"),
+        letters: Letters::Own,
+    };
     world.reject(&take(&world.cluster, "-n 6"));
     let folder = turn.dir().join("backup").display().to_string();
     // The other records get the offsets that those three had.
-    for line in ["topic trim t --to 3 --yes", "topic create later", "queue alter q --dead-letter later"] {
+    for line in
+        ["topic trim t --to 3 --yes", "topic create later", "queue alter q --dead-letter later"]
+    {
         ok(&world.cluster, line);
     }
     ok(&world.cluster, &format!("cluster backup {folder}"));
     world.cluster.finish();
-    let copy = World { cluster: Cluster::start_in(&turn.dir().join("target"), 1, &[]), letters: Letters::Own };
-    ok(&copy.cluster, &format!("cluster restore {folder}")).expect_says(&["3 dead jobs have only their letters"]);
+    let copy = World {
+        cluster: Cluster::start_in(&turn.dir().join("target"), 1, &[]),
+        letters: Letters::Own,
+    };
+    ok(&copy.cluster, &format!("cluster restore {folder}"))
+        .expect_says(&["3 dead jobs have only their letters"]);
     ok(&copy.cluster, "queue retry q --dead --timeout 60s").expect_says(&["retried 6"]);
     assert_eq!(copy.work("q"), [3, 4, 5, 0, 1, 2]);
     copy.cluster.finish();

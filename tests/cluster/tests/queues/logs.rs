@@ -34,18 +34,24 @@ fn markers_and_aborted_records_are_no_jobs_and_an_open_transaction_holds_back_no
     let cluster = with_queue(&turn, 1, "--retry-delay 0s");
     ok(&cluster, "queue create all --topic t --isolation uncommitted");
     crate::wire::run(async {
-        let mut producer =
-            client(&cluster).transactional_producer("x", TransactionOptions::default()).await.expect("an id");
+        let mut producer = client(&cluster)
+            .transactional_producer("x", TransactionOptions::default())
+            .await
+            .expect("an id");
         for (values, commits) in [(10..3_010, false), (1..3, true)] {
             let mut transaction = producer.begin();
             for value in values {
-                transaction.send("t", None, Record::new(TimestampMs::NONE, value.to_string())).await.expect("sent");
+                transaction
+                    .send("t", None, Record::new(TimestampMs::NONE, value.to_string()))
+                    .await
+                    .expect("sent");
             }
             transaction.flush().await.expect("appended");
             let jobs = take(&cluster, "-n 9");
             assert_eq!(numbers(&jobs), [0]);
             ok(&cluster, &format!("queue release q {}", receipts(&jobs)));
-            if commits { transaction.commit().await.map(drop) } else { transaction.abort().await }.expect("it ends");
+            if commits { transaction.commit().await.map(drop) } else { transaction.abort().await }
+                .expect("it ends");
         }
     });
     let jobs = Vec::from_iter((0..3).flat_map(|_| take(&cluster, "--max-wait 60s")));
@@ -66,7 +72,10 @@ fn a_take_ends_at_a_mebibyte_and_what_is_left_was_not_delivered() {
     cluster.dlog(["produce", "t", "--compression", "zstd"]).stdin(lines).ok();
     for wanted in [&sizes[..2], &sizes[2..3], &sizes[3..4], &sizes[4..]] {
         let jobs = take(&cluster, "-n 9");
-        assert_eq!(Vec::from_iter(jobs.iter().map(|job| job["value"].as_str().map_or(0, str::len))), wanted);
+        assert_eq!(
+            Vec::from_iter(jobs.iter().map(|job| job["value"].as_str().map_or(0, str::len))),
+            wanted
+        );
         assert!(jobs.iter().all(|job| job["delivery"] == 1));
     }
     cluster.finish();

@@ -11,10 +11,18 @@ fn a_worker_whose_output_is_closed_stops_and_uses_up_no_job() {
     let (reader, writer) = std::io::pipe().expect("a pipe");
     let mut command = verb::command(&cluster.servers());
     // The first command waits until the reader is gone, and then dies of its own output.
-    let script = format!("touch {0}/begun; until [ -e {0}/closed ]; do sleep 0.05; done; cat", turn.dir().display());
-    command.args(["queue", "work", "q", "--", "sh", "-c", &script]).stdout(writer).stderr(Stdio::null());
+    let script = format!(
+        "touch {0}/begun; until [ -e {0}/closed ]; do sleep 0.05; done; cat",
+        turn.dir().display()
+    );
+    command
+        .args(["queue", "work", "q", "--", "sh", "-c", &script])
+        .stdout(writer)
+        .stderr(Stdio::null());
     let mut worker = command.spawn().expect("a worker");
-    wait::until("a command has begun", wait::LONG, || turn.dir().join("begun").exists().then_some(()));
+    wait::until("a command has begun", wait::LONG, || {
+        turn.dir().join("begun").exists().then_some(())
+    });
     drop(reader);
     std::fs::write(turn.dir().join("closed"), "").expect("a file");
     assert_eq!(worker.wait().expect("it ends").code(), Some(1));
@@ -31,7 +39,8 @@ fn each_command_that_takes_jobs_away_says_so() {
     for line in ["queue seek q --topic other --to earliest", "queue delete q --topic other --yes"] {
         dlog(&cluster, line).expect_code(1).expect_says(&["has no topic other"]);
     }
-    ok(&cluster, "topic alter failed --config cleanup.policy=compact").expect_says(&["takes no dead letters"]);
+    ok(&cluster, "topic alter failed --config cleanup.policy=compact")
+        .expect_says(&["takes no dead letters"]);
     ok(&cluster, &format!("queue reject q {}", receipts(&take(&cluster, "-n 1"))));
     assert_eq!(describe(&cluster)["dying"], 1);
     for (line, says) in [
@@ -53,9 +62,12 @@ fn each_command_that_takes_jobs_away_says_so() {
 fn a_trim_of_finished_records_keeps_what_any_reader_needs() {
     let turn = Turn::take("queue-trim-finished");
     let cluster = with_queue(&turn, 9, "--lock 1h");
-    let trim =
-        |topic: &str, says: &[&str]| ok(&cluster, &format!("topic trim {topic} --finished --yes")).expect_says(says);
-    dlog(&cluster, "topic trim failed --finished --yes").expect_code(1).expect_says(&["no queue and no group"]);
+    let trim = |topic: &str, says: &[&str]| {
+        ok(&cluster, &format!("topic trim {topic} --finished --yes")).expect_says(says)
+    };
+    dlog(&cluster, "topic trim failed --finished --yes")
+        .expect_code(1)
+        .expect_says(&["no queue and no group"]);
     dlog(&cluster, "topic trim t --finished --to 1 --yes").expect_code(2);
     let jobs = take(&cluster, "-n 9");
     trim("t", &["records stay for queue q", "nothing was changed"]);

@@ -36,8 +36,13 @@ fn a_retry_holds_back_only_its_partition_over_a_failover_and_a_restore() {
 
     let target = Cluster::start_in(&turn.dir().join("target"), 1, &[]);
     ok(&target, &format!("cluster restore {folder}"));
-    assert_eq!((numbers(&next(&target)), &describe(&target)["settings"]["ordered"]), (vec![1], &true.into()));
-    Http::to(&target.nodes[0]).ask("PUT /v1/queues/q", JSON, r#"{"settings":{"ordered":false}}"#).json(200);
+    assert_eq!(
+        (numbers(&next(&target)), &describe(&target)["settings"]["ordered"]),
+        (vec![1], &true.into())
+    );
+    Http::to(&target.nodes[0])
+        .ask("PUT /v1/queues/q", JSON, r#"{"settings":{"ordered":false}}"#)
+        .json(200);
     assert_eq!(numbers(&next(&target)), [2]);
     target.finish();
 }

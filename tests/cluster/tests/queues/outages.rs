@@ -26,11 +26,15 @@ fn a_partition_without_a_leader_stops_no_other_retry_and_no_list() {
     cluster.nodes[2].kill();
     ok(&cluster, "queue list --timeout 60s");
 
-    let get = |path: &str| Http::to(&cluster.nodes[0]).ask(&format!("GET /v1/{path}"), "", "").json(200);
+    let get =
+        |path: &str| Http::to(&cluster.nodes[0]).ask(&format!("GET /v1/{path}"), "", "").json(200);
     assert_eq!(get("queues")[0]["dead_incomplete"], true);
     let page = get("queues/q/jobs");
     let [here, away] = [0, 1].map(|at| &page["jobs"][at]);
-    assert!(page["incomplete"] == true && here["record"]["value"] == "0" && away["topic"] == "away", "{page}");
+    assert!(
+        page["incomplete"] == true && here["record"]["value"] == "0" && away["topic"] == "away",
+        "{page}"
+    );
     let retried = dlog(&cluster, "queue retry q --dead").expect_code(1);
     retried.expect_says(&["retried 1", "1 dead jobs are left", "dead letters are left out"]);
     cluster.wait_reason("queue_dead_letters_uncounted");
@@ -57,7 +61,8 @@ fn a_job_whose_record_a_recovery_has_lost_goes_back_from_its_letter() {
     cluster.restart(0);
 
     await_dead_waiting(&cluster, 2);
-    ok(&cluster, "queue retry q --dead --timeout 60s").expect_says(&["retried 2", "from their letters"]);
+    ok(&cluster, "queue retry q --dead --timeout 60s")
+        .expect_says(&["retried 2", "from their letters"]);
     let mut jobs = Vec::new();
     wait::until("both are delivered", wait::LONG, || {
         jobs.extend(take(&cluster, "-n 9 --timeout 60s"));
@@ -66,7 +71,8 @@ fn a_job_whose_record_a_recovery_has_lost_goes_back_from_its_letter() {
     assert_eq!(numbers(&jobs), [0, 1]);
     // A search for letters passes the gap too.
     ok(&cluster, "queue create reverse --topic failed --dead-letter t --timeout 60s");
-    let is_counted = || ok(&cluster, "queue describe reverse -o json").json()["dead_incomplete"] == false;
+    let is_counted =
+        || ok(&cluster, "queue describe reverse -o json").json()["dead_incomplete"] == false;
     wait::until("the topic is read", wait::LONG, || is_counted().then_some(()));
     cluster.assert_no_panic();
 }

@@ -19,7 +19,8 @@ fn work(turn: &Turn, cluster: &Cluster, flags: &str, script: &str) -> Process {
 #[track_caller]
 fn await_file(turn: &Turn, name: &str, text: &str) {
     wait::until_ok(&format!("{name} has {text:?}"), wait::LONG, || {
-        let found = std::fs::read_to_string(turn.dir().join(name)).map_err(|error| error.to_string())?;
+        let found =
+            std::fs::read_to_string(turn.dir().join(name)).map_err(|error| error.to_string())?;
         if found.contains(text) { Ok(()) } else { Err(found) }
     });
 }
@@ -32,7 +33,8 @@ fn open_gate(turn: &Turn) {
 fn sigterm_has_no_deadline_and_a_second_one_costs_no_delivery() {
     let turn = Turn::take("queue-deploy");
     let cluster = with_queue(&turn, 2, "--lock 1h");
-    let script = format!("echo begun >>log; read n; if [ $n = 0 ]; then sleep 28; else {AWAIT_GATE}; fi");
+    let script =
+        format!("echo begun >>log; read n; if [ $n = 0 ]; then sleep 28; else {AWAIT_GATE}; fi");
     let mut worker = work(&turn, &cluster, "--jobs 2 --follow", &script);
     await_file(&turn, "log", "begun\nbegun");
     worker.signal(Signal::TERM);
@@ -48,10 +50,10 @@ fn sigterm_has_no_deadline_and_a_second_one_costs_no_delivery() {
 fn a_command_has_its_whole_job_also_after_its_worker_has_died() {
     let turn = Turn::take("queue-whole");
     let cluster = with_queue(&turn, 0, "");
-    let job =
-        serde_json::json!({"key": "k 1", "headers": [{"key": "trace-id", "value": "7"}], "value": "x".repeat(500_000)});
+    let job = serde_json::json!({"key": "k 1", "headers": [{"key": "trace-id", "value": "7"}], "value": "x".repeat(500_000)});
     cluster.dlog(["produce", "t", "--format", "json"]).stdin(job.to_string()).ok();
-    let script = format!("echo $DLOG_JOB_KEY/$DLOG_JOB_HEADER_TRACE_ID >log; {AWAIT_GATE}; wc -c >>log");
+    let script =
+        format!("echo $DLOG_JOB_KEY/$DLOG_JOB_HEADER_TRACE_ID >log; {AWAIT_GATE}; wc -c >>log");
     let mut worker = work(&turn, &cluster, "--follow", &script);
     await_file(&turn, "log", "k 1/7");
     worker.kill();
@@ -108,8 +110,12 @@ fn a_timeout_also_ends_processes_that_have_left_the_group() {
     let turn = Turn::take("queue-descendants");
     let cluster = with_queue(&turn, 1, "--lock 1h --deliveries 2 --retry-delay 0s");
     let waiter = format!("sh -c 'echo $$ >>ids; {AWAIT_GATE}'");
-    let mut worker =
-        work(&turn, &cluster, "--job-timeout 2s", &format!("(setsid {waiter} &); timeout 600 {waiter}; true"));
+    let mut worker = work(
+        &turn,
+        &cluster,
+        "--job-timeout 2s",
+        &format!("(setsid {waiter} &); timeout 600 {waiter}; true"),
+    );
     assert!(worker.wait("it ends", wait::LONG).success());
     for id in std::fs::read_to_string(turn.dir().join("ids")).expect("they have begun").lines() {
         let state = std::fs::read_to_string(format!("/proc/{id}/stat")).unwrap_or_default();
@@ -133,7 +139,10 @@ fn an_accept_outlasts_an_outage_and_an_encrypted_job_needs_a_key() {
     cluster.restart(0);
     await_counts(&cluster, &[]);
 
-    let public = ok(&cluster, &format!("key new {}", turn.dir().join("key").display())).text().trim().to_owned();
+    let public = ok(&cluster, &format!("key new {}", turn.dir().join("key").display()))
+        .text()
+        .trim()
+        .to_owned();
     produce(&cluster, &format!("t --encrypt-to {public}"), 1..2);
     assert_eq!(worker.wait("it ends", wait::LONG).code(), Some(1));
     await_file(&turn, "worker", "job 1 of t/0 is encrypted");

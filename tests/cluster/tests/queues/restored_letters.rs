@@ -16,7 +16,10 @@ fn with_dead_jobs(turn: &Turn) -> Cluster {
 fn back_up(turn: &Turn, source: &Cluster) -> (Cluster, String) {
     let folder = turn.dir().join("backup").display().to_string();
     ok(source, &format!("cluster backup {folder} --timeout 60s"));
-    (Cluster::start_in(&turn.dir().join("target"), 1, &[]), format!("cluster restore {folder} --timeout 60s"))
+    (
+        Cluster::start_in(&turn.dir().join("target"), 1, &[]),
+        format!("cluster restore {folder} --timeout 60s"),
+    )
 }
 
 #[test]
@@ -28,8 +31,10 @@ fn two_jobs_with_one_offset_are_named_by_their_letters() {
     ok(&target, &restore);
     let refused = dlog(&target, "queue discard q --job t:0:0 --yes").expect_code(1);
     refused.expect_says(&["discarded 0", "failed:0:6, failed:0:4"]);
-    ok(&target, "queue discard q --job failed:0:4 --job failed:0:7 --yes").expect_says(&["discarded 2"]);
-    ok(&target, "queue retry q --job t:0:0 --job t:0:1 --job failed:0:5 --timeout 60s").expect_says(&["retried 2"]);
+    ok(&target, "queue discard q --job failed:0:4 --job failed:0:7 --yes")
+        .expect_says(&["discarded 2"]);
+    ok(&target, "queue retry q --job t:0:0 --job t:0:1 --job failed:0:5 --timeout 60s")
+        .expect_says(&["retried 2"]);
     assert_eq!(numbers(&take(&target, "-n 9")), [2, 1]);
     [source, target].into_iter().for_each(Cluster::finish);
 }
@@ -49,7 +54,12 @@ fn the_jobs_of_a_deleted_topic_are_restored_and_wait_until_the_queue_reads_it_ag
     ok(&target, advice);
     ok(&target, "queue retry q --dead --timeout 60s");
     assert_eq!(numbers(&take(&target, "-n 9")), [0, 1, 2, 3]);
-    assert!(source.wait_reason("queue_dropped_jobs").to_string().contains("4 dead jobs can't be retried"));
+    assert!(
+        source
+            .wait_reason("queue_dropped_jobs")
+            .to_string()
+            .contains("4 dead jobs can't be retried")
+    );
     [source, target].into_iter().for_each(Cluster::finish);
 }
 
@@ -60,7 +70,11 @@ fn a_restore_in_parts_keeps_settled_letters_settled_and_warns_of_repeated_jobs()
     let (target, restore) = back_up(&turn, &source);
     for (topics, count) in [(["failed", "t"], 4), (["t", "failed"], 8)] {
         let [_, second] = topics.map(|topic| ok(&target, &format!("{restore} --topic {topic}")));
-        assert_eq!(second.stderr.contains("may have these dead jobs twice"), count == 8, "{second}");
+        assert_eq!(
+            second.stderr.contains("may have these dead jobs twice"),
+            count == 8,
+            "{second}"
+        );
         await_dead_waiting(&target, count);
         ok(&target, &restore).expect_says(&["keeps its own dead jobs", "delete the queue"]);
         ok(&target, "queue delete q --yes");

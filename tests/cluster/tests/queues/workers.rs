@@ -10,22 +10,27 @@ use std::time::Duration;
 #[test]
 fn the_exit_code_is_the_verdict_and_locks_are_renewed() {
     let turn = Turn::take("queue-work");
-    let cluster = with_queue(&turn, 20, "--lock 4s --deliveries 3 --retry-delay 10ms --dead-letter failed");
-    dlog(&cluster, "queue work q -- ./no-such-program").expect_code(1).expect_says(&["can't start", "given back"]);
+    let cluster =
+        with_queue(&turn, 20, "--lock 4s --deliveries 3 --retry-delay 10ms --dead-letter failed");
+    dlog(&cluster, "queue work q -- ./no-such-program")
+        .expect_code(1)
+        .expect_says(&["can't start", "given back"]);
     await_counts(&cluster, &[("ready", 20)]);
     let script = r#"read n; echo "$n $DLOG_JOB_TOPIC/$DLOG_JOB_PARTITION/$DLOG_JOB_OFFSET $DLOG_JOB_DELIVERY"
         case $n:$DLOG_JOB_DELIVERY in 0:*) sleep 9;; 3:*) exit 65;; 5:*) kill -9 $$;; 7:1) exit 1;; esac"#;
     let ran = cluster.dlog(["queue", "work", "q", "--jobs", "4", "--", "sh", "-c", script]).ok();
     let mut lines = Vec::from_iter(ran.text().lines().map(str::to_owned));
     let runs = (0..20).map(|number| (number, 1)).chain([(5, 2), (5, 3), (7, 2)]);
-    let mut wanted = Vec::from_iter(runs.map(|(number, delivery)| format!("{number} t/0/{number} {delivery}")));
+    let mut wanted =
+        Vec::from_iter(runs.map(|(number, delivery)| format!("{number} t/0/{number} {delivery}")));
     lines.sort();
     wanted.sort();
     assert_eq!(lines, wanted);
     ran.expect_says(&["18 accepted, 4 released, 1 rejected, 1 dead after their last delivery"]);
     let letters = ok(&cluster, r"consume failed -f %v:%h\n");
     let headers = |offset: u32, deliveries: u32, message: &str| {
-        let fields = format!("topic=t partition=0 offset={offset} group=q delivery.count={deliveries}");
+        let fields =
+            format!("topic=t partition=0 offset={offset} group=q delivery.count={deliveries}");
         format!(
             "{offset}:{}__dlq.errors.message={message}",
             String::from_iter(fields.split(' ').map(|field| format!("__dlq.errors.{field},")))
@@ -35,7 +40,10 @@ fn the_exit_code_is_the_verdict_and_locks_are_renewed() {
     lines.sort_unstable();
     assert_eq!(
         lines,
-        [headers(3, 1, "its command exited with code 65"), headers(5, 3, "its command was ended by signal 9")]
+        [
+            headers(3, 1, "its command exited with code 65"),
+            headers(5, 3, "its command was ended by signal 9")
+        ]
     );
     cluster.finish();
 }
@@ -68,7 +76,10 @@ fn a_dropped_job_is_released_and_one_that_was_never_returned_is_given_back() {
     let turn = Turn::take("queue-worker");
     let cluster = with_queue(&turn, 4, "--retry-delay 1h");
     crate::wire::run(async {
-        let mut worker = client(&cluster).queue("q").worker(WorkerOptions::default().with_jobs(4)).expect("valid");
+        let mut worker = client(&cluster)
+            .queue("q")
+            .worker(WorkerOptions::default().with_jobs(4))
+            .expect("valid");
         let mut next = async || worker.next().await.expect("it is endless").expect("a job");
         assert_eq!(next().await.accept().await, Ok(Settled::Ok));
         drop(next().await);
@@ -77,7 +88,8 @@ fn a_dropped_job_is_released_and_one_that_was_never_returned_is_given_back() {
     });
     assert_eq!(describe(&cluster)["delayed"], 1);
     let jobs = take(&cluster, "-n 9");
-    let deliveries = Vec::from_iter(jobs.iter().map(|job| (job["offset"].as_u64(), job["delivery"].as_u64())));
+    let deliveries =
+        Vec::from_iter(jobs.iter().map(|job| (job["offset"].as_u64(), job["delivery"].as_u64())));
     assert_eq!(deliveries, [(Some(2), Some(2)), (Some(3), Some(1))]);
     cluster.finish();
 }

@@ -1,6 +1,9 @@
 //! A recovery gives up no intact copy, and the rescue says when it lacks one.
 
-use super::{files, flip, in_segment, kill_all, kill_at_once, offsets, put, recover, rescue, restored, start, values};
+use super::{
+    files, flip, in_segment, kill_all, kill_at_once, offsets, put, recover, rescue, restored,
+    start, values,
+};
 use crate::gaps::run;
 use crate::transactions::Writer;
 use dlog_cluster_tests::{Cluster, Turn, Verb, wait};
@@ -10,7 +13,12 @@ use std::time::SystemTime;
 
 /// The action and the nodes of a log.
 fn planned(plan: &Value, name: &str) -> Value {
-    let log = plan["logs"].as_array().expect("a list").iter().find(|log| log["name"] == name).expect(name);
+    let log = plan["logs"]
+        .as_array()
+        .expect("a list")
+        .iter()
+        .find(|log| log["name"] == name)
+        .expect(name);
     json!([log["action"], log["nodes"]])
 }
 
@@ -52,7 +60,8 @@ fn equal_replicas_all_stay_and_mend_each_other() {
     put(&cluster, "t", "after");
     assert_eq!(offsets(&cluster, "t"), [0, 1, 2_000_000_000]);
     wait::until("n3 has the record again", wait::LONG, || {
-        let read = cluster.dlog(["consume", "t", "--node", "n3", "--count", "1", "--timeout", "2s"]).run();
+        let read =
+            cluster.dlog(["consume", "t", "--node", "n3", "--count", "1", "--timeout", "2s"]).run();
         (read.text() == "old-record\n").then_some(())
     });
     cluster.nodes[2].kill();
@@ -74,9 +83,15 @@ fn a_shorter_replica_is_found_by_the_rescue_and_by_a_second_recovery() {
     rescue(&cluster, &[0, 2], &both).expect_code(0);
     assert_eq!(values(&restored(&both), "t"), ["old-record", "later"]);
     let saved = rescue(&cluster, &[0], &alone).expect_code(1).json();
-    assert_eq!((&saved["topics"][0]["records"], &saved["may_be_missing"][0]["why"]), (&json!(1), &json!("not_held")));
+    assert_eq!(
+        (&saved["topics"][0]["records"], &saved["may_be_missing"][0]["why"]),
+        (&json!(1), &json!("not_held"))
+    );
 
-    assert_eq!(planned(&recover(&cluster, &[0], "").expect_code(0).json(), "t/0"), json!(["force", ["n1"]]));
+    assert_eq!(
+        planned(&recover(&cluster, &[0], "").expect_code(0).json(), "t/0"),
+        json!(["force", ["n1"]])
+    );
     Verb::new("", ["verify", "--data-dir"]).args([cluster.data_dir(0)]).ok();
     cluster.restart(0);
     put(&cluster, "t", "after");
@@ -92,7 +107,9 @@ fn the_rescue_fails_without_a_shard() {
     kill_all(&mut cluster);
     rescue(&cluster, &[0], &turn.dir().join("whole")).expect_code(0);
     std::fs::remove_dir_all(cluster.data_dir(0).join("shard-1")).expect("our own");
-    rescue(&cluster, &[0], &turn.dir().join("half")).expect_code(1).expect_says(&["may be missing"]);
+    rescue(&cluster, &[0], &turn.dir().join("half"))
+        .expect_code(1)
+        .expect_says(&["may be missing"]);
 }
 
 #[test]
@@ -114,7 +131,10 @@ fn a_move_and_transactions_over_several_nodes_are_interrupted() {
         run(&cluster, "partition move t/0 --replicas n1,n2,n4");
         cluster.nodes[3].pause();
         let health = cluster.dlog(["cluster", "health", "--verbose"]).run();
-        if ["move_stuck t/0", "move_under_way t/0"].iter().any(|reason| health.text().contains(reason)) {
+        if ["move_stuck t/0", "move_under_way t/0"]
+            .iter()
+            .any(|reason| health.text().contains(reason))
+        {
             return Some(());
         }
         cluster.nodes[3].resume();
@@ -126,7 +146,10 @@ fn a_move_and_transactions_over_several_nodes_are_interrupted() {
 
     let plan = recover(&cluster, &[0, 3], "").expect_code(0).json();
     // The new replica of t/0 stays if it has got everything.
-    assert_eq!((&planned(&plan, "t/0")[1][0], planned(&plan, "t/1")), (&json!("n1"), json!(["force", ["n4"]])));
+    assert_eq!(
+        (&planned(&plan, "t/0")[1][0], planned(&plan, "t/1")),
+        (&json!("n1"), json!(["force", ["n4"]]))
+    );
     start(&mut cluster, &[0, 3]);
     let mut writer = Writer::new(&cluster, "id");
     let mut after = writer.open("t", 0, &["after"]);

@@ -39,7 +39,8 @@ fn value(offset: u64) -> String {
 
 /// Each record has a producer of its own, since only so many need a file.
 fn write_with_many_producers(cluster: &Cluster, count: u64) {
-    let leader = || cluster.nodes[cluster.index_of(&cluster.leader_of("t", 0))].options().client_address();
+    let leader =
+        || cluster.nodes[cluster.index_of(&cluster.leader_of("t", 0))].options().client_address();
     let request = AllocateProducerIdRequest { count: count as u32 };
     let ids = wire::run(async { wire::admin(&leader()).await.allocate_producer_id(request).await });
     let (first, mut next) = (ids.expect("ids").into_inner().first_producer_id, 0);
@@ -47,7 +48,8 @@ fn write_with_many_producers(cluster: &Cluster, count: u64) {
         wire::run(async {
             let mut log = wire::try_log(&leader()).await.map_err(|error| error.to_string())?;
             while next < count {
-                let mut batch = BatchBuilder::new(Codec::None).producer(ProducerId(first + next as i64), 0, 0);
+                let mut batch =
+                    BatchBuilder::new(Codec::None).producer(ProducerId(first + next as i64), 0, 0);
                 batch.push(&Record::new(TimestampMs(1), value(next))).expect("small");
                 log.produce_once(wire::once("t", 0, batch.build().expect("small")))
                     .await
@@ -84,12 +86,17 @@ fn prepare(dir: &Path, nodes: usize) -> Cluster {
 fn run_cells(name: &str, nodes: usize, damaged: usize, sample: &str) {
     let turn = Turn::take(name);
     let (original, mut failed) = (prepare(turn.dir(), nodes), Vec::new());
-    let named = std::env::var("DLOG_TEST_CELLS").ok().or_else(|| (!full()).then(|| sample.to_owned()));
-    for (kind, how) in (0..KINDS.len()).flat_map(|kind| [How::Flipped, How::Cut, How::Removed].map(|how| (kind, how))) {
+    let named =
+        std::env::var("DLOG_TEST_CELLS").ok().or_else(|| (!full()).then(|| sample.to_owned()));
+    for (kind, how) in (0..KINDS.len())
+        .flat_map(|kind| [How::Flipped, How::Cut, How::Removed].map(|how| (kind, how)))
+    {
         let cell = format!("{}:{how:?}", KINDS[kind].0);
         if named.as_ref().is_none_or(|named| named.split(',').any(|it| it == cell)) {
             let dir = tempfile::tempdir_in(turn.dir()).expect("a folder");
-            let ways = catch_unwind(AssertUnwindSafe(|| run_cell(&original, dir.path(), damaged, kind, how)));
+            let ways = catch_unwind(AssertUnwindSafe(|| {
+                run_cell(&original, dir.path(), damaged, kind, how)
+            }));
             eprintln!("{name} {cell}: {:?}", ways.as_ref().ok());
             failed.extend(ways.is_err().then_some(cell));
         }
@@ -104,7 +111,13 @@ struct Cell<'a> {
     ways: Vec<&'static str>,
 }
 
-fn run_cell(original: &Cluster, dir: &Path, damaged: usize, kind: usize, how: How) -> Vec<&'static str> {
+fn run_cell(
+    original: &Cluster,
+    dir: &Path,
+    damaged: usize,
+    kind: usize,
+    how: How,
+) -> Vec<&'static str> {
     let copy = |node: &Node| {
         copy_folder(&node.options().data_dir, &dir.join(node.name()));
         Node::new(NodeOptions { data_dir: dir.join(node.name()), ..node.options().clone() })
@@ -121,11 +134,14 @@ fn run_cell(original: &Cluster, dir: &Path, damaged: usize, kind: usize, how: Ho
     for node in 0..damaged {
         let own_kind = if kind == 0 { 0 } else { (kind + node) % KINDS.len() };
         for file in file_kinds::chosen(cluster.data_dir(node), own_kind, node) {
-            let is_only_here =
-                |offset: &u64| kind == 0 && cluster.nodes.len() == 1 && find(&file, &value(*offset)).is_some();
+            let is_only_here = |offset: &u64| {
+                kind == 0 && cluster.nodes.len() == 1 && find(&file, &value(*offset)).is_some()
+            };
             let at_risk = Vec::from_iter((0..RECORDS).filter(is_only_here));
             file_kinds::damage(&file, how, &[&value(RECORDS - 4), "record-005"]);
-            intact.retain(|offset| !at_risk.contains(offset) || find(&file, &value(*offset)).is_some());
+            intact.retain(|offset| {
+                !at_risk.contains(offset) || find(&file, &value(*offset)).is_some()
+            });
         }
     }
     let mut cell = Cell { cluster, dir, ways: Vec::new() };
@@ -137,7 +153,10 @@ fn run_cell(original: &Cluster, dir: &Path, damaged: usize, kind: usize, how: Ho
     assert_eq!(Vec::from_iter(rows.iter().map(|row| row.offset)), intact);
     assert!(rows.iter().all(|row| row.value == value(row.offset)));
     put(&cell.cluster, topic, "new");
-    assert!(topic != "t" || run(&cell.cluster, "kv get table key --timeout 60s").text().trim() == "value");
+    assert!(
+        topic != "t"
+            || run(&cell.cluster, "kv get table key --timeout 60s").text().trim() == "value"
+    );
     cell.cluster.assert_no_panic();
     cell.ways
 }
@@ -149,10 +168,15 @@ impl Cell<'_> {
         let verified = Verb::new("", ["verify", "--data-dir"]).args([&dir]).run();
         let node = &mut self.cluster.nodes[number];
         node.start();
-        let runs = wait::until("the node runs or ends", wait::LONG, || match node.process().ended() {
-            Some(_) => Some(false),
-            None => node.process().stderr().contains("the data directory is recovered").then_some(true),
-        });
+        let runs =
+            wait::until("the node runs or ends", wait::LONG, || match node.process().ended() {
+                Some(_) => Some(false),
+                None => node
+                    .process()
+                    .stderr()
+                    .contains("the data directory is recovered")
+                    .then_some(true),
+            });
         if runs {
             return true;
         }
@@ -192,7 +216,9 @@ impl Cell<'_> {
             !said.contains("can't be a survivor") && !said.contains("identity")
         };
         let survivors = Vec::from_iter((0..count).filter(may_survive));
-        if !survivors.is_empty() && recover(&self.cluster, &survivors, "").expect_codes(&[0, 11]).code == Some(0) {
+        if !survivors.is_empty()
+            && recover(&self.cluster, &survivors, "").expect_codes(&[0, 11]).code == Some(0)
+        {
             self.ways.push("recover");
             start(&mut self.cluster, &survivors);
             return add_nodes(&mut self.cluster, self.dir, count - survivors.len());
@@ -215,9 +241,12 @@ impl Cell<'_> {
         wait::until_ok("the cluster is healthy", wait::LONG, || {
             // Damage in old records shows when they are read.
             let read = self.cluster.dlog(["consume", "t", "--timeout", "1s"]).run();
-            let health = self.cluster.dlog(["cluster", "health", "--verbose", "--timeout", "5s"]).run();
+            let health =
+                self.cluster.dlog(["cluster", "health", "--verbose", "--timeout", "5s"]).run();
             let is_alone = self.cluster.nodes.len() == 1;
-            if health.code == Some(0) && (read.code == Some(0) || self.ways.contains(&"backup --data-dir")) {
+            if health.code == Some(0)
+                && (read.code == Some(0) || self.ways.contains(&"backup --data-dir"))
+            {
                 return Ok(());
             } else if is_alone && health.text().contains("`dlog recover`, which") {
                 self.recover();
@@ -232,8 +261,11 @@ impl Cell<'_> {
 
     fn copy_topic(&mut self) {
         self.ways.push("backup --node");
-        let with_folder = |line: &str| self.cluster.dlog(line.split(' ')).args([self.dir.join("copy")]);
-        with_folder("cluster backup --node n1 --topic t --with-unconfirmed").run().expect_codes(&[0, 1]);
+        let with_folder =
+            |line: &str| self.cluster.dlog(line.split(' ')).args([self.dir.join("copy")]);
+        with_folder("cluster backup --node n1 --topic t --with-unconfirmed")
+            .run()
+            .expect_codes(&[0, 1]);
         run(&self.cluster, "topic delete t --yes");
         with_folder("cluster restore --keep-offsets").ok();
         self.cluster.wait_healthy();

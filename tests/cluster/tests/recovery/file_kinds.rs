@@ -33,7 +33,15 @@ pub const KINDS: [(&str, &[&str]); 21] = [
     ("table-index", &["kv/*"]),
     (
         "without-data",
-        &["lock", "timers", "shard-0/ballast", "shard-0/spares/*", "shard-0/clean-stop", "*.tmp", "trash/*"],
+        &[
+            "lock",
+            "timers",
+            "shard-0/ballast",
+            "shard-0/spares/*",
+            "shard-0/clean-stop",
+            "*.tmp",
+            "trash/*",
+        ],
     ),
     ("stamp", &["journal-dir"]),
     ("stamps", &["journal-dir*"]),
@@ -45,29 +53,44 @@ pub fn needs_journal_dir(kind: usize) -> bool {
 }
 
 fn matches(dir: &Path, file: &Path, pattern: &str) -> bool {
-    let mut parts =
-        Vec::from_iter(file.strip_prefix(dir).expect("inside").iter().map(|it| it.to_str().expect("ASCII")));
+    let mut parts = Vec::from_iter(
+        file.strip_prefix(dir).expect("inside").iter().map(|it| it.to_str().expect("ASCII")),
+    );
     if let [_, "logs", log, ..] = &mut parts[..]
         && log.len() > 5
     {
         *log = "COORDINATOR";
     }
     let path = parts.join("/");
-    pattern.split_once('*').map_or(path == pattern, |(start, end)| path.starts_with(start) && path.ends_with(end))
+    pattern
+        .split_once('*')
+        .map_or(path == pattern, |(start, end)| path.starts_with(start) && path.ends_with(end))
 }
 
 fn of_kind(dir: &Path, kind: usize) -> Vec<PathBuf> {
-    files(dir).into_iter().filter(|file| KINDS[kind].1.iter().any(|pattern| matches(dir, file, pattern))).collect()
+    files(dir)
+        .into_iter()
+        .filter(|file| KINDS[kind].1.iter().any(|pattern| matches(dir, file, pattern)))
+        .collect()
 }
 
 /// Fails unless the directory has every kind, and no other.
 pub fn assert_complete(dir: &Path, has_peers: bool) {
     let known = Vec::from_iter((0..KINDS.len()).map(|kind| of_kind(dir, kind)));
     for file in files(dir).into_iter().filter(|file| !matches(dir, file, "*.segment")) {
-        assert!(known.concat().contains(&file), "{} is a new kind of file; add it to KINDS", file.display());
+        assert!(
+            known.concat().contains(&file),
+            "{} is a new kind of file; add it to KINDS",
+            file.display()
+        );
     }
-    for (_, ((name, _), found)) in KINDS.iter().zip(known).enumerate().filter(|(kind, _)| !needs_journal_dir(*kind)) {
-        assert!(!found.is_empty() || (*name == "boots" && !has_peers), "the test makes no file of the kind {name}");
+    for (_, ((name, _), found)) in
+        KINDS.iter().zip(known).enumerate().filter(|(kind, _)| !needs_journal_dir(*kind))
+    {
+        assert!(
+            !found.is_empty() || (*name == "boots" && !has_peers),
+            "the test makes no file of the kind {name}"
+        );
     }
 }
 
@@ -83,8 +106,15 @@ pub fn damage(file: &Path, how: How, texts: &[&str]) {
     let middle = file.metadata().expect("it exists").len() / 2;
     match how {
         How::Flipped if middle == 0 => {}
-        How::Flipped => flip((file.to_owned(), texts.iter().find_map(|text| find(file, text)).unwrap_or(middle))),
-        How::Cut => fs::File::options().write(true).open(file).and_then(|it| it.set_len(middle)).expect("our own"),
+        How::Flipped => flip((
+            file.to_owned(),
+            texts.iter().find_map(|text| find(file, text)).unwrap_or(middle),
+        )),
+        How::Cut => fs::File::options()
+            .write(true)
+            .open(file)
+            .and_then(|it| it.set_len(middle))
+            .expect("our own"),
         How::Removed => fs::remove_file(file).expect("our own"),
     }
 }

@@ -41,21 +41,33 @@ const AT_THE_CLUSTER: &[Row] = &[
 fn difference(cluster: &Cluster, turn: &Turn, (line, code, texts): &Row) -> Option<String> {
     let ran = cluster.dlog(line.replace("DIR", &turn.dir().display().to_string()).split(' ')).run();
     let output = format!("{}{}", ran.text(), ran.stderr);
-    let holds = |text: &&str| text.strip_prefix('!').map_or_else(|| output.contains(text), |it| !output.contains(it));
-    (ran.code != Some(*code) || !texts.iter().all(holds)).then(|| format!("not {code} with {texts:?}: {ran}"))
+    let holds = |text: &&str| {
+        text.strip_prefix('!').map_or_else(|| output.contains(text), |it| !output.contains(it))
+    };
+    (ran.code != Some(*code) || !texts.iter().all(holds))
+        .then(|| format!("not {code} with {texts:?}: {ran}"))
 }
 
 /// The states of the topics that a standby copies.
 fn mirror(source: &Cluster, standby: &Cluster, topics: &str) -> Value {
-    let line = format!("mirror run --once --no-groups -o json --source {} {topics}", source.servers());
+    let line =
+        format!("mirror run --once --no-groups -o json --source {} {topics}", source.servers());
     let report = standby.dlog(line.split(' ')).run().expect_codes(&[0, 10]).json();
-    report["topics"].as_array().expect("a list").iter().map(|topic| topic["state"].clone()).collect()
+    report["topics"]
+        .as_array()
+        .expect("a list")
+        .iter()
+        .map(|topic| topic["state"].clone())
+        .collect()
 }
 
 /// Leaves two offsets of `plain` and `table` on n1, and loses two more, and all of `emptied`.
 fn lose_records(turn: &Turn, cluster: &mut Cluster, [behind, ahead]: &[Cluster; 2]) {
     let back_up = |cluster: &Cluster, name| {
-        cluster.dlog("cluster backup --topic plain --topic table".split(' ')).args([turn.dir().join(name)]).ok()
+        cluster
+            .dlog("cluster backup --topic plain --topic table".split(' '))
+            .args([turn.dir().join(name)])
+            .ok()
     };
     cluster.create_topic("plain", 1, &[]);
     cluster.create_topic("emptied", 1, &["--replicas", "1"]);
@@ -80,7 +92,10 @@ fn lose_records(turn: &Turn, cluster: &mut Cluster, [behind, ahead]: &[Cluster; 
     run(cluster, "kv put table lost-key lost --timeout 60s");
     run(cluster, "kv delete table deleted-key");
     back_up(cluster, "ahead");
-    assert_eq!(mirror(cluster, ahead, "--topic plain --topic table"), json!(["mirroring", "mirroring"]));
+    assert_eq!(
+        mirror(cluster, ahead, "--topic plain --topic table"),
+        json!(["mirroring", "mirroring"])
+    );
     kill_all(cluster);
 }
 
@@ -88,7 +103,8 @@ fn lose_records(turn: &Turn, cluster: &mut Cluster, [behind, ahead]: &[Cluster; 
 fn each_reader_knows_the_gap() {
     let turn = Turn::double("recover-readers");
     let mut cluster = Cluster::start(&turn, 3);
-    let standbys = ["standby-behind", "standby-ahead"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
+    let standbys = ["standby-behind", "standby-ahead"]
+        .map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
     lose_records(&turn, &mut cluster, &standbys);
     recover(&cluster, &[0], "").expect_code(0);
     cluster.restart(0);
@@ -101,18 +117,35 @@ fn each_reader_knows_the_gap() {
     let page = http.ask("GET /v1/topics/plain/records?count=1", "", "").json(200);
     assert_eq!((&page["left"], &page["warnings"]), (&json!(2), &Value::Null), "{page}");
     let page = http.ask("GET /v1/topics/plain/records?from=4", "", "").json(200);
-    assert!(page["records"][0]["offset"] == 2_000_000_000 && page["warnings"].to_string().contains(LOST), "{page}");
-    for (accept, from) in [("application/x-ndjson", 2), ("application/x-ndjson", 4), ("text/event-stream", 4)] {
+    assert!(
+        page["records"][0]["offset"] == 2_000_000_000
+            && page["warnings"].to_string().contains(LOST),
+        "{page}"
+    );
+    for (accept, from) in
+        [("application/x-ndjson", 2), ("application/x-ndjson", 4), ("text/event-stream", 4)]
+    {
         let request = format!("GET /v1/topics/plain/records?from={from}&count=1");
-        let stream = Http::to(&cluster.nodes[0]).ask(&request, &format!("Accept: {accept}\r\n"), "");
+        let stream =
+            Http::to(&cluster.nodes[0]).ask(&request, &format!("Accept: {accept}\r\n"), "");
         let body = String::from_utf8_lossy(&stream.body);
-        assert_eq!(stream.header("dlog-warning").is_some_and(|text| text.contains(LOST)), from == 4);
-        assert!(body.contains("after") && body.contains(LOST) == (accept == "text/event-stream"), "{body}");
+        assert_eq!(
+            stream.header("dlog-warning").is_some_and(|text| text.contains(LOST)),
+            from == 4
+        );
+        assert!(
+            body.contains("after") && body.contains(LOST) == (accept == "text/event-stream"),
+            "{body}"
+        );
     }
     // A partition without a survivor has a gap that is too long to walk.
     for query in ["", "?newest=5"] {
         let page = http.ask(&format!("GET /v1/topics/emptied/records{query}"), "", "").json(200);
-        assert_eq!((&page["records"][0]["value"], &page["left"]), (&json!("after"), &Value::Null), "{page}");
+        assert_eq!(
+            (&page["records"][0]["value"], &page["left"]),
+            (&json!("after"), &Value::Null),
+            "{page}"
+        );
     }
     let topics = http.ask("GET /v1/topics?prefix=plain", "", "").json(200);
     assert_eq!(topics[0]["records"], 3, "{topics}");
@@ -123,8 +156,12 @@ fn each_reader_knows_the_gap() {
         Value::from(["mirroring"; 3].to_vec())
     );
     assert_eq!(super::values(behind, "emptied"), ["after"]);
-    assert_eq!(mirror(&cluster, ahead, "--topic plain --topic table"), json!(["diverged", "diverged"]));
-    let wrong = Vec::from_iter(AT_THE_CLUSTER.iter().filter_map(|row| difference(&cluster, &turn, row)));
+    assert_eq!(
+        mirror(&cluster, ahead, "--topic plain --topic table"),
+        json!(["diverged", "diverged"])
+    );
+    let wrong =
+        Vec::from_iter(AT_THE_CLUSTER.iter().filter_map(|row| difference(&cluster, &turn, row)));
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
@@ -148,20 +185,32 @@ fn the_store_gives_the_records_in_a_gap_after_later_uploads() {
     recover(&cluster, &[0], "").expect_code(0).expect_says(&["dlog tier recover"]);
     cluster.restart(0);
     for topic in ["emptied", "lagging"] {
-        upload(&cluster, topic, 2_000..3_000, tier::status(&cluster, topic)[0].high_watermark.max(1_000_000_000));
+        upload(
+            &cluster,
+            topic,
+            2_000..3_000,
+            tier::status(&cluster, topic)[0].high_watermark.max(1_000_000_000),
+        );
     }
 
     let saved = turn.dir().join("saved");
-    let report = Verb::new("", ["tier", "recover", &folder.url(), "-o", "json"]).args([&saved]).ok().json();
+    let report =
+        Verb::new("", ["tier", "recover", &folder.url(), "-o", "json"]).args([&saved]).ok().json();
     assert_eq!((&report["abandoned"], &report["missing"]), (&json!([]), &json!([])), "{report}");
     for topic in ["emptied", "lagging"] {
         let copy = format!("{topic}-saved");
         cluster.dlog(["cluster", "restore", "--topic", topic, "--as", &copy]).args([&saved]).ok();
         let found = super::values(&cluster, &copy);
-        let old = found.iter().zip(&input.events).take_while(|(value, event)| **value == event.line).count();
+        let old = found
+            .iter()
+            .zip(&input.events)
+            .take_while(|(value, event)| **value == event.line)
+            .count();
         let new = found[old..].iter().zip(&input.events[2_000..]);
         assert!(
-            old > 1_500 && new.len() > 0 && new.into_iter().all(|(value, event)| *value == event.line),
+            old > 1_500
+                && new.len() > 0
+                && new.into_iter().all(|(value, event)| *value == event.line),
             "{topic}: {old}"
         );
     }

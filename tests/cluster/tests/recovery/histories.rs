@@ -12,7 +12,9 @@ fn run_at(cluster: &Cluster, node: usize, line: &str, input: &str) -> Ran {
 /// Waits until a node's own health has this code, and returns its entry.
 fn wait_code(cluster: &Cluster, node: usize, code: &str) -> Value {
     wait::until(code, wait::LONG, || {
-        let health: Value = serde_json::from_str(run_at(cluster, node, "cluster health -o json", "").text()).ok()?;
+        let health: Value =
+            serde_json::from_str(run_at(cluster, node, "cluster health -o json", "").text())
+                .ok()?;
         health["reasons"].as_array()?.iter().find(|reason| reason["code"] == code).cloned()
     })
 }
@@ -31,7 +33,10 @@ fn survivors_that_were_recovered_apart_find_each_other() {
     }
     for node in 0..2 {
         let reason = wait_code(&cluster, node, "recovered_apart");
-        assert!(reason["warning"].is_null() && reason["next"].to_string().contains("--as NEW"), "{reason}");
+        assert!(
+            reason["warning"].is_null() && reason["next"].to_string().contains("--as NEW"),
+            "{reason}"
+        );
     }
 
     kill_all(&mut cluster);
@@ -47,7 +52,10 @@ fn survivors_that_were_recovered_apart_find_each_other() {
     rescue(&cluster, &[1], &second).expect_code(0);
     cluster.restart(0);
     cluster.dlog(["cluster", "restore", "--topic", "t", "--as", "saved"]).args([&second]).ok();
-    assert_eq!([values(&cluster, "t"), values(&cluster, "saved")], [["common", "first"], ["common", "second"]]);
+    assert_eq!(
+        [values(&cluster, "t"), values(&cluster, "saved")],
+        [["common", "first"], ["common", "second"]]
+    );
 }
 
 #[test]

@@ -19,7 +19,8 @@ fn three_of_five_under_load() {
 
 /// A group, a queue and a table that are in use. Returns an application's login.
 fn fill(cluster: &Cluster, turn: &Turn) -> String {
-    let (login, replicas) = (turn.dir().join("shop.login").display().to_string(), cluster.nodes.len().to_string());
+    let (login, replicas) =
+        (turn.dir().join("shop.login").display().to_string(), cluster.nodes.len().to_string());
     run(cluster, &format!("user create shop --read * --write * --group * --save {login}"));
     cluster.create_topic("load", 10, &[]);
     cluster.create_topic("t", 1, &["--replicas", &replicas]);
@@ -69,9 +70,16 @@ fn lose_the_majority(turn: &Turn, count: usize) {
     start(&mut cluster, &survivors);
 
     let produced = load.finish(2 * wait::LONG);
-    assert!(produced.code == Some(0) || produced.stderr.contains("sequence"), "{}", produced.stderr);
+    assert!(
+        produced.code == Some(0) || produced.stderr.contains("sequence"),
+        "{}",
+        produced.stderr
+    );
     let rows = BTreeMap::from_iter(
-        cluster.consume("load", None).into_iter().map(|row| ((row.partition, row.offset), row.value)),
+        cluster
+            .consume("load", None)
+            .into_iter()
+            .map(|row| ((row.partition, row.offset), row.value)),
     );
     for ack in &produced.acks {
         let log = plan["logs"]
@@ -79,7 +87,8 @@ fn lose_the_majority(turn: &Turn, count: usize) {
             .expect("a list")
             .iter()
             .find(|log| log["name"] == format!("load/{}", ack.partition));
-        let [from, to] = ["from", "to"].map(|key| log.expect("planned")["gap"][key].as_u64().unwrap_or(0));
+        let [from, to] =
+            ["from", "to"].map(|key| log.expect("planned")["gap"][key].as_u64().unwrap_or(0));
         let expected = (!(from..to).contains(&ack.offset)).then(|| ack.line.to_string());
         assert_eq!(rows.get(&(ack.partition, ack.offset)), expected.as_ref(), "{ack:?}");
     }
@@ -97,7 +106,10 @@ fn lose_the_majority(turn: &Turn, count: usize) {
     add_nodes(&mut cluster, turn.dir(), count - survivors.len());
     cluster.wait_healthy();
     cluster.nodes[0].kill();
-    assert_eq!((values(&cluster, "t").concat(), cluster.consume("load", None).len()), ("abc".to_owned(), rows.len()));
+    assert_eq!(
+        (values(&cluster, "t").concat(), cluster.consume("load", None).len()),
+        ("abc".to_owned(), rows.len())
+    );
     assert_eq!(run(&cluster, "kv get table key").text().trim(), "new");
     cluster.finish();
 }
@@ -111,7 +123,9 @@ fn five_nodes_lose_two_without_a_recovery() {
     cluster.wait_healthy();
     cluster.nodes[..2].iter_mut().for_each(|node| node.kill());
     Writer::new(&cluster, "id").commit("t", 0, &["a"]);
-    (0..24).for_each(|group| assert_eq!(run(&cluster, &format!("consume t --group g{group}")).text(), "a\n"));
+    (0..24).for_each(|group| {
+        assert_eq!(run(&cluster, &format!("consume t --group g{group}")).text(), "a\n")
+    });
     assert_eq!(run(&cluster, "queue take jobs --max-wait 60s").json()["value"], "a");
     cluster.dlog(["cluster", "backup"]).args([turn.dir().join("backup")]).ok();
     for node in ["n1", "n2"] {
@@ -134,7 +148,9 @@ fn a_recovery_can_be_cancelled_and_resumed() {
     recover(&cluster, &[0], "").expect_codes(&[1, 12]);
     kill_all(&mut cluster);
     assert_eq!(recover(&cluster, &[0, 1, 2], "").json()["state"], "not_needed");
-    let step = |cluster: &Cluster, node, flags| recover_one(cluster, node, &[0, 1], &turn.dir().join("reports"), flags);
+    let step = |cluster: &Cluster, node, flags| {
+        recover_one(cluster, node, &[0, 1], &turn.dir().join("reports"), flags)
+    };
     assert_eq!(step(&cluster, 0, "").json()["missing_reports"][0], "n2");
     cluster.nodes[0].start();
     assert_eq!(cluster.nodes[0].wait_end(), 12);
@@ -171,15 +187,31 @@ fn the_two_sides_of_a_recovery_are_never_taken_for_one() {
     put(&cluster, "t", "n2 lacks this");
     kill_all(&mut cluster);
     recover_one(&cluster, 1, &[0, 1], &stale, "").expect_code(0);
-    recover(&cluster, &[0, 1], "--rolled-back").expect_code(11).expect_says(&["n1 has missed a recovery"]);
+    recover(&cluster, &[0, 1], "--rolled-back")
+        .expect_code(11)
+        .expect_says(&["n1 has missed a recovery"]);
 
-    let save =
-        || cluster.dlog(["cluster", "backup"]).args([backup.as_path(), "--data-dir".as_ref(), cluster.data_dir(0)]);
-    save().args(["--data-dir".as_ref(), cluster.data_dir(1)]).run().expect_code(1).expect_says(&["each side"]);
+    let save = || {
+        cluster.dlog(["cluster", "backup"]).args([
+            backup.as_path(),
+            "--data-dir".as_ref(),
+            cluster.data_dir(0),
+        ])
+    };
+    save()
+        .args(["--data-dir".as_ref(), cluster.data_dir(1)])
+        .run()
+        .expect_code(1)
+        .expect_says(&["each side"]);
     save().ok();
     recover(&cluster, &[1], "").expect_code(0);
     cluster.restart(1);
-    cluster.dlog(["cluster", "restore"]).args([&backup]).run().expect_code(11).expect_says(&["t/0 has lost", "--as"]);
+    cluster
+        .dlog(["cluster", "restore"])
+        .args([&backup])
+        .run()
+        .expect_code(11)
+        .expect_says(&["t/0 has lost", "--as"]);
 }
 
 #[test]
@@ -191,11 +223,15 @@ fn ten_times_the_data_take_no_longer() {
     let [small, large]: [Duration; 2] = [1, 10].map(|rounds| {
         let mut cluster = Cluster::start_in(&turn.dir().join(rounds.to_string()), 3, &[]);
         cluster.create_topic("t", 6, &[]);
-        (0..rounds).for_each(|_| put(&cluster, "t", &format!("{}\n", "x".repeat(1000)).repeat(50_000)));
+        (0..rounds)
+            .for_each(|_| put(&cluster, "t", &format!("{}\n", "x".repeat(1000)).repeat(50_000)));
         run(&cluster, "consume t --group g --count 1");
         assert_eq!(cluster.nodes[0].terminate(), 0);
         kill_all(&mut cluster);
-        Verb::new("", ["recover", "--accept-loss", "--yes", "--data-dir"]).args([cluster.data_dir(0)]).ok().took
+        Verb::new("", ["recover", "--accept-loss", "--yes", "--data-dir"])
+            .args([cluster.data_dir(0)])
+            .ok()
+            .took
     });
     eprintln!("recover: {small:?} for 50 MB, {large:?} for 500 MB");
     assert!(large < 2 * small);

@@ -39,18 +39,25 @@ fn replicas_that_cannot_start_are_saved_and_mend_each_other() {
         flip(in_segment(cluster.data_dir(node), &format!("named-{node}")));
     }
     let [offline, alone] = ["offline", "alone"].map(|name| turn.dir().join(name));
-    let dirs = format!("--data-dir {} --data-dir {}", cluster.data_dir(0).display(), cluster.data_dir(1).display());
+    let dirs = format!(
+        "--data-dir {} --data-dir {}",
+        cluster.data_dir(0).display(),
+        cluster.data_dir(1).display()
+    );
     back_up(&cluster, &offline, &dirs).expect_code(0);
     assert_eq!(offsets(&restored(&offline), "t"), Vec::from_iter(0..7));
 
     cluster.nodes[0].start();
-    let saved = back_up(&cluster, &alone, "--node n1").expect_code(1).expect_says(&["offsets 3 to 3"]);
+    let saved =
+        back_up(&cluster, &alone, "--node n1").expect_code(1).expect_says(&["offsets 3 to 3"]);
     assert!(saved.json()["new_records"].as_u64() >= Some(3), "{saved}");
     back_up(&cluster, &alone, "--node n1 --with-unconfirmed").expect_code(0);
     assert_eq!(offsets(&restored(&alone), "t"), Vec::from_iter((0..3).chain(4..7)));
     cluster.dlog(["consume", "t", "--node", "n1", "--timeout", "2s"]).run().expect_code(1);
     let metrics = Scrape::of(&cluster.nodes[0]);
-    let has = |name| metrics.series().any(|series| series.starts_with(name) && series.contains("topic=\"t\""));
+    let has = |name| {
+        metrics.series().any(|series| series.starts_with(name) && series.contains("topic=\"t\""))
+    };
     assert!(has("dlog_partition_log_end") && !has("dlog_partition_lag_records"));
 
     start(&mut cluster, &[1, 2]);
@@ -63,15 +70,18 @@ fn replicas_that_cannot_start_are_saved_and_mend_each_other() {
 fn a_single_node_passes_damage_and_never_starts_without_its_shard() {
     let turn = Turn::take("rescue-single");
     let mut cluster = with_large_batches(&turn, 1);
-    ["batch-03", "named-0"].into_iter().for_each(|text| flip(in_segment(cluster.data_dir(0), text)));
+    ["batch-03", "named-0"]
+        .into_iter()
+        .for_each(|text| flip(in_segment(cluster.data_dir(0), text)));
     cluster.restart(0);
     put(&cluster, "t", "new");
     assert_eq!(run(&cluster, "consume t --from 4 --format %o,").text(), "4,5,6,7,");
     cluster.dlog(["consume", "t", "--format", "%o", "--timeout", "2s"]).run().expect_code(1);
 
     kill_all(&mut cluster);
-    let shards =
-        dlog_cluster_tests::cluster::entries(cluster.data_dir(0)).into_iter().filter(|it| it.join("logs").is_dir());
+    let shards = dlog_cluster_tests::cluster::entries(cluster.data_dir(0))
+        .into_iter()
+        .filter(|it| it.join("logs").is_dir());
     shards.for_each(|shard| std::fs::remove_dir_all(shard).expect("our own"));
     Verb::new("", ["verify", "--data-dir"]).args([cluster.data_dir(0)]).run().expect_code(1);
     let serve = Verb::new(
@@ -82,7 +92,11 @@ fn a_single_node_passes_damage_and_never_starts_without_its_shard() {
             .into_iter()
             .filter(|arg| arg != "--data-dir" && Path::new(arg) != cluster.data_dir(0)),
     );
-    serve.env("DLOG_DATA_DIR", cluster.data_dir(0)).run().expect_code(12).expect_says(&["`dlog recover --data-dir"]);
+    serve
+        .env("DLOG_DATA_DIR", cluster.data_dir(0))
+        .run()
+        .expect_code(12)
+        .expect_says(&["`dlog recover --data-dir"]);
     recover(&cluster, &[0], "").expect_code(0).expect_says(&["begin empty"]);
     cluster.restart(0);
     put(&cluster, "t", "newer");
@@ -99,8 +113,12 @@ fn unconfirmed_records_are_saved_on_request_and_aborted_ones_never() {
     writer.commit("t", 0, &["committed"]);
     std::mem::forget(writer.open("t", 0, &["open"]));
     run(&cluster, "kv create table");
-    for line in ["kv put table a old", "kv put table a new", "topic compact table --wait", "kv put table b last-value"]
-    {
+    for line in [
+        "kv put table a old",
+        "kv put table a new",
+        "topic compact table --wait",
+        "kv put table b last-value",
+    ] {
         run(&cluster, line);
     }
     (0..3).for_each(|node| drop(in_segment(cluster.data_dir(node), "last-value")));
@@ -134,17 +152,26 @@ fn the_only_copy_is_damaged_in_a_topic_on_three_nodes() {
     let mut all = Vec::from_iter((0..9).map(|number| format!("value-{number}")));
     for (number, value) in all.iter().enumerate() {
         let partition = (number / 3).to_string();
-        cluster.dlog(["produce", "t", "--compression", "none", "--partition", &partition]).stdin(value.as_str()).ok();
+        cluster
+            .dlog(["produce", "t", "--compression", "none", "--partition", &partition])
+            .stdin(value.as_str())
+            .ok();
     }
     let holder = cluster.index_of(&cluster.leader_of("t", 0));
     assert_eq!(cluster.nodes[holder].terminate(), 0);
     flip(in_segment(cluster.data_dir(holder), &all.remove(1)));
     cluster.restart(holder);
     wait::until("health gives the advice", wait::LONG, || {
-        cluster.dlog(["cluster", "health", "--verbose"]).run().text().contains("also for each other node").then_some(())
+        cluster
+            .dlog(["cluster", "health", "--verbose"])
+            .run()
+            .text()
+            .contains("also for each other node")
+            .then_some(())
     });
     for node in 0..3 {
-        let saved = back_up(&cluster, &copy, &format!("--node n{} --topic t --with-unconfirmed", node + 1));
+        let saved =
+            back_up(&cluster, &copy, &format!("--node n{} --topic t --with-unconfirmed", node + 1));
         saved.expect_code((node == holder).into());
     }
     let checked = cluster.dlog(["cluster", "restore", "--check", "-o", "json"]).args([&copy]).run();

@@ -6,7 +6,8 @@ use dlog_cluster_tests::{Cluster, Turn};
 #[test]
 fn snapshots_of_different_moments_become_one_cluster() {
     let turn = Turn::take("rollback-all");
-    let (mut cluster, snapshot) = (Cluster::start(&turn, 3), |node: usize| turn.dir().join(format!("snapshot-{node}")));
+    let (mut cluster, snapshot) =
+        (Cluster::start(&turn, 3), |node: usize| turn.dir().join(format!("snapshot-{node}")));
     cluster.create_topic("t", 1, &[]);
     for node in 0..3 {
         put(&cluster, "t", &format!("before-{node}"));

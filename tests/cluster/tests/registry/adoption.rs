@@ -11,9 +11,14 @@ const REGISTER: &str = "POST /subjects/new/versions";
 
 fn write(cluster: &Cluster, records: &[(Value, Value)]) {
     let line = |(key, value): &(Value, Value)| {
-        json!({"key": key.to_string(), "value": (!value.is_null()).then(|| value.to_string())}).to_string() + "\n"
+        json!({"key": key.to_string(), "value": (!value.is_null()).then(|| value.to_string())})
+            .to_string()
+            + "\n"
     };
-    cluster.dlog("produce _schemas --format json".split(' ')).stdin(String::from_iter(records.iter().map(line))).ok();
+    cluster
+        .dlog("produce _schemas --format json".split(' '))
+        .stdin(String::from_iter(records.iter().map(line)))
+        .ok();
 }
 
 /// A version as another registry writes it, with the members of its key in another order.
@@ -27,7 +32,9 @@ fn a_mirror_of_another_registry_is_served_and_then_adopted() {
     let turn = Turn::double("registry-adoption");
     let [old, new] = ["old", "new"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
     run(&old, "topic create _schemas --partitions 1 --config cleanup.policy=compact");
-    let config = |subject: &str, value| (json!({"keytype": "CONFIG", "subject": subject, "magic": 0}), value);
+    let config = |subject: &str, value| {
+        (json!({"keytype": "CONFIG", "subject": subject, "magic": 0}), value)
+    };
     let rules = json!({"domainRules": [{"name": "hide", "type": "ENCRYPT", "disabled": false}]});
     write(
         &old,
@@ -46,22 +53,38 @@ fn a_mirror_of_another_registry_is_served_and_then_adopted() {
     run(&new, &format!("mirror run --once --source {}", old.servers()));
     let mut api = Api::of(&new.nodes[0]);
     assert_eq!(api.call("GET /schemas/ids/41")["schema"], record("A", &["a"]));
-    for target in ["/schemas/ids/41?subject=:.eu:", "/contexts/.eu/schemas/ids/41", "/subjects/:.eu:plain/versions/1"] {
+    for target in [
+        "/schemas/ids/41?subject=:.eu:",
+        "/contexts/.eu/schemas/ids/41",
+        "/subjects/:.eu:plain/versions/1",
+    ] {
         assert_eq!(api.call(&format!("GET {target}"))["schema"], record("E", &[]));
     }
     assert_eq!(api.call("GET /schemas/ids/42")["ruleSet"], rules);
     api.refuses("GET /schemas/ids/43", NONE, 50001, "different schemas");
     assert_eq!(api.call("GET /config/plain"), json!({"compatibilityLevel": "FULL"}));
-    assert_eq!([api.register("short", &avro("A", &["a"])), api.register("secret", &avro("S", &[]))], [41, 42]);
+    assert_eq!(
+        [api.register("short", &avro("A", &["a"])), api.register("secret", &avro("S", &[]))],
+        [41, 42]
+    );
     api.refuses(REGISTER, &avro("N", &[]), 42205, "dlog mirror promote");
     new.dlog(["schema", "adopt"]).run().expect_code(11).expect_says(&["mirror"]);
 
     run(&new, &format!("mirror promote --yes --source {}", old.servers()));
     api.refuses(REGISTER, &avro("N", &[]), 42205, "dlog schema adopt");
-    new.dlog("schema adopt --next-id 44".split(' ')).run().expect_code(11).expect_says(&["up to 44"]);
+    new.dlog("schema adopt --next-id 44".split(' '))
+        .run()
+        .expect_code(11)
+        .expect_says(&["up to 44"]);
     let adopted = run(&new, "schema adopt --next-id 100 -o json").json();
-    assert_eq!(adopted["unsupported"], json!({":.eu:plain": "contexts", "secret": "rules", "short": "aliases"}));
-    assert_eq!([api.register("new", &avro("N", &[])), api.register("more", &avro("A", &["a"]))], [100, 41]);
+    assert_eq!(
+        adopted["unsupported"],
+        json!({":.eu:plain": "contexts", "secret": "rules", "short": "aliases"})
+    );
+    assert_eq!(
+        [api.register("new", &avro("N", &[])), api.register("more", &avro("A", &["a"]))],
+        [100, 41]
+    );
     assert_eq!(api.register("again", &avro("One", &[])), 101);
     assert_eq!(run(&new, "schema adopt -o json").json()["adopted"], false);
     new.dlog("topic delete _schemas --yes".split(' ')).run().expect_code(11);
@@ -73,13 +96,23 @@ fn a_mirror_of_another_registry_is_served_and_then_adopted() {
     api.call("DELETE /subjects/plain?permanent=true");
     compact(&new);
     new.dlog("schema show plain@1".split(' ')).run().expect_code(1);
-    assert!(!run(&new, "consume _schemas").text().contains(r#""subject":"plain""#), "each spelling got its tombstone");
+    assert!(
+        !run(&new, "consume _schemas").text().contains(r#""subject":"plain""#),
+        "each spelling got its tombstone"
+    );
 
     // The other registry starts again.
     write(&new, &[(json!({"keytype": "NOOP", "magic": 0}), json!(null))]);
     api.refuses("PUT /config", &json!({"compatibility": "NONE"}), 42205, "dlog schema adopt");
-    write(&new, &[version("one", 7_000, avro("One", &[])), version("other", 7_000, avro("Other", &[]))]);
-    run(&new, "schema adopt").expect_says(&["different schemas have the id 7000", "subject one", "subject other"]);
+    write(
+        &new,
+        &[version("one", 7_000, avro("One", &[])), version("other", 7_000, avro("Other", &[]))],
+    );
+    run(&new, "schema adopt").expect_says(&[
+        "different schemas have the id 7000",
+        "subject one",
+        "subject other",
+    ]);
     write(&new, &[(json!({"keytype": "ASSOC", "resourceName": "t"}), json!({"subject": "new"}))]);
     new.dlog(["schema", "adopt"]).run().expect_code(11).expect_says(&["associations"]);
 }
@@ -93,19 +126,30 @@ fn each_refusal_of_a_topic_names_its_way_out() {
     api.refuses(REGISTER, &avro("A", &[]), 42205, "several partitions");
     run(&cluster, "topic delete _schemas --yes");
     run(&cluster, "topic create _schemas --partitions 1");
-    api.refuses(REGISTER, &avro("A", &[]), 42205, "dlog topic alter _schemas --config cleanup.policy=compact");
+    api.refuses(
+        REGISTER,
+        &avro("A", &[]),
+        42205,
+        "dlog topic alter _schemas --config cleanup.policy=compact",
+    );
     for name in ["A", "B"] {
         cluster.dlog(["schema", "add", name, "-"]).stdin(record(name, &[])).ok();
     }
     assert_eq!(api.call("GET /subjects"), json!(["A", "B"]));
     for (trimmed, left) in [(1, json!(["B"])), (4, json!([]))] {
-        run(&cluster, "topic alter _schemas --config cleanup.policy=delete --config protected=false");
+        run(
+            &cluster,
+            "topic alter _schemas --config cleanup.policy=delete --config protected=false",
+        );
         run(&cluster, &format!("topic trim _schemas --to {trimmed} --yes"));
         run(&cluster, "topic alter _schemas --config cleanup.policy=compact");
         assert_eq!(api.call("GET /subjects"), left);
         api.refuses(REGISTER, &avro("C", &[]), 42205, "has lost records");
         let next = run(&cluster, "schema adopt -o json").json()["next_id"].clone();
-        assert!(next == api.register("new", &avro("C", &[])) && next.as_u64() > Some(100_000), "{next}");
+        assert!(
+            next == api.register("new", &avro("C", &[])) && next.as_u64() > Some(100_000),
+            "{next}"
+        );
     }
     run(&cluster, "topic alter _schemas --config min.compaction.lag.ms=3153600000000");
     api.refuses("DELETE /subjects/new", NONE, 42205, "being restored");
@@ -114,7 +158,13 @@ fn each_refusal_of_a_topic_names_its_way_out() {
     reader.args("consume _schemas --follow --group schema-registry --share".split(' '));
     let member = Process::start(&mut reader, &turn.dir().join("member.log"));
     wait::until("the group has a member", wait::LONG, || {
-        cluster.dlog(["schema", "adopt"]).run().expect_code(11).to_string().contains("still runs").then_some(())
+        cluster
+            .dlog(["schema", "adopt"])
+            .run()
+            .expect_code(11)
+            .to_string()
+            .contains("still runs")
+            .then_some(())
     });
     drop(member);
     cluster.finish();

@@ -28,18 +28,21 @@ fn a_schema_has_one_id_in_every_spelling_and_subject() {
     api.refuses("GET /schemas/ids/1", NONE, 40403, "no schema");
     assert!(!run(&cluster, "topic list").text().contains("_schemas"), "a read creates nothing");
 
-    let of_dotnet = with(with(json!({"schema": "\"int\""}), "metadata", json!(null)), "ruleSet", json!({}));
+    let of_dotnet =
+        with(with(json!({"schema": "\"int\""}), "metadata", json!(null)), "ruleSet", json!({}));
     let first = api.send("POST /subjects/a%2Fb/versions?normalize=False&new=1", &of_dotnet);
     let guid = "ef524ea1-b91e-7317-3d93-8ade36c1db32";
-    let wanted =
-        json!({"subject": "a/b", "version": 1, "id": 1, "guid": guid, "schemaType": "AVRO", "schema": "\"int\""});
+    let wanted = json!({"subject": "a/b", "version": 1, "id": 1, "guid": guid, "schemaType": "AVRO", "schema": "\"int\""});
     assert_eq!(first, wanted);
     let respelled = json!({"schema": "// a licence\n{\"type\": \"int\"}", "id": -1, "version": 0});
     assert_eq!(api.send("POST /subjects/a%2Fb", &respelled), wanted);
     assert_eq!(api.send("POST /subjects/other/versions", &respelled)["schema"], "\"int\"");
     assert_eq!(api.call(&format!("GET /schemas/guids/{guid}"))["id"], 1);
     assert_eq!(api.call("GET /schemas/ids/1/subjects?limit=-1"), json!(["a/b", "other"]));
-    assert_eq!(api.call("GET /schemas/ids/1/versions?offset=1"), json!([{"subject": "other", "version": 1}]));
+    assert_eq!(
+        api.call("GET /schemas/ids/1/versions?offset=1"),
+        json!([{"subject": "other", "version": 1}])
+    );
     assert_eq!(api.call("GET /subjects/other/versions/-1/schema"), "int");
 
     api.register("part.proto", &proto("message Part { int32 a = 1; }"));
@@ -48,25 +51,35 @@ fn a_schema_has_one_id_in_every_spelling_and_subject() {
     let id = api.register("whole", &with(proto(text), "references", references.clone()));
     let descriptor = api.call(&format!("GET /schemas/ids/{id}?format=serialized"));
     assert_eq!(descriptor["references"][0]["version"], 1);
-    let descriptor = json!({"schemaType": "PROTOBUF", "schema": descriptor["schema"], "references": references});
+    let descriptor =
+        json!({"schemaType": "PROTOBUF", "schema": descriptor["schema"], "references": references});
     api.refuses("POST /subjects/whole", &descriptor, 40403, "doesn't have this schema");
     assert_eq!(api.send("POST /subjects/whole?normalize=true", &descriptor)["id"], id);
     assert_eq!(api.send("POST /subjects/whole/versions?normalize=True", &descriptor)["id"], id);
     // Its records name the message N by another index.
     let printed = api.send("POST /subjects/whole/versions", &descriptor);
-    assert!(printed["id"] == id + 1 && printed["schema"].as_str().is_some_and(|it| it.contains("message MEntry")));
+    assert!(
+        printed["id"] == id + 1
+            && printed["schema"].as_str().is_some_and(|it| it.contains("message MEntry"))
+    );
     assert_eq!(api.call("GET /subjects/part.proto/versions/1/referencedby"), json!([id, id + 1]));
     let newest = api.call("GET /schemas?subjectPrefix=wh&latestOnly=True");
     assert_eq!(newest, json!([printed]));
 
     // Kafka Connect leaves out the import of its options.
-    let id = api.register("c", &proto(r#"message C { int32 a = 1 [(confluent.field_meta) = { doc: "d" }]; }"#));
+    let id = api.register(
+        "c",
+        &proto(r#"message C { int32 a = 1 [(confluent.field_meta) = { doc: "d" }]; }"#),
+    );
     let descriptor = api.call(&format!("GET /schemas/ids/{id}?format=serialized"))["schema"].take();
     assert_eq!(api.send("POST /subjects/c", &with(proto(""), "schema", descriptor))["id"], id);
     let boolean = json!({"schema": r#"{"type":"boolean"}"#});
     let guid = api.send("POST /subjects/of-avro/versions", &boolean)["guid"].take();
     let id = api.register("of-json", &with(boolean, "schemaType", json!("JSON")));
-    assert_eq!(api.call(&format!("GET /schemas/guids/{}?subject=of-json", guid.as_str().unwrap()))["id"], id);
+    assert_eq!(
+        api.call(&format!("GET /schemas/guids/{}?subject=of-json", guid.as_str().unwrap()))["id"],
+        id
+    );
     run(&cluster, "topic compact _schemas");
     cluster.dlog("topic delete _schemas --yes".split(' ')).run().expect_code(11);
     cluster.finish();
@@ -96,23 +109,46 @@ fn each_level_compares_its_versions_in_its_directions() {
         ("FULL_TRANSITIVE", [0, 0, 0, 0, 0]),
     ] {
         run(&cluster, &format!("schema config s --compatibility {level}"));
-        let check =
-            |fields| api.send("POST /compatibility/subjects/s/versions", &avro("R", fields))["is_compatible"] == true;
+        let check = |fields| {
+            api.send("POST /compatibility/subjects/s/versions", &avro("R", fields))["is_compatible"]
+                == true
+        };
         assert_eq!(candidates.map(check).map(i32::from), verdicts, "{level}");
     }
-    let add =
-        |flags: &str| cluster.dlog(format!("schema add s -{flags}").split(' ')).stdin(record("R", &["b", "c"])).run();
-    add("").expect_code(1).expect_says(&["FULL_TRANSITIVE", "version 2 of subject s", "/c", "default"]);
-    assert_eq!(run(&cluster, "schema config s --reset").text(), "compatibility: BACKWARD\nmode: READWRITE\n");
+    let add = |flags: &str| {
+        cluster
+            .dlog(format!("schema add s -{flags}").split(' '))
+            .stdin(record("R", &["b", "c"]))
+            .run()
+    };
+    add("").expect_code(1).expect_says(&[
+        "FULL_TRANSITIVE",
+        "version 2 of subject s",
+        "/c",
+        "default",
+    ]);
+    assert_eq!(
+        run(&cluster, "schema config s --reset").text(),
+        "compatibility: BACKWARD\nmode: READWRITE\n"
+    );
     api.refuses("GET /config/s", NONE, 40408, "of its own");
     api.refuses("POST /subjects/s/versions", &avro("R", &["b", "c"]), 40901, "/c");
-    let verbose = api.send("POST /compatibility/subjects/s/versions/1?verbose=true", &avro("R", &["b"]));
-    assert!(verbose["messages"][0].as_str().is_some_and(|text| text.contains("version 1")), "{verbose}");
+    let verbose =
+        api.send("POST /compatibility/subjects/s/versions/1?verbose=true", &avro("R", &["b"]));
+    assert!(
+        verbose["messages"][0].as_str().is_some_and(|text| text.contains("version 1")),
+        "{verbose}"
+    );
 
     let url = format!(" --schema-registry http://{}", cluster.servers());
     for door in ["", &url] {
-        add(&format!(" --dry-run{door}")).expect_code(1).expect_says(&["version 2 of subject s", "/c"]);
-        let fits = cluster.dlog(format!("schema add s - --dry-run{door}").split(' ')).stdin(record("R", &["b"])).ok();
+        add(&format!(" --dry-run{door}"))
+            .expect_code(1)
+            .expect_says(&["version 2 of subject s", "/c"]);
+        let fits = cluster
+            .dlog(format!("schema add s - --dry-run{door}").split(' '))
+            .stdin(record("R", &["b"]))
+            .ok();
         assert!(fits.text().starts_with("would add"), "{fits}");
     }
     add(&url).expect_code(1).expect_says(&["refuses it", "/c"]);
@@ -121,7 +157,12 @@ fn each_level_compares_its_versions_in_its_directions() {
 
     let object = |properties| json!({"schemaType": "JSON", "schema": json!({"properties": properties}).to_string()});
     api.register("open", &object(json!({})));
-    api.refuses("POST /subjects/open/versions", &object(json!({"a": {"type": "string"}})), 40901, "/a");
+    api.refuses(
+        "POST /subjects/open/versions",
+        &object(json!({"a": {"type": "string"}})),
+        40901,
+        "/a",
+    );
     api.send("PUT /config", &json!({"compatibilityPolicy": "LENIENT"}));
     api.register("open", &object(json!({"a": {"type": "string"}})));
     cluster.finish();
@@ -155,7 +196,11 @@ fn no_deletion_frees_an_id_or_a_reference() {
     api.refuses("POST /subjects/third/versions", &whole, 42201, "deleted");
     api.refuses("DELETE /subjects/part?permanent=true", NONE, 42206, "permanently first");
     assert_eq!(idle.call("GET /subjects/whole/versions?deleted=true"), json!([1, 2]));
-    cluster.dlog("schema delete whole --permanent".split(' ')).run().expect_code(2).expect_says(&["--yes"]);
+    cluster
+        .dlog("schema delete whole --permanent".split(' '))
+        .run()
+        .expect_code(2)
+        .expect_says(&["--yes"]);
     run(&cluster, "schema delete whole --permanent --yes");
     compact(&cluster);
     // This node has seen none of the tombstones.
@@ -175,14 +220,23 @@ fn an_import_keeps_its_ids_and_takes_none_that_is_in_use() {
     let turn = Turn::take("registry-import");
     let cluster = Cluster::start(&turn, 1);
     let mut api = Api::of(&cluster.nodes[0]);
-    let placed = |name, id: u32, version: u32| with(with(avro(name, &[]), "id", id.into()), "version", version.into());
+    let placed = |name, id: u32, version: u32| {
+        with(with(avro(name, &[]), "id", id.into()), "version", version.into())
+    };
     api.refuses("POST /subjects/s/versions", &placed("A", 7, 1), 42205, "IMPORT");
     run(&cluster, "schema config --mode readonly");
-    api.refuses("POST /subjects/s/versions", &avro("A", &[]), 42205, "dlog schema config --mode READWRITE");
+    api.refuses(
+        "POST /subjects/s/versions",
+        &avro("A", &[]),
+        42205,
+        "dlog schema config --mode READWRITE",
+    );
     assert_eq!(api.call("DELETE /mode"), json!({"mode": "READONLY"}));
     api.send("PUT /mode", &json!({"mode": "IMPORT"}));
     // The floor had the id 1.
-    for (subject, body) in [("s", placed("A", 1, 3)), ("s", placed("B", 700, 5)), ("t", placed("A", 1, 1))] {
+    for (subject, body) in
+        [("s", placed("A", 1, 3)), ("s", placed("B", 700, 5)), ("t", placed("A", 1, 1))]
+    {
         assert_eq!(
             [api.register(subject, &body), api.register(subject, &body)],
             [body["id"].clone(), body["id"].clone()]
@@ -195,12 +249,21 @@ fn an_import_keeps_its_ids_and_takes_none_that_is_in_use() {
     api.refuses("POST /subjects/gone/versions", &foreign, 42205, "another GUID");
     api.register("gone", &with(placed("C", 9, 1), "deleted", json!(true)));
     api.refuses("POST /subjects/gone/versions", &placed("D", 10, 1), 42205, "permanently");
-    assert_eq!([api.call("GET /subjects"), api.call("GET /schemas/ids/9")["id"].take()], [json!(["s", "t"]), json!(9)]);
+    assert_eq!(
+        [api.call("GET /subjects"), api.call("GET /schemas/ids/9")["id"].take()],
+        [json!(["s", "t"]), json!(9)]
+    );
     api.send("PUT /mode", &json!({"mode": "READWRITE"}));
     api.refuses("PUT /mode/s", &json!({"mode": "IMPORT"}), 42205, "force");
     api.refuses("GET /mode/s", NONE, 40409, "of its own");
-    let next = api.send("POST /subjects/s/versions", &with(avro("B", &[]), "schema", record("x.B", &[]).into()));
-    assert!(next["id"].as_u64() > Some(100_700) && next["version"] == 6, "the old registry may have given 701: {next}");
+    let next = api.send(
+        "POST /subjects/s/versions",
+        &with(avro("B", &[]), "schema", record("x.B", &[]).into()),
+    );
+    assert!(
+        next["id"].as_u64() > Some(100_700) && next["version"] == 6,
+        "the old registry may have given 701: {next}"
+    );
     cluster.finish();
 }
 
@@ -223,14 +286,34 @@ fn bad_input_gets_its_error_and_changes_nothing() {
         (register, with(good.clone(), "schemaType", json!("XML")), 42201, "XML"),
         (register, with(good.clone(), "references", reference(1)), 42201, "subject none"),
         (register, with(good.clone(), "references", reference(0)), 42201, "valid version"),
-        (register, with(good.clone(), "metadata", json!({"properties": {"a": "b"}})), 42205, "metadata"),
-        (register, with(good.clone(), "ruleSet", json!({"domainRules": [{"name": "a"}]})), 42205, "rules"),
+        (
+            register,
+            with(good.clone(), "metadata", json!({"properties": {"a": "b"}})),
+            42205,
+            "metadata",
+        ),
+        (
+            register,
+            with(good.clone(), "ruleSet", json!({"domainRules": [{"name": "a"}]})),
+            42205,
+            "rules",
+        ),
         (register, with(good.clone(), "schemaTagsToAdd", json!([{}])), 42205, "tags"),
-        (register, proto("import 'x.proto'; message M { X x = 1; }"), 42201, "none of its references"),
+        (
+            register,
+            proto("import 'x.proto'; message M { X x = 1; }"),
+            42201,
+            "none of its references",
+        ),
         (register, proto(&format!("option (a) = {};", "{b:".repeat(100_000))), 42201, "levels"),
         (register, with(proto(""), "schema", json!("edition = '2023';")), 42201, "editions"),
         (register, proto("message M {}"), 40901, "protobuf"),
-        (register, json!({"schemaType": "JSON", "schema": r#"{"$ref":"http://localhost:1/a"}"#}), 42201, ""),
+        (
+            register,
+            json!({"schemaType": "JSON", "schema": r#"{"$ref":"http://localhost:1/a"}"#}),
+            42201,
+            "",
+        ),
         ("POST /subjects/:.eu:s/versions", good.clone(), 42205, "contexts"),
         ("POST /contexts/.eu/subjects/s/versions", good.clone(), 42205, "contexts"),
         ("POST /subjects/_dlog.ids/versions", good.clone(), 42208, "reserved"),
@@ -248,7 +331,12 @@ fn bad_input_gets_its_error_and_changes_nothing() {
         ("PUT /config", json!({"compatibility": "SIDEWAYS"}), 42203, "BACKWARD"),
         ("PUT /config", json!({}), 42203, "nothing"),
         ("PUT /config/s", json!({"alias": "t"}), 42205, "aliases"),
-        ("PUT /config/s", json!({"compatibility": "FULL", "compatibilityGroup": "a"}), 42205, "groups"),
+        (
+            "PUT /config/s",
+            json!({"compatibility": "FULL", "compatibilityGroup": "a"}),
+            42205,
+            "groups",
+        ),
         ("PUT /mode", json!({"mode": "OFF"}), 42204, "READONLY"),
         ("DELETE /config/s", json!(null), 40401, "of its own"),
         ("PUT /subjects", json!(null), 405, "PUT"),
@@ -272,14 +360,24 @@ fn reading_and_changing_need_their_grants_on_the_topic() {
     let user = |name: &str, grants: &str| {
         let file = turn.dir().join(name);
         cluster.dlog(format!("user create {name} {grants} --save").split(' ')).args([&file]).ok();
-        Api(Http::with_login(&cluster.nodes[0], Some(&dlog_client::Login::read(file).expect("a login"))))
+        Api(Http::with_login(
+            &cluster.nodes[0],
+            Some(&dlog_client::Login::read(file).expect("a login")),
+        ))
     };
     let mut writer = user("writer", "--read _schemas --write _schemas");
-    let (mut reader, mut blind) = (user("reader", "--read _schemas"), user("blind", "--write _schemas"));
+    let (mut reader, mut blind) =
+        (user("reader", "--read _schemas"), user("blind", "--write _schemas"));
     writer.refuses("POST /subjects/s/versions", &avro("R", &[]), 40301, "dlog schema adopt");
     run(&cluster, "schema adopt");
-    assert_eq!([writer.register("s", &avro("R", &["a"])), reader.register("s", &avro("R", &["a"]))], [1, 1]);
-    assert_eq!(reader.send("POST /compatibility/subjects/s/versions", &avro("R", &[]))["is_compatible"], true);
+    assert_eq!(
+        [writer.register("s", &avro("R", &["a"])), reader.register("s", &avro("R", &["a"]))],
+        [1, 1]
+    );
+    assert_eq!(
+        reader.send("POST /compatibility/subjects/s/versions", &avro("R", &[]))["is_compatible"],
+        true
+    );
     for (request, body) in [
         ("POST /subjects/s/versions", avro("R", &[])),
         ("PUT /config", json!({"compatibility": "NONE"})),
@@ -291,7 +389,10 @@ fn reading_and_changing_need_their_grants_on_the_topic() {
     }
     blind.refuses("GET /schemas/ids/1", NONE, 40301, "_schemas");
     Api::of(&cluster.nodes[0]).refuses("GET /schemas/types", NONE, 40101, "https://");
-    cluster.dlog("schema config s --compatibility FULL --login".split(' ')).args([turn.dir().join("writer")]).ok();
+    cluster
+        .dlog("schema config s --compatibility FULL --login".split(' '))
+        .args([turn.dir().join("writer")])
+        .ok();
     assert_eq!(reader.call("GET /config/s"), json!({"compatibilityLevel": "FULL"}));
     run(&cluster, "user revoke reader --read _schemas");
     reader.refuses("GET /schemas/ids/1", NONE, 40301, "_schemas");
@@ -304,22 +405,33 @@ fn a_stored_text_that_clients_cannot_parse_stands_only_for_itself() {
     let cluster = Cluster::start(&turn, 1);
     let mut api = Api::of(&cluster.nodes[0]);
     let with_types = |name: &str, types: [Value; 2]| {
-        let fields = Vec::from_iter(["a", "b"].iter().zip(types).map(|(name, it)| json!({"name": name, "type": it})));
+        let fields = Vec::from_iter(
+            ["a", "b"].iter().zip(types).map(|(name, it)| json!({"name": name, "type": it})),
+        );
         json!({"schema": json!({"type": "record", "name": name, "fields": fields}).to_string()})
     };
-    let (symbols, optional) = (json!({"type": "enum", "name": "E", "symbols": ["A"]}), json!(["null", "string"]));
-    let [draft, correct] = [json!({"type": optional}), optional].map(|it| with_types("U", [json!("int"), it]));
-    let [repeated, standard] = [symbols.clone(), json!("E")].map(|it| with_types("R", [symbols.clone(), it]));
+    let (symbols, optional) =
+        (json!({"type": "enum", "name": "E", "symbols": ["A"]}), json!(["null", "string"]));
+    let [draft, correct] =
+        [json!({"type": optional}), optional].map(|it| with_types("U", [json!("int"), it]));
+    let [repeated, standard] =
+        [symbols.clone(), json!("E")].map(|it| with_types("R", [symbols.clone(), it]));
 
     // An import takes both as they are, as version 0.7 did.
     api.send("PUT /mode", &json!({"mode": "IMPORT"}));
     for (subject, body, id) in [("draft", &draft, 1), ("repeated", &repeated, 2)] {
-        let imported = api.send(&format!("POST /subjects/{subject}/versions"), &with(body.clone(), "id", json!(id)));
+        let imported = api.send(
+            &format!("POST /subjects/{subject}/versions"),
+            &with(body.clone(), "id", json!(id)),
+        );
         assert_eq!(imported["schema"], body["schema"]);
     }
     api.send("PUT /mode", &json!({"mode": "READWRITE"}));
     assert_eq!([api.register("draft", &draft), api.register("repeated", &repeated)], [1, 2]);
-    assert_eq!(api.send("POST /compatibility/subjects/draft/versions", &draft)["is_compatible"], true);
+    assert_eq!(
+        api.send("POST /compatibility/subjects/draft/versions", &draft)["is_compatible"],
+        true
+    );
     api.refuses("POST /subjects/other/versions", &draft, 42201, "validateNewSchemas");
     let checked = api.send("POST /compatibility/subjects/other/versions?verbose=true", &draft);
     assert!(checked["is_compatible"] == false && checked["messages"][0].is_string(), "{checked}");
@@ -331,7 +443,11 @@ fn a_stored_text_that_clients_cannot_parse_stands_only_for_itself() {
         ("c", &standard, &standard),
     ] {
         let id = api.register(subject, sent);
-        assert_eq!(api.call(&format!("GET /schemas/ids/{id}"))["schema"], stored["schema"], "{subject}");
+        assert_eq!(
+            api.call(&format!("GET /schemas/ids/{id}"))["schema"],
+            stored["schema"],
+            "{subject}"
+        );
         assert_eq!(api.send(&format!("POST /subjects/{subject}"), sent)["id"], id, "{subject}");
     }
     api.send("PUT /config/lenient", &json!({"validateNewSchemas": false}));
@@ -344,9 +460,15 @@ fn requests_mean_what_they_mean_to_confluent_and_each_change_is_audited() {
     let turn = Turn::take("registry-audit");
     let cluster = Cluster::start_closed(turn.dir(), 1, &[]);
     let login = turn.dir().join("writer");
-    cluster.dlog("user create writer --read _schemas --write _schemas --save".split(' ')).args([&login]).ok();
+    cluster
+        .dlog("user create writer --read _schemas --write _schemas --save".split(' '))
+        .args([&login])
+        .ok();
     run(&cluster, "schema adopt");
-    let mut api = Api(Http::with_login(&cluster.nodes[0], Some(&dlog_client::Login::read(login).expect("a login"))));
+    let mut api = Api(Http::with_login(
+        &cluster.nodes[0],
+        Some(&dlog_client::Login::read(login).expect("a login")),
+    ));
     for both in [
         json!({"compatibility": "FULL", "compatibilityLevel": "NONE"}),
         json!({"compatibilityLevel": "NONE", "compatibility": "FULL"}),
@@ -368,7 +490,11 @@ fn requests_mean_what_they_mean_to_confluent_and_each_change_is_audited() {
     api.send("PUT /mode/s", &json!({"mode": "READONLY"}));
 
     let audit = run(&cluster, "audit -o json").json();
-    let entries = audit["changes"].as_array().expect("a list").iter().filter_map(|entry| entry["what"].as_str());
+    let entries = audit["changes"]
+        .as_array()
+        .expect("a list")
+        .iter()
+        .filter_map(|entry| entry["what"].as_str());
     let wanted = [
         r#"set the config of subject s to {"subject":"s","compatibilityLevel":"FULL"}"#,
         "reset the config of subject s",
@@ -380,14 +506,18 @@ fn requests_mean_what_they_mean_to_confluent_and_each_change_is_audited() {
         "permanently delete version 2 of subject s",
         "set the mode of subject s to READONLY",
     ];
-    assert_eq!(Vec::from_iter(entries.skip_while(|what| !what.starts_with("set the config"))), wanted);
+    assert_eq!(
+        Vec::from_iter(entries.skip_while(|what| !what.starts_with("set the config"))),
+        wanted
+    );
     cluster.finish();
 }
 
 #[test]
 fn a_restore_refuses_records_whose_ids_mean_other_schemas() {
     let turn = Turn::take("registry-collision");
-    let [source, target] = ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
+    let [source, target] =
+        ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
     Api::of(&source.nodes[0]).register("orders-value", &avro("Order", &["total"]));
     Api::of(&target.nodes[0]).register("pings-value", &avro("Ping", &["latency_ms"]));
     run(&source, "topic create orders plain");
@@ -396,7 +526,8 @@ fn a_restore_refuses_records_whose_ids_mean_other_schemas() {
     let backup = turn.dir().join("backup").display().to_string();
     run(&source, &format!("cluster backup {backup}"));
 
-    let restore = |flags: &str| target.dlog(format!("cluster restore {backup}{flags}").split(' ')).run();
+    let restore =
+        |flags: &str| target.dlog(format!("cluster restore {backup}{flags}").split(' ')).run();
     restore(" --topic plain").expect_code(0);
     restore(" --topic orders --as raw --ignore-schemas").expect_code(0);
     restore(" --topic orders").expect_code(11).expect_says(&["orders", "other schemas"]);
@@ -419,21 +550,30 @@ fn the_parser_has_a_share_of_the_budget_and_ends_before_the_node() {
         round += 1;
         api.register(&format!("s{round}"), &proto(&format!("message M{round} {{ int32 a = 1; }}")));
         let child = child_of(cluster.nodes[0].process().pid())?;
-        fs::read_to_string(child.join("limits")).ok().zip(fs::read_to_string(child.join("oom_score_adj")).ok())
+        fs::read_to_string(child.join("limits"))
+            .ok()
+            .zip(fs::read_to_string(child.join("oom_score_adj")).ok())
     });
-    assert!(limits.lines().any(|line| line.starts_with("Max data size") && line.contains(" 67108864 ")), "{limits}");
+    assert!(
+        limits.lines().any(|line| line.starts_with("Max data size") && line.contains(" 67108864 ")),
+        "{limits}"
+    );
     assert_eq!(score.trim(), "1000");
 
     // The first is above the size of the validator's regex, and the second takes it long.
     for (most, count) in [(255, 1), (100, 20)] {
         let name = json!({"type": "string", "pattern": format!("^[\\p{{L}} ]{{1,{most}}}$")});
-        let properties = Value::from_iter((0..count).map(|number| (format!("p{number}"), name.clone())));
+        let properties =
+            Value::from_iter((0..count).map(|number| (format!("p{number}"), name.clone())));
         let schema = json!({"type": "object", "properties": properties}).to_string();
         api.register(&format!("names{most}"), &json!({"schemaType": "JSON", "schema": schema}));
     }
 
     let mut http = Http::to(&cluster.nodes[0]);
-    assert_eq!(http.ask("GET /", "Accept: application/vnd.schemaregistry.v1+json\r\n", "").json(200), json!({}));
+    assert_eq!(
+        http.ask("GET /", "Accept: application/vnd.schemaregistry.v1+json\r\n", "").json(200),
+        json!({})
+    );
     let page = http.ask("GET /", "Accept: text/html, application/json\r\n", "");
     assert_eq!(page.header("content-type"), Some("text/html; charset=utf-8"));
     cluster.finish();
@@ -442,7 +582,8 @@ fn the_parser_has_a_share_of_the_budget_and_ends_before_the_node() {
 /// The folder in `/proc` of a child of this process.
 fn child_of(parent: u32) -> Option<PathBuf> {
     let is_child = |dir: &PathBuf| {
-        fs::read_to_string(dir.join("status")).is_ok_and(|status| status.contains(&format!("\nPPid:\t{parent}\n")))
+        fs::read_to_string(dir.join("status"))
+            .is_ok_and(|status| status.contains(&format!("\nPPid:\t{parent}\n")))
     };
     fs::read_dir("/proc").ok()?.flatten().map(|entry| entry.path()).find(is_child)
 }

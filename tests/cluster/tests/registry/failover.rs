@@ -17,7 +17,10 @@ const KILLS: usize = 4;
 fn try_register(address: &str, subject: &str, body: &str) -> Option<Value> {
     let mut socket = TcpStream::connect(address).ok()?;
     socket.set_read_timeout(Some(wait::LONG)).ok()?;
-    let request = format!("POST /subjects/{subject}/versions HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    let request = format!(
+        "POST /subjects/{subject}/versions HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
     socket.write_all(request.as_bytes()).ok()?;
     let mut answer = String::new();
     socket.read_to_string(&mut answer).ok()?;
@@ -34,7 +37,9 @@ fn register_share(client: usize, addresses: &[String], done: &AtomicUsize) -> Ve
         let subject = format!("s{number}-{}", client % 2 * (number / 4 % 2));
         let mut nodes = addresses.iter().cycle().skip(client + number);
         let body = json!({"schema": text}).to_string();
-        let answer = wait::until("a node registers it", wait::LONG, || try_register(nodes.next()?, &subject, &body));
+        let answer = wait::until("a node registers it", wait::LONG, || {
+            try_register(nodes.next()?, &subject, &body)
+        });
         assert_eq!(answer["version"], 1, "{answer}");
         done.fetch_add(1, Ordering::Relaxed);
         (number, answer["id"].as_u64().expect("an id"))
@@ -46,11 +51,13 @@ fn register_share(client: usize, addresses: &[String], done: &AtomicUsize) -> Ve
 fn equal_schemas_get_one_id_and_others_never_share_it_while_leaders_are_killed() {
     let turn = Turn::double("registry-race");
     let mut cluster = Cluster::start(&turn, 3);
-    let addresses = Vec::from_iter(cluster.nodes.iter().map(|node| node.options().client_address()));
+    let addresses =
+        Vec::from_iter(cluster.nodes.iter().map(|node| node.options().client_address()));
     let (addresses, done) = (&addresses, &AtomicUsize::new(0));
     let answers = std::thread::scope(|scope| {
-        let clients =
-            Vec::from_iter((0..CLIENTS).map(|client| scope.spawn(move || register_share(client, addresses, done))));
+        let clients = Vec::from_iter(
+            (0..CLIENTS).map(|client| scope.spawn(move || register_share(client, addresses, done))),
+        );
         for kill in 1..=KILLS {
             let is_due = || done.load(Ordering::Relaxed) >= kill * 2 * SCHEMAS / (KILLS + 1);
             wait::until("clients advance", 10 * wait::LONG, || {
@@ -69,8 +76,10 @@ fn equal_schemas_get_one_id_and_others_never_share_it_while_leaders_are_killed()
         let all = Api::of(node).call("GET /schemas");
         assert_eq!(all.as_array().map(Vec::len), Some(SCHEMAS * 3 / 2));
         for version in all.as_array().into_iter().flatten() {
-            let schema: Value = serde_json::from_str(version["schema"].as_str().expect("text")).expect("JSON");
-            let number: usize = schema["name"].as_str().and_then(|name| name[1..].parse().ok()).expect("a number");
+            let schema: Value =
+                serde_json::from_str(version["schema"].as_str().expect("text")).expect("JSON");
+            let number: usize =
+                schema["name"].as_str().and_then(|name| name[1..].parse().ok()).expect("a number");
             assert_eq!(version["id"], by_number[&number]);
         }
     }
@@ -109,6 +118,10 @@ fn a_known_id_needs_no_other_node_for_a_second() {
     });
     api.call("GET /subjects");
     assert_eq!(Api::of(&cluster.nodes[1]).register("b", &avro("B", &[])), 2);
-    assert_eq!(api.call("GET /schemas/ids/2")["schema"], record("B", &[]), "a new id is found at once");
+    assert_eq!(
+        api.call("GET /schemas/ids/2")["schema"],
+        record("B", &[]),
+        "a new id is found at once"
+    );
     cluster.finish();
 }

@@ -170,8 +170,11 @@ pub fn observe_stopped(interface: &mut Interface, cluster: &mut Cluster, dir: &P
     let data = cluster.data_dir(0);
     let files = files_below(data);
     let largest = |extension: &str| {
-        let of_kind = files.iter().filter(|file| file.extension().is_some_and(|it| it == extension));
-        of_kind.max_by_key(|file| file.metadata().expect("it is there").len()).expect("there is one")
+        let of_kind =
+            files.iter().filter(|file| file.extension().is_some_and(|it| it == extension));
+        of_kind
+            .max_by_key(|file| file.metadata().expect("it is there").len())
+            .expect("there is one")
     };
     let segment = largest("segment");
     let recover_tier = format!("tier recover {}", Folder::new(dir).url());

@@ -52,7 +52,12 @@ pub fn observe(interface: &mut Interface, cluster: &Cluster, dir: &Path) {
     let document = http.ask("GET /v1/openapi.json", "", "").json(200);
     for (path, operations) in document["paths"].as_object().expect("an object") {
         for (method, operation) in operations.as_object().expect("an object") {
-            observe_operation(interface, &document, &format!("{} {path}", method.to_uppercase()), operation);
+            observe_operation(
+                interface,
+                &document,
+                &format!("{} {path}", method.to_uppercase()),
+                operation,
+            );
         }
     }
     for request in REQUESTS {
@@ -67,7 +72,8 @@ pub fn observe(interface: &mut Interface, cluster: &Cluster, dir: &Path) {
 fn observe_operation(interface: &mut Interface, document: &Value, route: &str, operation: &Value) {
     interface.add(format!("route {route}"));
     for parameter in operation["parameters"].as_array().into_iter().flatten() {
-        interface.add(format!("parameter {route}: {}", parameter["name"].as_str().expect("a name")));
+        interface
+            .add(format!("parameter {route}: {}", parameter["name"].as_str().expect("a name")));
     }
     let mut bodies = vec![(format!("{route} request"), &operation["requestBody"])];
     for (status, response) in operation["responses"].as_object().expect("an object") {
@@ -94,7 +100,9 @@ fn observe_request(interface: &mut Interface, http: &mut Http, request: &str) {
     };
     let reply = http.ask(request, "Content-Type: application/json\r\n", &body);
     if reply.status != 200 {
-        return interface.failures.push(format!("{request}: {}", String::from_utf8_lossy(&reply.body)));
+        return interface
+            .failures
+            .push(format!("{request}: {}", String::from_utf8_lossy(&reply.body)));
     }
     interface.add(format!("route {request}"));
     for key in json::keys(&reply.json(200), "") {
@@ -103,12 +111,15 @@ fn observe_request(interface: &mut Interface, http: &mut Http, request: &str) {
 }
 
 fn observe_settings(interface: &mut Interface, kafka: &mut Kafka) {
-    for (kind, resource_type, name) in [("topic", 2, "events"), ("broker", 4, "1"), ("group", 32, "work")] {
+    for (kind, resource_type, name) in
+        [("topic", 2, "events"), ("broker", 4, "1"), ("group", 32, "work")]
+    {
         let resource = DescribeConfigsResource::default()
             .with_resource_type(resource_type)
             .with_resource_name(text(name))
             .with_configuration_keys(None);
-        let answer = kafka.ask(1, &DescribeConfigsRequest::default().with_resources(vec![resource]));
+        let answer =
+            kafka.ask(1, &DescribeConfigsRequest::default().with_resources(vec![resource]));
         for setting in &answer.results[0].configs {
             interface.add(format!("setting {kind}: {}", setting.name));
         }

@@ -129,13 +129,26 @@ impl Change {
     }
 
     /// Whether the user has made the change. It fails for any other refusal than a missing permission.
-    fn is_allowed(&self, secured: &Secured, door: Door, name: &str, (user, login): (&str, &Login)) -> bool {
+    fn is_allowed(
+        &self,
+        secured: &Secured,
+        door: Door,
+        name: &str,
+        (user, login): (&str, &Login),
+    ) -> bool {
         let node = &secured.cluster.nodes[0];
         match door {
             Door::Grpc => {
-                let line = format!("{} --login ./{user}.login --timeout 60s", self.command.replace("NAME", name));
+                let line = format!(
+                    "{} --login ./{user}.login --timeout 60s",
+                    self.command.replace("NAME", name)
+                );
                 let ran = secured.dlog(&line).run().expect_codes(&[0, 1]);
-                assert!(ran.code == Some(0) || ran.stderr.contains("permission_denied"), "{line}: {}", ran.stderr);
+                assert!(
+                    ran.code == Some(0) || ran.stderr.contains("permission_denied"),
+                    "{line}: {}",
+                    ran.stderr
+                );
                 ran.code == Some(0)
             }
             Door::Http(request, body) => {
@@ -147,9 +160,15 @@ impl Change {
             }
             Door::Kafka(ask) => {
                 let answer = ask(&mut Kafka::with_login(node, Some(login)), name);
-                let codes = answer.split("error_code: ").skip(1).filter_map(|rest| rest.split([',', ' ']).next());
+                let codes = answer
+                    .split("error_code: ")
+                    .skip(1)
+                    .filter_map(|rest| rest.split([',', ' ']).next());
                 let codes = Vec::from_iter(codes.filter(|code| *code != "0"));
-                assert!(codes.iter().all(|code| ["29", "30", "31"].contains(code)), "{user}: {answer}");
+                assert!(
+                    codes.iter().all(|code| ["29", "30", "31"].contains(code)),
+                    "{user}: {answer}"
+                );
                 codes.is_empty()
             }
         }
@@ -162,29 +181,43 @@ fn check(name: &str, changes: &[Change]) {
     secured.dlog("topic create x-jobs x-more x-failed --partitions 1").ok();
     let logins = USERS.map(|(user, rights)| secured.user(user, rights));
     let mut wanted = Vec::new();
-    for (number, (change, door)) in changes.iter().flat_map(|it| it.doors().map(move |door| (it, door))).enumerate() {
+    for (number, (change, door)) in
+        changes.iter().flat_map(|it| it.doors().map(move |door| (it, door))).enumerate()
+    {
         let name = format!("x{number}");
         for line in change.before {
             let (words, command) = line.split_at(line.find(" -- ").unwrap_or(line.len()));
-            secured.dlog(&format!("{} --timeout 60s{command}", words.replace("NAME", &name))).stdin("one\n").ok();
+            secured
+                .dlog(&format!("{} --timeout 60s{command}", words.replace("NAME", &name)))
+                .stdin("one\n")
+                .ok();
         }
         if change.before == DEAD {
-            let describe = || secured.dlog(&format!("queue describe {name} -o json --timeout 60s")).ok().json();
-            wait::until("it has its letter", wait::LONG, || (describe()["dead_waiting"] == 1).then_some(()));
+            let describe = || {
+                secured.dlog(&format!("queue describe {name} -o json --timeout 60s")).ok().json()
+            };
+            wait::until("it has its letter", wait::LONG, || {
+                (describe()["dead_waiting"] == 1).then_some(())
+            });
         }
-        let first = USERS.iter().position(|(user, _)| *user == change.user).expect("one of the users");
+        let first =
+            USERS.iter().position(|(user, _)| *user == change.user).expect("one of the users");
         for at in [first - 1, first] {
             let user = USERS[at].0;
             let is_allowed = change.is_allowed(&secured, door, &name, (user, &logins[at]));
             assert_eq!(is_allowed, at == first, "{user} by {door:?}: {}", change.command);
         }
-        wanted.extend(change.entry.map(|entry| format!("{}: {}", change.user, entry.replace("NAME", &name))));
+        wanted.extend(
+            change.entry.map(|entry| format!("{}: {}", change.user, entry.replace("NAME", &name))),
+        );
     }
     let audit = secured.dlog("audit -o json").ok().json();
     let entries = audit["changes"].as_array().expect("a list").iter();
     // The cluster makes its coordinators without a user.
     let entries = entries.filter(|entry| entry["user"] != "admin" && entry["user"] != "");
-    let entries = entries.filter_map(|entry| Some(format!("{}: {}", entry["user"].as_str()?, entry["what"].as_str()?)));
+    let entries = entries.filter_map(|entry| {
+        Some(format!("{}: {}", entry["user"].as_str()?, entry["what"].as_str()?))
+    });
     assert_eq!(Vec::from_iter(entries), wanted);
     secured.finish();
 }
@@ -208,14 +241,21 @@ fn a_worker_is_told_the_grant_that_lets_it_alter_its_queue_at_any_node() {
     secured.user("w", "--read jobs --group q");
     let alter = |node: usize| {
         let server = secured.cluster.nodes[node].options().client_address();
-        let line = format!("queue alter q --deliveries {} --server {server} --login ./w.login --timeout 60s", node + 2);
+        let line = format!(
+            "queue alter q --deliveries {} --server {server} --login ./w.login --timeout 60s",
+            node + 2
+        );
         secured.dlog(&line).run()
     };
-    (0..3).for_each(|node| drop(alter(node).expect_code(1).expect_says(&["dlog user grant w --group-admin q"])));
+    (0..3).for_each(|node| {
+        drop(alter(node).expect_code(1).expect_says(&["dlog user grant w --group-admin q"]))
+    });
     secured.dlog("user grant w --group-admin q").ok();
     (0..3).for_each(|node| drop(alter(node).expect_code(0)));
     let audit = secured.dlog("audit --user w").ok();
-    assert!((2..5).all(|limit| audit.text().contains(&format!("alter queue q share.delivery.count.limit={limit}"))));
+    assert!((2..5).all(|limit| {
+        audit.text().contains(&format!("alter queue q share.delivery.count.limit={limit}"))
+    }));
     secured.finish();
 }
 
@@ -234,11 +274,20 @@ fn settings_of_an_unused_name_bind_the_worker_that_creates_its_queue() {
         });
     }
     assert!(!secured.dlog("queue list --timeout 60s").ok().text().contains("xq"));
-    assert!(secured.dlog("audit").ok().text().contains("alter group xq errors.deadletterqueue.topic.name=x-failed"));
+    assert!(
+        secured
+            .dlog("audit")
+            .ok()
+            .text()
+            .contains("alter group xq errors.deadletterqueue.topic.name=x-failed")
+    );
 
-    let create = |flags: &str| secured.dlog(&format!("queue create xq --topic x-jobs --timeout 60s {flags}")).run();
-    let dead_letter =
-        || secured.dlog("queue describe xq -o json --timeout 60s").ok().json()["settings"]["dead_letter"].clone();
+    let create = |flags: &str| {
+        secured.dlog(&format!("queue create xq --topic x-jobs --timeout 60s {flags}")).run()
+    };
+    let dead_letter = || {
+        secured.dlog("queue describe xq -o json --timeout 60s").ok().json()["settings"]["dead_letter"].clone()
+    };
     create("--login ./w.login --dead-letter=").expect_code(1).expect_says(&["--group-admin xq"]);
     create("--login ./w.login").expect_code(1).expect_says(&["--write x-failed"]);
     create("--login ./owner.login").expect_code(0);

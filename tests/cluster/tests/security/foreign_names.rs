@@ -30,7 +30,8 @@ fn each_login_takes_such_names_also_after_a_restart() {
         signer.issuer,
         keys.display()
     );
-    let cluster = Cluster::start_closed(turn.dir(), 1, &Vec::from_iter(provider.split_whitespace()));
+    let cluster =
+        Cluster::start_closed(turn.dir(), 1, &Vec::from_iter(provider.split_whitespace()));
     let mut secured = Secured { cluster, dir: turn.dir().to_owned() };
     secured.dlog("topic create own other").ok();
     for name in NAMES {
@@ -38,7 +39,12 @@ fn each_login_takes_such_names_also_after_a_restart() {
         secured.dlog("user password").args([name]).stdin("secret\n").ok();
     }
     for bad in [" padded", "a*", "line\nbreak"] {
-        secured.dlog("user create --no-token").args([bad]).run().expect_code(1).expect_says(&["is no name for a user"]);
+        secured
+            .dlog("user create --no-token")
+            .args([bad])
+            .run()
+            .expect_code(1)
+            .expect_says(&["is no name for a user"]);
     }
     let users = UsersCa::generate();
     std::fs::write(secured.path("certs/n1/users-ca.crt"), &users.pem).expect("our own folder");
@@ -46,10 +52,13 @@ fn each_login_takes_such_names_also_after_a_restart() {
     secured.cluster.restart(0);
 
     for name in NAMES {
-        let jwt = signer.changed("", &json!({"aud": null, "client_id": AUDIENCE, "pod": {"account": name}}));
-        for (mechanism, user, secret) in
-            [("OAUTHBEARER", "", jwt.as_str()), ("SCRAM-SHA-256", name, "secret"), ("PLAIN", name, "secret")]
-        {
+        let jwt = signer
+            .changed("", &json!({"aud": null, "client_id": AUDIENCE, "pod": {"account": name}}));
+        for (mechanism, user, secret) in [
+            ("OAUTHBEARER", "", jwt.as_str()),
+            ("SCRAM-SHA-256", name, "secret"),
+            ("PLAIN", name, "secret"),
+        ] {
             let mut kafka = wait::until_ok(mechanism, wait::LONG, || {
                 let mut kafka = secured.kafka(0);
                 kafka.log_in(mechanism, user, secret).map(|_| kafka)
@@ -58,7 +67,9 @@ fn each_login_takes_such_names_also_after_a_restart() {
         }
     }
     let ca = secured.anonymous().ca().to_owned();
-    for (common_names, logs_in) in [(&["shop"][..], true), (&["Users", "AUTH0|64F1"], true), (&["auth0|64f1"], false)] {
+    for (common_names, logs_in) in
+        [(&["shop"][..], true), (&["Users", "AUTH0|64F1"], true), (&["auth0|64f1"], false)]
+    {
         let login = Login::parse(&login_file(&ca, &users.issue(common_names, &[]))).ok();
         assert_eq!(
             Kafka::with_login(&secured.cluster.nodes[0], login.as_ref()).topics().is_some(),

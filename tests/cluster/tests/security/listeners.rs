@@ -11,7 +11,12 @@ use kafka_protocol::ResponseError::{TopicAuthorizationFailed, UnsupportedSaslMec
 const PASSWORD: &str = "overheard";
 
 /// Restarts a node with further listeners of these names, and returns their addresses.
-fn restart_with<const N: usize>(secured: &mut Secured, node: usize, names: [&str; N], flags: &[&str]) -> [String; N] {
+fn restart_with<const N: usize>(
+    secured: &mut Secured,
+    node: usize,
+    names: [&str; N],
+    flags: &[&str],
+) -> [String; N] {
     let addresses = names.map(|_| format!("127.0.0.1:{}", ports::free()));
     assert_eq!(secured.cluster.nodes[node].terminate(), 0);
     let own = &mut secured.cluster.nodes[node].options_mut().flags;
@@ -38,7 +43,8 @@ fn an_anonymous_client_has_its_own_grants_only_by_kafkas_protocol() {
     ["t", "shared"].into_iter().for_each(|topic| secured.cluster.create_topic(topic, 1, &[]));
     let shop = secured.user("shop", "--read t");
     secured.dlog("user grant * --read shared").ok();
-    let [open, named] = restart_with(&mut secured, 0, ["INSIDE", "PLAINTEXT"], &["--anonymous-listener", "INSIDE"]);
+    let [open, named] =
+        restart_with(&mut secured, 0, ["INSIDE", "PLAINTEXT"], &["--anonymous-listener", "INSIDE"]);
     assert_eq!(plain(&open).topics(), None, "the user doesn't exist");
     assert!(health(&secured).contains("dlog user create ANONYMOUS --no-token"));
 
@@ -85,20 +91,32 @@ fn plain_without_tls_is_only_for_passwords_of_users_without_a_role() {
 
     let refusal = |user, secret| plain(&first).log_in("PLAIN", user, secret).expect_err("refused");
     assert!(refusal("watcher", PASSWORD).contains("has a role"));
-    assert_eq!(refusal("watcher", "guess"), refusal("nobody", "guess"), "a guess doesn't learn of the role");
+    assert_eq!(
+        refusal("watcher", "guess"),
+        refusal("nobody", "guess"),
+        "a guess doesn't learn of the role"
+    );
     assert!(refusal("shop", shop.token().expect("a token").reveal()).contains("dlog token revoke"));
     let unsupported = Err(format!("error {}", UnsupportedSaslMechanism.code()));
     assert_eq!(plain(&other).log_in("PLAIN", "shop", PASSWORD), unsupported);
     assert_eq!(plain(&first).topics(), None, "without a login");
-    Verb::new(&first, ["produce", "t"]).stdin("one").run().expect_says(&["requires authentication"]);
+    Verb::new(&first, ["produce", "t"])
+        .stdin("one")
+        .run()
+        .expect_says(&["requires authentication"]);
     assert_eq!(Http::over(Socket::connect(&first, None)).ask("GET /v1/topics", "", "").status, 401);
 
-    let mut open = [(&first, "PLAIN"), (&second, "PLAIN"), (&first, "SCRAM-SHA-256")].map(|(address, mechanism)| {
-        let mut kafka = plain(address);
-        assert_eq!(kafka.log_in(mechanism, "shop", PASSWORD), Ok(0));
-        assert_eq!((produce(&mut kafka), fetch(&mut kafka)), (0, TopicAuthorizationFailed.code()));
-        kafka
-    });
+    let mut open = [(&first, "PLAIN"), (&second, "PLAIN"), (&first, "SCRAM-SHA-256")].map(
+        |(address, mechanism)| {
+            let mut kafka = plain(address);
+            assert_eq!(kafka.log_in(mechanism, "shop", PASSWORD), Ok(0));
+            assert_eq!(
+                (produce(&mut kafka), fetch(&mut kafka)),
+                (0, TopicAuthorizationFailed.code())
+            );
+            kafka
+        },
+    );
     secured.dlog("user grant shop --role viewer").ok();
     assert_eq!(open.each_mut().map(|kafka| kafka.topics().is_some()), [false, false, true]);
     secured.finish();
@@ -112,7 +130,11 @@ fn health_names_a_node_that_lacks_the_flag_of_another() {
         wait::until_ok("health has compared the nodes", wait::LONG, || {
             let health = health(secured);
             let is_known = health.contains("listener 2 on n1") && !health.contains("node_down");
-            if is_known && health.contains("logins_differ") == differ { Ok(()) } else { Err(health) }
+            if is_known && health.contains("logins_differ") == differ {
+                Ok(())
+            } else {
+                Err(health)
+            }
         });
     };
     restart_with(&mut secured, 0, ["INSIDE"], &["--anonymous-listener", "INSIDE"]);

@@ -22,14 +22,21 @@ fn provider(keys: PathBuf) -> String {
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             let head = String::from_iter(
-                BufReader::new(&stream).lines().map_while(Result::ok).take_while(|it| !it.is_empty()),
+                BufReader::new(&stream)
+                    .lines()
+                    .map_while(Result::ok)
+                    .take_while(|it| !it.is_empty()),
             );
             let (status, body) = match (head.split(' ').nth(1), std::fs::read_to_string(&keys)) {
                 (Some("/realm/.well-known/openid-configuration"), _) => (200, discovery.clone()),
                 (Some("/realm/keys"), Ok(keys)) => (200, keys),
                 _ => (503, String::new()),
             };
-            let _ = write!(stream, "HTTP/1.1 {status} -\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+            let _ = write!(
+                stream,
+                "HTTP/1.1 {status} -\r\nContent-Length: {}\r\n\r\n{body}",
+                body.len()
+            );
         }
     });
     url
@@ -39,7 +46,11 @@ fn provider(keys: PathBuf) -> String {
 fn start(turn: &Turn) -> (Secured, Signer) {
     let signer = Signer::new(&provider(turn.dir().join("keys")), "first", ES256);
     std::fs::write(turn.dir().join("keys"), signer.jwks()).expect("our own folder");
-    let cluster = Cluster::start_closed(turn.dir(), 1, &["--oidc-issuer", &signer.issuer, "--oidc-audience", AUDIENCE]);
+    let cluster = Cluster::start_closed(
+        turn.dir(),
+        1,
+        &["--oidc-issuer", &signer.issuer, "--oidc-audience", AUDIENCE],
+    );
     let secured = Secured { cluster, dir: turn.dir().to_owned() };
     secured.tokenless_user("shop");
     wait_accepted(&secured, &signer);
@@ -47,7 +58,9 @@ fn start(turn: &Turn) -> (Secured, Signer) {
 }
 
 fn wait_accepted(secured: &Secured, signer: &Signer) {
-    wait::until_ok("the node has the key", wait::LONG, || secured.kafka(0).log_in(BEARER, "", &signer.jwt("shop")));
+    wait::until_ok("the node has the key", wait::LONG, || {
+        secured.kafka(0).log_in(BEARER, "", &signer.jwt("shop"))
+    });
 }
 
 /// The status and the body of the list of topics. The gateway hands the JWT on by gRPC.
@@ -62,12 +75,19 @@ fn only_a_valid_jwt_logs_in_by_each_protocol() {
     let turn = Turn::take("oidc-claims");
     let ((secured, signer), runtime) = (start(&turn), runtime());
     let options = ClientOptions::new([secured.cluster.servers()]).with_timeout(wait::LONG);
-    let client = runtime.block_on(Client::connect_with(options, secured.user("base", ""))).expect("logged in");
-    let by_grpc = |jwt: &str| runtime.block_on(async { client.as_bearer(jwt)?.admin().describe_topic("own").await });
+    let client = runtime
+        .block_on(Client::connect_with(options, secured.user("base", "")))
+        .expect("logged in");
+    let by_grpc = |jwt: &str| {
+        runtime.block_on(async { client.as_bearer(jwt)?.admin().describe_topic("own").await })
+    };
     let with = |changes| signer.changed("shop", &changes);
-    let valid =
-        [json!({}), json!({"aud": ["x", AUDIENCE], "nbf": now() + 50}), json!({"kid": null, "x": "x".repeat(8000)})]
-            .map(with);
+    let valid = [
+        json!({}),
+        json!({"aud": ["x", AUDIENCE], "nbf": now() + 50}),
+        json!({"kid": null, "x": "x".repeat(8000)}),
+    ]
+    .map(with);
     for jwt in &valid {
         let (mut kafka, (status, body)) = (secured.kafka(0), by_http(&secured, jwt));
         assert!((3_000_000..=3_600_000).contains(&kafka.log_in(BEARER, "", jwt).expect("valid")));
@@ -97,8 +117,12 @@ fn only_a_valid_jwt_logs_in_by_each_protocol() {
     for (jwt, why) in &invalid {
         let ((status, body), error) = (by_http(&secured, jwt), by_grpc(jwt).expect_err(why));
         assert_eq!((status, error.code()), (401, ErrorCode::Unauthenticated), "{why}");
-        let said = [secured.kafka(0).log_in(BEARER, "", jwt).expect_err(why), body, error.to_string()];
-        assert!(said.iter().all(|said| said.contains(why) && !said.contains("eyJ")), "{why}: {said:?}");
+        let said =
+            [secured.kafka(0).log_in(BEARER, "", jwt).expect_err(why), body, error.to_string()];
+        assert!(
+            said.iter().all(|said| said.contains(why) && !said.contains("eyJ")),
+            "{why}: {said:?}"
+        );
     }
     secured.assert_never_shown(&[signature(&valid[0]), valid[0][..30].to_owned()]);
     secured.finish();
@@ -117,10 +141,17 @@ fn connections_last_as_long_as_they_renew_and_keys_change_or_go_missing() {
     let briefly = || {
         wait::until_ok("a login in time", wait::LONG, || {
             let mut kafka = secured.kafka(0);
-            kafka.log_in(BEARER, "", &signer.changed("shop", &json!({"exp": now() + 3}))).map(|_| kafka)
+            kafka
+                .log_in(BEARER, "", &signer.changed("shop", &json!({"exp": now() + 3})))
+                .map(|_| kafka)
         })
     };
-    assert!(briefly().log_in(BEARER, "", &signer.jwt("second")).expect_err("another").contains("change its user"));
+    assert!(
+        briefly()
+            .log_in(BEARER, "", &signer.jwt("second"))
+            .expect_err("another")
+            .contains("change its user")
+    );
     let mut renewed = briefly();
     renewed.log_in(BEARER, "", &signer.jwt("shop")).expect("the same user");
     let mut late = briefly();
@@ -151,7 +182,9 @@ fn a_replaced_key_is_read_soon_and_withdrawn_ones_admit_nobody() {
     wait_accepted(&secured, &replaced);
     std::fs::write(secured.path("keys"), r#"{"keys": []}"#).expect("our own folder");
     let unknown = Signer::new(&signer.issuer, "unknown", ES256).jwt("shop");
-    wait::until("a fresh read lacks the key", wait::LONG, || (by_http(&secured, &unknown).0 == 401).then_some(()));
+    wait::until("a fresh read lacks the key", wait::LONG, || {
+        (by_http(&secured, &unknown).0 == 401).then_some(())
+    });
     assert_eq!(by_http(&secured, &replaced.jwt("shop")).0, 401);
     secured.finish();
 }
@@ -162,17 +195,25 @@ fn a_grpc_stream_ends_with_its_jwt() {
     let ((secured, signer), runtime) = (start(&turn), runtime());
     secured.dlog("produce own").stdin("first\n").ok();
     let options = ClientOptions::new([secured.cluster.servers()]).with_timeout(wait::LONG);
-    let client = runtime.block_on(Client::connect_with(options, secured.user("base", ""))).expect("logged in");
+    let client = runtime
+        .block_on(Client::connect_with(options, secured.user("base", "")))
+        .expect("logged in");
     let follow = async || {
         let client = client.as_bearer(&signer.changed("shop", &json!({"exp": now() + 3})))?;
-        let mut consumer = client.consumer(ConsumerOptions { follow: true, ..ConsumerOptions::new("own") }).await?;
+        let mut consumer = client
+            .consumer(ConsumerOptions { follow: true, ..ConsumerOptions::new("own") })
+            .await?;
         consumer.next().await.expect("it follows").map(|_| consumer)
     };
-    let mut consumer =
-        wait::until_ok("a record in time", wait::LONG, || runtime.block_on(follow()).map_err(|it| it.to_string()));
+    let mut consumer = wait::until_ok("a record in time", wait::LONG, || {
+        runtime.block_on(follow()).map_err(|it| it.to_string())
+    });
     let next = runtime.block_on(async { tokio::time::timeout(wait::LONG, consumer.next()).await });
     let error = next.expect("it ends").expect("an error").expect_err("no record");
-    assert!(error.code() == ErrorCode::Unauthenticated && error.to_string().contains("has expired"), "{error}");
+    assert!(
+        error.code() == ErrorCode::Unauthenticated && error.to_string().contains("has expired"),
+        "{error}"
+    );
     secured.finish();
 }
 
@@ -184,17 +225,25 @@ fn a_producer_and_a_consumer_outlive_their_jwts() {
     secured.dlog("user grant shop --write own").ok();
     let path = secured.path("base.login");
     let all = async {
-        let supply = move || std::future::ready(Ok::<_, String>(signer.changed("shop", &json!({"exp": now() + 5}))));
+        let supply = move || {
+            std::future::ready(Ok::<_, String>(signer.changed("shop", &json!({"exp": now() + 5}))))
+        };
         let client = Client::from_login(path).await?.with_tokens(supply).await?;
         let (producer, until) = (client.producer(Default::default())?, now() + 13);
-        let mut consumer = client.consumer(ConsumerOptions { follow: true, ..ConsumerOptions::new("own") }).await?;
+        let mut consumer = client
+            .consumer(ConsumerOptions { follow: true, ..ConsumerOptions::new("own") })
+            .await?;
         while now() < until {
             let written = producer.write("own", "again").await?;
             assert_eq!(consumer.next().await.expect("it follows")?.offset, written.offset);
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         }
-        let refused = client.with_tokens(async || Err("the provider is down")).await.expect_err("no token");
-        assert!(refused.code() == ErrorCode::Unauthenticated && refused.to_string().contains("is down"), "{refused}");
+        let refused =
+            client.with_tokens(async || Err("the provider is down")).await.expect_err("no token");
+        assert!(
+            refused.code() == ErrorCode::Unauthenticated && refused.to_string().contains("is down"),
+            "{refused}"
+        );
         Ok::<_, dlog_client::Error>(())
     };
     runtime.block_on(all).expect("no request fails");
@@ -207,8 +256,10 @@ fn unsafe_or_incomplete_settings_end_the_start() {
     super::new_ca(&turn.dir().join("certs"), 1);
     let mut plain = NodeOptions::new(turn.dir(), "n1");
     plain.initial_cluster = Some(format!("n1={}", plain.peer_address()));
-    let (secured, both) =
-        (with_certs(turn.dir(), plain.clone()), "--oidc-issuer https://127.0.0.1:1 --oidc-audience a");
+    let (secured, both) = (
+        with_certs(turn.dir(), plain.clone()),
+        "--oidc-issuer https://127.0.0.1:1 --oidc-audience a",
+    );
     for (node, flags, says) in [
         (&plain, both.to_owned(), "--certs"),
         (&secured, "--oidc-audience a".to_owned(), "--oidc-issuer"),

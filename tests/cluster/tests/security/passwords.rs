@@ -13,7 +13,9 @@ use kafka_protocol::ResponseError::{
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
-use kafka_protocol::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
+use kafka_protocol::messages::{
+    AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest,
+};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -32,21 +34,40 @@ fn logged_in(secured: &Secured, node: usize, mechanism: &str, password: &str) ->
 
 /// The salt and the iterations that a node names.
 fn challenge(secured: &Secured, node: usize, user: &str) -> (Vec<u8>, u32) {
-    let answer = secured.kafka(node).begin_sasl("SCRAM-SHA-256", format!("n,,n={user},r=x")).expect("a challenge");
-    let parts = Vec::from_iter(str::from_utf8(&answer.auth_bytes).expect("text").split(',').map(|part| &part[2..]));
+    let answer = secured
+        .kafka(node)
+        .begin_sasl("SCRAM-SHA-256", format!("n,,n={user},r=x"))
+        .expect("a challenge");
+    let parts = Vec::from_iter(
+        str::from_utf8(&answer.auth_bytes).expect("text").split(',').map(|part| &part[2..]),
+    );
     (BASE64_STANDARD.decode(parts[1]).expect("base64"), parts[2].parse().expect("a number"))
 }
 
 /// The password, and how the beginning of its hashes could be printed.
 fn secrets(secured: &Secured) -> Vec<String> {
     let ((salt, iterations), mechanism) = (challenge(secured, 0, USER), Mechanism::Sha256);
-    let stored =
-        Credential::of_salted(mechanism, iterations, &salt, &mechanism.salted(PASSWORD.as_bytes(), &salt, iterations));
+    let stored = Credential::of_salted(
+        mechanism,
+        iterations,
+        &salt,
+        &mechanism.salted(PASSWORD.as_bytes(), &salt, iterations),
+    );
     let forms = |key: &[u8]| {
         let hex = key.iter().map(|byte| format!("{byte:02x}")).collect();
-        [BASE64_STANDARD.encode(key), hex, format!("{key:?}").replace(']', ""), json!(key).to_string().replace(']', "")]
+        [
+            BASE64_STANDARD.encode(key),
+            hex,
+            format!("{key:?}").replace(']', ""),
+            json!(key).to_string().replace(']', ""),
+        ]
     };
-    [&forms(&stored.stored_key[..9])[..], &forms(&stored.server_key[..9]), &[PASSWORD.trim().to_owned()]].concat()
+    [
+        &forms(&stored.stored_key[..9])[..],
+        &forms(&stored.server_key[..9]),
+        &[PASSWORD.trim().to_owned()],
+    ]
+    .concat()
 }
 
 #[test]
@@ -70,12 +91,23 @@ fn a_change_keeps_connections_a_deletion_ends_them_and_nothing_shows_a_secret() 
         for (user, password) in [(USER, "first"), (PASSWORD, USER)] {
             assert_eq!(secured.kafka(at).log_in(mechanism, user, password), Err(WRONG.into()));
         }
-        assert!(Kafka::to(&secured.cluster.nodes[at]).log_in(mechanism, USER, PASSWORD).is_err(), "without TLS");
+        assert!(
+            Kafka::to(&secured.cluster.nodes[at]).log_in(mechanism, USER, PASSWORD).is_err(),
+            "without TLS"
+        );
     }
-    let (real, decoys) = (challenge(&secured, 0, USER), [0, 1, 2].map(|node| challenge(&secured, node, "nobody")));
-    assert!(decoys.iter().all(|decoy| *decoy == decoys[0] && (decoy.0.len(), decoy.1) == (real.0.len(), real.1)));
+    let (real, decoys) =
+        (challenge(&secured, 0, USER), [0, 1, 2].map(|node| challenge(&secured, node, "nobody")));
+    assert!(
+        decoys
+            .iter()
+            .all(|decoy| *decoy == decoys[0] && (decoy.0.len(), decoy.1) == (real.0.len(), real.1))
+    );
     let described = secured.dlog(&format!("user describe {USER} -o json")).ok().json();
-    assert_eq!(described["passwords"][1], json!({"mechanism": "SCRAM-SHA-512", "iterations": 8192}));
+    assert_eq!(
+        described["passwords"][1],
+        json!({"mechanism": "SCRAM-SHA-512", "iterations": 8192})
+    );
     assert!(secured.dlog("cluster close --dry-run").ok().text().contains("0+password"));
     secured.assert_never_shown(&secrets(&secured));
 
@@ -102,13 +134,18 @@ fn guesses_run_out_for_any_name_and_nobody_stays_locked_out() {
         let guess = |(mechanism, mut kafka): (&'static str, Kafka)| {
             std::thread::spawn(move || kafka.log_in(mechanism, user, "guess"))
         };
-        let guesses = Vec::from_iter((0..30).map(|at| (MECHANISMS[at % 3], secured.kafka(0))).map(guess));
-        let mut answers =
-            Vec::from_iter(guesses.into_iter().map(|it| it.join().expect("no panic").expect_err("wrong")));
+        let guesses =
+            Vec::from_iter((0..30).map(|at| (MECHANISMS[at % 3], secured.kafka(0))).map(guess));
+        let mut answers = Vec::from_iter(
+            guesses.into_iter().map(|it| it.join().expect("no panic").expect_err("wrong")),
+        );
         answers.retain(|answer| answer != CLOSED);
         // Guesses that are being judged don't count yet: one by PLAIN, and one for each thread.
         let most = 25 + began.elapsed().as_secs() as usize / 10;
-        assert!((20..=most).contains(&answers.len()) && answers.iter().all(|it| it == WRONG), "{answers:?}");
+        assert!(
+            (20..=most).contains(&answers.len()) && answers.iter().all(|it| it == WRONG),
+            "{answers:?}"
+        );
     }
     logged_in(&secured, 0, "SCRAM-SHA-512", PASSWORD);
     secured.finish();
@@ -124,8 +161,12 @@ fn kafkas_requests_answer_for_each_user_and_only_to_an_admin() {
             Some(&secured.user(&format!("an-{role}"), &format!("--role {role}"))),
         )
     });
-    let new = ScramCredentialUpsertion::default().with_mechanism(2).with_iterations(4096).with_salt("salt".into());
-    let new = new.with_salted_password(Mechanism::Sha512.salted(PASSWORD.as_bytes(), b"salt", 4096).into());
+    let new = ScramCredentialUpsertion::default()
+        .with_mechanism(2)
+        .with_iterations(4096)
+        .with_salt("salt".into());
+    let new = new
+        .with_salted_password(Mechanism::Sha512.salted(PASSWORD.as_bytes(), b"salt", 4096).into());
     let of = |user| new.clone().with_name(text(user));
     let cases = [
         (of(USER), None),
@@ -138,14 +179,21 @@ fn kafkas_requests_answer_for_each_user_and_only_to_an_admin() {
         (of("twice"), Some(DuplicateResource)),
         (of("twice"), Some(DuplicateResource)),
     ];
-    let mut wanted = BTreeMap::from_iter(cases.iter().map(|(new, error)| (new.name.clone(), *error)));
+    let mut wanted =
+        BTreeMap::from_iter(cases.iter().map(|(new, error)| (new.name.clone(), *error)));
     wanted.insert(text("nobody"), Some(ResourceNotFound));
-    let request = AlterUserScramCredentialsRequest::default().with_upsertions(cases.map(|(new, _)| new).into());
-    let request =
-        request.with_deletions(vec![ScramCredentialDeletion::default().with_name(text("nobody")).with_mechanism(1)]);
+    let request = AlterUserScramCredentialsRequest::default()
+        .with_upsertions(cases.map(|(new, _)| new).into());
+    let request = request.with_deletions(vec![
+        ScramCredentialDeletion::default().with_name(text("nobody")).with_mechanism(1),
+    ]);
     let alter = |kafka: &mut Kafka| {
         BTreeMap::from_iter(
-            kafka.ask(0, &request).results.into_iter().map(|it| (it.user, ResponseError::try_from_code(it.error_code))),
+            kafka
+                .ask(0, &request)
+                .results
+                .into_iter()
+                .map(|it| (it.user, ResponseError::try_from_code(it.error_code))),
         )
     };
     assert_eq!(
@@ -156,8 +204,14 @@ fn kafkas_requests_answer_for_each_user_and_only_to_an_admin() {
 
     let all = DescribeUserScramCredentialsRequest::default();
     assert_eq!(operator.ask(0, &all).error_code, ClusterAuthorizationFailed.code());
-    assert_eq!(Vec::from_iter(admin.ask(0, &all).results.into_iter().map(|it| it.user)), [text(USER)]);
-    assert_eq!(MECHANISMS.map(|it| secured.kafka(0).log_in(it, USER, PASSWORD).is_ok()), [true, false, true]);
+    assert_eq!(
+        Vec::from_iter(admin.ask(0, &all).results.into_iter().map(|it| it.user)),
+        [text(USER)]
+    );
+    assert_eq!(
+        MECHANISMS.map(|it| secured.kafka(0).log_in(it, USER, PASSWORD).is_ok()),
+        [true, false, true]
+    );
     secured.finish();
 }
 
@@ -180,9 +234,15 @@ fn one_named_listener_takes_scram_without_tls_and_nothing_else() {
     assert_eq!(plain().topics(), None, "without a login");
     assert_eq!(plain().log_in("SCRAM-SHA-256", "root", "guess"), Err(WRONG.into()));
     for mechanism in ["PLAIN", "OAUTHBEARER"] {
-        assert_eq!(plain().log_in(mechanism, "root", login.token().expect("a token").reveal()), unsupported);
+        assert_eq!(
+            plain().log_in(mechanism, "root", login.token().expect("a token").reveal()),
+            unsupported
+        );
     }
-    assert_eq!(Kafka::to(&secured.cluster.nodes[0]).log_in("SCRAM-SHA-256", "root", PASSWORD), unsupported);
+    assert_eq!(
+        Kafka::to(&secured.cluster.nodes[0]).log_in("SCRAM-SHA-256", "root", PASSWORD),
+        unsupported
+    );
     Verb::new(&address, ["topic", "list"]).run().expect_says(&["requires authentication"]);
 
     let deletion = ScramCredentialDeletion::default().with_name(text("root")).with_mechanism(1);

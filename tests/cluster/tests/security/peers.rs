@@ -7,7 +7,11 @@ use dlog_protocol::wire::Wire;
 use dlog_protocol::{peer_stream, services, v1};
 
 /// What the port says to a stream, a command and a join in the name of n2.
-pub(super) async fn poses_as_n2(address: &str, tls: Option<&TlsClient>, name_in_hello: &str) -> [String; 3] {
+pub(super) async fn poses_as_n2(
+    address: &str,
+    tls: Option<&TlsClient>,
+    name_in_hello: &str,
+) -> [String; 3] {
     let stream = async {
         let wire = match tls {
             Some(tls) => tls.connect(address).await?,
@@ -18,12 +22,19 @@ pub(super) async fn poses_as_n2(address: &str, tls: Option<&TlsClient>, name_in_
         bundles.send(&v1::PeerBundle { hello: Some(hello), ..Default::default() }).await?;
         notices.next::<v1::PeerNotice>().await
     };
-    let endpoint = tonic::transport::Channel::from_shared(format!("http://{address}")).expect("an address");
+    let endpoint =
+        tonic::transport::Channel::from_shared(format!("http://{address}")).expect("an address");
     let mut peer = services::peer_client(tls::connect_lazy(&endpoint, tls));
     [
         format!("{:?}", stream.await),
-        format!("{:?}", peer.forward(v1::ForwardRequest { from_node: 2, ..Default::default() }).await),
-        format!("{:?}", peer.join(v1::JoinRequest { name: "n2".into(), ..Default::default() }).await),
+        format!(
+            "{:?}",
+            peer.forward(v1::ForwardRequest { from_node: 2, ..Default::default() }).await
+        ),
+        format!(
+            "{:?}",
+            peer.join(v1::JoinRequest { name: "n2".into(), ..Default::default() }).await
+        ),
     ]
 }
 
@@ -32,7 +43,10 @@ fn only_n2_is_n2(secured: &Secured, turn: &Turn) {
     secured.dlog("cert node ./certs wild --host *.node.dlog.internal").ok();
     let read = |name: &str| std::fs::read(secured.path(name)).expect(name);
     let showing = |certificate: &str, key: &str| {
-        Some(TlsClient::new(&read("certs/ca.crt"), Some((&read(certificate), &read(key)))).expect("a pair"))
+        Some(
+            TlsClient::new(&read("certs/ca.crt"), Some((&read(certificate), &read(key))))
+                .expect("a pair"),
+        )
     };
     let node = |dir: &str| showing(&format!("{dir}/tls.crt"), &format!("{dir}/tls.key"));
     let target = &secured.cluster.nodes[2];
@@ -53,12 +67,16 @@ fn only_n2_is_n2(secured: &Secured, turn: &Turn) {
     let before = failed();
     let said = runtime.block_on(poses_as_n2(&address, node("other/n2").as_ref(), "n2"));
     assert!(
-        said.iter().all(|said| said.starts_with("Err") && !said.contains("cluster")) && failed() > before,
+        said.iter().all(|said| said.starts_with("Err") && !said.contains("cluster"))
+            && failed() > before,
         "{said:?}"
     );
     // A node's certificate is no login for clients.
     let refused = runtime.block_on(async {
-        let endpoint = tonic::transport::Channel::from_shared(format!("http://{}", target.options().client_address()));
+        let endpoint = tonic::transport::Channel::from_shared(format!(
+            "http://{}",
+            target.options().client_address()
+        ));
         let channel = tls::connect_lazy(&endpoint.expect("an address"), node("certs/n1").as_ref());
         services::cluster_client(channel).metadata(v1::MetadataRequest::default()).await
     });
@@ -74,19 +92,32 @@ fn only_nodes_get_in_and_a_revoked_one_is_out() {
     only_n2_is_n2(&secured, &turn);
 
     secured.dlog("cert revoke ./certs/n1/tls.crt --timeout 60s").ok();
-    let others = format!("-s {} --timeout 60s", secured.cluster.nodes[1].options().client_address());
+    let others =
+        format!("-s {} --timeout 60s", secured.cluster.nodes[1].options().client_address());
     secured.dlog(&format!("topic create after --replicas 2 {others}")).ok();
     secured.dlog(&format!("produce t {others}")).stdin("unseen\n").ok();
-    let end_on_n1 =
-        |secured: &Secured| Scrape::of(&secured.cluster.nodes[0]).sum("dlog_partition_high_watermark", "topic=\"t\"");
-    assert!(secured.dlog(&format!("cluster health {others}")).run().expect_code(10).text().contains("node_down n1"));
+    let end_on_n1 = |secured: &Secured| {
+        Scrape::of(&secured.cluster.nodes[0]).sum("dlog_partition_high_watermark", "topic=\"t\"")
+    };
+    assert!(
+        secured
+            .dlog(&format!("cluster health {others}"))
+            .run()
+            .expect_code(10)
+            .text()
+            .contains("node_down n1")
+    );
     assert_eq!(end_on_n1(&secured), 0.0, "a revoked node gets no record");
     secured.dlog("cert node ./certs n1").ok();
-    wait::until("n1 is back with its new certificate", wait::LONG, || (end_on_n1(&secured) == 1.0).then_some(()));
+    wait::until("n1 is back with its new certificate", wait::LONG, || {
+        (end_on_n1(&secured) == 1.0).then_some(())
+    });
 
     secured.dlog("cert node ./certs n4=127.0.0.1:40").ok();
-    let joining =
-        NodeOptions { flags: vec!["--join".into(), secured.cluster.peers()], ..NodeOptions::new(turn.dir(), "n4") };
+    let joining = NodeOptions {
+        flags: vec!["--join".into(), secured.cluster.peers()],
+        ..NodeOptions::new(turn.dir(), "n4")
+    };
     secured.cluster.nodes.push(Node::new(with_certs(turn.dir(), joining)));
     secured.cluster.restart(3);
     let n4 = secured.cluster.nodes[3].options().client_address();

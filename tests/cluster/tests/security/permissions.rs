@@ -49,7 +49,8 @@ fn each_user_may_do_what_it_was_granted_and_nothing_else() {
         let login = secured.user(user, rights);
         let mut kafka = Kafka::with_login(node, Some(&login));
         let http = |request| Http::with_login(node, Some(&login)).ask(request, "", "").status;
-        let expected = |is_allowed| if is_allowed { (0, 200) } else { (TopicAuthorizationFailed.code(), 403) };
+        let expected =
+            |is_allowed| if is_allowed { (0, 200) } else { (TopicAuthorizationFailed.code(), 403) };
         let writes = (produce(&mut kafka), http("POST /v1/topics/t/records?raw"));
         assert_eq!(writes, expected(user != "reader"), "{user} writes");
         let reads = (fetch(&mut kafka), http("GET /v1/topics/t/records"));
@@ -57,7 +58,8 @@ fn each_user_may_do_what_it_was_granted_and_nothing_else() {
     }
     for (command, allowed) in COMMANDS {
         for (user, _) in USERS {
-            let ran = secured.dlog(&format!("{command} --login ./{user}.login")).stdin("one\n").run();
+            let ran =
+                secured.dlog(&format!("{command} --login ./{user}.login")).stdin("one\n").run();
             match allowed.contains(&user) {
                 true => ran.expect_code(0),
                 false => ran.expect_code(1).expect_says(&["permission_denied"]),
@@ -71,9 +73,15 @@ fn each_user_may_do_what_it_was_granted_and_nothing_else() {
 pub(super) fn produce(kafka: &mut Kafka) -> i16 {
     let mut batch = BatchBuilder::new(Codec::None);
     batch.push(&Record::new(TimestampMs(1), "one")).expect("a small record");
-    let partition = PartitionProduceData::default().with_records(Some(batch.build().expect("a batch")));
-    let topic = TopicProduceData::default().with_name(text("t").into()).with_partition_data(vec![partition]);
-    let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(60_000).with_topic_data(vec![topic]);
+    let partition =
+        PartitionProduceData::default().with_records(Some(batch.build().expect("a batch")));
+    let topic = TopicProduceData::default()
+        .with_name(text("t").into())
+        .with_partition_data(vec![partition]);
+    let request = ProduceRequest::default()
+        .with_acks(-1)
+        .with_timeout_ms(60_000)
+        .with_topic_data(vec![topic]);
     kafka.ask(9, &request).responses[0].partition_responses[0].error_code
 }
 
@@ -81,5 +89,6 @@ pub(super) fn produce(kafka: &mut Kafka) -> i16 {
 pub(super) fn fetch(kafka: &mut Kafka) -> i16 {
     let partition = FetchPartition::default().with_partition_max_bytes(1 << 20);
     let topic = FetchTopic::default().with_topic(text("t").into()).with_partitions(vec![partition]);
-    kafka.ask(12, &FetchRequest::default().with_topics(vec![topic])).responses[0].partitions[0].error_code
+    kafka.ask(12, &FetchRequest::default().with_topics(vec![topic])).responses[0].partitions[0]
+        .error_code
 }

@@ -31,13 +31,17 @@ fn wait_served(secured: &Secured) {
 fn trust(secured: &Secured, cas: &str) {
     let loads = || {
         Vec::from_iter(
-            secured.cluster.nodes.iter().map(|node| node.stderr().matches("loaded new certificates").count()),
+            secured
+                .cluster
+                .nodes
+                .iter()
+                .map(|node| node.stderr().matches("loaded new certificates").count()),
         )
     };
     let before = loads();
-    NODES
-        .iter()
-        .for_each(|node| fs::write(secured.path(&format!("certs/{node}/ca.crt")), cas).expect("our own folder"));
+    NODES.iter().for_each(|node| {
+        fs::write(secured.path(&format!("certs/{node}/ca.crt")), cas).expect("our own folder")
+    });
     wait::until("all nodes have read ca.crt", wait::LONG, || {
         loads().iter().zip(&before).all(|(now, before)| now > before).then_some(())
     });
@@ -49,16 +53,17 @@ fn programs_notice_neither_new_certificates_nor_a_new_ca() {
     let mut secured = Secured::closed(&turn, 3);
     secured.cluster.create_topic("t", 3, &[]);
     new_ca(&turn.dir().join("next"), 3);
-    let [old, next] =
-        ["certs", "next"].map(|dir| fs::read_to_string(turn.dir().join(dir).join("ca.crt")).expect("a CA"));
+    let [old, next] = ["certs", "next"]
+        .map(|dir| fs::read_to_string(turn.dir().join(dir).join("ca.crt")).expect("a CA"));
     // A login trusts what ca.crt has when the admin's login is made.
     fs::write(secured.path("certs/ca.crt"), format!("{old}{next}")).expect("our own folder");
     secured.dlog("cert admin ./certs admin").ok();
     secured.user("shop", "--read t --write t");
     let count = short_or_full(1000, 30_000);
     let mut producer = secured.producing("shop", "t", count);
-    let reading =
-        secured.dlog(&format!("consume t --follow --count {count} --login ./shop.login")).bound(10 * wait::LONG);
+    let reading = secured
+        .dlog(&format!("consume t --follow --count {count} --login ./shop.login"))
+        .bound(10 * wait::LONG);
     let consumer = std::thread::spawn(|| reading.ok());
 
     NODES.iter().for_each(|node| drop(secured.dlog(&format!("cert node ./certs {node}")).ok()));
@@ -66,14 +71,21 @@ fn programs_notice_neither_new_certificates_nor_a_new_ca() {
     producer.wait_acked(count / 5);
     trust(&secured, &format!("{old}{next}"));
     producer.wait_acked(2 * count / 5);
-    for file in NODES.iter().flat_map(|node| [format!("{node}/tls.crt"), format!("{node}/tls.key")]) {
+    for file in NODES.iter().flat_map(|node| [format!("{node}/tls.crt"), format!("{node}/tls.key")])
+    {
         fs::copy(secured.path(&format!("next/{file}")), secured.path(&format!("certs/{file}")))
             .expect("our own folder");
     }
     wait_served(&secured);
     let following = secured.dlog("consume t --follow").bound(10 * wait::LONG);
-    let streams =
-        || secured.cluster.nodes.iter().map(|node| Scrape::of(node).value("dlog_consume_streams")).sum::<f64>();
+    let streams = || {
+        secured
+            .cluster
+            .nodes
+            .iter()
+            .map(|node| Scrape::of(node).value("dlog_consume_streams"))
+            .sum::<f64>()
+    };
     let old_admin = std::thread::spawn(|| following.run());
     wait::until("both consumers follow", wait::LONG, || (streams() >= 6.0).then_some(()));
     producer.wait_acked(3 * count / 5);
@@ -95,7 +107,11 @@ fn a_bad_folder_leaves_the_old_certificates_in_use() {
     let health_says = |code, part: &str| {
         wait::until_ok(part, wait::LONG, || {
             let ran = secured.dlog("cluster health --verbose").run().expect_codes(&[0, 10]);
-            if ran.code == Some(code) && ran.text().contains(part) { Ok(()) } else { Err(ran.to_string()) }
+            if ran.code == Some(code) && ran.text().contains(part) {
+                Ok(())
+            } else {
+                Err(ran.to_string())
+            }
         });
     };
     let file = |name: &str| secured.path(&format!("certs/{name}"));
@@ -107,7 +123,8 @@ fn a_bad_folder_leaves_the_old_certificates_in_use() {
     health_says(10, "the certificate and its key");
     copy("n2/tls.crt", "n1/tls.crt");
     health_says(10, "it is for n2");
-    fs::set_permissions(file("n1/tls.key"), fs::Permissions::from_mode(0o644)).expect("our own file");
+    fs::set_permissions(file("n1/tls.key"), fs::Permissions::from_mode(0o644))
+        .expect("our own file");
     health_says(10, "chmod 640");
     fs::remove_file(file("n1/tls.key")).expect("our own file");
     health_says(10, "can't read");
@@ -122,9 +139,11 @@ fn a_bad_folder_leaves_the_old_certificates_in_use() {
     if !openssl("x509 -x509toreq -in own.crt -signkey own.key -copy_extensions copy -out own.csr") {
         return skip("dates of certificates", "openssl 3 is missing");
     }
-    for (days, code, says) in
-        [("0", 10, "check the clock"), ("2", 0, "HEALTHY"), ("20", 0, "WARNING certificate_expires")]
-    {
+    for (days, code, says) in [
+        ("0", 10, "check the clock"),
+        ("2", 0, "HEALTHY"),
+        ("20", 0, "WARNING certificate_expires"),
+    ] {
         assert!(openssl(&format!(
             "x509 -req -in own.csr -copy_extensions copy -CA ca.crt -CAkey ca.key -set_serial 5 -out n1/tls.crt -days {days}"
         )));
@@ -132,14 +151,17 @@ fn a_bad_folder_leaves_the_old_certificates_in_use() {
     }
     wait_served(&secured);
     // The node's own certificate has a year, but its issuer has only two days.
-    assert!(openssl("req -x509 -key n2/tls.key -subj /CN=between -CA ca.crt -CAkey ca.key -out between.crt -days 2"));
+    assert!(openssl(
+        "req -x509 -key n2/tls.key -subj /CN=between -CA ca.crt -CAkey ca.key -out between.crt -days 2"
+    ));
     assert!(openssl(
         "x509 -req -in own.csr -copy_extensions copy -CA between.crt -CAkey n2/tls.key -out leaf.crt -days 365"
     ));
     let chain = ["leaf.crt", "between.crt"].map(|name| fs::read(file(name)).expect("just made"));
     fs::write(file("n1/tls.crt"), chain.concat()).expect("our own file");
     health_says(10, "\"CN=between\" in its tls.crt expires");
-    let metric = Scrape::of(&secured.cluster.nodes[0]).value("dlog_certificate_expires_timestamp_seconds");
+    let metric =
+        Scrape::of(&secured.cluster.nodes[0]).value("dlog_certificate_expires_timestamp_seconds");
     assert_eq!(Some(1000.0 * metric), shown(&secured, "./certs/between.crt")["until"].as_f64());
     copy("own.crt", "n1/tls.crt");
     assert!(openssl("req -x509 -key n2/tls.key -subj /CN=users -out n1/users-ca.crt -days 2"));

@@ -10,25 +10,37 @@ fn ends_streams(secured: &Secured, login: &Login, line: &str, code: ErrorCode) {
     let runtime = runtime();
     let follow = |node: &dlog_cluster_tests::Node| {
         let mut consumer = runtime.block_on(async {
-            let options = ClientOptions::new([node.options().client_address()]).with_timeout(wait::LONG);
-            let client = Client::connect_with(options, login.clone()).await.expect("logged in");
             let options =
-                ConsumerOptions { follow: true, node: Some(node.name().to_owned()), ..ConsumerOptions::new("t") };
+                ClientOptions::new([node.options().client_address()]).with_timeout(wait::LONG);
+            let client = Client::connect_with(options, login.clone()).await.expect("logged in");
+            let options = ConsumerOptions {
+                follow: true,
+                node: Some(node.name().to_owned()),
+                ..ConsumerOptions::new("t")
+            };
             client.consumer(options).await.expect("a consumer")
         });
         runtime.block_on(consumer.next()).expect("a record").expect("allowed");
-        runtime.spawn(async move { (tokio::time::timeout(wait::LONG, consumer.next()).await, Instant::now()) })
+        runtime.spawn(async move {
+            (tokio::time::timeout(wait::LONG, consumer.next()).await, Instant::now())
+        })
     };
     let followers = Vec::from_iter(secured.cluster.nodes.iter().map(follow));
     let began = Instant::now();
     let took = secured.dlog(line).ok().took;
     let lived = followers.into_iter().map(|follower| {
         let (next, ended) = runtime.block_on(follower).expect("no panic");
-        assert_eq!(next.expect("it ends").expect("an error").expect_err("no record").code(), code, "{line}");
+        assert_eq!(
+            next.expect("it ends").expect("an error").expect_err("no record").code(),
+            code,
+            "{line}"
+        );
         ended - began
     });
     let lived = Vec::from_iter(lived);
-    eprintln!("`{line}` took {took:.0?}; from its start the streams on the nodes lived {lived:.0?}");
+    eprintln!(
+        "`{line}` took {took:.0?}; from its start the streams on the nodes lived {lived:.0?}"
+    );
     assert!(!full() || lived.iter().all(|lived| *lived < took + Duration::from_secs(1)));
 }
 
@@ -44,14 +56,25 @@ fn streams_end_with_their_token_certificate_or_right() {
     secured.cluster.create_topic("w", 1, &[]);
     secured.dlog("produce t").stdin("one\n").ok();
     let [stolen, late, reader, gone, unheard, _] =
-        ["stolen", "late", "reader", "gone", "unheard", "good"].map(|name| secured.user(name, "--read t --write w"));
+        ["stolen", "late", "reader", "gone", "unheard", "good"]
+            .map(|name| secured.user(name, "--read t --write w"));
     secured.dlog("cert admin ./certs eve").ok();
     let eve = Login::read(secured.path("certs/eve.login")).expect("a login");
     let writer = secured.producing("stolen", "w", 100_000);
 
-    ends_streams(&secured, &stolen, &format!("token revoke {}", id(&stolen)), ErrorCode::Unauthenticated);
+    ends_streams(
+        &secured,
+        &stolen,
+        &format!("token revoke {}", id(&stolen)),
+        ErrorCode::Unauthenticated,
+    );
     assert!(writer.finish(wait::LONG).stderr.contains("is not valid"));
-    ends_streams(&secured, &late, &format!("token revoke {} --after 500ms", id(&late)), ErrorCode::Unauthenticated);
+    ends_streams(
+        &secured,
+        &late,
+        &format!("token revoke {} --after 500ms", id(&late)),
+        ErrorCode::Unauthenticated,
+    );
     ends_streams(&secured, &reader, "user revoke reader --read t", ErrorCode::PermissionDenied);
     ends_streams(&secured, &gone, "user delete gone", ErrorCode::Unauthenticated);
     ends_streams(&secured, &eve, "cert revoke ./certs/eve.login", ErrorCode::Unauthenticated);
@@ -68,15 +91,21 @@ fn streams_end_with_their_token_certificate_or_right() {
     secured.cluster.nodes[2].kill();
     secured.cluster.nodes[1].kill();
     let read_at = |secured: &Secured, node: usize, login: &str| {
-        let (name, address) =
-            (secured.cluster.nodes[node].name(), secured.cluster.nodes[node].options().client_address());
+        let (name, address) = (
+            secured.cluster.nodes[node].name(),
+            secured.cluster.nodes[node].options().client_address(),
+        );
         secured
             .dlog(&format!(
                 "consume t --node {name} --read committed -s {address} --timeout 3s --login ./{login}.login"
             ))
             .run()
     };
-    assert_eq!(read_at(&secured, 0, "good").expect_code(0).text(), "one\n", "logins outlive the majority");
+    assert_eq!(
+        read_at(&secured, 0, "good").expect_code(0).text(),
+        "one\n",
+        "logins outlive the majority"
+    );
     secured.cluster.nodes[0].kill();
     secured.cluster.nodes[2].start();
     wait::until("an admin reads the last copy", wait::LONG, || {

@@ -27,8 +27,9 @@ fn strangers_and_wrong_folders_are_told_what_is_wrong() {
     }
     assert!(Scrape::of(&secured.cluster.nodes[0]).sum("dlog_logins_total", "refused") >= 2.0);
 
-    let serve =
-        |certs: &str| secured.dlog(&format!("serve --name x --data-dir ./x --certs {certs}")).run().expect_code(2);
+    let serve = |certs: &str| {
+        secured.dlog(&format!("serve --name x --data-dir ./x --certs {certs}")).run().expect_code(2)
+    };
     serve("./certs/n1").expect_says(&["is for n1, and this node is x"]);
     serve("./certs").expect_says(&["tls.crt"]);
 
@@ -37,7 +38,11 @@ fn strangers_and_wrong_folders_are_told_what_is_wrong() {
     let mut options = secured.cluster.nodes[0].options().clone();
     let certs = std::mem::take(&mut options.flags);
     for flag in ["--insecure=false", "--insecure"] {
-        Verb::new("", options.args()).args([flag]).run().expect_code(2).expect_says(&["closed cluster", "--certs"]);
+        Verb::new("", options.args())
+            .args([flag])
+            .run()
+            .expect_code(2)
+            .expect_says(&["closed cluster", "--certs"]);
     }
     options.flags = [certs, vec!["--insecure".to_owned()]].concat();
     secured.cluster.nodes[0] = dlog_cluster_tests::Node::new(options);
@@ -48,7 +53,8 @@ fn strangers_and_wrong_folders_are_told_what_is_wrong() {
 
 /// Connects to a port with OpenSSL and one version of TLS. Returns its output.
 fn openssl(address: &str, version: &str) -> Option<String> {
-    let ran = Command::new("openssl").args(["s_client", "-connect", address, version]).output().ok()?;
+    let ran =
+        Command::new("openssl").args(["s_client", "-connect", address, version]).output().ok()?;
     Some(String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into_owned())
 }
 
@@ -58,12 +64,16 @@ fn old_versions_of_tls_are_refused_and_the_silent_hinder_nobody() {
     let secured = Secured::closed(&turn, 1);
     let options = secured.cluster.nodes[0].options();
     let (clients, peers) = (options.client_address(), format!("{}:{}", options.host, options.peer));
-    let goes = |address: &str, version: &str| openssl(address, version).map(|said| !said.contains("Cipher is (NONE)"));
+    let goes = |address: &str, version: &str| {
+        openssl(address, version).map(|said| !said.contains("Cipher is (NONE)"))
+    };
     match goes(&clients, "-tls1_3") {
         None => dlog_cluster_tests::skip("versions of TLS", "there is no openssl"),
         Some(goes_on) => {
             assert!(goes_on && goes(&clients, "-tls1_2") == Some(true));
-            assert!(goes(&clients, "-tls1_1") == Some(false) && goes(&peers, "-tls1_2") == Some(false));
+            assert!(
+                goes(&clients, "-tls1_1") == Some(false) && goes(&peers, "-tls1_2") == Some(false)
+            );
             assert!(goes(&peers, "-tls1_3") == Some(true));
         }
     }

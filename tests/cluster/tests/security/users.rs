@@ -8,19 +8,31 @@ use serde_json::Value;
 #[test]
 fn a_backup_has_users_and_grants_but_no_secret() {
     let turn = Turn::take("users-backup");
-    let [first, second] = ["first", "second"].map(|name| Secured::start(&turn.dir().join(name), 1, true));
+    let [first, second] =
+        ["first", "second"].map(|name| Secured::start(&turn.dir().join(name), 1, true));
     first.cluster.create_topic("orders", 1, &[]);
     first.user("shop", "--write orders* --group billing --role viewer --expires 7d");
     assert!(first.dlog("cluster health").ok().text().contains("WARNING token_expires"));
-    first.dlog("user create shop --save ./twice.login").run().expect_code(1).expect_says(&["exists"]);
+    first
+        .dlog("user create shop --save ./twice.login")
+        .run()
+        .expect_code(1)
+        .expect_says(&["exists"]);
     first.dlog("user create dry --dry-run --save ./twice.login").ok();
     assert!(!std::path::Path::new(&first.path("twice.login")).exists());
     first.dlog("user grant * --read orders").ok();
     first.dlog("user quota shop --produce 1MiB/s").ok();
     assert!(
-        first.dlog("user describe shop --login ./shop.login").ok().text().contains("read topic orders (every user)")
+        first
+            .dlog("user describe shop --login ./shop.login")
+            .ok()
+            .text()
+            .contains("read topic orders (every user)")
     );
-    first.dlog("cluster backup ./backup --login ./shop.login").ok().expect_says(&["left out", "users"]);
+    first
+        .dlog("cluster backup ./backup --login ./shop.login")
+        .ok()
+        .expect_says(&["left out", "users"]);
     first.dlog("cluster backup ./backup").ok();
 
     let restore = || second.dlog("cluster restore").args([first.path("backup")]).ok();
@@ -53,11 +65,16 @@ fn each_change_is_in_the_audit_once_while_leaders_die() {
     for round in 0..short_or_full(2, 20) {
         secured.cluster.wait_healthy();
         let health = secured.dlog("cluster health -o json").run().json();
-        let leader =
-            health["nodes"].as_array().expect("nodes").iter().position(|node| node["role"] == "leader").unwrap_or(0);
+        let leader = health["nodes"]
+            .as_array()
+            .expect("nodes")
+            .iter()
+            .position(|node| node["role"] == "leader")
+            .unwrap_or(0);
         let names = Vec::from_iter((0..5).map(|number| format!("t{round:02}-{number}")));
-        let verbs =
-            names.iter().map(|name| secured.dlog(&format!("topic create {name} --timeout 60s --login ./maker.login")));
+        let verbs = names.iter().map(|name| {
+            secured.dlog(&format!("topic create {name} --timeout 60s --login ./maker.login"))
+        });
         let makers = Vec::from_iter(verbs.map(|verb| std::thread::spawn(|| verb.ok())));
         // Each round meets the commands at another point of their way.
         std::thread::sleep(std::time::Duration::from_millis(40 + 7 * round));
@@ -68,7 +85,11 @@ fn each_change_is_in_the_audit_once_while_leaders_die() {
     }
     let audit = secured.dlog("audit --user maker -o json").ok().json();
     let mut noted = Vec::from_iter(
-        audit["changes"].as_array().expect("a list").iter().filter_map(|change| change["what"].as_str()),
+        audit["changes"]
+            .as_array()
+            .expect("a list")
+            .iter()
+            .filter_map(|change| change["what"].as_str()),
     );
     noted.sort_unstable();
     assert_eq!(noted, expected);
@@ -86,7 +107,13 @@ fn a_groups_members_show_only_the_topics_that_the_caller_may_see() {
         .args("consume own hidden --group shop --share --follow --login".split(' '))
         .arg(secured.path("certs/admin.login"));
     let _member = Process::start(&mut member, &turn.dir().join("member.log"));
-    let seen_by = |login| secured.dlog(&format!("group describe shop -o json --login {login}")).run().text().to_owned();
+    let seen_by = |login| {
+        secured
+            .dlog(&format!("group describe shop -o json --login {login}"))
+            .run()
+            .text()
+            .to_owned()
+    };
     wait::until("the member has its partitions", wait::LONG, || {
         seen_by("./certs/admin.login").contains("hidden").then_some(())
     });
@@ -111,8 +138,9 @@ fn a_user_gets_its_quota_and_others_are_not_held_back() {
     secured.dlog(&format!("user quota limited --produce {RATE} --consume {RATE}")).ok();
     for verb in ["produce --compression none", "consume"] {
         let runs = ["limited", "free"].map(|user| {
-            let verb =
-                secured.dlog(&format!("{verb} {user} --timeout 90s --login ./{user}.login")).stdin(input.clone());
+            let verb = secured
+                .dlog(&format!("{verb} {user} --timeout 90s --login ./{user}.login"))
+                .stdin(input.clone());
             std::thread::spawn(|| verb.ok())
         });
         let [limited, free] = runs.map(|run| run.join().expect("no error"));

@@ -18,7 +18,12 @@ impl Copier {
     fn start(cluster: &Cluster, name: &str) -> Copier {
         let mut command = Command::new(std::env::current_exe().expect("the test's program"));
         command.args(["shared_groups::exactly_once", "--nocapture"]).stdout(Stdio::null());
-        Copier(command.env(COPIER, format!("{} {name}", cluster.servers())).spawn().expect("it starts"))
+        Copier(
+            command
+                .env(COPIER, format!("{} {name}", cluster.servers()))
+                .spawn()
+                .expect("it starts"),
+        )
     }
 
     fn signal(&self, signal: Signal) {
@@ -49,13 +54,15 @@ fn each_record_is_copied_once() {
     let mut numbers = 0..;
     let mut write = || {
         for partition in ["0", "1", "2", "3"] {
-            let lines = String::from_iter(numbers.by_ref().take(500).map(|number| format!("{number}\n")));
+            let lines =
+                String::from_iter(numbers.by_ref().take(500).map(|number| format!("{number}\n")));
             cluster.dlog(["produce", "orders", "-p", partition]).stdin(lines.as_str()).ok();
         }
     };
     let group = || cluster.dlog(["group", "list", "-o", "json"]).ok().json()[0].clone();
     let await_members = |count: u32| {
-        let is_settled = |group: serde_json::Value| group["members"] == count && group["state"] == "stable";
+        let is_settled =
+            |group: serde_json::Value| group["members"] == count && group["state"] == "stable";
         wait::until("the group has settled", wait::LONG, || is_settled(group()).then_some(()));
     };
     let [killed, stopped] = ["one", "two"].map(|name| Copier::start(&cluster, name));

@@ -2,7 +2,9 @@
 
 use crate::wire;
 use dlog_client::v1::transactions_client::TransactionsClient;
-use dlog_client::{Client, ClientOptions, Error, Event, SharedConsumer, SharedOptions, Start, TopicPartition, v1};
+use dlog_client::{
+    Client, ClientOptions, Error, Event, SharedConsumer, SharedOptions, Start, TopicPartition, v1,
+};
 use dlog_cluster_tests::{Cluster, Turn, wait};
 
 fn produce(cluster: &Cluster, topic: &str, partition: u32, lines: &str) {
@@ -16,10 +18,16 @@ async fn expect(consumer: &mut SharedConsumer, expected: &str) {
         let named = |sign| move |it: TopicPartition| format!("{sign}{}{}", it.topic, it.partition);
         match tokio::time::timeout(wait::LONG, consumer.next()).await {
             Ok(Some(Ok(Event::Record { record, .. }))) => {
-                seen.push(String::from_utf8_lossy(&record.record.value.unwrap_or_default()).into_owned());
+                seen.push(
+                    String::from_utf8_lossy(&record.record.value.unwrap_or_default()).into_owned(),
+                );
             }
-            Ok(Some(Ok(Event::Assigned(partitions)))) => seen.extend(partitions.into_iter().map(named('+'))),
-            Ok(Some(Ok(Event::Revoked(partitions)))) => seen.extend(partitions.into_iter().map(named('-'))),
+            Ok(Some(Ok(Event::Assigned(partitions)))) => {
+                seen.extend(partitions.into_iter().map(named('+')))
+            }
+            Ok(Some(Ok(Event::Revoked(partitions)))) => {
+                seen.extend(partitions.into_iter().map(named('-')))
+            }
             other => panic!("{other:?} after {seen:?}, instead of {expected}"),
         }
     }
@@ -51,7 +59,10 @@ async fn topics_change(cluster: &Cluster, client: &Client) -> Result<(), Error> 
     consumer.close().await
 }
 
-async fn only_marked_records_are_handed_over(cluster: &Cluster, client: &Client) -> Result<(), Error> {
+async fn only_marked_records_are_handed_over(
+    cluster: &Cluster,
+    client: &Client,
+) -> Result<(), Error> {
     cluster.create_topic("m", 2, &[]);
     produce(cluster, "m", 1, "marked\nunmarked");
     let join = || client.shared_consumer("marks", SharedOptions::new(["m"]));
@@ -71,17 +82,36 @@ async fn only_marked_records_are_handed_over(cluster: &Cluster, client: &Client)
     second.close().await
 }
 
-async fn a_staged_offset_holds_back_only_its_partition(cluster: &Cluster, client: &Client) -> Result<(), Error> {
+async fn a_staged_offset_holds_back_only_its_partition(
+    cluster: &Cluster,
+    client: &Client,
+) -> Result<(), Error> {
     cluster.create_topic("s", 2, &[]);
     produce(cluster, "s", 0, "copied\nwaits");
     produce(cluster, "s", 1, "free");
-    let mut node = TransactionsClient::connect(format!("http://{}", cluster.servers())).await.expect("connected");
-    let init = node.init(v1::InitTransactionsRequest { timeout_ms: 120_000, ..Default::default() }).await;
-    let v1::InitTransactionsResponse { transactional_id, producer, .. } = init.expect("an id").into_inner();
-    let end = v1::EndTransactionRequest { transactional_id: transactional_id.clone(), producer, commit: true };
-    let (group, positions) =
-        ("staged".into(), vec![v1::GroupPosition { topic: "s".into(), offset: 1, ..Default::default() }]);
-    let stage = v1::AddPositionsRequest { transactional_id, producer, group, positions, ..Default::default() };
+    let mut node = TransactionsClient::connect(format!("http://{}", cluster.servers()))
+        .await
+        .expect("connected");
+    let init =
+        node.init(v1::InitTransactionsRequest { timeout_ms: 120_000, ..Default::default() }).await;
+    let v1::InitTransactionsResponse { transactional_id, producer, .. } =
+        init.expect("an id").into_inner();
+    let end = v1::EndTransactionRequest {
+        transactional_id: transactional_id.clone(),
+        producer,
+        commit: true,
+    };
+    let (group, positions) = (
+        "staged".into(),
+        vec![v1::GroupPosition { topic: "s".into(), offset: 1, ..Default::default() }],
+    );
+    let stage = v1::AddPositionsRequest {
+        transactional_id,
+        producer,
+        group,
+        positions,
+        ..Default::default()
+    };
     node.add_positions(stage).await.expect("staged");
     let mut consumer = client.shared_consumer("staged", SharedOptions::new(["s"])).await?;
     expect(&mut consumer, "+s1 free").await;
@@ -90,7 +120,10 @@ async fn a_staged_offset_holds_back_only_its_partition(cluster: &Cluster, client
     consumer.close().await
 }
 
-async fn offsets_count_only_with_their_transaction(cluster: &Cluster, client: &Client) -> Result<(), Error> {
+async fn offsets_count_only_with_their_transaction(
+    cluster: &Cluster,
+    client: &Client,
+) -> Result<(), Error> {
     cluster.create_topic("x", 2, &[]);
     produce(cluster, "x", 1, "one");
     let mut producer = client.unnamed_transactional_producer(Default::default()).await?;
@@ -115,8 +148,9 @@ async fn offsets_count_only_with_their_transaction(cluster: &Cluster, client: &C
 }
 
 fn the_command_reads_several_topics(cluster: &Cluster) {
-    let consume =
-        |flags: &str| cluster.dlog(["consume", "a", "b", "a", "-f", "%t:%v\\n"]).args(flags.split_whitespace());
+    let consume = |flags: &str| {
+        cluster.dlog(["consume", "a", "b", "a", "-f", "%t:%v\\n"]).args(flags.split_whitespace())
+    };
     for flags in ["", "-g several --share"] {
         let mut lines = Vec::from_iter(consume(flags).ok().text().lines().map(str::to_owned));
         lines.sort_unstable();
@@ -130,7 +164,9 @@ fn a_member_follows_its_topics_and_continues_at_the_right_offsets() {
     let turn = Turn::take("shared-library");
     let cluster = Cluster::start(&turn, 1);
     let all = async {
-        let client = Client::connect(ClientOptions::new([cluster.servers()]).with_timeout(wait::LONG)).await?;
+        let client =
+            Client::connect(ClientOptions::new([cluster.servers()]).with_timeout(wait::LONG))
+                .await?;
         topics_change(&cluster, &client).await?;
         the_command_reads_several_topics(&cluster);
         offsets_count_only_with_their_transaction(&cluster, &client).await?;

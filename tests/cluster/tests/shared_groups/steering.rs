@@ -2,19 +2,27 @@
 
 use crate::gaps::run;
 use crate::wire;
-use dlog_client::{Client, ClientOptions, ConsumedRecord, ConsumerOptions, Error, ErrorCode, Event, Offset};
+use dlog_client::{
+    Client, ClientOptions, ConsumedRecord, ConsumerOptions, Error, ErrorCode, Event, Offset,
+};
 use dlog_client::{ProducerOptions, Record, SharedOptions, Start};
 use dlog_cluster_tests::{Cluster, Turn, wait};
 use std::time::Duration;
 use tokio_stream::{Stream, StreamExt};
 
 /// The next records, as `partition/offset`.
-async fn take(stream: impl Stream<Item = Result<ConsumedRecord, Error>>, count: usize) -> Result<String, Error> {
-    let places = stream.take(count).map(|found| found.map(|it| format!("{}/{} ", it.partition, it.offset)));
+async fn take(
+    stream: impl Stream<Item = Result<ConsumedRecord, Error>>,
+    count: usize,
+) -> Result<String, Error> {
+    let places =
+        stream.take(count).map(|found| found.map(|it| format!("{}/{} ", it.partition, it.offset)));
     Ok(places.collect::<Result<String, Error>>().await?.trim_end().to_owned())
 }
 
-fn records(events: impl Stream<Item = Result<Event, Error>>) -> impl Stream<Item = Result<ConsumedRecord, Error>> {
+fn records(
+    events: impl Stream<Item = Result<Event, Error>>,
+) -> impl Stream<Item = Result<ConsumedRecord, Error>> {
     events.filter_map(|event| match event {
         Ok(Event::Record { record, .. }) => Some(Ok(record)),
         other => other.err().map(Err),
@@ -43,7 +51,14 @@ async fn plain_and_group(client: &Client) -> Result<(), Error> {
     assert_eq!(consumer.seek(0, Start::Last(2)).await?, Offset(1));
     assert_eq!(take(&mut consumer, 9).await?, "0/1 0/2");
     for (partition, code) in [(0, ErrorCode::OffsetOutOfRange), (2, ErrorCode::UnknownPartition)] {
-        assert_eq!(consumer.seek(partition, Start::Offset(Offset(9))).await.expect_err("no such place").code(), code);
+        assert_eq!(
+            consumer
+                .seek(partition, Start::Offset(Offset(9)))
+                .await
+                .expect_err("no such place")
+                .code(),
+            code
+        );
     }
 
     let mut group = client.group_consumer("whole", ConsumerOptions::new("t")).await?;
@@ -57,7 +72,9 @@ async fn plain_and_group(client: &Client) -> Result<(), Error> {
 
 async fn shared(client: &Client) -> Result<(), Error> {
     let mut member = client.shared_consumer("shared", SharedOptions::new(["t"])).await?;
-    let Some(Event::Assigned(own)) = member.next().await.transpose()? else { panic!("no partitions") };
+    let Some(Event::Assigned(own)) = member.next().await.transpose()? else {
+        panic!("no partitions")
+    };
     member.pause(&own[0]);
     assert_eq!(take(records(&mut member), 2).await?, "1/0 1/1");
     member.pause(&own[1]);
@@ -76,7 +93,10 @@ async fn shared(client: &Client) -> Result<(), Error> {
 
 async fn finish_counts_failures(client: &Client) -> Result<(), Error> {
     let producer = client.producer(ProducerOptions::default())?;
-    assert_eq!(producer.write("keyed", Record::from("first").with_key("k")).await?.offset, Offset(0));
+    assert_eq!(
+        producer.write("keyed", Record::from("first").with_key("k")).await?.offset,
+        Offset(0)
+    );
     drop(producer.send_all("keyed", vec![(None, "no key".into()); 3]).await?);
     let failed = producer.finish().await.expect_err("a table needs keys");
     assert!(failed.count == 3 && failed.to_string().contains("needs a key"), "{failed}");
@@ -90,9 +110,15 @@ fn consumers_seek_and_pause_and_a_producer_tells_its_failures() {
     run(&cluster, "topic create t --partitions 2");
     run(&cluster, "kv create keyed");
     let all = async {
-        let client = Client::connect(ClientOptions::new([cluster.servers()]).with_timeout(wait::LONG)).await?;
+        let client =
+            Client::connect(ClientOptions::new([cluster.servers()]).with_timeout(wait::LONG))
+                .await?;
         let producer = client.producer(ProducerOptions::default())?;
-        drop(producer.send_all("t", (0..6).map(|at| (Some(at % 2), "value".into())).collect()).await?);
+        drop(
+            producer
+                .send_all("t", (0..6).map(|at| (Some(at % 2), "value".into())).collect())
+                .await?,
+        );
         producer.finish().await?;
         plain_and_group(&client).await?;
         shared(&client).await?;

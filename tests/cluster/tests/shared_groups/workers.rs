@@ -2,7 +2,9 @@
 
 use crate::gaps::run;
 use crate::wire;
-use dlog_client::{Client, ClientOptions, ConsumerOptions, Error, ErrorCode, Message, Messages, SharedOptions};
+use dlog_client::{
+    Client, ClientOptions, ConsumerOptions, Error, ErrorCode, Message, Messages, SharedOptions,
+};
 use dlog_cluster_tests::process::Process;
 use dlog_cluster_tests::{Cluster, Random, Turn, wait};
 use futures_util::TryStreamExt;
@@ -23,14 +25,18 @@ async fn connect(servers: &str) -> Result<Client, Error> {
 
 /// Notes each record in a file just before it is done. A few take much longer than the commit interval.
 async fn work(servers: &str, finished: &str) -> Result<(), Error> {
-    let file = std::fs::OpenOptions::new().append(true).open(finished).expect("the test has made it");
+    let file =
+        std::fs::OpenOptions::new().append(true).open(finished).expect("the test has made it");
     let mut random = Random::of_seed(Random::seed("workers") ^ u64::from(std::process::id()));
-    let consumer = connect(servers).await?.shared_consumer("workers", SharedOptions::new(["jobs"])).await?;
+    let consumer =
+        connect(servers).await?.shared_consumer("workers", SharedOptions::new(["jobs"])).await?;
     let handle = |message: Message| {
-        let (mut file, delay) = (&file, if random.below(100) == 0 { 2_500 } else { random.below(20) });
+        let (mut file, delay) =
+            (&file, if random.below(100) == 0 { 2_500 } else { random.below(20) });
         async move {
             tokio::time::sleep(Duration::from_millis(delay as u64)).await;
-            file.write_all(format!("{} {}\n", message.partition(), message.offset()).as_bytes()).expect("written");
+            file.write_all(format!("{} {}\n", message.partition(), message.offset()).as_bytes())
+                .expect("written");
             message.done();
             Ok(())
         }
@@ -46,7 +52,8 @@ fn committed_and_finished(cluster: &Cluster, finished: &Path) -> u64 {
     let lines = BTreeSet::from_iter(text.lines());
     let check = |at: &serde_json::Value| {
         let (partition, offset) = (&at["partition"], at["committed"].as_u64().unwrap_or(0));
-        let skipped = (0..offset).find(|below| !lines.contains(format!("{partition} {below}").as_str()));
+        let skipped =
+            (0..offset).find(|below| !lines.contains(format!("{partition} {below}").as_str()));
         assert_eq!(skipped, None, "partition {partition} is committed at {offset}");
         offset
     };
@@ -65,14 +72,19 @@ fn no_commit_passes_an_unfinished_record_while_workers_are_killed() {
     cluster.create_topic("jobs", PARTITIONS, &[]);
     let start = |name: &str| {
         let mut command = Command::new(std::env::current_exe().expect("the test's program"));
-        command.args(["shared_groups::workers::no_commit", "--nocapture"]).stdout(std::process::Stdio::null());
+        command
+            .args(["shared_groups::workers::no_commit", "--nocapture"])
+            .stdout(std::process::Stdio::null());
         Process::start(
             command.env(WORKER, format!("{} {}", cluster.servers(), finished.display())),
             &turn.dir().join(name),
         )
     };
     for partition in 0..PARTITIONS {
-        cluster.dlog(["produce", "jobs", "-p", &partition.to_string()]).stdin("job\n".repeat(2_000)).ok();
+        cluster
+            .dlog(["produce", "jobs", "-p", &partition.to_string()])
+            .stdin("job\n".repeat(2_000))
+            .ok();
     }
     let reach = |count: u64| {
         let has_reached = || (committed_and_finished(&cluster, &finished) >= count).then_some(());
@@ -98,10 +110,18 @@ async fn next(messages: &mut Messages) -> Result<Message, Error> {
 }
 
 async fn a_dropped_message_is_told_and_comes_again(client: &Client) -> Result<(), Error> {
-    let open = async || Ok::<_, Error>(client.group_consumer("drops", ConsumerOptions::new("one")).await?.messages());
+    let open = async || {
+        Ok::<_, Error>(
+            client.group_consumer("drops", ConsumerOptions::new("one")).await?.messages(),
+        )
+    };
     let mut messages = open().await?.with_limits(3, usize::MAX);
-    let [first, second, third] = [next(&mut messages).await?, next(&mut messages).await?, next(&mut messages).await?];
-    assert!(tokio::time::timeout(Duration::from_millis(200), messages.next()).await.is_err(), "it must wait");
+    let [first, second, third] =
+        [next(&mut messages).await?, next(&mut messages).await?, next(&mut messages).await?];
+    assert!(
+        tokio::time::timeout(Duration::from_millis(200), messages.next()).await.is_err(),
+        "it must wait"
+    );
     third.done();
     first.done();
     drop(second);
@@ -121,12 +141,20 @@ async fn a_dropped_message_is_told_and_comes_again(client: &Client) -> Result<()
     open().await?.try_for_each_concurrent(16, handle).await?;
     assert_eq!(values, ["b", "c", "d"]);
     let group = client.admin().describe_group("drops").await?;
-    assert_eq!(group.positions[0].position.as_ref().map(|at| at.offset), Some(4), "the end commits");
+    assert_eq!(
+        group.positions[0].position.as_ref().map(|at| at.offset),
+        Some(4),
+        "the end commits"
+    );
     Ok(())
 }
 
 async fn a_partition_moves_without_a_poll(client: &Client) -> Result<(), Error> {
-    let join = async || Ok::<_, Error>(client.shared_consumer("moves", SharedOptions::new(["two"])).await?.messages());
+    let join = async || {
+        Ok::<_, Error>(
+            client.shared_consumer("moves", SharedOptions::new(["two"])).await?.messages(),
+        )
+    };
     let mut first = join().await?.with_grace(Duration::from_secs(1));
     let (finished, stuck) = (next(&mut first).await?, next(&mut first).await?);
     finished.done();
@@ -159,8 +187,12 @@ fn unfinished_messages_are_bounded_told_and_handed_over() {
 }
 
 /// Reads a stream to its end, and returns the time between its first item and its last.
-async fn time<T>(stream: impl futures_util::Stream<Item = Result<T, Error>>, each: fn(T)) -> Result<f64, Error> {
-    let (mut stream, mut first, mut last, mut count) = (std::pin::pin!(stream), None, Instant::now(), 0_u32);
+async fn time<T>(
+    stream: impl futures_util::Stream<Item = Result<T, Error>>,
+    each: fn(T),
+) -> Result<f64, Error> {
+    let (mut stream, mut first, mut last, mut count) =
+        (std::pin::pin!(stream), None, Instant::now(), 0_u32);
     while let Some(item) = stream.try_next().await? {
         each(item);
         count += 1;
@@ -185,15 +217,22 @@ fn messages_beside_the_plain_streams() {
         let mut options = SharedOptions::new(["t"]);
         options.follow = false;
         for round in 0..5 {
-            let shared = |name: &str| client.shared_consumer(format!("{name}{round}"), options.clone());
-            let group = |name: &str| client.group_consumer(format!("{name}{round}"), ConsumerOptions::new("t"));
+            let shared =
+                |name: &str| client.shared_consumer(format!("{name}{round}"), options.clone());
+            let group = |name: &str| {
+                client.group_consumer(format!("{name}{round}"), ConsumerOptions::new("t"))
+            };
             let times = [
                 time(shared("a").await?, drop).await?,
                 time(shared("b").await?.messages(), Message::done).await?,
                 time(group("c").await?, drop).await?,
                 time(group("d").await?.messages(), Message::done).await?,
             ];
-            println!("shared {:.2}, group {:.2}; seconds: {times:.2?}", times[0] / times[1], times[2] / times[3]);
+            println!(
+                "shared {:.2}, group {:.2}; seconds: {times:.2?}",
+                times[0] / times[1],
+                times[2] / times[3]
+            );
         }
         Ok::<_, Error>(())
     };

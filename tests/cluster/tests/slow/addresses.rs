@@ -4,7 +4,9 @@
 use crate::addresses::{TOPIC, assert_found, produce};
 use crate::put_back::copy;
 use dlog_cluster_tests::cluster::Moved;
-use dlog_cluster_tests::{Cluster, Node, NodeOptions, Producing, Turn, Verb, binary, ports, skip, wait};
+use dlog_cluster_tests::{
+    Cluster, Node, NodeOptions, Producing, Turn, Verb, binary, ports, skip, wait,
+};
 
 #[test]
 fn two_moved_nodes_meet_through_the_third_and_may_exchange_addresses() {
@@ -15,7 +17,9 @@ fn two_moved_nodes_meet_through_the_third_and_may_exchange_addresses() {
     // n1 misses a change of the catalogue, so it can't lead: n3 must hear from n2, though no list
     // has the new address of either.
     assert_eq!(cluster.nodes[0].terminate(), 0);
-    cluster.dlog(["topic", "alter", TOPIC, "--config", "retention.ms=86400000", "--timeout", "60s"]).ok();
+    cluster
+        .dlog(["topic", "alter", TOPIC, "--config", "retention.ms=86400000", "--timeout", "60s"])
+        .ok();
     cluster.nodes[1..].iter_mut().for_each(Node::kill);
     cluster.nodes[0].start();
     for node in [1, 2] {
@@ -114,7 +118,11 @@ fn nodes_that_joined_later_move_too() {
     let n3 = cluster.nodes[2].options().clone();
     let list = format!("n1={},n3={}", other.peers(), n3.peer_address());
     let astray = Verb::new("", NodeOptions { initial_cluster: Some(list), ..n3 }.args());
-    astray.bound(wait::LONG).run().expect_code(12).expect_says(&["belongs to cluster", "--initial-cluster"]);
+    astray
+        .bound(wait::LONG)
+        .run()
+        .expect_code(12)
+        .expect_says(&["belongs to cluster", "--initial-cluster"]);
     cluster.finish();
 }
 
@@ -125,7 +133,8 @@ fn an_upgraded_node_moves_among_nodes_of_the_last_release() {
         Err(why) => return skip("a move during an upgrade", &why),
     };
     let turn = Turn::take("addresses-upgrade");
-    let options = |name: &str| NodeOptions { binary: old.clone(), ..NodeOptions::new(turn.dir(), name) };
+    let options =
+        |name: &str| NodeOptions { binary: old.clone(), ..NodeOptions::new(turn.dir(), name) };
     let mut cluster = Cluster::form(["n1", "n2", "n3"].map(options).into());
     cluster.create_topic(TOPIC, 3, &["--replicas", "3"]);
     for node in 0..3 {

@@ -23,7 +23,8 @@ const PARTITIONS: u32 = 6;
 fn bench(cluster: &mut Cluster, topic: &str, duration: Duration) -> (Value, Vec<[u64; 2]>) {
     let pids: Vec<u32> = cluster.nodes.iter_mut().map(|node| node.process().pid()).collect();
     let seconds = format!("{}s", duration.as_secs());
-    let verb = cluster.dlog(["bench", "produce", "--topic", topic, "--duration", &seconds, "-o", "json"]);
+    let verb =
+        cluster.dlog(["bench", "produce", "--topic", topic, "--duration", &seconds, "-o", "json"]);
     let verb = verb.bound(duration + Duration::from_secs(120));
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
@@ -65,7 +66,9 @@ fn assert_disk(cluster: &Cluster, node: usize, data: u64) -> Disk {
         if good {
             Ok(disk)
         } else {
-            Err(format!("{disk:?}, data {data}, at most {allowed} of logs, {journal_max} of journal"))
+            Err(format!(
+                "{disk:?}, data {data}, at most {allowed} of logs, {journal_max} of journal"
+            ))
         }
     })
 }
@@ -74,7 +77,8 @@ fn assert_disk(cluster: &Cluster, node: usize, data: u64) -> Disk {
 fn stays_bounded_at_full_speed() {
     let turn = Turn::alone("bench-memory");
     // A minute a round: each round's topic is deleted, so that ten minutes don't fill the disk.
-    let (rounds, duration) = short_or_full((1, Duration::from_secs(10)), (10, Duration::from_secs(60)));
+    let (rounds, duration) =
+        short_or_full((1, Duration::from_secs(10)), (10, Duration::from_secs(60)));
     let mut cluster = Cluster::start(&turn, 3);
     let mut first_peaks = Vec::new();
     for round in 0..rounds {
@@ -98,9 +102,15 @@ fn stays_bounded_at_full_speed() {
                 disk.newest_journal,
                 disk.rest / MIB
             );
-            assert!(halves.iter().all(|bytes| *bytes <= RESIDENT_MAX), "{name} uses {halves:?} bytes of memory");
+            assert!(
+                halves.iter().all(|bytes| *bytes <= RESIDENT_MAX),
+                "{name} uses {halves:?} bytes of memory"
+            );
             if data > 2 * JOURNAL_FILES_MAX as u64 * JOURNAL_FILE_BYTES {
-                assert!(disk.newest_journal > JOURNAL_FILES_MAX as u64, "{name} recycles its journal: {disk:?}");
+                assert!(
+                    disk.newest_journal > JOURNAL_FILES_MAX as u64,
+                    "{name} recycles its journal: {disk:?}"
+                );
             }
         }
         let peak = resident.iter().flatten().copied().max().unwrap_or_default();
@@ -108,13 +118,20 @@ fn stays_bounded_at_full_speed() {
         cluster.dlog(["topic", "delete", &topic, "--yes"]).ok();
         for node in 0..3 {
             let disk = assert_disk(&cluster, node, 0);
-            eprintln!("{}: logs {} MiB after the topic's end", cluster.nodes[node].name(), disk.logs / MIB);
+            eprintln!(
+                "{}: logs {} MiB after the topic's end",
+                cluster.nodes[node].name(),
+                disk.logs / MIB
+            );
         }
     }
     // Later rounds need no more than the first ones did: nothing is kept from round to round.
     let early = first_peaks.iter().take(3).copied().max().unwrap_or_default();
     let late = first_peaks.iter().skip(3).copied().max().unwrap_or_default();
-    assert!(late <= early + early / 2 + 64 * MIB, "memory grows from round to round: {first_peaks:?}");
+    assert!(
+        late <= early + early / 2 + 64 * MIB,
+        "memory grows from round to round: {first_peaks:?}"
+    );
     cluster.wait_healthy();
     cluster.finish();
 }

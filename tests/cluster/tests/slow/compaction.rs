@@ -37,13 +37,19 @@ struct Table {
 impl Table {
     fn create(cluster: &Cluster) -> Table {
         let topic = Written::create(cluster, "table", "compact", &["delete.retention.ms=0"]);
-        let mut table = Table { topic, random: Random::of_seed(7), deleted: 0, keys: short_or_full(3_000, 30_000) };
+        let mut table = Table {
+            topic,
+            random: Random::of_seed(7),
+            deleted: 0,
+            keys: short_or_full(3_000, 30_000),
+        };
         table.update(cluster, 0..table.keys);
         table
     }
 
     fn update(&mut self, cluster: &Cluster, keys: impl Iterator<Item = usize>) {
-        let mut value = || String::from_iter((0..256).map(|_| format!("{:016x}", self.random.number())));
+        let mut value =
+            || String::from_iter((0..256).map(|_| format!("{:016x}", self.random.number())));
         self.topic.write(cluster, keys.map(|key| update(key, value())));
     }
 
@@ -62,7 +68,10 @@ impl Table {
             let leader = cluster.index_of(&cluster.leader_of(self.topic.name, 0));
             let counts = || {
                 let scrape = Scrape::of(&cluster.nodes[leader]);
-                (scrape.value("dlog_compaction_passes_total"), scrape.value("dlog_compaction_copied_bytes_total"))
+                (
+                    scrape.value("dlog_compaction_passes_total"),
+                    scrape.value("dlog_compaction_copied_bytes_total"),
+                )
             };
             let (passes, copied) = counts();
             self.topic.compact(cluster).ok();
@@ -73,7 +82,8 @@ impl Table {
                     Stage::Copying if now.1 > copied => Some(now.0 == passes),
                     Stage::Finished if now.0 > passes => Some(true),
                     // A request ends with its leader's term.
-                    _ => (self.topic.described(cluster)["compaction"]["running"] == false && counts() == now)
+                    _ => (self.topic.described(cluster)["compaction"]["running"] == false
+                        && counts() == now)
                         .then_some(false),
                 }
             });
@@ -91,7 +101,9 @@ impl Table {
     fn check_the_end(&self, cluster: &Cluster) {
         wait::until_ok("the tombstones have gone", wait::LONG, || {
             let state = self.topic.compact_all(cluster);
-            (state["records"] == self.keys - self.deleted).then_some(()).ok_or_else(|| state.to_string())
+            (state["records"] == self.keys - self.deleted)
+                .then_some(())
+                .ok_or_else(|| state.to_string())
         });
         self.topic.wait_compacted(cluster);
     }
@@ -175,7 +187,8 @@ fn disks_fill_at_each_stage_of_a_pass() {
 fn trim_and_retention_delete_inside_the_compacted_part() {
     let turn = Turn::take("compaction-retention");
     let mut cluster = Cluster::start(&turn, 3);
-    let mut topic = Written::create(&cluster, "windows", "compact,delete", &["segment.bytes=64KiB"]);
+    let mut topic =
+        Written::create(&cluster, "windows", "compact,delete", &["segment.bytes=64KiB"]);
     // Each key comes twice in a row, so every segment keeps its odd offsets.
     let mut random = Random::of_seed(3);
     let mut value = || String::from_iter((0..12).map(|_| format!("{:016x}", random.number())));
@@ -185,10 +198,16 @@ fn trim_and_retention_delete_inside_the_compacted_part() {
     topic.compact_all(&cluster);
     let assert_exact = |cluster: &Cluster, topic: &Written| {
         for node in &cluster.nodes {
-            wait::until(&format!("{} has just the newest records", node.name()), wait::LONG, || {
-                let first = cluster.dlog(["consume", topic.name, "--node", node.name(), "-n", "1", "-f", "%o"]).run();
-                (first.text().parse().ok() == topic.newest().first().copied()).then_some(())
-            });
+            wait::until(
+                &format!("{} has just the newest records", node.name()),
+                wait::LONG,
+                || {
+                    let first = cluster
+                        .dlog(["consume", topic.name, "--node", node.name(), "-n", "1", "-f", "%o"])
+                        .run();
+                    (first.text().parse().ok() == topic.newest().first().copied()).then_some(())
+                },
+            );
         }
         topic.wait_compacted(cluster);
     };
@@ -198,9 +217,12 @@ fn trim_and_retention_delete_inside_the_compacted_part() {
     topic.log_start = 500;
     assert_exact(&cluster, &topic);
 
-    let log_start = |cluster: &Cluster| cluster.describe("windows")["partitions"][0]["log_start"].as_u64();
+    let log_start =
+        |cluster: &Cluster| cluster.describe("windows")["partitions"][0]["log_start"].as_u64();
     cluster.dlog(["topic", "alter", topic.name, "--config", "retention.bytes=128KiB"]).ok();
-    wait::until("retention has deleted records", wait::LONG, || log_start(&cluster).filter(|start| *start > 500));
+    wait::until("retention has deleted records", wait::LONG, || {
+        log_start(&cluster).filter(|start| *start > 500)
+    });
     cluster.dlog(["topic", "alter", topic.name, "--config", "retention.bytes="]).ok();
     cluster.nodes.iter_mut().for_each(Node::kill);
     cluster.nodes.iter_mut().for_each(Node::start);
@@ -212,7 +234,9 @@ fn trim_and_retention_delete_inside_the_compacted_part() {
     assert_exact(&cluster, &topic);
 
     cluster.dlog(["topic", "alter", topic.name, "--config", "retention.ms=1"]).ok();
-    wait::until("retention has deleted all", wait::LONG, || (log_start(&cluster) == Some(4_200)).then_some(()));
+    wait::until("retention has deleted all", wait::LONG, || {
+        (log_start(&cluster) == Some(4_200)).then_some(())
+    });
     assert_eq!(cluster.dlog(["consume", topic.name]).ok().text(), "");
     topic.wait_for_bytes_below(&cluster, 16 << 10);
     cluster.finish();
@@ -225,16 +249,25 @@ fn a_topic_of_version_0_2_shrinks_once_the_upgrade_is_finished() {
     let (cluster, expected) = old_directories::start_version_0_2(turn.dir());
     let sum = |of: fn(&Value) -> &Value| -> u64 {
         let described = cluster.describe("latest");
-        described["partitions"].as_array().expect("a list").iter().filter_map(|one| of(one).as_u64()).sum()
+        described["partitions"]
+            .as_array()
+            .expect("a list")
+            .iter()
+            .filter_map(|one| of(one).as_u64())
+            .sum()
     };
     let (records, bytes) = (sum(|one| &one["high_watermark"]), sum(|one| &one["bytes"]));
-    let compact = || cluster.dlog(["topic", "compact", "latest", "--wait", "--timeout", "90s"]).run();
+    let compact =
+        || cluster.dlog(["topic", "compact", "latest", "--wait", "--timeout", "90s"]).run();
     let finish = || cluster.dlog(["cluster", "finish-upgrade"]);
 
     compact().expect_code(1).expect_says(&["dlog cluster finish-upgrade"]);
     assert_eq!(warning(&cluster, "topic_not_compacted").expect("a warning")["subject"], "latest");
     assert!(finish().args(["--dry-run"]).ok().text().ends_with("each key in: latest\n"));
-    assert_eq!(cluster.dlog(["consume", "latest", "-f", "%o\\n"]).ok().text().lines().count() as u64, records);
+    assert_eq!(
+        cluster.dlog(["consume", "latest", "-f", "%o\\n"]).ok().text().lines().count() as u64,
+        records
+    );
 
     assert_eq!(finish().args(["-o", "json"]).ok().json()["compacted_topics"], json!(["latest"]));
     compact().expect_code(0);
@@ -244,9 +277,15 @@ fn a_topic_of_version_0_2_shrinks_once_the_upgrade_is_finished() {
     let mut keys = Vec::from_iter(keys.text().lines());
     assert_eq!(keys.len() as u64, sum(|one| &one["compaction"]["records"]));
     keys.sort_unstable();
-    assert!(keys.is_sorted_by(|a, b| a < b) && (keys.len() as u64) < records, "{} of {records} records", keys.len());
+    assert!(
+        keys.is_sorted_by(|a, b| a < b) && (keys.len() as u64) < records,
+        "{} of {records} records",
+        keys.len()
+    );
     assert_eq!(old_directories::digest_of_newest(&cluster, "latest"), expected["newest_of_latest"]);
-    let left = wait::until("it is smaller", wait::LONG, || Some(sum(|one| &one["bytes"])).filter(|left| *left < bytes));
+    let left = wait::until("it is smaller", wait::LONG, || {
+        Some(sum(|one| &one["bytes"])).filter(|left| *left < bytes)
+    });
     eprintln!("latest: {records} records in {bytes} bytes before, {} in {left} after", keys.len());
     old_directories::finish_and_verify(cluster);
 }

@@ -4,10 +4,13 @@ use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::{Cluster, Hosts, Node, Turn, Verb, hosts, wait};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka_protocol::messages::{
-    FindCoordinatorRequest, InitProducerIdRequest, MetadataRequest, OffsetCommitRequest, OffsetFetchRequest,
+    FindCoordinatorRequest, InitProducerIdRequest, MetadataRequest, OffsetCommitRequest,
+    OffsetFetchRequest,
 };
 use serde_json::Value;
 use std::time::{Duration, Instant};
@@ -16,7 +19,8 @@ const NO_LEADER: i16 = 5;
 
 fn start(turn: &Turn, count: u8) -> (Hosts, Cluster) {
     let hosts = Hosts::new(turn.dir(), count);
-    let cluster = Cluster::form((0..count.into()).map(|host| hosts.node_options(turn.dir(), host)).collect());
+    let cluster =
+        Cluster::form((0..count.into()).map(|host| hosts.node_options(turn.dir(), host)).collect());
     cluster.create_topic("orders", count.into(), &["--replicas", "3"]);
     (hosts, cluster)
 }
@@ -49,22 +53,31 @@ fn metadata_of(topic: &str) -> MetadataRequest {
 }
 
 fn coordinator(cluster: &Cluster, asked: &Node, group: &str) -> Option<usize> {
-    let found = Kafka::to(asked).try_ask(3, &FindCoordinatorRequest::default().with_key(text(group))).ok()?;
+    let found = Kafka::to(asked)
+        .try_ask(3, &FindCoordinatorRequest::default().with_key(text(group)))
+        .ok()?;
     cluster.nodes.iter().position(|node| node.options().host == found.host.as_str())
 }
 
 /// Whether the node acknowledges an offset in partition 0.
 fn commit(node: &Node, group: &str, offset: i64) -> bool {
     let one = OffsetCommitRequestPartition::default().with_committed_offset(offset);
-    let topic = OffsetCommitRequestTopic::default().with_name(text("orders").into()).with_partitions(vec![one]);
-    let request = OffsetCommitRequest::default().with_group_id(text(group).into()).with_topics(vec![topic]);
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(text("orders").into())
+        .with_partitions(vec![one]);
+    let request =
+        OffsetCommitRequest::default().with_group_id(text(group).into()).with_topics(vec![topic]);
     Kafka::to(node).ask(8, &request).topics[0].partitions[0].error_code == 0
 }
 
 /// `None` if the node refuses.
 fn committed(node: &Node, group: &str) -> Option<i64> {
-    let topic = OffsetFetchRequestTopic::default().with_name(text("orders").into()).with_partition_indexes(vec![0]);
-    let request = OffsetFetchRequest::default().with_group_id(text(group).into()).with_topics(Some(vec![topic]));
+    let topic = OffsetFetchRequestTopic::default()
+        .with_name(text("orders").into())
+        .with_partition_indexes(vec![0]);
+    let request = OffsetFetchRequest::default()
+        .with_group_id(text(group).into())
+        .with_topics(Some(vec![topic]));
     let answer = Kafka::to(node).ask(7, &request);
     let one = answer.topics.first()?.partitions.first()?;
     (answer.error_code == 0 && one.error_code == 0).then_some(one.committed_offset)
@@ -75,7 +88,8 @@ fn group_at(cluster: &Cluster, node: usize) -> String {
     let mut groups = (0..).map(|number| format!("g{number}"));
     wait::until("the node coordinates a group", wait::LONG, || {
         let (group, here) = (groups.next()?, &cluster.nodes[node]);
-        (coordinator(cluster, here, &group) == Some(node) && commit(here, &group, 100)).then_some(group)
+        (coordinator(cluster, here, &group) == Some(node) && commit(here, &group, 100))
+            .then_some(group)
     })
 }
 
@@ -86,14 +100,19 @@ fn one_cut_link_loses_no_commit_and_health_names_it() {
     }
     let turn = Turn::take("cut-link");
     let (hosts, cluster) = start(&turn, 3);
-    let leader = wait::until("the metadata group has a leader", wait::LONG, || metadata_leader(&cluster, 0));
+    let leader =
+        wait::until("the metadata group has a leader", wait::LONG, || metadata_leader(&cluster, 0));
     let (between, far) = ((leader + 1) % 3, (leader + 2) % 3);
     let (nodes, group) = (&cluster.nodes, group_at(&cluster, far));
     cut(&hosts, leader, far);
     for line in ["topic delete orders --yes", "topic create orders --partitions 3"] {
         dlog_at(&nodes[between], line).ok();
     }
-    assert_ne!(committed(&nodes[far], &group), Some(100), "that offset belongs to the deleted topic");
+    assert_ne!(
+        committed(&nodes[far], &group),
+        Some(100),
+        "that offset belongs to the deleted topic"
+    );
     wait::until("the group commits", wait::LONG, || {
         commit(&nodes[coordinator(&cluster, &nodes[far], &group)?], &group, 150).then_some(())
     });
@@ -103,20 +122,25 @@ fn one_cut_link_loses_no_commit_and_health_names_it() {
     let link = ends.map(|end| nodes[end].name()).join(" and ");
     wait::until_ok("all nodes name only the link, and the node between leads", wait::LONG, || {
         let told = Vec::from_iter(nodes.iter().map(reasons_at));
-        let is_link = |all: &Vec<Value>| all.len() == 1 && all[0]["code"] == "link_down" && all[0]["subject"] == link;
+        let is_link = |all: &Vec<Value>| {
+            all.len() == 1 && all[0]["code"] == "link_down" && all[0]["subject"] == link
+        };
         let has_moved = metadata_leader(&cluster, far) == Some(between)
             && cluster.leaders("orders").keys().eq([nodes[between].name()]);
         if told.iter().all(is_link) && has_moved { Ok(()) } else { Err(format!("{told:?}")) }
     });
     for (partitions, node) in (4..).zip(nodes) {
         dlog_at(node, &format!("topic alter orders --partitions {partitions}")).ok();
-        let id = Kafka::to(node).ask(4, &InitProducerIdRequest::default().with_transactional_id(None));
+        let id =
+            Kafka::to(node).ask(4, &InitProducerIdRequest::default().with_transactional_id(None));
         assert_eq!(id.error_code, 0);
     }
 
     hosts.heal();
     cluster.wait_healthy();
-    wait::until("leaderships return", wait::LONG, || (cluster.leaders("orders").len() == 3).then_some(()));
+    wait::until("leaderships return", wait::LONG, || {
+        (cluster.leaders("orders").len() == 3).then_some(())
+    });
     let kept = wait::until("the coordinator answers", wait::LONG, || {
         committed(&nodes[coordinator(&cluster, &nodes[far], &group)?], &group)
     });
@@ -126,8 +150,7 @@ fn one_cut_link_loses_no_commit_and_health_names_it() {
 
 #[test]
 fn a_drained_node_keeps_the_metadata_group_while_the_preferred_rack_has_a_cut_link() {
-    const NAME: &str =
-        "slow::cut_links::a_drained_node_keeps_the_metadata_group_while_the_preferred_rack_has_a_cut_link";
+    const NAME: &str = "slow::cut_links::a_drained_node_keeps_the_metadata_group_while_the_preferred_rack_has_a_cut_link";
     /// Longer than a transfer to a preferred rack waits.
     const WATCHED: Duration = Duration::from_secs(9);
     if !hosts::enter(NAME) {
@@ -136,7 +159,10 @@ fn a_drained_node_keeps_the_metadata_group_while_the_preferred_rack_has_a_cut_li
     let turn = Turn::take("cut-link-drained");
     let hosts = Hosts::new(turn.dir(), 3);
     let mut nodes = Vec::from_iter((0..3).map(|host| hosts.node_options(turn.dir(), host)));
-    nodes.iter_mut().zip(["near", "near", "far"]).for_each(|(node, rack)| node.flags.push(format!("--rack={rack}")));
+    nodes
+        .iter_mut()
+        .zip(["near", "near", "far"])
+        .for_each(|(node, rack)| node.flags.push(format!("--rack={rack}")));
     let cluster = Cluster::form(nodes);
     cluster.wait_healthy();
     for line in ["cluster defaults --config leader.racks=near", "node drain n3"] {
@@ -171,7 +197,9 @@ fn a_node_that_stays_behind_sends_its_clients_elsewhere() {
     let (leader, behind) = wait::until("a node is behind", wait::LONG, || {
         let leader = metadata_leader(&cluster, 0)?;
         let (reasons, missed) = (reasons_at(&cluster.nodes[leader]), &cluster.nodes[leader ^ 1]);
-        let is_behind = |reason: &Value| reason["code"] == "metadata_behind" && reason["subject"] == missed.name();
+        let is_behind = |reason: &Value| {
+            reason["code"] == "metadata_behind" && reason["subject"] == missed.name()
+        };
         reasons.iter().any(is_behind).then_some((&cluster.nodes[leader], missed))
     });
     dlog_at(behind, "topic create news").ok();
@@ -183,7 +211,11 @@ fn a_node_that_stays_behind_sends_its_clients_elsewhere() {
     let mut kafka = Kafka::to(behind);
     for topic in ["orders", "news"] {
         let answer = kafka.ask(12, &metadata_of(topic));
-        assert_eq!((answer.topics[0].error_code, answer.brokers.len()), (NO_LEADER, 3), "{answer:?}");
+        assert_eq!(
+            (answer.topics[0].error_code, answer.brokers.len()),
+            (NO_LEADER, 3),
+            "{answer:?}"
+        );
     }
     assert!(kafka.try_ask(12, &metadata_of("orders")).is_err(), "the connection ends");
     assert_eq!(Kafka::to(leader).ask(12, &metadata_of("news")).topics[0].error_code, 0);
@@ -209,10 +241,19 @@ fn a_node_that_is_cut_off_names_the_others() {
     let mut connections = Vec::from_iter((0..16).map(|_| Kafka::to(alone)));
     connections.iter_mut().for_each(|kafka| kafka.send(12, &metadata_of("unknown")));
     for kafka in &mut connections {
-        let error = ResponseError::try_from_code(kafka.receive::<MetadataRequest>(12).topics[0].error_code);
-        assert_eq!(error, Some(ResponseError::LeaderNotAvailable), "it can't know that the topic doesn't exist");
+        let error =
+            ResponseError::try_from_code(kafka.receive::<MetadataRequest>(12).topics[0].error_code);
+        assert_eq!(
+            error,
+            Some(ResponseError::LeaderNotAvailable),
+            "it can't know that the topic doesn't exist"
+        );
     }
-    assert!(began.elapsed() < Duration::from_secs(40), "the waits have added up to {:?}", began.elapsed());
+    assert!(
+        began.elapsed() < Duration::from_secs(40),
+        "the waits have added up to {:?}",
+        began.elapsed()
+    );
 
     let (mut kafka, first) = wait::until("it lists only the others", wait::LONG, || {
         let mut kafka = Kafka::to(alone);
@@ -220,7 +261,9 @@ fn a_node_that_is_cut_off_names_the_others() {
         answer.brokers.iter().map(|broker| broker.node_id.0).eq([2, 3]).then_some((kafka, answer))
     });
     let answers = [first, kafka.ask(12, &metadata_of("orders"))];
-    let mut named = answers.map(|it| (it.topics[0].partitions[0].leader_id.0, it.topics[0].partitions[0].leader_epoch));
+    let mut named = answers.map(|it| {
+        (it.topics[0].partitions[0].leader_id.0, it.topics[0].partitions[0].leader_epoch)
+    });
     named.sort_unstable();
     assert_eq!(named, [(2, -1), (3, -1)]);
     assert!(kafka.try_ask(12, &metadata_of("orders")).is_err(), "the connection ends");
@@ -236,9 +279,13 @@ fn a_node_that_is_cut_off_names_the_others() {
     let others = [1, 2].map(|node| cluster.nodes[node].options().client_address());
     for (partition, servers) in [("0", [&others[0], &others[1]]), ("3", [&others[1], &others[0]])] {
         let servers = format!("{},{},{}", servers[0], alone.options().client_address(), servers[1]);
-        Verb::new(&servers, ["produce", "orders", "-p", partition, "--timeout", "60s"]).stdin("new\n").ok();
+        Verb::new(&servers, ["produce", "orders", "-p", partition, "--timeout", "60s"])
+            .stdin("new\n")
+            .ok();
         assert_eq!(
-            Verb::new(&servers, ["consume", "orders", "-p", partition, "--timeout", "60s"]).ok().text(),
+            Verb::new(&servers, ["consume", "orders", "-p", partition, "--timeout", "60s"])
+                .ok()
+                .text(),
             "new\n"
         );
     }

@@ -51,22 +51,30 @@ fn cut(hosts: &Hosts, leader: usize, how: Cut) {
 fn leader_seen_by(cluster: &Cluster, node: usize) -> Option<String> {
     let address = cluster.nodes[node].options().client_address();
     let ran = Verb::new(&address, ["topic", "describe", TOPIC, "-o", "json"]).run();
-    (ran.code == Some(0)).then(|| ran.json()["partitions"][0]["leader"].as_str().map(str::to_owned)).flatten()
+    (ran.code == Some(0))
+        .then(|| ran.json()["partitions"][0]["leader"].as_str().map(str::to_owned))
+        .flatten()
 }
 
 /// Others lead, and the one that did acks nothing, though clients reach it.
 fn assert_replaced(cluster: &Cluster, old: usize) {
-    let (name, address) = (cluster.nodes[old].name(), cluster.nodes[old].options().client_address());
+    let (name, address) =
+        (cluster.nodes[old].name(), cluster.nodes[old].options().client_address());
     wait::until(&format!("another one than {name} leads"), wait::LONG, || {
         let mut others = (0..NODES).filter(|node| *node != old);
         others.find_map(|node| leader_seen_by(cluster, node)).filter(|leader| leader != name)
     });
     let late = wire::run(async {
-        wire::log(&address).await.produce_once(wire::once(TOPIC, 0, wire::batch(&["too late"]))).await
+        wire::log(&address)
+            .await
+            .produce_once(wire::once(TOPIC, 0, wire::batch(&["too late"])))
+            .await
     });
     match late {
         Err(refused) => eprintln!("cuts: {name} said: {}", status::from_status(&refused)),
-        Ok(acked) => panic!("{name}, which hears no majority, acked a record: {:?}", acked.into_inner()),
+        Ok(acked) => {
+            panic!("{name}, which hears no majority, acked a record: {:?}", acked.into_inner())
+        }
     }
 }
 
@@ -74,8 +82,13 @@ fn wait_until_intact(hosts: &Hosts, cluster: &Cluster, load: &Load) {
     hosts.heal();
     cluster.wait_in_sync(TOPIC);
     wait::until_ok("all nodes name one leader", wait::LONG, || {
-        let seen: Vec<Option<String>> = (0..NODES).map(|node| leader_seen_by(cluster, node)).collect();
-        if seen[0].is_some() && seen.iter().all(|one| *one == seen[0]) { Ok(()) } else { Err(format!("{seen:?}")) }
+        let seen: Vec<Option<String>> =
+            (0..NODES).map(|node| leader_seen_by(cluster, node)).collect();
+        if seen[0].is_some() && seen.iter().all(|one| *one == seen[0]) {
+            Ok(())
+        } else {
+            Err(format!("{seen:?}"))
+        }
     });
     linearizable::wait_for_acks(load);
 }
@@ -96,7 +109,11 @@ fn a_leader_that_is_cut_off_is_replaced_and_acks_nothing() {
             let at = Instant::now();
             cut(&hosts, leader, how);
             linearizable::wait_for_acks(load);
-            eprintln!("cuts: round {round}, {how:?}, n{}: the writes went on after {:?}", leader + 1, at.elapsed());
+            eprintln!(
+                "cuts: round {round}, {how:?}, n{}: the writes went on after {:?}",
+                leader + 1,
+                at.elapsed()
+            );
             if how != Cut::Bridge {
                 assert_replaced(&cluster, leader);
             }
@@ -130,8 +147,12 @@ fn nodes_that_come_and_go_stop_nobody_for_long() {
     loading.join().expect("the load doesn't panic");
     linearizable::judge(&turn, load);
     let acks: Vec<u64> = load.acks().iter().map(|ack| ack.at).collect();
-    let silence = acks.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).max().map(Duration::from_nanos);
+    let silence =
+        acks.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).max().map(Duration::from_nanos);
     eprintln!("cuts: the longest time without an ack was {silence:?}");
-    assert!(silence.is_some_and(|silence| silence <= SILENCE_MAX), "nothing was acked for {silence:?}");
+    assert!(
+        silence.is_some_and(|silence| silence <= SILENCE_MAX),
+        "nothing was acked for {silence:?}"
+    );
     cluster.finish();
 }

@@ -58,7 +58,8 @@ impl Filling {
 }
 
 fn full_metric(cluster: &Cluster, node: usize) -> String {
-    let page = scrape::get(cluster.nodes[node].options().ops, "/metrics", "*/*").expect("it answers");
+    let page =
+        scrape::get(cluster.nodes[node].options().ops, "/metrics", "*/*").expect("it answers");
     let line = page.body.lines().find(|line| line.starts_with("dlog_disk_full{"));
     line.expect("the family is there").to_string()
 }
@@ -75,12 +76,22 @@ fn refuses_records_until_there_is_room() {
     }
     let told = cluster.wait_reason("disk_full");
     let text = told.to_string();
-    assert!(told["subject"] == "n1" && text.contains("are free") && text.contains("kept in reserve"), "{text}");
+    assert!(
+        told["subject"] == "n1" && text.contains("are free") && text.contains("kept in reserve"),
+        "{text}"
+    );
 
-    let refused =
-        cluster.dlog(["produce", TOPIC, "--timeout", "3s", "-o", "json"]).stdin("refused\n").run().expect_code(1);
+    let refused = cluster
+        .dlog(["produce", TOPIC, "--timeout", "3s", "-o", "json"])
+        .stdin("refused\n")
+        .run()
+        .expect_code(1);
     let refused = refused.expect_says(&["disk_full", "are free", "kept in reserve"]);
-    assert_eq!((&refused.json()["records"], &refused.json()["rejected"]), (&0.into(), &1.into()), "{refused}");
+    assert_eq!(
+        (&refused.json()["records"], &refused.json()["rejected"]),
+        (&0.into(), &1.into()),
+        "{refused}"
+    );
     let ready = scrape::get(cluster.nodes[0].options().ops, "/readyz", "*/*").expect("it answers");
     assert!(ready.status == 503 && ready.body.contains("full"), "{ready:?}");
     assert!(full_metric(&cluster, 0).ends_with(" 1"));
@@ -116,7 +127,10 @@ fn on_one_node_stops_nobody() {
         if leaders.contains_key("n1") { Err(format!("{leaders:?}")) } else { Ok(()) }
     });
     for partition in ["0", "1", "2"] {
-        cluster.dlog(["produce", TOPIC, "-p", partition, "--timeout", "60s"]).stdin("meanwhile\n").ok();
+        cluster
+            .dlog(["produce", TOPIC, "-p", partition, "--timeout", "60s"])
+            .stdin("meanwhile\n")
+            .ok();
     }
     cluster
         .dlog(["partition", "transfer", &format!("{TOPIC}/0"), "--to", "n1"])
@@ -124,7 +138,10 @@ fn on_one_node_stops_nobody() {
         .expect_code(11)
         .expect_says(&["full"]);
     assert!(!cluster.leaders(TOPIC).contains_key("n1"), "nobody hands it back");
-    assert_eq!(cluster.dlog(["consume", TOPIC, "-p", "0", "--node", "n1"]).ok().text(), "before\nmeanwhile\n");
+    assert_eq!(
+        cluster.dlog(["consume", TOPIC, "-p", "0", "--node", "n1"]).ok().text(),
+        "before\nmeanwhile\n"
+    );
     filling.empty();
     cluster.wait_healthy();
     wait::until_ok("n1 leads again", wait::LONG, || {

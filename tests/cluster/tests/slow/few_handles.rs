@@ -40,7 +40,8 @@ async fn crowd(address: &str) -> (Vec<Client>, Vec<String>) {
 #[test]
 fn neither_partitions_nor_clients_end_a_node() {
     let turn = Turn::alone("few-handles");
-    let nodes = [1, 2, 3].map(|number| limited(&NodeOptions::new(turn.dir(), &format!("n{number}")), 256));
+    let nodes =
+        [1, 2, 3].map(|number| limited(&NodeOptions::new(turn.dir(), &format!("n{number}")), 256));
     let mut cluster = Cluster::form(nodes.to_vec());
     cluster.create_topic(TOPIC, PARTITIONS, &["--replicas", "3"]);
     let lines: String = (0..LINES).map(|number| format!("{number}\tline {number}\n")).collect();
@@ -48,12 +49,22 @@ fn neither_partitions_nor_clients_end_a_node() {
     cluster.dlog(produce).stdin(lines.clone()).ok();
 
     let address = cluster.nodes[0].options().client_address();
-    let runtime =
-        tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build()
+        .expect("a runtime");
     let (inside, refused) = runtime.block_on(crowd(&address));
     eprintln!("{} clients were let in; the next was told: {refused:?}", inside.len());
-    assert!(inside.len() > 50, "half of what a node can share out is for clients: {}", inside.len());
-    assert!(refused.iter().any(|told| told.contains("ulimit -Hn")), "it says what to raise: {refused:?}");
+    assert!(
+        inside.len() > 50,
+        "half of what a node can share out is for clients: {}",
+        inside.len()
+    );
+    assert!(
+        refused.iter().any(|told| told.contains("ulimit -Hn")),
+        "it says what to raise: {refused:?}"
+    );
     // Whoever is in is served, and so is the log.
     runtime.block_on(inside[0].admin().describe_topic(TOPIC)).expect("served");
     let other = cluster.nodes[1].options().client_address();

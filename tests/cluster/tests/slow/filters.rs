@@ -12,7 +12,10 @@ fn assert_filtered(cluster: &Cluster, input: &Input) {
     assert_eq!(committed(cluster, "g"), input.len() as u64);
     let listed = consume().args(["--no-values", "-f", "json"]).ok().json_lines();
     assert!(
-        listed.iter().map(|record| record["value_bytes"].as_u64()).eq(late.iter().map(|line| Some(line.len() as u64)))
+        listed
+            .iter()
+            .map(|record| record["value_bytes"].as_u64())
+            .eq(late.iter().map(|line| Some(line.len() as u64)))
     );
 }
 

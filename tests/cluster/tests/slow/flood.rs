@@ -88,7 +88,8 @@ impl Besieged {
         let victim = cluster.index_of(&leader);
         let lines = RATE * seconds;
         let text = (0..lines).map(|i| format!("k{i}\tline {i} {}", "x".repeat(200))).collect();
-        let mut producing = Producing::lines(&cluster, TOPIC, text, RATE, &["--key-separator", "\t"]);
+        let mut producing =
+            Producing::lines(&cluster, TOPIC, text, RATE, &["--key-separator", "\t"]);
         let follow = cluster
             .dlog(["consume", TOPIC, "--follow", "--timeout", "5m", "--count", &lines.to_string()])
             .bound(Duration::from_secs(900));
@@ -109,7 +110,9 @@ impl Besieged {
     /// A newcomer that asks the victim alone is served within the time that a user would give it.
     fn assert_serves(&self, when: &str) {
         let address = self.cluster.nodes[self.victim].options().client_address();
-        let ran = dlog_cluster_tests::Verb::new(&address, ["cluster", "status", "--timeout", "10s"]).run();
+        let ran =
+            dlog_cluster_tests::Verb::new(&address, ["cluster", "status", "--timeout", "10s"])
+                .run();
         assert_eq!(ran.code, Some(0), "{when}, a new client: {ran}");
         eprintln!("{when}: a new client was served in {:?}", ran.took);
     }
@@ -145,7 +148,11 @@ impl Besieged {
 }
 
 fn connect(port: u16) -> Option<TcpStream> {
-    TcpStream::connect_timeout(&SocketAddr::from((Ipv4Addr::LOCALHOST, port)), Duration::from_secs(5)).ok()
+    TcpStream::connect_timeout(
+        &SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
+        Duration::from_secs(5),
+    )
+    .ok()
 }
 
 #[test]
@@ -155,43 +162,58 @@ fn of_silence_and_garbage() {
     let mut besieged = Besieged::start(&turn, short_or_full(25, 120));
     let ports = [besieged.port(|o| o.client), besieged.port(|o| o.peer), besieged.port(|o| o.ops)];
     // As many to clients' port as are asked for, some to the others.
-    let wished = [short_or_full(2_000, 10_000), short_or_full(500, 2_000), short_or_full(200, 1_000)];
+    let wished =
+        [short_or_full(2_000, 10_000), short_or_full(500, 2_000), short_or_full(200, 1_000)];
     let share = |count: usize| count.min(count * allowed / wished.iter().sum::<usize>());
 
-    let mut silent = besieged.bounded("silence", NEWCOMERS * CONNECTION_BYTES + WORK_BYTES, |besieged| {
-        let mut silent = Vec::new();
-        for (port, count) in ports.into_iter().zip(wished.map(share)) {
-            let began = Instant::now();
-            let opened: Vec<TcpStream> = (0..count).filter_map(|_| connect(port)).collect();
-            eprintln!("{} of {count} silent connections to {port} in {:?}", opened.len(), began.elapsed());
-            assert_eq!(opened.len(), count, "the kernel takes them all");
-            silent.extend(opened);
-            besieged.assert_serves("among the silent");
-        }
-        let open = besieged.scrape().value("dlog_connections{listener=\"client\"}");
-        // The newcomers' places, and those of the producer, the reader and the like.
-        assert!(open <= limits::HANDSHAKES_MAX as f64 + 20.0, "{open} connections are open");
-        silent
-    });
-    let gone = besieged.bounded("silence that went on", WORK_BYTES + NEWCOMERS * CONNECTION_BYTES, |besieged| {
-        wait::until_ok("the silent were sent away", Duration::from_secs(60), || {
-            let now = besieged.scrape();
-            let open = now.sum("dlog_connections", "\"client\"") + now.sum("dlog_connections", "\"peer\"");
-            // Clients may stay silent for minutes, in the newcomers' places.
-            if open <= limits::HANDSHAKES_MAX as f64 + 40.0 {
-                Ok(now)
-            } else {
-                Err(format!("{open} connections are open"))
+    let mut silent =
+        besieged.bounded("silence", NEWCOMERS * CONNECTION_BYTES + WORK_BYTES, |besieged| {
+            let mut silent = Vec::new();
+            for (port, count) in ports.into_iter().zip(wished.map(share)) {
+                let began = Instant::now();
+                let opened: Vec<TcpStream> = (0..count).filter_map(|_| connect(port)).collect();
+                eprintln!(
+                    "{} of {count} silent connections to {port} in {:?}",
+                    opened.len(),
+                    began.elapsed()
+                );
+                assert_eq!(opened.len(), count, "the kernel takes them all");
+                silent.extend(opened);
+                besieged.assert_serves("among the silent");
             }
-        })
-    });
+            let open = besieged.scrape().value("dlog_connections{listener=\"client\"}");
+            // The newcomers' places, and those of the producer, the reader and the like.
+            assert!(open <= limits::HANDSHAKES_MAX as f64 + 20.0, "{open} connections are open");
+            silent
+        });
+    let gone = besieged.bounded(
+        "silence that went on",
+        WORK_BYTES + NEWCOMERS * CONNECTION_BYTES,
+        |besieged| {
+            wait::until_ok("the silent were sent away", Duration::from_secs(60), || {
+                let now = besieged.scrape();
+                let open = now.sum("dlog_connections", "\"client\"")
+                    + now.sum("dlog_connections", "\"peer\"");
+                // Clients may stay silent for minutes, in the newcomers' places.
+                if open <= limits::HANDSHAKES_MAX as f64 + 40.0 {
+                    Ok(now)
+                } else {
+                    Err(format!("{open} connections are open"))
+                }
+            })
+        },
+    );
     let turned = gone.sum("dlog_connections_turned_away_total", "");
     assert!(
         turned >= silent.len().saturating_sub(limits::HANDSHAKES_MAX + 100) as f64,
         "{turned} of {} were turned away",
         silent.len()
     );
-    assert_eq!(gone.sum("dlog_connections_turned_away_total", "full\""), 0.0, "nobody found the house full");
+    assert_eq!(
+        gone.sum("dlog_connections_turned_away_total", "full\""),
+        0.0,
+        "nobody found the house full"
+    );
     for stream in silent.iter_mut().skip(share(wished[0])).step_by(97) {
         stream.set_read_timeout(Some(Duration::from_secs(10))).expect("a socket");
         assert_eq!(stream.read(&mut [0; 16]).unwrap_or(0), 0, "its socket was closed");
@@ -273,7 +295,10 @@ async fn idling(from: Ipv4Addr, port: u16) -> Option<tokio::net::TcpStream> {
     stream.write_all(&[PREFACE, SETTINGS, &headers].concat()).await.ok()?;
     // Its own settings, and an answer.
     let mut answered = [0; 64];
-    let read = tokio::time::timeout(Duration::from_secs(10), stream.read(&mut answered)).await.ok()?.ok()?;
+    let read = tokio::time::timeout(Duration::from_secs(10), stream.read(&mut answered))
+        .await
+        .ok()?
+        .ok()?;
     (read > 0).then_some(stream)
 }
 
@@ -298,10 +323,14 @@ fn of_idle_clients() {
         });
         let now = besieged.scrape();
         let open = now.value("dlog_connections{listener=\"client\"}");
-        eprintln!("{} of {wished} idle clients were let in; {open} connections are open", idle.len());
+        eprintln!(
+            "{} of {wished} idle clients were let in; {open} connections are open",
+            idle.len()
+        );
         assert!(open <= limits::CONNECTIONS_MAX as f64);
         if wished > limits::CONNECTIONS_MAX {
-            let full = now.value("dlog_connections_turned_away_total{listener=\"client\",reason=\"full\"}");
+            let full = now
+                .value("dlog_connections_turned_away_total{listener=\"client\",reason=\"full\"}");
             assert!(full >= 300.0, "{full} were refused for want of places");
         } else {
             assert_eq!(idle.len(), wished, "there is room for all");
@@ -335,10 +364,17 @@ fn one_address_takes_no_more_than_its_share() {
     });
     let now = Scrape::of(&cluster.nodes[0]);
     let open = now.value("dlog_connections{listener=\"client\"}");
-    assert!(open <= limits::CONNECTIONS_PER_ADDRESS_MAX as f64 + 1.0, "{open} connections of two addresses");
-    assert!(open > limits::CONNECTIONS_PER_ADDRESS_MAX as f64 / 2.0, "{open} connections of two addresses");
+    assert!(
+        open <= limits::CONNECTIONS_PER_ADDRESS_MAX as f64 + 1.0,
+        "{open} connections of two addresses"
+    );
+    assert!(
+        open > limits::CONNECTIONS_PER_ADDRESS_MAX as f64 / 2.0,
+        "{open} connections of two addresses"
+    );
     drop(held);
-    let refused = now.value("dlog_connections_turned_away_total{listener=\"client\",reason=\"address_full\"}");
+    let refused = now
+        .value("dlog_connections_turned_away_total{listener=\"client\",reason=\"address_full\"}");
     assert!(refused >= 50.0, "{refused}");
     cluster.finish();
 }

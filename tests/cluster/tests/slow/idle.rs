@@ -26,19 +26,31 @@ fn partitions_cost_little() {
     let over = short_or_full(Duration::from_secs(5), Duration::from_secs(30));
     let pids: Vec<u32> = cluster.nodes.iter_mut().map(|node| node.process().pid()).collect();
     let compared = |cluster: &Cluster| -> f64 {
-        cluster.nodes.iter().map(|node| Scrape::of(node).sum("dlog_compared_ranges_total", "")).sum()
+        cluster
+            .nodes
+            .iter()
+            .map(|node| Scrape::of(node).sum("dlog_compared_ranges_total", ""))
+            .sum()
     };
-    let shares = wait::until_ok(&format!("{partitions} partitions are at rest"), 3 * wait::LONG, || {
-        let compared_before = compared(&cluster);
-        let (began, before) = (Instant::now(), pids.iter().map(|pid| cpu_time(*pid)).collect::<Vec<_>>());
-        std::thread::sleep(over);
-        let share = |(pid, before): (&u32, &Duration)| (cpu_time(*pid) - *before).div_duration_f64(began.elapsed());
-        let shares: Vec<f64> = pids.iter().zip(&before).map(share).collect();
-        if compared(&cluster) > compared_before {
-            return Err("replicas are being compared".to_string());
-        }
-        if shares.iter().all(|share| *share <= CPU_MAX) { Ok(shares) } else { Err(format!("{shares:.3?} of a core")) }
-    });
+    let shares =
+        wait::until_ok(&format!("{partitions} partitions are at rest"), 3 * wait::LONG, || {
+            let compared_before = compared(&cluster);
+            let (began, before) =
+                (Instant::now(), pids.iter().map(|pid| cpu_time(*pid)).collect::<Vec<_>>());
+            std::thread::sleep(over);
+            let share = |(pid, before): (&u32, &Duration)| {
+                (cpu_time(*pid) - *before).div_duration_f64(began.elapsed())
+            };
+            let shares: Vec<f64> = pids.iter().zip(&before).map(share).collect();
+            if compared(&cluster) > compared_before {
+                return Err("replicas are being compared".to_string());
+            }
+            if shares.iter().all(|share| *share <= CPU_MAX) {
+                Ok(shares)
+            } else {
+                Err(format!("{shares:.3?} of a core"))
+            }
+        });
     let resident: Vec<u64> = pids.iter().map(|pid| Memory::of(*pid).resident).collect();
     let health = cluster.dlog(["cluster", "health"]).ok().took;
     eprintln!(

@@ -27,7 +27,8 @@ enum Fault {
 pub fn start(servers: &str) -> (&'static Load, std::thread::JoinHandle<()>) {
     let load: &'static Load = Box::leak(Box::new(Load::new(servers)));
     let loading = std::thread::spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         runtime.block_on(load::run(load));
     });
     (load, loading)
@@ -67,13 +68,17 @@ fn befall(cluster: &mut Cluster, load: &Load, fault: Fault, random: &mut Random)
     }
     cluster.wait_in_sync(TOPIC);
     wait_for_acks(load);
-    eprintln!("linearizable: {fault:?}, {name}; {} records acked", load.acked.load(Ordering::Relaxed));
+    eprintln!(
+        "linearizable: {fault:?}, {name}; {} records acked",
+        load.acked.load(Ordering::Relaxed)
+    );
 }
 
 /// How far behind the worst was, in records and in milliseconds since it could be known.
 fn worst(stale: &[Stale]) -> (u64, u64) {
     let behind = stale.iter().map(|s| s.required - s.read.end).max().unwrap_or_default();
-    let late = stale.iter().map(|s| (s.read.began - s.known_at) / 1_000_000).max().unwrap_or_default();
+    let late =
+        stale.iter().map(|s| (s.read.began - s.known_at) / 1_000_000).max().unwrap_or_default();
     (behind, late)
 }
 
@@ -102,7 +107,8 @@ fn save(turn: &Turn, acks: &[AckAt], reads: &[ReadAt], stale: &[Stale]) {
 pub fn judge(turn: &Turn, load: &Load) -> Vec<Stale> {
     let acks = load.acks();
     let (linearizable, committed) = (load.reads(Kind::Linearizable), load.reads(Kind::Committed));
-    let (stale, stale_committed) = (stale_reads(&acks, &linearizable), stale_reads(&acks, &committed));
+    let (stale, stale_committed) =
+        (stale_reads(&acks, &linearizable), stale_reads(&acks, &committed));
     eprintln!(
         "linearizable: {} acks; {:?} linearizable reads of each node (the longest took {} ms), {} stale; {:?} committed reads \
          of each node, {} stale, by at most {:?} (records, ms); failed instead: {:?}",
@@ -118,9 +124,17 @@ pub fn judge(turn: &Turn, load: &Load) -> Vec<Stale> {
     if !stale.is_empty() {
         save(turn, &acks, &linearizable, &stale);
     }
-    assert!(stale.is_empty(), "{} stale reads, among them {:#?}", stale.len(), &stale[..stale.len().min(10)]);
+    assert!(
+        stale.is_empty(),
+        "{} stale reads, among them {:#?}",
+        stale.len(),
+        &stale[..stale.len().min(10)]
+    );
     assert_eq!(load.wrong(), [""; 0], "what should never have been answered");
-    assert!(count_by_node(&linearizable).iter().all(|count| *count >= 100), "too few reads to tell");
+    assert!(
+        count_by_node(&linearizable).iter().all(|count| *count >= 100),
+        "too few reads to tell"
+    );
     stale_committed
 }
 
@@ -133,13 +147,22 @@ fn reads_are_never_stale_and_committed_ones_are() {
     cluster.create_topic(TOPIC, 1, &["--replicas", "3"]);
     let (load, loading) = start(&cluster.servers());
     wait_for_acks(load);
-    let faults = [Fault::PauseLeader, Fault::KillLeader, Fault::PauseFollower, Fault::StopLeader, Fault::PauseLeader];
+    let faults = [
+        Fault::PauseLeader,
+        Fault::KillLeader,
+        Fault::PauseFollower,
+        Fault::StopLeader,
+        Fault::PauseLeader,
+    ];
     for round in 0..short_or_full(faults.len(), 60) {
         befall(&mut cluster, load, faults[round % faults.len()], &mut random);
     }
     load.stop();
     loading.join().expect("the load doesn't panic");
-    assert!(!judge(&turn, load).is_empty(), "no committed read was stale: this test would not see a stale one");
+    assert!(
+        !judge(&turn, load).is_empty(),
+        "no committed read was stale: this test would not see a stale one"
+    );
     cluster.wait_healthy();
     cluster.finish();
 }

@@ -34,11 +34,15 @@ fn capped_node(dir: &Path) -> Cluster {
         flags: vec!["--shards".into(), "1".into()],
         ..NodeOptions::new(dir, "n1")
     }]);
-    for (topic, partitions) in [(BACKLOG, BACKLOG_PARTITIONS as u32), (WIDE, 100), (TINY, 1), (probe::TOPIC, 1)] {
+    for (topic, partitions) in
+        [(BACKLOG, BACKLOG_PARTITIONS as u32), (WIDE, 100), (TINY, 1), (probe::TOPIC, 1)]
+    {
         cluster.create_topic(topic, partitions, &[]);
     }
     let mut writer = Kafka::to(&cluster.nodes[0]);
-    for partition in (0..BACKLOG_PARTITIONS).cycle().take(BACKLOG_BATCHES * BACKLOG_PARTITIONS as usize) {
+    for partition in
+        (0..BACKLOG_PARTITIONS).cycle().take(BACKLOG_BATCHES * BACKLOG_PARTITIONS as usize)
+    {
         kafka::append(&mut writer, BACKLOG, partition, BACKLOG_BATCH_BYTES);
     }
     cluster
@@ -47,7 +51,8 @@ fn capped_node(dir: &Path) -> Cluster {
 /// The bytes of a process that count against its limit. The allocator returns few of them.
 fn allocated(pid: u32) -> usize {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("the node lives");
-    let kibibytes = status.lines().find_map(|line| line.strip_prefix("VmData:")?.trim().strip_suffix(" kB"));
+    let kibibytes =
+        status.lines().find_map(|line| line.strip_prefix("VmData:")?.trim().strip_suffix(" kB"));
     kibibytes.and_then(|number| number.parse::<usize>().ok()).expect("a number") * 1024
 }
 
@@ -63,7 +68,11 @@ fn beside_small_requests(cluster: &mut Cluster, what: &str, work: impl FnOnce(&N
     });
     let pid = cluster.nodes[0].process().pid();
     let peak = Memory::of(pid).peak as usize;
-    println!("{what}: {times}; peak resident {} MiB, allocated {} MiB", peak / MIB, allocated(pid) / MIB);
+    println!(
+        "{what}: {times}; peak resident {} MiB, allocated {} MiB",
+        peak / MIB,
+        allocated(pid) / MIB
+    );
     assert!(peak < MEMORY_BYTES, "{what}: {peak} bytes were resident");
 }
 
@@ -81,7 +90,8 @@ fn hold(node: &Node, loads: &[Load]) {
 /// Posts 10,000 tiny records on each of so many connections at once.
 fn post_tiny_records(node: &Node, count: usize, headers: &str, body: &str) {
     let post = || {
-        let status = Http::to(node).ask(&format!("POST /v1/topics/{TINY}/records"), headers, body).status;
+        let status =
+            Http::to(node).ask(&format!("POST /v1/topics/{TINY}/records"), headers, body).status;
         // A slow machine doesn't get through all of them within their deadlines.
         assert!([200, 503, 504].contains(&status), "{status}");
         usize::from(status == 200)
@@ -104,7 +114,9 @@ fn small_requests_succeed_beside_connections_that_misbehave() {
         std::fs::create_dir(&dir).expect("our own folder");
         let mut cluster = capped_node(&dir);
         for load in LOADS.iter().filter(|load| load.name.starts_with(protocol)) {
-            beside_small_requests(&mut cluster, load.name, |node| hold(node, std::slice::from_ref(load)));
+            beside_small_requests(&mut cluster, load.name, |node| {
+                hold(node, std::slice::from_ref(load))
+            });
         }
         if protocol == "all" {
             beside_small_requests(&mut cluster, "alone", |_| thread::sleep(Duration::from_secs(1)));
@@ -142,7 +154,8 @@ fn paused_consumers_give_way_and_then_read_everything() {
         let mut consumers = Vec::new();
         while Scrape::of(node).sum("dlog_errors_total", "unavailable") == 0.0 {
             assert!(consumers.len() < 40, "no stream has given way");
-            let client = Client::connect(ClientOptions::new([cluster.servers()])).await.expect("connected");
+            let client =
+                Client::connect(ClientOptions::new([cluster.servers()])).await.expect("connected");
             let options = ConsumerOptions { timeout: wait::LONG, ..ConsumerOptions::new(BACKLOG) };
             let mut consumer = client.consumer(options).await.expect("a consumer");
             consumer.next().await.expect("a record").expect("whole");

@@ -5,7 +5,9 @@ use crate::wire;
 use dlog_cluster_tests::cluster::partitions;
 use dlog_cluster_tests::{Cluster, Input, Producing, Random, Turn, acks, short_or_full, wait};
 use dlog_protocol::v1;
-use dlog_replication::{Command, CommandBody, CommandId, CommandOutcome, SetMetadataVoters, SetReplicas};
+use dlog_replication::{
+    Command, CommandBody, CommandId, CommandOutcome, SetMetadataVoters, SetReplicas,
+};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -35,12 +37,18 @@ fn command(cluster: &Cluster, random: &mut Random, body: &CommandBody) -> Comman
     })
 }
 
-async fn forward(client: &str, peer: &str, command: bytes::Bytes) -> Result<CommandOutcome, String> {
+async fn forward(
+    client: &str,
+    peer: &str,
+    command: bytes::Bytes,
+) -> Result<CommandOutcome, String> {
     let metadata = wire::cluster(client).await.metadata(v1::MetadataRequest::default()).await;
     let cluster_id = metadata.map_err(|status| status.to_string())?.into_inner().cluster_id;
     let request = v1::ForwardRequest { cluster_id, from_node: 1, command, timeout_ms: 5_000 };
-    let answer = wire::peer(peer).await.forward(request).await.map_err(|status| status.to_string())?;
-    CommandOutcome::decode(&answer.into_inner().outcome).ok_or_else(|| "an outcome that can't be read".to_owned())
+    let answer =
+        wire::peer(peer).await.forward(request).await.map_err(|status| status.to_string())?;
+    CommandOutcome::decode(&answer.into_inner().outcome)
+        .ok_or_else(|| "an outcome that can't be read".to_owned())
 }
 
 fn names(partition: &Value, key: &str) -> Vec<String> {
@@ -54,13 +62,22 @@ fn move_one(cluster: &Cluster, random: &mut Random, partition: u32) -> String {
     let described = cluster.describe(TOPIC);
     let topic = described["id"].as_u64().expect("an id");
     let all = partitions(&described);
-    let entry = all.iter().find(|p| p["partition"].as_u64() == Some(partition.into())).expect("the partition");
+    let entry = all
+        .iter()
+        .find(|p| p["partition"].as_u64() == Some(partition.into()))
+        .expect("the partition");
     let holds = names(entry, "replicas");
     let all_nodes: Vec<String> = cluster.nodes.iter().map(|node| node.name().to_owned()).collect();
-    let comes = all_nodes.iter().find(|name| !holds.contains(name)).expect("one of four doesn't hold it").clone();
+    let comes = all_nodes
+        .iter()
+        .find(|name| !holds.contains(name))
+        .expect("one of four doesn't hold it")
+        .clone();
     let leaves = holds[random.below(holds.len())].clone();
     // Node ids count the sorted names from 1.
-    let id = |name: &String| all_nodes.iter().position(|other| other == name).expect("a node") as u32 + 1;
+    let id = |name: &String| {
+        all_nodes.iter().position(|other| other == name).expect("a node") as u32 + 1
+    };
     let nodes = holds.iter().filter(|name| **name != leaves).chain([&comes]).map(id).collect();
     let body = CommandBody::SetReplicas(SetReplicas { topic, partition, nodes, intent: 0 });
     let outcome = command(cluster, random, &body);
@@ -72,7 +89,8 @@ fn move_one(cluster: &Cluster, random: &mut Random, partition: u32) -> String {
 /// The folders of a log's replicas on one disk.
 fn folders(data: &Path, log: u64) -> Vec<PathBuf> {
     let place = data.join("shard-0/logs").join(log.to_string());
-    std::fs::read_dir(place).map_or_else(|_| Vec::new(), |entries| entries.flatten().map(|e| e.path()).collect())
+    std::fs::read_dir(place)
+        .map_or_else(|_| Vec::new(), |entries| entries.flatten().map(|e| e.path()).collect())
 }
 
 #[test]
@@ -85,11 +103,13 @@ fn loses_nothing_while_replicas_move_and_nodes_die() {
     cluster.create_topic(TOPIC, PARTITIONS, &["--replicas", "3"]);
 
     let share = input.len() / (rounds + 1);
-    let mut producing = Producing::flights(&cluster, TOPIC, &input, share / LINES_FOR.as_secs() as usize, &[]);
+    let mut producing =
+        Producing::flights(&cluster, TOPIC, &input, share / LINES_FOR.as_secs() as usize, &[]);
     for round in 0..rounds {
         producing.allow(share * (round + 1));
         producing.wait_acked(share * round + random.below(share / 3));
-        let left: Vec<String> = (0..PARTITIONS).map(|p| move_one(&cluster, &mut random, p)).collect();
+        let left: Vec<String> =
+            (0..PARTITIONS).map(|p| move_one(&cluster, &mut random, p)).collect();
         let victim = random.below(NODES);
         std::thread::sleep(Duration::from_millis(random.below(400) as u64));
         cluster.nodes[victim].kill();
@@ -106,7 +126,8 @@ fn loses_nothing_while_replicas_move_and_nodes_die() {
             });
         }
     }
-    let voters = CommandBody::SetMetadataVoters(SetMetadataVoters { nodes: vec![2, 3, 4], intent: 0 });
+    let voters =
+        CommandBody::SetMetadataVoters(SetMetadataVoters { nodes: vec![2, 3, 4], intent: 0 });
     let outcome = command(&cluster, &mut random, &voters);
     assert!(matches!(outcome, CommandOutcome::ReplicasIntended { .. }), "{outcome:?}");
     let produced = producing.finish(Duration::from_secs(300));

@@ -21,7 +21,8 @@ struct Network {
     servers: &'static [&'static str],
 }
 
-const NAMES: Network = Network { nodes: 3, host: "db#", flags: None, names: Names::Ipv4, servers: &["db1:7411"] };
+const NAMES: Network =
+    Network { nodes: 3, host: "db#", flags: None, names: Names::Ipv4, servers: &["db1:7411"] };
 const MAPPED: Network = Network {
     flags: Some("--listen 0.0.0.0:9092 --advertise localhost:3277#"),
     servers: &["localhost:32771"],
@@ -73,9 +74,12 @@ fn serves_all_clients(network: &Network) {
     let members = (1..=network.nodes).map(|node| numbered(&format!("n#={host}:7412"), node));
     let members = Vec::from_iter(members).join(",");
     let (flags, certs) = match network.flags {
-        Some(flags) => {
-            (format!("--name n# --insecure --peer-listen {host}:7412 --initial-cluster {members} {flags}"), None)
-        }
+        Some(flags) => (
+            format!(
+                "--name n# --insecure --peer-listen {host}:7412 --initial-cluster {members} {flags}"
+            ),
+            None,
+        ),
         None => ("--config certs/n#/dlog.toml".to_owned(), Some(machines.certificates(&members))),
     };
     (1..=network.nodes).for_each(|node| machines.start(node, &numbered(&flags, node)));
@@ -83,7 +87,8 @@ fn serves_all_clients(network: &Network) {
     for (number, server) in network.servers.iter().enumerate() {
         let clients = Clients { server, certs: certs.as_deref() };
         // A node can't try a port that is mapped on another machine.
-        let expected = if network.flags == MAPPED.flags { &["address_unreachable"][..] } else { &[] };
+        let expected =
+            if network.flags == MAPPED.flags { &["address_unreachable"][..] } else { &[] };
         assert_eq!(clients.warnings_of_addresses(), expected);
         clients.write_and_read(&format!("topic-{number}"), network.nodes);
     }

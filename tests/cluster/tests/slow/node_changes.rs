@@ -17,9 +17,16 @@ const NEEDS_OPERATOR: i32 = 12;
 /// What the cluster is told to be: each node's state, and who holds each partition.
 fn intended(cluster: &Cluster) -> Value {
     let nodes = cluster.dlog(["node", "list", "-o", "json"]).ok().json();
-    let nodes: Vec<Value> =
-        nodes.as_array().expect("a list").iter().map(|node| json!([node["name"], node["state"]])).collect();
-    let held: Vec<Value> = partitions(&cluster.describe(TOPIC)).iter().map(|entry| entry["replicas"].clone()).collect();
+    let nodes: Vec<Value> = nodes
+        .as_array()
+        .expect("a list")
+        .iter()
+        .map(|node| json!([node["name"], node["state"]]))
+        .collect();
+    let held: Vec<Value> = partitions(&cluster.describe(TOPIC))
+        .iter()
+        .map(|entry| entry["replicas"].clone())
+        .collect();
     json!([nodes, held])
 }
 
@@ -66,16 +73,32 @@ fn decommission(cluster: &mut Cluster, name: &str) {
         if start_again {
             cluster.nodes[node].start();
         }
-        assert_eq!(cluster.nodes[node].wait_end(), NEEDS_OPERATOR, "{}", cluster.nodes[node].stderr());
+        assert_eq!(
+            cluster.nodes[node].wait_end(),
+            NEEDS_OPERATOR,
+            "{}",
+            cluster.nodes[node].stderr()
+        );
         let said = cluster.nodes[node].stderr();
-        assert!(said.contains("was decommissioned or removed") && said.contains("dlog serve --name"), "{said}");
+        assert!(
+            said.contains("was decommissioned or removed") && said.contains("dlog serve --name"),
+            "{said}"
+        );
     }
-    cluster.dlog(["node", "describe", name]).run().expect_code(1).expect_says(&["there is no node"]);
+    cluster
+        .dlog(["node", "describe", name])
+        .run()
+        .expect_code(1)
+        .expect_says(&["there is no node"]);
 }
 
 fn move_partition(cluster: &Cluster, away: &str) {
     let before = holders(cluster, 0);
-    let comes = cluster.nodes.iter().map(|node| node.name()).find(|name| *name != away && !before.contains(*name));
+    let comes = cluster
+        .nodes
+        .iter()
+        .map(|node| node.name())
+        .find(|name| *name != away && !before.contains(*name));
     let comes = comes.expect("one of four doesn't hold it");
     let stay: Vec<&str> = before.iter().skip(1).map(String::as_str).collect();
     let nodes = format!("{},{comes}", stay.join(","));
@@ -109,23 +132,39 @@ fn nodes_are_drained_decommissioned_and_removed_under_load() {
     let dead = cluster.index_of("n5");
     cluster.nodes[dead].kill();
     producing.wait_more(100);
-    let beside = (0..6).map(|partition| holders(&cluster, partition)).find(|held| held.contains("n5"));
-    let beside = beside.expect("each node holds some").into_iter().find(|name| name != "n5").expect("three replicas");
+    let beside =
+        (0..6).map(|partition| holders(&cluster, partition)).find(|held| held.contains("n5"));
+    let beside = beside
+        .expect("each node holds some")
+        .into_iter()
+        .find(|name| name != "n5")
+        .expect("three replicas");
     // Records are taken again before everybody has noticed the death.
     wait::until_ok("the death is noticed", wait::LONG, || {
         let health = cluster.dlog(["cluster", "health", "--verbose"]).run();
         if health.text().contains("node_down n5") { Ok(()) } else { Err(health.to_string()) }
     });
-    cluster.dlog(["node", "drain", &beside]).run().expect_code(UNSAFE).expect_says(&["could not accept writes"]);
+    cluster
+        .dlog(["node", "drain", &beside])
+        .run()
+        .expect_code(UNSAFE)
+        .expect_says(&["could not accept writes"]);
     wait::until_ok("a dead node can be removed", wait::LONG, || {
         let ran = cluster.dlog(["node", "remove", "n5", "--force", "--dry-run"]).run();
         if ran.code == Some(0) { Ok(()) } else { Err(ran.to_string()) }
     });
-    cluster.dlog(["node", "remove", "n5", "--force", "--wait"]).bound(Duration::from_secs(300)).ok();
+    cluster
+        .dlog(["node", "remove", "n5", "--force", "--wait"])
+        .bound(Duration::from_secs(300))
+        .ok();
     let refused = cluster.dlog(["node", "decommission", "n2"]).run().expect_code(UNSAFE);
     refused.expect_says(&[&format!("topic {TOPIC} has 3")]);
     let placement = cluster.dlog(["placement", "-o", "json"]).ok().json();
-    assert_eq!((&placement["nodes"], &placement["distinct_copysets"]), (&json!(3), &json!(1)), "{placement}");
+    assert_eq!(
+        (&placement["nodes"], &placement["distinct_copysets"]),
+        (&json!(3), &json!(1)),
+        "{placement}"
+    );
     cluster.nodes[dead].start();
     assert_eq!(cluster.nodes[dead].wait_end(), NEEDS_OPERATOR, "{}", cluster.nodes[dead].stderr());
 

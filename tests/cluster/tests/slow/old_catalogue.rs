@@ -7,7 +7,9 @@ use dlog_cluster_tests::cluster::partitions;
 use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::{Cluster, Hosts, Node, Turn, Verb, hosts, wait};
 use kafka_protocol::messages::DeleteRecordsRequest;
-use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsTopic,
+};
 
 const RECORDS: usize = 600;
 /// Each topic, its settings before the cut, and the change during it.
@@ -29,15 +31,19 @@ fn dlog_at(node: &Node, line: &str) -> Verb {
 
 /// Returns the error code.
 fn delete_records(node: &Node, topic: &str, partition: u32) -> i16 {
-    let all = DeleteRecordsPartition::default().with_partition_index(partition as i32).with_offset(-1);
-    let topic = DeleteRecordsTopic::default().with_name(text(topic).into()).with_partitions(vec![all]);
+    let all =
+        DeleteRecordsPartition::default().with_partition_index(partition as i32).with_offset(-1);
+    let topic =
+        DeleteRecordsTopic::default().with_name(text(topic).into()).with_partitions(vec![all]);
     let request = DeleteRecordsRequest::default().with_timeout_ms(30_000).with_topics(vec![topic]);
     Kafka::to(node).ask(2, &request).topics[0].partitions[0].error_code
 }
 
 #[test]
 fn a_node_that_misses_a_change_deletes_nothing_by_the_old_settings() {
-    if !hosts::enter("slow::old_catalogue::a_node_that_misses_a_change_deletes_nothing_by_the_old_settings") {
+    if !hosts::enter(
+        "slow::old_catalogue::a_node_that_misses_a_change_deletes_nothing_by_the_old_settings",
+    ) {
         return;
     }
     let turn = Turn::take("old-catalogue");
@@ -61,11 +67,19 @@ fn a_node_that_misses_a_change_deletes_nothing_by_the_old_settings() {
     hosts.cut(behind, leader);
     let lines = String::from_iter((0..RECORDS).map(|number| format!("key:{number:1000}\n")));
     for ((topic, _, change), partition) in TOPICS.into_iter().zip(led) {
-        dlog_at(between, &format!("topic alter {topic} --yes --timeout 60s")).args(flags(change)).ok();
-        let produce = format!("produce {topic} -p {partition} --key-separator : --compression none --batch-bytes 8KiB");
+        dlog_at(between, &format!("topic alter {topic} --yes --timeout 60s"))
+            .args(flags(change))
+            .ok();
+        let produce = format!(
+            "produce {topic} -p {partition} --key-separator : --compression none --batch-bytes 8KiB"
+        );
         dlog_at(between, &produce).stdin(lines.clone()).ok();
     }
-    assert_ne!(delete_records(&cluster.nodes[behind], "guarded", led[3]), 0, "the topic is protected");
+    assert_ne!(
+        delete_records(&cluster.nodes[behind], "guarded", led[3]),
+        0,
+        "the topic is protected"
+    );
     let assert_whole = || {
         for ((topic, ..), partition) in TOPICS.into_iter().zip(led).take(4) {
             let read = dlog_at(between, &format!("consume {topic} -p {partition}")).ok();
@@ -74,19 +88,23 @@ fn a_node_that_misses_a_change_deletes_nothing_by_the_old_settings() {
     };
     let has_deleted = || {
         let ran = dlog_at(between, "topic describe expiring -o json").run();
-        ran.code == Some(0) && partitions(&ran.json())[led[4] as usize]["log_start"].as_u64() > Some(0)
+        ran.code == Some(0)
+            && partitions(&ran.json())[led[4] as usize]["log_start"].as_u64() > Some(0)
     };
     // The warning comes once retention and compaction have had several turns. On a busy machine, an
     // election may first give the partition or the metadata group a leader that reaches all nodes.
     wait::until("health warns, or a current leader deletes", wait::LONG, || {
         assert_whole();
-        let warns = dlog_at(between, "cluster health -o json").run().text().contains("deletions_wait");
+        let warns =
+            dlog_at(between, "cluster health -o json").run().text().contains("deletions_wait");
         (warns || has_deleted()).then_some(())
     });
 
     hosts.heal();
     wait::until("retention goes on", wait::LONG, || has_deleted().then_some(()));
-    wait::until("the warning ends", wait::LONG, || cluster.reasons("deletions_wait").is_empty().then_some(()));
+    wait::until("the warning ends", wait::LONG, || {
+        cluster.reasons("deletions_wait").is_empty().then_some(())
+    });
     assert_whole();
     cluster.finish();
 }

@@ -18,9 +18,14 @@ const KEYS: usize = 60;
 /// Begins an export whose body is neither chunked nor read yet.
 fn begin_export(cluster: &Cluster) -> BufReader<TcpStream> {
     let mut stream = TcpStream::connect(cluster.servers()).expect("it listens");
-    write!(stream, "GET /v1/topics/moving/records HTTP/1.0\r\nAccept: application/x-ndjson\r\n\r\n").expect("sent");
+    write!(
+        stream,
+        "GET /v1/topics/moving/records HTTP/1.0\r\nAccept: application/x-ndjson\r\n\r\n"
+    )
+    .expect("sent");
     let mut body = BufReader::new(stream);
-    let head: Vec<String> = (&mut body).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+    let head: Vec<String> =
+        (&mut body).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
     assert!(head[0].contains(" 200 "), "{head:?}");
     body
 }
@@ -32,9 +37,13 @@ fn the_end_of_a_read_moves_with_a_compaction() {
     create(&cluster, "moving");
     let value = "x".repeat(500_000);
     let lines = String::from_iter((0..KEYS).map(|key| format!("{key}:{value}\n")));
-    cluster.dlog(["produce", "moving", "--key-separator", ":", "--compression", "none"]).stdin(lines).ok();
+    cluster
+        .dlog(["produce", "moving", "--key-separator", ":", "--compression", "none"])
+        .stdin(lines)
+        .ok();
     wire::run(async {
-        let client = Client::connect(ClientOptions::new([cluster.servers()])).await.expect("connected");
+        let client =
+            Client::connect(ClientOptions::new([cluster.servers()])).await.expect("connected");
         let mut consumer = client.consumer(ConsumerOptions::new("moving")).await.expect("it opens");
         let request = ConsumeRequest { topic: wire::topic("moving"), ..ConsumeRequest::default() };
         let mut log = wire::log(&cluster.servers()).await;
@@ -46,7 +55,8 @@ fn the_end_of_a_read_moves_with_a_compaction() {
         run(&cluster, "topic compact moving --wait");
 
         let key = |line: std::io::Result<String>| {
-            serde_json::from_str::<Value>(&line.expect("a line")).expect("a record")["key"].to_string()
+            serde_json::from_str::<Value>(&line.expect("a line")).expect("a record")["key"]
+                .to_string()
         };
         assert_eq!(BTreeSet::from_iter(export.lines().map(key)).len(), KEYS, "an export");
         let mut keys = BTreeSet::new();

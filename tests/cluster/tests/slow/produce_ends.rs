@@ -37,7 +37,9 @@ impl Load {
         let command = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().expect("dlog runs");
         let mut stdin = child.stdin.take().expect("piped");
-        let writer = thread::spawn(move || stdin.write_all(&input()).expect("it reads its input to the end"));
+        let writer = thread::spawn(move || {
+            stdin.write_all(&input()).expect("it reads its input to the end")
+        });
         let (acked, acks) = channel();
         let stdout = BufReader::new(child.stdout.take().expect("piped"));
         thread::spawn(move || stdout.lines().for_each(|_| acked.send(()).unwrap_or(())));
@@ -53,7 +55,8 @@ impl Load {
 
     /// Its exit code and what it said.
     fn end(mut self) -> (Option<i32>, String) {
-        let status = wait::until("the produce ends", wait::LONG, || self.child.try_wait().expect("a child"));
+        let status =
+            wait::until("the produce ends", wait::LONG, || self.child.try_wait().expect("a child"));
         drop(self.acks);
         (status.code(), self.stderr.join().expect("it doesn't panic"))
     }
@@ -75,7 +78,9 @@ fn a_node_that_stands_still_leaves_no_line_unaccounted_for() {
     // Both have given up sending when they take the rest of their input; they still ask what became
     // of what was sent.
     let loads = loads.map(|(topic, load)| {
-        wait::until("the rest of the input is read", wait::LONG, || load.writer.is_finished().then_some(()));
+        wait::until("the rest of the input is read", wait::LONG, || {
+            load.writer.is_finished().then_some(())
+        });
         (topic, load)
     });
     cluster.nodes[0].resume();
@@ -100,7 +105,10 @@ fn a_node_that_stands_still_leaves_no_line_unaccounted_for() {
         if topic == "three" {
             all.sort_unstable();
         }
-        assert!(all.into_iter().eq(1..=LINES), "the command completes {topic}, without a double: {command}");
+        assert!(
+            all.into_iter().eq(1..=LINES),
+            "the command completes {topic}, without a double: {command}"
+        );
     }
     cluster.finish();
 }

@@ -32,7 +32,11 @@ fn nodes_that_are_400_ms_apart_form_a_cluster_with_tls_and_replace_a_leader() {
     assert_eq!(dlog(&cluster, "consume orders").text(), "first\nsecond\n");
     wait::until_ok("n1 has measured both links", wait::LONG, || {
         let both = Scrape::of(&cluster.nodes[0]).sum("dlog_peer_round_trip_seconds", "");
-        if both >= 2.0 * ROUND_TRIP.as_secs_f64() { Ok(()) } else { Err(format!("{both} s together")) }
+        if both >= 2.0 * ROUND_TRIP.as_secs_f64() {
+            Ok(())
+        } else {
+            Err(format!("{both} s together"))
+        }
     });
     cluster.finish();
 }
@@ -50,7 +54,8 @@ fn leaders_stay_in_the_preferred_rack_while_it_can_lead() {
     /// The metadata group, the coordinators, and the topic `old`.
     const LOGS: u32 = 1 + 32 + 6;
     let turn = Turn::take("regions-leaders");
-    let mut cluster = Cluster::start_each(turn.dir(), &[&["--rack=far"], &["--rack=near"], &["--rack=near"]]);
+    let mut cluster =
+        Cluster::start_each(turn.dir(), &[&["--rack=far"], &["--rack=near"], &["--rack=near"]]);
     cluster.wait_healthy();
     cluster.create_topic("old", 6, &[]);
     Writer::new(&cluster, "first").commit("old", 0, &["first"]);
@@ -58,7 +63,10 @@ fn leaders_stay_in_the_preferred_rack_while_it_can_lead() {
     assert_eq!(changed.text(), "leader.racks=nera,near  (no node is in rack nera)\n");
     wait_leads(&cluster, 0, 0);
     let transfer = cluster.dlog("partition transfer old/0 --to n1".split(' ')).run();
-    assert!(transfer.code != Some(0) && transfer.stderr.contains("leader.racks=nera,near prefers n"), "{transfer}");
+    assert!(
+        transfer.code != Some(0) && transfer.stderr.contains("leader.racks=nera,near prefers n"),
+        "{transfer}"
+    );
     assert_eq!(dlog(&cluster, "consume old --node n1").text(), "first\n");
 
     cluster.nodes[1].kill();
@@ -84,17 +92,20 @@ fn leaders_stay_in_the_preferred_rack_while_it_can_lead() {
 fn the_limit_for_catching_up_holds_back_no_acknowledgement_and_can_be_raised() {
     const BACKLOG_BYTES: f64 = 6e6;
     let turn = Turn::take("regions-throttle");
-    let mut cluster = Cluster::start_each(turn.dir(), &[&["--rack=a"], &["--rack=b"], &["--rack=c"]]);
+    let mut cluster =
+        Cluster::start_each(turn.dir(), &[&["--rack=a"], &["--rack=b"], &["--rack=c"]]);
     cluster.wait_healthy();
     cluster.create_topic("orders", 1, &["--config", "leader.racks=a"]);
     wait::until("n1 leads", wait::LONG, || (cluster.leader_of("orders", 0) == "n1").then_some(()));
     // At this rate, the backlog takes an hour and a half.
     dlog(&cluster, "cluster defaults --config replication.throttled.rate=1KiB");
     let mut random = Random::of_seed(1);
-    let mut line = |_| String::from_iter((0..1000).map(|_| char::from(b'!' + random.below(90) as u8))) + "\n";
+    let mut line =
+        |_| String::from_iter((0..1000).map(|_| char::from(b'!' + random.below(90) as u8))) + "\n";
     let backlog = String::from_iter((0..6000).map(&mut line));
     let sent = |cluster: &Cluster, peer: &str| {
-        Scrape::of(&cluster.nodes[0]).value(&format!("dlog_peer_sent_bytes_total{{peer=\"{peer}\"}}"))
+        Scrape::of(&cluster.nodes[0])
+            .value(&format!("dlog_peer_sent_bytes_total{{peer=\"{peer}\"}}"))
     };
 
     cluster.nodes[2].kill();
@@ -110,7 +121,8 @@ fn the_limit_for_catching_up_holds_back_no_acknowledgement_and_can_be_raised() {
     cluster.nodes[1].wait_ready();
     dlog(&cluster, "topic create news --replicas 1");
     wait::until("n2 knows the new topic", wait::LONG, || {
-        let listed = Verb::new(&cluster.nodes[1].options().client_address(), ["topic", "list"]).run();
+        let listed =
+            Verb::new(&cluster.nodes[1].options().client_address(), ["topic", "list"]).run();
         listed.text().contains("news").then_some(())
     });
     produce(&cluster, "orders", "n3 acknowledges this\n");
@@ -119,7 +131,10 @@ fn the_limit_for_catching_up_holds_back_no_acknowledgement_and_can_be_raised() {
     dlog(&cluster, "cluster defaults --config replication.throttled.rate=10MiB");
     cluster.wait_healthy();
     assert!(sent(&cluster, "n2") - before > BACKLOG_BYTES / 2.0);
-    assert!(Scrape::of(&cluster.nodes[1]).value("dlog_peer_received_bytes_total{peer=\"n1\"}") > BACKLOG_BYTES / 2.0);
+    assert!(
+        Scrape::of(&cluster.nodes[1]).value("dlog_peer_received_bytes_total{peer=\"n1\"}")
+            > BACKLOG_BYTES / 2.0
+    );
     assert_eq!(cluster.consume("orders", Some("n2")).len(), 2 * 6000 + 2);
     cluster.finish();
 }
@@ -140,7 +155,11 @@ fn idle_partitions_add_next_to_no_traffic() {
         std::thread::sleep(Duration::from_secs(2));
         let rate = (total("dlog_peer_sent_bytes_total") - sent) / since.elapsed().as_secs_f64();
         let elections = total("dlog_elections_started_total") - elections;
-        if rate < RATE_MAX && elections == 0.0 { Ok(()) } else { Err(format!("{rate} B/s, {elections} elections")) }
+        if rate < RATE_MAX && elections == 0.0 {
+            Ok(())
+        } else {
+            Err(format!("{rate} B/s, {elections} elections"))
+        }
     });
     cluster.finish();
 }

@@ -32,7 +32,8 @@ fn compacted_topic(old: &Path) {
     /// The last gap needs two fillers.
     const END: u64 = 300_000;
     let turn = Turn::take("released-readers");
-    let [source, target] = ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
+    let [source, target] =
+        ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
     let existing = [2, 3, 5, 1000, END - 2, END - 1];
     prepare(&source, "t", &existing, END);
     let released = |line: &str| Verb::of(old, &source.servers(), line.split(' '));
@@ -41,14 +42,17 @@ fn compacted_topic(old: &Path) {
     assert_eq!(read("--from -3"), existing[3..]);
     assert_eq!(read("--from 4 --follow -n 4"), existing[2..]);
     for (from, to) in [(0, 2), (3, 5), (4, 500), (500, 600), (1000, 280_000), (2000, END - 1)] {
-        let wanted = Vec::from_iter(existing.into_iter().filter(|offset| (from..to).contains(offset)));
+        let wanted =
+            Vec::from_iter(existing.into_iter().filter(|offset| (from..to).contains(offset)));
         assert_eq!(read(&format!("--from {from} --to {to}")), wanted, "{from}..{to}");
     }
     assert_eq!(read("--group g -n 3"), existing[..3]);
 
     // A backup by version 0.2 has fillers. Both versions add to it in turn.
     let dir = turn.dir().join("backup");
-    let restore = |flags: &[&str]| target.dlog(["cluster", "restore", "-o", "json"]).args([&dir]).args(flags).ok();
+    let restore = |flags: &[&str]| {
+        target.dlog(["cluster", "restore", "-o", "json"]).args([&dir]).args(flags).ok()
+    };
     released("cluster backup").args([&dir]).ok();
     assert_eq!(restore(&["--dry-run"]).json()["topics"][0]["records"], existing.len());
     restore(&[]);
@@ -70,7 +74,8 @@ fn compacted_topic(old: &Path) {
 
 fn committed_records(old: &Path) {
     let turn = Turn::take("released-readers-transactions");
-    let [source, target] = ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
+    let [source, target] =
+        ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
     let (mut writers, dir) = (readers::writers(&source), turn.dir().join("backup"));
     source.create_topic("t", 1, &[]);
     readers::prepare(&source, "t", &mut writers);
@@ -83,7 +88,8 @@ fn committed_records(old: &Path) {
     assert_eq!(read("--from -3"), STABLE[5..]);
     assert_eq!(read("--from 4 --follow -n 4"), STABLE[4..]);
     for (from, to) in [(3, 11), (4, 10), (6, 13), (16, 22)] {
-        let wanted = Vec::from_iter(STABLE.into_iter().filter(|offset| (from..to).contains(offset)));
+        let wanted =
+            Vec::from_iter(STABLE.into_iter().filter(|offset| (from..to).contains(offset)));
         assert_eq!(read(&format!("--from {from} --to {to}")), wanted, "{from}..{to}");
     }
     assert_eq!(read("--group g -n 4"), STABLE[..4]);

@@ -32,11 +32,15 @@ pub fn round_trip(turn: &Turn, cloud: &Cloud) {
         wait::until(&format!("{fault:?} hits an upload"), wait::LONG, || {
             (cloud.proxy.traffic().hits > 0).then_some(())
         });
-        tier::wait_status(&cluster, TOPIC, "the uploads catch up", |status| status.behind_bytes == 0);
+        tier::wait_status(&cluster, TOPIC, "the uploads catch up", |status| {
+            status.behind_bytes == 0
+        });
     }
     tier::wait_tiered(&cluster, TOPIC);
     tier::wait_small_disks(&cluster);
-    for (node, fault) in cluster.nodes.iter().zip([Fault::Refuse, Fault::LoseAnswer, Fault::ChangeDownload]) {
+    for (node, fault) in
+        cluster.nodes.iter().zip([Fault::Refuse, Fault::LoseAnswer, Fault::ChangeDownload])
+    {
         cloud.proxy.inject(fault, OBJECTS, 1);
         input.assert_exact(node.name(), &cluster.consume(TOPIC, Some(node.name())));
         assert_eq!(cloud.proxy.traffic().hits, 1, "{} has read from the store", node.name());
@@ -46,7 +50,8 @@ pub fn round_trip(turn: &Turn, cloud: &Cloud) {
     cluster.finish();
 
     let backup = turn.dir().join("recovered");
-    let recover = Verb::new("", ["tier", "recover", cloud.url, "--tier-endpoint", &cloud.endpoint]).args([&backup]);
+    let recover = Verb::new("", ["tier", "recover", cloud.url, "--tier-endpoint", &cloud.endpoint])
+        .args([&backup]);
     cloud.env.iter().fold(recover, |verb, (name, value)| verb.env(name, value)).ok();
     let restored = Cluster::start_in(&turn.dir().join("restored"), 1, &[]);
     restored.dlog(["cluster", "restore"]).args([&backup]).ok();
@@ -70,7 +75,8 @@ fn the_first_tiered_topic_is_refused_if_a_node_has_a_wrong_secret_or_bucket() {
     let Some(cloud) = Cloud::s3(&turn) else { return };
     let mut cluster = Cluster::form(nodes(&turn, &cloud));
     let right = cluster.nodes[2].options().clone();
-    for (wrong, says) in [(with_wrong_secret(&right), "n3"), (with_wrong_bucket(&right), "bucket")] {
+    for (wrong, says) in [(with_wrong_secret(&right), "n3"), (with_wrong_bucket(&right), "bucket")]
+    {
         restart_as(&mut cluster, wrong);
         let create = cluster.dlog(["topic", "create", TOPIC]).args(tier::settings());
         let refused = create.run().expect_code(11).expect_says(&[says]);
@@ -109,7 +115,10 @@ fn a_wrong_secret_or_bucket_is_reported_later_and_loses_nothing() {
         said.push(reason.to_string());
     }
     said.extend(
-        cluster.nodes.iter().map(|node| scrape::get(node.options().ops, "/metrics", "*/*").expect("a page").body),
+        cluster
+            .nodes
+            .iter()
+            .map(|node| scrape::get(node.options().ops, "/metrics", "*/*").expect("a page").body),
     );
 
     restart_as(&mut cluster, n2);
@@ -128,13 +137,21 @@ fn a_wrong_secret_or_bucket_is_reported_later_and_loses_nothing() {
 fn a_node_without_keys_does_not_start() {
     let turn = Turn::take("s3-no-keys");
     let node = NodeOptions::new(turn.dir(), "n1");
-    let serve = Verb::new("", node.args()).args(["--tier", "s3://history", "--tier-endpoint", "http://127.0.0.1:1"]);
+    let serve = Verb::new("", node.args()).args([
+        "--tier",
+        "s3://history",
+        "--tier-endpoint",
+        "http://127.0.0.1:1",
+    ]);
     let serve = serve.env("AWS_ACCESS_KEY_ID", "").env("AWS_SECRET_ACCESS_KEY", "");
     serve.run().expect_code(2).expect_says(&["AWS_ACCESS_KEY_ID", "--tier-credentials"]);
 }
 
 fn with_wrong_secret(right: &NodeOptions) -> NodeOptions {
-    let env = right.env.iter().map(|(name, value)| (name.clone(), value.replace(cloud::SECRET, WRONG_SECRET)));
+    let env = right
+        .env
+        .iter()
+        .map(|(name, value)| (name.clone(), value.replace(cloud::SECRET, WRONG_SECRET)));
     NodeOptions { env: env.collect(), ..right.clone() }
 }
 
@@ -155,9 +172,17 @@ fn restart_as(cluster: &mut Cluster, options: NodeOptions) {
 #[track_caller]
 fn assert_no_secret(dir: &Path, said: &[String]) {
     for text in said {
-        assert!(!text.contains(cloud::SECRET) && !text.contains(WRONG_SECRET), "a secret stands in: {text}");
+        assert!(
+            !text.contains(cloud::SECRET) && !text.contains(WRONG_SECRET),
+            "a secret stands in: {text}"
+        );
     }
     let mut grep = Command::new("grep");
-    grep.args(["-rlsF", "-e", cloud::SECRET, "-e", WRONG_SECRET, "--exclude-dir", cloud::FOLDER]).arg(dir);
-    assert_eq!(String::from_utf8_lossy(&grep.output().expect("grep runs").stdout), "", "files with a secret");
+    grep.args(["-rlsF", "-e", cloud::SECRET, "-e", WRONG_SECRET, "--exclude-dir", cloud::FOLDER])
+        .arg(dir);
+    assert_eq!(
+        String::from_utf8_lossy(&grep.output().expect("grep runs").stdout),
+        "",
+        "files with a secret"
+    );
 }

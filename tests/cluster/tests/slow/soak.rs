@@ -25,19 +25,25 @@ const DOWN_MS_MAX: usize = 1500;
 
 pub fn duration() -> Duration {
     let given = std::env::var("DLOG_SOAK_SECONDS").ok();
-    let given = given.map(|text| text.parse().unwrap_or_else(|_| panic!("DLOG_SOAK_SECONDS is {text:?}")));
+    let given =
+        given.map(|text| text.parse().unwrap_or_else(|_| panic!("DLOG_SOAK_SECONDS is {text:?}")));
     Duration::from_secs(given.unwrap_or_else(|| short_or_full(40, 600)))
 }
 
 /// Waits until writers, followers and linearizable readers all got on.
 fn wait_for_progress(load: &Load) {
-    let look = || [&load.acked, &load.followed, &load.linearizable].map(|count| count.load(Ordering::Relaxed));
+    let look = || {
+        [&load.acked, &load.followed, &load.linearizable].map(|count| count.load(Ordering::Relaxed))
+    };
     let (before, further) = (look(), [100, 100, 3]);
     wait::until_ok("writers and readers go on", wait::LONG, || {
         let now = look();
         match (0..further.len()).all(|at| now[at] >= before[at] + further[at]) {
             true => Ok(()),
-            false => Err(format!("acked, followed, linearizable reads: {before:?}, then {now:?}; {:?}", load.errors())),
+            false => Err(format!(
+                "acked, followed, linearizable reads: {before:?}, then {now:?}; {:?}",
+                load.errors()
+            )),
         }
     });
 }
@@ -51,7 +57,12 @@ pub fn restart_one(cluster: &mut Cluster, node: usize, random: &mut Random, load
         "kill -9"
     } else {
         let code = cluster.nodes[node].terminate();
-        assert_eq!(code, 0, "{name} ended on SIGTERM with {code}; it said:\n{}", cluster.nodes[node].stderr());
+        assert_eq!(
+            code,
+            0,
+            "{name} ended on SIGTERM with {code}; it said:\n{}",
+            cluster.nodes[node].stderr()
+        );
         "SIGTERM"
     };
     std::thread::sleep(Duration::from_millis(random.below(DOWN_MS_MAX) as u64));
@@ -80,7 +91,12 @@ fn tell(began: Instant, restarts: usize, last: &str, load: &Load, samples: &Samp
 }
 
 /// Restarts nodes until the time is up. Returns how many restarts there were.
-fn torment(cluster: &mut Cluster, random: &mut Random, load: &Load, samples: &mut Samples) -> usize {
+fn torment(
+    cluster: &mut Cluster,
+    random: &mut Random,
+    load: &Load,
+    samples: &mut Samples,
+) -> usize {
     let interval = short_or_full(Duration::from_secs(4), Duration::from_secs(20));
     let (began, duration) = (Instant::now(), duration());
     let (mut restarts, mut told) = (0, began);
@@ -106,7 +122,10 @@ fn save(dir: &Path, verdict: &Verdict, history: &History, errors: &[String]) {
     history.writes.iter().for_each(|write| text.push_str(&format!("{write:?}\n")));
     for reading in &history.readings {
         let _ = write!(text, "reading {} of {}:", reading.reader, reading.partition);
-        reading.records.iter().for_each(|(offset, value)| text.push_str(&format!(" {offset}={value:?}")));
+        reading
+            .records
+            .iter()
+            .for_each(|(offset, value)| text.push_str(&format!(" {offset}={value:?}")));
         text.push('\n');
     }
     let path = dir.join("history.txt");
@@ -122,12 +141,17 @@ pub fn start(turn: &Turn, flags: &[&str]) -> (Cluster, &'static Load, JoinHandle
     let cluster = Cluster::start_each(turn.dir(), &[&first, &second, &third]);
     let retention = format!("retention.bytes={}", flat::RETENTION_BYTES);
     let segment = format!("segment.bytes={}", flat::SEGMENT_BYTES);
-    cluster.create_topic(TOPIC, PARTITIONS, &["--replicas", "3", "--config", &retention, "--config", &segment]);
+    cluster.create_topic(
+        TOPIC,
+        PARTITIONS,
+        &["--replicas", "3", "--config", &retention, "--config", &segment],
+    );
 
     let load: &'static Load = Box::leak(Box::new(Load::new(&cluster.servers())));
     let names = cluster.nodes.iter().map(|node| node.name().to_string()).collect();
     let loading = std::thread::spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         runtime.block_on(load::run(load, names, "r2"));
     });
     wait_for_progress(load);
@@ -156,10 +180,16 @@ pub fn check_history(turn: &Turn, cluster: &Cluster, load: &Load, loading: JoinH
     }
     let few = &verdict.anomalies[..verdict.anomalies.len().min(20)];
     assert!(few.is_empty(), "{} anomalies, among them {few:#?}", verdict.anomalies.len());
-    assert!(errors.is_empty(), "callers were told of {} errors: {:#?}", errors.len(), &errors[..errors.len().min(20)]);
+    assert!(
+        errors.is_empty(),
+        "callers were told of {} errors: {:#?}",
+        errors.len(),
+        &errors[..errors.len().min(20)]
+    );
     assert!(verdict.told[0] > 1000, "{} acked: too little", verdict.told[0]);
     assert_eq!(verdict.told[1..], [0, 0], "rejected and unknown");
-    let rounds = [&load.churned, &load.committed, &load.linearizable].map(|count| count.load(Ordering::Relaxed));
+    let rounds = [&load.churned, &load.committed, &load.linearizable]
+        .map(|count| count.load(Ordering::Relaxed));
     assert!(rounds.iter().all(|rounds| *rounds > 3), "too few rounds: {rounds:?}");
 }
 

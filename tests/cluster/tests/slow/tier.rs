@@ -49,15 +49,24 @@ fn a_disk_that_fills_while_the_store_is_away_empties_when_it_is_back() {
     let (folder, disk) = (Folder::new(turn.dir()), turn.dir().join("n1"));
     std::fs::create_dir(&disk).expect("our own folder");
     if let Err(why) = Tmpfs::mount(&disk, "size=192m") {
-        return skip("tiering with a full disk", &format!("a small file system can't be mounted: {why}"));
+        return skip(
+            "tiering with a full disk",
+            &format!("a small file system can't be mounted: {why}"),
+        );
     }
     let _mounted = Tmpfs(&disk);
     let url = folder.url();
-    let cluster = Cluster::start_with(&turn, 1, &[&tier::flags(&url)[..], &["--disk-reserve", "32MiB"]].concat());
+    let cluster = Cluster::start_with(
+        &turn,
+        1,
+        &[&tier::flags(&url)[..], &["--disk-reserve", "32MiB"]].concat(),
+    );
     tier::create_topic(&cluster, TOPIC, 1, &[]);
     run(&cluster, &format!("topic alter {TOPIC} --config segment.bytes=4MiB"));
     let lines = format!("{:10000}\n", 0).repeat(LINES);
-    let produce = |timeout| cluster.dlog(["produce", TOPIC, "--timeout", timeout, "-o", "json"]).stdin(&*lines).run();
+    let produce = |timeout| {
+        cluster.dlog(["produce", TOPIC, "--timeout", timeout, "-o", "json"]).stdin(&*lines).run()
+    };
 
     folder.unmount();
     let mut acknowledged = 0;
@@ -69,12 +78,20 @@ fn a_disk_that_fills_while_the_store_is_away_empties_when_it_is_back() {
         }
     };
     refused.expect_code(1).expect_says(&["disk_full"]);
-    assert_eq!(tier::status(&cluster, TOPIC)[0].local_start, 0, "a full disk is no reason to drop the only copy");
+    assert_eq!(
+        tier::status(&cluster, TOPIC)[0].local_start,
+        0,
+        "a full disk is no reason to drop the only copy"
+    );
 
     folder.mount();
     produce("60s").expect_code(0);
     let offsets = numbers(&run(&cluster, &format!("consume {TOPIC} --format %o\\n")));
-    assert!(offsets.iter().copied().eq(0..acknowledged + LINES as u64), "{} records", offsets.len());
+    assert!(
+        offsets.iter().copied().eq(0..acknowledged + LINES as u64),
+        "{} records",
+        offsets.len()
+    );
     cluster.wait_healthy();
     cluster.finish();
 }

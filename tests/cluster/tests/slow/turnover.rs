@@ -3,7 +3,9 @@
 //! ends, and acks go on.
 
 use dlog_client::{Client, ClientOptions, Producer, ProducerOptions, Record, TimestampMs};
-use dlog_cluster_tests::{Cluster, Input, Node, NodeOptions, Producing, Random, Turn, acks, short_or_full, wait};
+use dlog_cluster_tests::{
+    Cluster, Input, Node, NodeOptions, Producing, Random, Turn, acks, short_or_full, wait,
+};
 use serde_json::Value;
 use std::path::Path;
 use std::thread::{self, JoinHandle};
@@ -44,8 +46,11 @@ fn retire(cluster: &mut Cluster) {
 fn time_acks(servers: &str, how_long: Duration) -> JoinHandle<Vec<Duration>> {
     let options = ClientOptions::new(servers.split(','));
     thread::spawn(move || {
-        let runtime =
-            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()
+            .expect("a runtime");
         let client = runtime.block_on(Client::connect(options)).expect("a node answers");
         let producer = client.producer(ProducerOptions::default()).expect("valid options");
         let began = Instant::now();
@@ -105,7 +110,8 @@ fn of_all_machines_loses_nothing() {
         for _ in 0..2 {
             wait::until_ok("the oldest node was let go", Duration::from_secs(300), || {
                 let nodes = cluster.dlog(["node", "list", "-o", "json"]).run();
-                let there = nodes.code == Some(0) && names(&nodes.json()).contains(&cluster.nodes[0].name().to_owned());
+                let there = nodes.code == Some(0)
+                    && names(&nodes.json()).contains(&cluster.nodes[0].name().to_owned());
                 if nodes.code == Some(0) && !there { Ok(()) } else { Err(nodes.to_string()) }
             });
             let code = cluster.nodes[0].wait_end();
@@ -136,7 +142,9 @@ fn of_all_machines_loses_nothing() {
         let rows = cluster.consume(TOPIC, None);
         if rows.len() >= acked { Ok(rows) } else { Err(format!("{} of {acked}", rows.len())) }
     });
-    acks::assert_kept(&producing.acks()[..acked], &rows, |line| input.events[line - 1].line.clone());
+    acks::assert_kept(&producing.acks()[..acked], &rows, |line| {
+        input.events[line - 1].line.clone()
+    });
     drop(producing);
     cluster.wait_healthy();
     cluster.finish();

@@ -3,7 +3,8 @@
 
 use crate::wire;
 use dlog_client::{
-    Client, ClientOptions, Codec, Consumer, ConsumerOptions, NewTopic, Producer, ProducerOptions, Record,
+    Client, ClientOptions, Codec, Consumer, ConsumerOptions, NewTopic, Producer, ProducerOptions,
+    Record,
 };
 use dlog_client::{Start, TimestampMs};
 use dlog_cluster_tests::scrape::Scrape;
@@ -25,9 +26,11 @@ const CONNECTIONS_MAX: f64 = 5.0;
 const PATIENCE: Duration = Duration::from_secs(4);
 
 async fn connect(cluster: &Cluster) -> (Client, Producer) {
-    let client = Client::connect(ClientOptions::new([cluster.nodes[0].options().client_address()])).await;
+    let client =
+        Client::connect(ClientOptions::new([cluster.nodes[0].options().client_address()])).await;
     let client = client.expect("connected");
-    let options = ProducerOptions { codec: Codec::None, timeout: wait::LONG, ..ProducerOptions::default() };
+    let options =
+        ProducerOptions { codec: Codec::None, timeout: wait::LONG, ..ProducerOptions::default() };
     let producer = client.producer(options).expect("a producer");
     (client, producer)
 }
@@ -52,7 +55,10 @@ async fn send(producer: &Producer, topic: &str, partitions: u32, bytes: usize) {
 async fn read(consumer: &mut Consumer, records: usize) {
     for number in 0..records {
         let found = tokio::time::timeout(wait::LONG, consumer.next()).await;
-        found.unwrap_or_else(|_| panic!("record {number} of {records} doesn't come")).expect("goes on").expect("whole");
+        found
+            .unwrap_or_else(|_| panic!("record {number} of {records} doesn't come"))
+            .expect("goes on")
+            .expect("whole");
     }
 }
 
@@ -96,7 +102,8 @@ fn a_thousand_partitions_of_one_node_are_followed() {
     wire::run(async {
         let (client, producer) = connect(&cluster).await;
         create(&client, WIDE, WIDE_PARTITIONS).await;
-        let options = ConsumerOptions { follow: true, from: Start::Latest, ..ConsumerOptions::new(WIDE) };
+        let options =
+            ConsumerOptions { follow: true, from: Start::Latest, ..ConsumerOptions::new(WIDE) };
         let mut consumer = client.consumer(options.clone()).await.expect("a consumer");
         for pause in [0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 512] {
             let dropped = client.consumer(options.clone()).await.expect("a consumer");

@@ -6,7 +6,9 @@ use crate::registry::{Api, avro, record};
 use crate::tier::{self, Folder};
 use dlog_cluster_tests::cluster::partitions;
 use dlog_cluster_tests::http::Http;
-use dlog_cluster_tests::{Cluster, Input, NodeOptions, Producing, Turn, Verb, acks, binary, skip, wait};
+use dlog_cluster_tests::{
+    Cluster, Input, NodeOptions, Producing, Turn, Verb, acks, binary, skip, wait,
+};
 use rustix::process::Signal;
 use serde_json::json;
 use std::path::Path;
@@ -22,7 +24,11 @@ const NEEDS_OPERATOR: i32 = 12;
 
 /// Returns the id that this version's command gives.
 fn add_schema(cluster: &Cluster, binary: &Path, name: &str) -> u64 {
-    let add = Verb::of(binary, &cluster.servers(), ["schema", "add", name, "-", "-o", "json", "--timeout", "60s"]);
+    let add = Verb::of(
+        binary,
+        &cluster.servers(),
+        ["schema", "add", name, "-", "-o", "json", "--timeout", "60s"],
+    );
     add.stdin(record(name, &[])).ok().json()["id"].as_u64().expect("an id")
 }
 
@@ -32,7 +38,10 @@ fn add_schemas_without_the_registry(cluster: &Cluster, old: &Path, new: &Path) -
     let raised = add_schema(cluster, new, "C");
     assert!(raised > 100_000, "{raised}");
     let waiting = Http::to(&cluster.nodes[0]).ask("GET /subjects", "", "").json(503);
-    assert!(waiting["message"].as_str().is_some_and(|text| text.contains("finish-upgrade")), "{waiting}");
+    assert!(
+        waiting["message"].as_str().is_some_and(|text| text.contains("finish-upgrade")),
+        "{waiting}"
+    );
     cluster.dlog(["schema", "delete", "A"]).run().expect_code(1).expect_says(&["finish-upgrade"]);
     raised
 }
@@ -67,8 +76,15 @@ fn warnings(cluster: &Cluster) -> Vec<String> {
             return Err(ran.to_string());
         }
         let health = ran.json();
-        let codes = health["reasons"].as_array().expect("a list").iter().filter_map(|reason| reason["code"].as_str());
-        Ok(codes.filter(|code| ["versions_differ", "upgrade_unfinished"].contains(code)).map(str::to_owned).collect())
+        let codes = health["reasons"]
+            .as_array()
+            .expect("a list")
+            .iter()
+            .filter_map(|reason| reason["code"].as_str());
+        Ok(codes
+            .filter(|code| ["versions_differ", "upgrade_unfinished"].contains(code))
+            .map(str::to_owned)
+            .collect())
     })
 }
 
@@ -114,7 +130,10 @@ fn administer(cluster: &Cluster, name: &str) {
     let settings = ["--config", "segment.bytes=65536", "--config", "retention.ms=86400000"];
     cluster.create_topic(name, 2, &settings);
     let lines: String = (0..2_000).map(|line| format!("{line} {}\n", "x".repeat(100))).collect();
-    cluster.dlog(["produce", name, "--compression", "zstd", "--batch-bytes", "16KiB"]).stdin(lines).ok();
+    cluster
+        .dlog(["produce", name, "--compression", "zstd", "--batch-bytes", "16KiB"])
+        .stdin(lines)
+        .ok();
     cluster.dlog(["topic", "alter", name, "--config", "retention.bytes=1048576"]).ok();
     cluster.dlog(["produce", name, "--transaction", "--timeout", "60s"]).stdin("last\n").ok();
     let table = format!("{name}-table");
@@ -122,8 +141,13 @@ fn administer(cluster: &Cluster, name: &str) {
     cluster.dlog(["kv", "put", &table, "key", name, "--if-absent", "--timeout", "60s"]).ok();
     cluster.dlog(["consume", name, "-g", name, "--share", "-n", "1500", "--timeout", "60s"]).ok();
     let queue = format!("{name}-jobs");
-    cluster.dlog(["queue", "create", &queue, "--topic", name, "--lock", "1h", "--timeout", "60s"]).ok();
-    assert_eq!(cluster.dlog(["queue", "take", &queue, "--max-wait", "60s"]).ok().json_lines().len(), 1);
+    cluster
+        .dlog(["queue", "create", &queue, "--topic", name, "--lock", "1h", "--timeout", "60s"])
+        .ok();
+    assert_eq!(
+        cluster.dlog(["queue", "take", &queue, "--max-wait", "60s"]).ok().json_lines().len(),
+        1
+    );
     // A node that has just restarted can fall behind again under load, and a drain is then refused.
     let drained = wait::until_ok("n2 can be spared", wait::LONG, || {
         let ran = cluster.dlog(["node", "drain", "n2", "--wait"]).run();
@@ -165,7 +189,10 @@ fn tier_more(cluster: &Cluster, input: &Input, step: usize, old: &Path) {
 /// It asks for things that old nodes don't have.
 fn back_up_with_new_command(cluster: &Cluster, dir: &Path) {
     for (folder, flags) in [("backup", &[][..]), ("survivor", &["--node", "n1"])] {
-        Verb::new(&cluster.servers(), ["cluster", "backup"]).args([dir.join(folder)]).args(flags).ok();
+        Verb::new(&cluster.servers(), ["cluster", "backup"])
+            .args([dir.join(folder)])
+            .args(flags)
+            .ok();
     }
 }
 
@@ -176,7 +203,11 @@ fn assert_refused(cluster: &mut Cluster, old: &Path) {
     node.set_binary(old);
     node.start();
     assert_eq!(node.wait_end(), NEEDS_OPERATOR, "{}", node.stderr());
-    assert!(node.stderr().contains("Start this node with the version that the others run"), "{}", node.stderr());
+    assert!(
+        node.stderr().contains("Start this node with the version that the others run"),
+        "{}",
+        node.stderr()
+    );
     node.set_binary(&binary::dlog());
     cluster.restart(2);
 }
@@ -196,12 +227,17 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     tier_more(&cluster, &input, 0, &old);
     back_up_with_new_command(&cluster, turn.dir());
     let before = level(&cluster);
-    let mut producing = Producing::flights(&cluster, TOPIC, &input, input.len() / 40, &["--timeout", "2m"]);
+    let mut producing =
+        Producing::flights(&cluster, TOPIC, &input, input.len() / 40, &["--timeout", "2m"]);
 
     replace_each(&mut cluster, &new, &mut producing, |cluster, node| {
         if node == 0 {
             assert_eq!(warnings(cluster), ["versions_differ", "upgrade_unfinished"]);
-            cluster.dlog(["cluster", "finish-upgrade"]).run().expect_code(UNSAFE).expect_says(&["n2 runs dlog 0.8.0"]);
+            cluster
+                .dlog(["cluster", "finish-upgrade"])
+                .run()
+                .expect_code(UNSAFE)
+                .expect_says(&["n2 runs dlog 0.8.0"]);
             administer(cluster, "mixed");
         }
     });
@@ -290,14 +326,20 @@ fn old_and_new_nodes_together_keep_their_retention_and_their_leaders() {
     let turn = Turn::take("mixed-retention");
     let cluster = form(turn.dir(), [&old, &new, &old]);
     cluster.create_topic(TOPIC, 3, &["--config", "retention.ms=1ms"]);
-    wait::until("each node leads a partition", wait::LONG, || (cluster.leaders(TOPIC).len() == 3).then_some(()));
-    let each = |key: &str| Vec::from_iter(partitions(&cluster.describe(TOPIC)).iter().map(|it| it[key].clone()));
+    wait::until("each node leads a partition", wait::LONG, || {
+        (cluster.leaders(TOPIC).len() == 3).then_some(())
+    });
+    let each = |key: &str| {
+        Vec::from_iter(partitions(&cluster.describe(TOPIC)).iter().map(|it| it[key].clone()))
+    };
     let terms = each("term");
     for partition in ["0", "1", "2"] {
         cluster.dlog(["produce", TOPIC, "-p", partition]).stdin("old in a moment\n").ok();
     }
     // That takes two passes of retention, and so longer than a round of probes.
-    wait::until("each leader deletes its record", wait::LONG, || (each("log_start") == [1, 1, 1]).then_some(()));
+    wait::until("each leader deletes its record", wait::LONG, || {
+        (each("log_start") == [1, 1, 1]).then_some(())
+    });
     assert_eq!(each("term"), terms);
     assert_eq!(warnings(&cluster), ["versions_differ", "upgrade_unfinished"]);
     cluster.finish();

@@ -15,7 +15,11 @@ const NEW: [(&str, &str); 5] = [
 ];
 
 fn at(cluster: &Cluster, node: usize, binary: &Path, line: &str) -> Verb {
-    Verb::of(binary, &format!("127.0.0.1:{}", cluster.nodes[node].options().client), line.split(' '))
+    Verb::of(
+        binary,
+        &format!("127.0.0.1:{}", cluster.nodes[node].options().client),
+        line.split(' '),
+    )
 }
 
 fn config(cluster: &Cluster, node: usize, binary: &Path) -> Value {
@@ -55,11 +59,22 @@ fn new_settings_wait_for_the_upgrade_and_then_survive_either_backup() {
     };
     let turn = Turn::take("upgrade-settings");
     let dir = turn.dir();
-    let options = |(name, binary): (&str, &Path)| NodeOptions { binary: binary.into(), ..NodeOptions::new(dir, name) };
-    let mut cluster = Cluster::form([("n1", &*new), ("n2", &*new), ("n3", &*old)].map(options).into());
+    let options = |(name, binary): (&str, &Path)| NodeOptions {
+        binary: binary.into(),
+        ..NodeOptions::new(dir, name)
+    };
+    let mut cluster =
+        Cluster::form([("n1", &*new), ("n2", &*new), ("n3", &*old)].map(options).into());
 
-    let asks_for_nothing = "--config min.insync.replicas=2 --config segment.ms=unlimited --config flush.ms=5";
-    at(&cluster, 0, &new, &format!("topic create t --config max.message.bytes=2048 {asks_for_nothing}")).ok();
+    let asks_for_nothing =
+        "--config min.insync.replicas=2 --config segment.ms=unlimited --config flush.ms=5";
+    at(
+        &cluster,
+        0,
+        &new,
+        &format!("topic create t --config max.message.bytes=2048 {asks_for_nothing}"),
+    )
+    .ok();
     at(&cluster, 0, &new, &format!("topic alter t {asks_for_nothing}")).ok();
     at(&cluster, 0, &new, "produce t").stdin("a\nb\n").ok();
     for (key, value) in NEW {
@@ -69,7 +84,10 @@ fn new_settings_wait_for_the_upgrade_and_then_survive_either_backup() {
         }
     }
     for node in [0, 2] {
-        at(&cluster, node, &new, "topic alter t --replicas 1").run().expect_code(1).expect_says(&["upgrade"]);
+        at(&cluster, node, &new, "topic alter t --replicas 1")
+            .run()
+            .expect_code(1)
+            .expect_says(&["upgrade"]);
     }
     assert_eq!(config(&cluster, 0, &old), config(&cluster, 2, &old), "a new node and an old one");
     restore_with(&cluster, &old, &dir.join("mixed-old"));

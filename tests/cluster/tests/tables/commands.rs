@@ -13,7 +13,10 @@ pub fn conditions(cluster: &Cluster) {
     let conflict = fails(cluster, "kv put t k v --if-exists -o json", 5, "does not exist").json();
     assert_eq!(conflict, json!({"key": "k", "partition": 0, "conflict": true, "revision": null}));
     assert_eq!(printed("kv put t k one --if-absent"), "0\n");
-    assert_eq!(fails(cluster, "kv put t k v --if-absent -o json", 5, "revision 0").json()["revision"], 0);
+    assert_eq!(
+        fails(cluster, "kv put t k v --if-absent -o json", 5, "revision 0").json()["revision"],
+        0
+    );
     assert_eq!(
         run(cluster, "kv put t k -2 --if-revision 0 -o json").json(),
         json!({"key": "k", "partition": 0, "revision": 1})
@@ -34,12 +37,19 @@ pub fn conditions(cluster: &Cluster) {
         (1, 2, true),
         "{listed}"
     );
-    assert_eq!(run(cluster, "kv list t --values -o json").json()["value"], json!({"base64": "/wkK"}));
+    assert_eq!(
+        run(cluster, "kv list t --values -o json").json()["value"],
+        json!({"base64": "/wkK"})
+    );
 }
 
 pub fn refusals(cluster: &Cluster) {
     let (longest, before) = ("k".repeat(4096), run(cluster, "consume t -f json").stdout);
-    cluster.dlog(["kv", "put", "t", "", "v"]).run().expect_code(2).expect_says(&["1 to 4096 bytes"]);
+    cluster
+        .dlog(["kv", "put", "t", "", "v"])
+        .run()
+        .expect_code(2)
+        .expect_says(&["1 to 4096 bytes"]);
     fails(cluster, &format!("kv put t {longest}k v"), 2, "not 4097");
     fails(cluster, &format!("kv list t --prefix {longest}"), 2, "at most 1024");
     fails(cluster, "kv put t k v --if-absent --if-exists", 2, "--if-absent");
@@ -49,8 +59,18 @@ pub fn refusals(cluster: &Cluster) {
     fails(cluster, "kv put missing k v", 1, "next: dlog kv create missing");
     fails(cluster, "topic alter t --partitions 2", 11, "is a table");
     fails(cluster, "topic trim t --to latest --yes", 11, "is a table");
-    fails(cluster, "topic alter t --config cleanup.policy=compact,delete", 1, "needs cleanup.policy=compact");
-    cluster.dlog(["produce", "t"]).stdin("no key\n").run().expect_code(1).expect_says(&["needs a key"]);
+    fails(
+        cluster,
+        "topic alter t --config cleanup.policy=compact,delete",
+        1,
+        "needs cleanup.policy=compact",
+    );
+    cluster
+        .dlog(["produce", "t"])
+        .stdin("no key\n")
+        .run()
+        .expect_code(1)
+        .expect_says(&["needs a key"]);
     assert_eq!(run(cluster, "consume t -f json").stdout, before);
     run(cluster, &format!("kv put t {longest} v"));
 }
@@ -66,7 +86,12 @@ pub fn pages_conversion_and_restore(cluster: &Cluster, backup: &Path) {
     }
     run(cluster, "topic alter old --config kv.partitioner=murmur2");
     let listed = run(cluster, "kv list old --values").expect_says(&["1 keys are left out"]);
-    assert!(listed.text().lines().eq(keys.iter().zip(0..).map(|(key, value)| format!("{key}\t{value}"))));
+    assert!(
+        listed
+            .text()
+            .lines()
+            .eq(keys.iter().zip(0..).map(|(key, value)| format!("{key}\t{value}")))
+    );
     assert_eq!(run(cluster, "kv list old --prefix 12 --after 1297 -n 5").text(), "1298\n1299\n");
     assert_eq!(run(cluster, "kv list old --after 1297 -n 1").text(), "1298\n");
     // The backup asks any node for the settings.
@@ -83,14 +108,23 @@ pub fn pages_conversion_and_restore(cluster: &Cluster, backup: &Path) {
 
 pub fn if_end(cluster: &Cluster) {
     let produce = |end: &str, lines: &str| {
-        cluster.dlog("produce plain -p 0 -o json --if-end".split(' ')).args([end]).stdin(lines).run()
+        cluster
+            .dlog("produce plain -p 0 -o json --if-end".split(' '))
+            .args([end])
+            .stdin(lines)
+            .run()
     };
     produce("0", "a\nb\n").expect_code(0);
     for wrong in ["0", "3"] {
-        assert_eq!(produce(wrong, "x\n").expect_code(5).json(), json!({"conflict": true, "end": 2}));
+        assert_eq!(
+            produce(wrong, "x\n").expect_code(5).json(),
+            json!({"conflict": true, "end": 2})
+        );
     }
     produce("2", "").expect_code(2);
-    produce("2", &format!("{}\n", "x".repeat(999)).repeat(2_000)).expect_code(1).expect_says(&["max.batch.bytes"]);
+    produce("2", &format!("{}\n", "x".repeat(999)).repeat(2_000))
+        .expect_code(1)
+        .expect_says(&["max.batch.bytes"]);
     produce("2", "c\n").expect_code(0);
     assert_eq!(run(cluster, "consume plain").text(), "a\nb\nc\n");
     fails(cluster, "produce plain --if-end 3", 2, "--partition");

@@ -8,15 +8,22 @@ use dlog_core::{Record, TimestampMs};
 /// The CRC-32 of "d" is even. Kafka's clients are in `tests/interop/kafka/test_kafka_tables.py`.
 pub fn with_its_partitioner(cluster: &Cluster) {
     run(cluster, "kv create crc --partitions 2 --config kv.partitioner=crc32");
-    let produce = |flags: &str| cluster.dlog(format!("produce crc --key-separator = {flags}").split_whitespace());
+    let produce = |flags: &str| {
+        cluster.dlog(format!("produce crc --key-separator = {flags}").split_whitespace())
+    };
     produce("--compression zstd --acks leader").stdin("a=1\nb=2\nc=3\nd=4\ne=5\nf=6\n").ok();
-    produce("-p 1").stdin("d=wrong\n").run().expect_code(1).expect_says(&["belongs to partition 0", "crc32"]);
+    produce("-p 1")
+        .stdin("d=wrong\n")
+        .run()
+        .expect_code(1)
+        .expect_says(&["belongs to partition 0", "crc32"]);
     assert_eq!(run(cluster, "kv get crc d").text(), "4");
 }
 
 pub fn in_transactions(cluster: &Cluster) {
-    let (mut writer, put) =
-        (Writer::new(cluster, "writer"), |value| vec![Record::new(TimestampMs(1), value).with_key("k")]);
+    let (mut writer, put) = (Writer::new(cluster, "writer"), |value| {
+        vec![Record::new(TimestampMs(1), value).with_key("k")]
+    });
     writer.open_with("t", 0, put("committed")).commit();
     assert_eq!(run(cluster, "kv get t k").text(), "committed");
     let open = writer.open_with("t", 0, put("aborted"));

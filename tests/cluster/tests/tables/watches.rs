@@ -20,7 +20,11 @@ async fn catch_up(table: &Table, watch: &mut Watch, copy: &mut Copy) -> usize {
         listed.insert(entry.key.clone(), entry);
     }
     while watch.cursor().is_none() || *copy != listed {
-        match tokio::time::timeout(wait::LONG, watch.next()).await.expect("the copy becomes right").expect("an event") {
+        match tokio::time::timeout(wait::LONG, watch.next())
+            .await
+            .expect("the copy becomes right")
+            .expect("an event")
+        {
             Event::Put(entry) => _ = copy.insert(entry.key.clone(), entry),
             Event::Delete(entry) => _ = copy.remove(&entry.key),
             Event::Reset(partition) => {
@@ -63,13 +67,20 @@ fn a_watcher_ends_with_the_right_table_though_its_tombstones_are_gone() {
     write(&cluster, "other", 0..10, Some(4));
     wait::until("the tombstones are gone", wait::LONG, || {
         run(&cluster, "topic compact t --wait");
-        run(&cluster, "consume t -f json").json_lines().iter().all(|record| !record["value"].is_null()).then_some(())
+        run(&cluster, "consume t -f json")
+            .json_lines()
+            .iter()
+            .all(|record| !record["value"].is_null())
+            .then_some(())
     });
     let mut watch = runtime.block_on(table.watch("k", cursor)).expect("a watch");
     assert_eq!((runtime.block_on(catch_up(&table, &mut watch, &mut copy)), copy.len()), (2, 500));
 
     run(&cluster, "topic delete t --yes");
-    assert_eq!(runtime.block_on(watch.next()).expect_err("deleted").code(), dlog_client::ErrorCode::UnknownTopic);
+    assert_eq!(
+        runtime.block_on(watch.next()).expect_err("deleted").code(),
+        dlog_client::ErrorCode::UnknownTopic
+    );
     cluster.finish();
 }
 
@@ -85,10 +96,14 @@ fn a_watch_ends_when_its_layout_or_its_cluster_is_another() {
     let mut cluster = Cluster::start(&turn, 1);
     let [hashed, grown, replaced] = ["hashed", "grown", "replaced"].map(|name| {
         run(&cluster, &format!("kv create {name} --partitions 2"));
-        runtime.block_on(async { open(&cluster, name).await.watch("", WatchFrom::Latest).await }).expect("a watch")
+        runtime
+            .block_on(async { open(&cluster, name).await.watch("", WatchFrom::Latest).await })
+            .expect("a watch")
     });
     run(&cluster, "topic alter hashed --config kv.partitioner=crc32");
-    for change in ["--config kv.partitioner=none", "--partitions 4", "--config kv.partitioner=murmur2"] {
+    for change in
+        ["--config kv.partitioner=none", "--partitions 4", "--config kv.partitioner=murmur2"]
+    {
         run(&cluster, &format!("topic alter grown {change}"));
     }
     let use_table = async {

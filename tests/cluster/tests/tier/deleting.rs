@@ -15,7 +15,9 @@ fn objects_are_deleted_a_delay_after_their_records() {
     let input = Input::sample().first(4_000);
     tier::create_topic(&cluster, TOPIC, 1, &[]);
     tier::produce(&cluster, TOPIC, &input);
-    tier::wait_status(&cluster, TOPIC, "most records are only in the store", |status| status.local_start > 2_500);
+    tier::wait_status(&cluster, TOPIC, "most records are only in the store", |status| {
+        status.local_start > 2_500
+    });
 
     let (asked, to) = (Instant::now(), folder.objects()[1].offsets.start + 1);
     run(&cluster, &format!("topic trim {TOPIC} --partition 0 --to {to} --yes"));
@@ -24,13 +26,18 @@ fn objects_are_deleted_a_delay_after_their_records() {
     assert_eq!(assert_rest("after a trim", &cluster.consume(TOPIC, None), &input, to), to);
 
     run(&cluster, &format!("topic alter {TOPIC} --config retention.bytes={KEPT_BYTES}"));
-    let status = tier::wait_status(&cluster, TOPIC, "retention moves the log start", |status| status.log_start > to)[0];
+    let status = tier::wait_status(&cluster, TOPIC, "retention moves the log start", |status| {
+        status.log_start > to
+    })[0];
     wait_deleted_below(&folder, status.log_start);
     let rows = cluster.consume(TOPIC, None);
     assert_rest("after retention", &rows, &input, status.log_start);
     // The values are most of a segment's bytes.
     let kept: u64 = rows.iter().map(|row| row.value.len() as u64).sum();
-    assert!(kept.abs_diff(KEPT_BYTES) < 2 * SEGMENT_BYTES, "store and disk count together: {kept} bytes, {status:?}");
+    assert!(
+        kept.abs_diff(KEPT_BYTES) < 2 * SEGMENT_BYTES,
+        "store and disk count together: {kept} bytes, {status:?}"
+    );
     cluster.wait_healthy();
 
     let asked = Instant::now();

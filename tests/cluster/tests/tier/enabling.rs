@@ -23,8 +23,12 @@ fn enable(cluster: &Cluster, topic: &str) -> Ran {
 fn failing_nodes(cluster: &Cluster) -> Vec<String> {
     let ran = cluster.dlog(["tier", "check", "-o", "json"]).run();
     let lines = ran.json().as_array().cloned().expect("a list");
-    assert!(lines.len() == 3 && lines.iter().all(|line| line["ok"] == line["error"].is_null()), "{ran}");
-    let failed = lines.iter().filter(|line| line["ok"] == false).filter_map(|line| line["node"].as_str());
+    assert!(
+        lines.len() == 3 && lines.iter().all(|line| line["ok"] == line["error"].is_null()),
+        "{ran}"
+    );
+    let failed =
+        lines.iter().filter(|line| line["ok"] == false).filter_map(|line| line["node"].as_str());
     let failed = Vec::from_iter(failed.map(str::to_owned));
     ran.expect_code(if failed.is_empty() { 0 } else { UNHEALTHY });
     failed
@@ -33,8 +37,10 @@ fn failing_nodes(cluster: &Cluster) -> Vec<String> {
 #[test]
 fn needs_one_store_on_all_nodes_and_no_compaction() {
     let turn = Turn::take("tier-refusals");
-    let (url, other) = (Folder::new(turn.dir()).url(), Folder::new(&turn.dir().join("other")).url());
-    let mut cluster = Cluster::start_each(turn.dir(), &[&tier::flags(&url), &tier::flags(&url), &[]]);
+    let (url, other) =
+        (Folder::new(turn.dir()).url(), Folder::new(&turn.dir().join("other")).url());
+    let mut cluster =
+        Cluster::start_each(turn.dir(), &[&tier::flags(&url), &tier::flags(&url), &[]]);
     cluster.create_topic(TOPIC, 1, &[]);
     let assert_refused = |cluster: &Cluster, why| {
         enable(cluster, TOPIC).expect_code(UNSAFE).expect_says(&["unsafe_refused", "n3", why]);
@@ -61,7 +67,9 @@ fn needs_one_store_on_all_nodes_and_no_compaction() {
 
     // What a topic once was counts too.
     alter(&cluster, TOPIC, "remote.storage.enable=false").expect_code(0);
-    alter(&cluster, TOPIC, "cleanup.policy=compact").expect_code(1).expect_says(&["invalid_argument", "tier"]);
+    alter(&cluster, TOPIC, "cleanup.policy=compact")
+        .expect_code(1)
+        .expect_says(&["invalid_argument", "tier"]);
     run(&cluster, "topic create compacted --config cleanup.policy=compact");
     alter(&cluster, "compacted", "cleanup.policy=delete").expect_code(0);
     enable(&cluster, "compacted").expect_code(1).expect_says(&["invalid_argument", "compact"]);

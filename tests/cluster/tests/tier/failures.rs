@@ -11,8 +11,21 @@ use std::fs;
 /// A read from this offset must end with this error. Returns the offsets that came before it.
 #[track_caller]
 fn read_fails(cluster: &Cluster, from: u64, code: &str) -> Vec<u64> {
-    let read = cluster.dlog(["consume", TOPIC, "-p", "0", "--from", &from.to_string(), "--format", ROW_FORMAT]);
-    let ran = read.args(["--timeout", "3s"]).run().expect_code(1).expect_says(&[code, "next: `dlog tier check`"]);
+    let read = cluster.dlog([
+        "consume",
+        TOPIC,
+        "-p",
+        "0",
+        "--from",
+        &from.to_string(),
+        "--format",
+        ROW_FORMAT,
+    ]);
+    let ran = read
+        .args(["--timeout", "3s"])
+        .run()
+        .expect_code(1)
+        .expect_says(&[code, "next: `dlog tier check`"]);
     parse_rows(&ran.stdout).iter().map(|row| row.offset).collect()
 }
 
@@ -29,7 +42,9 @@ fn a_removed_or_changed_object_is_reported_until_it_is_put_back() {
     let input = Input::sample().first(3_000);
     tier::create_topic(&cluster, TOPIC, 1, &[]);
     tier::produce(&cluster, TOPIC, &input);
-    tier::wait_status(&cluster, TOPIC, "most records are only in the store", |status| status.local_start > 1_800);
+    tier::wait_status(&cluster, TOPIC, "most records are only in the store", |status| {
+        status.local_start > 1_800
+    });
     wait_small_disks(&cluster);
 
     let remove: fn(Vec<u8>) -> Option<Vec<u8>> = |_| None;
@@ -39,17 +54,25 @@ fn a_removed_or_changed_object_is_reported_until_it_is_put_back() {
     };
     // Nodes cache what was read, and read ahead. So the later object is damaged first.
     let objects = folder.objects();
-    for (before, object, damage) in [(&objects[2], &objects[3], remove), (&objects[0], &objects[1], change)] {
+    for (before, object, damage) in
+        [(&objects[2], &objects[3], remove), (&objects[0], &objects[1], change)]
+    {
         let intact = fs::read(&object.path).expect("an object");
         match damage(intact.clone()) {
             Some(bytes) => fs::write(&object.path, bytes).expect("our own file"),
             None => fs::remove_file(&object.path).expect("our own file"),
         }
         let read = read_fails(&cluster, before.offsets.start, "corrupt_data");
-        assert!(read.iter().copied().eq(before.offsets.clone()), "all up to the damage, and no more: {read:?}");
+        assert!(
+            read.iter().copied().eq(before.offsets.clone()),
+            "all up to the damage, and no more: {read:?}"
+        );
         let reason = cluster.wait_reason("tier_damaged");
         assert_eq!(reason["subject"], format!("{TOPIC}/0"));
-        assert!(reason["detail"].to_string().contains(&object.offsets.start.to_string()), "{reason}");
+        assert!(
+            reason["detail"].to_string().contains(&object.offsets.start.to_string()),
+            "{reason}"
+        );
 
         fs::write(&object.path, intact).expect("our own file");
         cluster.wait_healthy();
@@ -76,10 +99,14 @@ fn without_its_mount_only_old_reads_fail_and_uploads_catch_up_later() {
     assert!(reason["warning"] != true && reason.to_string().contains("mount"), "{reason}");
     assert_eq!(cluster.reasons("tier_damaged").len(), 0, "nothing is known to be lost");
     let status = tier::status(&cluster, TOPIC)[0];
-    assert!(status.tiered_end <= 2_000 && status.behind_bytes > 0 && status.objects.is_none(), "{status:?}");
+    assert!(
+        status.tiered_end <= 2_000 && status.behind_bytes > 0 && status.objects.is_none(),
+        "{status:?}"
+    );
     assert_eq!(folder.objects().len(), 0, "nothing is written below the mount point");
     for node in ["n1", "n2", "n3"] {
-        let local = cluster.dlog(["consume", TOPIC, "-p", "0", "--from", "2000", "--node", node]).ok();
+        let local =
+            cluster.dlog(["consume", TOPIC, "-p", "0", "--from", "2000", "--node", node]).ok();
         assert!(local.stdout == new.bytes(), "{node} has dropped nothing: {local}");
     }
 

@@ -28,7 +28,8 @@ impl Folder {
 
     /// The objects of all logs, by log and then by offset.
     pub fn objects(&self) -> Vec<Object> {
-        let logs = entries(&self.path).into_iter().flat_map(|cluster| entries(&cluster.join("logs")));
+        let logs =
+            entries(&self.path).into_iter().flat_map(|cluster| entries(&cluster.join("logs")));
         logs.flat_map(|log| entries(&log)).filter_map(Object::at).collect()
     }
 

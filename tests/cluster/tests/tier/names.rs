@@ -45,12 +45,21 @@ fn objects_that_are_cut_short_are_uploaded_again_before_the_replicas_drop_them()
 
     let objects = folder.objects();
     for (object, bytes) in [(&objects[1], 0), (&objects[3], 20_000)] {
-        File::options().write(true).open(&object.path).and_then(|file| file.set_len(bytes)).expect("our own file");
+        File::options()
+            .write(true)
+            .open(&object.path)
+            .and_then(|file| file.set_len(bytes))
+            .expect("our own file");
     }
     set_local_bytes(&cluster, LOCAL_BYTES);
-    tier::wait_status(&cluster, TOPIC, "both are passed", |status| status.local_start >= objects[3].offsets.end);
+    tier::wait_status(&cluster, TOPIC, "both are passed", |status| {
+        status.local_start >= objects[3].offsets.end
+    });
     input.assert_exact("from the store", &cluster.consume(TOPIC, None));
-    assert!(cluster.nodes.iter().any(|node| node.stderr().contains("uploaded again")), "no repair is silent");
+    assert!(
+        cluster.nodes.iter().any(|node| node.stderr().contains("uploaded again")),
+        "no repair is silent"
+    );
     cluster.wait_healthy();
     cluster.finish();
 }
@@ -77,7 +86,8 @@ fn nothing_is_dropped_while_the_leader_uses_the_old_copy_of_the_store() {
     run(&cluster, &format!("partition transfer {TOPIC}/0 --to n1 --wait"));
     let reason = cluster.wait_reason("tier_unusable");
     assert!(reason.to_string().contains("another store"), "{reason}");
-    let resumed = cluster.dlog(["topic", "alter", "paused", "--config", "remote.storage.enable=true"]).run();
+    let resumed =
+        cluster.dlog(["topic", "alter", "paused", "--config", "remote.storage.enable=true"]).run();
     resumed.expect_code(11).expect_says(&["n1", "another store"]);
 
     tier::produce(&cluster, TOPIC, &input.part(2_000..4_000));
@@ -88,7 +98,9 @@ fn nothing_is_dropped_while_the_leader_uses_the_old_copy_of_the_store() {
     assert!(tier::status(&cluster, TOPIC)[0].local_start <= 2_000);
 
     move_node(&mut cluster, 0);
-    tier::wait_status(&cluster, TOPIC, "the new store has the rest", |status| status.local_start > 2_500);
+    tier::wait_status(&cluster, TOPIC, "the new store has the rest", |status| {
+        status.local_start > 2_500
+    });
     cluster.wait_healthy();
     input.assert_exact("from the new store", &cluster.consume(TOPIC, None));
     cluster.finish();
@@ -140,7 +152,9 @@ fn after_a_start_from_a_snapshot_the_later_history_is_recovered_and_lost_topics_
         folder
             .objects()
             .iter()
-            .all(|object| before.contains(&object.path) || object.path.parent() == before[0].parent())
+            .all(|object| {
+                before.contains(&object.path) || object.path.parent() == before[0].parent()
+            })
             .then_some(())
     });
     assert!(before.iter().all(|path| path.exists()));
@@ -148,29 +162,39 @@ fn after_a_start_from_a_snapshot_the_later_history_is_recovered_and_lost_topics_
     tier::produce(&cluster, TOPIC, &input.part(1_000..2_500));
     wait_uploaded(&cluster, TOPIC, 2_500);
     cluster.finish();
-    let recover =
-        |dir: &str| Verb::new("", ["tier", "recover", &folder.url(), "-o", "json"]).args([turn.dir().join(dir)]);
+    let recover = |dir: &str| {
+        Verb::new("", ["tier", "recover", &folder.url(), "-o", "json"]).args([turn.dir().join(dir)])
+    };
 
     // With one time of arrival and of upload for all objects, the operator must choose.
     let now = SystemTime::now();
-    let objects =
-        Vec::from_iter(folder.objects().iter().map(|it| (arrived_at_once(&it.path), before.contains(&it.path))));
+    let objects = Vec::from_iter(
+        folder.objects().iter().map(|it| (arrived_at_once(&it.path), before.contains(&it.path))),
+    );
     objects.iter().for_each(|(path, _)| set_modified(path, now));
-    let refused = recover("undecided").run().expect_code(11).expect_says(&["don't tell"]).stderr.clone();
+    let refused =
+        recover("undecided").run().expect_code(11).expect_says(&["don't tell"]).stderr.clone();
     let ids = Vec::from_iter(refused.split("--history ").skip(1).map(|rest| &rest[..8]));
     let records = ids
         .iter()
         .map(|id| recover(id).args(["--history", id, "--topic", TOPIC]).ok().json()["topics"][0]["records"].as_u64());
     let mut records = Vec::from_iter(records.flatten());
     records.sort_unstable();
-    assert!(records.len() == 2 && records[0] <= 2_500 && records[1] > 3_500, "{records:?} of {refused}");
+    assert!(
+        records.len() == 2 && records[0] <= 2_500 && records[1] > 3_500,
+        "{records:?} of {refused}"
+    );
 
     for (path, _) in objects.iter().filter(|(_, is_earlier)| *is_earlier) {
         set_modified(path, now - Duration::from_secs(2));
     }
     let (backup, ran) = (turn.dir().join("recovered"), recover("recovered").ok());
     let report = ran.expect_says(&["forks"]).json();
-    assert!(report["abandoned"][0]["to"].as_u64() > Some(3_500) && report["topics"][2]["name"] == "later", "{report}");
+    assert!(
+        report["abandoned"][0]["to"].as_u64() > Some(3_500)
+            && report["topics"][2]["name"] == "later",
+        "{report}"
+    );
     let restored = Cluster::start_in(&turn.dir().join("restored"), 1, &[]);
     restored.dlog(["cluster", "restore"]).args([&backup]).ok();
     let rows = restored.consume(TOPIC, None);

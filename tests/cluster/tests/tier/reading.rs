@@ -36,7 +36,10 @@ fn old_records_leave_the_disks_and_every_reader_gets_them() {
     run(&cluster, &format!("partition move {TOPIC}/0 --replicas n3,n1 --wait"));
     run(&cluster, &format!("partition transfer {TOPIC}/0 --to n3 --wait"));
     let status = tier::status(&cluster, TOPIC)[0];
-    assert!(status.log_start == 0 && status.local_start > 0, "the new replica has only the local part: {status:?}");
+    assert!(
+        status.log_start == 0 && status.local_start > 0,
+        "the new replica has only the local part: {status:?}"
+    );
     input.assert_exact("the new replica", &cluster.consume(TOPIC, Some("n3")));
 
     cluster.nodes.iter_mut().for_each(Node::kill);
@@ -52,7 +55,9 @@ fn old_records_leave_the_disks_and_every_reader_gets_them() {
 pub fn wait_small_disks(cluster: &Cluster) {
     let bound = LOCAL_BYTES + 2 * (SEGMENT_BYTES + BATCH_BYTES);
     wait::until_ok(&format!("no replica has more than {bound} bytes"), wait::LONG, || {
-        let sizes = Vec::from_iter(cluster.log_dirs().into_values().flatten().map(|dir| segment_bytes(&dir)));
+        let sizes = Vec::from_iter(
+            cluster.log_dirs().into_values().flatten().map(|dir| segment_bytes(&dir)),
+        );
         sizes.iter().all(|bytes| *bytes <= bound).then_some(()).ok_or_else(|| format!("{sizes:?}"))
     });
 }
@@ -60,21 +65,34 @@ pub fn wait_small_disks(cluster: &Cluster) {
 fn assert_http_gives(cluster: &Cluster, input: &Input) {
     let request = format!("GET /v1/topics/{TOPIC}/records");
     let export = Http::to(&cluster.nodes[2]).ask(&request, "Accept: application/x-ndjson\r\n", "");
-    let records = serde_json::Deserializer::from_slice(&export.body).into_iter::<serde_json::Value>();
+    let records =
+        serde_json::Deserializer::from_slice(&export.body).into_iter::<serde_json::Value>();
     let values = Vec::from_iter(records.map(|record| record.expect("JSON")["value"].take()));
-    assert!(values.iter().eq(input.events.iter().map(|event| &event.line)), "HTTP gives {} records", values.len());
+    assert!(
+        values.iter().eq(input.events.iter().map(|event| &event.line)),
+        "HTTP gives {} records",
+        values.len()
+    );
 }
 
 /// By time and from the end, to offsets in the store, at its edge and on the disk.
 fn assert_seeks_are_exact(cluster: &Cluster, input: &Input, local_start: usize) {
     let end = input.len();
     let assert_reads = |from: String, first: usize| {
-        let offsets = numbers(&cluster.dlog(["consume", TOPIC, "--from", &from, "--format", "%o\\n"]).ok());
-        assert!(offsets.iter().copied().eq(first as u64..end as u64), "--from {from} begins at {:?}", offsets.first());
+        let offsets =
+            numbers(&cluster.dlog(["consume", TOPIC, "--from", &from, "--format", "%o\\n"]).ok());
+        assert!(
+            offsets.iter().copied().eq(first as u64..end as u64),
+            "--from {from} begins at {:?}",
+            offsets.first()
+        );
     };
     for offset in [0, local_start / 2, local_start - 1, local_start, end - 1] {
         let time = input.events[offset].time_ms;
-        assert_reads(format!("@{time}"), input.events.iter().position(|event| event.time_ms >= time).expect("its own"));
+        assert_reads(
+            format!("@{time}"),
+            input.events.iter().position(|event| event.time_ms >= time).expect("its own"),
+        );
         assert_reads(format!("-{}", end - offset), offset);
     }
 }
@@ -104,7 +122,8 @@ pub fn write_transactions(cluster: &Cluster) -> Vec<u64> {
 
 fn assert_only_committed(cluster: &Cluster, committed: &[u64]) {
     for node in cluster.nodes.iter().map(Node::name) {
-        let line = format!("consume {TRANSACTIONS} --node {node} --read linearizable --format %o\\n");
+        let line =
+            format!("consume {TRANSACTIONS} --node {node} --read linearizable --format %o\\n");
         assert_eq!(numbers(&run(cluster, &line)), committed, "{line}");
     }
 }

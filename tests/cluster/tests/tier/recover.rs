@@ -26,7 +26,10 @@ impl Lost {
     /// Recovers into a new directory.
     fn recover(&mut self, flags: &[&str]) -> Ran {
         self.recoveries += 1;
-        Verb::new("", ["tier", "recover", &self.folder.url(), "-o", "json"]).args([self.backup()]).args(flags).run()
+        Verb::new("", ["tier", "recover", &self.folder.url(), "-o", "json"])
+            .args([self.backup()])
+            .args(flags)
+            .run()
     }
 
     fn backup(&self) -> PathBuf {
@@ -35,8 +38,19 @@ impl Lost {
 }
 
 fn produce(cluster: &Cluster, topic: &str, partition: u32, flights: usize) {
-    let fields = ["--key-json", "/tailnum", "--timestamp-json", "/time", "-H", "from=test", "--batch-bytes", "8KiB"];
-    let verb = cluster.dlog(["produce", topic, "--timeout", "60s", "-p", &partition.to_string()]).args(fields);
+    let fields = [
+        "--key-json",
+        "/tailnum",
+        "--timestamp-json",
+        "/time",
+        "-H",
+        "from=test",
+        "--batch-bytes",
+        "8KiB",
+    ];
+    let verb = cluster
+        .dlog(["produce", topic, "--timeout", "60s", "-p", &partition.to_string()])
+        .args(fields);
     verb.stdin(Input::sample().first(flights).bytes()).ok();
 }
 
@@ -86,9 +100,17 @@ fn fill(source: &Cluster) {
     aborted.abort();
     produce(source, LEDGER, 0, 700);
 
-    source.create_topic(LARGE, 1, &["--config", "remote.storage.enable=true", "--config", "segment.bytes=3MiB"]);
-    let lines = String::from_iter((0..50).map(|number| format!("{number:x>99}").repeat(1_000) + "\n"));
-    source.dlog(["produce", LARGE, "--batch-bytes", "128KiB", "--timeout", "60s"]).stdin(lines).ok();
+    source.create_topic(
+        LARGE,
+        1,
+        &["--config", "remote.storage.enable=true", "--config", "segment.bytes=3MiB"],
+    );
+    let lines =
+        String::from_iter((0..50).map(|number| format!("{number:x>99}").repeat(1_000) + "\n"));
+    source
+        .dlog(["produce", LARGE, "--batch-bytes", "128KiB", "--timeout", "60s"])
+        .stdin(lines)
+        .ok();
 }
 
 /// Waits until each of [`FILLED`] has its objects, and returns the tiered ends.
@@ -99,7 +121,11 @@ fn tiered_ends(source: &Cluster) -> [u64; 4] {
         wait::until_ok("the records are uploaded", wait::LONG, || {
             let status = super::status(source, topic)[partition as usize];
             let is_done = status.tiered_end >= least && (number > 0 || status.local_start > 0);
-            if is_done { Ok(status.tiered_end) } else { Err(format!("{topic}/{partition}: {status:?}")) }
+            if is_done {
+                Ok(status.tiered_end)
+            } else {
+                Err(format!("{topic}/{partition}: {status:?}"))
+            }
         })
     })
 }
@@ -122,24 +148,38 @@ fn the_store_outlives_all_data_directories() {
 
     let mut lost = Lost { folder, dir: dir.to_owned(), recoveries: 0 };
     let report = lost.recover(&[]).expect_code(0).expect_says(&["created again", LEDGER]).json();
-    assert_eq!((&report["missing"], &report["topics"][0]["partitions"]), (&json!([]), &json!(3)), "{report}");
+    assert_eq!(
+        (&report["missing"], &report["topics"][0]["partitions"]),
+        (&json!([]), &json!(3)),
+        "{report}"
+    );
     let plain = Cluster::start_in(&dir.join("plain"), 1, &[]);
     restore(&plain, &lost.backup(), &[]);
     for (((topic, partition), all), end) in FILLED.into_iter().zip(&records).zip(ends) {
         let restored = consume(&plain, topic, partition);
-        assert!(restored.len() >= all.partition_point(|record| offset(record) < end), "{topic}/{partition}");
+        assert!(
+            restored.len() >= all.partition_point(|record| offset(record) < end),
+            "{topic}/{partition}"
+        );
         let expected = all[..restored.len()].to_vec();
         match topic {
-            LEDGER => assert!(without_offsets(restored) == without_offsets(expected), "{topic} differs"),
+            LEDGER => {
+                assert!(without_offsets(restored) == without_offsets(expected), "{topic} differs")
+            }
             _ => assert!(restored == expected, "{topic}/{partition} differs"),
         }
     }
 
     restore(&plain, &lost.backup(), &["--topic", LEDGER, "--as", "kept", "--keep-offsets"]);
-    let kept =
-        Vec::from_iter(consume(&plain, "kept", 0).iter().map(|record| (offset(record), record["value"].clone())));
+    let kept = Vec::from_iter(
+        consume(&plain, "kept", 0).iter().map(|record| (offset(record), record["value"].clone())),
+    );
     assert!(
-        kept.len() > 500 && kept.iter().zip(&records[2]).all(|(it, old)| (it.0, &it.1) == (offset(old), &old["value"]))
+        kept.len() > 500
+            && kept
+                .iter()
+                .zip(&records[2])
+                .all(|(it, old)| (it.0, &it.1) == (offset(old), &old["value"]))
     );
 
     // A backup has the records that were only in the store, and needs no store to be restored.
@@ -157,7 +197,8 @@ fn the_store_outlives_all_data_directories() {
 
 fn damage(lost: &mut Lost, target: &Cluster, records: &[Value]) {
     let objects = lost.folder.objects();
-    let longest = objects.iter().max_by_key(|object| object.offsets.end).expect("objects").path.parent();
+    let longest =
+        objects.iter().max_by_key(|object| object.offsets.end).expect("objects").path.parent();
     let flights = Vec::from_iter(objects.iter().filter(|object| object.path.parent() == longest));
     let (changed, removed) = (flights[1], flights[3]);
 
@@ -173,22 +214,29 @@ fn damage(lost: &mut Lost, target: &Cluster, records: &[Value]) {
 
     fs::remove_file(spare).and_then(|()| fs::remove_file(&removed.path)).expect("our own files");
     flip_middle_byte(&changed.path);
-    let ran = lost.recover(&["--topic", TOPIC]).expect_code(1).expect_says(&["flights/0", "checksum"]);
+    let ran =
+        lost.recover(&["--topic", TOPIC]).expect_code(1).expect_says(&["flights/0", "checksum"]);
     let gaps = [&changed.offsets, &removed.offsets];
     let line = |gap: &Range<u64>| json!({"topic": TOPIC, "partition": 0, "from": gap.start, "to": gap.end});
     assert_eq!(ran.json()["missing"], json!(gaps.map(line)));
     target.dlog(["topic", "delete", TOPIC, "--yes"]).ok();
     restore(target, &lost.backup(), &[]);
     let end = flights.last().expect("objects").offsets.end;
-    let is_kept = |record: &&Value| offset(record) < end && !gaps.iter().any(|gap| gap.contains(&offset(record)));
+    let is_kept = |record: &&Value| {
+        offset(record) < end && !gaps.iter().any(|gap| gap.contains(&offset(record)))
+    };
     let rest = records.iter().filter(is_kept).cloned().collect();
-    assert!(without_offsets(consume(target, TOPIC, 0)) == without_offsets(rest), "the other records differ");
+    assert!(
+        without_offsets(consume(target, TOPIC, 0)) == without_offsets(rest),
+        "the other records differ"
+    );
 
     let size = |path: &Path| path.metadata().map_or(0, |file| file.len());
     let large = objects.iter().max_by_key(|object| size(&object.path)).expect("objects");
     flip_middle_byte(&large.path);
     let report = lost.recover(&["--topic", LARGE]).expect_code(1).json();
-    let [from, to] = ["from", "to"].map(|key| report["missing"][0][key].as_u64().expect("an offset"));
+    let [from, to] =
+        ["from", "to"].map(|key| report["missing"][0][key].as_u64().expect("an offset"));
     assert!(0 < from && to < large.offsets.end, "only one block is lost: {report}");
     assert_eq!(report["topics"][0]["records"], large.offsets.end - (to - from));
 
@@ -200,16 +248,23 @@ fn damage(lost: &mut Lost, target: &Cluster, records: &[Value]) {
 
 /// The store has two clusters by now. `saved` is a backup of the lost one.
 fn refusals(lost: &mut Lost, saved: &Path) {
-    let file: Value = serde_json::from_slice(&fs::read(saved.join("cluster.json")).expect("a backup")).expect("JSON");
+    let file: Value =
+        serde_json::from_slice(&fs::read(saved.join("cluster.json")).expect("a backup"))
+            .expect("JSON");
     let id = file["cluster_id"].as_str().expect("an id");
     lost.recover(&[]).expect_code(2).expect_says(&["several clusters", "--cluster", id]);
     lost.recover(&["--cluster", "other"]).expect_code(2).expect_says(&["no cluster other", id]);
-    lost.recover(&["--cluster", id, "--topic", "other"]).expect_code(1).expect_says(&["no topic other", TOPIC]);
+    lost.recover(&["--cluster", id, "--topic", "other"])
+        .expect_code(1)
+        .expect_says(&["no topic other", TOPIC]);
     assert!(!lost.backup().exists());
     lost.recover(&["--cluster", id, "--topic", LEDGER]).expect_code(0);
 
-    let recover = |url: &str| Verb::new("", ["tier", "recover", url, "--cluster", id]).args([saved]).run();
+    let recover =
+        |url: &str| Verb::new("", ["tier", "recover", url, "--cluster", id]).args([saved]).run();
     recover(&lost.folder.url()).expect_code(1).expect_says(&["isn't empty"]);
-    recover(&format!("file://{}", saved.display())).expect_code(1).expect_says(&["no cluster has used"]);
+    recover(&format!("file://{}", saved.display()))
+        .expect_code(1)
+        .expect_says(&["no cluster has used"]);
     recover("store").expect_code(2).expect_says(&["file:///DIR"]);
 }

@@ -22,18 +22,28 @@ fn fill(cluster: &Cluster, topic: &str, input: &Input) {
 /// The details of what a backup or a restore calls unreadable.
 fn unreadable(ran: &Ran) -> Vec<String> {
     let all = ran.json()["may_be_missing"].as_array().cloned().expect("a list");
-    all.iter().filter(|one| one["why"] == "unreadable").map(|one| one["detail"].to_string()).collect()
+    all.iter()
+        .filter(|one| one["why"] == "unreadable")
+        .map(|one| one["detail"].to_string())
+        .collect()
 }
 
 #[track_caller]
 fn assert_names(details: &[String], gaps: &[Range<u64>]) {
-    let names =
-        |(detail, gap): (&String, &Range<u64>)| detail.contains(&format!("offsets {} to {}", gap.start, gap.end - 1));
-    assert!(details.len() == gaps.len() && details.iter().zip(gaps).all(names), "{details:#?} for {gaps:?}");
+    let names = |(detail, gap): (&String, &Range<u64>)| {
+        detail.contains(&format!("offsets {} to {}", gap.start, gap.end - 1))
+    };
+    assert!(
+        details.len() == gaps.len() && details.iter().zip(gaps).all(names),
+        "{details:#?} for {gaps:?}"
+    );
 }
 
 fn back_up(cluster: &Cluster, dir: &Path) -> Ran {
-    cluster.dlog(["cluster", "backup", "--node", "n1", "-o", "json", "--timeout", "1s"]).args([dir]).run()
+    cluster
+        .dlog(["cluster", "backup", "--node", "n1", "-o", "json", "--timeout", "1s"])
+        .args([dir])
+        .run()
 }
 
 #[test]
@@ -50,7 +60,11 @@ fn a_survivor_is_saved_behind_missing_and_short_objects() {
     cluster.wait_reason("majority_lost");
     let objects = folder.objects();
     fs::remove_file(&objects[1].path).expect("our own file");
-    File::options().write(true).open(&objects[3].path).and_then(|file| file.set_len(9_000)).expect("our own file");
+    File::options()
+        .write(true)
+        .open(&objects[3].path)
+        .and_then(|file| file.set_len(9_000))
+        .expect("our own file");
 
     let gaps = [objects[1].offsets.clone(), objects[3].offsets.clone()];
     let saved = back_up(&cluster, &dir).expect_code(1).expect_says(&["missing", "damaged"]);
@@ -58,7 +72,10 @@ fn a_survivor_is_saved_behind_missing_and_short_objects() {
     // A second run has nothing to add, and the backup remembers its gaps.
     back_up(&cluster, &dir).expect_code(0);
     let target = Cluster::start_in(&turn.dir().join("target"), 1, &[]);
-    assert_names(&unreadable(&target.dlog(["cluster", "restore", "-o", "json"]).args([&dir]).ok()), &gaps);
+    assert_names(
+        &unreadable(&target.dlog(["cluster", "restore", "-o", "json"]).args([&dir]).ok()),
+        &gaps,
+    );
     let is_kept = |(offset, _): &(u64, _)| !gaps.iter().any(|gap| gap.contains(offset));
     let kept = (0..).zip(&input.events).filter(is_kept).map(|(_, event)| &event.line);
     assert!(target.consume(TOPIC, None).iter().map(|row| &row.value).eq(kept));
@@ -73,9 +90,14 @@ fn a_survivor_is_saved_behind_a_damaged_frame_on_its_disk() {
     tier::produce(&cluster, TOPIC, &Input::sample().first(2_000));
     assert_eq!(cluster.nodes[0].terminate(), 0);
     let size = |path: &Path| path.metadata().map_or(0, |file| file.len());
-    let files = cluster.log_files().into_iter().filter(|path| (50_000..80_000).contains(&size(path)));
+    let files =
+        cluster.log_files().into_iter().filter(|path| (50_000..80_000).contains(&size(path)));
     let segment = files.min().expect("a full segment");
-    File::options().write(true).open(segment).and_then(|file| file.write_all_at(b"damage", 30_000)).expect("ours");
+    File::options()
+        .write(true)
+        .open(segment)
+        .and_then(|file| file.write_all_at(b"damage", 30_000))
+        .expect("ours");
     cluster.restart(0);
 
     let saved = back_up(&cluster, &dir).expect_code(1);
@@ -92,20 +114,26 @@ fn recovery_waits_for_a_busy_store_and_tells_a_refused_object_from_a_lost_one() 
     let object = folder.objects().remove(1);
     let name = object.path.file_name().expect("a name").display().to_string();
     let recover = |dir: &str| {
-        let verb = Verb::new("", ["tier", "recover", s3::URL, "-o", "json"]).args([turn.dir().join(dir)]);
+        let verb =
+            Verb::new("", ["tier", "recover", s3::URL, "-o", "json"]).args([turn.dir().join(dir)]);
         server.variables().iter().fold(verb, |verb, (name, value)| verb.env(name, value)).run()
     };
 
     let (busy, gets, lists) = (name.clone(), AtomicUsize::new(0), AtomicUsize::new(0));
     server.set_rule(move |method, key| {
-        let count = if method == "LIST" { &lists } else { key.ends_with(&busy).then_some(&gets)? };
+        let count =
+            if method == "LIST" { &lists } else { key.ends_with(&busy).then_some(&gets)? };
         (count.fetch_add(1, Ordering::Relaxed) < 3).then_some((503, "SlowDown"))
     });
     assert_eq!(recover("busy").expect_code(0).json()["missing"], json!([]));
 
     let archived = name.clone();
     server.set_rule(move |_, key| key.ends_with(&archived).then_some((403, "InvalidObjectState")));
-    let ran = recover("archived").expect_code(1).expect_says(&["archive class", "may be intact", "keep the store"]);
+    let ran = recover("archived").expect_code(1).expect_says(&[
+        "archive class",
+        "may be intact",
+        "keep the store",
+    ]);
     assert!(ran.json()["refused"][0].as_str().is_some_and(|key| key.ends_with(&name)), "{ran}");
     assert_eq!(ran.json()["missing"][0]["from"], object.offsets.start);
 }
@@ -123,10 +151,15 @@ fn a_deleted_topic_is_recovered_by_its_id_when_its_name_is_in_use_again() {
     cluster.finish();
 
     let recover = |dir: &str, flags: &[&str]| {
-        Verb::new("", ["tier", "recover", &url, "-o", "json"]).args([turn.dir().join(dir)]).args(flags).run()
+        Verb::new("", ["tier", "recover", &url, "-o", "json"])
+            .args([turn.dir().join(dir)])
+            .args(flags)
+            .run()
     };
     let records = |report: Value| report["topics"][0]["records"].as_u64().expect("a number");
-    assert!(records(recover("newer", &[]).expect_says(&[&format!("--topic-id {id}")]).json()) <= 1_000);
+    assert!(
+        records(recover("newer", &[]).expect_says(&[&format!("--topic-id {id}")]).json()) <= 1_000
+    );
     assert!(records(recover("older", &["--topic-id", &id]).expect_code(0).json()) > 2_000);
     recover("none", &["--topic-id", "99"]).expect_code(1).expect_says(&["no topic with the id 99"]);
 }
@@ -155,8 +188,18 @@ fn a_store_that_is_lost_for_good_is_replaced() {
     run(&cluster, &format!("{trim} --yes"));
     let start = tier::status(&cluster, TOPIC)[0].log_start;
     tier::produce(&cluster, TOPIC, &input.part(3_000..5_000));
-    tier::wait_status(&cluster, TOPIC, "the new store is in use", |status| status.local_start > 3_500);
+    tier::wait_status(&cluster, TOPIC, "the new store is in use", |status| {
+        status.local_start > 3_500
+    });
     cluster.wait_healthy();
-    assert_eq!(crate::retention::assert_rest("after the reset", &cluster.consume(TOPIC, None), &input, start), start);
+    assert_eq!(
+        crate::retention::assert_rest(
+            "after the reset",
+            &cluster.consume(TOPIC, None),
+            &input,
+            start
+        ),
+        start
+    );
     cluster.finish();
 }

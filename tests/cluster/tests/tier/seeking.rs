@@ -17,7 +17,9 @@ fn many_slow_partitions_reach_the_store_and_are_searched_side_by_side() {
     run(&cluster, &format!("topic create {TOPIC} --partitions {PARTITIONS} --config {settings}"));
     tier::produce(&cluster, TOPIC, &Input::sample().first(1_000));
     // No segment is full, so only `segment.ms` ends them.
-    tier::wait_status(&cluster, TOPIC, "all is uploaded", |status| status.tiered_end == status.high_watermark);
+    tier::wait_status(&cluster, TOPIC, "all is uploaded", |status| {
+        status.tiered_end == status.high_watermark
+    });
     run(&cluster, &format!("topic alter {TOPIC} --config local.retention.ms=1"));
     tier::wait_status(&cluster, TOPIC, "all is only in the store", |status| status.local_start > 0);
 
@@ -34,7 +36,10 @@ fn many_slow_partitions_reach_the_store_and_are_searched_side_by_side() {
         None
     });
     let offsets = run(&cluster, &format!("offsets {TOPIC} --at 2013-01-01 -o json")).json();
-    assert!(offsets.as_array().expect("a list").iter().all(|partition| partition["at"] == 0), "{offsets}");
+    assert!(
+        offsets.as_array().expect("a list").iter().all(|partition| partition["at"] == 0),
+        "{offsets}"
+    );
     assert!(reads.load(Ordering::Relaxed) >= PARTITIONS / 4, "{reads:?}");
     cluster.finish();
 }
@@ -54,8 +59,12 @@ fn a_local_record_is_found_by_its_time_without_the_store() {
     let record = run(&cluster, &format!("consume {TOPIC} -p 0 --from {offset} -n 1 --format %T"));
 
     folder.unmount();
-    let found = run(&cluster, &format!("offsets {TOPIC} --at {} -o json", record.text().trim())).json();
-    assert!(found[0]["at"].as_u64().is_some_and(|at| (status.local_start..=offset).contains(&at)), "{found}");
+    let found =
+        run(&cluster, &format!("offsets {TOPIC} --at {} -o json", record.text().trim())).json();
+    assert!(
+        found[0]["at"].as_u64().is_some_and(|at| (status.local_start..=offset).contains(&at)),
+        "{found}"
+    );
     cluster.finish();
 }
 
@@ -65,10 +74,14 @@ fn the_newest_records_of_many_cold_partitions_are_fetched_side_by_side() {
     let (mut cluster, server, _folder) = tier::start_on_s3(&turn);
     run(
         &cluster,
-        &format!("topic create {TOPIC} --partitions 64 --config remote.storage.enable=true --config segment.ms=1s"),
+        &format!(
+            "topic create {TOPIC} --partitions 64 --config remote.storage.enable=true --config segment.ms=1s"
+        ),
     );
     tier::produce(&cluster, TOPIC, &Input::sample().first(3_000));
-    tier::wait_status(&cluster, TOPIC, "all is uploaded", |status| status.tiered_end == status.high_watermark);
+    tier::wait_status(&cluster, TOPIC, "all is uploaded", |status| {
+        status.tiered_end == status.high_watermark
+    });
     run(&cluster, &format!("topic alter {TOPIC} --config local.retention.ms=1"));
     tier::wait_status(&cluster, TOPIC, "all is only in the store", |status| {
         status.local_start == status.high_watermark
@@ -80,7 +93,9 @@ fn the_newest_records_of_many_cold_partitions_are_fetched_side_by_side() {
     });
     cluster.restart(0);
     let began = std::time::Instant::now();
-    let page = Http::to(&cluster.nodes[0]).ask(&format!("GET /v1/topics/{TOPIC}/records?newest=10"), "", "").json(200);
+    let page = Http::to(&cluster.nodes[0])
+        .ask(&format!("GET /v1/topics/{TOPIC}/records?newest=10"), "", "")
+        .json(200);
     println!("the page took {:?}", began.elapsed());
     assert_eq!(page["records"].as_array().map(Vec::len), Some(10));
     cluster.finish();
@@ -93,7 +108,10 @@ fn a_partition_without_a_running_replica_has_no_figures() {
     tier::create_topic(&cluster, TOPIC, 1, &["--replicas", "1"]);
     let only = cluster.index_of(&cluster.leader_of(TOPIC, 0));
     cluster.nodes[only].kill();
-    let status = cluster.dlog(["tier", "status", TOPIC, "-o", "json", "--timeout", "60s"]).run().expect_code(10);
+    let status = cluster
+        .dlog(["tier", "status", TOPIC, "-o", "json", "--timeout", "60s"])
+        .run()
+        .expect_code(10);
     assert!(status.expect_says(&["is unknown"]).json()[0]["high_watermark"].is_null());
     cluster.restart(only);
     cluster.finish();

@@ -49,11 +49,18 @@ fn a_failing_store_delays_no_ack_and_loses_nothing() {
         cloud.proxy.inject(fault, path_end, u64::MAX);
         failing.extend(load.write_during(RATE, || {
             sleep(minute);
-            wait::until(&format!("{fault:?} hits"), wait::LONG, || (cloud.proxy.traffic().hits > 0).then_some(()));
+            wait::until(&format!("{fault:?} hits"), wait::LONG, || {
+                (cloud.proxy.traffic().hits > 0).then_some(())
+            });
         }));
         eprintln!("{fault:?}: {}", cluster.wait_reason("tier_unusable"));
-        let ends = Vec::from_iter(tier::status(&cluster, TOPIC).iter().map(|status| status.tiered_end));
-        assert_eq!(stuck_at.get_or_insert(ends.clone()), &ends, "the tiered ends have moved under {fault:?}");
+        let ends =
+            Vec::from_iter(tier::status(&cluster, TOPIC).iter().map(|status| status.tiered_end));
+        assert_eq!(
+            stuck_at.get_or_insert(ends.clone()),
+            &ends,
+            "the tiered ends have moved under {fault:?}"
+        );
     }
 
     cloud.proxy.heal();
@@ -97,13 +104,22 @@ fn uploads_and_old_reads_delay_no_ack() {
     let mut loads = [Load::create(&cluster, "local", 3, RECORD_BYTES), create_tiered(&cluster)];
     // Both sides delete segments at the same rate.
     cluster
-        .dlog(["topic", "alter", "local", "--config", "segment.bytes=1MiB", "--config", "retention.bytes=2MiB"])
+        .dlog([
+            "topic",
+            "alter",
+            "local",
+            "--config",
+            "segment.bytes=1MiB",
+            "--config",
+            "retention.bytes=2MiB",
+        ])
         .ok();
     cluster.wait_healthy();
 
     let (mut acks, before) = ([Vec::new(), Vec::new()], cloud.proxy.traffic());
     for side in [0, 1].repeat(3) {
-        acks[side].extend(loads[side].write_during(RATE, || histories[side].check_at(READ_RATE, "n1")));
+        acks[side]
+            .extend(loads[side].write_during(RATE, || histories[side].check_at(READ_RATE, "n1")));
     }
     let [local, tiered] = acks.map(p99);
     let (ratio, after) = (tiered.div_duration_f64(local), cloud.proxy.traffic());
@@ -114,6 +130,9 @@ fn uploads_and_old_reads_delay_no_ack() {
         downloaded / MB
     );
     cluster.finish();
-    assert!(!full() || downloaded >= 2 * histories[1].bytes(), "the old records didn't come from the store");
+    assert!(
+        !full() || downloaded >= 2 * histories[1].bytes(),
+        "the old records didn't come from the store"
+    );
     assert!(!full() || ratio <= RATIO_MAX);
 }

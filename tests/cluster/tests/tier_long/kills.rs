@@ -33,7 +33,9 @@ fn strike(cluster: &mut Cluster, cloud: &Cloud, blow: Blow, step: Step) {
     let leader = cluster.index_of(&cluster.leader_of(TOPIC, 0));
     let wait_for = |step: Step| {
         let before = step(cloud.proxy.traffic());
-        wait::until("an upload goes on", wait::LONG, || (step(cloud.proxy.traffic()) > before).then_some(()));
+        wait::until("an upload goes on", wait::LONG, || {
+            (step(cloud.proxy.traffic()) > before).then_some(())
+        });
     };
     wait_for(step);
     match blow {
@@ -63,9 +65,14 @@ fn disks_stay_small_and_nothing_is_lost() {
     // A rate that the store takes on two shared cores. A faster producer would fill the disks.
     let (local, segment, rate) = (scaled(64 * MIB), scaled(16 * MIB), short_or_full(MB, 10 * MB));
     let mut load = Load::create(&cluster, TOPIC, 1, 32 << 10);
-    enable(&cluster, TOPIC, &[&format!("local.retention.bytes={local}"), &format!("segment.bytes={segment}")]);
+    enable(
+        &cluster,
+        TOPIC,
+        &[&format!("local.retention.bytes={local}"), &format!("segment.bytes={segment}")],
+    );
 
-    let (lasts, blows) = (Duration::from_secs_f64(scaled(2_000 * MB) as f64 / rate as f64), short_or_full(4, 8));
+    let (lasts, blows) =
+        (Duration::from_secs_f64(scaled(2_000 * MB) as f64 / rate as f64), short_or_full(4, 8));
     let mut peak = 0;
     load.write_during(rate, || {
         thread::scope(|scope| {
@@ -85,11 +92,12 @@ fn disks_stay_small_and_nothing_is_lost() {
     load.fill(scaled(2_000 * MB));
 
     let bound = local + 2 * segment;
-    let last = wait::until_ok(&format!("each replica has at most {bound} bytes"), wait::LONG, || {
-        let bytes = largest(&data_dirs);
-        peak = peak.max(bytes);
-        if bytes <= bound + SLACK { Ok(bytes) } else { Err(format!("one has {bytes}")) }
-    });
+    let last =
+        wait::until_ok(&format!("each replica has at most {bound} bytes"), wait::LONG, || {
+            let bytes = largest(&data_dirs);
+            peak = peak.max(bytes);
+            if bytes <= bound + SLACK { Ok(bytes) } else { Err(format!("one has {bytes}")) }
+        });
     let objects = tier::wait_tiered(&cluster, TOPIC)[0].objects.expect("the store can be listed");
     eprintln!(
         "kills: {} MB at {} MB/s, {blows} leaders killed or paused in uploads, {} PUTs for {objects} objects; \

@@ -1,7 +1,9 @@
 //! [`Load`]: more records than a test could keep. Each value follows from its place in the topic.
 
 use bytes::Bytes;
-use dlog_client::{Client, ClientOptions, ConsumerOptions, Producer, ProducerOptions, Record, TimestampMs};
+use dlog_client::{
+    Client, ClientOptions, ConsumerOptions, Producer, ProducerOptions, Record, TimestampMs,
+};
 use dlog_cluster_tests::{Cluster, Random, wait};
 use std::sync::mpsc::{self, TryRecvError};
 use std::time::{Duration, Instant};
@@ -23,7 +25,12 @@ pub struct Load {
 
 impl Load {
     /// Creates the topic, with a replica on each node.
-    pub fn create(cluster: &Cluster, topic: &'static str, partitions: u32, record_bytes: u64) -> Load {
+    pub fn create(
+        cluster: &Cluster,
+        topic: &'static str,
+        partitions: u32,
+        record_bytes: u64,
+    ) -> Load {
         cluster.create_topic(topic, partitions, &["--replicas", &cluster.nodes.len().to_string()]);
         let servers = cluster.servers().split(',').map(str::to_owned).collect();
         let pool = Random::of_seed(1).bytes((POOL_BYTES + record_bytes) as usize).into();
@@ -44,7 +51,9 @@ impl Load {
         std::thread::scope(|scope| {
             // It closes when the work ends, also by a panic.
             let (working, ended) = mpsc::channel::<()>();
-            let writer = scope.spawn(move || run(self.write(rate, |_| ended.try_recv() == Err(TryRecvError::Empty))));
+            let writer = scope.spawn(move || {
+                run(self.write(rate, |_| ended.try_recv() == Err(TryRecvError::Empty)))
+            });
             work();
             drop(working);
             writer.join().expect("every record is acked")
@@ -58,7 +67,8 @@ impl Load {
 
     /// As [`Load::check`], but each client reads at most so many bytes a second.
     pub fn check_at(&self, rate: u64, node: &str) {
-        let readers = (0..self.partitions).map(|partition| self.clone().read(rate, node.to_owned(), partition));
+        let readers = (0..self.partitions)
+            .map(|partition| self.clone().read(rate, node.to_owned(), partition));
         run(async { JoinSet::from_iter(readers).join_all().await });
     }
 
@@ -68,7 +78,9 @@ impl Load {
     }
 
     async fn connect(&self) -> Client {
-        Client::connect(ClientOptions::new(self.servers.clone()).with_timeout(wait::LONG)).await.expect("connected")
+        Client::connect(ClientOptions::new(self.servers.clone()).with_timeout(wait::LONG))
+            .await
+            .expect("connected")
     }
 
     async fn write(&mut self, rate: u64, goes_on: impl Fn(&Load) -> bool) -> Vec<Duration> {
@@ -88,14 +100,26 @@ impl Load {
 
     async fn read(self, rate: u64, node: String, partition: u64) {
         let (partitions, timeout) = (vec![partition as u32], wait::LONG);
-        let options = ConsumerOptions { partitions, node: Some(node), timeout, ..ConsumerOptions::new(self.topic) };
+        let options = ConsumerOptions {
+            partitions,
+            node: Some(node),
+            timeout,
+            ..ConsumerOptions::new(self.topic)
+        };
         let mut consumer = self.connect().await.consumer(options).await.expect("a consumer");
         let began = Instant::now();
-        for (offset, number) in (0..).zip((partition..self.records).step_by(self.partitions as usize)) {
+        for (offset, number) in
+            (0..).zip((partition..self.records).step_by(self.partitions as usize))
+        {
             keep_pace(began, offset * self.record_bytes, rate).await;
-            let found = consumer.next().await.unwrap_or_else(|| panic!("{partition} ends at offset {offset}"));
-            let found = found.unwrap_or_else(|error| panic!("{partition} at offset {offset}: {error}"));
-            let is_right = found.offset.0 == offset && found.record.value == Some(self.value(number));
+            let found = consumer
+                .next()
+                .await
+                .unwrap_or_else(|| panic!("{partition} ends at offset {offset}"));
+            let found =
+                found.unwrap_or_else(|error| panic!("{partition} at offset {offset}: {error}"));
+            let is_right =
+                found.offset.0 == offset && found.record.value == Some(self.value(number));
             assert!(is_right, "{partition} has another record at offset {offset}");
         }
     }
@@ -110,5 +134,9 @@ async fn keep_pace(began: Instant, bytes: u64, rate: u64) {
 }
 
 fn run<T>(future: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(future)
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .expect("a runtime")
+        .block_on(future)
 }

@@ -49,12 +49,14 @@ fn many_readers_share_the_cache() {
     const CACHE: u64 = 128 * MIB;
     let turn = Turn::alone("tier-many-readers");
     let Some(cloud) = Cloud::s3_apart() else { return };
-    let mut cluster = start(&turn, &cloud, 1, &["--tier-rate", "1GiB", "--tier-cache", &format!("{CACHE}B")]);
+    let mut cluster =
+        start(&turn, &cloud, 1, &["--tier-rate", "1GiB", "--tier-cache", &format!("{CACHE}B")]);
     let mut load = Load::create(&cluster, TOPIC, READERS, RECORD_BYTES);
     load.fill(scaled(800 * MB));
     // Answers on their way take memory wherever the records come from.
     let local = memory_for_reading(&mut cluster, &load);
-    let stored: u64 = offload(&cluster, TOPIC).iter().map(|status| status.bytes.expect("a listing")).sum();
+    let stored: u64 =
+        offload(&cluster, TOPIC).iter().map(|status| status.bytes.expect("a listing")).sum();
 
     cloud.proxy.delay(DELAY);
     let before = cloud.proxy.traffic().downloaded_bytes;

@@ -38,17 +38,30 @@ fn no_protocol_takes_them_for_lost_records() {
 
     for topic in ["trimmed", "expired"] {
         cluster.dlog(["produce", topic]).stdin("d\n").ok();
-        let describe = |group| run(&cluster, &format!("group describe {topic}-{group} -o json")).json();
-        assert_eq!(["all", "late"].map(|group| describe(group)["positions"][0]["lost"].clone()), [0, 1], "{topic}");
+        let describe =
+            |group| run(&cluster, &format!("group describe {topic}-{group} -o json")).json();
+        assert_eq!(
+            ["all", "late"].map(|group| describe(group)["positions"][0]["lost"].clone()),
+            [0, 1],
+            "{topic}"
+        );
         assert_eq!(run(&cluster, &format!("consume {topic} --group {topic}-all")).text(), "d\n");
         let late = cluster.dlog(["consume", topic, "--group", &format!("{topic}-late")]).run();
         late.expect_code(1).expect_says(&["offset_out_of_range"]);
 
-        let page =
-            |from| Http::to(&cluster.nodes[0]).ask(&format!("GET /v1/topics/{topic}/records?from={from}"), "", "");
+        let page = |from| {
+            Http::to(&cluster.nodes[0]).ask(
+                &format!("GET /v1/topics/{topic}/records?from={from}"),
+                "",
+                "",
+            )
+        };
         assert_eq!(page(3).json(200)["records"][0]["offset"], END);
         assert_eq!(page(2).status, 416);
-        assert_eq!([3, 2].map(|from| by_grpc(&cluster, topic, from)), [Ok(1), Err(tonic::Code::OutOfRange)]);
+        assert_eq!(
+            [3, 2].map(|from| by_grpc(&cluster, topic, from)),
+            [Ok(1), Err(tonic::Code::OutOfRange)]
+        );
         assert_eq!(
             [3, 2].map(|from| by_kafka(&cluster, topic, from)),
             [Ok(END), Err(ResponseError::OffsetOutOfRange.code())]
@@ -79,9 +92,18 @@ fn by_grpc(cluster: &Cluster, topic: &str, from: u64) -> Result<usize, tonic::Co
 
 /// The offset of the first batch of a Fetch.
 fn by_kafka(cluster: &Cluster, topic: &str, from: i64) -> Result<u64, i16> {
-    let partition = FetchPartition::default().with_fetch_offset(from).with_partition_max_bytes(1_000);
-    let topic = FetchTopic::default().with_topic(text(topic).into()).with_partitions(vec![partition]);
-    let request = FetchRequest::default().with_min_bytes(1).with_max_wait_ms(10_000).with_topics(vec![topic]);
-    let answer = Kafka::to(&cluster.nodes[0]).ask(12, &request).responses.remove(0).partitions.remove(0);
-    answer.records.unwrap_or_default().first_chunk().map(|base| u64::from_be_bytes(*base)).ok_or(answer.error_code)
+    let partition =
+        FetchPartition::default().with_fetch_offset(from).with_partition_max_bytes(1_000);
+    let topic =
+        FetchTopic::default().with_topic(text(topic).into()).with_partitions(vec![partition]);
+    let request =
+        FetchRequest::default().with_min_bytes(1).with_max_wait_ms(10_000).with_topics(vec![topic]);
+    let answer =
+        Kafka::to(&cluster.nodes[0]).ask(12, &request).responses.remove(0).partitions.remove(0);
+    answer
+        .records
+        .unwrap_or_default()
+        .first_chunk()
+        .map(|base| u64::from_be_bytes(*base))
+        .ok_or(answer.error_code)
 }

@@ -23,7 +23,10 @@ fn a_producer_goes_on_after_every_failure_until_it_is_fenced() {
     let cluster = Cluster::start(&turn, 1);
     cluster.create_topic("t", 2, &["--config", "max.batch.bytes=4KiB"]);
     wire::run(example::sell(&cluster.servers(), "figs")).expect("the example commits");
-    assert_eq!([committed(&cluster, "sales"), committed(&cluster, "invoices")], ["sold figs", "invoice for figs"]);
+    assert_eq!(
+        [committed(&cluster, "sales"), committed(&cluster, "invoices")],
+        ["sold figs", "invoice for figs"]
+    );
 
     let mut writer = Writer::new(&cluster, "w");
     writer.begin().commit();
@@ -34,7 +37,9 @@ fn a_producer_goes_on_after_every_failure_until_it_is_fenced() {
     writer.commit("t", 1, &["b"]);
 
     // The library refuses the first record, and the node the second.
-    for (partition, value, code) in [(2, 1, ErrorCode::UnknownPartition), (1, 8192, ErrorCode::BatchTooLarge)] {
+    for (partition, value, code) in
+        [(2, 1, ErrorCode::UnknownPartition), (1, 8192, ErrorCode::BatchTooLarge)]
+    {
         let mut open = writer.open("t", 0, &["before a failure"]);
         assert_rejected(open.try_send("t", partition, records(&["x".repeat(value)])), code);
         assert_rejected(open.try_send("t", 0, records(&["after a failure"])), code);
@@ -47,7 +52,10 @@ fn a_producer_goes_on_after_every_failure_until_it_is_fenced() {
         let mut open = writer.open("t", 0, &["aborted by an operator"]);
         cluster.dlog(["transaction", "abort", "w", "--yes"]).ok();
         if sends_again {
-            assert_rejected(open.try_send("t", 0, records(&["late"])), ErrorCode::InvalidProducerEpoch);
+            assert_rejected(
+                open.try_send("t", 0, records(&["late"])),
+                ErrorCode::InvalidProducerEpoch,
+            );
         }
         assert_rejected(open.try_commit(), ErrorCode::InvalidProducerEpoch);
     }
@@ -57,7 +65,10 @@ fn a_producer_goes_on_after_every_failure_until_it_is_fenced() {
     let mut successor = Writer::new(&cluster, "w");
     let succeeding = successor.open("t", 0, &["e"]);
     assert_rejected(open.try_commit(), ErrorCode::InvalidProducerEpoch);
-    assert_rejected(writer.begin().try_send("t", 1, records(&["zombie"])), ErrorCode::InvalidProducerEpoch);
+    assert_rejected(
+        writer.begin().try_send("t", 1, records(&["zombie"])),
+        ErrorCode::InvalidProducerEpoch,
+    );
     succeeding.commit();
 
     let mut slow = Writer::with_timeout(&cluster, "slow", Duration::from_millis(1));
@@ -72,11 +83,18 @@ fn a_producer_goes_on_after_every_failure_until_it_is_fenced() {
 
 /// The place of the node that coordinates an id. Asking fences the id's producer.
 fn coordinator(cluster: &Cluster, id: &str) -> usize {
-    let request = v1::InitTransactionsRequest { transactional_id: Some(id.into()), timeout_ms: 1000, producer: None };
+    let request = v1::InitTransactionsRequest {
+        transactional_id: Some(id.into()),
+        timeout_ms: 1000,
+        producer: None,
+    };
     let address = cluster.nodes[0].options().client_address();
-    let init = async || services::transactions_client(wire::channel(&address).await).init(request.clone()).await;
-    let answer =
-        wait::until_ok("the id has a coordinator", wait::LONG, || wire::run(init()).map_err(|it| it.to_string()));
+    let init = async || {
+        services::transactions_client(wire::channel(&address).await).init(request.clone()).await
+    };
+    let answer = wait::until_ok("the id has a coordinator", wait::LONG, || {
+        wire::run(init()).map_err(|it| it.to_string())
+    });
     // The founders' ids follow their order.
     answer.into_inner().coordinator as usize - 1
 }
@@ -94,7 +112,9 @@ fn transactions_go_on_while_their_coordinator_and_a_leader_are_killed() {
         }
         // In even rounds, the leader that dies is the coordinator too.
         let dead = (coordinator(&cluster, "w") + round % 2) % 3;
-        cluster.dlog(["partition", "transfer", "t/0", "--to", cluster.nodes[dead].name(), "--wait"]).ok();
+        cluster
+            .dlog(["partition", "transfer", "t/0", "--to", cluster.nodes[dead].name(), "--wait"])
+            .ok();
         let (mut writer, mut other) = (Writer::new(&cluster, "w"), Writer::new(&cluster, "other"));
         let value = |name: &str, partition| format!("{round}-{name}-{partition}");
         let (mut open, mut doomed) = (writer.begin(), other.begin());
@@ -108,12 +128,23 @@ fn transactions_go_on_while_their_coordinator_and_a_leader_are_killed() {
         doomed.abort();
         writer.commit("t", 0, &[value("next", 0)]);
         assert_eq!(describe(&cluster, "w")["state"], "committed");
-        expected.extend((0..3).flat_map(|partition| [value("before", partition), value("after", partition)]));
+        expected.extend(
+            (0..3).flat_map(|partition| [value("before", partition), value("after", partition)]),
+        );
         expected.push(value("next", 0));
         expected.sort_unstable();
-        assert_eq!(committed(&cluster, "t"), expected.join(" "), "without {}", cluster.nodes[dead].name());
+        assert_eq!(
+            committed(&cluster, "t"),
+            expected.join(" "),
+            "without {}",
+            cluster.nodes[dead].name()
+        );
     }
     let listed = cluster.dlog(["transaction", "list", "--all", "-o", "json"]).ok().json();
-    assert_eq!((&listed[0]["state"], &listed[1]["state"]), (&"aborted".into(), &"committed".into()), "{listed}");
+    assert_eq!(
+        (&listed[0]["state"], &listed[1]["state"]),
+        (&"aborted".into(), &"committed".into()),
+        "{listed}"
+    );
     cluster.finish();
 }

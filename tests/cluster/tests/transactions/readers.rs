@@ -21,7 +21,9 @@ pub const OPEN: Range<u64> = 20..22;
 /// The records for these offsets. Each has its offset as its value and in its timestamp, and one of
 /// three keys.
 pub fn records(offsets: Range<u64>) -> Vec<Record> {
-    let record = |at: u64| Record::new(TimestampMs(TIME + at as i64), at.to_string()).with_key((at % 3).to_string());
+    let record = |at: u64| {
+        Record::new(TimestampMs(TIME + at as i64), at.to_string()).with_key((at % 3).to_string())
+    };
     offsets.map(record).collect()
 }
 
@@ -52,7 +54,8 @@ pub fn writers(cluster: &Cluster) -> [Writer; 2] {
 #[test]
 fn every_reader_gets_committed_records_only() {
     let turn = Turn::take("transaction-readers");
-    let [mut source, target] = ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
+    let [mut source, target] =
+        ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
     let (mut writers, dir) = (writers(&source), turn.dir().join("backup"));
     source.create_topic("t", 1, &[]);
     prepare(&source, "t", &mut writers);

@@ -6,7 +6,8 @@
 pub(super) fn parts(mut list: &[u8]) -> Vec<&[u8]> {
     let mut parts = Vec::new();
     while let Some((length, rest)) = list.split_first_chunk::<2>() {
-        let (part, behind) = rest.split_at(rest.len().min(usize::from(u16::from_le_bytes(*length))));
+        let (part, behind) =
+            rest.split_at(rest.len().min(usize::from(u16::from_le_bytes(*length))));
         parts.push(part);
         list = behind;
     }
@@ -51,7 +52,11 @@ pub(super) fn packed(file: &[u8]) -> Vec<u8> {
         short.push(*byte);
         rest = behind;
         if *byte == 0 {
-            let more = behind.iter().take(usize::from(u16::MAX) - 1).take_while(|byte| **byte == 0).count();
+            let more = behind
+                .iter()
+                .take(usize::from(u16::MAX) - 1)
+                .take_while(|byte| **byte == 0)
+                .count();
             short.extend_from_slice(&(more as u16 + 1).to_le_bytes());
             rest = &behind[more..];
         }

@@ -4,13 +4,14 @@ use crate::target::{Fix, Target};
 use bytes::Bytes;
 use dlog_core::SizeClass::Large;
 use dlog_core::batch::{
-    BATCH_CRC_START, BATCH_HEADER_BYTES, BATCH_LENGTH_END, BATCH_MAGIC, BatchError, OffsetRecord, check_compressed,
-    check_records, decode_records, greatest_timestamp, stamp, stamp_max_timestamp, timestamps, validate,
-    validate_records,
+    BATCH_CRC_START, BATCH_HEADER_BYTES, BATCH_LENGTH_END, BATCH_MAGIC, BatchError, OffsetRecord,
+    check_compressed, check_records, decode_records, greatest_timestamp, stamp,
+    stamp_max_timestamp, timestamps, validate, validate_records,
 };
 use dlog_core::limits::MIB;
 use dlog_core::{
-    BatchBuilder, BatchHeader, BatchLimits, Codec, CodecError, Offset, ProducerId, Record, Term, TimestampMs, copy,
+    BatchBuilder, BatchHeader, BatchLimits, Codec, CodecError, Offset, ProducerId, Record, Term,
+    TimestampMs, copy,
 };
 
 pub(super) const BATCH: Target =
@@ -26,8 +27,12 @@ pub(super) fn seeds() -> Vec<Vec<u8>> {
                 builder = builder.producer(ProducerId(7), 1, 300);
             }
             for number in 0..records {
-                let record = Record::new(TimestampMs(1000 + i64::from(number % 5)), vec![b'v'; usize::from(number)]);
-                let record = if number % 2 == 0 { record.with_key(format!("k{number}")) } else { record };
+                let record = Record::new(
+                    TimestampMs(1000 + i64::from(number % 5)),
+                    vec![b'v'; usize::from(number)],
+                );
+                let record =
+                    if number % 2 == 0 { record.with_key(format!("k{number}")) } else { record };
                 let record = if number % 3 == 1 { record.with_header("h", None) } else { record };
                 builder.push(&record).expect("fits");
             }
@@ -54,7 +59,11 @@ pub(super) fn fix(batch: &mut [u8]) {
 fn check(input: &[u8]) -> bool {
     let bytes = Bytes::copy_from_slice(input);
     if let Ok(header) = BatchHeader::decode(input) {
-        assert_eq!(header.encode(), input[..BATCH_HEADER_BYTES], "the header is written as it was read");
+        assert_eq!(
+            header.encode(),
+            input[..BATCH_HEADER_BYTES],
+            "the header is written as it was read"
+        );
     }
     check_copy(input);
     let Ok(sent) = validate(input, BatchLimits::HARD) else {
@@ -66,7 +75,8 @@ fn check(input: &[u8]) -> bool {
     if matches!(admitted, Err(BatchError::Codec(CodecError::TooLarge { .. }))) {
         return false;
     }
-    let stored = decode_records(&bytes).and_then(|records| records.collect::<Result<Vec<OffsetRecord>, _>>());
+    let stored = decode_records(&bytes)
+        .and_then(|records| records.collect::<Result<Vec<OffsetRecord>, _>>());
     check_times(&sent, input, stored.as_deref().unwrap_or_default());
     let Ok(greatest) = admitted else { return false };
     check_compressed(&sent, input, Large).expect("what decompresses has a valid framing");
@@ -90,13 +100,18 @@ fn check(input: &[u8]) -> bool {
 fn check_copy(input: &[u8]) {
     let header = BatchHeader::decode(input);
     let is_huge = |header: &BatchHeader| {
-        matches!(check_records(header, input, Large, usize::MAX), Err(BatchError::Codec(CodecError::TooLarge { .. })))
+        matches!(
+            check_records(header, input, Large, usize::MAX),
+            Err(BatchError::Codec(CodecError::TooLarge { .. }))
+        )
     };
     if header.as_ref().is_ok_and(is_huge) {
         return;
     }
     let mut end = Offset(header.map_or(0, |header| header.base_offset.0 | 1));
-    for (header, batch) in copy::convert(input, end, Vec::new(), Large).map_or(Vec::new(), |copy| copy.batches) {
+    for (header, batch) in
+        copy::convert(input, end, Vec::new(), Large).map_or(Vec::new(), |copy| copy.batches)
+    {
         assert_eq!(validate(&batch, BatchLimits::HARD), Ok(header));
         end = copy::end_after(end, &header).expect("offsets rise");
     }

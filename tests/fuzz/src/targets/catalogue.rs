@@ -7,9 +7,10 @@ use dlog_core::{LogIndex, NodeId, Offset, ProducerId, ReplicaId, TopicId};
 use dlog_replication::access::{ChangeAccess, Grant, Operation, Resource, TokenInfo};
 use dlog_replication::command::SetTierStore;
 use dlog_replication::{
-    AllocateProducerIds, AlterTopic, Catalogue, Command, CommandBody, CommandId, CommandOutcome, ConfirmReplicas,
-    CreateTopic, DeleteTopic, FoundCluster, FoundingMember, PreferLeader, RaiseLevel, Rearrange, RegisterNode,
-    Rejection, RejectionCode, SetMetadataVoters, SetNodeState, SetReplicas, TopicSettings,
+    AllocateProducerIds, AlterTopic, Catalogue, Command, CommandBody, CommandId, CommandOutcome,
+    ConfirmReplicas, CreateTopic, DeleteTopic, FoundCluster, FoundingMember, PreferLeader,
+    RaiseLevel, Rearrange, RegisterNode, Rejection, RejectionCode, SetMetadataVoters, SetNodeState,
+    SetReplicas, TopicSettings,
 };
 use std::collections::BTreeMap;
 
@@ -22,8 +23,14 @@ pub(super) const COMMAND: Target = Target {
     memory: 64 * MIB,
     runs: 12_000,
 };
-pub(super) const STATE: Target =
-    Target { name: "state", seeds: state_seeds, fix: Fix::Nothing, check: check_state, memory: 64 * MIB, runs: 16_000 };
+pub(super) const STATE: Target = Target {
+    name: "state",
+    seeds: state_seeds,
+    fix: Fix::Nothing,
+    check: check_state,
+    memory: 64 * MIB,
+    runs: 16_000,
+};
 pub(super) const OUTCOME: Target = Target {
     name: "outcome",
     seeds: outcome_seeds,
@@ -43,7 +50,11 @@ pub(super) const SETTINGS: Target = Target {
 
 /// The commands of a cluster's life, each kind among them.
 fn bodies() -> Vec<CommandBody> {
-    let member = |node: u32| FoundingMember { node, name: format!("n{node}"), directory: vec![node as u8; 16] };
+    let member = |node: u32| FoundingMember {
+        node,
+        name: format!("n{node}"),
+        directory: vec![node as u8; 16],
+    };
     let register = |node: u32| RegisterNode {
         node,
         name: format!("n{node}"),
@@ -56,7 +67,8 @@ fn bodies() -> Vec<CommandBody> {
         directory: vec![node as u8; 16],
         further_client_addresses: vec![format!("localhost:{node}")],
     };
-    let settings = TopicSettings::parse(["retention.bytes=1GiB", "segment.bytes=64KiB"]).expect("settings");
+    let settings =
+        TopicSettings::parse(["retention.bytes=1GiB", "segment.bytes=64KiB"]).expect("settings");
     let create = |name: &str, partitions| CreateTopic {
         name: name.to_owned(),
         partitions,
@@ -80,11 +92,22 @@ fn bodies() -> Vec<CommandBody> {
     bodies.extend((1..=3).map(|node| CommandBody::RegisterNode(register(node))));
     bodies.push(CommandBody::CreateTopic(create("t", 2)));
     bodies.push(CommandBody::CreateTopic(create("gone", 1)));
-    bodies.push(CommandBody::DeleteTopic(DeleteTopic { name: "gone".to_owned(), ..DeleteTopic::default() }));
+    bodies.push(CommandBody::DeleteTopic(DeleteTopic {
+        name: "gone".to_owned(),
+        ..DeleteTopic::default()
+    }));
     bodies.push(CommandBody::AlterTopic(alter));
     bodies.push(CommandBody::AllocateProducerIds(AllocateProducerIds { count: 1000 }));
-    bodies.push(CommandBody::SetReplicas(SetReplicas { topic: 1, partition: 0, nodes: vec![3, 1, 2], intent: 0 }));
-    bodies.push(CommandBody::SetMetadataVoters(SetMetadataVoters { nodes: vec![1, 2, 3], intent: 0 }));
+    bodies.push(CommandBody::SetReplicas(SetReplicas {
+        topic: 1,
+        partition: 0,
+        nodes: vec![3, 1, 2],
+        intent: 0,
+    }));
+    bodies.push(CommandBody::SetMetadataVoters(SetMetadataVoters {
+        nodes: vec![1, 2, 3],
+        intent: 0,
+    }));
     bodies
 }
 
@@ -110,9 +133,19 @@ fn command_seeds() -> Vec<Vec<u8>> {
     let (log, intent) = (moved.log.0, moved.intent.0);
     all.push(CommandBody::ConfirmReplicas(ConfirmReplicas { log, intent, membership: 4, voters }));
     all.push(CommandBody::PreferLeader(PreferLeader { topic: 1, partition: 1, node: 2 }));
-    all.push(CommandBody::SetNodeState(SetNodeState { node: 3, state: 3, from: Some(0), lost: true }));
+    all.push(CommandBody::SetNodeState(SetNodeState {
+        node: 3,
+        state: 3,
+        from: Some(0),
+        lost: true,
+    }));
     all.push(CommandBody::RaiseLevel(RaiseLevel { level: 2 }));
-    all.push(CommandBody::Rearrange(Rearrange { topic: 1, partition: 1, nodes: vec![2, 3], intent: 0 }));
+    all.push(CommandBody::Rearrange(Rearrange {
+        topic: 1,
+        partition: 1,
+        nodes: vec![2, 3],
+        intent: 0,
+    }));
     all.push(CommandBody::ChangeAccess(ChangeAccess {
         create_users: vec!["u".into()],
         create_grants: vec![Grant::new("u", Operation::Read, Resource::Group, "g*")],
@@ -146,7 +179,11 @@ fn check_command(input: &[u8]) -> bool {
                 None => drop(state.remove(&change.key)),
             }
         }
-        assert_eq!(Catalogue::load(index, &state).as_ref(), Ok(&catalogue), "what is stored is the catalogue");
+        assert_eq!(
+            Catalogue::load(index, &state).as_ref(),
+            Ok(&catalogue),
+            "what is stored is the catalogue"
+        );
         if let Ok(command) = &decoded {
             assert_eq!(catalogue.outcome(command.id), Some(&applied.outcome));
         }

@@ -31,7 +31,8 @@ fn seeds() -> Vec<Vec<u8>> {
     // As librdkafka writes snappy: one bare block, here a literal of three bytes.
     seeds.push(vec![Codec::Snappy.number(), 3, 8, b'a', b'b', b'c']);
     // As Go's clients write lz4: blocks of up to 4 MiB, and a checksum of the content.
-    let frame = b"\x04\x22\x4d\x18\x64\x70\xb9\x0b\0\0\0\x1fa\x01\0\xaf\x50aaaaa\0\0\0\0\x47\x6f\x28\x78";
+    let frame =
+        b"\x04\x22\x4d\x18\x64\x70\xb9\x0b\0\0\0\x1fa\x01\0\xaf\x50aaaaa\0\0\0\0\x47\x6f\x28\x78";
     seeds.push([&[Codec::Lz4.number()][..], frame].concat());
     // As Java's client writes zstd: a window of 2 MiB and no size, here before 1,000 times `a`.
     seeds.push(vec![Codec::Zstd.number(), 0x28, 0xb5, 0x2f, 0xfd, 0, 0x58, 0x43, 0x1f, 0, b'a']);
@@ -45,13 +46,23 @@ fn check(input: &[u8]) -> bool {
     let Ok(output) = codec.decompress(compressed, max) else { return false };
     assert!(output.len() <= max, "{codec}: {} bytes, {max} are allowed", output.len());
     assert_eq!(codec.check(compressed, max), Ok(()), "what can be read is taken");
-    assert_eq!(codec.decompress(compressed, output.len()).as_ref(), Ok(&output), "exactly enough room is enough");
+    assert_eq!(
+        codec.decompress(compressed, output.len()).as_ref(),
+        Ok(&output),
+        "exactly enough room is enough"
+    );
     if !output.is_empty() {
         let bound = output.len() - 1;
-        assert_eq!(codec.decompress(compressed, bound), Err(CodecError::TooLarge { codec, max: bound }));
+        assert_eq!(
+            codec.decompress(compressed, bound),
+            Err(CodecError::TooLarge { codec, max: bound })
+        );
     }
     let mut again = Vec::new();
     codec.compress(&output, &mut again).expect("compresses");
-    assert!(codec.decompress(&again, output.len()).as_ref() == Ok(&output), "{codec}: not what was compressed");
+    assert!(
+        codec.decompress(&again, output.len()).as_ref() == Ok(&output),
+        "{codec}: not what was compressed"
+    );
     true
 }

@@ -22,8 +22,9 @@ const PASS: Pass = Pass { to: Offset(1 << 40), keep_from: LogIndex(4), tombstone
 
 /// A roll, chunks with the first batches of that target, and a finish entry.
 fn seeds() -> Vec<Vec<u8>> {
-    let chunk =
-        |bytes: Vec<u8>| Some(Chunk::new(PASS, Offset::ZERO, &[(BatchHeader::decode(&bytes).ok()?, bytes.into())]));
+    let chunk = |bytes: Vec<u8>| {
+        Some(Chunk::new(PASS, Offset::ZERO, &[(BatchHeader::decode(&bytes).ok()?, bytes.into())]))
+    };
     let chunks: Vec<Chunk> = batch::seeds().into_iter().take(4).filter_map(chunk).collect();
     let (listed, time) = (chunks[0].reference(LogIndex(5), 90), TimestampMs(7));
     let finish = Finish {
@@ -44,7 +45,9 @@ fn check(input: &[u8]) -> bool {
     assert!(is_chunk(input), "a full disk refuses it");
     let Ok(batches) = chunk.batches() else { return false };
     // A log holds only batches that were valid when they were appended.
-    for (_, batch) in batches.iter().filter(|(_, batch)| dlog_core::batch::validate(batch, Default::default()).is_ok())
+    for (_, batch) in batches
+        .iter()
+        .filter(|(_, batch)| dlog_core::batch::validate(batch, Default::default()).is_ok())
     {
         let Some(split) = SplitBatch::parse(batch) else { continue };
         let stays = |offset: Offset| !offset.0.is_multiple_of(3);

@@ -6,7 +6,8 @@ use crate::targets::archive::{list, parts};
 use crate::targets::batch;
 use bytes::Bytes;
 use dlog_consensus::{
-    Input, Membership, MessageKind, Output, PeerMessage, Replica, ReplicaOptions, WireEntry, WireSnapshot, decoders,
+    Input, Membership, MessageKind, Output, PeerMessage, Replica, ReplicaOptions, WireEntry,
+    WireSnapshot, decoders,
 };
 use dlog_core::limits::MIB;
 use dlog_core::write::{Create, LogPoint};
@@ -88,17 +89,28 @@ fn fixed(tag: u8, value: u32) -> Vec<u8> {
 
 fn table() -> Vec<u8> {
     let batch = |first, count, offset, index| {
-        bytes(3, &[number(1, first), number(2, count), number(3, offset), number(4, index)].concat())
+        bytes(
+            3,
+            &[number(1, first), number(2, count), number(3, offset), number(4, index)].concat(),
+        )
     };
-    let producer = |id, batches: &[Vec<u8>]| bytes(2, &[number(1, id), number(2, 3), batches.concat()].concat());
+    let producer = |id, batches: &[Vec<u8>]| {
+        bytes(2, &[number(1, id), number(2, 3), batches.concat()].concat())
+    };
     let one = producer(7, &[batch(0, 5, 100, 20), batch(5, 1, 105, 22)]);
     let other = producer(9, &[batch(i32::MAX as u64, 3, 200, 30)]);
     [number(1, 1), one, other, number(3, 50)].concat()
 }
 
 fn tiered_table() -> Vec<u8> {
-    let point = |tag, index, offset| bytes(tag, &[number(1, index), number(2, offset), fixed(3, 77)].concat());
-    [table(), bytes(8, &[point(1, 22, 106), point(2, 20, 105), number(3, 9), number(4, 25)].concat())].concat()
+    let point = |tag, index, offset| {
+        bytes(tag, &[number(1, index), number(2, offset), fixed(3, 77)].concat())
+    };
+    [
+        table(),
+        bytes(8, &[point(1, 22, 106), point(2, 20, 105), number(3, 9), number(4, 25)].concat()),
+    ]
+    .concat()
 }
 
 fn image() -> Vec<u8> {
@@ -118,13 +130,16 @@ fn snapshot_data(state: Option<&[u8]>) -> Vec<u8> {
 }
 
 fn snapshot(state: Option<&[u8]>) -> Vec<u8> {
-    [number(1, 25), number(2, 3), bytes(3, &members().encode()), bytes(4, &snapshot_data(state))].concat()
+    [number(1, 25), number(2, 3), bytes(3, &members().encode()), bytes(4, &snapshot_data(state))]
+        .concat()
 }
 
 /// A change of the membership: how, and each replica with what becomes of it.
 fn change(transition: u64, turns: &[(u64, ReplicaId)]) -> Vec<u8> {
     let nonzero = |tag, value| if value == 0 { Vec::new() } else { number(tag, value) };
-    let turn = |(kind, replica): &(u64, ReplicaId)| bytes(2, &[nonzero(1, *kind), nonzero(2, replica.0)].concat());
+    let turn = |(kind, replica): &(u64, ReplicaId)| {
+        bytes(2, &[nonzero(1, *kind), nonzero(2, replica.0)].concat())
+    };
     let turns: Vec<Vec<u8>> = turns.iter().map(turn).collect();
     [nonzero(1, transition), turns.concat(), number(4, 6)].concat()
 }
@@ -151,7 +166,8 @@ fn payload_seeds() -> Vec<Vec<u8>> {
 fn check_payload(input: &[u8]) -> bool {
     let Some((door, payload)) = input.split_first() else { return false };
     let part = part_of(payload);
-    let (door, payload) = if *door == IMAGE { (STATE, &part[..]) } else { (*door % DOORS.len() as u8, payload) };
+    let (door, payload) =
+        if *door == IMAGE { (STATE, &part[..]) } else { (*door % DOORS.len() as u8, payload) };
     let door = DOORS[usize::from(door)];
     let Some(once) = door(payload) else { return false };
     assert_eq!(door(&once), Some(once), "what is written is read as the same");
@@ -229,7 +245,9 @@ fn entry(kind: FrameKind, term: u64, index: u64, payload: &[u8]) -> Vec<u8> {
 
 /// Conversations that a follower takes part in.
 fn message_seeds() -> Vec<Vec<u8>> {
-    use MessageKind::{Append, Heartbeat, ReadIndex, RequestPreVote, RequestVote, Snapshot, TimeoutNow};
+    use MessageKind::{
+        Append, Heartbeat, ReadIndex, RequestPreVote, RequestVote, Snapshot, TimeoutNow,
+    };
     let none = || vec![Vec::new(); 3];
     let append = |from_index: u64, log_term, commit, entries: &[Vec<u8>]| {
         let rest = [none(), entries.to_vec()].concat();
@@ -261,9 +279,11 @@ fn message_seeds() -> Vec<Vec<u8>> {
 /// the other.
 fn check_messages(input: &[u8]) -> bool {
     let (now, options) = (MonotonicTime::default(), ReplicaOptions::default());
-    let create = Create { intent: LogIndex(4), membership: members().encode(), start: LogPoint::default() };
+    let create =
+        Create { intent: LogIndex(4), membership: members().encode(), start: LogPoint::default() };
     let mut out = Vec::new();
-    let mut of = Replica::create(options, replica(1), LogId(9), create, 1, now, &mut out).expect("valid");
+    let mut of =
+        Replica::create(options, replica(1), LogId(9), create, 1, now, &mut out).expect("valid");
     let (mut known, mut committed) = (0, LogIndex::ZERO);
     for message in parts(input).into_iter().filter_map(message_of) {
         let valid = message.validate().is_ok();

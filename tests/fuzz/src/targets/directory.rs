@@ -9,12 +9,14 @@ use crate::targets::batch;
 use crate::targets::journal::mend_file;
 use crate::targets::log_files::mend_segment;
 use crate::targets::small_files::{
-    CLUSTER, SHARD, bytes_of, mend_checkpoint, mend_crc_behind, mend_identity, mend_manifest, mend_producers,
+    CLUSTER, SHARD, bytes_of, mend_checkpoint, mend_crc_behind, mend_identity, mend_manifest,
+    mend_producers,
 };
 use bytes::Bytes;
 use dlog_core::write::{Create, LogPoint, ReplicaWrite, WriteOp};
 use dlog_core::{
-    BatchHeader, Boot, Frame, FrameKind, LogId, LogIndex, NodeId, Offset, PeerStarts, ReplicaId, Term, TimestampMs,
+    BatchHeader, Boot, Frame, FrameKind, LogId, LogIndex, NodeId, Offset, PeerStarts, ReplicaId,
+    Term, TimestampMs,
 };
 use dlog_storage::directory::{boots, identity};
 use dlog_storage::inspect::verify;
@@ -22,7 +24,8 @@ use dlog_storage::inspect::{self, LogPlace};
 use dlog_storage::journal::file::FIRST_GROUP_AT;
 use dlog_storage::journal::format::{GROUP_HEADER_BYTES, GroupHeader};
 use dlog_storage::{
-    DirectoryId, Disk, DiskFile, Identity, JournalOptions, LogOptions, ShardIdentity, ShardStore, SimDisk, StoreOptions,
+    DirectoryId, Disk, DiskFile, Identity, JournalOptions, LogOptions, ShardIdentity, ShardStore,
+    SimDisk, StoreOptions,
 };
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -46,8 +49,12 @@ const CHANGES_MAX: usize = 8;
 
 /// Small files, so that few frames meet every case.
 fn options() -> StoreOptions {
-    let journal =
-        JournalOptions { first_file_bytes: 64 << 10, file_bytes: 64 << 10, files_max: 4, reserve_bytes: 8 << 10 };
+    let journal = JournalOptions {
+        first_file_bytes: 64 << 10,
+        file_bytes: 64 << 10,
+        files_max: 4,
+        reserve_bytes: 8 << 10,
+    };
     let log = LogOptions { segment_bytes: 2048, index_interval_bytes: 512 };
     StoreOptions { journal, log, tail_cache_bytes: 16 << 10, ..StoreOptions::default() }
 }
@@ -82,12 +89,19 @@ impl Directory {
         let starts = PeerStarts { boot: Boot { number: 4, random: 8 }, ..PeerStarts::default() };
         boots::save(&disk, ROOT, &BTreeMap::from([(NodeId(2), starts)])).expect("saved");
 
-        let (mut store, _) = ShardStore::open(disk.clone(), ROOT, IDENTITY, options()).expect("opens");
+        let (mut store, _) =
+            ShardStore::open(disk.clone(), ROOT, IDENTITY, options()).expect("opens");
         let mut committed: BTreeMap<ReplicaId, Vec<Frame>> = BTreeMap::new();
         for number in [2, 3] {
-            let create =
-                Create { intent: LogIndex(1), membership: Bytes::from_static(b"m"), start: LogPoint::default() };
-            let ops = vec![WriteOp::Create(create), WriteOp::HardState { term: Term(1), vote: Some(replica(number)) }];
+            let create = Create {
+                intent: LogIndex(1),
+                membership: Bytes::from_static(b"m"),
+                start: LogPoint::default(),
+            };
+            let ops = vec![
+                WriteOp::Create(create),
+                WriteOp::HardState { term: Term(1), vote: Some(replica(number)) },
+            ];
             store.commit(vec![write(replica(number), 0, ops)]).expect("committed");
         }
         for (round, batch) in batch::seeds().into_iter().enumerate() {
@@ -97,12 +111,17 @@ impl Directory {
                 let commit = frames.len() as u64;
                 frames.push(frame.clone());
                 store
-                    .commit(vec![write(replica(number), commit, vec![WriteOp::Append(vec![frame])])])
+                    .commit(vec![write(
+                        replica(number),
+                        commit,
+                        vec![WriteOp::Append(vec![frame])],
+                    )])
                     .expect("committed");
             }
             store.write_out().expect("written");
             if round == 9 {
-                let tables = [2, 3].map(|number| (replica(number), LogIndex(8), Bytes::from_static(b"table")));
+                let tables = [2, 3]
+                    .map(|number| (replica(number), LogIndex(8), Bytes::from_static(b"table")));
                 store.checkpoint(tables.to_vec()).expect("written");
             }
         }
@@ -111,7 +130,10 @@ impl Directory {
         }
         store.seal().expect("sealed");
         drop(store);
-        let files = disk.tree().into_iter().filter_map(|(path, bytes)| Some((path, bytes.filter(|b| *b > 0)?)));
+        let files = disk
+            .tree()
+            .into_iter()
+            .filter_map(|(path, bytes)| Some((path, bytes.filter(|b| *b > 0)?)));
         let files = files.collect();
         Directory { disk, files, committed }
     }
@@ -122,8 +144,9 @@ fn write(replica: ReplicaId, commit: u64, ops: Vec<WriteOp>) -> ReplicaWrite {
 }
 
 fn next_frame(log: LogId, last: Option<&Frame>, batch: &[u8]) -> Frame {
-    let (index, offset, crc) =
-        last.map_or((LogIndex(1), Offset(0), 0), |last| (last.index.next(), last.next_offset(), last.crc));
+    let (index, offset, crc) = last.map_or((LogIndex(1), Offset(0), 0), |last| {
+        (last.index.next(), last.next_offset(), last.crc)
+    });
     let count = BatchHeader::decode(batch).expect("a batch").record_count;
     let payload = dlog_core::batch::stamp(batch, offset, Term(1), None);
     Frame::new(log, FrameKind::Records, Term(1), index, offset, count, crc, payload)
@@ -141,7 +164,12 @@ struct Change {
 impl Change {
     fn read(bytes: &[u8; CHANGE_BYTES]) -> Change {
         let position = u32::from_le_bytes(bytes[2..6].try_into().expect("four bytes"));
-        Change { kind: bytes[0] % 8, file: usize::from(bytes[1]), position, value: [bytes[6], bytes[7]] }
+        Change {
+            kind: bytes[0] % 8,
+            file: usize::from(bytes[1]),
+            position,
+            value: [bytes[6], bytes[7]],
+        }
     }
 
     /// Whether the change leaves all files, each as long as it was, and damages one sector at most.
@@ -218,7 +246,11 @@ fn seeds() -> Vec<Vec<u8>> {
     let mut seeds = vec![vec![0]];
     for (number, (path, bytes)) in files.iter().enumerate() {
         let kind = (number % 8) as u8;
-        let position = if path.ends_with(".journal") { 4096 + 64 + number as u32 * 7 } else { (*bytes / 2) as u32 };
+        let position = if path.ends_with(".journal") {
+            4096 + 64 + number as u32 * 7
+        } else {
+            (*bytes / 2) as u32
+        };
         seeds.push(change(1, 1, number, position));
         seeds.push(change(0, kind, number, position));
     }
@@ -227,7 +259,8 @@ fn seeds() -> Vec<Vec<u8>> {
 
 fn check(input: &[u8]) -> bool {
     let Some((fixed, rest)) = input.split_first() else { return false };
-    let changes: Vec<Change> = rest.as_chunks().0.iter().take(CHANGES_MAX).map(Change::read).collect();
+    let changes: Vec<Change> =
+        rest.as_chunks().0.iter().take(CHANGES_MAX).map(Change::read).collect();
     let fixed = fixed % 2 == 1;
     let disk = WHOLE.disk.copy(1);
     for change in &changes {
@@ -239,7 +272,12 @@ fn check(input: &[u8]) -> bool {
 
     let report = verify::data_directory(&disk, ROOT, &mut |_| {});
     for (replica, frames) in &WHOLE.committed {
-        let place = LogPlace { root: ROOT.to_string(), shard: SHARD, log: log_of(*replica), replica: *replica };
+        let place = LogPlace {
+            root: ROOT.to_string(),
+            shard: SHARD,
+            log: log_of(*replica),
+            replica: *replica,
+        };
         let shown = inspect::log(&disk, &place, CLUSTER, &mut |at| {
             assert!(
                 fixed || frames.get(at.frame.index.0 as usize - 1) == Some(at.frame),
@@ -250,7 +288,8 @@ fn check(input: &[u8]) -> bool {
     }
     let clean = report.is_ok_and(|report| report.damage.is_empty());
     let opened = ShardStore::open(disk.clone(), ROOT, IDENTITY, options());
-    let one_sector = !fixed && changes.len() <= 1 && changes.iter().all(|change| change.is_one_sector());
+    let one_sector =
+        !fixed && changes.len() <= 1 && changes.iter().all(|change| change.is_one_sector());
     if one_sector && clean {
         assert!(opened.is_ok(), "verify found nothing, but a start refuses: {:?}", opened.err());
     }
@@ -259,7 +298,11 @@ fn check(input: &[u8]) -> bool {
     for (replica, frames) in &WHOLE.committed {
         let read = read_all(&store, *replica, (!fixed).then_some(frames));
         if one_sector && clean {
-            assert_eq!(read, Some(frames.len()), "verify found nothing, but frames of {replica} are gone");
+            assert_eq!(
+                read,
+                Some(frames.len()),
+                "verify found nothing, but frames of {replica} are gone"
+            );
         }
     }
     understood
@@ -272,7 +315,11 @@ fn path_of(change: Change) -> &'static str {
 
 /// Reads a replica's log to its end or to damage; says how many frames it gave. Each must be the
 /// one that was `written`.
-fn read_all(store: &ShardStore<SimDisk>, replica: ReplicaId, written: Option<&Vec<Frame>>) -> Option<usize> {
+fn read_all(
+    store: &ShardStore<SimDisk>,
+    replica: ReplicaId,
+    written: Option<&Vec<Frame>>,
+) -> Option<usize> {
     let reader = store.reader(replica)?;
     let (mut next, last) = (reader.local_start().index.next(), reader.last().index);
     let mut count = 0;
@@ -280,7 +327,8 @@ fn read_all(store: &ShardStore<SimDisk>, replica: ReplicaId, written: Option<&Ve
         let Ok(frames) = reader.read_frames(next, last.next(), 4096) else { return Some(count) };
         for frame in &frames {
             assert!(
-                written.is_none_or(|written| written.get(frame.index.0 as usize - 1) == Some(frame)),
+                written
+                    .is_none_or(|written| written.get(frame.index.0 as usize - 1) == Some(frame)),
                 "frame {} of {replica} is given, and is not the one that was written",
                 frame.index
             );
@@ -289,7 +337,9 @@ fn read_all(store: &ShardStore<SimDisk>, replica: ReplicaId, written: Option<&Ve
         next = frames.last()?.index.next();
     }
     if let Ok(read) = reader.read_batches(reader.log_start(), reader.log_end(), 1 << 20) {
-        let known = |batch: &Bytes| written.is_none_or(|written| written.iter().any(|frame| frame.payload == *batch));
+        let known = |batch: &Bytes| {
+            written.is_none_or(|written| written.iter().any(|frame| frame.payload == *batch))
+        };
         assert!(read.batches.iter().all(known), "a batch of {replica} is given that nobody wrote");
     }
     drop(reader.offset_for_time(TimestampMs(1002), reader.log_end()));

@@ -22,7 +22,8 @@ fn seeds() -> Vec<Vec<u8>> {
                 FrameKind::NoOp => (0, Bytes::new()),
                 _ => (0, Bytes::from_static(b"payload")),
             };
-            let frame = Frame::new(LOG, kind, Term(2), LogIndex(9), Offset(6), count, 0xabcd, payload);
+            let frame =
+                Frame::new(LOG, kind, Term(2), LogIndex(9), Offset(6), count, 0xabcd, payload);
             let mut bytes = Vec::new();
             frame.encode_into(&mut bytes);
             bytes
@@ -40,13 +41,18 @@ fn fix(bytes: &mut [u8]) {
 
 /// Gives the frame at the front of `bytes` its CRC (and, if known, that of the frame before); says
 /// how long it is, if it is whole.
-pub(super) fn mend_front(log: LogId, bytes: &mut [u8], previous_crc: Option<u32>) -> Option<(usize, u32)> {
+pub(super) fn mend_front(
+    log: LogId,
+    bytes: &mut [u8],
+    previous_crc: Option<u32>,
+) -> Option<(usize, u32)> {
     let header = FrameHeader::decode(bytes).ok()?;
     let end = FRAME_HEADER_BYTES.checked_add(header.payload_bytes as usize)?;
     let payload = Bytes::copy_from_slice(bytes.get(FRAME_HEADER_BYTES..end)?);
     let FrameHeader { kind, term, index, base_offset, record_count, .. } = header;
     let previous_crc = previous_crc.unwrap_or(header.previous_crc);
-    let frame = Frame::new(log, kind, term, index, base_offset, record_count, previous_crc, payload);
+    let frame =
+        Frame::new(log, kind, term, index, base_offset, record_count, previous_crc, payload);
     bytes[..FRAME_HEADER_BYTES].copy_from_slice(&frame.encode_header());
     Some((end, frame.crc))
 }

@@ -13,7 +13,8 @@ use dlog_core::{Frame, FrameKind, LogId, LogIndex, Offset, ReplicaId, Term, Time
 use dlog_storage::inspect;
 use dlog_storage::journal::file::{FIRST_GROUP_AT, encode_header, file_name};
 use dlog_storage::journal::format::{
-    GROUP_ALIGN, GROUP_HEADER_BYTES, GroupHeader, GroupKind, decode_table, encode_write, group_bytes, header_crc,
+    GROUP_ALIGN, GROUP_HEADER_BYTES, GroupHeader, GroupKind, decode_table, encode_write,
+    group_bytes, header_crc,
 };
 use dlog_storage::journal::group::{GroupBuilder, GroupContext, GroupPlace, frame_indexes, frames};
 use dlog_storage::journal::{JournalPosition, scan_journal};
@@ -45,8 +46,18 @@ const REPLICA: ReplicaId = ReplicaId(0x1_0000_0002);
 fn writes() -> Vec<ReplicaWrite> {
     let batch = Bytes::from(batch::seeds().swap_remove(0));
     let command = Bytes::from_static(b"command");
-    let first = Frame::new(LogId(5), FrameKind::Records, Term(1), LogIndex(1), Offset(1), 1, 0, batch);
-    let second = Frame::new(LogId(5), FrameKind::Command, Term(1), LogIndex(2), Offset(2), 0, first.crc, command);
+    let first =
+        Frame::new(LogId(5), FrameKind::Records, Term(1), LogIndex(1), Offset(1), 1, 0, batch);
+    let second = Frame::new(
+        LogId(5),
+        FrameKind::Command,
+        Term(1),
+        LogIndex(2),
+        Offset(2),
+        0,
+        first.crc,
+        command,
+    );
     let placed = DirectFrame { header: second.header(), greatest_time: TimestampMs::NONE };
     let membership = Bytes::from_static(b"members");
     let start = point(0, 0);
@@ -65,7 +76,12 @@ fn writes() -> Vec<ReplicaWrite> {
         WriteOp::Reset(point(9, 50)),
         WriteOp::Delete { ended: LogIndex(7) },
     ];
-    let write = |replica, commit, ops| ReplicaWrite { replica, log: LogId(5), commit: LogIndex(commit), ops };
+    let write = |replica, commit, ops| ReplicaWrite {
+        replica,
+        log: LogId(5),
+        commit: LogIndex(commit),
+        ops,
+    };
     vec![write(REPLICA, 1, ops), write(ReplicaId(0x1_0000_0003), 0, more)]
 }
 
@@ -95,7 +111,8 @@ fn check_table(input: &[u8]) -> bool {
     true
 }
 
-const CONTEXT: GroupContext = GroupContext { cluster: CLUSTER, shard: SHARD, generation: GENERATION };
+const CONTEXT: GroupContext =
+    GroupContext { cluster: CLUSTER, shard: SHARD, generation: GENERATION };
 
 /// A file with a group for each of these, and a seal behind the last if asked for.
 fn file_of(groups: &[Vec<ReplicaWrite>], sealed: bool) -> Vec<u8> {
@@ -125,7 +142,11 @@ fn file_of(groups: &[Vec<ReplicaWrite>], sealed: bool) -> Vec<u8> {
 fn file_seeds() -> Vec<Vec<u8>> {
     let writes = writes();
     let both = [writes[..1].to_vec(), writes[1..].to_vec()];
-    vec![packed(&file_of(&[], false)), packed(&file_of(&both, true)), packed(&file_of(&[writes], false))]
+    vec![
+        packed(&file_of(&[], false)),
+        packed(&file_of(&both, true)),
+        packed(&file_of(&[writes], false)),
+    ]
 }
 
 fn mend_packed(short: &[u8]) -> Vec<u8> {
@@ -154,7 +175,8 @@ fn mend_group(file: &mut [u8], at: usize, number: &mut u64, previous: &mut u32) 
     if head[..4] != *b"DLGG" {
         return None;
     }
-    let u32_at = |from: usize| u32::from_le_bytes(head[from..from + 4].try_into().expect("four bytes"));
+    let u32_at =
+        |from: usize| u32::from_le_bytes(head[from..from + 4].try_into().expect("four bytes"));
     let (table_bytes, payload_bytes) = (u32_at(40), u32_at(44));
     let seal = head[52] == 2;
     *number += u64::from(!seal);
@@ -169,16 +191,22 @@ fn mend_group(file: &mut [u8], at: usize, number: &mut u64, previous: &mut u32) 
         previous_crc: *previous,
         kind: if seal { GroupKind::Seal } else { GroupKind::Group },
     };
-    let end = at.checked_add(usize::try_from(header.bytes).ok()?).filter(|end| *end <= file.len())?;
-    let (table_at, payload_at) = (at + GROUP_HEADER_BYTES, at + GROUP_HEADER_BYTES + table_bytes as usize);
+    let end =
+        at.checked_add(usize::try_from(header.bytes).ok()?).filter(|end| *end <= file.len())?;
+    let (table_at, payload_at) =
+        (at + GROUP_HEADER_BYTES, at + GROUP_HEADER_BYTES + table_bytes as usize);
     let mut table = file[table_at..payload_at].to_vec();
     let payload_end = payload_at + payload_bytes as usize;
     mend_frames(&mut table, &mut file[payload_at..payload_end]);
     let header = header.encode(CLUSTER, &table);
     assert_eq!(header_crc(CLUSTER, &header, &table), GroupHeader::stored_crc(&header));
     let tail_at = end - GROUP_HEADER_BYTES - table.len();
-    for (place, part) in [(at, &header[..]), (table_at, &table), (tail_at, &table), (end - GROUP_HEADER_BYTES, &header)]
-    {
+    for (place, part) in [
+        (at, &header[..]),
+        (table_at, &table),
+        (tail_at, &table),
+        (end - GROUP_HEADER_BYTES, &header),
+    ] {
         file[place..place + part.len()].copy_from_slice(part);
     }
     if !seal {
@@ -191,7 +219,9 @@ fn mend_group(file: &mut [u8], at: usize, number: &mut u64, previous: &mut u32) 
 /// something like a frame's header stands whose payload comes next. All are of the first write's
 /// log.
 fn mend_frames(table: &mut [u8], payloads: &mut [u8]) {
-    let Some(log) = table.get(8..16).map(|log| LogId(u64::from_le_bytes(log.try_into().expect("eight bytes")))) else {
+    let Some(log) =
+        table.get(8..16).map(|log| LogId(u64::from_le_bytes(log.try_into().expect("eight bytes"))))
+    else {
         return;
     };
     let mut used = 0;
@@ -224,18 +254,32 @@ fn check_file(input: &[u8]) -> bool {
     assert_eq!((report.groups, report.frames), (shown.len() as u64, frames_shown));
     inspect::journal(&disk, &path, SHARD, None, &mut |_, _| {}).expect("damage is no error");
 
-    let start = JournalPosition { generation: GENERATION, position: FIRST_GROUP_AT, number: 0, crc: 0 };
+    let start =
+        JournalPosition { generation: GENERATION, position: FIRST_GROUP_AT, number: 0, crc: 0 };
     let mut visited = Vec::new();
-    let scan =
-        scan_journal(&disk, "journal", (CLUSTER, SHARD), start, &[GENERATION], BTreeMap::new(), &mut |at, writes| {
+    let scan = scan_journal(
+        &disk,
+        "journal",
+        (CLUSTER, SHARD),
+        start,
+        &[GENERATION],
+        BTreeMap::new(),
+        &mut |at, writes| {
             let again = decode_table(&table_of(writes), &Bytes::from(payloads_of(writes)));
             assert_eq!(again.as_deref(), Ok(writes));
             visited.push(at);
-        });
+        },
+    );
     let Ok(scan) = scan else { return false };
     assert_eq!(scan.groups, visited);
     assert!(visited.windows(2).all(|two| two[1].position == two[0].position + two[0].bytes));
-    assert!(visited.iter().enumerate().all(|(at, group)| group.number == at as u64 + 1), "numbers have no gap");
-    assert!(visited.iter().all(|group| shown.contains(group)), "what recovery takes, inspect shows");
+    assert!(
+        visited.iter().enumerate().all(|(at, group)| group.number == at as u64 + 1),
+        "numbers have no gap"
+    );
+    assert!(
+        visited.iter().all(|group| shown.contains(group)),
+        "what recovery takes, inspect shows"
+    );
     !scan.torn
 }

@@ -38,10 +38,19 @@ fn frames(mut at: LogPoint, batches: usize) -> Vec<Frame> {
     for (number, batch) in batch::seeds().into_iter().take(batches).enumerate() {
         let count = dlog_core::BatchHeader::decode(&batch).expect("a batch").record_count;
         let stamped = dlog_core::batch::stamp(&batch, at.next_offset, at.term, None);
-        let (kind, count, payload) =
-            if number % 3 == 2 { (FrameKind::NoOp, 0, Bytes::new()) } else { (FrameKind::Records, count, stamped) };
-        let frame = Frame::new(LOG, kind, at.term, at.index.next(), at.next_offset, count, at.crc, payload);
-        at = LogPoint { index: frame.index, term: frame.term, next_offset: frame.next_offset(), crc: frame.crc };
+        let (kind, count, payload) = if number % 3 == 2 {
+            (FrameKind::NoOp, 0, Bytes::new())
+        } else {
+            (FrameKind::Records, count, stamped)
+        };
+        let frame =
+            Frame::new(LOG, kind, at.term, at.index.next(), at.next_offset, count, at.crc, payload);
+        at = LogPoint {
+            index: frame.index,
+            term: frame.term,
+            next_offset: frame.next_offset(),
+            crc: frame.crc,
+        };
         frames.push(frame);
     }
     frames
@@ -63,7 +72,11 @@ fn check_index(input: &[u8]) -> bool {
     let Ok((name, index)) = SparseIndex::decode(input, 100) else { return false };
     assert_eq!(index.encode(&name), input, "it is written as it was read");
     let entries = index.entries();
-    assert!(entries.windows(2).all(|two| two[0].index < two[1].index && two[0].position < two[1].position));
+    assert!(
+        entries
+            .windows(2)
+            .all(|two| two[0].index < two[1].index && two[0].position < two[1].position)
+    );
     for entry in entries {
         assert_eq!(index.last_where(|other| other.index <= entry.index), Some(*entry));
     }
@@ -101,7 +114,9 @@ pub(super) fn mend_segment(bytes: &mut [u8]) {
     loop {
         mend_batch_of(&mut bytes[at..]);
         let chained = chains.then_some(previous);
-        let Some((length, crc)) = mend_front(header.identity.log, &mut bytes[at..], chained) else { return };
+        let Some((length, crc)) = mend_front(header.identity.log, &mut bytes[at..], chained) else {
+            return;
+        };
         (at, previous) = (at + length, crc);
     }
 }
@@ -120,17 +135,29 @@ pub(super) fn mend_batch_of(bytes: &mut [u8]) {
 
 fn check_segment(input: &[u8]) -> bool {
     if let Ok(header) = SegmentHeader::decode(input) {
-        assert_eq!(header.encode(), input[..SEGMENT_HEADER_BYTES], "the header is written as it was read");
+        assert_eq!(
+            header.encode(),
+            input[..SEGMENT_HEADER_BYTES],
+            "the header is written as it was read"
+        );
     }
     let disk = disk_with("a.segment", input);
-    let (mut good, mut last, mut chain) = (SEGMENT_HEADER_BYTES, None::<(LogIndex, Offset)>, Vec::new());
+    let (mut good, mut last, mut chain) =
+        (SEGMENT_HEADER_BYTES, None::<(LogIndex, Offset)>, Vec::new());
     let report = inspect::segment(&disk, "a.segment", &mut |at| {
         good += at.frame.encoded_bytes();
         let mut bytes = Vec::new();
         at.frame.encode_into(&mut bytes);
         let from = at.position as usize;
-        assert_eq!(bytes, input[from..from + bytes.len()], "a frame is shown as it stands in the file");
-        assert!(last.is_none_or(|(index, next)| index < at.frame.index && next <= at.frame.base_offset), "frames rise");
+        assert_eq!(
+            bytes,
+            input[from..from + bytes.len()],
+            "a frame is shown as it stands in the file"
+        );
+        assert!(
+            last.is_none_or(|(index, next)| index < at.frame.index && next <= at.frame.base_offset),
+            "frames rise"
+        );
         chain.push((at.frame.previous_crc, at.frame.crc));
         last = Some((at.frame.index, at.frame.next_offset()));
     })
@@ -138,6 +165,9 @@ fn check_segment(input: &[u8]) -> bool {
     assert_eq!(report.bytes, input.len() as u64);
     let whole = report.damage.is_empty();
     assert!(!whole || good == input.len(), "bytes that are no frame are damage");
-    assert!(!whole || chain.windows(2).all(|two| two[0].1 == two[1].0), "a frame that follows another one is damage");
+    assert!(
+        !whole || chain.windows(2).all(|two| two[0].1 == two[1].0),
+        "a frame that follows another one is damage"
+    );
     whole
 }

@@ -4,7 +4,9 @@ use crate::target::{Fix, Target};
 use bytes::Bytes;
 use dlog_core::{ErrorCode, ErrorDetail, Stage, TimestampMs, TopicName};
 use dlog_protocol::v1;
-use dlog_protocol::{ClusterId, ConsumeInput, ListOffsetsInput, ProduceInput, ProduceOnceInput, status};
+use dlog_protocol::{
+    ClusterId, ConsumeInput, ListOffsetsInput, ProduceInput, ProduceOnceInput, status,
+};
 use prost::Message;
 use std::fmt::Debug;
 
@@ -25,7 +27,13 @@ fn record() -> v1::Record {
 }
 
 fn entry() -> v1::RaftEntry {
-    v1::RaftEntry { kind: 1, term: 3, index: 4, payload: Bytes::from_static(b"batch"), base_offset: None }
+    v1::RaftEntry {
+        kind: 1,
+        term: 3,
+        index: 4,
+        payload: Bytes::from_static(b"batch"),
+        base_offset: None,
+    }
 }
 
 fn seeds() -> Vec<Vec<u8>> {
@@ -41,9 +49,19 @@ fn seeds() -> Vec<Vec<u8>> {
     };
     let records = vec![record(), record()];
     let once = v1::ProduceOnceRequest { topic: topic(), records, acks, ..Default::default() };
-    let once_batch =
-        v1::ProduceOnceRequest { topic: topic(), partition: Some(1), batch: Some(batch), ..Default::default() };
-    let consume = v1::ConsumeRequest { topic: topic(), from: 5, until: Some(9), max_bytes: 10, ..Default::default() };
+    let once_batch = v1::ProduceOnceRequest {
+        topic: topic(),
+        partition: Some(1),
+        batch: Some(batch),
+        ..Default::default()
+    };
+    let consume = v1::ConsumeRequest {
+        topic: topic(),
+        from: 5,
+        until: Some(9),
+        max_bytes: 10,
+        ..Default::default()
+    };
     let offsets = v1::ListOffsetsRequest {
         topic: topic(),
         partitions: vec![3, 1, 1],
@@ -51,7 +69,14 @@ fn seeds() -> Vec<Vec<u8>> {
         last_records: Some(2),
         ..Default::default()
     };
-    let message = v1::RaftMessage { log: 9, from: 1, to: 2, term: 3, entries: vec![entry()], ..Default::default() };
+    let message = v1::RaftMessage {
+        log: 9,
+        from: 1,
+        to: 2,
+        term: 3,
+        entries: vec![entry()],
+        ..Default::default()
+    };
     let detail = ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Service, "no");
     let all: [(u8, Vec<u8>); 9] = [
         (0, produce.encode_to_vec()),
@@ -79,12 +104,14 @@ fn check(input: &[u8]) -> bool {
     let Some((kind, bytes)) = input.split_first() else { return false };
     let bytes = Bytes::copy_from_slice(bytes);
     match kind % 8 {
-        0 => read::<v1::ProduceRequest>(&bytes).is_some_and(|request| ProduceInput::try_from(request).is_ok()),
+        0 => read::<v1::ProduceRequest>(&bytes)
+            .is_some_and(|request| ProduceInput::try_from(request).is_ok()),
         1 => read::<v1::ProduceOnceRequest>(&bytes)
             .is_some_and(|request| ProduceOnceInput::from_request(request, TimestampMs(1)).is_ok()),
         2 => read::<v1::ConsumeRequest>(&bytes).is_some_and(|request| {
-            ConsumeInput::try_from(request)
-                .is_ok_and(|input| input.max_bytes > 0 && input.until.is_none_or(|until| until >= input.from))
+            ConsumeInput::try_from(request).is_ok_and(|input| {
+                input.max_bytes > 0 && input.until.is_none_or(|until| until >= input.from)
+            })
         }),
         3 => read::<v1::ListOffsetsRequest>(&bytes).is_some_and(|request| {
             ListOffsetsInput::try_from(request)

@@ -20,23 +20,31 @@ fn compile(text: &str) -> Option<Codec> {
 }
 
 fn encode(codec: &Codec, message: Option<&str>, json: &[u8]) -> Option<Vec<u8>> {
-    codec.encoder(7, message).ok()?.encode(&serde_json::from_slice(json).expect("valid JSON"), json).ok()
+    codec
+        .encoder(7, message)
+        .ok()?
+        .encode(&serde_json::from_slice(json).expect("valid JSON"), json)
+        .ok()
 }
 
 /// A schema, and then framed data, which begins with a zero.
 fn seeds() -> Vec<Vec<u8>> {
     let seed = |(text, json): (&str, &str)| {
-        let data = encode(&compile(text).expect("a schema"), None, json.as_bytes()).expect("it fits");
+        let data =
+            encode(&compile(text).expect("a schema"), None, json.as_bytes()).expect("it fits");
         [text.as_bytes(), &data].concat()
     };
-    let avro = r#"{"n":{"m":{},"d":-1.5,"t":0},"m":{"a":{"long":3},"b":{"array":["é"]}},"d":7,"t":1}"#;
+    let avro =
+        r#"{"n":{"m":{},"d":-1.5,"t":0},"m":{"a":{"long":3},"b":{"array":["é"]}},"d":7,"t":1}"#;
     let protobuf = r#"{"n":{"e":"Y"},"m":{"a":-3},"f":[0.1,"NaN"],"b":"/w==","s":""}"#;
     [(AVRO, avro), (PROTOBUF, protobuf)].map(seed).into()
 }
 
 fn check(input: &[u8]) -> bool {
     let (text, data) = input.split_at(input.iter().position(|byte| *byte == 0).unwrap_or(0));
-    let Some((codec, frame)) = str::from_utf8(text).ok().and_then(compile).zip(Frame::of(data, None)) else {
+    let Some((codec, frame)) =
+        str::from_utf8(text).ok().and_then(compile).zip(Frame::of(data, None))
+    else {
         return false;
     };
     let Ok(decoded) = codec.decode(&frame, Forms::default()) else { return false };

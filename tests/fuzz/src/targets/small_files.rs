@@ -5,7 +5,8 @@ use crate::target::{Fix, Target};
 use bytes::Bytes;
 use dlog_core::write::{LogPoint, ReplicaState, TermStart};
 use dlog_core::{
-    Boot, BootstrapMember, LogId, LogIndex, NodeId, Offset, PeerStarts, ReplicaId, ShardId, Term, TimestampMs,
+    Boot, BootstrapMember, LogId, LogIndex, NodeId, Offset, PeerStarts, ReplicaId, ShardId, Term,
+    TimestampMs,
 };
 use dlog_storage::checkpoint::manifest::{self, Manifest};
 use dlog_storage::checkpoint::producers;
@@ -13,8 +14,8 @@ use dlog_storage::checkpoint::{Checkpoint, ReplicaCheckpoint};
 use dlog_storage::directory::{boots, identity};
 use dlog_storage::journal::JournalPosition;
 use dlog_storage::{
-    ClusterId, DirectoryId, Disk, DiskFile, GroupNumber, Identity, LogState, SegmentState, SimDisk, Tombstone,
-    TombstoneKind,
+    ClusterId, DirectoryId, Disk, DiskFile, GroupNumber, Identity, LogState, SegmentState, SimDisk,
+    Tombstone, TombstoneKind,
 };
 use std::collections::BTreeMap;
 
@@ -107,7 +108,10 @@ fn identity_seeds() -> Vec<Vec<u8>> {
     let new = saved(&identity);
     identity.cluster = CLUSTER;
     identity.node = NodeId(1);
-    let member = |name: &str, byte| BootstrapMember { name: name.to_string(), directory: DirectoryId([byte; 16]) };
+    let member = |name: &str, byte| BootstrapMember {
+        name: name.to_string(),
+        directory: DirectoryId([byte; 16]),
+    };
     identity.bootstrap = vec![member("node-1", 3), member("node-2", 4)];
     for random in 1..=5 {
         identity.begin_boot(random * 11);
@@ -175,7 +179,9 @@ pub(super) fn mend_manifest(bytes: &mut [u8]) {
 
 fn check_manifest(input: &[u8]) -> bool {
     let disk = disk_with("d/clean-stop", input);
-    let Some(found) = manifest::take(&disk, "d").expect("a damaged one is none") else { return false };
+    let Some(found) = manifest::take(&disk, "d").expect("a damaged one is none") else {
+        return false;
+    };
     assert_eq!(manifest::take(&disk, "d").expect("read"), None, "it is taken once");
     manifest::write(&disk, "d", &found).expect("written");
     assert_eq!(manifest::take(&disk, "d").expect("read"), Some(found));
@@ -207,7 +213,8 @@ pub(super) fn mend_producers(bytes: &mut [u8]) {
 fn check_producers(input: &[u8]) -> bool {
     let path = producers_path();
     let disk = disk_with(&path, input);
-    let found = producers::load(&disk, "d", REPLICA, &[LogIndex(5)]).expect("a damaged one is passed over");
+    let found =
+        producers::load(&disk, "d", REPLICA, &[LogIndex(5)]).expect("a damaged one is passed over");
     let Some((index, table)) = found else { return false };
     producers::store(&disk, "d", REPLICA, index, &table).expect("stored");
     assert_eq!(bytes_of(&disk, &path), input, "it is written as it was read");
@@ -215,7 +222,12 @@ fn check_producers(input: &[u8]) -> bool {
 }
 
 pub(super) fn point(index: u64, offset: u64) -> LogPoint {
-    LogPoint { index: LogIndex(index), term: Term(2), next_offset: Offset(offset), crc: index as u32 * 3 }
+    LogPoint {
+        index: LogIndex(index),
+        term: Term(2),
+        next_offset: Offset(offset),
+        crc: index as u32 * 3,
+    }
 }
 
 fn checkpoint_seeds() -> Vec<Vec<u8>> {
@@ -257,7 +269,12 @@ fn checkpoint_seeds() -> Vec<Vec<u8>> {
         log_state,
     };
     let empty = ReplicaCheckpoint {
-        state: ReplicaState { replica: ReplicaId(0x1_0000_0003), log: LogId(6), vote: None, ..full.state.clone() },
+        state: ReplicaState {
+            replica: ReplicaId(0x1_0000_0003),
+            log: LogId(6),
+            vote: None,
+            ..full.state.clone()
+        },
         producers: None,
         table: None,
         log_state: LogState::empty(LogPoint::default()),
@@ -265,10 +282,18 @@ fn checkpoint_seeds() -> Vec<Vec<u8>> {
     let mut in_file = ReplicaCheckpoint { table: None, ..full.clone() };
     in_file.state.replica = ReplicaId(0x1_0000_0004);
     let mark = |kind| Tombstone { until: LogIndex(12), kind };
-    let tombstones = [(ReplicaId(8), mark(TombstoneKind::Deleted)), (ReplicaId(9), mark(TombstoneKind::Retired))];
+    let tombstones = [
+        (ReplicaId(8), mark(TombstoneKind::Deleted)),
+        (ReplicaId(9), mark(TombstoneKind::Retired)),
+    ];
     let position = JournalPosition { generation: 2, position: 8192, number: 17, crc: 99 };
-    let with = |replicas, tombstones| Checkpoint { sequence: 4, position, replicas, tombstones }.encode(CLUSTER, SHARD);
-    vec![with(Vec::new(), BTreeMap::new()), with(vec![full, empty, in_file], BTreeMap::from(tombstones))]
+    let with = |replicas, tombstones| {
+        Checkpoint { sequence: 4, position, replicas, tombstones }.encode(CLUSTER, SHARD)
+    };
+    vec![
+        with(Vec::new(), BTreeMap::new()),
+        with(vec![full, empty, in_file], BTreeMap::from(tombstones)),
+    ]
 }
 
 /// The body's length and the CRC.
@@ -292,8 +317,12 @@ fn check_checkpoint(input: &[u8]) -> bool {
         assert_eq!(state.term_at(state.local_start.index), Some(state.local_start.term));
         assert!(state.term_at(state.last.index).is_some());
     }
-    let replicas = checkpoint.replicas.windows(2).all(|two| two[0].state.replica < two[1].state.replica);
-    let marked = checkpoint.replicas.iter().any(|replica| checkpoint.tombstones.contains_key(&replica.state.replica));
+    let replicas =
+        checkpoint.replicas.windows(2).all(|two| two[0].state.replica < two[1].state.replica);
+    let marked = checkpoint
+        .replicas
+        .iter()
+        .any(|replica| checkpoint.tombstones.contains_key(&replica.state.replica));
     assert!(replicas && !marked, "the replicas rise, and none is also marked");
     let again = Checkpoint::decode(&checkpoint.encode(CLUSTER, SHARD), CLUSTER, SHARD);
     assert_eq!(again, Ok(checkpoint));

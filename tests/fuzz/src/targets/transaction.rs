@@ -9,8 +9,13 @@ pub(super) const TRANSACTION: Target =
 
 fn seeds() -> Vec<Vec<u8>> {
     let producer = ProducerEpoch { id: ProducerId(300), epoch: 2 };
-    let abort = |first, marker| Abort { producer: producer.id, first: Offset(first), marker: Offset(marker) };
-    let entries = [Entry::Begin { producer, number: 9 }, Entry::Aborts(vec![abort(5, 7), abort(1, 1 << 40)])];
+    let abort = |first, marker| Abort {
+        producer: producer.id,
+        first: Offset(first),
+        marker: Offset(marker),
+    };
+    let entries =
+        [Entry::Begin { producer, number: 9 }, Entry::Aborts(vec![abort(5, 7), abort(1, 1 << 40)])];
     entries.iter().map(|entry| entry.encode().to_vec()).collect()
 }
 
@@ -21,7 +26,11 @@ fn check(input: &[u8]) -> bool {
         let mut index = AbortIndex::default();
         aborts.iter().for_each(|abort| index.push(*abort));
         index.note_list(LogIndex(1), &aborts[..aborts.len() / 2]);
-        assert_eq!(AbortIndex::from_proto(&index.to_proto()), Ok(index), "a table with them can be read again");
+        assert_eq!(
+            AbortIndex::from_proto(&index.to_proto()),
+            Ok(index),
+            "a table with them can be read again"
+        );
     }
     true
 }

@@ -72,7 +72,8 @@ impl Acks {
 
     /// A batch is sent for the first time.
     pub fn sent(&mut self, key: u64, batch: SentBatch) {
-        let before = self.batches.insert(key, Fate { batch, acked: None, stands: None, rejected: false });
+        let before =
+            self.batches.insert(key, Fate { batch, acked: None, stands: None, rejected: false });
         assert!(before.is_none(), "every batch of the workload is different");
     }
 
@@ -100,11 +101,17 @@ impl Acks {
             return Ok(());
         }
         if base < batch.known {
-            return Err(format!("{batch:?} was acked at {base}, below what was acked before it was sent"));
+            return Err(format!(
+                "{batch:?} was acked at {base}, below what was acked before it was sent"
+            ));
         }
         match (fate.acked, fate.stands) {
-            (Some(before), _) if before != base => Err(format!("{batch:?} was acked at {before}, then at {base}")),
-            (_, Some(stands)) if stands != base => Err(format!("{batch:?} stands at {stands}, was acked at {base}")),
+            (Some(before), _) if before != base => {
+                Err(format!("{batch:?} was acked at {before}, then at {base}"))
+            }
+            (_, Some(stands)) if stands != base => {
+                Err(format!("{batch:?} stands at {stands}, was acked at {base}"))
+            }
             (before, _) => {
                 fate.acked = Some(base);
                 self.acked_end = self.acked_end.max(last.plus(1));
@@ -137,7 +144,10 @@ impl Acks {
             return Ok(());
         }
         let passed = self.is_passed(base);
-        let fate = self.batches.get_mut(&key).ok_or_else(|| format!("nobody sent the batch at offset {base}"))?;
+        let fate = self
+            .batches
+            .get_mut(&key)
+            .ok_or_else(|| format!("nobody sent the batch at offset {base}"))?;
         let batch = fate.batch;
         if records != batch.records {
             return Err(format!("{batch:?} stands at {base} with {records} records"));
@@ -155,7 +165,10 @@ impl Acks {
         if batch.order == Order::Rising && !passed {
             let due = self.due.entry(batch.producer).or_default();
             if batch.number < *due {
-                return Err(format!("{batch:?} stands at {base}, behind number {} of its producer", *due - 1));
+                return Err(format!(
+                    "{batch:?} stands at {base}, behind number {} of its producer",
+                    *due - 1
+                ));
             }
             *due = batch.number + 1;
         }
@@ -166,7 +179,9 @@ impl Acks {
                 *due = batch.number;
             }
             if batch.number != *due {
-                return Err(format!("{batch:?} stands at {base} where number {due} of its producer is due"));
+                return Err(format!(
+                    "{batch:?} stands at {base} where number {due} of its producer is due"
+                ));
             }
             *due += 1;
         }
@@ -189,9 +204,14 @@ impl Acks {
     /// Names the first batch that is lost.
     pub fn finish(&self) -> Result<(), String> {
         let is_lost = |acked: Offset| !self.is_passed(acked);
-        let lost = self.batches.values().find(|fate| fate.stands.is_none() && fate.acked.is_some_and(is_lost));
+        let lost = self
+            .batches
+            .values()
+            .find(|fate| fate.stands.is_none() && fate.acked.is_some_and(is_lost));
         match lost {
-            Some(fate) => Err(format!("{:?} was acked at {:?} and is lost", fate.batch, fate.acked)),
+            Some(fate) => {
+                Err(format!("{:?} was acked at {:?} and is lost", fate.batch, fate.acked))
+            }
             None => Ok(()),
         }
     }

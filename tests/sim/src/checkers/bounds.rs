@@ -36,7 +36,11 @@ pub fn replica(status: &Status, options: &ReplicaOptions) -> Result<(), String> 
 /// Says how many bytes there are.
 pub fn inbox(bytes: usize, replicas: usize, options: &ReplicaOptions) -> Result<(), String> {
     let most = INBOX_BYTES + SENT_AGAIN * replicas * options.in_flight_bytes_max;
-    if bytes > most { Err(format!("{bytes} bytes wait in an inbox, allowed are {most}")) } else { Ok(()) }
+    if bytes > most {
+        Err(format!("{bytes} bytes wait in an inbox, allowed are {most}"))
+    } else {
+        Ok(())
+    }
 }
 
 #[cfg(test)]

@@ -32,7 +32,11 @@ impl Catalogues {
         let index = catalogue.applied();
         if let Some(first) = self.published.get(&index) {
             let same = **first == **catalogue;
-            return if same { Ok(()) } else { Err(format!("node {node}'s catalogue as of {index} isn't the others'")) };
+            return if same {
+                Ok(())
+            } else {
+                Err(format!("node {node}'s catalogue as of {index} isn't the others'"))
+            };
         }
         for partition in catalogue.partitions() {
             self.topics.insert(partition.log, partition.topic);
@@ -59,7 +63,9 @@ impl Catalogues {
     pub fn may_delete(&self, log: LogId) -> Result<(), String> {
         match self.topics.get(&log) {
             Some(topic) if self.unwanted.contains(topic) => Ok(()),
-            topic => Err(format!("a replica of log {log} is deleted, but nobody deleted its topic {topic:?}")),
+            topic => Err(format!(
+                "a replica of log {log} is deleted, but nobody deleted its topic {topic:?}"
+            )),
         }
     }
 
@@ -82,10 +88,17 @@ impl Catalogues {
             CommandOutcome::ProducerIds { first, count } => {
                 let end = first.0 + i64::from(*count);
                 let before = self.blocks.range(..*first).next_back();
-                let overlaps = before.is_some_and(|(start, many)| start.0 + i64::from(*many) > first.0)
-                    || self.blocks.range(*first..ProducerId(end)).any(|block| block != (first, count));
+                let overlaps = before
+                    .is_some_and(|(start, many)| start.0 + i64::from(*many) > first.0)
+                    || self
+                        .blocks
+                        .range(*first..ProducerId(end))
+                        .any(|block| block != (first, count));
                 if overlaps {
-                    return Err(format!("producer ids {first} to {end} were given before: {:?}", self.blocks));
+                    return Err(format!(
+                        "producer ids {first} to {end} were given before: {:?}",
+                        self.blocks
+                    ));
                 }
                 self.blocks.insert(*first, *count);
             }
@@ -100,7 +113,9 @@ impl Catalogues {
     /// If it contradicts what somebody was told.
     pub fn finish(&self, catalogue: &Catalogue) -> Result<(), String> {
         catalogue.assert_invariants();
-        if let Some(lost) = self.created.difference(&self.unwanted).find(|topic| catalogue.topic(**topic).is_none()) {
+        if let Some(lost) =
+            self.created.difference(&self.unwanted).find(|topic| catalogue.topic(**topic).is_none())
+        {
             return Err(format!("topic {lost} was made, and is lost"));
         }
         match self.deleted.iter().find(|topic| catalogue.topic(**topic).is_some()) {
@@ -147,7 +162,8 @@ mod tests {
     #[test]
     fn topics_come_and_go_only_as_asked() {
         let mut catalogues = Catalogues::default();
-        let created = CommandOutcome::TopicCreated { topic: TopicId(1), partitions: 1, created: true };
+        let created =
+            CommandOutcome::TopicCreated { topic: TopicId(1), partitions: 1, created: true };
         catalogues.told(CommandId(1), &created).expect("made");
         catalogues.finish(&Catalogue::new()).expect_err("lost");
         catalogues.unwanted(TopicId(1));

@@ -52,10 +52,14 @@ impl CommittedOffsets {
     pub fn read(&mut self, group: &str, least: At, at: At) -> Result<(), String> {
         let known = self.of(group);
         if at < least {
-            return Err(format!("the committed offset of {group} was fetched as {at}, but {least} was seen before"));
+            return Err(format!(
+                "the committed offset of {group} was fetched as {at}, but {least} was seen before"
+            ));
         }
         if at > known.sent {
-            return Err(format!("the committed offset of {group} was fetched as {at}, which nobody sent"));
+            return Err(format!(
+                "the committed offset of {group} was fetched as {at}, which nobody sent"
+            ));
         }
         known.seen = known.seen.max(at);
         Ok(())

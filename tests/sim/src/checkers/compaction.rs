@@ -65,9 +65,11 @@ fn hash_of(found: &OffsetRecord) -> u64 {
 fn records_of<'a>(batches: impl Iterator<Item = &'a Bytes>) -> Result<Vec<OffsetRecord>, String> {
     let mut records = Vec::new();
     for bytes in batches {
-        let decoded =
-            batch::validate(bytes, batch::BatchLimits::HARD).and_then(|_| batch::decode_records(bytes)?.collect());
-        records.extend::<Vec<_>>(decoded.map_err(|error| format!("compaction has left an invalid batch: {error}"))?);
+        let decoded = batch::validate(bytes, batch::BatchLimits::HARD)
+            .and_then(|_| batch::decode_records(bytes)?.collect());
+        records.extend::<Vec<_>>(
+            decoded.map_err(|error| format!("compaction has left an invalid batch: {error}"))?,
+        );
     }
     Ok(records)
 }
@@ -84,7 +86,8 @@ impl Compaction {
             FrameKind::Records => self.add(&frame.payload)?,
             FrameKind::LogStart => {
                 let offset = <u64 as prost::Message>::decode(frame.payload.clone());
-                self.log_start = self.log_start.max(Offset(offset.map_err(|error| error.to_string())?));
+                self.log_start =
+                    self.log_start.max(Offset(offset.map_err(|error| error.to_string())?));
             }
             FrameKind::Compaction => {
                 let entry = Entry::decode(&frame.payload).map_err(|error| error.to_string())?;
@@ -109,7 +112,8 @@ impl Compaction {
     fn add(&mut self, batch: &Bytes) -> Result<(), String> {
         let header = BatchHeader::decode(batch).map_err(|error| error.to_string())?;
         let mut records = records_of([batch].into_iter())?;
-        let in_gap = Known { hidden_until: Some(header.base_offset), is_removed: true, ..Known::default() };
+        let in_gap =
+            Known { hidden_until: Some(header.base_offset), is_removed: true, ..Known::default() };
         self.records.resize(header.base_offset.0 as usize, in_gap);
         self.records.extend(records.iter().map(|found| Known {
             hash: hash_of(found),
@@ -120,8 +124,11 @@ impl Compaction {
             is_removed: false,
         }));
         if header.is_control() {
-            records =
-                self.open.remove(&header.producer_id).filter(|_| Marker::batch_commits(batch)).unwrap_or_default();
+            records = self
+                .open
+                .remove(&header.producer_id)
+                .filter(|_| Marker::batch_commits(batch))
+                .unwrap_or_default();
         } else if header.is_transactional() {
             self.open.entry(header.producer_id).or_default().append(&mut records);
         }
@@ -132,8 +139,11 @@ impl Compaction {
     /// A record counts from now on. If it is of a transaction, newer ones may count already.
     fn show(&mut self, OffsetRecord { offset, record }: &OffsetRecord) {
         let known = &mut self.records[offset.0 as usize];
-        (known.hidden_until, known.is_tombstone) = (None, record.value.is_none() && record.key.is_some());
-        let Some(same) = record.key.clone().map(|key| self.by_key.entry(key).or_default()) else { return };
+        (known.hidden_until, known.is_tombstone) =
+            (None, record.value.is_none() && record.key.is_some());
+        let Some(same) = record.key.clone().map(|key| self.by_key.entry(key).or_default()) else {
+            return;
+        };
         known.replaced_by = same.range(*offset..).next().copied();
         if let Some(before) = same.range(..*offset).next_back() {
             self.records[before.0 as usize].replaced_by = Some(*offset);
@@ -144,31 +154,41 @@ impl Compaction {
     fn check_pass(&mut self, finish: &Finish, delete_retention_ms: u64) -> Result<(), String> {
         let (to, mut kept) = (finish.pass.to, BTreeSet::new());
         if let Some(open) = self.open.values().flatten().find(|found| found.offset < to) {
-            return Err(format!("compaction to {to} has passed the open transaction at {}", open.offset));
+            return Err(format!(
+                "compaction to {to} has passed the open transaction at {}",
+                open.offset
+            ));
         }
         for listed in &finish.directory {
             let batches = self.chunks.get(&listed.index).and_then(|chunk| chunk.batches().ok());
-            let batches = batches.ok_or_else(|| format!("compaction lists a chunk that isn't there: {listed:?}"))?;
+            let batches = batches
+                .ok_or_else(|| format!("compaction lists a chunk that isn't there: {listed:?}"))?;
             kept.extend(self.check_unchanged(batches.iter().map(|(_, bytes)| bytes))?);
         }
         let below = finish.outcome.tombstones_below.max(self.state.outcome().tombstones_below);
         for offset in (self.log_start.0..to.0).map(Offset) {
             let known = &mut self.records[offset.0 as usize];
-            let is_old =
-                known.compacted.is_some_and(|at| finish.at.0.saturating_sub(at.0) >= delete_retention_ms as i64);
+            let is_old = known
+                .compacted
+                .is_some_and(|at| finish.at.0.saturating_sub(at.0) >= delete_retention_ms as i64);
             let may_expire = known.is_tombstone && is_old && offset.plus(1) < to && offset < below;
             // The last batch stays, whatever it is.
             let is_hidden = known.hidden_until.is_some_and(|end| end < to);
             let must_go = known.is_removed || is_hidden || known.is_replaced_below(to);
             match kept.contains(&offset) {
-                true if must_go => return Err(format!("compaction to {to} has kept the outdated record {offset}")),
+                true if must_go => {
+                    return Err(format!(
+                        "compaction to {to} has kept the outdated record {offset}"
+                    ));
+                }
                 false if !must_go && !may_expire => {
                     return Err(format!("compaction to {to} has lost the record {offset}"));
                 }
                 is_kept => known.is_removed = !is_kept,
             }
             self.tombstones_removed += u64::from(known.is_removed && !must_go);
-            known.compacted = known.compacted.or(Some(finish.at).filter(|at| *at != TIME_UNTRUSTED));
+            known.compacted =
+                known.compacted.or(Some(finish.at).filter(|at| *at != TIME_UNTRUSTED));
         }
         self.passes += 1;
         self.chunks.clear();
@@ -176,10 +196,14 @@ impl Compaction {
     }
 
     /// The offsets of the records, if they are the committed ones and in order.
-    fn check_unchanged<'a>(&self, batches: impl Iterator<Item = &'a Bytes>) -> Result<Vec<Offset>, String> {
+    fn check_unchanged<'a>(
+        &self,
+        batches: impl Iterator<Item = &'a Bytes>,
+    ) -> Result<Vec<Offset>, String> {
         let records = records_of(batches)?;
         let is_same = |found: &&OffsetRecord| {
-            self.records.get(found.offset.0 as usize).map(|known| known.hash) == Some(hash_of(found))
+            self.records.get(found.offset.0 as usize).map(|known| known.hash)
+                == Some(hash_of(found))
         };
         if let Some(found) = records.iter().find(|found| !is_same(found)) {
             return Err(format!("compaction has changed the record {}", found.offset));
@@ -195,7 +219,13 @@ impl Compaction {
     ///
     /// # Errors
     /// If a record is changed, or missing although it is the newest of its key.
-    pub fn read(&self, from: Offset, batches: &[Bytes], next: Offset, to: Offset) -> Result<(), String> {
+    pub fn read(
+        &self,
+        from: Offset,
+        batches: &[Bytes],
+        next: Offset,
+        to: Offset,
+    ) -> Result<(), String> {
         if self.is_blind {
             return Ok(());
         }
@@ -203,13 +233,17 @@ impl Compaction {
         if offsets.last().map(|last| last.plus(1)) != Some(next) {
             return Err(format!("a read from {from} has the records {offsets:?}, but says {next}"));
         }
-        let may_be_missing =
-            |known: &Known| known.is_tombstone || known.hidden_until.is_some() || known.is_replaced_below(to);
+        let may_be_missing = |known: &Known| {
+            known.is_tombstone || known.hidden_until.is_some() || known.is_replaced_below(to)
+        };
         let is_lost = |offset: &Offset| {
-            offsets.binary_search(offset).is_err() && !may_be_missing(&self.records[offset.0 as usize])
+            offsets.binary_search(offset).is_err()
+                && !may_be_missing(&self.records[offset.0 as usize])
         };
         match (from.max(self.log_start).0..next.0).map(Offset).find(is_lost) {
-            Some(offset) => Err(format!("compaction has lost the record {offset} for a read from {from}")),
+            Some(offset) => {
+                Err(format!("compaction has lost the record {offset} for a read from {from}"))
+            }
             None => Ok(()),
         }
     }

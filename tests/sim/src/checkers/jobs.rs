@@ -38,7 +38,14 @@ impl Jobs {
     ///
     /// # Errors
     /// If another holder's lock is valid too, the job was accepted before the request, or it is out of order.
-    pub fn locked(&mut self, job: Job, holder: u64, asked: u64, lock: u64, now: u64) -> Result<(), String> {
+    pub fn locked(
+        &mut self,
+        job: Job,
+        holder: u64,
+        asked: u64,
+        lock: u64,
+        now: u64,
+    ) -> Result<(), String> {
         let history = self.seen.entry(job).or_default();
         if history.accepted_at.is_some_and(|at| at < asked) {
             return Err(format!("the job {job:?} is locked for {holder} after its accept"));
@@ -54,12 +61,16 @@ impl Jobs {
 
     fn check_order(&self, job: Job, asked: u64, now: u64) -> Result<(), String> {
         let is_locked = |history: &History| history.locks.values().any(|until| *until > now);
-        for (other, history) in self.seen.range((job.0, 0)..(job.0 + 1, 0)).filter(|(other, _)| **other != job) {
+        for (other, history) in
+            self.seen.range((job.0, 0)..(job.0 + 1, 0)).filter(|(other, _)| **other != job)
+        {
             if *other > job && history.locked_at.is_some_and(|at| at < asked) {
                 return Err(format!("the job {job:?} is locked after the later job {other:?}"));
             }
             if is_locked(history) && is_locked(&self.seen[&job]) {
-                return Err(format!("the jobs {job:?} and {other:?} of an ordered queue are locked together"));
+                return Err(format!(
+                    "the jobs {job:?} and {other:?} of an ordered queue are locked together"
+                ));
             }
         }
         Ok(())
@@ -71,7 +82,9 @@ impl Jobs {
     /// If its time has not come.
     pub fn delivered(&self, job: Job, now: u64) -> Result<(), String> {
         match self.due.get(&job) {
-            Some(Some(due)) if now < *due => Err(format!("the job {job:?} is delivered {} ns early", due - now)),
+            Some(Some(due)) if now < *due => {
+                Err(format!("the job {job:?} is delivered {} ns early", due - now))
+            }
             _ => Ok(()),
         }
     }
@@ -99,8 +112,9 @@ impl Jobs {
     /// If one of them was neither accepted nor copied.
     pub fn finished(&mut self, partition: u32, start: u64) -> Result<(), String> {
         self.starts.insert(partition, start);
-        let is_lost =
-            |job: &Job| !self.seen.get(job).is_some_and(|history| history.has_sent_accept || history.is_copied);
+        let is_lost = |job: &Job| {
+            !self.seen.get(job).is_some_and(|history| history.has_sent_accept || history.is_copied)
+        };
         match (0..start).map(|offset| (partition, offset)).find(is_lost) {
             Some(job) => Err(format!("the job {job:?} is finished without an accept or a copy")),
             None => Ok(()),
@@ -109,8 +123,10 @@ impl Jobs {
 
     /// The jobs that are known to be finished, and that no worker has accepted.
     pub fn dead(&self) -> Vec<Job> {
-        let finished =
-            self.starts.iter().flat_map(|(partition, start)| self.seen.range((*partition, 0)..(*partition, *start)));
+        let finished = self
+            .starts
+            .iter()
+            .flat_map(|(partition, start)| self.seen.range((*partition, 0)..(*partition, *start)));
         finished.filter(|(_, history)| !history.has_sent_accept).map(|(job, _)| *job).collect()
     }
 }

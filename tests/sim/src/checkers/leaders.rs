@@ -15,12 +15,21 @@ impl Leaders {
     /// # Errors
     /// If another one did, or the same one before its node was started again: it may have forgotten
     /// what it said then.
-    pub fn leads(&mut self, log: LogId, term: Term, replica: ReplicaId, life: u64) -> Result<(), String> {
+    pub fn leads(
+        &mut self,
+        log: LogId,
+        term: Term,
+        replica: ReplicaId,
+        life: u64,
+    ) -> Result<(), String> {
         let first = *self.led.entry((log, term)).or_insert((replica, life));
         if first == (replica, life) {
             return Ok(());
         }
-        Err(format!("term {term} of log {log} has two leaders: {first:?} and {:?} (replica, life)", (replica, life)))
+        Err(format!(
+            "term {term} of log {log} has two leaders: {first:?} and {:?} (replica, life)",
+            (replica, life)
+        ))
     }
 
     /// Who led a term.
@@ -44,7 +53,9 @@ mod tests {
         let led = |leaders: &mut Leaders, term, replica, life| {
             leaders.leads(LogId(1), Term(term), ReplicaId(replica), life).is_ok()
         };
-        assert!(led(&mut leaders, 1, 7, 1) && led(&mut leaders, 1, 7, 1) && led(&mut leaders, 2, 8, 1));
+        assert!(
+            led(&mut leaders, 1, 7, 1) && led(&mut leaders, 1, 7, 1) && led(&mut leaders, 2, 8, 1)
+        );
         assert!(!led(&mut leaders, 1, 8, 1) && !led(&mut leaders, 2, 8, 2));
         assert_eq!(leaders.elections(), 2);
     }

@@ -44,7 +44,9 @@ impl Letters {
     pub fn written(&mut self, letter: u64, claimed_at: u64) -> Result<(), String> {
         let History { job, settled_at } = self.all[letter as usize];
         if settled_at.is_some_and(|at| at < claimed_at) {
-            return Err(format!("the letter {letter} of the job {job:?} is sent after it was settled"));
+            return Err(format!(
+                "the letter {letter} of the job {job:?} is sent after it was settled"
+            ));
         }
         self.handled.extend(job);
         Ok(())
@@ -67,7 +69,9 @@ impl Letters {
     pub fn listed(&self, waiting: &[u64], dead: &[Job]) -> Result<(), String> {
         let found = BTreeSet::from_iter(waiting.iter().filter_map(|letter| self.job(*letter)));
         match dead.iter().find(|job| !found.contains(job) && !self.handled.contains(job)) {
-            Some(job) => Err(format!("the dead job {job:?} was not sent back, and no letter of it waits")),
+            Some(job) => {
+                Err(format!("the dead job {job:?} was not sent back, and no letter of it waits"))
+            }
             None => Ok(()),
         }
     }

@@ -61,17 +61,21 @@ pub fn check(log: &[Logged], operations: &[Operation]) -> Result<(), String> {
     // The end of each operation, and the greatest place so far.
     let mut reached = vec![(0, 0)];
     for operation in by_end {
-        let least = reached[reached.partition_point(|(ended, _)| *ended < operation.began).max(1) - 1].1;
+        let least =
+            reached[reached.partition_point(|(ended, _)| *ended < operation.began).max(1) - 1].1;
         let place = match operation.told {
-            Told::Written(offset) => Some(2 * log.partition_point(|record| record.offset <= offset)),
-            // A key may be absent many times. The earliest leaves the most room for later operations.
-            Told::Saw(seen) => {
-                (least / 2..=log.len()).find(|count| revision(&log[..*count]) == seen).map(|count| 2 * count + 1)
+            Told::Written(offset) => {
+                Some(2 * log.partition_point(|record| record.offset <= offset))
             }
+            // A key may be absent many times. The earliest leaves the most room for later operations.
+            Told::Saw(seen) => (least / 2..=log.len())
+                .find(|count| revision(&log[..*count]) == seen)
+                .map(|count| 2 * count + 1),
             Told::Rejected | Told::Unknown => continue,
         };
-        let place =
-            place.filter(|place| *place >= least).ok_or_else(|| format!("{operation:?} is stale, or made up"))?;
+        let place = place
+            .filter(|place| *place >= least)
+            .ok_or_else(|| format!("{operation:?} is stale, or made up"))?;
         if begun[place / 2] > operation.ended {
             return Err(format!("{operation:?} follows a write that began after its end"));
         }
@@ -81,20 +85,34 @@ pub fn check(log: &[Logged], operations: &[Operation]) -> Result<(), String> {
 }
 
 /// The operation that wrote each record, if it is known. Checks that the two agree.
-fn writers<'a>(log: &[Logged], operations: &'a [Operation]) -> Result<Vec<Option<&'a Operation>>, String> {
+fn writers<'a>(
+    log: &[Logged],
+    operations: &'a [Operation],
+) -> Result<Vec<Option<&'a Operation>>, String> {
     let (mut writers, mut by_id) = (vec![None; log.len()], BTreeMap::new());
     for (at, record) in log.iter().enumerate() {
         if record.id.is_some_and(|id| by_id.insert(id, at).is_some()) {
             return Err(format!("{record:?} is in the log twice"));
         }
     }
-    for (operation, write) in operations.iter().filter_map(|operation| Some((operation, operation.write?))) {
-        let holds =
-            |revision| write.condition.is_none_or(|condition| condition.holds(Seen { revision, ..Seen::default() }));
-        let is_own = |at: &usize| log[*at].is_put == write.is_put && log[*at].id.is_none_or(|id| id == write.id);
+    for (operation, write) in
+        operations.iter().filter_map(|operation| Some((operation, operation.write?)))
+    {
+        let holds = |revision| {
+            write
+                .condition
+                .is_none_or(|condition| condition.holds(Seen { revision, ..Seen::default() }))
+        };
+        let is_own = |at: &usize| {
+            log[*at].is_put == write.is_put && log[*at].id.is_none_or(|id| id == write.id)
+        };
         let at = match (operation.told, by_id.get(&write.id).copied()) {
-            (Told::Written(offset), _) => log.binary_search_by_key(&offset, |record| record.offset).ok().filter(is_own),
-            (Told::Saw(seen), _) if holds(seen) => return Err(format!("{operation:?} is no conflict")),
+            (Told::Written(offset), _) => {
+                log.binary_search_by_key(&offset, |record| record.offset).ok().filter(is_own)
+            }
+            (Told::Saw(seen), _) if holds(seen) => {
+                return Err(format!("{operation:?} is no conflict"));
+            }
             (_, None) => continue,
             (Told::Unknown, at) => at,
             (_, Some(_)) => return Err(format!("{operation:?} was refused, and is in the log")),
@@ -103,7 +121,10 @@ fn writers<'a>(log: &[Logged], operations: &'a [Operation]) -> Result<Vec<Option
             .filter(|at| writers[*at].replace(operation).is_none())
             .ok_or_else(|| format!("{operation:?} is lost"))?;
         if !holds(revision(&log[..at])) {
-            return Err(format!("{operation:?} was applied though the revision was {:?}", revision(&log[..at])));
+            return Err(format!(
+                "{operation:?} was applied though the revision was {:?}",
+                revision(&log[..at])
+            ));
         }
     }
     Ok(writers)
@@ -115,10 +136,19 @@ mod tests {
 
     /// A put, a delete and a put. Each id is its offset.
     fn log() -> Vec<Logged> {
-        Vec::from_iter([1, 2, 3].map(|at| Logged { offset: Offset(at), is_put: at != 2, id: Some(at) }))
+        Vec::from_iter([1, 2, 3].map(|at| Logged {
+            offset: Offset(at),
+            is_put: at != 2,
+            id: Some(at),
+        }))
     }
 
-    fn write(id: u64, condition: Option<Condition>, (began, ended): (u64, u64), told: Told) -> Operation {
+    fn write(
+        id: u64,
+        condition: Option<Condition>,
+        (began, ended): (u64, u64),
+        told: Told,
+    ) -> Operation {
         Operation { write: Some(Write { id, is_put: id != 2, condition }), began, ended, told }
     }
 
@@ -159,10 +189,16 @@ mod tests {
             (vec![write(7, None, span, Told::Written(Offset(1)))], "lost"),
             (vec![write(3, exists, span, Told::Unknown)], "was applied though"),
             (vec![write(1, None, span, Told::Rejected)], "is in the log"),
-            (vec![write(1, Some(Condition::Absent), span, Told::Saw(Some(Offset(1))))], "is in the log"),
+            (
+                vec![write(1, Some(Condition::Absent), span, Told::Saw(Some(Offset(1))))],
+                "is in the log",
+            ),
             (vec![write(7, exists, span, Told::Saw(Some(Offset(1))))], "no conflict"),
         ] {
-            assert!(check(&log(), &history).is_err_and(|found| found.contains(why)), "{why}: {history:?}");
+            assert!(
+                check(&log(), &history).is_err_and(|found| found.contains(why)),
+                "{why}: {history:?}"
+            );
         }
         let twice = [log(), vec![Logged { offset: Offset(4), ..log()[0] }]].concat();
         assert!(check(&twice, &[]).is_err_and(|found| found.contains("twice")));

@@ -55,7 +55,10 @@ impl CommittedLog {
 
     /// The term of a frame that was seen.
     pub fn term_at(&self, index: LogIndex) -> Option<Term> {
-        self.frames.get(self.position(index)).filter(|_| !self.unseen.contains(&index)).map(|frame| frame.term)
+        self.frames
+            .get(self.position(index))
+            .filter(|_| !self.unseen.contains(&index))
+            .map(|frame| frame.term)
     }
 
     /// Whether a frame of this term was seen.
@@ -96,11 +99,15 @@ impl CommittedLog {
             return Ok(Seen::New);
         }
         if let Some(known) = self.frames.get(self.position(index)) {
-            let text = || format!("frame {index} was committed as {known:?}, and here it is {now:?}");
+            let text =
+                || format!("frame {index} was committed as {known:?}, and here it is {now:?}");
             return if *known == now { Ok(Seen::Known) } else { Err(text()) };
         }
         if index != self.last().next() {
-            return Err(format!("frame {index} is committed, but only {} before it were seen", self.frames.len()));
+            return Err(format!(
+                "frame {index} is committed, but only {} before it were seen",
+                self.frames.len()
+            ));
         }
         if frame.base_offset != self.end() {
             return Err(format!(
@@ -110,7 +117,10 @@ impl CommittedLog {
             ));
         }
         if self.frames.last().is_some_and(|last| last.term > now.term) {
-            return Err(format!("frame {index} is of term {}, older than the one before", now.term));
+            return Err(format!(
+                "frame {index} is of term {}, older than the one before",
+                now.term
+            ));
         }
         self.frames.push(now);
         Ok(Seen::New)
@@ -161,17 +171,26 @@ impl CommittedLog {
     /// If they aren't the committed ones, in order, without a gap.
     pub fn read(&self, from: Offset, batches: &[Bytes], next: Offset) -> Result<(), String> {
         let first = self.frames.partition_point(|frame| frame.next_offset <= from);
-        let mut expected = self.frames[first..].iter().filter(|frame| frame.kind == FrameKind::Records);
+        let mut expected =
+            self.frames[first..].iter().filter(|frame| frame.kind == FrameKind::Records);
         let mut at = from;
         for batch in batches {
             let Some(frame) = expected.next() else {
-                return Err(format!("a read from offset {from} gave a batch at {at}, beyond what is committed"));
+                return Err(format!(
+                    "a read from offset {from} gave a batch at {at}, beyond what is committed"
+                ));
             };
             if frame.hash != fingerprint(batch) {
-                return Err(format!("a read from offset {from} gave a batch at {at} that isn't the committed one"));
+                return Err(format!(
+                    "a read from offset {from} gave a batch at {at} that isn't the committed one"
+                ));
             }
             at = frame.next_offset;
         }
-        if at == next { Ok(()) } else { Err(format!("a read from {from} ended at {at}, but says {next}")) }
+        if at == next {
+            Ok(())
+        } else {
+            Err(format!("a read from {from} ended at {at}, but says {next}"))
+        }
     }
 }

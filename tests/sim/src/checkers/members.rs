@@ -19,7 +19,9 @@ impl Members {
     pub fn seen(&mut self, index: LogIndex, membership: &Membership) -> Result<(), String> {
         match self.seen.get(&index) {
             Some(known) if known == membership => Ok(()),
-            Some(known) => Err(format!("the members as of {index} are {membership:?}, and were {known:?}")),
+            Some(known) => {
+                Err(format!("the members as of {index} are {membership:?}, and were {known:?}"))
+            }
             None => {
                 self.seen.insert(index, membership.clone());
                 Ok(())
@@ -56,7 +58,9 @@ mod tests {
         members.has_left(replica(1)).expect_err("nothing is known");
         members.seen(LogIndex(0), &Membership::of_voters([replica(1), replica(2)])).expect("first");
         members.seen(LogIndex(5), &Membership::of_voters([replica(2)])).expect("changed");
-        members.seen(LogIndex(0), &Membership::of_voters([replica(1), replica(2)])).expect("a late one");
+        members
+            .seen(LogIndex(0), &Membership::of_voters([replica(1), replica(2)]))
+            .expect("a late one");
         members.seen(LogIndex(5), &Membership::of_voters([replica(1)])).expect_err("another one");
         members.has_left(replica(1)).expect("it is no voter as of 5");
         members.has_left(replica(2)).expect_err("it stays");

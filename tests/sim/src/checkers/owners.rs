@@ -45,7 +45,8 @@ impl Owners {
 
     /// Whether a commit under this grant must be refused from now on.
     pub fn is_fenced(&self, grant: &Grant) -> bool {
-        self.has_successor(grant) && self.ended.get(&grant.member).is_some_and(|ended| grant.epoch < *ended)
+        self.has_successor(grant)
+            && self.ended.get(&grant.member).is_some_and(|ended| grant.epoch < *ended)
     }
 
     pub fn partitions_read_since(&self, time: u64) -> usize {

@@ -40,7 +40,10 @@ impl Promises {
             let now = (message.term, candidate);
             let before = self.votes.insert(message.from, now);
             if before.is_some_and(|(term, whom)| term == now.0 && whom != candidate) {
-                return Err(format!("replica {} voted for {before:?} and for {now:?}", message.from));
+                return Err(format!(
+                    "replica {} voted for {before:?} and for {now:?}",
+                    message.from
+                ));
             }
         }
         Ok(())
@@ -54,12 +57,14 @@ impl Promises {
         let ReplicaState { replica, term: found, vote, .. } = restored.state;
         let term = self.terms.get(&replica).copied().unwrap_or_default();
         if found < term {
-            return Err(format!("replica {replica} answered in term {term}, but came back with term {found}"));
+            return Err(format!(
+                "replica {replica} answered in term {term}, but came back with term {found}"
+            ));
         }
         match self.votes.get(&replica) {
-            Some((term, candidate)) if *term == found && vote != Some(*candidate) => {
-                Err(format!("replica {replica} voted for {candidate} in term {term}, but came back with vote {vote:?}"))
-            }
+            Some((term, candidate)) if *term == found && vote != Some(*candidate) => Err(format!(
+                "replica {replica} voted for {candidate} in term {term}, but came back with vote {vote:?}"
+            )),
             _ => Ok(()),
         }
     }
@@ -70,7 +75,9 @@ impl Promises {
     /// If it had made a promise.
     pub fn created(&self, replica: ReplicaId) -> Result<(), String> {
         match self.terms.get(&replica) {
-            Some(term) => Err(format!("replica {replica} answered in term {term}, but its disk knows nothing of it")),
+            Some(term) => Err(format!(
+                "replica {replica} answered in term {term}, but its disk knows nothing of it"
+            )),
             None => Ok(()),
         }
     }

@@ -23,8 +23,13 @@ impl Size {
     /// If the log was full before it.
     pub fn committed(&mut self, frame: &Frame, bound: u64) -> Result<(), String> {
         let at = frame.base_offset;
-        let held: u64 = self.batches.range(self.trimmed_to.min(at)..at).map(|(_, bytes)| bytes).sum();
+        let held: u64 =
+            self.batches.range(self.trimmed_to.min(at)..at).map(|(_, bytes)| bytes).sum();
         self.batches.insert(at, frame.payload.len() as u64);
-        if held < bound { Ok(()) } else { Err(format!("a log with {held} of {bound} bytes took a batch at {at}")) }
+        if held < bound {
+            Ok(())
+        } else {
+            Err(format!("a log with {held} of {bound} bytes took a batch at {at}"))
+        }
     }
 }

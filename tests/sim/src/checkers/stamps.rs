@@ -28,16 +28,22 @@ impl Stamps {
     /// # Errors
     /// What is wrong with its time.
     pub fn committed(&mut self, frame: &Frame) -> Result<bool, String> {
-        let header = BatchHeader::decode(&frame.payload).map_err(|error| format!("frame {}: {error}", frame.index))?;
+        let header = BatchHeader::decode(&frame.payload)
+            .map_err(|error| format!("frame {}: {error}", frame.index))?;
         if header.attributes.timestamp_type != TimestampType::Append {
             return match self.given.is_empty() {
                 true => Ok(false),
-                false => Err(format!("frame {} has no append time, and its log wants one", frame.index)),
+                false => {
+                    Err(format!("frame {} has no append time, and its log wants one", frame.index))
+                }
             };
         }
         let time = header.max_timestamp;
         if !self.given.contains(&time) {
-            return Err(format!("frame {} has the append time {time:?}, which no clock showed", frame.index));
+            return Err(format!(
+                "frame {} has the append time {time:?}, which no clock showed",
+                frame.index
+            ));
         }
         let before = self.last.replace(time);
         Ok(before.is_some_and(|before| time < before))

@@ -27,7 +27,12 @@ impl Tiering {
     ///
     /// # Errors
     /// If its floor is above its tiered end.
-    pub fn applied(&mut self, tier: &TierState, progress: &ReplicaProgress, now: TimestampMs) -> Result<(), String> {
+    pub fn applied(
+        &mut self,
+        tier: &TierState,
+        progress: &ReplicaProgress,
+        now: TimestampMs,
+    ) -> Result<(), String> {
         if tier.floor.index > tier.end.index {
             return Err(format!("the floor has passed the tiered end: {tier:?}"));
         }
@@ -46,11 +51,16 @@ impl Tiering {
     pub fn begins(&self, local_start: LogPoint, log_start: Offset) -> Result<(), String> {
         let (log_start, allowed) = (log_start.max(self.log_start), self.allowed_start);
         if log_start > allowed {
-            return Err(format!("the log start is {log_start}, and trims and limits allow only {allowed}"));
+            return Err(format!(
+                "the log start is {log_start}, and trims and limits allow only {allowed}"
+            ));
         }
         match local_start.index <= self.floor.index || local_start.next_offset <= log_start {
             true => Ok(()),
-            false => Err(format!("frames up to {local_start:?} are dropped above the floor, {:?}", self.floor)),
+            false => Err(format!(
+                "frames up to {local_start:?} are dropped above the floor, {:?}",
+                self.floor
+            )),
         }
     }
 
@@ -61,7 +71,8 @@ impl Tiering {
     pub fn stored(&self, intact: impl IntoIterator<Item = Object>) -> Result<(), String> {
         let (chain, mut at) = (Chain::back_from(self.end, self.log_start, intact), self.log_start);
         while at < self.floor.next_offset {
-            let missing = || format!("no intact object has offset {at} below the floor, {:?}", self.floor);
+            let missing =
+                || format!("no intact object has offset {at} below the floor, {:?}", self.floor);
             at = chain.find(at).ok_or_else(missing)?.offsets().end;
         }
         Ok(())
@@ -88,12 +99,20 @@ impl Tiering {
     ) -> Result<(), String> {
         let age_ms = self.reached.range(to..).next().map_or(0, |(_, at)| now.0.abs_diff(at.0));
         // An upper bound: what is both local and tiered, or was uploaded twice, counts twice.
-        let local = segments.iter().filter(|segment| segment.end >= to).map(|segment| segment.bytes);
-        let tiered = self.uploads.iter().filter(|object| object.offsets().end > to).map(|object| object.bytes);
+        let local =
+            segments.iter().filter(|segment| segment.end >= to).map(|segment| segment.bytes);
+        let tiered = self
+            .uploads
+            .iter()
+            .filter(|object| object.offsets().end > to)
+            .map(|object| object.bytes);
         let bytes: u64 = local.chain(tiered).sum();
-        let is_allowed = limits.ms.is_some_and(|ms| age_ms >= ms) || limits.bytes.is_some_and(|least| bytes >= least);
+        let is_allowed = limits.ms.is_some_and(|ms| age_ms >= ms)
+            || limits.bytes.is_some_and(|least| bytes >= least);
         if !is_allowed && to > self.allowed_start {
-            return Err(format!("retention expires offset {to} after {age_ms} ms and keeps {bytes} bytes: {limits:?}"));
+            return Err(format!(
+                "retention expires offset {to} after {age_ms} ms and keeps {bytes} bytes: {limits:?}"
+            ));
         }
         self.trimmed(to);
         Ok(())

@@ -71,7 +71,13 @@ impl Transactions {
     /// A producer begins the next transfer, with batches of these fingerprints.
     pub fn begun(&mut self, id: usize, input: i64, batches: BTreeMap<u64, LogId>) {
         self.by_batch.extend(batches.keys().map(|key| (*key, self.transfers.len())));
-        self.transfers.push(Transfer { id, input, missing: batches, may_commit: false, result: None });
+        self.transfers.push(Transfer {
+            id,
+            input,
+            missing: batches,
+            may_commit: false,
+            result: None,
+        });
     }
 
     /// Its producer asks to commit a transfer.
@@ -95,13 +101,15 @@ impl Transactions {
         let Transfer { id, input, .. } = *transfer;
         match transfer.result.replace(commits) {
             Some(known) if known == commits => Ok(()),
-            Some(_) => Err(format!("transaction {number} of id {id} is torn: it has both committed and aborted")),
-            None if commits && !transfer.may_commit => {
-                Err(format!("transaction {number} of id {id} is torn: it has committed before its producer asked"))
-            }
-            None if commits && !self.ids.entry(id).or_default().moved.insert(input) => {
-                Err(format!("transaction {number} of id {id} has moved input {input} a second time"))
-            }
+            Some(_) => Err(format!(
+                "transaction {number} of id {id} is torn: it has both committed and aborted"
+            )),
+            None if commits && !transfer.may_commit => Err(format!(
+                "transaction {number} of id {id} is torn: it has committed before its producer asked"
+            )),
+            None if commits && !self.ids.entry(id).or_default().moved.insert(input) => Err(
+                format!("transaction {number} of id {id} has moved input {input} a second time"),
+            ),
             None => Ok(()),
         }
     }
@@ -113,7 +121,10 @@ impl Transactions {
     pub fn marker_sent(&mut self, id: &str, marker: &Marker) -> Result<(), String> {
         match *self.decisions.entry((id.to_owned(), marker.number)).or_insert(marker.commits) {
             commits if commits == marker.commits => Ok(()),
-            _ => Err(format!("the markers of transaction {} of {id} contradict each other", marker.number)),
+            _ => Err(format!(
+                "the markers of transaction {} of {id} contradict each other",
+                marker.number
+            )),
         }
     }
 
@@ -128,9 +139,12 @@ impl Transactions {
     /// If it is below `least`.
     pub fn fetched(&mut self, id: usize, least: i64, offset: i64) -> Result<(), String> {
         let progress = self.ids.entry(id).or_default();
-        (progress.known, progress.fetched) = (progress.known.max(offset), progress.fetched.max(offset));
+        (progress.known, progress.fetched) =
+            (progress.known.max(offset), progress.fetched.max(offset));
         match offset < least {
-            true => Err(format!("a transaction of id {id} has committed offset {least}, and a fetch returns {offset}")),
+            true => Err(format!(
+                "a transaction of id {id} has committed offset {least}, and a fetch returns {offset}"
+            )),
             false => Ok(()),
         }
     }
@@ -146,10 +160,12 @@ impl Transactions {
             _ if known.is_blind => Ok(()),
             FrameKind::Records => self.batch_committed(log, frame),
             FrameKind::LogStart => {
-                let start =
-                    <u64 as prost::Message>::decode(frame.payload.clone()).map_err(|error| error.to_string())?;
+                let start = <u64 as prost::Message>::decode(frame.payload.clone())
+                    .map_err(|error| error.to_string())?;
                 match known.open.values().flatten().find(|offset| offset.0 < start) {
-                    Some(offset) => Err(format!("the log starts at {start}, behind the open transaction at {offset}")),
+                    Some(offset) => Err(format!(
+                        "the log starts at {start}, behind the open transaction at {offset}"
+                    )),
                     None => Ok(()),
                 }
             }
@@ -162,7 +178,11 @@ impl Transactions {
         let (known, producer) = (self.logs.entry(log).or_default(), ProducerId(header.producer_id));
         if !header.is_control() {
             if header.is_transactional() {
-                let stored = Stored { key: key_of(&frame.payload), next: frame.next_offset(), commits: None };
+                let stored = Stored {
+                    key: key_of(&frame.payload),
+                    next: frame.next_offset(),
+                    commits: None,
+                };
                 known.batches.insert(frame.base_offset, stored);
                 known.open.entry(producer).or_default().push(frame.base_offset);
             }
@@ -195,7 +215,10 @@ impl Transactions {
             let header = BatchHeader::decode(batch).map_err(|error| error.to_string())?;
             let (at, is_hidden) = (header.base_offset, shown.next_if_eq(&batch).is_none());
             if kafka.hides(&header, batch) != is_hidden {
-                return Err(format!("Kafka's clients and dlog's differ on the transaction at {at}: {:?}", read.aborts));
+                return Err(format!(
+                    "Kafka's clients and dlog's differ on the transaction at {at}: {:?}",
+                    read.aborts
+                ));
             }
             let known = self.logs.entry(log).or_default();
             if known.is_blind || header.is_control() {
@@ -203,15 +226,24 @@ impl Transactions {
             }
             let stored = known.batches.range(..=at).next_back().map(|(_, stored)| *stored);
             match stored.filter(|stored| at < stored.next) {
-                None if is_hidden => return Err(format!("the batch at {at} is hidden, and in no transaction")),
+                None if is_hidden => {
+                    return Err(format!("the batch at {at} is hidden, and in no transaction"));
+                }
                 None => {}
                 Some(Stored { commits: None, .. }) if as_of <= known.last => {
-                    return Err(format!("the batch at {at} was read while its transaction is open"));
+                    return Err(format!(
+                        "the batch at {at} was read while its transaction is open"
+                    ));
                 }
                 // The replica has applied a marker that isn't in any segment yet.
-                Some(Stored { commits: None, key, .. }) => self.decide(self.by_batch[&key], !is_hidden)?,
+                Some(Stored { commits: None, key, .. }) => {
+                    self.decide(self.by_batch[&key], !is_hidden)?
+                }
                 Some(Stored { commits: Some(commits), .. }) if commits == is_hidden => {
-                    return Err(format!("the batch at {at}: its transaction commits: {commits}, {:?}", read.aborts));
+                    return Err(format!(
+                        "the batch at {at}: its transaction commits: {commits}, {:?}",
+                        read.aborts
+                    ));
                 }
                 Some(_) => aborted += u64::from(is_hidden),
             }
@@ -226,16 +258,23 @@ impl Transactions {
     /// Names what is missing.
     pub fn finish(&self) -> Result<(), String> {
         let is_seen = |log: &LogId| self.logs.get(log).is_none_or(|log| !log.is_blind);
-        for (number, transfer) in self.transfers.iter().enumerate().filter(|(_, it)| it.result == Some(true)) {
+        for (number, transfer) in
+            self.transfers.iter().enumerate().filter(|(_, it)| it.result == Some(true))
+        {
             if let Some(log) = transfer.missing.values().find(|log| is_seen(log)) {
-                return Err(format!("transaction {number} of id {} is torn: log {log} lacks a batch", transfer.id));
+                return Err(format!(
+                    "transaction {number} of id {} is torn: log {log} lacks a batch",
+                    transfer.id
+                ));
             }
         }
         let is_all_seen = self.logs.keys().all(is_seen);
         for (id, Progress { moved, fetched, .. }) in &self.ids {
             let is_ahead = moved.last().is_some_and(|last| last >= fetched);
             if is_ahead || (is_all_seen && moved.len() as i64 != *fetched) {
-                return Err(format!("the transactions of id {id} have moved {moved:?}, and its offset is {fetched}"));
+                return Err(format!(
+                    "the transactions of id {id} have moved {moved:?}, and its offset is {fetched}"
+                ));
             }
         }
         Ok(())

@@ -43,7 +43,8 @@ pub fn make(
         let timestamp = TimestampMs(1_000_000 + number as i64);
         let mut record = Record::new(timestamp, value).with_key(key.clone());
         if let Some(keys) = keys {
-            record.key = (random.u8(0..100) > 0).then(|| Bytes::from(format!("key {}", random.u32(0..keys))));
+            record.key = (random.u8(0..100) > 0)
+                .then(|| Bytes::from(format!("key {}", random.u32(0..keys))));
             record.value.take_if(|_| random.u8(0..5) == 0);
             record = record.with_header("id", Some(key));
         }

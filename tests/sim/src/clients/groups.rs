@@ -46,8 +46,20 @@ impl GroupClient {
     /// A client of the group with this number.
     pub fn new(number: u32, commits: bool) -> GroupClient {
         let group = format!("group-{number}");
-        let log = LogId(LogId::FIRST_STATE.0 + u64::from(dlog_groups::coordinator_of(&group) % limits::COORDINATORS));
-        GroupClient { group, log, commits, node: 0, question: None, attempts: 0, fetches: BTreeMap::new(), last: -1 }
+        let log = LogId(
+            LogId::FIRST_STATE.0
+                + u64::from(dlog_groups::coordinator_of(&group) % limits::COORDINATORS),
+        );
+        GroupClient {
+            group,
+            log,
+            commits,
+            node: 0,
+            question: None,
+            attempts: 0,
+            fetches: BTreeMap::new(),
+            last: -1,
+        }
     }
 
     /// The next offset to commit.
@@ -64,7 +76,10 @@ impl GroupClient {
         }
         let mut offset = |index| {
             let metadata = "m".repeat(random.usize(0..=METADATA_BYTES_MAX));
-            (partition(index), CommittedOffset { offset: at, epoch: -1, metadata, ..Default::default() })
+            (
+                partition(index),
+                CommittedOffset { offset: at, epoch: -1, metadata, ..Default::default() },
+            )
         };
         let positions = (0..PARTITIONS).map(&mut offset).collect();
         Request::Commit(Commit { from: outside(&group), positions })
@@ -77,6 +92,11 @@ fn partition(index: u32) -> Partition {
 
 /// The oldest of a group's committed offsets; -1 if one is missing.
 pub fn oldest(offsets: &[(Partition, CommittedOffset)]) -> At {
-    let of = |index| offsets.iter().find(|(known, _)| *known == partition(index)).map_or(-1, |found| found.1.offset);
+    let of = |index| {
+        offsets
+            .iter()
+            .find(|(known, _)| *known == partition(index))
+            .map_or(-1, |found| found.1.offset)
+    };
     (0..PARTITIONS).map(of).min().unwrap_or(-1)
 }

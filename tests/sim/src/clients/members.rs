@@ -34,7 +34,12 @@ impl GroupMember {
     /// A classic member has no id yet.
     pub fn new(group: &str, shared_id: Option<String>) -> GroupMember {
         let shared = shared_id.is_some().then(Member::default);
-        GroupMember { group: group.to_owned(), id: shared_id.unwrap_or_default(), shared, ..GroupMember::default() }
+        GroupMember {
+            group: group.to_owned(),
+            id: shared_id.unwrap_or_default(),
+            shared,
+            ..GroupMember::default()
+        }
     }
 
     /// Does what a consumer does before each record. `now` is in nanoseconds.
@@ -43,9 +48,16 @@ impl GroupMember {
         while let Some(change) = member.next_change(time(now)) {
             match change {
                 Change::Granted(number, all) => {
-                    let started = all.iter().filter(|it| member.start(number, it, None)).map(|it| it.partition);
-                    let grant =
-                        |partition| Grant { number: now, partition, member: self.id.clone(), epoch: self.epoch };
+                    let started = all
+                        .iter()
+                        .filter(|it| member.start(number, it, None))
+                        .map(|it| it.partition);
+                    let grant = |partition| Grant {
+                        number: now,
+                        partition,
+                        member: self.id.clone(),
+                        epoch: self.epoch,
+                    };
                     self.grants.extend(started.map(grant));
                 }
                 Change::Revoked(all) => self.revoked.extend(all.iter().map(|it| it.partition)),
@@ -53,7 +65,9 @@ impl GroupMember {
             }
         }
         if releases {
-            self.revoked.drain(..).for_each(|partition| self.grants.retain(|grant| grant.partition != partition));
+            self.revoked
+                .drain(..)
+                .for_each(|partition| self.grants.retain(|grant| grant.partition != partition));
             member.release();
         }
         if let Some((sent, offsets)) = member.commit(time(now)) {
@@ -65,7 +79,8 @@ impl GroupMember {
         let (group, member) = (self.group.clone(), self.id.clone());
         let Some(shared) = &mut self.shared else {
             let (instance, client, host, names_id_first) = Default::default();
-            let (kind, protocols, fresh_id) = (CONSUMER.into(), vec![("p".into(), Bytes::new())], now.to_string());
+            let (kind, protocols, fresh_id) =
+                (CONSUMER.into(), vec![("p".into(), Bytes::new())], now.to_string());
             let (session, rebalance) = (SESSION, SESSION);
             let join = Join {
                 group,
@@ -84,7 +99,11 @@ impl GroupMember {
         };
         let mut call = HeartbeatRequest::default();
         self.sent = shared.heartbeat(time(now), &mut call);
-        let owned = call.owned.into_iter().flat_map(|of| of.partitions).map(|index| (TOPIC, PartitionIndex(index)));
+        let owned = call
+            .owned
+            .into_iter()
+            .flat_map(|of| of.partitions)
+            .map(|index| (TOPIC, PartitionIndex(index)));
         Request::Beat(Box::new(Beat {
             group,
             member,
@@ -92,7 +111,10 @@ impl GroupMember {
             sequence: Some(call.sequence),
             session: SESSION,
             rebalance: Some(60 * SESSION),
-            subscription: Some(Subscription { topics: [(TOPIC, PARTITIONS)].into(), ..Subscription::default() }),
+            subscription: Some(Subscription {
+                topics: [(TOPIC, PARTITIONS)].into(),
+                ..Subscription::default()
+            }),
             owned: Some(owned.collect()),
             ..Beat::default()
         }))
@@ -106,9 +128,13 @@ impl GroupMember {
         match (self.shared.as_mut().zip(self.sent), answer) {
             (Some((member, sent)), Ok(Answer::Shared(given))) => {
                 let partitions = given.partitions.iter().map(|(_, index)| index.0).collect();
-                let assigned = vec![TopicPartitions { topic: String::new(), topic_id: TOPIC.0, partitions }];
+                let assigned =
+                    vec![TopicPartitions { topic: String::new(), topic_id: TOPIC.0, partitions }];
                 let (epoch, session_ms) = (given.epoch, SESSION.as_millis() as u32);
-                member.answered(sent, &HeartbeatResponse { epoch, assigned, session_ms, ..Default::default() });
+                member.answered(
+                    sent,
+                    &HeartbeatResponse { epoch, assigned, session_ms, ..Default::default() },
+                );
                 self.epoch = epoch;
                 owners.epochs_end(&self.id, epoch);
             }
@@ -116,7 +142,12 @@ impl GroupMember {
             (None, Ok(Answer::Joined(joined))) => self.joined(joined),
             (None, Ok(Answer::Assigned { assignment, .. })) => {
                 let (number, epoch) = (self.epoch as u64, self.epoch);
-                let grant = |index: u8| Grant { number, partition: index.into(), member: self.id.clone(), epoch };
+                let grant = |index: u8| Grant {
+                    number,
+                    partition: index.into(),
+                    member: self.id.clone(),
+                    epoch,
+                };
                 self.grants = assignment.into_iter().map(grant).collect();
                 self.next = Some(Request::Heartbeat(self.membership()));
                 owners.epochs_end(&self.id, epoch);
@@ -130,12 +161,22 @@ impl GroupMember {
     fn joined(&mut self, Joined { member, generation, members, .. }: Joined) {
         (self.id, self.epoch) = (member, generation);
         let share = |first| (first..PARTITIONS as u8).step_by(members.len()).collect();
-        let assignments = (0..).zip(&members).map(|(first, one)| (one.member.clone(), share(first))).collect();
-        self.next = Some(Request::Sync(Sync { from: self.membership(), protocol: (None, None), assignments }));
+        let assignments =
+            (0..).zip(&members).map(|(first, one)| (one.member.clone(), share(first))).collect();
+        self.next = Some(Request::Sync(Sync {
+            from: self.membership(),
+            protocol: (None, None),
+            assignments,
+        }));
     }
 
     fn membership(&self) -> Membership {
-        Membership { group: self.group.clone(), generation: self.epoch, member: self.id.clone(), instance: None }
+        Membership {
+            group: self.group.clone(),
+            generation: self.epoch,
+            member: self.id.clone(),
+            instance: None,
+        }
     }
 }
 

@@ -90,7 +90,11 @@ impl Operators {
 
     /// The attempt failed; the next one goes to `node`. False if it isn't the one under way.
     pub fn failed(&mut self, number: u64, attempt: u64, node: usize) -> bool {
-        match self.pending.get_mut(&number).filter(|pending| pending.under_way && pending.attempt == attempt) {
+        match self
+            .pending
+            .get_mut(&number)
+            .filter(|pending| pending.under_way && pending.attempt == attempt)
+        {
             Some(pending) => {
                 (pending.under_way, pending.node) = (false, node);
                 true
@@ -125,7 +129,8 @@ mod tests {
         let mut operators = Operators::default();
         let body = CommandBody::AllocateProducerIds(AllocateProducerIds { count: 1 });
         let number = operators.make(body, Purpose::Other, 0, 0);
-        let (first, bytes) = operators.attempt(number).map(|(at, one)| (at, one.bytes.clone())).expect("first");
+        let (first, bytes) =
+            operators.attempt(number).map(|(at, one)| (at, one.bytes.clone())).expect("first");
         assert!(operators.attempt(number).is_none(), "under way");
         assert!(operators.failed(number, first, 2) && !operators.failed(number, first, 1));
         let (second, again) = operators.attempt(number).expect("second");

@@ -98,7 +98,12 @@ impl Producer {
     }
 
     /// The next request, unless too much is out.
-    pub fn make(&mut self, random: &mut fastrand::Rng, value_bytes_max: usize, since: u64) -> Option<&Request> {
+    pub fn make(
+        &mut self,
+        random: &mut fastrand::Rng,
+        value_bytes_max: usize,
+        since: u64,
+    ) -> Option<&Request> {
         if self.out.len() >= PRODUCER_WINDOW_BATCHES {
             return None;
         }
@@ -117,7 +122,15 @@ impl Producer {
             1 | 2 if !self.is_idempotent() => Acks::Leader,
             _ => Acks::Quorum,
         };
-        self.out.push_back(Request { number, batch, after, acks, since, attempt: None, acked: false });
+        self.out.push_back(Request {
+            number,
+            batch,
+            after,
+            acks,
+            since,
+            attempt: None,
+            acked: false,
+        });
         self.out.back()
     }
 

@@ -133,7 +133,12 @@ impl QueueProducer {
         let timestamp = TimestampMs(1_000_000 + number as i64);
         let record = Record { timestamp, key: Some(key), value: Some(value), headers: Vec::new() };
         let now_is = MonotonicTime(now);
-        let given = QueuedRecord { record, cost: COST, deadline: now_is.plus(self.timeout), waiter: number };
+        let given = QueuedRecord {
+            record,
+            cost: COST,
+            deadline: now_is.plus(self.timeout),
+            waiter: number,
+        };
         self.queue.push(now_is, given);
         self.since.insert(number, now);
         self.given += 1;

@@ -27,7 +27,13 @@ impl Reader {
     /// # Errors
     /// If it isn't taken whole, or not every record from where it began comes out once and in
     /// order.
-    pub fn take(&mut self, log: LogId, from: Offset, batches: &[Bytes], has_gaps: bool) -> Result<Offset, String> {
+    pub fn take(
+        &mut self,
+        log: LogId,
+        from: Offset,
+        batches: &[Bytes],
+        has_gaps: bool,
+    ) -> Result<Offset, String> {
         let mut position = Position { next: from, ..Position::default() };
         let mut records = Vec::new();
         position.take(batches, &mut records).map_err(|error| format!("{error:?}"))?;
@@ -36,7 +42,11 @@ impl Reader {
         let rises = records.is_sorted_by(|one, next| one.offset < next.offset)
             && records.iter().all(|found| found.offset >= from);
         if !(is_whole || has_gaps && rises) {
-            return Err(format!("{} records came out from {from} to {}", records.len(), position.next));
+            return Err(format!(
+                "{} records came out from {from} to {}",
+                records.len(),
+                position.next
+            ));
         }
         if from == self.position(log) {
             self.positions.insert(log, position);
@@ -45,8 +55,15 @@ impl Reader {
     }
 
     /// The replica whose turn it is.
-    pub fn choose(&mut self, log: LogId, now: u64, nodes: &[NodeId], leader: Option<NodeId>) -> Option<NodeId> {
-        let choices: Vec<Choice> = nodes.iter().map(|node| Choice { node: *node, in_rack: false }).collect();
+    pub fn choose(
+        &mut self,
+        log: LogId,
+        now: u64,
+        nodes: &[NodeId],
+        leader: Option<NodeId>,
+    ) -> Option<NodeId> {
+        let choices: Vec<Choice> =
+            nodes.iter().map(|node| Choice { node: *node, in_rack: false }).collect();
         self.turns.entry(log).or_default().choose(MonotonicTime(now), &choices, leader)
     }
 

@@ -4,7 +4,10 @@
 use super::batches::{Made, key_of};
 use bytes::Bytes;
 use dlog_core::transaction::{InTransaction, ProducerEpoch};
-use dlog_core::{BatchBuilder, Codec, LogId, MonotonicTime, PartitionIndex, ProducerId, Record, TimestampMs, TopicId};
+use dlog_core::{
+    BatchBuilder, Codec, LogId, MonotonicTime, PartitionIndex, ProducerId, Record, TimestampMs,
+    TopicId,
+};
 use dlog_groups::coordinator::outside;
 use dlog_groups::request::{Commit, CommittedOffset, Partition, Request};
 use dlog_groups::transactions::{self, Protocol, Target};
@@ -151,10 +154,17 @@ impl Instance {
     }
 
     /// The next batch for a log. It books `amount` to one of `keys` accounts, and may delete another.
-    pub fn batch(&mut self, random: &mut fastrand::Rng, log: LogId, (leg, amount): (usize, i64), keys: u32) -> Made {
+    pub fn batch(
+        &mut self,
+        random: &mut fastrand::Rng,
+        log: LogId,
+        (leg, amount): (usize, i64),
+        keys: u32,
+    ) -> Made {
         let producer = self.producer.expect("a transfer follows an epoch");
         let (sequence, records) = (self.sequences.entry(log).or_default(), random.u32(1..=2));
-        let mut builder = BatchBuilder::new(Codec::None).producer(producer.id, producer.epoch, *sequence);
+        let mut builder =
+            BatchBuilder::new(Codec::None).producer(producer.id, producer.epoch, *sequence);
         builder.set_transactional(true);
         *sequence += records as i32;
         for number in 0..records {
@@ -192,16 +202,35 @@ impl Instance {
         timeout: Duration,
         spare: Option<ProducerId>,
     ) -> Request {
-        let (id, protocol) = (name_of(self.id), if self.is_old { Protocol::Old { connected } } else { Protocol::New });
+        let (id, protocol) = (
+            name_of(self.id),
+            if self.is_old { Protocol::Old { connected } } else { Protocol::New },
+        );
         Request::Transaction(match (step, self.producer) {
-            (Step::Register(target), Some(producer)) => {
-                transactions::Request::Register { id, producer, targets: vec![target.clone()], protocol }
-            }
+            (Step::Register(target), Some(producer)) => transactions::Request::Register {
+                id,
+                producer,
+                targets: vec![target.clone()],
+                protocol,
+            },
             (&Step::End { commits }, Some(producer)) => {
                 let awaits_markers = !self.is_old && self.transfer.is_multiple_of(3);
-                transactions::Request::End { id, producer, commits, protocol, awaits_markers, spare }
+                transactions::Request::End {
+                    id,
+                    producer,
+                    commits,
+                    protocol,
+                    awaits_markers,
+                    spare,
+                }
             }
-            (_, producer) => transactions::Request::Init { id, timeout, producer, connected: Some(connected), spare },
+            (_, producer) => transactions::Request::Init {
+                id,
+                timeout,
+                producer,
+                connected: Some(connected),
+                spare,
+            },
         })
     }
 }

@@ -65,19 +65,34 @@ pub enum Reach {
 pub(super) type Files = BTreeMap<Kind, Vec<(String, Vec<Range<u64>>)>>;
 
 /// The files that may be damaged.
-pub(super) fn list(disk: &SimDisk, shard: ShardIdentity, reach: Reach, random: &mut fastrand::Rng) -> Files {
+pub(super) fn list(
+    disk: &SimDisk,
+    shard: ShardIdentity,
+    reach: Reach,
+    random: &mut fastrand::Rng,
+) -> Files {
     let journal = format!("shard-{}/journal/", shard.shard);
-    let tree = disk.tree().into_iter().filter_map(|(path, bytes)| Some((path, bytes.filter(|bytes| *bytes > 0)?)));
+    let tree = disk
+        .tree()
+        .into_iter()
+        .filter_map(|(path, bytes)| Some((path, bytes.filter(|bytes| *bytes > 0)?)));
     let all: Vec<(String, u64)> =
         tree.filter(|(path, _)| !path.contains("/aside/") && !path.ends_with("/ballast")).collect();
     let groups = groups(
         disk,
         shard,
-        all.iter().map(|(path, _)| path).filter(|path| path.starts_with(&journal) && Kind::of(path) == Kind::Journal),
+        all.iter()
+            .map(|(path, _)| path)
+            .filter(|path| path.starts_with(&journal) && Kind::of(path) == Kind::Journal),
     );
     let kept = groups.as_ref().map(|groups| kept(disk, groups, reach, random));
     // Among all that a journal holds it would seldom be met.
-    let last = groups.iter().flatten().last().filter(|_| reach == Reach::Rested && random.bool()).map(place);
+    let last = groups
+        .iter()
+        .flatten()
+        .last()
+        .filter(|_| reach == Reach::Rested && random.bool())
+        .map(place);
     let mut files = Files::new();
     for (path, bytes) in all {
         let kind = Kind::of(&path);
@@ -87,7 +102,9 @@ pub(super) fn list(disk: &SimDisk, shard: ShardIdentity, reach: Reach, random: &
             continue;
         }
         let mut ranges: Vec<Range<u64>> = match &last {
-            Some((of, range)) if kind == Kind::Journal => (*of == path).then(|| range.clone()).into_iter().collect(),
+            Some((of, range)) if kind == Kind::Journal => {
+                (*of == path).then(|| range.clone()).into_iter().collect()
+            }
             _ => std::iter::once(0..bytes).collect(),
         };
         for (_, kept) in kept.iter().flatten().filter(|(of, _)| *of == path) {
@@ -111,7 +128,11 @@ struct Group {
 }
 
 /// All groups of the journal, by number; `None` if one is damaged.
-fn groups<'a>(disk: &SimDisk, shard: ShardIdentity, paths: impl Iterator<Item = &'a String>) -> Option<Vec<Group>> {
+fn groups<'a>(
+    disk: &SimDisk,
+    shard: ShardIdentity,
+    paths: impl Iterator<Item = &'a String>,
+) -> Option<Vec<Group>> {
     let mut groups = Vec::new();
     for path in paths {
         let mut in_file: Vec<Group> = Vec::new();
@@ -143,8 +164,15 @@ fn seal(group: &Group) -> (String, Range<u64>) {
 
 /// What must stay as it is: the last thing that proves something and that no crash takes back, and
 /// what it doesn't prove.
-fn kept(disk: &SimDisk, groups: &[Group], reach: Reach, random: &mut fastrand::Rng) -> Vec<(String, Range<u64>)> {
-    let is_synced = |(path, range): &(String, Range<u64>)| disk.is_synced(path, range.start, range.end - range.start);
+fn kept(
+    disk: &SimDisk,
+    groups: &[Group],
+    reach: Reach,
+    random: &mut fastrand::Rng,
+) -> Vec<(String, Range<u64>)> {
+    let is_synced = |(path, range): &(String, Range<u64>)| {
+        disk.is_synced(path, range.start, range.end - range.start)
+    };
     let Some(last) = groups.last() else { return Vec::new() };
     if reach == Reach::Rested {
         return vec![seal(last)];

@@ -17,7 +17,10 @@ const SCRIPTS: &[(&str, &str)] = &[
 /// The first check that doesn't hold, or command that can't be carried out. What is only printed in
 /// another way is none.
 pub fn play(name: &str) -> Result<(), Failure> {
-    let (_, text) = SCRIPTS.iter().find(|(known, _)| *known == name).expect("the gate names a script that it has");
+    let (_, text) = SCRIPTS
+        .iter()
+        .find(|(known, _)| *known == name)
+        .expect("the gate names a script that it has");
     let played = scenario::play(text).expect("a script in its form, as the scenarios' test says");
     match played.failures.into_iter().next() {
         Some(what) => Err(Failure::correctness(format!("scenario {name}: {what}"))),

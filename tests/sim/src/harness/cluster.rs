@@ -27,7 +27,9 @@ use crate::checkers::tables::Tables;
 use bytes::Bytes;
 use dlog_consensus::{Intent, Membership, Refusal, Replica, ReplicaOptions};
 use dlog_core::transaction::{Check, CheckId};
-use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, NodeId, Offset, ReplicaId, RequestId, TimestampMs};
+use dlog_core::{
+    Frame, LogId, LogIndex, MonotonicTime, NodeId, Offset, ReplicaId, RequestId, TimestampMs,
+};
 use dlog_storage::{JournalOptions, LogOptions, StoreOptions};
 use fastrand::Rng;
 use members::Confirmation;
@@ -174,7 +176,11 @@ impl Cluster {
 
     /// The nodes that are up and not paused.
     pub fn awake(&self) -> Vec<ReplicaId> {
-        self.nodes.values().filter(|node| node.shard.is_some() && !node.paused).map(|node| node.id).collect()
+        self.nodes
+            .values()
+            .filter(|node| node.shard.is_some() && !node.paused)
+            .map(|node| node.id)
+            .collect()
     }
 
     pub fn node(&self, id: ReplicaId) -> &Node {

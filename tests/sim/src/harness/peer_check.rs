@@ -60,7 +60,8 @@ impl PeerCheck {
 
     /// The journal is recovered up to this group: what it says is complete.
     pub(super) fn recovered(&mut self, group: GroupNumber) {
-        self.claim = Rc::new(PeerIdentity::of(&self.identity, BTreeMap::from([(SHARD.shard, group)])));
+        self.claim =
+            Rc::new(PeerIdentity::of(&self.identity, BTreeMap::from([(SHARD.shard, group)])));
     }
 
     /// Whether this process has admitted that start.
@@ -72,11 +73,16 @@ impl PeerCheck {
     ///
     /// # Errors
     /// The disk's, on which a new start is noted.
-    pub fn admit(&mut self, disk: &SimDisk, claim: &PeerIdentity) -> Result<Result<(), PeerRefused>, StorageError> {
+    pub fn admit(
+        &mut self,
+        disk: &SimDisk,
+        claim: &PeerIdentity,
+    ) -> Result<Result<(), PeerRefused>, StorageError> {
         if self.has_admitted(claim) {
             return Ok(Ok(()));
         }
-        let verdict = self.peers.admit(&self.identity, claim, |next| boots::save(disk, "", next.peers()))?;
+        let verdict =
+            self.peers.admit(&self.identity, claim, |next| boots::save(disk, "", next.peers()))?;
         if verdict.is_ok() {
             self.admitted.insert((claim.node, claim.boot.number, claim.boot.random));
         }

@@ -4,16 +4,20 @@ use super::store::Store;
 use super::{Bundle, PeerCheck};
 use dlog_consensus::{FetchId, Input, PeerMessage, ReplicaOptions, WriteId};
 use dlog_core::write::{LogPoint, RestoredReplica};
-use dlog_core::{ClusterId, Fault, Frame, GroupNumber, LogIndex, MonotonicTime, ReplicaId, ShardId, TimestampMs};
+use dlog_core::{
+    ClusterId, Fault, Frame, GroupNumber, LogIndex, MonotonicTime, ReplicaId, ShardId, TimestampMs,
+};
 use dlog_shard::{Loaded, Replicator, RestoreError, RestoreOptions, StatesFound, restore};
 use dlog_storage::space::space_keeper::open_store;
 use dlog_storage::{
-    ShardIdentity, ShardStore, SimDisk, SpaceKeeper, SpaceOptions, StorageError, StoreOptions, WrittenOut,
+    ShardIdentity, ShardStore, SimDisk, SpaceKeeper, SpaceOptions, StorageError, StoreOptions,
+    WrittenOut,
 };
 use std::rc::Rc;
 
 /// The one shard of every simulated node.
-pub const SHARD: ShardIdentity = ShardIdentity { cluster: ClusterId([0xd1; 16]), shard: ShardId(0) };
+pub const SHARD: ShardIdentity =
+    ShardIdentity { cluster: ClusterId([0xd1; 16]), shard: ShardId(0) };
 /// Bytes of frames that a start reads at once; small, so that it needs several reads.
 const REPLAY_BYTES: usize = 16 << 10;
 
@@ -60,7 +64,11 @@ impl Recovered {
         reserve_bytes: u64,
     ) -> Result<Recovered, StorageError> {
         let (store, replicas) = open_store(disk, SHARD, options)?;
-        let keeper = SpaceKeeper::open(disk.clone(), SHARD.shard, SpaceOptions::of_reserve(reserve_bytes, 1))?;
+        let keeper = SpaceKeeper::open(
+            disk.clone(),
+            SHARD.shard,
+            SpaceOptions::of_reserve(reserve_bytes, 1),
+        )?;
         peer_check.recovered(store.last_group());
         Ok(Recovered { store, replicas, peer_check, keeper })
     }
@@ -98,7 +106,8 @@ impl<C> Shard<C> {
     ) -> Result<(Loaded, Vec<Fault>), RestoreError> {
         let options = RestoreOptions { states, replica, read_bytes: REPLAY_BYTES };
         let (reader, mut missing) = (self.store.readers.get(&restored.state.replica), Vec::new());
-        let loaded = restore(reader, restored, &options, seed, |_, faults| missing = faults.to_vec())?;
+        let loaded =
+            restore(reader, restored, &options, seed, |_, faults| missing = faults.to_vec())?;
         Ok((loaded, missing))
     }
 
@@ -113,7 +122,9 @@ impl<C> Shard<C> {
     /// Passes a report to the replicator.
     pub fn hear(&mut self, now: MonotonicTime, report: DiskReport) {
         match report {
-            DiskReport::Committed(group, writes, truncated) => self.replicator.committed(now, group, writes, truncated),
+            DiskReport::Committed(group, writes, truncated) => {
+                self.replicator.committed(now, group, writes, truncated)
+            }
             DiskReport::Written(as_of, written) => self.replicator.written(now, as_of, written),
             DiskReport::LocalStarts(starts) => {
                 for (replica, start) in starts {
@@ -125,7 +136,11 @@ impl<C> Shard<C> {
 
     /// Reads frames for a peer. `None` if the replica has no segments yet.
     pub fn read(&self, fetch: &Fetch) -> Option<Result<Vec<Frame>, StorageError>> {
-        Some(self.store.readers.get(&fetch.replica)?.read_frames(fetch.from, fetch.to, fetch.max_bytes as usize))
+        Some(self.store.readers.get(&fetch.replica)?.read_frames(
+            fetch.from,
+            fetch.to,
+            fetch.max_bytes as usize,
+        ))
     }
 
     /// A message of this start, whose journal is durable up to `synced`.

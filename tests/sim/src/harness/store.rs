@@ -4,7 +4,8 @@
 use dlog_core::write::ReplicaWrite;
 use dlog_core::{MonotonicTime, ReplicaId, TimestampMs};
 use dlog_shard::{
-    Backlog, BudgetOptions, Committer, CommitterMessage, CommitterOptions, CommitterOutput, CommitterPort,
+    Backlog, BudgetOptions, Committer, CommitterMessage, CommitterOptions, CommitterOutput,
+    CommitterPort,
 };
 use dlog_shard::{Flusher, FlusherMessage, FlusherOutput, FlusherPort, Next};
 use dlog_storage::{LogReader, ShardStore, SimDisk, SpaceKeeper, StorageError, WrittenOut};
@@ -64,7 +65,10 @@ impl Store {
         now: MonotonicTime,
         wall: TimestampMs,
     ) -> Store {
-        let readers = opened.replicas().filter_map(|replica| Some((replica, opened.reader(replica)?))).collect();
+        let readers = opened
+            .replicas()
+            .filter_map(|replica| Some((replica, opened.reader(replica)?)))
+            .collect();
         let (journal, segments) = opened.split();
         let backlog = Arc::new(Backlog::new(BEHIND_BYTES_MAX));
         Store {
@@ -87,7 +91,12 @@ impl Store {
     }
 
     /// The committer's turn. `is_awaited` and `owed` are what its [`CommitterPort`] answers.
-    pub fn commit(&mut self, now: MonotonicTime, is_awaited: bool, owed: usize) -> Turn<CommitterOutput> {
+    pub fn commit(
+        &mut self,
+        now: MonotonicTime,
+        is_awaited: bool,
+        owed: usize,
+    ) -> Turn<CommitterOutput> {
         let mut port = JournalPort {
             queue: &mut self.to_committer,
             outputs: Vec::new(),
@@ -101,7 +110,12 @@ impl Store {
     }
 
     /// The flusher's turn, in which it takes at most `most` messages.
-    pub fn flush(&mut self, now: MonotonicTime, wall: TimestampMs, most: usize) -> Turn<FlusherOutput> {
+    pub fn flush(
+        &mut self,
+        now: MonotonicTime,
+        wall: TimestampMs,
+        most: usize,
+    ) -> Turn<FlusherOutput> {
         let (queue, readers) = (&mut self.to_flusher, &mut self.readers);
         let mut port = SegmentsPort { queue, most, outputs: Vec::new(), readers };
         let next = self.flusher.turn(now, wall, &mut port);
@@ -163,7 +177,11 @@ impl FlusherPort<SimDisk> for SegmentsPort<'_> {
         self.outputs.push(output);
     }
 
-    fn add_readers(&mut self, written: &[WrittenOut], open: impl Fn(ReplicaId) -> Option<LogReader<SimDisk>>) {
+    fn add_readers(
+        &mut self,
+        written: &[WrittenOut],
+        open: impl Fn(ReplicaId) -> Option<LogReader<SimDisk>>,
+    ) {
         for replica in written.iter().map(|written| written.replica) {
             if !self.readers.contains_key(&replica)
                 && let Some(reader) = open(replica)

@@ -45,7 +45,8 @@ impl States {
 
     /// Forgets the states of replicas that don't stand here any more.
     pub fn keep(&mut self, stands: impl Fn(ReplicaId) -> bool) {
-        let gone: Vec<ReplicaId> = self.stores.keys().copied().filter(|replica| !stands(*replica)).collect();
+        let gone: Vec<ReplicaId> =
+            self.stores.keys().copied().filter(|replica| !stands(*replica)).collect();
         gone.into_iter().for_each(|replica| self.forget(replica));
     }
 
@@ -92,7 +93,10 @@ mod tests {
         assert!(states.get(one).is_none());
         states.lose_power(|| true);
         let found = states.found().expect("read");
-        assert_eq!(found.values().map(|state| state.applied).collect::<Vec<_>>(), [LogIndex(3), LogIndex(4)]);
+        assert_eq!(
+            found.values().map(|state| state.applied).collect::<Vec<_>>(),
+            [LogIndex(3), LogIndex(4)]
+        );
         states.keep(|replica| replica == other);
         states.sync().expect("synced");
         states.lose_power(|| true);

@@ -4,7 +4,9 @@ use super::{CompactionOptions, Fault, NetworkOptions, StoreFaults, TieringOption
 use dlog_consensus::ReplicaOptions;
 use dlog_storage::compaction::{CleanerOptions, CompactionSettings};
 use dlog_storage::log::retention::RetentionLimits;
-use dlog_storage::{DirectWriteOptions, JournalOptions, LogOptions, StateLogOptions, StateLogs, StoreOptions};
+use dlog_storage::{
+    DirectWriteOptions, JournalOptions, LogOptions, StateLogOptions, StateLogs, StoreOptions,
+};
 use std::time::Duration;
 
 /// Mostly few partitions with three replicas.
@@ -19,7 +21,8 @@ pub(super) fn draw_topics(random: &mut fastrand::Rng, nodes: u32) -> Vec<TopicOp
 }
 
 pub(super) fn draw_faults(random: &mut fastrand::Rng) -> Vec<(Fault, u32)> {
-    let weight = |random: &mut fastrand::Rng| if random.u8(0..5) < 2 { 0 } else { random.u32(1..=10) };
+    let weight =
+        |random: &mut fastrand::Rng| if random.u8(0..5) < 2 { 0 } else { random.u32(1..=10) };
     let drawn = Fault::ALL.into_iter().map(|fault| (fault, weight(random)));
     let faults: Vec<(Fault, u32)> = drawn.filter(|(_, weight)| *weight > 0).collect();
     if faults.is_empty() { vec![(Fault::Kill, 1)] } else { faults }
@@ -38,7 +41,8 @@ pub(super) fn draw_network(random: &mut fastrand::Rng) -> NetworkOptions {
 
 /// Small files, so that a short run fills, checkpoints and reuses them.
 pub(super) fn draw_store(random: &mut fastrand::Rng, value_bytes_max: usize) -> StoreOptions {
-    let file_bytes = if value_bytes_max > 2_000 { 2 << 20 } else { [256 << 10, 512 << 10][random.usize(0..2)] };
+    let file_bytes =
+        if value_bytes_max > 2_000 { 2 << 20 } else { [256 << 10, 512 << 10][random.usize(0..2)] };
     // A segment for every batch would be all names and no frames.
     let segment_bytes_min = 16 * value_bytes_max as u64;
     let mut options = StoreOptions {
@@ -90,7 +94,11 @@ pub(super) fn draw_replica(random: &mut fastrand::Rng, value_bytes_max: usize) -
     let uncommitted_bytes_max = [128 << 10, 4 << 20][random.usize(0..2)].max(2 * batch_bytes);
     // As nodes have it, or with more heartbeats. Not a draw of its own: older seeds go on to draw
     // what they drew.
-    let calm_or_not = if append_bytes_max > 4 << 10 { ReplicaOptions::of_node() } else { ReplicaOptions::default() };
+    let calm_or_not = if append_bytes_max > 4 << 10 {
+        ReplicaOptions::of_node()
+    } else {
+        ReplicaOptions::default()
+    };
     ReplicaOptions {
         append_bytes_max,
         in_flight_bytes_max: append_bytes_max.max(batch_bytes) * random.usize(1..=16),
@@ -124,7 +132,8 @@ pub(super) fn draw_compaction(random: &mut fastrand::Rng) -> CompactionOptions {
 
 /// Limits of a few segments and moments, so that a short run reaches them.
 pub(super) fn draw_tiering(random: &mut fastrand::Rng, segment_bytes: u64) -> TieringOptions {
-    let [changed_per_mille, lost_per_mille, refused_per_mille] = [100, 30, 50].map(|often| often * random.u32(0..2));
+    let [changed_per_mille, lost_per_mille, refused_per_mille] =
+        [100, 30, 50].map(|often| often * random.u32(0..2));
     TieringOptions {
         whole: RetentionLimits {
             bytes: random.bool().then(|| segment_bytes * random.u64(3..=20)),

@@ -13,7 +13,8 @@ impl Options {
         self.nodes = [3, 5][random.usize(0..2)];
         self.topics.iter_mut().for_each(|topic| topic.replicas = topic.replicas.min(3));
         self.faults.retain(|(fault, _)| Fault::LOSSES.iter().all(|(loss, _)| loss != fault));
-        (self.safety_ms, self.recoveries, self.core_first) = (random.u64(1_500..=5_000), random.u8(1..=2), false);
+        (self.safety_ms, self.recoveries, self.core_first) =
+            (random.u64(1_500..=5_000), random.u8(1..=2), false);
     }
 
     /// Only plain producers go on, since the other clients' checks don't allow for a loss.
@@ -24,7 +25,12 @@ impl Options {
             topics: self.topics[..1].to_vec(),
             recoveries: self.recoveries - 1,
             safety_ms: random.u64(100..=4_000),
-            faults: vec![(Fault::Kill, 2), (Fault::Power, 2), (Fault::PowerAll, 1), (Fault::Transfer, 2)],
+            faults: vec![
+                (Fault::Kill, 2),
+                (Fault::Power, 2),
+                (Fault::PowerAll, 1),
+                (Fault::Transfer, 2),
+            ],
             think_us: self.think_us.max(100_000),
             readers: 0,
             operate_ms: 0,

@@ -21,7 +21,9 @@ impl Stage {
         match words {
             ["leader", node] => self.check_leader(replica_of(node)?),
             ["no", "leader"] => self.check_no_leader(),
-            ["term", term] => self.check_term(term.parse().map_err(|_| format!("`{term}` is no term"))?),
+            ["term", term] => {
+                self.check_term(term.parse().map_err(|_| format!("`{term}` is no term"))?)
+            }
             ["equal", nodes @ ..] => self.check_equal(nodes),
             ["acked", "everywhere"] => self.check_acked_present(&[]),
             ["acked", "on", nodes @ ..] => self.check_acked_present(nodes),
@@ -59,21 +61,32 @@ impl Stage {
     }
 
     fn check_no_leader(&self) -> Result<(), String> {
-        self.cluster.leader().map_or(Ok(()), |leader| Err(format!("{} leads", words::replica(leader))))
+        self.cluster
+            .leader()
+            .map_or(Ok(()), |leader| Err(format!("{} leads", words::replica(leader))))
     }
 
     fn check_term(&self, term: u64) -> Result<(), String> {
         match self.cluster.machines().find(|machine| machine.progress().term.0 != term) {
-            Some(other) => Err(format!("{} is in term {}", words::replica(other.id()), other.progress().term.0)),
+            Some(other) => Err(format!(
+                "{} is in term {}",
+                words::replica(other.id()),
+                other.progress().term.0
+            )),
             None => Ok(()),
         }
     }
 
     /// What readers of these nodes see (all that are up, if none is named).
     fn seen(&self, nodes: &[&str]) -> Result<Vec<Seen>, String> {
-        let named = nodes.iter().map(|node| self.awake(node)).collect::<Result<BTreeSet<_>, _>>()?;
+        let named =
+            nodes.iter().map(|node| self.awake(node)).collect::<Result<BTreeSet<_>, _>>()?;
         let mut all = Vec::new();
-        for machine in self.cluster.machines().filter(|machine| named.is_empty() || named.contains(&machine.id())) {
+        for machine in self
+            .cluster
+            .machines()
+            .filter(|machine| named.is_empty() || named.contains(&machine.id()))
+        {
             let (replica, status) = (machine.id(), machine.status());
             let (start, last) = (status.local_start, status.progress.commit.min(status.written));
             let (_, mut frames) = self.cluster.node(replica).segments().unwrap_or_default();
@@ -91,7 +104,11 @@ impl Stage {
         for one in &seen {
             if last(one) != last(&seen[0]) {
                 let (a, b) = (words::replica(seen[0].replica), words::replica(one.replica));
-                return Err(format!("{a} has committed up to {}, {b} up to {}", last(&seen[0]), last(one)));
+                return Err(format!(
+                    "{a} has committed up to {}, {b} up to {}",
+                    last(&seen[0]),
+                    last(one)
+                ));
             }
             for frame in &one.frames {
                 let (other, whose) = known.entry(frame.index).or_insert((frame, one.replica));
@@ -118,12 +135,17 @@ impl Stage {
         for one in &seen {
             let who = words::replica(one.replica);
             let records = one.frames.iter().filter(|frame| frame.kind == FrameKind::Records);
-            let here: BTreeMap<Offset, String> =
-                records.map(|frame| (frame.base_offset, words::content(frame.kind, &frame.payload))).collect();
+            let here: BTreeMap<Offset, String> = records
+                .map(|frame| (frame.base_offset, words::content(frame.kind, &frame.payload)))
+                .collect();
             for (offset, value) in acked.iter().filter(|(offset, _)| *offset >= one.log_start) {
                 match here.get(offset) {
                     Some(found) if found == *value => {}
-                    Some(found) => return Err(format!("{who} has {found} at {offset}, where {value} was acked")),
+                    Some(found) => {
+                        return Err(format!(
+                            "{who} has {found} at {offset}, where {value} was acked"
+                        ));
+                    }
                     None => return Err(format!("{who} doesn't have {value}, acked at {offset}")),
                 }
             }
@@ -161,7 +183,9 @@ impl Stage {
 
     fn check_refused(&self, name: &str, code: &str) -> Result<(), String> {
         let answers = self.answers(name)?;
-        let refused = answers.iter().any(|result| result.as_ref().is_err_and(|error| error.code.name() == code));
+        let refused = answers
+            .iter()
+            .any(|result| result.as_ref().is_err_and(|error| error.code.name() == code));
         if refused { Ok(()) } else { Err(format!("{name}: {answers:?}")) }
     }
 
@@ -171,7 +195,11 @@ impl Stage {
             for frame in &one.frames {
                 let found = words::content(frame.kind, &frame.payload);
                 if values.contains(&found.as_str()) {
-                    return Err(format!("{} has {found} as entry {}", words::replica(one.replica), frame.index));
+                    return Err(format!(
+                        "{} has {found} as entry {}",
+                        words::replica(one.replica),
+                        frame.index
+                    ));
                 }
             }
         }
@@ -184,19 +212,32 @@ impl Stage {
             Some(Ok(Reply::ReadIndex { high_watermark, .. })) => Some(high_watermark.0),
             _ => None,
         };
-        if told == end.map(number).transpose()? { Ok(()) } else { Err(format!("{read}: {answers:?}")) }
+        if told == end.map(number).transpose()? {
+            Ok(())
+        } else {
+            Err(format!("{read}: {answers:?}"))
+        }
     }
 
     fn check_start(&self, replica: ReplicaId, index: &str) -> Result<(), String> {
         let start = self.cluster.machine(replica).status().local_start;
-        if start.0 == number(index)? { Ok(()) } else { Err(format!("it keeps its log after {start}")) }
+        if start.0 == number(index)? {
+            Ok(())
+        } else {
+            Err(format!("it keeps its log after {start}"))
+        }
     }
 
     /// A node hasn't admitted the other's present boot.
     fn check_unheard(&self, node: &str, other: &str) -> Result<(), String> {
-        let claim = self.cluster.claim(self.node(other)?).ok_or_else(|| format!("{other} is down"))?;
+        let claim =
+            self.cluster.claim(self.node(other)?).ok_or_else(|| format!("{other} is down"))?;
         let shard = self.cluster.node(self.awake(node)?).shard.as_ref();
         let admitted = shard.is_some_and(|shard| shard.peer_check.has_admitted(&claim));
-        if admitted { Err(format!("{node} has admitted boot {} of {other}", claim.boot.number)) } else { Ok(()) }
+        if admitted {
+            Err(format!("{node} has admitted boot {} of {other}", claim.boot.number))
+        } else {
+            Ok(())
+        }
     }
 }

@@ -38,9 +38,13 @@ fn run_words(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
         ["cluster", ref rest @ ..] => make_cluster(stage, rest)?,
         ["create", id] => stage.cluster.create(replica_of(id)?),
         ["delete", id] => stage.cluster.delete(replica_of(id)?),
-        ["intend", version, ref members @ ..] => stage.intend(LogIndex(number(version)?), members_of(members)?)?,
+        ["intend", version, ref members @ ..] => {
+            stage.intend(LogIndex(number(version)?), members_of(members)?)?
+        }
         ["until", ref text @ ..] => stage.run_until(&text.join(" "))?,
-        ["tick", ref nodes @ .., times] if times.starts_with('x') => tick(stage, nodes, number(&times[1..])?)?,
+        ["tick", ref nodes @ .., times] if times.starts_with('x') => {
+            tick(stage, nodes, number(&times[1..])?)?
+        }
         ["tick", ref nodes @ ..] => tick(stage, nodes, 1)?,
         ["timeout", node] => time_out(stage, node, &[])?,
         ["timeout", node, "past", ref past @ ..] => time_out(stage, node, past)?,
@@ -60,26 +64,41 @@ fn run_words(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
         }
         ["propose", id, ref rest @ ..] => propose(stage, stage.running(id)?, rest)?,
         ["command", id, value, "of", term] => {
-            let (command, term) = (Bytes::copy_from_slice(value.as_bytes()), Some(Term(number(term)?)));
+            let (command, term) =
+                (Bytes::copy_from_slice(value.as_bytes()), Some(Term(number(term)?)));
             stage.sent.insert(value.to_owned());
-            stage.cluster.ask(stage.running(id)?, value, |request| Input::ProposeCommand { request, command, term });
+            stage.cluster.ask(stage.running(id)?, value, |request| Input::ProposeCommand {
+                request,
+                command,
+                term,
+            });
         }
         ["read", id, "as", name] => {
             stage.sent.insert(name.to_owned());
             stage.cluster.ask(stage.running(id)?, name, |request| Input::ReadIndex { request });
         }
-        ["log-start", id, to] => _ = stage.cluster.move_log_start(stage.running(id)?, Offset(number(to)?)),
+        ["log-start", id, to] => {
+            _ = stage.cluster.move_log_start(stage.running(id)?, Offset(number(to)?))
+        }
         ["campaign", id] => stage.cluster.step(stage.running(id)?, Input::Campaign),
-        ["transfer", id] => stage.cluster.step(stage.running(id)?, Input::TransferLeadership { to: None }),
+        ["transfer", id] => {
+            stage.cluster.step(stage.running(id)?, Input::TransferLeadership { to: None })
+        }
         ["transfer", id, "to", to] => {
-            stage.cluster.step(stage.running(id)?, Input::TransferLeadership { to: Some(replica_of(to)?) });
+            stage
+                .cluster
+                .step(stage.running(id)?, Input::TransferLeadership { to: Some(replica_of(to)?) });
         }
         ["unreachable", id, "to", peer] => {
             stage.cluster.step(stage.running(id)?, Input::Unreachable { peer: replica_of(peer)? });
         }
-        ["show", what, ref nodes @ ..] => stage.show(what, nodes)?.into_iter().for_each(|line| stage.say(line)),
+        ["show", what, ref nodes @ ..] => {
+            stage.show(what, nodes)?.into_iter().for_each(|line| stage.say(line))
+        }
         ["check", ref rest @ ..] => stage.check(rest)?,
-        [verb, ref nodes @ ..] if !nodes.is_empty() => nodes.iter().try_for_each(|node| on_node(stage, verb, node))?,
+        [verb, ref nodes @ ..] if !nodes.is_empty() => {
+            nodes.iter().try_for_each(|node| on_node(stage, verb, node))?
+        }
         _ => return Err(UNKNOWN.to_owned()),
     }
     Ok(())
@@ -136,10 +155,19 @@ pub(super) fn number(word: &str) -> Result<u64, String> {
 fn set_option(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
     match words {
         ["segment-bytes", bytes] => stage.cluster.setup.store.log.segment_bytes = number(bytes)?,
-        ["stuck-disk", millis] => stage.cluster.setup.replica.stuck_disk = Duration::from_millis(number(millis)?),
-        ["append-bytes", bytes] => stage.cluster.setup.replica.append_bytes_max = number(bytes)? as usize,
+        ["stuck-disk", millis] => {
+            stage.cluster.setup.replica.stuck_disk = Duration::from_millis(number(millis)?)
+        }
+        ["append-bytes", bytes] => {
+            stage.cluster.setup.replica.append_bytes_max = number(bytes)? as usize
+        }
         ["log", "state"] => stage.cluster.setup.log = LogId::FIRST_STATE,
-        _ => return Err("options are segment-bytes, append-bytes, stuck-disk (milliseconds) and log state".to_owned()),
+        _ => {
+            return Err(
+                "options are segment-bytes, append-bytes, stuck-disk (milliseconds) and log state"
+                    .to_owned(),
+            );
+        }
     }
     Ok(())
 }
@@ -158,7 +186,8 @@ fn make_cluster(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
         cluster.ids().into_iter().for_each(|id| cluster.flush(id));
     }
     let state = if durable { "created, durably" } else { "created, not yet durable" };
-    cluster.transcript.lines = vec![format!("{} are up, replicas {state}", words::replicas(&cluster.ids()))];
+    cluster.transcript.lines =
+        vec![format!("{} are up, replicas {state}", words::replicas(&cluster.ids()))];
     Ok(())
 }
 
@@ -189,7 +218,11 @@ fn time_out(stage: &mut Stage, node: &str, past: &[&str]) -> Result<(), String> 
     let id = stage.awake(node)?;
     let asks = |cluster: &Cluster| {
         let asks = [MessageKind::RequestVote, MessageKind::RequestPreVote];
-        cluster.network.iter().filter(|message| message.from == id && asks.contains(&message.kind)).count()
+        cluster
+            .network
+            .iter()
+            .filter(|message| message.from == id && asks.contains(&message.kind))
+            .count()
     };
     let before = asks(&stage.cluster);
     tick(stage, past, stage.cluster.setup.replica.election_ticks.into())?;
@@ -226,7 +259,9 @@ fn on_messages(stage: &mut Stage, command: &[&str]) -> Result<(), String> {
         }
         ["duplicate", which @ ..] => {
             let twice = Selection::parse(which)?.take(&mut cluster.network.clone())?;
-            cluster.transcript.detail(|| format!("{} messages are on their way twice", twice.len()));
+            cluster
+                .transcript
+                .detail(|| format!("{} messages are on their way twice", twice.len()));
             cluster.network.extend(twice);
         }
         ["hold", name, which @ ..] => {
@@ -236,7 +271,8 @@ fn on_messages(stage: &mut Stage, command: &[&str]) -> Result<(), String> {
             }
         }
         ["release", name] => {
-            let held: Vec<_> = stage.held.extract_if(.., |held| held.0 == *name).map(|held| held.1).collect();
+            let held: Vec<_> =
+                stage.held.extract_if(.., |held| held.0 == *name).map(|held| held.1).collect();
             cluster.transcript.detail(|| format!("{} messages are on their way again", held.len()));
             cluster.network.splice(..0, held);
         }
@@ -250,14 +286,17 @@ fn on_links(cluster: &mut Cluster, command: &[&str]) -> Result<(), String> {
     let both = |a, b| [(a, b), (b, a)];
     match command {
         ["cut", link] => {
-            let (from, to) = link.split_once("->").ok_or("`cut 1->2`, or `cut 1 2` for both ways")?;
+            let (from, to) =
+                link.split_once("->").ok_or("`cut 1->2`, or `cut 1 2` for both ways")?;
             cluster.blocked.insert((replica_of(from)?, replica_of(to)?));
         }
         ["cut", a, b] => cluster.blocked.extend(both(replica_of(a)?, replica_of(b)?)),
         ["isolate", nodes @ ..] => {
             for node in nodes {
                 let id = replica_of(node)?;
-                cluster.blocked.extend(cluster.nodes.keys().flat_map(|other| both(id, replica(other.0))));
+                cluster
+                    .blocked
+                    .extend(cluster.nodes.keys().flat_map(|other| both(id, replica(other.0))));
             }
         }
         ["heal"] => cluster.blocked.clear(),
@@ -268,7 +307,10 @@ fn on_links(cluster: &mut Cluster, command: &[&str]) -> Result<(), String> {
         _ => return Err(UNKNOWN.to_owned()),
     }
     let network = std::mem::take(&mut cluster.network);
-    cluster.network = network.into_iter().filter(|message| !cluster.is_blocked(message.from, message.to)).collect();
+    cluster.network = network
+        .into_iter()
+        .filter(|message| !cluster.is_blocked(message.from, message.to))
+        .collect();
     Ok(())
 }
 
@@ -282,7 +324,8 @@ fn propose(stage: &mut Stage, id: ReplicaId, words: &[&str]) -> Result<(), Strin
             Some(("acks", "all")) => acks = Acks::All,
             Some(("producer", id)) => producer = Some(number(id)? as i64),
             Some(("sequence", number)) => {
-                sequence = number.parse().map_err(|_| format!("`{number}` is no sequence number"))?;
+                sequence =
+                    number.parse().map_err(|_| format!("`{number}` is no sequence number"))?;
             }
             Some((key, _)) => return Err(format!("`{key}` is no property of a request")),
             None => values.push((*word).to_owned()),
@@ -291,7 +334,10 @@ fn propose(stage: &mut Stage, id: ReplicaId, words: &[&str]) -> Result<(), Strin
     if values.is_empty() {
         return Err("which value?".to_owned());
     }
-    let batches = values.iter().zip(sequence..).map(|(value, at)| named(value, producer.map(|id| (id, 0, at))));
+    let batches = values
+        .iter()
+        .zip(sequence..)
+        .map(|(value, at)| named(value, producer.map(|id| (id, 0, at))));
     stage.cluster.propose_all(id, batches.map(|batch| proposal(batch, acks)).collect());
     stage.sent.extend(values);
     Ok(())

@@ -34,7 +34,8 @@ impl Stage {
     pub(super) fn copy(&mut self, node: &str) -> Result<(), String> {
         let id = self.node(node)?;
         let copy = self.cluster.node(id).disk.copy(id.0);
-        let identity = identity::load(&copy, "").ok().flatten().ok_or("its directory has no identity")?;
+        let identity =
+            identity::load(&copy, "").ok().flatten().ok_or("its directory has no identity")?;
         self.copies.insert(id.node(), copy);
         self.say(format!("{node}'s directory is copied, as of boot {}", identity.boot.number));
         Ok(())
@@ -53,7 +54,9 @@ impl Stage {
     pub(super) fn wipe(&mut self, node: &str) -> Result<(), String> {
         let id = self.down(node)?;
         self.cluster.node_mut(id).replace_disk(SimDisk::with_seed(id.0));
-        self.say(format!("{node}'s directory is wiped, and set up again under its old name and number"));
+        self.say(format!(
+            "{node}'s directory is wiped, and set up again under its old name and number"
+        ));
         Ok(())
     }
 }

@@ -43,12 +43,18 @@ impl Stage {
 
     /// These are the members, as every one of them that is up has applied it.
     pub(super) fn check_members(&self, wanted: &Membership) -> Result<(), String> {
-        let mut members = self.cluster.machines().filter(|machine| wanted.contains(machine.id())).peekable();
+        let mut members =
+            self.cluster.machines().filter(|machine| wanted.contains(machine.id())).peekable();
         members.peek().ok_or("none of them is up")?;
         for machine in members {
             let has = machine.membership();
-            if has.is_joint() || (&has.voters, &has.learners) != (&wanted.voters, &wanted.learners) {
-                return Err(format!("{} has {}", words::replica(machine.id()), words::members(has)));
+            if has.is_joint() || (&has.voters, &has.learners) != (&wanted.voters, &wanted.learners)
+            {
+                return Err(format!(
+                    "{} has {}",
+                    words::replica(machine.id()),
+                    words::members(has)
+                ));
             }
         }
         Ok(())

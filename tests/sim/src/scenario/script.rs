@@ -41,25 +41,36 @@ impl Script {
             return Err("line 1: the first line is the title".to_owned());
         }
         let mut about = Vec::new();
-        while let Some((_, line)) = lines.next_if(|(_, line)| !line.starts_with(COMMAND) && !line.starts_with(REMARK)) {
+        while let Some((_, line)) =
+            lines.next_if(|(_, line)| !line.starts_with(COMMAND) && !line.starts_with(REMARK))
+        {
             about.push(line.to_owned());
         }
         // The empty lines before the first command stand with it.
         let words = about.iter().rposition(|line| !line.is_empty()).map_or(0, |at| at + 1);
         let mut before = about.split_off(words);
         if about.iter().all(String::is_empty) {
-            return Err("line 3: a paragraph says which situation it is and what must happen".to_owned());
+            return Err(
+                "line 3: a paragraph says which situation it is and what must happen".to_owned()
+            );
         }
         let mut steps: Vec<Step> = Vec::new();
         for (number, line) in lines {
             match line.strip_prefix(COMMAND) {
                 Some(command) => {
                     let before = std::mem::take(&mut before);
-                    steps.push(Step { before, command: command.trim().to_owned(), output: Vec::new() });
+                    steps.push(Step {
+                        before,
+                        command: command.trim().to_owned(),
+                        output: Vec::new(),
+                    });
                 }
                 None if line.is_empty() || line.starts_with(REMARK) => before.push(line.to_owned()),
                 None if !before.is_empty() || steps.is_empty() => {
-                    return Err(format!("line {}: output stands right behind its command: {line}", number + 1));
+                    return Err(format!(
+                        "line {}: output stands right behind its command: {line}",
+                        number + 1
+                    ));
                 }
                 None => steps.last_mut().expect("just looked").output.push(line.to_owned()),
             }
@@ -87,8 +98,7 @@ impl Script {
 mod tests {
     use super::*;
 
-    const TEXT: &str =
-        "A title\n\nWhat it is.\nAnd more.\n\n> nodes 3\nsaid\nmore\n\n-- A remark.\n> tick 1\n> check x\nok\n";
+    const TEXT: &str = "A title\n\nWhat it is.\nAnd more.\n\n> nodes 3\nsaid\nmore\n\n-- A remark.\n> tick 1\n> check x\nok\n";
 
     #[test]
     fn a_script_is_rendered_as_it_was_read() {

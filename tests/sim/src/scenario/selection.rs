@@ -19,17 +19,21 @@ impl Selection {
     /// The word that isn't understood.
     pub fn parse(words: &[&str]) -> Result<Selection, String> {
         let mut selection = Selection::default();
-        let (link, rest) = words.split_first().ok_or("which messages? `all`, `1->2`, `1->` or `->2`")?;
+        let (link, rest) =
+            words.split_first().ok_or("which messages? `all`, `1->2`, `1->` or `->2`")?;
         if *link != "all" {
             let node = |text: &str| match text {
                 "" => Ok(None),
                 text => text.parse().map(Some).map_err(|_| format!("`{text}` is no node")),
             };
-            let (from, to) = link.split_once("->").ok_or_else(|| format!("`{link}` is no link, such as 1->2"))?;
+            let (from, to) = link
+                .split_once("->")
+                .ok_or_else(|| format!("`{link}` is no link, such as 1->2"))?;
             (selection.from, selection.to) = (node(from)?, node(to)?);
         }
         for word in rest {
-            match (word.parse(), MessageKind::ALL.iter().find(|kind| format!("{kind:?}") == *word)) {
+            match (word.parse(), MessageKind::ALL.iter().find(|kind| format!("{kind:?}") == *word))
+            {
                 (Ok(count), _) => selection.count = Some(count),
                 (_, Some(kind)) => selection.kinds.push(*kind),
                 _ => return Err(format!("`{word}` is neither a kind of message nor a number")),

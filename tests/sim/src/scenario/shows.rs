@@ -8,12 +8,19 @@ impl Stage {
     /// `show status [1]`, `show log [1]`, `show members [1]`, `show wire`.
     pub(super) fn show(&self, what: &str, nodes: &[&str]) -> Result<Vec<String>, String> {
         if what == "wire" {
-            let held = self.held.iter().map(|(name, message)| format!("{} (held as {name})", words::message(message)));
-            return Ok(held.chain(self.cluster.network.iter().map(|message| words::message(message))).collect());
+            let held = self
+                .held
+                .iter()
+                .map(|(name, message)| format!("{} (held as {name})", words::message(message)));
+            return Ok(held
+                .chain(self.cluster.network.iter().map(|message| words::message(message)))
+                .collect());
         }
         let named = nodes.iter().map(|word| self.node(word)).collect::<Result<Vec<_>, _>>()?;
         let mut lines = Vec::new();
-        for node in self.cluster.nodes.values().filter(|node| named.is_empty() || named.contains(&node.id)) {
+        for node in
+            self.cluster.nodes.values().filter(|node| named.is_empty() || named.contains(&node.id))
+        {
             if node.shard.is_none() {
                 lines.push(format!("{} is down", node.id.node().0));
             }
@@ -22,7 +29,11 @@ impl Stage {
                 "status" => self.status_of(node, &machine.status()),
                 "log" => log_of(node),
                 "members" => format!("has {}", words::members(machine.membership())),
-                _ => return Err("`show status`, `show log`, `show members` or `show wire`".to_owned()),
+                _ => {
+                    return Err(
+                        "`show status`, `show log`, `show members` or `show wire`".to_owned()
+                    );
+                }
             };
             lines.push(format!("{} {text}", words::replica(node.id)));
         }
@@ -30,7 +41,8 @@ impl Stage {
     }
 
     fn status_of(&self, node: &Node, status: &Status) -> String {
-        let marks = [(node.paused, ", paused"), (self.cluster.stuck.contains(&node.id), ", slow disk")];
+        let marks =
+            [(node.paused, ", paused"), (self.cluster.stuck.contains(&node.id), ", slow disk")];
         let marks: String = marks.iter().filter(|(on, _)| *on).map(|(_, text)| *text).collect();
         format!(
             "{}: last {}, durable {}, commit {}, high watermark {}, readable to {}{marks}",

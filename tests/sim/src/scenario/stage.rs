@@ -52,7 +52,11 @@ impl Stage {
     /// The same, if it is up and not paused.
     pub fn awake(&self, word: &str) -> Result<ReplicaId, String> {
         let id = self.node(word)?;
-        if self.cluster.awake().contains(&id) { Ok(id) } else { Err(format!("{word} is down or paused")) }
+        if self.cluster.awake().contains(&id) {
+            Ok(id)
+        } else {
+            Err(format!("{word} is down or paused"))
+        }
     }
 
     /// The same, if it is down.
@@ -64,7 +68,8 @@ impl Stage {
     /// The replica that a script names, if it runs and isn't paused.
     pub fn running(&self, word: &str) -> Result<ReplicaId, String> {
         let id = replica_of(word)?;
-        let runs = self.cluster.machines().any(|machine| machine.id() == id) && !self.cluster.is_paused(id);
+        let runs = self.cluster.machines().any(|machine| machine.id() == id)
+            && !self.cluster.is_paused(id);
         if runs { Ok(id) } else { Err(format!("replica {word} doesn't run")) }
     }
 

@@ -38,7 +38,9 @@ pub fn play(random: &mut fastrand::Rng) -> Result<(), Failure> {
     let judge = Judge { disk, acked, decayed, checkpoints };
     let inspected = judge.inspect();
     let told = (0..STARTS).try_for_each(|_| judge.start(random));
-    inspected.and(told).map_err(|what| Failure::correctness(format!("what is bad: {}; {what}", judge.decayed)))
+    inspected
+        .and(told)
+        .map_err(|what| Failure::correctness(format!("what is bad: {}; {what}", judge.decayed)))
 }
 
 struct Judge {
@@ -52,9 +54,16 @@ impl Judge {
     /// `dlog inspect` shows every frame that was acknowledged, or damage, and no other frame.
     fn inspect(&self) -> Result<(), String> {
         for (replica, of) in &self.acked.replicas {
-            let place = LogPlace { root: String::new(), shard: SHARD.shard, log: of.log, replica: *replica };
+            let place = LogPlace {
+                root: String::new(),
+                shard: SHARD.shard,
+                log: of.log,
+                replica: *replica,
+            };
             let (mut good, mut other) = (0, None);
-            let report = inspect::log(&self.disk, &place, SHARD.cluster, &mut |at| match of.frame(at.frame.index) {
+            let report = inspect::log(&self.disk, &place, SHARD.cluster, &mut |at| match of
+                .frame(at.frame.index)
+            {
                 Some(frame) if frame == at.frame => good += 1,
                 _ => other = Some(at.frame.index),
             });
@@ -77,7 +86,8 @@ impl Judge {
 
     /// A start that refuses must have a reason, and no other file would have helped.
     fn may_refuse(&self, error: &StorageError) -> Result<(), String> {
-        let told = matches!(error, StorageError::Corrupt { .. } | StorageError::NeedsOperator { .. });
+        let told =
+            matches!(error, StorageError::Corrupt { .. } | StorageError::NeedsOperator { .. });
         let may = match self.decayed.kind {
             Kind::Journal | Kind::Segment => true,
             Kind::Checkpoint => self.checkpoints < 2,
@@ -91,13 +101,16 @@ impl Judge {
             Ok(opened) => opened,
             Err(error) => return self.may_refuse(&error),
         };
-        if let Some((replica, error)) = store.damage().into_iter().find(|_| self.decayed.kind != Kind::Segment) {
+        if let Some((replica, error)) =
+            store.damage().into_iter().find(|_| self.decayed.kind != Kind::Segment)
+        {
             return Err(format!("{replica} is said to be damaged: {error}"));
         }
         for (replica, of) in &self.acked.replicas {
             let found = restored.iter().find(|found| found.state.replica == *replica);
             self.compare(found.ok_or_else(|| format!("{replica} is gone"))?, of)?;
-            let reader = store.reader(*replica).ok_or_else(|| format!("{replica} has no reader"))?;
+            let reader =
+                store.reader(*replica).ok_or_else(|| format!("{replica} has no reader"))?;
             self.read(&reader, of)?;
             for _ in 0..LOOKUPS {
                 self.look_up(&reader, of, random)?;
@@ -113,11 +126,16 @@ impl Judge {
     fn compare(&self, found: &RestoredReplica, of: &OfReplica) -> Result<(), String> {
         let frames = of.frames.len() as u64;
         if found.last.index.0 < frames {
-            return Err(format!("frames up to {frames} were acknowledged, and only {} is there", found.last.index));
+            return Err(format!(
+                "frames up to {frames} were acknowledged, and only {} is there",
+                found.last.index
+            ));
         }
         let stored = |(index, table): &(LogIndex, _)| of.tables.get(index) == Some(table);
         match &found.producers {
-            Some(table) if !stored(table) => Err(format!("the producers as of {} are others", table.0)),
+            Some(table) if !stored(table) => {
+                Err(format!("the producers as of {} are others", table.0))
+            }
             _ => Ok(()),
         }
     }
@@ -141,12 +159,22 @@ impl Judge {
     }
 
     fn may_be_unreadable(&self, error: &StorageError) -> Result<(), String> {
-        let named = matches!(error, StorageError::Corrupt { path, .. } if *path == self.decayed.path);
-        if named && self.decayed.kind == Kind::Segment { Ok(()) } else { Err(format!("frames can't be read: {error}")) }
+        let named =
+            matches!(error, StorageError::Corrupt { path, .. } if *path == self.decayed.path);
+        if named && self.decayed.kind == Kind::Segment {
+            Ok(())
+        } else {
+            Err(format!("frames can't be read: {error}"))
+        }
     }
 
     /// A record is found by its offset, and by its time, whatever became of the index.
-    fn look_up(&self, reader: &LogReader<SimDisk>, of: &OfReplica, random: &mut fastrand::Rng) -> Result<(), String> {
+    fn look_up(
+        &self,
+        reader: &LogReader<SimDisk>,
+        of: &OfReplica,
+        random: &mut fastrand::Rng,
+    ) -> Result<(), String> {
         let frame = &of.frames[random.usize(0..of.frames.len())];
         let wanted = Offset(frame.base_offset.0 + random.u64(0..u64::from(frame.record_count)));
         match reader.read_batches(wanted, reader.log_end(), 1) {
@@ -159,7 +187,9 @@ impl Judge {
         let time = of.times[frame.index.0 as usize - 1];
         let first = of.times.iter().position(|at| *at >= time).map(|at| of.frames[at].base_offset);
         match reader.offset_for_time(TimestampMs(time), reader.log_end()) {
-            Ok(found) if found != first => Err(format!("time {time} gives {found:?}, and it is {first:?}")),
+            Ok(found) if found != first => {
+                Err(format!("time {time} gives {found:?}, and it is {first:?}"))
+            }
             Ok(_) => Ok(()),
             Err(error) => self.may_be_unreadable(&error),
         }

@@ -64,26 +64,40 @@ impl World {
             }
         }
         // Slow enough for faults to meet passes.
-        let pause = if is_busy { self.random.u64(100..8_000) * MICROSECOND } else { 40 * MILLISECOND };
+        let pause =
+            if is_busy { self.random.u64(100..8_000) * MICROSECOND } else { 40 * MILLISECOND };
         // A pass with a small key map needs many steps. Shorter pauses let it end before the timeout.
-        let is_late = self.phase == Phase::Healed && self.schedule.now() > self.phase_since + 20_000 * MILLISECOND;
+        let is_late = self.phase == Phase::Healed
+            && self.schedule.now() > self.phase_since + 20_000 * MILLISECOND;
         self.schedule.after(if is_late { pause / 20 } else { pause }, Event::Clean);
         Ok(())
     }
 
     /// One step of one cleaner. Returns whether its pass runs.
     fn clean(&mut self, node: usize, log: LogId) -> Result<bool, Failure> {
-        let (before, now) = (self.cleaners.by_place.remove(&(node, log)), self.nodes[node].clock(self.schedule.now()));
-        let (Some((status, reader)), Some(options)) = (self.leader_at(node, log), self.options.compaction) else {
+        let (before, now) = (
+            self.cleaners.by_place.remove(&(node, log)),
+            self.nodes[node].clock(self.schedule.now()),
+        );
+        let (Some((status, reader)), Some(options)) =
+            (self.leader_at(node, log), self.options.compaction)
+        else {
             return Ok(false);
         };
         let since = (self.nodes[node].life, status.term);
         let mut running = before.filter(|running| running.since == since).unwrap_or_else(|| {
-            let cleaner = Cleaner::new(reader.clone(), options.settings, options.cleaner, self.random.u64(..));
+            let cleaner = Cleaner::new(
+                reader.clone(),
+                options.settings,
+                options.cleaner,
+                self.random.u64(..),
+            );
             Running { cleaner, since, answers: VecDeque::new(), ages: Ages::default() }
         });
         running.ages.seen.note_segments(now, &reader, status.progress.read_bound);
-        while let Some((_, Some(result))) = running.answers.pop_front_if(|(_, answer)| answer.is_some()) {
+        while let Some((_, Some(result))) =
+            running.answers.pop_front_if(|(_, answer)| answer.is_some())
+        {
             running.cleaner.answered(now, result);
         }
         if !running.cleaner.is_running() && self.random.u8(0..REQUESTED_ONE_OF) == 0 {
@@ -107,24 +121,42 @@ impl World {
                     self.lose(node, Lost::Damaged);
                 }
             }
-            Err(error) => return Err(Failure::correctness(format!("compaction can't read: {error}")).about(log)),
+            Err(error) => {
+                return Err(
+                    Failure::correctness(format!("compaction can't read: {error}")).about(log)
+                );
+            }
         }
         let is_busy = running.cleaner.pass_bytes().is_some();
         self.cleaners.by_place.insert((node, log), running);
         Ok(is_busy)
     }
 
-    pub(super) fn leader_at(&self, node: usize, log: LogId) -> Option<(Status, LogReader<SimDisk>)> {
+    pub(super) fn leader_at(
+        &self,
+        node: usize,
+        log: LogId,
+    ) -> Option<(Status, LogReader<SimDisk>)> {
         let process = self.nodes[node].process.as_ref().filter(|_| !self.is_lost(node))?;
         let replica = process.by_log.get(&log)?;
-        let machine = process.shard.replicator.host().get(*replica).filter(|it| it.progress().role == Role::Leader)?;
+        let machine = process
+            .shard
+            .replicator
+            .host()
+            .get(*replica)
+            .filter(|it| it.progress().role == Role::Leader)?;
         Some((machine.status(), process.shard.store.readers.get(replica)?.clone()))
     }
 
     fn leader(&mut self, node: usize, now: MonotonicTime, status: &Status, ages: &Ages) -> Leader {
-        let behind = || status.peers.iter().filter(|peer| peer.replica != status.replica && !peer.in_sync);
-        let is_reachable = |peer: &&PeerStatus| peer.silent_ticks.is_some_and(|ticks| ticks <= REACHABLE_TICKS);
-        let aborts = self.nodes[node].process.as_ref().and_then(|process| process.aborts.get(&status.replica).cloned());
+        let behind =
+            || status.peers.iter().filter(|peer| peer.replica != status.replica && !peer.in_sync);
+        let is_reachable =
+            |peer: &&PeerStatus| peer.silent_ticks.is_some_and(|ticks| ticks <= REACHABLE_TICKS);
+        let aborts = self.nodes[node]
+            .process
+            .as_ref()
+            .and_then(|process| process.aborts.get(&status.replica).cloned());
         Leader {
             now,
             wall: (self.random.u8(0..16) > 0).then(|| self.wall_clock(node)),
@@ -139,21 +171,42 @@ impl World {
     }
 
     pub(crate) fn on_cleaner_answer(&mut self, place: (usize, LogId), number: u64, answer: Answer) {
-        let answers = self.cleaners.by_place.get_mut(&place).into_iter().flat_map(|running| &mut running.answers);
+        let answers = self
+            .cleaners
+            .by_place
+            .get_mut(&place)
+            .into_iter()
+            .flat_map(|running| &mut running.answers);
         if let Some((_, result)) = { answers }.find(|(asked, _)| *asked == number) {
-            *result = Some(if let Answer::Committed(index) = answer { Ok(index) } else { Err(format!("{answer:?}")) });
+            *result = Some(if let Answer::Committed(index) = answer {
+                Ok(index)
+            } else {
+                Err(format!("{answer:?}"))
+            });
         }
     }
 
     /// Whether compaction has shown that it goes on, in a cluster in which all is healed.
     pub(crate) fn is_compacted_again(&self, log: LogId) -> bool {
         let before = self.cleaners.passes_before.get(&log).copied().unwrap_or(0);
-        let is_owed = self.options.compaction.is_some() && self.phase == Phase::Healed && !log.has_state();
-        !is_owed || self.checkers.logs.get(&log).is_some_and(|checks| checks.compaction.has_passed(before))
+        let is_owed =
+            self.options.compaction.is_some() && self.phase == Phase::Healed && !log.has_state();
+        !is_owed
+            || self
+                .checkers
+                .logs
+                .get(&log)
+                .is_some_and(|checks| checks.compaction.has_passed(before))
     }
 
     /// Checks what a reader got from a replica whose clean part ends at `to`.
-    pub(crate) fn check_read(&mut self, log: LogId, from: Offset, read: &BatchRead, to: Offset) -> Result<(), String> {
+    pub(crate) fn check_read(
+        &mut self,
+        log: LogId,
+        from: Offset,
+        read: &BatchRead,
+        to: Offset,
+    ) -> Result<(), String> {
         let checks = self.checkers.of(log);
         if from >= to {
             return checks.log.read(from, &read.batches, read.next);

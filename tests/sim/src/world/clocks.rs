@@ -53,7 +53,8 @@ impl World {
     /// Files get their times from their disk. Only tiered runs check what expires by age.
     pub(super) fn set_disk_clocks(&self) {
         if self.options.tiering.is_some() {
-            (0..self.nodes.len()).for_each(|node| self.nodes[node].disk.set_now(self.wall_clock(node)));
+            (0..self.nodes.len())
+                .for_each(|node| self.nodes[node].disk.set_now(self.wall_clock(node)));
         }
     }
 

@@ -16,8 +16,8 @@ use dlog_replication::bootstrap::BootstrapSet;
 use dlog_replication::catalogue::PartitionInfo;
 use dlog_replication::command::CreateCoordinators;
 use dlog_replication::{
-    AllocateProducerIds, AlterTopic, CommandBody, CommandOutcome, ConfirmReplicas, CreateTopic, DeleteTopic,
-    PreferLeader, RegisterNode, SetMetadataVoters, SetReplicas, TopicSettings,
+    AllocateProducerIds, AlterTopic, CommandBody, CommandOutcome, ConfirmReplicas, CreateTopic,
+    DeleteTopic, PreferLeader, RegisterNode, SetMetadataVoters, SetReplicas, TopicSettings,
 };
 use std::collections::BTreeSet;
 
@@ -34,7 +34,8 @@ impl World {
     /// The nodes as they bootstrap.
     pub(crate) fn bootstrap_set(&self) -> BootstrapSet {
         let members = (0..self.founders()).map(|node| (name_of(node), directory_of(node)));
-        BootstrapSet::new(members).expect("names and directories of the simulated nodes are distinct")
+        BootstrapSet::new(members)
+            .expect("names and directories of the simulated nodes are distinct")
     }
 
     /// A command for the catalogue, sent until it is answered.
@@ -77,7 +78,11 @@ impl World {
         }
     }
 
-    pub(crate) fn command_done(&mut self, number: u64, outcome: &CommandOutcome) -> Result<(), Failure> {
+    pub(crate) fn command_done(
+        &mut self,
+        number: u64,
+        outcome: &CommandOutcome,
+    ) -> Result<(), Failure> {
         // An answer to an attempt that was given up is as true as any.
         let Some(pending) = self.operators.done(number) else { return Ok(()) };
         self.checkers.catalogues.told(pending.id, outcome).map_err(Failure::correctness)?;
@@ -86,11 +91,18 @@ impl World {
             self.fresh.insert(LogId::GROUP_ZERO);
         }
         match (pending.purpose, outcome) {
-            (Purpose::Found { node, .. } | Purpose::Register { node, .. }, CommandOutcome::Rejected(rejection)) => {
-                return Err(Failure::crash(format!("the cluster refuses node {node}: {rejection}")));
+            (
+                Purpose::Found { node, .. } | Purpose::Register { node, .. },
+                CommandOutcome::Rejected(rejection),
+            ) => {
+                return Err(Failure::crash(format!(
+                    "the cluster refuses node {node}: {rejection}"
+                )));
             }
             (Purpose::Found { node, life }, _) => self.register(node, life),
-            (Purpose::Confirm(..), CommandOutcome::ReplicasConfirmed { .. }) => self.counts.confirmed += 1,
+            (Purpose::Confirm(..), CommandOutcome::ReplicasConfirmed { .. }) => {
+                self.counts.confirmed += 1
+            }
             (Purpose::Create, CommandOutcome::TopicCreated { topic, .. }) => self.allocate(*topic),
             (Purpose::Coordinators, CommandOutcome::TopicCreated { .. }) => {
                 self.make_groups();
@@ -100,7 +112,9 @@ impl World {
                 self.make_producers(topic, *first)
             }
             (Purpose::Producers(topic), CommandOutcome::Rejected(rejection)) => {
-                return Err(Failure::correctness(format!("no producer ids for topic {topic}: {rejection}")));
+                return Err(Failure::correctness(format!(
+                    "no producer ids for topic {topic}: {rejection}"
+                )));
             }
             _ => {}
         }
@@ -109,13 +123,19 @@ impl World {
 
     /// A command that shows whether the catalogue takes any.
     pub(crate) fn probe_catalogue(&mut self) {
-        self.command(CommandBody::AllocateProducerIds(AllocateProducerIds { count: 1 }), Purpose::Other);
+        self.command(
+            CommandBody::AllocateProducerIds(AllocateProducerIds { count: 1 }),
+            Purpose::Other,
+        );
     }
 
     /// A process has started: it makes itself known.
     pub(crate) fn introduce(&mut self, node: usize) {
         let life = self.nodes[node].life;
-        let founded = self.nodes[node].process.as_ref().is_some_and(|process| process.catalogue.cluster().is_some());
+        let founded = self.nodes[node]
+            .process
+            .as_ref()
+            .is_some_and(|process| process.catalogue.cluster().is_some());
         if founded || self.recovered.is_some() {
             self.register(node, life);
         } else {
@@ -135,7 +155,10 @@ impl World {
             peer_address: format!("{}:2", name_of(node)),
             version: "0".to_owned(),
             shards: 1,
-            boot: self.nodes[node].process.as_ref().map_or(0, |process| process.shard.peer_check.claim.boot.number),
+            boot: self.nodes[node]
+                .process
+                .as_ref()
+                .map_or(0, |process| process.shard.peer_check.claim.boot.number),
             directory: directory_of(node).to_vec(),
             ..RegisterNode::default()
         });
@@ -152,7 +175,10 @@ impl World {
             self.create_topic(topic);
         }
         if self.options.has_coordinators() {
-            self.command(CommandBody::CreateCoordinators(CreateCoordinators {}), Purpose::Coordinators);
+            self.command(
+                CommandBody::CreateCoordinators(CreateCoordinators {}),
+                Purpose::Coordinators,
+            );
         }
         if self.options.operate_ms > 0 {
             self.schedule.after(self.options.operate_ms * MILLISECOND, Event::Operate);
@@ -187,7 +213,12 @@ impl World {
     }
 
     fn make_producers(&mut self, topic: TopicId, first: ProducerId) {
-        let logs: Vec<_> = self.directory.catalogue().partitions_of(topic).map(|partition| partition.log).collect();
+        let logs: Vec<_> = self
+            .directory
+            .catalogue()
+            .partitions_of(topic)
+            .map(|partition| partition.log)
+            .collect();
         let (mut next, mirrors) = (first.0, self.options.shape == crate::Shape::Mirror);
         for log in logs {
             for number in 0..self.options.producers {
@@ -202,7 +233,8 @@ impl World {
                 }
                 let producer = self.producers.len();
                 self.producers.push(Producer::new(producer, log, id));
-                self.producers[producer].keys = self.options.compaction.map(|compaction| compaction.keys);
+                self.producers[producer].keys =
+                    self.options.compaction.map(|compaction| compaction.keys);
                 self.producers[producer].copied_to = mirrors.then(Default::default);
                 let wait = self.client_random.u64(0..20) * MILLISECOND;
                 self.schedule.after(wait, Event::Produce { producer });
@@ -215,7 +247,8 @@ impl World {
     fn draw_move(&mut self, partition: &PartitionInfo) -> SetReplicas {
         let sound = self.sound_nodes();
         let random = &mut self.client_random;
-        let mut nodes: Vec<u32> = partition.intended.iter().map(|replica| replica.node().0).collect();
+        let mut nodes: Vec<u32> =
+            partition.intended.iter().map(|replica| replica.node().0).collect();
         let away: Vec<u32> = sound.into_iter().filter(|node| !nodes.contains(node)).collect();
         let comes = random.choice(&away).copied();
         match (random.u8(0..8), comes) {
@@ -255,20 +288,33 @@ impl World {
             return;
         }
         let voters = membership.voters.iter().map(|voter| voter.0).collect();
-        let confirm = ConfirmReplicas { log: log.0, intent: intent.0, membership: membership_index.0, voters };
-        let number = self.operators.make(CommandBody::ConfirmReplicas(confirm), purpose, node, self.schedule.now());
+        let confirm = ConfirmReplicas {
+            log: log.0,
+            intent: intent.0,
+            membership: membership_index.0,
+            voters,
+        };
+        let number = self.operators.make(
+            CommandBody::ConfirmReplicas(confirm),
+            purpose,
+            node,
+            self.schedule.now(),
+        );
         self.send_command(number);
     }
 
     /// The greatest term that a running node knows of a topic.
     fn greatest_term(&self, topic: TopicId) -> Term {
-        let logs: BTreeSet<_> = self.directory.catalogue().partitions_of(topic).map(|info| info.log).collect();
+        let logs: BTreeSet<_> =
+            self.directory.catalogue().partitions_of(topic).map(|info| info.log).collect();
         let replicas = self
             .nodes
             .iter()
             .filter_map(|node| node.process.as_ref())
             .flat_map(|p| p.shard.replicator.host().replicas());
-        let terms = replicas.filter(|replica| logs.contains(&replica.log())).map(|replica| replica.progress().term);
+        let terms = replicas
+            .filter(|replica| logs.contains(&replica.log()))
+            .map(|replica| replica.progress().term);
         terms.max().unwrap_or(Term::ZERO)
     }
 
@@ -295,7 +341,8 @@ impl World {
                 self.checkers.catalogues.unwanted(topic.topic);
                 let (name, topic) = (topic.name.as_str().to_owned(), topic.topic);
                 let greatest_term = self.greatest_term(topic).0;
-                let delete = DeleteTopic { name, topic: topic.0, greatest_term, ..DeleteTopic::default() };
+                let delete =
+                    DeleteTopic { name, topic: topic.0, greatest_term, ..DeleteTopic::default() };
                 let body = CommandBody::DeleteTopic(delete);
                 self.command(body, Purpose::Delete(topic));
             }
@@ -312,15 +359,20 @@ impl World {
             }
             (4..=5, Some(topic)) => {
                 let used = |partition: &&PartitionInfo| self.is_used(partition.log);
-                let partitions: Vec<_> = catalogue.partitions_of(topic.topic).filter(used).collect();
+                let partitions: Vec<_> =
+                    catalogue.partitions_of(topic.topic).filter(used).collect();
                 let Some(partition) = self.client_random.choice(partitions) else { return };
                 let Some(replica) = self.client_random.choice(&partition.intended) else { return };
                 let (topic, partition, node) = (topic.topic.0, partition.index.0, replica.node().0);
-                self.command(CommandBody::PreferLeader(PreferLeader { topic, partition, node }), Purpose::Other);
+                self.command(
+                    CommandBody::PreferLeader(PreferLeader { topic, partition, node }),
+                    Purpose::Other,
+                );
             }
             (6..=10, Some(topic)) => {
                 let used = |partition: &&PartitionInfo| self.is_used(partition.log);
-                let partitions: Vec<_> = catalogue.partitions_of(topic.topic).filter(used).collect();
+                let partitions: Vec<_> =
+                    catalogue.partitions_of(topic.topic).filter(used).collect();
                 let Some(partition) = self.client_random.choice(partitions) else { return };
                 let set = self.draw_move(partition);
                 self.command(CommandBody::SetReplicas(set), Purpose::Other);
@@ -329,10 +381,14 @@ impl World {
                 let sound = self.sound_nodes();
                 let count = voter_count(self.client_random.usize(1..=sound.len()));
                 let nodes = self.client_random.choose_multiple(sound, count);
-                self.command(CommandBody::SetMetadataVoters(SetMetadataVoters { nodes, intent: 0 }), Purpose::Other);
+                self.command(
+                    CommandBody::SetMetadataVoters(SetMetadataVoters { nodes, intent: 0 }),
+                    Purpose::Other,
+                );
             }
             _ if self.directory.logs().len() < PARTITIONS_MAX => {
-                let replicas = [1, 3, 3, 5][self.client_random.usize(0..4)].min(self.nodes.len() as u32);
+                let replicas =
+                    [1, 3, 3, 5][self.client_random.usize(0..4)].min(self.nodes.len() as u32);
                 let partitions = self.client_random.u32(1..=3);
                 self.create_topic(TopicOptions { partitions, replicas });
             }

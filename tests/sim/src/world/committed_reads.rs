@@ -19,11 +19,19 @@ impl World {
         }
         self.schedule.after(self.client_random.u64(1..40) * MILLISECOND, Event::ReadCommitted);
         let Some(log) = self.client_random.choice(self.directory.logs()) else { return Ok(()) };
-        let Some(node) = self.client_random.choice(self.directory.nodes_of(log)) else { return Ok(()) };
-        let Some((start, bound)) = self.stable_range(node, log).filter(|(start, bound)| start < bound) else {
+        let Some(node) = self.client_random.choice(self.directory.nodes_of(log)) else {
             return Ok(());
         };
-        let least = if self.client_random.bool() { start.0 } else { start.0.max(bound.0.saturating_sub(TAIL)) };
+        let Some((start, bound)) =
+            self.stable_range(node, log).filter(|(start, bound)| start < bound)
+        else {
+            return Ok(());
+        };
+        let least = if self.client_random.bool() {
+            start.0
+        } else {
+            start.0.max(bound.0.saturating_sub(TAIL))
+        };
         let from = Offset(self.client_random.u64(least..bound.0));
         self.read_committed(node, log, from, bound).map(drop)
     }
@@ -36,18 +44,29 @@ impl World {
     }
 
     /// One read. Returns where the next begins; `from` if the replica has nothing yet.
-    fn read_committed(&mut self, node: usize, log: LogId, from: Offset, bound: Offset) -> Result<Offset, Failure> {
+    fn read_committed(
+        &mut self,
+        node: usize,
+        log: LogId,
+        from: Offset,
+        bound: Offset,
+    ) -> Result<Offset, Failure> {
         let process = self.nodes[node].process.as_ref().expect("it has a range");
         let replica = process.by_log[&log];
-        let (Some(segments), Some(machine)) =
-            (process.shard.store.readers.get(&replica).cloned(), process.shard.replicator.host().get(replica))
-        else {
+        let (Some(segments), Some(machine)) = (
+            process.shard.store.readers.get(&replica).cloned(),
+            process.shard.replicator.host().get(replica),
+        ) else {
             return Ok(from);
         };
-        let text = |what: String| Failure::correctness(format!("a reader of replica {replica}: {what}")).about(log);
-        let (aborts, status) = (process.aborts.get(&replica).cloned().unwrap_or_default(), machine.status());
+        let text = |what: String| {
+            Failure::correctness(format!("a reader of replica {replica}: {what}")).about(log)
+        };
+        let (aborts, status) =
+            (process.aborts.get(&replica).cloned().unwrap_or_default(), machine.status());
         let written = status.progress.read_bound;
-        let (bytes, clean_to) = (self.client_random.usize(1..READ_BYTES_MAX), segments.compaction().to());
+        let (bytes, clean_to) =
+            (self.client_random.usize(1..READ_BYTES_MAX), segments.compaction().to());
         let read = match self.read_replica((node, &segments), from..bound, bytes, Some(&aborts)) {
             Ok(read) if read.batches.is_empty() => return Ok(from),
             Ok(read) => read,
@@ -70,7 +89,8 @@ impl World {
         }
         self.check_read(log, from, &read, clean_to).map_err(text)?;
         let as_of = status.applied.max(status.as_of);
-        self.counts.aborted_reads += self.checkers.transactions.read(log, &read, as_of).map_err(text)?;
+        self.counts.aborted_reads +=
+            self.checkers.transactions.read(log, &read, as_of).map_err(text)?;
         Ok(read.next)
     }
 
@@ -84,7 +104,9 @@ impl World {
                     let from = at;
                     at = self.read_committed(node, log, from, end)?;
                     if at == from && self.is_sound(node) {
-                        let text = format!("a committed reader got to {at} of {end} of log {log} on node {node}");
+                        let text = format!(
+                            "a committed reader got to {at} of {end} of log {log} on node {node}"
+                        );
                         return Err(Failure::liveness(text).about(log));
                     } else if at == from {
                         break;

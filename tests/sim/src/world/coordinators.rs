@@ -20,7 +20,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// A commit takes one entry or several. Expiry runs often, and must find nothing to delete.
-const OPTIONS: DriverOptions = DriverOptions { entry_bytes: 500, expire_every: Duration::from_secs(1) };
+const OPTIONS: DriverOptions =
+    DriverOptions { entry_bytes: 500, expire_every: Duration::from_secs(1) };
 /// Now and then a busy machine doesn't run a task, for as long as it takes to lose the lead and win
 /// it back.
 const STALL_MS_MAX: u64 = 1_500;
@@ -80,7 +81,11 @@ struct Task {
 impl Task {
     fn new(log: LogId, shape: Shape) -> Task {
         // A queue's changes are small, and every prefix of a step must lose no job.
-        let options = if shape == Shape::Queues { DriverOptions { entry_bytes: 120, ..OPTIONS } } else { OPTIONS };
+        let options = if shape == Shape::Queues {
+            DriverOptions { entry_bytes: 120, ..OPTIONS }
+        } else {
+            OPTIONS
+        };
         Task { log, driver: Driver::new(options), awaits_read_index: false, stalled: None }
     }
 }
@@ -94,15 +99,27 @@ impl Coordinators {
 
 impl World {
     /// A request has arrived at a node. The first one starts its coordinator's task.
-    pub(crate) fn ask_coordinator(&mut self, node: usize, log: LogId, asker: Asker, request: Request) {
-        let changes = matches!(request, Request::Commit(_)) || matches!(asker, Asker::Instance { .. });
+    pub(crate) fn ask_coordinator(
+        &mut self,
+        node: usize,
+        log: LogId,
+        asker: Asker,
+        request: Request,
+    ) {
+        let changes =
+            matches!(request, Request::Commit(_)) || matches!(asker, Asker::Instance { .. });
         if changes && self.outruns_shard(node) {
             // The request is lost, so its client finds the next leader while this one still gets
             // fetches and checks.
             return self.answer(asker, Answer::Broken);
         }
-        let Some(process) = &mut self.nodes[node].process else { return self.answer(asker, Answer::Broken) };
-        let here = process.by_log.get(&log).and_then(|replica| Some((*replica, process.progress.get(replica)?)));
+        let Some(process) = &mut self.nodes[node].process else {
+            return self.answer(asker, Answer::Broken);
+        };
+        let here = process
+            .by_log
+            .get(&log)
+            .and_then(|replica| Some((*replica, process.progress.get(replica)?)));
         let progress = here.map(|(_, progress)| progress);
         if let Some((replica, _)) = here.filter(|(_, progress)| progress.role == Role::Leader) {
             process
@@ -115,7 +132,11 @@ impl World {
             return self.want_coordinate(node);
         }
         let leader = progress.and_then(|progress| progress.leader).map(|replica| replica.node());
-        let error = ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Admission, "another node leads the log");
+        let error = ErrorDetail::rejected(
+            ErrorCode::NotLeader,
+            Stage::Admission,
+            "another node leads the log",
+        );
         self.answer(asker, Answer::Refused(Box::new(error.with_leader(leader, None))));
     }
 
@@ -126,14 +147,19 @@ impl World {
             .log_of(replica)
             .filter(|log| self.transactions.logs.contains(log) || self.recovered.is_some());
         if let (Some(log), Some(process)) = (log, &mut self.nodes[node_of(replica)].process) {
-            process.coordinators.tasks.entry(replica).or_insert_with(|| Task::new(log, self.options.shape));
+            process
+                .coordinators
+                .tasks
+                .entry(replica)
+                .or_insert_with(|| Task::new(log, self.options.shape));
         }
     }
 
     /// Gives a task the result of one of its messages.
     pub(crate) fn tell_coordinator(&mut self, replica: ReplicaId, asker: Asker, request: Request) {
         let process = self.nodes[node_of(replica)].process.as_mut();
-        if let Some(task) = process.and_then(|process| process.coordinators.tasks.get_mut(&replica)) {
+        if let Some(task) = process.and_then(|process| process.coordinators.tasks.get_mut(&replica))
+        {
             task.driver.request(request, asker);
             self.want_coordinate(node_of(replica));
         }
@@ -141,15 +167,19 @@ impl World {
 
     /// Whether a node is paused but for its coordinators, which then don't learn that they are deposed.
     fn outruns_shard(&self, node: usize) -> bool {
-        matches!(self.options.shape, Shape::Groups | Shape::Members | Shape::Queues | Shape::Transactions)
-            && self.nodes[node].paused_until > self.schedule.now()
+        matches!(
+            self.options.shape,
+            Shape::Groups | Shape::Members | Shape::Queues | Shape::Transactions
+        ) && self.nodes[node].paused_until > self.schedule.now()
     }
 
     /// Gives the tasks of a node their turn soon. Every tick does so too, which serves their timers.
     pub(crate) fn want_coordinate(&mut self, node: usize) {
         let life = self.nodes[node].life;
         let Some(process) = &mut self.nodes[node].process else { return };
-        if !process.coordinators.tasks.is_empty() && !std::mem::replace(&mut process.coordinators.due, true) {
+        if !process.coordinators.tasks.is_empty()
+            && !std::mem::replace(&mut process.coordinators.due, true)
+        {
             let delay = self.random.u64(5..500) * MICROSECOND;
             self.schedule.after(delay, Event::Coordinate { node, life });
         }
@@ -181,27 +211,53 @@ impl World {
     }
 
     /// Carries out a driver's actions until it waits.
-    fn run_coordinator(&mut self, process: &mut Process, replica: ReplicaId, task: &mut Task) -> Result<(), Failure> {
+    fn run_coordinator(
+        &mut self,
+        process: &mut Process,
+        replica: ReplicaId,
+        task: &mut Task,
+    ) -> Result<(), Failure> {
         let (node, log, time) = (node_of(replica), task.log, self.schedule.now());
-        process.inbox.extend(task.stalled.take_if(|(until, _)| *until <= time).map(|(_, inbound)| inbound));
+        process
+            .inbox
+            .extend(task.stalled.take_if(|(until, _)| *until <= time).map(|(_, inbound)| inbound));
         let view = View(self.nodes[node].states.of(replica));
         // A simulated clock jumps by hours, and committed offsets are kept for days.
-        let now =
-            Now { monotonic: self.nodes[node].clock(time), wall_ms: self.wall_clock(node).0, is_wall_trusted: true };
-        let leader = process.progress.get(&replica).filter(|progress| progress.role == Role::Leader);
-        let status = ReplicaStatus { leads: leader.map(|progress| progress.term), applied: view.0.applied() };
+        let now = Now {
+            monotonic: self.nodes[node].clock(time),
+            wall_ms: self.wall_clock(node).0,
+            is_wall_trusted: true,
+        };
+        let leader =
+            process.progress.get(&replica).filter(|progress| progress.role == Role::Leader);
+        let status = ReplicaStatus {
+            leads: leader.map(|progress| progress.term),
+            applied: view.0.applied(),
+        };
         let asker = Asker::Coordinator { replica, life: self.nodes[node].life };
         loop {
             match task.driver.poll(now, status, &view) {
                 Action::Propose { term, command } => {
-                    self.ask_replica(process, task, Inbound::Command { log, asker, command, term: Some(term) });
+                    self.ask_replica(
+                        process,
+                        task,
+                        Inbound::Command { log, asker, command, term: Some(term) },
+                    );
                 }
-                Action::ReadIndex => self.ask_replica(process, task, Inbound::ReadIndex { log, asker }),
+                Action::ReadIndex => {
+                    self.ask_replica(process, task, Inbound::ReadIndex { log, asker })
+                }
                 Action::Answer(answers) => {
-                    answers.iter().try_for_each(|(asker, _)| check_not_deposed(*asker, status.leads))?;
-                    answers.into_iter().for_each(|(asker, answer)| self.answer(asker, Answer::OfGroup(answer)));
+                    answers
+                        .iter()
+                        .try_for_each(|(asker, _)| check_not_deposed(*asker, status.leads))?;
+                    answers
+                        .into_iter()
+                        .for_each(|(asker, answer)| self.answer(asker, Answer::OfGroup(answer)));
                 }
-                Action::Send(messages) => messages.into_iter().try_for_each(|it| self.send_message(replica, it))?,
+                Action::Send(messages) => {
+                    messages.into_iter().try_for_each(|it| self.send_message(replica, it))?
+                }
                 Action::Redirect { cause: Cause::Unreadable(group), .. } => {
                     return Err(Failure::crash(format!("node {node}: {group}")));
                 }
@@ -219,11 +275,13 @@ impl World {
             process.inbox.push_back(Inbound::Transfer(task.log));
         }
         let has_decided = task.driver.decided_callers().next().is_some();
-        let one_in = if self.options.transactions.is_some() { STALL_ONE_IN * 8 } else { STALL_ONE_IN };
+        let one_in =
+            if self.options.transactions.is_some() { STALL_ONE_IN * 8 } else { STALL_ONE_IN };
         if !has_decided || self.phase != Phase::Safety || self.random.u8(0..one_in) != 0 {
             return process.inbox.push_back(inbound);
         }
-        task.stalled = Some((self.schedule.now() + self.random.u64(0..=STALL_MS_MAX) * MILLISECOND, inbound));
+        task.stalled =
+            Some((self.schedule.now() + self.random.u64(0..=STALL_MS_MAX) * MILLISECOND, inbound));
         if self.random.bool() {
             // The clients give up, and may ask another node before the task goes on.
             task.driver.decided_callers().for_each(|asker| self.answer(*asker, Answer::Broken));
@@ -248,7 +306,11 @@ impl World {
                 return self.want_coordinate(node);
             }
             Answer::Refused(error) => *error,
-            _ => ErrorDetail::unknown(ErrorCode::ShuttingDown, Stage::Replication, "the replica has stopped"),
+            _ => ErrorDetail::unknown(
+                ErrorCode::ShuttingDown,
+                Stage::Replication,
+                "the replica has stopped",
+            ),
         };
         match task.awaits_read_index {
             true => task.driver.confirmed(Err(error)),

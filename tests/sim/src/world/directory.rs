@@ -22,7 +22,8 @@ pub struct Directory {
 impl Directory {
     /// Before anything is known but the nodes.
     pub fn new(nodes: usize) -> Directory {
-        let group_zero: Vec<ReplicaId> = (1..=nodes as u32).map(|node| group_zero_replica(NodeId(node))).collect();
+        let group_zero: Vec<ReplicaId> =
+            (1..=nodes as u32).map(|node| group_zero_replica(NodeId(node))).collect();
         let placed = group_zero.iter().map(|replica| (*replica, LogId::GROUP_ZERO)).collect();
         Directory { group_zero, placed, ..Directory::default() }
     }
@@ -44,11 +45,17 @@ impl Directory {
         for partition in catalogue.partitions() {
             let place = (partition.topic, partition.index);
             if *self.logs.entry(partition.log).or_insert(place) != place {
-                return Err(format!("log {} was of another partition than {place:?}", partition.log));
+                return Err(format!(
+                    "log {} was of another partition than {place:?}",
+                    partition.log
+                ));
             }
             for replica in &partition.holders {
                 if *self.placed.entry(*replica).or_insert(partition.log) != partition.log {
-                    return Err(format!("replica id {replica} was of another log than {}", partition.log));
+                    return Err(format!(
+                        "replica id {replica} was of another log than {}",
+                        partition.log
+                    ));
                 }
             }
         }
@@ -94,7 +101,9 @@ impl Directory {
         if log == LogId::GROUP_ZERO {
             return self.newest.metadata_voters().is_confirmed();
         }
-        self.newest.partition_of_log(log).is_none_or(dlog_replication::catalogue::PartitionInfo::is_confirmed)
+        self.newest
+            .partition_of_log(log)
+            .is_none_or(dlog_replication::catalogue::PartitionInfo::is_confirmed)
     }
 
     /// The nodes that vote, or should vote, in group 0.

@@ -27,7 +27,12 @@ impl World {
     }
 
     /// The same, for whoever holds the process. A thread that rests begins.
-    pub(crate) fn tell_disk(&mut self, node: usize, process: &mut Process, message: CommitterMessage) {
+    pub(crate) fn tell_disk(
+        &mut self,
+        node: usize,
+        process: &mut Process,
+        message: CommitterMessage,
+    ) {
         process.shard.store.to_committer.push_back(message);
         if matches!(process.disk.step, DiskStep::Rest) {
             self.begin_turn(node, process, false);
@@ -37,7 +42,8 @@ impl World {
     /// Lets the committer take its turn soon: if there is something to write, when half of the time
     /// of a sync has passed.
     fn begin_turn(&mut self, node: usize, process: &mut Process, more: bool) {
-        let writes = |message: &CommitterMessage| matches!(message, CommitterMessage::Writes { .. });
+        let writes =
+            |message: &CommitterMessage| matches!(message, CommitterMessage::Writes { .. });
         let mut delay = 20 * MICROSECOND;
         let syncs = more || process.shard.store.to_committer.iter().any(writes);
         if syncs {
@@ -58,7 +64,8 @@ impl World {
     }
 
     pub(crate) fn on_disk(&mut self, node: usize, life: u64, token: u64) -> Result<(), Failure> {
-        let valid = self.nodes[node].process.as_ref().is_some_and(|process| process.disk.token == token);
+        let valid =
+            self.nodes[node].process.as_ref().is_some_and(|process| process.disk.token == token);
         if !self.is_alive(node, life) || !valid {
             return Ok(());
         }
@@ -75,7 +82,12 @@ impl World {
 
     /// The process will die in the middle of a turn of its committer or flusher. The others have
     /// heard what was said until then.
-    pub(crate) fn on_turn_failed(&mut self, node: usize, life: u64, error: &StorageError) -> Result<(), Failure> {
+    pub(crate) fn on_turn_failed(
+        &mut self,
+        node: usize,
+        life: u64,
+        error: &StorageError,
+    ) -> Result<(), Failure> {
         self.let_others_act(node)?;
         if self.is_alive(node, life) { self.on_store_error(node, error) } else { Ok(()) }
     }
@@ -93,7 +105,11 @@ impl World {
     }
 
     /// The process ends itself, as the server does.
-    pub(crate) fn on_store_error(&mut self, node: usize, error: &StorageError) -> Result<(), Failure> {
+    pub(crate) fn on_store_error(
+        &mut self,
+        node: usize,
+        error: &StorageError,
+    ) -> Result<(), Failure> {
         if self.is_damage(node, error) {
             self.lose(node, Lost::Damaged);
             return Ok(());
@@ -138,7 +154,8 @@ impl World {
             process.shard.store.group_time =
                 Duration::from_millis(25) * (!process.disk.synced.0.is_multiple_of(8)).into();
         }
-        let (outputs, turned) = process.shard.store.commit(now, self.random.u8(0..4) == 0, process.disk.owed);
+        let (outputs, turned) =
+            process.shard.store.commit(now, self.random.u8(0..4) == 0, process.disk.owed);
         let next = match turned {
             Ok(next) => next,
             Err(error) => {
@@ -154,12 +171,21 @@ impl World {
     }
 
     /// Carries out what the committer said, and lets it rest or go on.
-    fn tell(&mut self, node: usize, process: &mut Process, outputs: Vec<CommitterOutput>, next: Next) {
+    fn tell(
+        &mut self,
+        node: usize,
+        process: &mut Process,
+        outputs: Vec<CommitterOutput>,
+        next: Next,
+    ) {
         process.disk.in_flight = None;
         for output in outputs {
             match output {
-                CommitterOutput::Begins(_) | CommitterOutput::Waits(_) | CommitterOutput::Rests => {}
-                CommitterOutput::Load(load) => self.counts.written_once += load.logs_written_once as u64,
+                CommitterOutput::Begins(_) | CommitterOutput::Waits(_) | CommitterOutput::Rests => {
+                }
+                CommitterOutput::Load(load) => {
+                    self.counts.written_once += load.logs_written_once as u64
+                }
                 CommitterOutput::CheckpointMade => {
                     process.disk.checkpoint_since = None;
                     self.counts.checkpoints += 1;
@@ -167,7 +193,9 @@ impl World {
                 CommitterOutput::Committed(Committed { group, writes, truncated, .. }) => {
                     self.note(format_args!("node {node} group {} is durable", group.0));
                     process.disk.synced = group;
-                    process.inbox.push_back(Inbound::Report(DiskReport::Committed(group, writes, truncated)));
+                    process.inbox.push_back(Inbound::Report(DiskReport::Committed(
+                        group, writes, truncated,
+                    )));
                 }
                 CommitterOutput::Finished { received, .. } => process.disk.owed -= received,
                 CommitterOutput::Flush(message) => {
@@ -189,8 +217,12 @@ impl World {
         match next {
             Next::Never => process.disk.closed = true,
             Next::Now => self.begin_turn(node, process, true),
-            Next::After(_) if !process.shard.store.to_committer.is_empty() => self.begin_turn(node, process, false),
-            Next::After(pause) => self.next_step(node, process, DiskStep::Rest, pause.as_nanos() as u64),
+            Next::After(_) if !process.shard.store.to_committer.is_empty() => {
+                self.begin_turn(node, process, false)
+            }
+            Next::After(pause) => {
+                self.next_step(node, process, DiskStep::Rest, pause.as_nanos() as u64)
+            }
         }
     }
 
@@ -200,8 +232,11 @@ impl World {
         let cuts = |write: &&ReplicaWrite| {
             write.ops.iter().any(|op| matches!(op, WriteOp::Truncate { .. } | WriteOp::Reset(_)))
         };
-        let Some(write) = process.shard.store.queued_writes().find(cuts).cloned() else { return Ok(()) };
-        let may = self.phase == Phase::Safety && self.options.faults.iter().any(|fault| fault.0 == Fault::PowerSoon);
+        let Some(write) = process.shard.store.queued_writes().find(cuts).cloned() else {
+            return Ok(());
+        };
+        let may = self.phase == Phase::Safety
+            && self.options.faults.iter().any(|fault| fault.0 == Fault::PowerSoon);
         if may && self.fault_random.u8(0..4) > 0 {
             self.nodes[node].disk.cut_power_after(self.fault_random.u64(1..8));
             self.nodes[node].power_armed = Some(self.draw_loss());

@@ -24,7 +24,13 @@ impl World {
         }
     }
 
-    pub(crate) fn on_read_end(&mut self, node: usize, life: u64, log: LogId, known: Offset) -> Result<(), Failure> {
+    pub(crate) fn on_read_end(
+        &mut self,
+        node: usize,
+        life: u64,
+        log: LogId,
+        known: Offset,
+    ) -> Result<(), Failure> {
         if !self.is_alive(node, life) {
             return Ok(());
         }
@@ -35,7 +41,8 @@ impl World {
         else {
             return Ok(());
         };
-        let (bound, log_start) = (progress.read_bound, progress.log_start.max(segments.log_start()));
+        let (bound, log_start) =
+            (progress.read_bound, progress.log_start.max(segments.log_start()));
         if log_start >= known || self.directory.is_deleted(log) {
             return Ok(());
         }
@@ -50,7 +57,9 @@ impl World {
         }
         let from = Offset(self.client_random.u64(log_start.0..known.0));
         let mut at = from;
-        let text = |what: String| Failure::correctness(format!("a reader of replica {replica}: {what}")).about(log);
+        let text = |what: String| {
+            Failure::correctness(format!("a reader of replica {replica}: {what}")).about(log)
+        };
         let (mut reads, clean_to) = (Vec::new(), segments.compaction().to());
         while at < known {
             let bytes = self.client_random.usize(1..READ_BYTES_MAX);
@@ -58,7 +67,9 @@ impl World {
                 Ok(read) if read.next <= at && bound < clean_to => return Ok(()),
                 Err(error) if self.is_not_yet_available(&error) => return Ok(()),
                 Ok(read) if read.next <= at => {
-                    return Err(text(format!("nothing at {at}, and {known} was acked before the end was told")));
+                    return Err(text(format!(
+                        "nothing at {at}, and {known} was acked before the end was told"
+                    )));
                 }
                 Ok(read) => {
                     let from = std::mem::replace(&mut at, read.next);
@@ -71,7 +82,9 @@ impl World {
                     }
                     return Ok(());
                 }
-                Err(error) => return Err(text(format!("at {at}, where {known} was acked before: {error}"))),
+                Err(error) => {
+                    return Err(text(format!("at {at}, where {known} was acked before: {error}")));
+                }
             }
         }
         self.observe(node, replica)?;

@@ -63,7 +63,8 @@ impl World {
             Fault::SlowDisk => {
                 let one = &mut self.nodes[node];
                 one.slow_ns = self.fault_random.u64(20..3_000) * MILLISECOND;
-                one.slow_until = self.schedule.now() + self.fault_random.u64(500..6_000) * MILLISECOND;
+                one.slow_until =
+                    self.schedule.now() + self.fault_random.u64(500..6_000) * MILLISECOND;
             }
             Fault::DiskError => self.break_disk(node),
             Fault::FullDisk => self.fill_disk(node),
@@ -74,7 +75,12 @@ impl World {
                 self.nodes[node].disk_faulted = true;
             }
             Fault::Transfer => {
-                let logs = self.directory.all_logs().into_iter().filter(|log| self.is_used(*log)).collect::<Vec<_>>();
+                let logs = self
+                    .directory
+                    .all_logs()
+                    .into_iter()
+                    .filter(|log| self.is_used(*log))
+                    .collect::<Vec<_>>();
                 if let Some(log) = self.fault_random.choice(logs) {
                     for node in self.directory.nodes_of(log) {
                         self.push(node, Inbound::Transfer(log));
@@ -123,7 +129,11 @@ impl World {
         }
         self.nodes[node].disk.cut_power_after(self.fault_random.u64(1..12));
         for _ in 0..self.fault_random.usize(1..=STEPS_CUT_MAX) {
-            let done = if self.fault_random.bool() { self.disk_step(node) } else { self.segment_step(node) };
+            let done = if self.fault_random.bool() {
+                self.disk_step(node)
+            } else {
+                self.segment_step(node)
+            };
             if done.is_err() {
                 return self.let_others_act(node);
             }
@@ -148,10 +158,17 @@ impl World {
         self.network.sever(&self.cuts);
         self.break_streams();
         let (length, partition) = (self.fault_random.u64(100..5_000) * MILLISECOND, self.partition);
-        self.trace.note(self.schedule.now(), None, format_args!("cut: {:?}, flapping: {flapping}", self.cuts));
+        self.trace.note(
+            self.schedule.now(),
+            None,
+            format_args!("cut: {:?}, flapping: {flapping}", self.cuts),
+        );
         if flapping {
             let until = self.schedule.now() + length;
-            self.schedule.after(self.fault_random.u64(20..400) * MILLISECOND, Event::Flap { partition, until });
+            self.schedule.after(
+                self.fault_random.u64(20..400) * MILLISECOND,
+                Event::Flap { partition, until },
+            );
         } else {
             self.schedule.after(length, Event::Connect { partition });
         }
@@ -160,7 +177,10 @@ impl World {
     /// Any node that leads a log that clients write to.
     pub(super) fn some_leader(&mut self) -> Option<usize> {
         let leads = |node: &usize| {
-            self.nodes[*node].process.as_ref().is_some_and(|one| leads_data(one.shard.replicator.host()))
+            self.nodes[*node]
+                .process
+                .as_ref()
+                .is_some_and(|one| leads_data(one.shard.replicator.host()))
         };
         let leaders: Vec<usize> = (0..self.nodes.len()).filter(leads).collect();
         self.fault_random.choice(leaders)
@@ -196,7 +216,8 @@ impl World {
             self.note(format_args!("links are connected for a while"));
             self.network.heal();
         }
-        self.schedule.after(self.fault_random.u64(20..400) * MILLISECOND, Event::Flap { partition, until });
+        self.schedule
+            .after(self.fault_random.u64(20..400) * MILLISECOND, Event::Flap { partition, until });
     }
 
     fn break_disk(&mut self, node: usize) {
@@ -212,7 +233,9 @@ impl World {
 
     /// As an operator restarts a node: leaderships are handed over, then it stops.
     fn stop_in_order(&mut self, node: usize) {
-        if self.nodes[node].process.is_none() || std::mem::replace(&mut self.nodes[node].stopping, true) {
+        if self.nodes[node].process.is_none()
+            || std::mem::replace(&mut self.nodes[node].stopping, true)
+        {
             return;
         }
         self.push(node, Inbound::HandOver);
@@ -238,7 +261,7 @@ impl World {
 
 /// Whether a node leads a log that clients write to.
 fn leads_data(host: &dlog_consensus::Host) -> bool {
-    host.led()
-        .iter()
-        .any(|replica| host.get(*replica).is_some_and(|machine| machine.log() != dlog_core::LogId::GROUP_ZERO))
+    host.led().iter().any(|replica| {
+        host.get(*replica).is_some_and(|machine| machine.log() != dlog_core::LogId::GROUP_ZERO)
+    })
 }

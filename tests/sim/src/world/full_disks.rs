@@ -5,7 +5,9 @@ use super::{Event, Phase, World};
 use crate::node::{DiskWatch, Inbound, Process};
 use crate::schedule::MILLISECOND;
 use dlog_core::{DiskState, Space, SpaceLevel};
-use dlog_storage::{Disk, LoseUnsynced, SimDiskOptions, Stall, StallBounds, StallWatch, StorageError};
+use dlog_storage::{
+    Disk, LoseUnsynced, SimDiskOptions, Stall, StallBounds, StallWatch, StorageError,
+};
 use std::time::Duration;
 
 /// The longest time without room.
@@ -15,8 +17,10 @@ pub(super) const RESERVE_BYTES: u64 = 256 << 10;
 /// What is held back.
 const BALLAST: &str = "shard-0/ballast";
 /// Short, as the runs are.
-const STALL: StallBounds =
-    StallBounds { stuck_after: Duration::from_millis(400), hopeless_after: Duration::from_millis(1_200) };
+const STALL: StallBounds = StallBounds {
+    stuck_after: Duration::from_millis(400),
+    hopeless_after: Duration::from_millis(1_200),
+};
 
 /// Watches a node's disk.
 pub(crate) fn watch() -> DiskWatch {

@@ -22,9 +22,14 @@ impl World {
     }
 
     pub(super) fn on_measure(&mut self, node: usize, life: u64, replica: ReplicaId, span: Span) {
-        let Some(process) = self.nodes[node].process.as_ref().filter(|_| self.is_alive(node, life)) else { return };
+        let Some(process) = self.nodes[node].process.as_ref().filter(|_| self.is_alive(node, life))
+        else {
+            return;
+        };
         let result = match process.shard.store.readers.get(&replica) {
-            Some(reader) => reader.held_bytes(span.from, span.through).map_err(|error| error.to_string()),
+            Some(reader) => {
+                reader.held_bytes(span.from, span.through).map_err(|error| error.to_string())
+            }
             None => Err("the replica has no segment".to_owned()),
         };
         self.push(node, Inbound::Measured(replica, span, result));

@@ -26,7 +26,8 @@ impl World {
             for commits in [true, false] {
                 let client = self.groups.len();
                 self.groups.push(GroupClient::new(number, commits));
-                self.schedule.after(self.client_random.u64(0..20) * MILLISECOND, Event::Group { client });
+                self.schedule
+                    .after(self.client_random.u64(0..20) * MILLISECOND, Event::Group { client });
             }
         }
         match self.options.shape {
@@ -74,14 +75,19 @@ impl World {
     /// is given up before a coordinator has taken it: the next one could overtake it.
     fn ask_group(&mut self, client: usize) {
         let one = &mut self.groups[client];
-        let at = if one.commits { one.next_offset() } else { self.checkers.committed_offsets.seen(&one.group) };
+        let at = if one.commits {
+            one.next_offset()
+        } else {
+            self.checkers.committed_offsets.seen(&one.group)
+        };
         if one.commits {
             self.checkers.committed_offsets.sent(&one.group, at);
         }
         let Some(question) = &mut one.question else { return };
         question.at = at;
         one.attempts += 1;
-        let (log, mut node, asker) = (one.log, one.node, Asker::Group { client, attempt: one.attempts });
+        let (log, mut node, asker) =
+            (one.log, one.node, Asker::Group { client, attempt: one.attempts });
         if !one.commits {
             one.fetches.insert(one.attempts, at);
             if self.options.shape == Shape::Groups && self.client_random.u8(0..4) == 0 {
@@ -93,11 +99,18 @@ impl World {
         self.ask(node, Inbound::Group { log, asker, request });
     }
 
-    pub(crate) fn on_group_answer(&mut self, client: usize, attempt: u64, answer: Answer) -> Result<(), Failure> {
+    pub(crate) fn on_group_answer(
+        &mut self,
+        client: usize,
+        attempt: u64,
+        answer: Answer,
+    ) -> Result<(), Failure> {
         let one = &mut self.groups[client];
         let (log, question) = (one.log, one.question.filter(|_| one.attempts == attempt));
         // An answer that comes too late for the client must be right all the same.
-        if let (Some(least), Answer::OfGroup(Ok(Told::Offsets(offsets)))) = (one.fetches.remove(&attempt), &answer) {
+        if let (Some(least), Answer::OfGroup(Ok(Told::Offsets(offsets)))) =
+            (one.fetches.remove(&attempt), &answer)
+        {
             let read = self.checkers.committed_offsets.read(&one.group, least, oldest(offsets));
             read.map_err(|what| Failure::correctness(what).about(log))?;
         }
@@ -109,7 +122,9 @@ impl World {
             }
             Answer::OfGroup(Ok(Told::Offsets(_))) => self.counts.offset_fetches += 1,
             Answer::OfGroup(other) => {
-                return Err(Failure::correctness(format!("{} was told {other:?}", one.group)).about(log));
+                return Err(
+                    Failure::correctness(format!("{} was told {other:?}", one.group)).about(log)
+                );
             }
             answer => {
                 let hint = match answer {

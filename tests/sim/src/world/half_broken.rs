@@ -50,12 +50,17 @@ impl World {
         let time = self.schedule.now();
         let suspect = |world: &World, node: usize| {
             let one = &world.nodes[node];
-            one.process.as_ref().map(|process| process.links.suspect(one.clock(time))).unwrap_or_default()
+            one.process
+                .as_ref()
+                .map(|process| process.links.suspect(one.clock(time)))
+                .unwrap_or_default()
         };
         let is_up = |peer: &usize| self.nodes[*peer].process.is_some();
-        let peers = Vec::from_iter((0..self.nodes.len()).filter(|peer| *peer != node).filter(is_up));
+        let peers =
+            Vec::from_iter((0..self.nodes.len()).filter(|peer| *peer != node).filter(is_up));
         let (own, now) = (suspect(self, node), self.nodes[node].clock(time));
-        let avoided = peers.iter().filter(|peer| avoids(&own, id_of(**peer), suspect(self, **peer).len()));
+        let avoided =
+            peers.iter().filter(|peer| avoids(&own, id_of(**peer), suspect(self, **peer).len()));
         let avoided = avoided.map(|peer| id_of(*peer)).collect();
         if let Some(process) = &mut self.nodes[node].process {
             if (time / (1000 * MILLISECOND)).is_multiple_of(LOOKS_PER_FAILURE) {
@@ -75,8 +80,13 @@ impl World {
     pub(super) fn check_writes_go_on(&self) -> Result<(), Failure> {
         let waits = self.producers.iter().filter_map(|producer| producer.waits_since());
         let oldest = waits.chain(self.queues.iter().filter_map(|queue| queue.waits_since())).min();
-        match oldest.is_some_and(|since| self.schedule.now() - since.max(self.phase_since) > WAIT_MAX) {
-            true => Err(Failure::liveness(format!("a write waits beside a well majority: {}", self.picture()))),
+        match oldest
+            .is_some_and(|since| self.schedule.now() - since.max(self.phase_since) > WAIT_MAX)
+        {
+            true => Err(Failure::liveness(format!(
+                "a write waits beside a well majority: {}",
+                self.picture()
+            ))),
             false => Ok(()),
         }
     }

@@ -10,7 +10,9 @@ use crate::report::Failure;
 use crate::schedule::MILLISECOND;
 use dlog_core::queue::settings::{DEAD_LETTER, DELAY_MAX, DELIVERIES, LOCK, ORDERED, RETRY_DELAY};
 use dlog_core::{PartitionIndex, Record, ReplicaId, TimestampMs, TopicId};
-use dlog_groups::queue::exchange::{Burial, Buried, Exchange, Exchanged, Offer, Settlement, Span, Verdict};
+use dlog_groups::queue::exchange::{
+    Burial, Buried, Exchange, Exchanged, Offer, Settlement, Span, Verdict,
+};
 use dlog_groups::queue::schedule::Examiner;
 use dlog_groups::queue::{self, Configure, Status};
 use dlog_groups::{GroupError, Request, coordinator_of};
@@ -62,7 +64,8 @@ impl World {
     pub(super) fn make_workers(&mut self) {
         let coordinator = coordinator_of(&self.groups[0].group);
         let mut names = (0..).map(|number| format!("queue-{number}"));
-        self.jobs.queue = names.find(|name| coordinator_of(name) == coordinator).unwrap_or_default();
+        self.jobs.queue =
+            names.find(|name| coordinator_of(name) == coordinator).unwrap_or_default();
         let kind = self.client_random.u8(..3);
         (self.jobs.checker.is_ordered, self.jobs.has_delays) = (kind == 0, kind == 1);
         for worker in 0..WORKERS {
@@ -100,7 +103,8 @@ impl World {
             (_, true) => 16,
             _ => 4,
         };
-        self.jobs.end += u64::from(self.phase == Phase::Safety && self.client_random.u8(..turns_per_job) == 0);
+        self.jobs.end +=
+            u64::from(self.phase == Phase::Safety && self.client_random.u8(..turns_per_job) == 0);
     }
 
     /// The leader's clock may be far ahead, and no majority then confirms it.
@@ -132,12 +136,20 @@ impl World {
                 (ORDERED, ordered),
                 (DELAY_MAX, delay_max),
             ];
-            let settings = settings.map(|(name, value)| (name.to_owned(), Some(value.to_owned()))).into();
+            let settings =
+                settings.map(|(name, value)| (name.to_owned(), Some(value.to_owned()))).into();
             let topics = [TOPIC.to_owned()].into();
-            return queue::Request::Configure(Configure { queue, topics, settings, ..Configure::default() });
+            return queue::Request::Configure(Configure {
+                queue,
+                topics,
+                settings,
+                ..Configure::default()
+            });
         }
         let exchange = match self.jobs.workers[worker].exchange.take() {
-            Some(last) => Exchange { round: last.round + 1, unanswered: last.unanswered + 1, ..last },
+            Some(last) => {
+                Exchange { round: last.round + 1, unanswered: last.unanswered + 1, ..last }
+            }
             None if self.client_random.u8(..10) == 0 => return queue::Request::Status { queue },
             None => self.draw_exchange(worker),
         };
@@ -166,8 +178,12 @@ impl World {
             }
             verdict == Verdict::Renew
         });
-        let offer =
-            |partition| Offer { name: TOPIC.to_owned(), span: span((partition, 0), *end), stable_end: *end, hidden: 0 };
+        let offer = |partition| Offer {
+            name: TOPIC.to_owned(),
+            span: span((partition, 0), *end),
+            stable_end: *end,
+            hidden: 0,
+        };
         Exchange {
             queue: queue.clone(),
             settlements,
@@ -178,7 +194,12 @@ impl World {
         }
     }
 
-    pub(crate) fn on_worker_answer(&mut self, worker: usize, attempt: u64, answer: Answer) -> Result<(), Failure> {
+    pub(crate) fn on_worker_answer(
+        &mut self,
+        worker: usize,
+        attempt: u64,
+        answer: Answer,
+    ) -> Result<(), Failure> {
         let awaited = self.jobs.workers[worker].awaits.take_if(|(awaited, _)| *awaited == attempt);
         let (Some((_, asked)), Answer::OfGroup(answer)) = (awaited, answer) else { return Ok(()) };
         let checked = match answer {
@@ -221,11 +242,17 @@ impl World {
             checker.locked(job, exchange.holder, asked, LOCK_NS, now)?;
             // The time is drawn at the first read, so that no backlog lets it pass. Some exceed the limit.
             let random = &mut self.client_random;
-            let draw =
-                || (*has_delays && random.bool()).then(|| (now / MILLISECOND + random.u64(..3_300)) * MILLISECOND);
-            let timed = |due: u64| Record::default().with_deliver_at(TimestampMs((due / MILLISECOND) as i64));
+            let draw = || {
+                (*has_delays && random.bool())
+                    .then(|| (now / MILLISECOND + random.u64(..3_300)) * MILLISECOND)
+            };
+            let timed = |due: u64| {
+                Record::default().with_deliver_at(TimestampMs((due / MILLISECOND) as i64))
+            };
             let record = checker.due.entry(job).or_insert_with(draw).map(timed).unwrap_or_default();
-            if let Some(settlement) = examiner.withhold(span(job, 1), exchange.holder, &record.headers) {
+            if let Some(settlement) =
+                examiner.withhold(span(job, 1), exchange.holder, &record.headers)
+            {
                 self.counts.jobs_withheld += 1;
                 withheld.push(settlement);
             } else {
@@ -242,13 +269,15 @@ impl World {
             self.jobs.checker.finished(index.0, progress.start)?;
             finished += progress.start;
         }
-        self.jobs.is_done = self.phase != Phase::Safety && finished == self.jobs.end * u64::from(PARTITIONS);
+        self.jobs.is_done =
+            self.phase != Phase::Safety && finished == self.jobs.end * u64::from(PARTITIONS);
         Ok(())
     }
 
     pub(super) fn send_burial(&mut self, replica: ReplicaId, burial: Box<Burial>) {
         let life = self.nodes[node_of(replica)].life;
-        self.schedule.after(self.random.u64(1..200) * MILLISECOND, Event::Bury { replica, life, burial });
+        self.schedule
+            .after(self.random.u64(1..200) * MILLISECOND, Event::Bury { replica, life, burial });
     }
 
     /// While faults come, a burial may fail before or after its copies, or make only some of them.
@@ -259,7 +288,8 @@ impl World {
             1 => 1,
             _ => usize::MAX,
         };
-        let copies = Vec::from_iter(burial.runs.iter().flat_map(|run| jobs_of(run.span)).take(count));
+        let copies =
+            Vec::from_iter(burial.runs.iter().flat_map(|run| jobs_of(run.span)).take(count));
         if self.random.u8(..4) == 0 {
             // Another queue shares the topic.
             self.redrives.checker.append(None);
@@ -273,16 +303,29 @@ impl World {
             Some((_, last)) => {
                 let (copied, partition) = (copies.len() as u64, burial.runs[0].span.partition());
                 let end = self.redrives.checker.end();
-                let letters = Some(Span { topic: LETTER_TOPIC_ID, index: 0, first: end - copied, end });
-                let jobs = copies.iter().map(|(_, offset)| Span::new(partition, *offset..offset + 1)).collect();
+                let letters =
+                    Some(Span { topic: LETTER_TOPIC_ID, index: 0, first: end - copied, end });
+                let jobs = copies
+                    .iter()
+                    .map(|(_, offset)| Span::new(partition, *offset..offset + 1))
+                    .collect();
                 Ok(Buried { below: last + 1, copied, log_start: 0, letters, jobs })
             }
             None => Err("no answer".to_owned()),
         };
         if self.is_alive(node_of(replica), life) {
             let partition = burial.runs[0].span.partition();
-            let request = queue::Request::Buried { queue: burial.queue.clone(), partition, id: burial.id, result };
-            self.tell_coordinator(replica, Asker::Worker { worker: 0, attempt: 0 }, Request::Queue(Box::new(request)));
+            let request = queue::Request::Buried {
+                queue: burial.queue.clone(),
+                partition,
+                id: burial.id,
+                result,
+            };
+            self.tell_coordinator(
+                replica,
+                Asker::Worker { worker: 0, attempt: 0 },
+                Request::Queue(Box::new(request)),
+            );
         }
     }
 

@@ -67,7 +67,10 @@ impl World {
         let has_faults = self.phase == Phase::Safety;
         let is_switched = self.client_random.u32(0..1000) < options.switched_per_mille;
         self.tier.is_off = has_faults && self.tier.is_off != is_switched;
-        self.tier.store.advance(self.true_time(), if has_faults { options.faults } else { StoreFaults::default() });
+        self.tier.store.advance(
+            self.true_time(),
+            if has_faults { options.faults } else { StoreFaults::default() },
+        );
         for log in self.directory.logs() {
             for node in 0..self.nodes.len() {
                 self.keep(node, log, &options)?;
@@ -83,11 +86,18 @@ impl World {
     /// One step of one keeper.
     fn keep(&mut self, node: usize, log: LogId, options: &TieringOptions) -> Result<(), Failure> {
         let (now, life) = (self.schedule.now(), self.nodes[node].life);
-        let process = self.nodes[node].process.as_ref().filter(|_| self.nodes[node].paused_until <= now);
-        let Some(&replica) = process.and_then(|process| process.by_log.get(&log)) else { return Ok(()) };
+        let process =
+            self.nodes[node].process.as_ref().filter(|_| self.nodes[node].paused_until <= now);
+        let Some(&replica) = process.and_then(|process| process.by_log.get(&log)) else {
+            return Ok(());
+        };
         let before = self.tier.keepers.remove(&replica).filter(|running| running.life == life);
-        let new =
-            || Running { keeper: Keeper::new(self.random.u64(..)), ages: Ages::default(), life, stage: Stage::Idle };
+        let new = || Running {
+            keeper: Keeper::new(self.random.u64(..)),
+            ages: Ages::default(),
+            life,
+            stage: Stage::Idle,
+        };
         let Running { mut keeper, mut ages, stage, .. } = before.unwrap_or_else(new);
         self.ask_for_ages(node, replica, &mut ages);
         if let Some((status, reader)) = self.leader_at(node, log) {
@@ -116,11 +126,17 @@ impl World {
         for end in ages.questions(&segments, bound, majority(voters.len()), self.wall_clock(node)) {
             let of_voter = |voter: &ReplicaId| {
                 let other = node_of(*voter);
-                let is_reached = !self.network.is_cut(node, other) && !self.network.is_cut(other, node);
-                let (_, segments) = view(*voter).filter(|(it, _)| is_reached && it.progress().read_bound >= end)?;
+                let is_reached =
+                    !self.network.is_cut(node, other) && !self.network.is_cut(other, node);
+                let (_, segments) =
+                    view(*voter).filter(|(it, _)| is_reached && it.progress().read_bound >= end)?;
                 ages::opinion(&segments, end, self.agreed_clock(other)?)
             };
-            ages.answer(end, voters.iter().filter_map(of_voter).collect(), self.nodes[node].clock(self.schedule.now()));
+            ages.answer(
+                end,
+                voters.iter().filter_map(of_voter).collect(),
+                self.nodes[node].clock(self.schedule.now()),
+            );
         }
     }
 
@@ -152,8 +168,13 @@ impl World {
             allowed.map_err(|what| Failure::correctness(what).about(log))?;
         }
         let gap = keeper.gaps().iter().find(|gap| gap.offsets.end > checks.log_start);
-        if let Some(gap) = gap.filter(|_| options.faults.lost_per_mille + options.faults.refused_per_mille == 0) {
-            return Err(Failure::correctness(format!("the store has lost nothing, but has a {gap:?}")).about(log));
+        if let Some(gap) =
+            gap.filter(|_| options.faults.lost_per_mille + options.faults.refused_per_mille == 0)
+        {
+            return Err(Failure::correctness(format!(
+                "the store has lost nothing, but has a {gap:?}"
+            ))
+            .about(log));
         }
         if round.entry.is_none() && round.log_start.is_none() && !round.end_segment {
             return Ok(Stage::Idle);
@@ -173,7 +194,14 @@ impl World {
         let log = reader.identity().log;
         let info = self.directory.catalogue().partition_of_log(log).expect("topics stay");
         let (cluster, topic, partition) = (SHARD.cluster, info.topic, info.index.0);
-        let origin = Origin { cluster, log, topic, topic_name: format!("topic-{topic}"), partition, partitions: 2 };
+        let origin = Origin {
+            cluster,
+            log,
+            topic,
+            topic_name: format!("topic-{topic}"),
+            partition,
+            partitions: 2,
+        };
         let settings = Settings {
             origin,
             uploads: !self.tier.is_off,
@@ -183,7 +211,10 @@ impl World {
             object_bytes_max,
             notes_floor_time: true,
         };
-        let aborts = self.nodes[node].process.as_ref().and_then(|process| process.aborts.get(&status.replica).cloned());
+        let aborts = self.nodes[node]
+            .process
+            .as_ref()
+            .and_then(|process| process.aborts.get(&status.replica).cloned());
         // In the last phase nothing expires by age, so that the log comes to rest.
         let trusts_clock = self.phase != Phase::Quiet && self.random.u8(0..16) > 0;
         let leader = Leader {
@@ -202,17 +233,31 @@ impl World {
         // The shard's own retention knows only the local segments.
         let dated = |segment| ages.dated(segment, leader.now, leader.wall);
         let segments = Vec::from_iter(reader.segments().into_iter().flatten().map(dated));
-        let facts =
-            LogFacts { log_start: leader.log_start, high_watermark: leader.bound, segments: &segments, active_ms: 0 };
+        let facts = LogFacts {
+            log_start: leader.log_start,
+            high_watermark: leader.bound,
+            segments: &segments,
+            active_ms: 0,
+        };
         let plan = retention::plan(&facts, whole, leader.wall);
-        let (log_start, end_segment) = (round.log_start.max(plan.log_start), round.end_segment || plan.end_segment);
+        let (log_start, end_segment) =
+            (round.log_start.max(plan.log_start), round.end_segment || plan.end_segment);
         Round { log_start, end_segment, ..round }
     }
 
-    fn end_round(&mut self, (node, log): (usize, LogId), replica: ReplicaId, round: &Round) -> Stage {
+    fn end_round(
+        &mut self,
+        (node, log): (usize, LogId),
+        replica: ReplicaId,
+        round: &Round,
+    ) -> Stage {
         self.equal_looks = 0;
         if let Some(mut process) = self.nodes[node].process.take_if(|_| round.end_segment) {
-            self.tell_disk(node, &mut process, CommitterMessage::Segments(SegmentCommand::EndSegment(replica)));
+            self.tell_disk(
+                node,
+                &mut process,
+                CommitterMessage::Segments(SegmentCommand::EndSegment(replica)),
+            );
             self.nodes[node].process = Some(process);
         }
         if let Some(to) = round.log_start {
@@ -220,14 +265,23 @@ impl World {
             self.push(node, Inbound::MoveLogStart { log, asker: Asker::Retention { log }, to });
         }
         let Some(entry) = round.entry else { return Stage::Idle };
-        self.push(node, Inbound::Tier { log, asker: Asker::Keeper { replica, life: self.nodes[node].life }, entry });
+        self.push(
+            node,
+            Inbound::Tier {
+                log,
+                asker: Asker::Keeper { replica, life: self.nodes[node].life },
+                entry,
+            },
+        );
         Stage::Proposed
     }
 
     /// The next round doesn't wait until the segments know the entry, so some rounds begin at an
     /// old tiered end.
     pub(crate) fn on_keeper_answer(&mut self, replica: ReplicaId, life: u64) {
-        if let Some(running) = self.tier.keepers.get_mut(&replica).filter(|running| running.life == life) {
+        if let Some(running) =
+            self.tier.keepers.get_mut(&replica).filter(|running| running.life == life)
+        {
             running.stage = Stage::Idle;
         }
     }
@@ -237,7 +291,9 @@ impl World {
         let options = self.options.tiering.filter(|_| !log.has_state())?;
         let checks = &self.checkers.logs.get(&log)?.tier;
         let objects = self.tier.store.objects(log);
-        if let Some(expired) = objects.iter().find(|stored| stored.object.offsets().end <= checks.log_start) {
+        if let Some(expired) =
+            objects.iter().find(|stored| stored.object.offsets().end <= checks.log_start)
+        {
             return Some(format!("the store keeps {}", expired.object.name));
         }
         let nodes = self.directory.nodes_of(log).into_iter().filter(|node| !self.is_lost(*node));
@@ -246,13 +302,22 @@ impl World {
             Some((node, process.shard.store.readers.get(process.by_log.get(&log)?)?))
         }));
         // A direct write is never split, so it can make a segment larger than the setting.
-        let sizes = readers.iter().filter_map(|(_, reader)| reader.segments()).flatten().map(|segment| segment.bytes);
-        let bytes_max = options.local.bytes? + 2 * sizes.fold(self.options.store.log.segment_bytes, u64::max);
+        let sizes = readers
+            .iter()
+            .filter_map(|(_, reader)| reader.segments())
+            .flatten()
+            .map(|segment| segment.bytes);
+        let bytes_max =
+            options.local.bytes? + 2 * sizes.fold(self.options.store.log.segment_bytes, u64::max);
         readers.into_iter().find_map(|(node, reader)| {
             let tiered = checks.end.next_offset.max(checks.log_start);
-            let waits = reader.segments()?.iter().any(|segment| segment.ended && segment.end > tiered);
-            let is_behind = reader.bytes() > bytes_max || (waits && self.leader_at(node, log).is_some());
-            is_behind.then(|| format!("node {node} has {:?}, with {:?}", reader.segments(), reader.tier()))
+            let waits =
+                reader.segments()?.iter().any(|segment| segment.ended && segment.end > tiered);
+            let is_behind =
+                reader.bytes() > bytes_max || (waits && self.leader_at(node, log).is_some());
+            is_behind.then(|| {
+                format!("node {node} has {:?}, with {:?}", reader.segments(), reader.tier())
+            })
         })
     }
 }

@@ -14,7 +14,9 @@ use crate::schedule::MILLISECOND;
 use bytes::Bytes;
 use dlog_consensus::{Acks, Proposal};
 use dlog_core::table::{Condition, ConditionalWrite, Seen, changes};
-use dlog_core::{BatchBuilder, Codec, Frame, LogId, Offset, Outcome, ProducerId, Record, ReplicaId, TimestampMs};
+use dlog_core::{
+    BatchBuilder, Codec, Frame, LogId, Offset, Outcome, ProducerId, Record, ReplicaId, TimestampMs,
+};
 use std::collections::BTreeMap;
 
 /// Above the numbers and ids of all other producers.
@@ -76,7 +78,8 @@ impl Tables {
             let id = found.record.headers.first().and_then(|header| header.key.parse().ok());
             let logged = Logged { offset: found.offset, is_put: found.record.value.is_some(), id };
             let records = &mut self.histories.entry((log, key)).or_default().log;
-            records.insert(records.partition_point(|earlier| earlier.offset < logged.offset), logged);
+            records
+                .insert(records.partition_point(|earlier| earlier.offset < logged.offset), logged);
         }
     }
 }
@@ -88,31 +91,54 @@ impl World {
         }
         self.schedule.after(2 * MILLISECOND, Event::Tables);
         for log in self.directory.logs() {
-            self.directory.nodes_of(log).into_iter().for_each(|node| _ = self.step_index(node, log));
+            self.directory
+                .nodes_of(log)
+                .into_iter()
+                .for_each(|node| _ = self.step_index(node, log));
         }
         if self.tables.clients.len() < CLIENTS && self.client_random.u8(0..3) == 0 {
             self.begin_operation();
         }
         let now = self.schedule.now();
         self.tables.calls.retain(|_, call| now < call.arrives + 10 * PATIENCE);
-        Vec::from_iter(self.tables.calls.keys().copied()).into_iter().for_each(|call| _ = self.look(call));
+        Vec::from_iter(self.tables.calls.keys().copied())
+            .into_iter()
+            .for_each(|call| _ = self.look(call));
         let late = self.tables.clients.iter().filter(|(_, client)| client.operation.ended <= now);
-        Vec::from_iter(late.map(|(call, _)| *call)).into_iter().for_each(|call| self.end_attempt(call, Told::Unknown));
+        Vec::from_iter(late.map(|(call, _)| *call))
+            .into_iter()
+            .for_each(|call| self.end_attempt(call, Told::Unknown));
     }
 
     fn begin_operation(&mut self) {
         let (random, id) = (&mut self.client_random, self.tables.numbers);
         let Some(log) = random.choice(self.directory.logs()) else { return };
         let key = (log, Bytes::from(format!("key {}", random.u32(0..KEYS))));
-        let unchanged =
-            self.tables.histories.get(&key).and_then(|it| it.known).map_or(Condition::Absent, Condition::Revision);
-        let condition = random.choice([unchanged, unchanged, unchanged, Condition::Absent, Condition::Exists]);
-        let (write, producer) = (Write { id, is_put: random.u8(0..4) > 0, condition }, FIRST_PRODUCER + id as usize);
-        let mut record = Record::new(TimestampMs(1), "v").with_key(key.1.clone()).with_header(id.to_string(), None);
+        let unchanged = self
+            .tables
+            .histories
+            .get(&key)
+            .and_then(|it| it.known)
+            .map_or(Condition::Absent, Condition::Revision);
+        let condition =
+            random.choice([unchanged, unchanged, unchanged, Condition::Absent, Condition::Exists]);
+        let (write, producer) =
+            (Write { id, is_put: random.u8(0..4) > 0, condition }, FIRST_PRODUCER + id as usize);
+        let mut record = Record::new(TimestampMs(1), "v")
+            .with_key(key.1.clone())
+            .with_header(id.to_string(), None);
         record.value.take_if(|_| !write.is_put);
-        let mut builder = BatchBuilder::new(Codec::None).producer(ProducerId(producer as i64), 0, 0);
+        let mut builder =
+            BatchBuilder::new(Codec::None).producer(ProducerId(producer as i64), 0, 0);
         let batch = builder.push(&record).and_then(|()| builder.build()).expect("a small batch");
-        let sent = SentBatch { producer, number: 0, records: 1, order: Order::Any, covered: true, known: Offset::ZERO };
+        let sent = SentBatch {
+            producer,
+            number: 0,
+            records: 1,
+            order: Order::Any,
+            covered: true,
+            known: Offset::ZERO,
+        };
         self.checkers.of(log).acks.sent(key_of(&batch), sent);
         let (write, began) = ((random.u8(0..3) > 0).then_some(write), self.schedule.now());
         self.attempt(Client {
@@ -128,27 +154,51 @@ impl World {
         (self.tables.numbers, client.attempts, client.operation.ended) =
             (number + 1, client.attempts + 1, now + PATIENCE);
         self.tables.clients.insert(number, client.clone());
-        let (condition, is_retry) =
-            (client.operation.write.and_then(|it| it.condition), client.operation.told == Told::Unknown);
-        let write = condition.map(|condition| ConditionalWrite::new(condition, Some(&client.key.1), is_retry));
-        let Some(node) = self.draw_leader_of(log, if write.is_some() { 20 } else { 2 }) else { return };
-        let arrives = now + if self.client_random.u8(0..30) == 0 { self.client_random.u64(0..3 * PATIENCE) } else { 0 };
+        let (condition, is_retry) = (
+            client.operation.write.and_then(|it| it.condition),
+            client.operation.told == Told::Unknown,
+        );
+        let write = condition
+            .map(|condition| ConditionalWrite::new(condition, Some(&client.key.1), is_retry));
+        let Some(node) = self.draw_leader_of(log, if write.is_some() { 20 } else { 2 }) else {
+            return;
+        };
+        let arrives = now
+            + if self.client_random.u8(0..30) == 0 {
+                self.client_random.u64(0..3 * PATIENCE)
+            } else {
+                0
+            };
         let end = write.map(|_| Offset::ZERO);
-        self.tables
-            .calls
-            .insert(number, Call { client, node: (node, self.nodes[node].life), arrives, write, end, failed_by: None });
+        self.tables.calls.insert(
+            number,
+            Call {
+                client,
+                node: (node, self.nodes[node].life),
+                arrives,
+                write,
+                end,
+                failed_by: None,
+            },
+        );
         if write.is_none() {
-            self.on_ask(node, Inbound::ReadIndex { log, asker: Asker::Table { log, call: number } });
+            self.on_ask(
+                node,
+                Inbound::ReadIndex { log, asker: Asker::Table { log, call: number } },
+            );
         }
     }
 
     /// Goes on with a call, if its index is far enough.
     fn look(&mut self, number: u64) -> Option<()> {
-        let call = self.tables.calls.get(&number).filter(|call| call.arrives <= self.schedule.now())?;
+        let call =
+            self.tables.calls.get(&number).filter(|call| call.arrives <= self.schedule.now())?;
         let ((node, life), (log, key)) = (call.node, call.client.key.clone());
-        let seen = self.look_at_index(node, log, &key, call.end?).filter(|_| self.is_alive(node, life))?;
+        let seen =
+            self.look_at_index(node, log, &key, call.end?).filter(|_| self.is_alive(node, life))?;
         self.tables.histories.entry((log, key)).or_default().looks.push(seen);
-        let (call, asker) = (self.tables.calls.get_mut(&number)?, Asker::Table { log, call: number });
+        let (call, asker) =
+            (self.tables.calls.get_mut(&number)?, Asker::Table { log, call: number });
         call.end = None;
         match call.write.as_mut().map(|write| write.guard(seen)) {
             None => self.end_call(number, Told::Saw(seen.revision)),
@@ -156,7 +206,11 @@ impl World {
             Some(Some(guard)) => {
                 call.failed_by = (!guard.holds).then_some(seen);
                 let (guard, append_time) = (Some(guard), wants_append_time(log));
-                let proposal = Proposal { guard, append_time, ..proposal(call.client.batch.clone(), Acks::Quorum) };
+                let proposal = Proposal {
+                    guard,
+                    append_time,
+                    ..proposal(call.client.batch.clone(), Acks::Quorum)
+                };
                 self.on_ask(node, Inbound::Propose { log, asker, proposal });
             }
         }
@@ -198,7 +252,8 @@ impl World {
             _ => {}
         }
         self.counts.swaps += u64::from(matches!(told, Told::Written(_)));
-        self.counts.conflicts += u64::from(matches!(told, Told::Saw(_)) && client.operation.write.is_some());
+        self.counts.conflicts +=
+            u64::from(matches!(told, Told::Saw(_)) && client.operation.write.is_some());
         history.operations.push(Operation { ended: self.schedule.now(), ..client.operation });
     }
 
@@ -210,10 +265,18 @@ impl World {
             {
                 continue;
             }
-            let failure = |what| Failure::correctness(format!("log {log}, {key:?}: {what}")).about(log);
-            let at = |end| linearizable::revision(&history.log[..history.log.partition_point(|it| it.offset < end)]);
+            let failure =
+                |what| Failure::correctness(format!("log {log}, {key:?}: {what}")).about(log);
+            let at = |end| {
+                linearizable::revision(
+                    &history.log[..history.log.partition_point(|it| it.offset < end)],
+                )
+            };
             if let Some(wrong) = history.looks.iter().find(|seen| seen.revision != at(seen.end)) {
-                return Err(failure(format!("an index had {wrong:?}, and the log {:?}", at(wrong.end))));
+                return Err(failure(format!(
+                    "an index had {wrong:?}, and the log {:?}",
+                    at(wrong.end)
+                )));
             }
             linearizable::check(&history.log, &history.operations).map_err(failure)?;
             self.counts.operations_judged += history.operations.len() as u64;

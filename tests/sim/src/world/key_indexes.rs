@@ -21,8 +21,10 @@ impl World {
     pub(super) fn step_index(&mut self, node: usize, log: LogId) -> Option<()> {
         let (process, now) = (self.nodes[node].process.as_ref()?, self.schedule.now());
         let replica = process.by_log.get(&log)?;
-        let (segments, bound) =
-            (process.shard.store.readers.get(replica)?, process.progress.get(replica)?.committed_bound());
+        let (segments, bound) = (
+            process.shard.store.readers.get(replica)?,
+            process.progress.get(replica)?.committed_bound(),
+        );
         let tail = &**process.tails.get(replica)?;
         let index = self.tables.indexes.entry(*replica).or_default();
         match self.client_random.u32(0..1_000) {
@@ -37,14 +39,20 @@ impl World {
             compacted_to: compaction.to(),
             tombstones_below: compaction.outcome().tombstones_below,
         };
-        let (coverage, bytes) =
-            (*index.coverage.get_or_insert(Coverage::begin(marks)), self.client_random.usize(1..1_500));
+        let (coverage, bytes) = (
+            *index.coverage.get_or_insert(Coverage::begin(marks)),
+            self.client_random.usize(1..1_500),
+        );
         // Other readers check the errors of reads.
-        let Ok(Local::Batches(read)) = from_replica((segments, tail), coverage.indexed_to..bound, bytes, None) else {
+        let Ok(Local::Batches(read)) =
+            from_replica((segments, tail), coverage.indexed_to..bound, bytes, None)
+        else {
             return None;
         };
         let records = read.batches.iter().flat_map(|batch| changes(batch, coverage.indexed_to));
-        index.revisions.extend(records.map(|(key, found)| (key, found.record.value.map(|_| found.offset))));
+        index
+            .revisions
+            .extend(records.map(|(key, found)| (key, found.record.value.map(|_| found.offset))));
         index.coverage = coverage.after_read(read.next, marks);
         if index.coverage.is_none() {
             index.revisions.clear();
@@ -54,9 +62,19 @@ impl World {
     }
 
     /// What a replica's index has of a key, if it covers `end`.
-    pub(super) fn look_at_index(&self, node: usize, log: LogId, key: &Bytes, end: Offset) -> Option<Seen> {
-        let index = self.tables.indexes.get(self.nodes[node].process.as_ref()?.by_log.get(&log)?)?;
+    pub(super) fn look_at_index(
+        &self,
+        node: usize,
+        log: LogId,
+        key: &Bytes,
+        end: Offset,
+    ) -> Option<Seen> {
+        let index =
+            self.tables.indexes.get(self.nodes[node].process.as_ref()?.by_log.get(&log)?)?;
         let coverage = index.coverage.filter(|coverage| coverage.covers(end))?;
-        Some(Seen { revision: index.revisions.get(key).copied().flatten(), end: coverage.indexed_to })
+        Some(Seen {
+            revision: index.revisions.get(key).copied().flatten(),
+            end: coverage.indexed_to,
+        })
     }
 }

@@ -40,12 +40,16 @@ impl World {
 
     /// Whether most of these nodes are sound.
     pub(crate) fn is_safe_on(&self, nodes: &[u32]) -> bool {
-        nodes.iter().filter(|node| self.is_sound(**node as usize - 1)).count() >= majority(nodes.len())
+        nodes.iter().filter(|node| self.is_sound(**node as usize - 1)).count()
+            >= majority(nodes.len())
     }
 
     /// The nodes that are counted on, by their ids.
     pub(crate) fn sound_nodes(&self) -> Vec<u32> {
-        (0..self.nodes.len()).filter(|node| self.is_sound(*node)).map(|node| node as u32 + 1).collect()
+        (0..self.nodes.len())
+            .filter(|node| self.is_sound(*node))
+            .map(|node| node as u32 + 1)
+            .collect()
     }
 
     fn lost_nodes(&self) -> BTreeSet<u32> {
@@ -75,14 +79,22 @@ impl World {
             return false;
         }
         let sound = |other: &usize| *other != node && self.is_sound(*other);
-        let keeps = |nodes: &[usize]| nodes.iter().filter(|other| sound(other)).count() >= majority(nodes.len());
+        let keeps = |nodes: &[usize]| {
+            nodes.iter().filter(|other| sound(other)).count() >= majority(nodes.len())
+        };
         let catalogue = self.directory.catalogue();
         let partitions_keep = catalogue.partitions().all(|partition| {
             let nodes: Vec<usize> = partition.intended.iter().copied().map(node_of).collect();
             let mut holders = partition.holders.iter().copied().map(node_of);
-            if partition.is_confirmed() { keeps(&nodes) } else { holders.all(|holder| sound(&holder)) }
+            if partition.is_confirmed() {
+                keeps(&nodes)
+            } else {
+                holders.all(|holder| sound(&holder))
+            }
         });
-        partitions_keep && self.directory.is_settled(LogId::GROUP_ZERO) && keeps(&self.directory.metadata_voters())
+        partitions_keep
+            && self.directory.is_settled(LogId::GROUP_ZERO)
+            && keeps(&self.directory.metadata_voters())
     }
 
     /// The nodes whose disks may be touched.
@@ -95,7 +107,11 @@ impl World {
         if self.is_sound(node) {
             let seed = self.fault_random.u64(..);
             let one = &mut self.nodes[node];
-            one.copy = Some(Copy { disk: one.disk.copy(seed), state: one.state.copy(), states: one.states.copy() });
+            one.copy = Some(Copy {
+                disk: one.disk.copy(seed),
+                state: one.state.copy(),
+                states: one.states.copy(),
+            });
             self.counts.copies += 1;
         }
     }
@@ -108,8 +124,11 @@ impl World {
         let noticed = |node: &usize| {
             let copy = self.nodes[*node].copy.as_ref();
             let claim = copy.and_then(|copy| next_claim(&copy.disk, self.options.store, random));
-            let mut others = (0..self.nodes.len()).filter(|other| other != node && self.is_sound(*other));
-            claim.is_some_and(|claim| others.all(|other| would_refuse(&self.nodes[other].disk, &claim)))
+            let mut others =
+                (0..self.nodes.len()).filter(|other| other != node && self.is_sound(*other));
+            claim.is_some_and(|claim| {
+                others.all(|other| would_refuse(&self.nodes[other].disk, &claim))
+            })
         };
         let candidates: Vec<usize> = candidates.into_iter().filter(noticed).collect();
         let Some(node) = self.fault_random.choice(candidates) else { return };
@@ -141,8 +160,11 @@ impl World {
             let lose = self.draw_loss();
             self.kill(node, lose);
         }
-        let (reach, places) =
-            if segments { (Reach::Segments, self.fault_random.u8(1..=4)) } else { (Reach::Proved, 1) };
+        let (reach, places) = if segments {
+            (Reach::Segments, self.fault_random.u8(1..=4))
+        } else {
+            (Reach::Proved, 1)
+        };
         for _ in 0..places {
             let decayed = decay(&self.nodes[node].disk, SHARD, reach, &mut self.fault_random);
             let Some(decayed) = decayed else { return };
@@ -180,9 +202,11 @@ impl World {
         let catalogue = std::rc::Rc::clone(self.directory.catalogue());
         let mut commands = Vec::new();
         for partition in catalogue.partitions() {
-            let nodes: Vec<u32> = partition.intended.iter().map(|replica| replica.node().0).collect();
+            let nodes: Vec<u32> =
+                partition.intended.iter().map(|replica| replica.node().0).collect();
             if nodes.iter().any(|node| lost.contains(node)) {
-                let (topic, index, intent) = (partition.topic.0, partition.index.0, partition.intent.0);
+                let (topic, index, intent) =
+                    (partition.topic.0, partition.index.0, partition.intent.0);
                 let nodes = self.without_lost(&nodes);
                 let set = SetReplicas { topic, partition: index, nodes, intent };
                 commands.push((partition.log, CommandBody::SetReplicas(set)));
@@ -206,11 +230,14 @@ impl World {
     /// These nodes with sound ones in the place of those that are lost; without those that have no
     /// replacement, and without doubtful ones where they would be too many.
     fn without_lost(&mut self, nodes: &[u32]) -> Vec<u32> {
-        let mut spare: Vec<u32> = self.sound_nodes().into_iter().filter(|node| !nodes.contains(node)).collect();
+        let mut spare: Vec<u32> =
+            self.sound_nodes().into_iter().filter(|node| !nodes.contains(node)).collect();
         self.client_random.shuffle(&mut spare);
         let lost = self.lost_nodes();
-        let mut kept: Vec<u32> =
-            nodes.iter().filter_map(|node| if lost.contains(node) { spare.pop() } else { Some(*node) }).collect();
+        let mut kept: Vec<u32> = nodes
+            .iter()
+            .filter_map(|node| if lost.contains(node) { spare.pop() } else { Some(*node) })
+            .collect();
         if !self.is_safe_on(&kept) {
             kept.retain(|node| self.is_sound(*node as usize - 1));
         }
@@ -220,8 +247,9 @@ impl World {
     /// Whether nothing that counts is left on lost nodes.
     pub(crate) fn is_evacuated(&self) -> bool {
         let catalogue = self.directory.catalogue();
-        let partitions =
-            catalogue.partitions().flat_map(|partition| partition.holders.iter().map(|replica| replica.node()));
+        let partitions = catalogue
+            .partitions()
+            .flat_map(|partition| partition.holders.iter().map(|replica| replica.node()));
         partitions
             .chain(catalogue.metadata_voters().intended.iter().copied())
             .all(|node| !self.is_lost(number_of(node)))

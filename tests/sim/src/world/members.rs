@@ -41,9 +41,11 @@ impl World {
     pub(super) fn make_members(&mut self) {
         let names = (0..).map(|number| format!("members-{number}"));
         let coordinator = coordinator_of(&self.groups[0].group);
-        let names = Vec::from_iter(names.filter(|name| coordinator_of(name) == coordinator).take(2));
+        let names =
+            Vec::from_iter(names.filter(|name| coordinator_of(name) == coordinator).take(2));
         for seat in 0..MEMBERS {
-            let member = GroupMember::new(&names[seat % 2], (seat % 2 == 1).then(|| seat.to_string()));
+            let member =
+                GroupMember::new(&names[seat % 2], (seat % 2 == 1).then(|| seat.to_string()));
             self.members.seats.push(Seat { member, ..Seat::default() });
             self.schedule.after(self.client_random.u64(0..SESSION_NS), Event::Member { seat });
         }
@@ -54,13 +56,15 @@ impl World {
             return Ok(());
         }
         let (now, random) = (self.schedule.now(), &mut self.client_random);
-        let [pauses, dies] = [30, 100].map(|one_in| self.phase == Phase::Safety && random.u8(..one_in) == 0);
+        let [pauses, dies] =
+            [30, 100].map(|one_in| self.phase == Phase::Safety && random.u8(..one_in) == 0);
         let most = if pauses { 2 * SESSION_NS } else { 150 * MILLISECOND };
         self.schedule.after(random.u64(MILLISECOND..most), Event::Member { seat });
         let Seat { member, awaits, grants, .. } = &mut self.members.seats[seat];
         let (owners, is_shared) = (&mut self.members.owners[seat % 2], member.shared.is_some());
         if dies {
-            (*member, *awaits) = (GroupMember::new(&member.group, is_shared.then(|| now.to_string())), None);
+            (*member, *awaits) =
+                (GroupMember::new(&member.group, is_shared.then(|| now.to_string())), None);
         }
         member.follow_changes(now, random.u8(..4) == 0);
         for grant in &member.grants {
@@ -75,8 +79,10 @@ impl World {
         }
         let grant = random.choice(grants.iter()).filter(|_| random.u8(..3) == 0).cloned();
         if awaits.is_none_or(|(_, until)| until < now) {
-            let (request, patience) = (member.request(now), if is_shared { SESSION_NS / 4 } else { 3 * SESSION_NS });
-            self.members.seats[seat].awaits = Some((self.ask_as_member(seat, request), now + patience));
+            let (request, patience) =
+                (member.request(now), if is_shared { SESSION_NS / 4 } else { 3 * SESSION_NS });
+            self.members.seats[seat].awaits =
+                Some((self.ask_as_member(seat, request), now + patience));
         }
         grant.into_iter().for_each(|grant| self.commit_as_member(seat, grant));
         Ok(())
@@ -84,8 +90,14 @@ impl World {
 
     fn commit_as_member(&mut self, seat: usize, grant: Grant) {
         let group = self.members.seats[seat].member.group.clone();
-        let from = Membership { group, generation: grant.epoch, member: grant.member.clone(), instance: None };
-        let positions = vec![((TOPIC, PartitionIndex(grant.partition)), CommittedOffset::default())];
+        let from = Membership {
+            group,
+            generation: grant.epoch,
+            member: grant.member.clone(),
+            instance: None,
+        };
+        let positions =
+            vec![((TOPIC, PartitionIndex(grant.partition)), CommittedOffset::default())];
         let attempt = self.ask_as_member(seat, Request::Commit(Commit { from, positions }));
         let is_fenced = self.members.owners[seat % 2].is_fenced(&grant);
         self.members.commits.insert(attempt, (grant, is_fenced));
@@ -95,7 +107,9 @@ impl World {
         self.members.attempts += 1;
         let (log, attempt) = (self.groups[0].log, self.members.attempts);
         if self.client_random.u8(..4) == 0 {
-            let node = self.leader_said(log).or_else(|| self.client_random.choice(self.directory.nodes_of(log)));
+            let node = self
+                .leader_said(log)
+                .or_else(|| self.client_random.choice(self.directory.nodes_of(log)));
             self.members.seats[seat].node = node.unwrap_or_default();
         }
         self.ask(
@@ -105,13 +119,20 @@ impl World {
         attempt
     }
 
-    pub(crate) fn on_member_answer(&mut self, seat: usize, attempt: u64, answer: Answer) -> Result<(), Failure> {
+    pub(crate) fn on_member_answer(
+        &mut self,
+        seat: usize,
+        attempt: u64,
+        answer: Answer,
+    ) -> Result<(), Failure> {
         let Seat { member, awaits, .. } = &mut self.members.seats[seat];
         let is_awaited = awaits.take_if(|(awaited, _)| *awaited == attempt).is_some();
         let Answer::OfGroup(answer) = answer else { return Ok(()) };
         match self.members.commits.remove(&attempt) {
             Some((grant, true)) if answer.is_ok() => {
-                return Err(Failure::correctness(format!("a commit under {grant:?} was accepted after its end")));
+                return Err(Failure::correctness(format!(
+                    "a commit under {grant:?} was accepted after its end"
+                )));
             }
             Some((_, is_fenced)) => self.counts.fenced_commits += u64::from(is_fenced),
             None if is_awaited => member.answered(answer, &mut self.members.owners[seat % 2]),
@@ -125,6 +146,10 @@ impl World {
         let since = self.phase_since + 2 * SESSION_NS;
         self.members.seats.is_empty()
             || !self.is_owed(self.groups[0].log)
-            || self.members.owners.iter().all(|owners| owners.partitions_read_since(since) == PARTITIONS as usize)
+            || self
+                .members
+                .owners
+                .iter()
+                .all(|owners| owners.partitions_read_since(since) == PARTITIONS as usize)
     }
 }

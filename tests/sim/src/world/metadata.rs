@@ -23,7 +23,12 @@ use std::rc::Rc;
 
 impl World {
     /// Work for the apply thread of the replica's log.
-    pub(crate) fn queue_for_apply(&mut self, node: usize, replica: ReplicaId, message: ApplyMessage) {
+    pub(crate) fn queue_for_apply(
+        &mut self,
+        node: usize,
+        replica: ReplicaId,
+        message: ApplyMessage,
+    ) {
         match self.directory.log_of(replica).map_or(LogKind::Metadata, LogId::kind) {
             LogKind::Metadata => {
                 if let Some(process) = &mut self.nodes[node].process {
@@ -32,7 +37,9 @@ impl World {
                 }
             }
             LogKind::Coordinator => self.queue_for_states(node, replica, message),
-            LogKind::Records => panic!("replica {replica} has records, and work for an apply thread"),
+            LogKind::Records => {
+                panic!("replica {replica} has records, and work for an apply thread")
+            }
         }
     }
 
@@ -75,11 +82,17 @@ impl World {
     fn apply_all(&mut self, node: usize, process: &mut Process) -> Result<(), Failure> {
         while let Some((replica, message)) = process.apply.queue.pop_front() {
             match message {
-                ApplyMessage::Commands(frames) => self.apply_commands(node, process, replica, &frames)?,
+                ApplyMessage::Commands(frames) => {
+                    self.apply_commands(node, process, replica, &frames)?
+                }
                 ApplyMessage::TakeState => {
                     let state = &self.nodes[node].state;
                     let entries = state.scan(b"").map_err(|error| broken_store(node, &error))?;
-                    let taken = Inbound::StateTaken(replica, state.applied(), StateImage::of_entries(entries));
+                    let taken = Inbound::StateTaken(
+                        replica,
+                        state.applied(),
+                        StateImage::of_entries(entries),
+                    );
                     process.inbox.push_back(taken);
                 }
                 ApplyMessage::Install { index, state, origin } => {
@@ -133,8 +146,8 @@ impl World {
         let store = &self.nodes[node].state;
         if index > store.applied() {
             let loaded = state.catalogue(index);
-            let (catalogue, entries) =
-                loaded.map_err(|what| Failure::correctness(format!("a state that came: {what}")))?;
+            let (catalogue, entries) = loaded
+                .map_err(|what| Failure::correctness(format!("a state that came: {what}")))?;
             store.replace(entries, index, origin).map_err(|error| broken_store(node, &error))?;
             process.apply.catalogue = catalogue;
             self.counts.states_installed += 1;
@@ -158,11 +171,18 @@ impl World {
             return Ok(());
         }
         let seen = self.checkers.catalogues.seen(id_of(node), &process.catalogue);
-        seen.and_then(|()| self.directory.see(&process.catalogue)).map(|_| ()).map_err(Failure::correctness)
+        seen.and_then(|()| self.directory.see(&process.catalogue))
+            .map(|_| ())
+            .map_err(Failure::correctness)
     }
 
     /// A command was committed: its maker waits until it is applied here, too.
-    pub(crate) fn command_committed(&mut self, node: usize, index: LogIndex, asker: Asker) -> Result<(), Failure> {
+    pub(crate) fn command_committed(
+        &mut self,
+        node: usize,
+        index: LogIndex,
+        asker: Asker,
+    ) -> Result<(), Failure> {
         let Some(mut process) = self.nodes[node].process.take() else { return Ok(()) };
         let done = if process.catalogue.applied() >= index {
             self.answer_command(node, &process, asker)
@@ -174,11 +194,18 @@ impl World {
         done
     }
 
-    fn answer_command(&mut self, node: usize, process: &Process, asker: Asker) -> Result<(), Failure> {
+    fn answer_command(
+        &mut self,
+        node: usize,
+        process: &Process,
+        asker: Asker,
+    ) -> Result<(), Failure> {
         let Asker::Command { number, .. } = asker else { return Ok(()) };
         let Some(id) = self.operators.find(number).map(|pending| pending.id) else { return Ok(()) };
         let Some(outcome) = process.catalogue.outcome(id) else {
-            return Err(Failure::correctness(format!("node {node} applied {id:?} and knows no outcome")));
+            return Err(Failure::correctness(format!(
+                "node {node} applied {id:?} and knows no outcome"
+            )));
         };
         self.answer(asker, Answer::Outcome(outcome.clone()));
         Ok(())
@@ -186,8 +213,13 @@ impl World {
 
     /// The apply thread syncs from time to time, also when nothing has come.
     pub(crate) fn tick_apply(&mut self, node: usize) {
-        let due = |process: &Process| process.apply.synced_at + self.options.state_sync_ms * MILLISECOND;
-        if self.nodes[node].process.as_ref().is_some_and(|process| self.schedule.now() >= due(process)) {
+        let due =
+            |process: &Process| process.apply.synced_at + self.options.state_sync_ms * MILLISECOND;
+        if self.nodes[node]
+            .process
+            .as_ref()
+            .is_some_and(|process| self.schedule.now() >= due(process))
+        {
             self.want_apply(node);
         }
     }
@@ -246,14 +278,21 @@ impl World {
         if process.shard.replicator.host().contains(replica) {
             return Ok(());
         }
-        self.trace.note(self.schedule.now(), None, format_args!("node {node} starts replica {replica} of log {log}"));
+        self.trace.note(
+            self.schedule.now(),
+            None,
+            format_args!("node {node} starts replica {replica} of log {log}"),
+        );
         if !self.is_lost(node) {
             self.checkers.promises.created(replica).map_err(Failure::correctness)?;
         }
         let create = Create { intent, membership, start: LogPoint::default() };
         let options = ReplicaOptions { first_term, ..self.options.replica.clone() };
-        let created = process.shard.replicator.start(now, options, (replica, log), create, preferred);
-        created.map_err(|error| Failure::crash(format!("node {node} can't start replica {replica}: {error}")))?;
+        let created =
+            process.shard.replicator.start(now, options, (replica, log), create, preferred);
+        created.map_err(|error| {
+            Failure::crash(format!("node {node} can't start replica {replica}: {error}"))
+        })?;
         let machine = process.shard.replicator.host().get(replica).expect("just created");
         process.progress.insert(replica, machine.progress());
         process.by_log.insert(log, replica);
@@ -272,14 +311,20 @@ impl World {
         if !process.shard.replicator.delete(now, replica, ended) {
             return Ok(());
         }
-        self.trace.note(self.schedule.now(), None, format_args!("node {node} deletes replica {replica}"));
+        self.trace.note(
+            self.schedule.now(),
+            None,
+            format_args!("node {node} deletes replica {replica}"),
+        );
         if let Some(log) = self.directory.log_of(replica).filter(|_| !self.is_lost(node)) {
             let left = self.checkers.of(log).members.has_left(replica);
             let may = left.or_else(|still| {
                 let unwanted = self.checkers.catalogues.may_delete(log);
                 unwanted.map_err(|why| format!("{why}; {still}"))
             });
-            may.map_err(|what| Failure::correctness(format!("replica {replica}: {what}")).about(Some(log)))?;
+            may.map_err(|what| {
+                Failure::correctness(format!("replica {replica}: {what}")).about(Some(log))
+            })?;
         }
         self.counts.deletions += 1;
         process.by_log.retain(|_, here| *here != replica);
@@ -299,11 +344,15 @@ impl World {
         for replica in process.shard.replicator.host().led() {
             let Some(machine) = process.shard.replicator.host().get(replica) else { continue };
             let status = machine.status();
-            let is_well = |p: &&PeerStatus| p.in_sync && p.has_room && !avoided.contains(&p.replica.node());
-            let fits = |preferred| status.peers.iter().filter(is_well).any(|p| p.replica == preferred);
+            let is_well =
+                |p: &&PeerStatus| p.in_sync && p.has_room && !avoided.contains(&p.replica.node());
+            let fits =
+                |preferred| status.peers.iter().filter(is_well).any(|p| p.replica == preferred);
             wishes.extend(WantedTransfer::of(&process.catalogue, machine.log(), replica, fits));
         }
-        for WantedTransfer { replica, preferred, .. } in process.balancer.look(&wishes, &BTreeSet::new(), 1) {
+        for WantedTransfer { replica, preferred, .. } in
+            process.balancer.look(&wishes, &BTreeSet::new(), 1)
+        {
             process.inbox.push_back(Inbound::Prefer { replica, to: preferred });
         }
     }

@@ -20,16 +20,25 @@ impl World {
         self.observe_tier(node, replica)?;
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
         let reader = process.shard.store.readers.get(&replica).cloned();
-        let status = process.shard.replicator.host().get(replica).map(dlog_consensus::Replica::status);
+        let status =
+            process.shard.replicator.host().get(replica).map(dlog_consensus::Replica::status);
         if let (Some(log), Some(status)) = (self.directory.log_of(replica), &status) {
-            let seen = self.checkers.of(log).members.seen(status.membership_index, &status.membership);
-            seen.map_err(|what| Failure::correctness(format!("replica {replica}: {what}")).about(Some(log)))?;
+            let seen =
+                self.checkers.of(log).members.seen(status.membership_index, &status.membership);
+            seen.map_err(|what| {
+                Failure::correctness(format!("replica {replica}: {what}")).about(Some(log))
+            })?;
         }
         // Without room on its disk it may have no segment yet.
         let Some(reader) = reader else { return Ok(()) };
         // Segments may still hold frames that the replica has truncated.
-        let start = status.as_ref().map_or(LogIndex::ZERO, |status| status.local_start).max(reader.local_start().index);
-        let to = status.as_ref().map_or(LogIndex::ZERO, |status| status.progress.commit.min(status.written));
+        let start = status
+            .as_ref()
+            .map_or(LogIndex::ZERO, |status| status.local_start)
+            .max(reader.local_start().index);
+        let to = status
+            .as_ref()
+            .map_or(LogIndex::ZERO, |status| status.progress.commit.min(status.written));
         // While a snapshot is installed the segments are of before, or already gone.
         if reader.last().index < to {
             return Ok(());
@@ -53,21 +62,29 @@ impl World {
                     }
                     // What other replicas have shown need not be readable here; readers may be
                     // given what stands behind it.
-                    let shown = self.directory.log_of(replica).map(|log| self.checkers.of(log).log.last());
-                    let Some(shown) = shown.filter(|shown| at < *shown && *shown < to) else { return Ok(()) };
+                    let shown =
+                        self.directory.log_of(replica).map(|log| self.checkers.of(log).log.last());
+                    let Some(shown) = shown.filter(|shown| at < *shown && *shown < to) else {
+                        return Ok(());
+                    };
                     at = shown;
                     continue;
                 }
                 Err(error) => {
                     let log = self.directory.log_of(replica);
-                    return Err(Failure::correctness(format!("replica {replica} can't be read: {error}")).about(log));
+                    return Err(Failure::correctness(format!(
+                        "replica {replica} can't be read: {error}"
+                    ))
+                    .about(log));
                 }
             };
             let Some(log) = self.directory.log_of(replica) else { return Ok(()) };
             let text = |what| Failure::correctness(format!("replica {replica}: {what}")).about(log);
             frames.iter().try_for_each(|frame| self.observe_frame(log, frame)).map_err(text)?;
             let Some(last) = frames.last() else {
-                return Err(Failure::correctness(format!("replica {replica} has no frame after {at}")));
+                return Err(Failure::correctness(format!(
+                    "replica {replica} has no frame after {at}"
+                )));
             };
             at = last.index;
         }
@@ -84,8 +101,13 @@ impl World {
         }
         if frame.kind == FrameKind::Records && self.options.shape == crate::Shape::Mirror {
             let header = BatchHeader::decode(&frame.payload).map_err(|error| error.to_string())?;
-            checks.acks.committed(key_of_copy(&frame.payload), header.base_offset, header.record_count)?;
-        } else if frame.kind == FrameKind::Records && !BatchHeader::has_control_flag(&frame.payload) {
+            checks.acks.committed(
+                key_of_copy(&frame.payload),
+                header.base_offset,
+                header.record_count,
+            )?;
+        } else if frame.kind == FrameKind::Records && !BatchHeader::has_control_flag(&frame.payload)
+        {
             checks.acks.committed(key_of(&frame.payload), frame.base_offset, frame.record_count)?;
             bound.map_or(Ok(()), |bound| checks.size.committed(frame, bound))?;
             if self.options.shape == crate::Shape::Tables {
@@ -93,7 +115,8 @@ impl World {
             }
             self.counts.stamps_back += u64::from(checks.stamps.committed(frame)?);
         }
-        let delete_retention_ms = self.options.compaction.map(|options| options.settings.delete_retention_ms);
+        let delete_retention_ms =
+            self.options.compaction.map(|options| options.settings.delete_retention_ms);
         delete_retention_ms.map_or(Ok(()), |ms| checks.compaction.committed(frame, ms))?;
         if self.options.transactions.is_some() && !log.has_state() {
             self.counts.abort_lists +=

@@ -25,17 +25,30 @@ impl World {
         self.schedule.after(self.client_random.u64(20..200) * MILLISECOND, Event::Overlap);
         let Some((log, node)) = self.draw_leader(4) else { return };
         let (run, life, chain) = (self.runs.len(), self.nodes[node].life, Chain::default());
-        let (producer, keys) = (FIRST_NUMBER + run, self.options.compaction.map(|compaction| compaction.keys));
-        let (gap_us, mut delay, mut sent) = ([100, 60_000][self.client_random.usize(0..2)], 0, Vec::new());
+        let (producer, keys) =
+            (FIRST_NUMBER + run, self.options.compaction.map(|compaction| compaction.keys));
+        let (gap_us, mut delay, mut sent) =
+            ([100, 60_000][self.client_random.usize(0..2)], 0, Vec::new());
         for place in 0..self.client_random.usize(2..=5) {
             let (number, acks) = (place as u64, &mut self.checkers.of(log).acks);
-            let batch = make(&mut self.client_random, producer, number, None, self.options.value_bytes_max, keys);
+            let batch = make(
+                &mut self.client_random,
+                producer,
+                number,
+                None,
+                self.options.value_bytes_max,
+                keys,
+            );
             let (records, known) = (batch.records, acks.acked_end());
-            acks.sent(batch.key, SentBatch { producer, number, records, order: Order::Rising, covered: true, known });
+            acks.sent(
+                batch.key,
+                SentBatch { producer, number, records, order: Order::Rising, covered: true, known },
+            );
             sent.push(batch.key);
             let (append_time, chain) = (wants_append_time(log), Some(chain.clone()));
             let proposal = Proposal { append_time, chain, ..proposal(batch.bytes, Acks::Quorum) };
-            let inbound = Box::new(Inbound::Propose { log, asker: Asker::Run { log, run, place }, proposal });
+            let inbound =
+                Box::new(Inbound::Propose { log, asker: Asker::Run { log, run, place }, proposal });
             delay += self.client_random.u64(1..gap_us) * MICROSECOND;
             self.schedule.after(delay, Event::AskLate { node, life, inbound });
         }

@@ -29,7 +29,9 @@ pub fn next_claim(copy: &SimDisk, options: StoreOptions, random: u64) -> Option<
 
 /// Whether the node of this directory would refuse a claim by what its disk knows.
 pub fn would_refuse(disk: &SimDisk, claim: &PeerIdentity) -> bool {
-    let (Ok(Some(own)), Ok(boots)) = (identity::load(disk, ""), boots::load(disk, "")) else { return false };
+    let (Ok(Some(own)), Ok(boots)) = (identity::load(disk, ""), boots::load(disk, "")) else {
+        return false;
+    };
     PeerTable::new(boots).check(&own, claim).is_err()
 }
 
@@ -39,7 +41,10 @@ impl World {
         // A directory that was wiped is another one.
         let wiped = self.nodes[node].lost == Some(Lost::Wiped);
         let directory = DirectoryId(directory_of(if wiped { WIPED + node } else { node }));
-        let member = |member: Member| BootstrapMember { name: member.name, directory: DirectoryId(member.directory) };
+        let member = |member: Member| BootstrapMember {
+            name: member.name,
+            directory: DirectoryId(member.directory),
+        };
         let mut fresh = Identity::new(&name_of(node), 1, directory);
         (fresh.cluster, fresh.node) = (SHARD.cluster, id_of(node));
         fresh.bootstrap = self.bootstrap_set().members().map(member).collect();
@@ -50,7 +55,10 @@ impl World {
     /// before anything is said.
     pub(crate) fn is_admitted(&mut self, bundle: &Bundle) -> Result<bool, Failure> {
         let to = number_of(bundle.message.to.node());
-        let Some(claim) = self.nodes[to].process.as_ref().map(|process| Rc::clone(&process.shard.peer_check.claim))
+        let Some(claim) = self.nodes[to]
+            .process
+            .as_ref()
+            .map(|process| Rc::clone(&process.shard.peer_check.claim))
         else {
             return Ok(false);
         };
@@ -59,7 +67,8 @@ impl World {
             .process
             .as_ref()
             .is_some_and(|process| process.shard.peer_check.claim.boot == bundle.claim.boot);
-        let admitted = (!sender_lives || self.believes(from, &claim)?) && self.believes(to, &bundle.claim)?;
+        let admitted =
+            (!sender_lives || self.believes(from, &claim)?) && self.believes(to, &bundle.claim)?;
         if admitted {
             self.hear(to, bundle)?;
         }
@@ -72,7 +81,12 @@ impl World {
         let one = &mut self.nodes[node];
         let Some(process) = &mut one.process else { return Ok(()) };
         let peer_check = &mut process.shard.peer_check;
-        let rises = peer_check.peers.synced(bundle.claim.node, bundle.claim.boot, SHARD.shard, bundle.synced);
+        let rises = peer_check.peers.synced(
+            bundle.claim.node,
+            bundle.claim.boot,
+            SHARD.shard,
+            bundle.synced,
+        );
         if !rises || now < peer_check.saved_at + SAVE_EVERY {
             return Ok(());
         }
@@ -85,7 +99,8 @@ impl World {
 
     /// The table could not be written: it is tried again, unless a sync failed or the power is out.
     fn not_saved(&mut self, node: usize, error: &StorageError) -> Result<(), Failure> {
-        let fatal = matches!(error, StorageError::SyncFailed { .. }) || self.nodes[node].power_armed.is_some();
+        let fatal = matches!(error, StorageError::SyncFailed { .. })
+            || self.nodes[node].power_armed.is_some();
         if fatal || !self.is_disk_bad(node) { self.on_store_error(node, error) } else { Ok(()) }
     }
 
@@ -97,13 +112,19 @@ impl World {
             Ok(Ok(())) => Ok(true),
             Err(error) => self.not_saved(node, &error).map(|()| false),
             Ok(Err(refused)) => {
-                self.note(format_args!("node {node} refuses a start of node {}: {refused}", number_of(claim.node)));
+                self.note(format_args!(
+                    "node {node} refuses a start of node {}: {refused}",
+                    number_of(claim.node)
+                ));
                 self.counts.refused_starts += 1;
                 let other = number_of(claim.node);
-                let runs = |one: &crate::node::Process| one.shard.peer_check.claim.boot == claim.boot;
+                let runs =
+                    |one: &crate::node::Process| one.shard.peer_check.claim.boot == claim.boot;
                 let newest = self.nodes[other].process.as_ref().is_some_and(runs);
                 if newest && !self.is_lost(other) && !self.is_lost(node) {
-                    return Err(Failure::correctness(format!("node {node} refuses node {other}: {refused}")));
+                    return Err(Failure::correctness(format!(
+                        "node {node} refuses node {other}: {refused}"
+                    )));
                 }
                 Ok(false)
             }

@@ -39,7 +39,9 @@ impl World {
         }
         self.regrow();
         match self.phase {
-            Phase::Safety if since >= self.options.safety_ms * MILLISECOND && self.options.recoveries > 0 => {
+            Phase::Safety
+                if since >= self.options.safety_ms * MILLISECOND && self.options.recoveries > 0 =>
+            {
                 self.recover()?
             }
             Phase::Safety if since >= self.options.safety_ms * MILLISECOND => {
@@ -47,13 +49,18 @@ impl World {
                 self.heal(if core { Phase::Core } else { Phase::Healed });
             }
             Phase::Safety | Phase::Over => {}
-            Phase::Core if self.stays_half_broken() && since < STAYS_FOR => self.check_writes_go_on()?,
+            Phase::Core if self.stays_half_broken() && since < STAYS_FOR => {
+                self.check_writes_go_on()?
+            }
             Phase::Core if self.stays_half_broken() => self.heal(Phase::Healed),
             Phase::Core | Phase::Healed if self.goes_on() => match self.phase {
                 Phase::Core => self.heal(Phase::Healed),
                 _ => self.enter(Phase::Quiet),
             },
-            Phase::Quiet if self.is_equal() && (0..self.nodes.len()).all(|node| !self.is_repairing(node)) => {
+            Phase::Quiet
+                if self.is_equal()
+                    && (0..self.nodes.len()).all(|node| !self.is_repairing(node)) =>
+            {
                 self.equal_looks += 1;
                 if self.equal_looks == EQUAL_LOOKS {
                     self.enter(Phase::Over);
@@ -80,7 +87,11 @@ impl World {
         self.enter(phase);
         self.partition += 1;
         self.network.become_reliable();
-        let down = if phase == Phase::Core && !self.stays_half_broken() { self.draw_core() } else { BTreeSet::new() };
+        let down = if phase == Phase::Core && !self.stays_half_broken() {
+            self.draw_core()
+        } else {
+            BTreeSet::new()
+        };
         if self.stays_half_broken() {
             self.break_by_halves();
         }
@@ -119,7 +130,10 @@ impl World {
         for node in nodes {
             down.insert(node);
             // The core can't go on without the catalogue's majority.
-            let left = voters.iter().filter(|voter| !down.contains(voter) && self.is_sound(**voter)).count();
+            let left = voters
+                .iter()
+                .filter(|voter| !down.contains(voter) && self.is_sound(**voter))
+                .count();
             if down.len() > count || left < majority(voters.len()) {
                 down.remove(&node);
             }
@@ -132,7 +146,8 @@ impl World {
         let nodes = self.directory.nodes_of(log);
         let all_up = self.nodes.iter().all(|node| !node.held_down);
         // What a disk has lost may stand on one other, which must be up to give it back.
-        let counts = |node: &usize| if all_up { !self.is_lost(*node) } else { self.is_sound(*node) };
+        let counts =
+            |node: &usize| if all_up { !self.is_lost(*node) } else { self.is_sound(*node) };
         let up = nodes.iter().filter(|node| !self.nodes[**node].held_down && counts(node)).count();
         // In the middle of a change nobody can say whose majority it needs.
         up >= majority(nodes.len()) && (self.directory.is_settled(log) || all_up)
@@ -156,12 +171,14 @@ impl World {
                     || !self.is_owed(*log)
             })
             && self.groups.iter().all(|client| {
-                client.question.is_none_or(|question| question.since >= began) || !self.is_owed(client.log)
+                client.question.is_none_or(|question| question.since >= began)
+                    || !self.is_owed(client.log)
             })
-            && self
-                .producers
-                .iter()
-                .all(|producer| old(producer) || self.directory.is_deleted(producer.log) || !self.is_owed(producer.log))
+            && self.producers.iter().all(|producer| {
+                old(producer)
+                    || self.directory.is_deleted(producer.log)
+                    || !self.is_owed(producer.log)
+            })
             && self.queues.iter().all(|queue| {
                 let old = queue.waits_since().is_none_or(|at| at >= began);
                 old || self.directory.is_deleted(queue.log) || !self.is_owed(queue.log)
@@ -170,11 +187,16 @@ impl World {
 
     /// Nobody waits, and all replicas have the same, durable, readable and known to be committed.
     fn is_equal(&self) -> bool {
-        let quiet =
-            self.producers.iter().all(|producer| producer.waits() == 0 || self.directory.is_deleted(producer.log))
-                && self.queues.iter().all(|queue| queue.waits() == 0 || self.directory.is_deleted(queue.log));
-        let answered =
-            self.operators.pending().next().is_none() && self.groups.iter().all(|client| client.question.is_none());
+        let quiet = self
+            .producers
+            .iter()
+            .all(|producer| producer.waits() == 0 || self.directory.is_deleted(producer.log))
+            && self
+                .queues
+                .iter()
+                .all(|queue| queue.waits() == 0 || self.directory.is_deleted(queue.log));
+        let answered = self.operators.pending().next().is_none()
+            && self.groups.iter().all(|client| client.question.is_none());
         let mut logs = self.directory.all_logs();
         logs.push(LogId::GROUP_ZERO);
         let settled = logs.iter().all(|log| self.directory.is_settled(*log)) && self.is_evacuated();
@@ -192,7 +214,8 @@ impl World {
     /// Whether a committer still waits for a checkpoint from before this phase. It asks for no
     /// other meanwhile, so its journal would fill up, but only long after a run has ended.
     fn owes_checkpoint(&self, node: usize) -> bool {
-        let since = self.nodes[node].process.as_ref().and_then(|process| process.disk.checkpoint_since);
+        let since =
+            self.nodes[node].process.as_ref().and_then(|process| process.disk.checkpoint_since);
         since.is_some_and(|since| since < self.phase_since)
     }
 
@@ -203,7 +226,8 @@ impl World {
         (0..self.nodes.len()).filter(|node| !self.is_lost(*node)).all(|node| {
             let Some(process) = &self.nodes[node].process else { return false };
             let id = id_of(node);
-            let intended: BTreeSet<_> = newest.replicas_on(id).map(|(replica, _)| replica).collect();
+            let intended: BTreeSet<_> =
+                newest.replicas_on(id).map(|(replica, _)| replica).collect();
             let here = process.by_log.iter().filter(|(log, _)| **log != LogId::GROUP_ZERO);
             let configured = newest.replicas_on(id).all(|(replica, partition)| {
                 let settings = newest.topic(partition.topic).map(|topic| &topic.settings);
@@ -232,7 +256,11 @@ impl World {
 
     /// Whether all replicas of a coordinators' log have applied the same of it.
     fn is_state_equal(&self, log: LogId) -> bool {
-        let kept = self.directory.replicas_of(log).iter().filter(|replica| !self.is_lost(node_of(**replica)));
+        let kept = self
+            .directory
+            .replicas_of(log)
+            .iter()
+            .filter(|replica| !self.is_lost(node_of(**replica)));
         let applied = |replica: &ReplicaId| {
             let state = self.nodes[node_of(*replica)].states.get(*replica);
             state.map_or(LogIndex::ZERO, StateStore::applied)
@@ -245,45 +273,76 @@ impl World {
         let phase_ms = (self.schedule.now() - self.phase_since) / MILLISECOND;
         let mut text = format!("phase {:?} isn't over after {phase_ms} ms", self.phase);
         for pending in self.operators.pending() {
-            text += &format!("\n  {:?} waits since {}: {:?}", pending.id, pending.since, pending.purpose);
+            text += &format!(
+                "\n  {:?} waits since {}: {:?}",
+                pending.id, pending.since, pending.purpose
+            );
         }
         for (number, node) in self.nodes.iter().enumerate() {
             let applied = node.process.as_ref().map(|process| process.catalogue.applied());
-            text += &format!("\n  node {number}: catalogue {applied:?} of {}", self.directory.catalogue().applied());
+            text += &format!(
+                "\n  node {number}: catalogue {applied:?} of {}",
+                self.directory.catalogue().applied()
+            );
             if self.owes_checkpoint(number) {
                 text += ", waits for a checkpoint";
             }
         }
         let used = self.directory.all_logs().into_iter().filter(|log| self.is_used(*log));
         for log in [LogId::GROUP_ZERO].into_iter().chain(used) {
-            let committed = self.checkers.logs.get(&log).map(|checks| checks.log.last()).unwrap_or_default();
-            text += &format!("\n  log {log}: fresh {} committed {committed}", self.fresh.contains(&log));
+            let committed =
+                self.checkers.logs.get(&log).map(|checks| checks.log.last()).unwrap_or_default();
+            text += &format!(
+                "\n  log {log}: fresh {} committed {committed}",
+                self.fresh.contains(&log)
+            );
             text.extend(self.tier_backlog(log).map(|backlog| format!("\n    tiering: {backlog}")));
             for replica in self.directory.replicas_of(log) {
                 let node = node_of(*replica);
-                let machine =
-                    self.nodes[node].process.as_ref().and_then(|process| process.shard.replicator.host().get(*replica));
+                let machine = self.nodes[node]
+                    .process
+                    .as_ref()
+                    .and_then(|process| process.shard.replicator.host().get(*replica));
                 match machine.map(dlog_consensus::Replica::status) {
                     Some(s) => {
                         let now = s.progress;
-                        text += &format!("\n    node {node}: {:?} term {} leader {:?}", now.role, now.term, now.leader);
-                        text += &format!(" last {} persisted {} written {}", s.last, s.persisted, s.written);
-                        text += &format!(" commit {} bound {} open {:?}", now.commit, now.read_bound, now.open_from);
-                        text += &format!(" pinned {} waits {:?}", s.pinned_bytes, s.unpersisted_since);
+                        text += &format!(
+                            "\n    node {node}: {:?} term {} leader {:?}",
+                            now.role, now.term, now.leader
+                        );
+                        text += &format!(
+                            " last {} persisted {} written {}",
+                            s.last, s.persisted, s.written
+                        );
+                        text += &format!(
+                            " commit {} bound {} open {:?}",
+                            now.commit, now.read_bound, now.open_from
+                        );
+                        text +=
+                            &format!(" pinned {} waits {:?}", s.pinned_bytes, s.unpersisted_since);
                     }
                     None => text += &format!("\n    node {node}: down"),
                 }
             }
         }
-        for (number, producer) in self.producers.iter().enumerate().filter(|(_, producer)| producer.waits() > 0) {
-            text +=
-                &format!("\n  producer {number} waits for {} requests: {:?}", producer.waits(), producer.waits_since());
+        for (number, producer) in
+            self.producers.iter().enumerate().filter(|(_, producer)| producer.waits() > 0)
+        {
+            text += &format!(
+                "\n  producer {number} waits for {} requests: {:?}",
+                producer.waits(),
+                producer.waits_since()
+            );
         }
         for client in self.groups.iter().filter(|client| client.question.is_some()) {
             text += &format!("\n  a client of {} waits: {client:?}", client.group);
         }
         for instance in self.running_instances() {
-            text += &format!("\n  an instance of id {} is at {:?}", instance.id, instance.steps.front());
+            text += &format!(
+                "\n  an instance of id {} is at {:?}",
+                instance.id,
+                instance.steps.front()
+            );
         }
         for queue in self.queues.iter().filter(|queue| queue.waits() > 0) {
             text += &format!(
@@ -308,7 +367,10 @@ impl World {
             self.counts.changes += checks.members.changes();
             // A deleted log's end may never have been seen.
             if !self.directory.is_deleted(*log) {
-                checks.acks.finish().map_err(|what| Failure::correctness(format!("log {log}: {what}")))?;
+                checks
+                    .acks
+                    .finish()
+                    .map_err(|what| Failure::correctness(format!("log {log}: {what}")))?;
             }
         }
         let finished = self.checkers.catalogues.finish(self.directory.catalogue());
@@ -369,10 +431,16 @@ impl World {
                     continue;
                 }
                 let place = LogPlace { root: String::new(), shard: SHARD.shard, log, replica };
-                let report = inspect::log(&self.nodes[node].disk, &place, SHARD.cluster, &mut |_| {})
-                    .map_err(|error| Failure::correctness(format!("node {node} can't be inspected: {error}")))?;
+                let report =
+                    inspect::log(&self.nodes[node].disk, &place, SHARD.cluster, &mut |_| {})
+                        .map_err(|error| {
+                            Failure::correctness(format!("node {node} can't be inspected: {error}"))
+                        })?;
                 if !report.damage.is_empty() {
-                    return Err(Failure::correctness(format!("node {node} is damaged: {:?}", report.damage)));
+                    return Err(Failure::correctness(format!(
+                        "node {node} is damaged: {:?}",
+                        report.damage
+                    )));
                 }
                 if self.options.retention_ms == 0 && !log.has_state() && self.recovered.is_none() {
                     digests.push((report.high_watermark, report.digest_hex()));
@@ -382,7 +450,9 @@ impl World {
             // Logs that begin at different places have different digests: their frames are compared
             // one by one.
             if digests.iter().any(|digest| digest.0 != last || *digest != digests[0]) {
-                return Err(Failure::correctness(format!("digests of log {log}, {last}: {digests:?}")));
+                return Err(Failure::correctness(format!(
+                    "digests of log {log}, {last}: {digests:?}"
+                )));
             }
         }
         Ok(())
@@ -390,24 +460,33 @@ impl World {
 
     /// A node's disk alone, opened once more, holds all that was committed and is kept, and starts
     /// where the others do.
-    fn check_disk(&mut self, node: usize, log_starts: &mut BTreeMap<LogId, Offset>) -> Result<(), Failure> {
-        let fail = |what: String| Failure::correctness(format!("node {node}, opened at the end: {what}"));
+    fn check_disk(
+        &mut self,
+        node: usize,
+        log_starts: &mut BTreeMap<LogId, Offset>,
+    ) -> Result<(), Failure> {
+        let fail =
+            |what: String| Failure::correctness(format!("node {node}, opened at the end: {what}"));
         if self.is_lost(node) {
             return Ok(());
         }
         let decayed = self.nodes[node].decayed;
-        let opened = match ShardStore::open(self.nodes[node].disk.clone(), "", SHARD, self.options.store) {
-            // It says what was done to it.
-            Err(_) if decayed => return Ok(()),
-            opened => opened,
-        };
+        let opened =
+            match ShardStore::open(self.nodes[node].disk.clone(), "", SHARD, self.options.store) {
+                // It says what was done to it.
+                Err(_) if decayed => return Ok(()),
+                opened => opened,
+            };
         let (store, restored) = opened.map_err(|error| fail(error.to_string()))?;
         let clean = self.options.shape != Shape::PowerLoss;
         if decayed && !store.damage().is_empty() {
             return Ok(());
         }
         if store.started_clean() != clean && !restored.is_empty() && !decayed {
-            return Err(fail(format!("it says that the stop was clean: {}", store.started_clean())));
+            return Err(fail(format!(
+                "it says that the stop was clean: {}",
+                store.started_clean()
+            )));
         }
         for replica in restored {
             let (log, log_start) = (replica.state.log, replica.log_start);
@@ -415,15 +494,20 @@ impl World {
                 continue;
             }
             self.checkers.promises.restored(&replica).map_err(fail)?;
-            let reader = store.reader(replica.state.replica).ok_or_else(|| fail("no reader".to_owned()))?;
+            let reader =
+                store.reader(replica.state.replica).ok_or_else(|| fail("no reader".to_owned()))?;
             let last = self.checkers.of(log).log.last();
             let mut at = replica.local_start.index;
             let checks = self.checkers.of(log);
-            let is_elsewhere =
-                self.recovered.is_some() || checks.compaction.replaces(at) || at <= checks.tier.floor.index;
+            let is_elsewhere = self.recovered.is_some()
+                || checks.compaction.replaces(at)
+                || at <= checks.tier.floor.index;
             let lacks_records = replica.local_start.next_offset > log_start && !is_elsewhere;
             if *log_starts.entry(log).or_insert(log_start) != log_start || lacks_records {
-                return Err(fail(format!("log {log} starts at {log_start}, locally at {:?}", replica.local_start)));
+                return Err(fail(format!(
+                    "log {log} starts at {log_start}, locally at {:?}",
+                    replica.local_start
+                )));
             }
             while at < last {
                 let frames = match reader.read_frames(at.next(), last.next(), READ_BYTES) {
@@ -433,7 +517,10 @@ impl World {
                 for frame in &frames {
                     self.checkers.of(log).log.observe(frame).map_err(fail)?;
                 }
-                at = frames.last().ok_or_else(|| fail(format!("frame {} is gone", at.next())))?.index;
+                at = frames
+                    .last()
+                    .ok_or_else(|| fail(format!("frame {} is gone", at.next())))?
+                    .index;
             }
         }
         Ok(())

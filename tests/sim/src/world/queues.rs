@@ -30,7 +30,13 @@ impl World {
     pub(crate) fn make_queue(&mut self, log: LogId, id: ProducerId) {
         let queue = self.queues.len();
         let bytes = self.options.value_bytes_max;
-        self.queues.push(QueueProducer::new(&mut self.client_random, FIRST_NUMBER + queue, log, id, bytes));
+        self.queues.push(QueueProducer::new(
+            &mut self.client_random,
+            FIRST_NUMBER + queue,
+            log,
+            id,
+            bytes,
+        ));
         let wait = self.client_random.u64(0..20) * MILLISECOND;
         self.schedule.after(wait, Event::QueueGive { queue });
     }
@@ -164,8 +170,9 @@ impl World {
             return Ok(());
         }
         let decoded = decode_records(batch).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-        let decoded =
-            decoded.map_err(|error| Failure::correctness(format!("a lane made a batch that is none: {error}")))?;
+        let decoded = decoded.map_err(|error| {
+            Failure::correctness(format!("a lane made a batch that is none: {error}"))
+        })?;
         let records = decoded.len() as u64;
         for (place, found) in decoded.into_iter().enumerate() {
             let number = found.record.key.as_deref().and_then(QueueProducer::record_of);
@@ -178,7 +185,10 @@ impl World {
         let acks = &mut self.checkers.of(log).acks;
         let known = acks.acked_end();
         let order = Order::Rising;
-        acks.sent(key, SentBatch { producer, number, records: records as u32, order, covered, known });
+        acks.sent(
+            key,
+            SentBatch { producer, number, records: records as u32, order, covered, known },
+        );
         Ok(())
     }
 
@@ -195,15 +205,23 @@ impl World {
         }
         let log = one.log;
         let sealed = one.told(record).map_err(Failure::correctness)?;
-        self.trace.note(self.schedule.now(), Some(log), format_args!("lane {queue} record {record}: {result:?}"));
+        self.trace.note(
+            self.schedule.now(),
+            Some(log),
+            format_args!("lane {queue} record {record}: {result:?}"),
+        );
         let acks = &mut self.checkers.of(log).acks;
         let told = match (sealed, result) {
             (Some(sealed), Ok(at)) => {
                 if sealed.since >= self.phase_since {
                     self.fresh.insert(log);
                 }
-                let impossible = || format!("record {record} was acked at {at}, before its batch's first");
-                sealed.offsets(at).ok_or_else(impossible).and_then(|(first, last)| acks.acked(sealed.key, first, last))
+                let impossible =
+                    || format!("record {record} was acked at {at}, before its batch's first");
+                sealed
+                    .offsets(at)
+                    .ok_or_else(impossible)
+                    .and_then(|(first, last)| acks.acked(sealed.key, first, last))
             }
             (None, Ok(at)) => Err(format!("record {record} was acked at {at}, and never sent")),
             (Some(sealed), Err(error)) if error.outcome() == Outcome::Rejected => {
@@ -215,7 +233,9 @@ impl World {
             }
             (_, Err(_)) => Ok(()),
         };
-        told.map_err(|what| Failure::correctness(format!("log {log}: lane {queue}: {what}")).about(log))
+        told.map_err(|what| {
+            Failure::correctness(format!("log {log}: lane {queue}: {what}")).about(log)
+        })
     }
 
     /// The search for the leader is over: a hint is believed, else any replica's word for it.
@@ -226,10 +246,16 @@ impl World {
         let leader = known.or_else(|| self.leader_said(log));
         self.queues[queue].leader = leader;
         let result = match leader {
-            Some(node) if self.nodes[node].process.is_some() => Ok(self.queue_found(queue, node, &find)),
+            Some(node) if self.nodes[node].process.is_some() => {
+                Ok(self.queue_found(queue, node, &find))
+            }
             Some(_) => Err(connection_error(Outcome::Rejected, "no connection")),
             None => {
-                let error = ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Replication, "nobody leads just now");
+                let error = ErrorDetail::rejected(
+                    ErrorCode::NoLeader,
+                    Stage::Replication,
+                    "nobody leads just now",
+                );
                 Err(Refused { error: error.into(), hinted: false })
             }
         };
@@ -241,7 +267,8 @@ impl World {
         let one = &mut self.queues[queue];
         if one.link.is_none_or(|link| !link.open || link.node != node) {
             one.links += 1;
-            one.link = Some(Link { number: one.links, node, open: true, arrives: self.schedule.now() });
+            one.link =
+                Some(Link { number: one.links, node, open: true, arrives: self.schedule.now() });
             one.out.clear();
         }
         Found { link: one.links, node: crate::node::id_of(node), id: find.id.map(|_| one.id) }
@@ -292,7 +319,11 @@ impl World {
         }
         one.queue.link_closed();
         for attempt in std::mem::take(&mut one.out) {
-            one.queue.answered(now, attempt, Err(connection_error(Outcome::Unknown, "the link broke")));
+            one.queue.answered(
+                now,
+                attempt,
+                Err(connection_error(Outcome::Unknown, "the link broke")),
+            );
         }
         self.queue_turn(queue)
     }

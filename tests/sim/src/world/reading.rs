@@ -13,7 +13,9 @@ impl World {
         let nodes: Vec<_> = self.directory.nodes_of(log).iter().map(|node| id_of(*node)).collect();
         let leader = self.leader_said(log).map(id_of);
         let now = self.schedule.now();
-        let Some(node) = self.readers[reader].choose(log, now, &nodes, leader) else { return Ok(()) };
+        let Some(node) = self.readers[reader].choose(log, now, &nodes, leader) else {
+            return Ok(());
+        };
         let before = self.readers[reader].position(log);
         self.poll(reader, number_of(node), log)?;
         let after = self.readers[reader].position(log);
@@ -30,7 +32,8 @@ impl World {
         read: &BatchRead,
         has_gaps: bool,
     ) -> Result<(), String> {
-        let (taken, end) = (self.readers[reader].take(log, from, &read.batches, has_gaps)?, read.next);
+        let (taken, end) =
+            (self.readers[reader].take(log, from, &read.batches, has_gaps)?, read.next);
         if taken == end {
             Ok(())
         } else {

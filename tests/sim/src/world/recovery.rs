@@ -12,7 +12,9 @@ use crate::report::Failure;
 use dlog_core::limits::voter_count;
 use dlog_core::write::RestoredReplica;
 use dlog_core::{Identity, LogId, LogIndex};
-use dlog_recovery::{Action, Choices, GAP_DEFAULT, Plan, Refusal, Report, StoredState, StoredStates};
+use dlog_recovery::{
+    Action, Choices, GAP_DEFAULT, Plan, Refusal, Report, StoredState, StoredStates,
+};
 use dlog_replication::bootstrap::group_zero_replica;
 use dlog_replication::command::AdmitNode;
 use dlog_replication::planner::{Seen, next_steps};
@@ -67,12 +69,19 @@ impl World {
                 plan => break plan.map_err(failed)?,
             }
         };
-        self.note(format_args!("nodes {:?} are recovered, discarding {:?}", survivors.keys(), choices.discarded));
+        self.note(format_args!(
+            "nodes {:?} are recovered, discarding {:?}",
+            survivors.keys(),
+            choices.discarded
+        ));
         let (mut usable, nodes) = (Vec::new(), Vec::from_iter(survivors.keys().copied()));
         let rescue = Rescue::before(self.copies_of(&nodes), &plan).map_err(failed)?;
         for ((node, identity), report) in survivors.iter().zip(&reports) {
             let is_usable = |it: &RestoredReplica| {
-                report.replicas.iter().any(|one| one.id() == it.state.replica && one.damage.is_none())
+                report
+                    .replicas
+                    .iter()
+                    .any(|one| one.id() == it.state.replica && one.damage.is_none())
             };
             usable.extend(self.replicas_with_aside(*node)?.into_iter().filter(is_usable));
             self.apply_plan(*node, identity, &plan)?;
@@ -89,10 +98,16 @@ impl World {
     fn lose_some(&mut self, may_keep_all: bool) -> BTreeMap<usize, Identity> {
         let mut all = Vec::new();
         for node in Vec::from_iter((0..self.nodes.len()).filter(|node| !self.is_lost(*node))) {
-            let lose = if self.fault_random.bool() { self.draw_loss() } else { LoseUnsynced::Nothing };
+            let lose =
+                if self.fault_random.bool() { self.draw_loss() } else { LoseUnsynced::Nothing };
             self.kill(node, lose);
             self.make_room(node);
-            all.extend(identity::load(&self.nodes[node].disk, "").ok().flatten().map(|identity| (node, identity)));
+            all.extend(
+                identity::load(&self.nodes[node].disk, "")
+                    .ok()
+                    .flatten()
+                    .map(|identity| (node, identity)),
+            );
         }
         let count = self.fault_random.usize(1..(all.len() + usize::from(may_keep_all)).max(2));
         self.fault_random.choose_multiple(all, count).into_iter().collect()
@@ -100,17 +115,27 @@ impl World {
 
     fn survey(&mut self, node: usize, identity: &Identity) -> Result<Report, StorageError> {
         let one = &mut self.nodes[node];
-        let mut states = StoredStates::from([(group_zero_replica(identity.node), StoredState::read(&one.state)?)]);
+        let mut states = StoredStates::from([(
+            group_zero_replica(identity.node),
+            StoredState::read(&one.state)?,
+        )]);
         for replica in one.states.found()?.into_keys() {
             states.insert(replica, StoredState::read(&one.states.of(replica))?);
         }
         let is_readable = self.fault_random.u8(0..8) > 0;
         dlog_recovery::make_durable(&one.disk, identity, self.options.store)?;
-        dlog_recovery::survey(&one.disk, identity, self.options.store, Some(states).filter(|_| is_readable))
+        dlog_recovery::survey(
+            &one.disk,
+            identity,
+            self.options.store,
+            Some(states).filter(|_| is_readable),
+        )
     }
 
     fn replicas_on_disk(&self, node: usize) -> Result<Vec<RestoredReplica>, Failure> {
-        Ok(ShardStore::open(self.nodes[node].disk.copy(0), "", SHARD, self.options.store).map_err(failed)?.1)
+        Ok(ShardStore::open(self.nodes[node].disk.copy(0), "", SHARD, self.options.store)
+            .map_err(failed)?
+            .1)
     }
 
     fn replicas_with_aside(&self, node: usize) -> Result<Vec<RestoredReplica>, Failure> {
@@ -134,34 +159,47 @@ impl World {
         let Node { disk, state, states, .. } = &mut self.nodes[node];
         (*state, *states) = Default::default();
         for new in dlog_recovery::apply(disk, identity, self.options.store, plan).map_err(failed)? {
-            let store =
-                if new.replica == group_zero_replica(identity.node) { state.clone() } else { states.of(new.replica) };
+            let store = if new.replica == group_zero_replica(identity.node) {
+                state.clone()
+            } else {
+                states.of(new.replica)
+            };
             new.store(&store).map_err(failed)?;
         }
         self.kill(node, LoseUnsynced::All);
         let is_rival = |it: &RestoredReplica| {
-            plan.catalogue.partition_of_log(it.state.log).is_some_and(|info| !info.holders.contains(&it.state.replica))
+            plan.catalogue
+                .partition_of_log(it.state.log)
+                .is_some_and(|info| !info.holders.contains(&it.state.replica))
         };
         let rival = self.replicas_on_disk(node)?.into_iter().find(is_rival);
         rival.map_or(Ok(()), |it| {
-            Err(Failure::correctness(format!("replica {} could still be elected", it.state.replica)))
+            Err(Failure::correctness(format!(
+                "replica {} could still be elected",
+                it.state.replica
+            )))
         })
     }
 
     fn begin_again(&mut self, plan: &Plan, usable: &[RestoredReplica]) -> Result<(), Failure> {
         let (catalogue, founders) = (Rc::new(plan.catalogue.clone()), self.founders());
-        let joining = catalogue.nodes_ever()..catalogue.nodes_ever() + founders - catalogue.nodes().len();
+        let joining =
+            catalogue.nodes_ever()..catalogue.nodes_ever() + founders - catalogue.nodes().len();
         let options = self.options.after_recovery(joining.end, &mut self.fault_random);
         let mut old = std::mem::replace(self, World::new(options));
         while old.schedule.take().is_some() {}
         old.operators.give_up_all();
         (self.options.seed, self.phase_since, self.topics_made) =
             (old.options.seed, old.schedule.now(), old.topics_made);
-        (self.schedule, self.trace, self.counts, self.operators) = (old.schedule, old.trace, old.counts, old.operators);
+        (self.schedule, self.trace, self.counts, self.operators) =
+            (old.schedule, old.trace, old.counts, old.operators);
         self.recovered = Some(Recovered { founders, joining });
         self.nodes.iter_mut().for_each(|node| node.lost = Some(Lost::Damaged));
-        for (number, node) in
-            old.nodes.into_iter().enumerate().filter(|(number, _)| catalogue.node(id_of(*number)).is_some())
+        for (number, node) in old
+            .nodes
+            .into_iter()
+            .enumerate()
+            .filter(|(number, _)| catalogue.node(id_of(*number)).is_some())
         {
             self.nodes[number] = Node { start_due: false, ..node };
         }
@@ -173,35 +211,60 @@ impl World {
             *self.checkers.of(log) = if log.has_state() {
                 LogChecks { log: CommittedLog::after(catalogue.applied()), ..LogChecks::default() }
             } else {
-                self.note(format_args!("log {log}: {:?} on {:?}", of_log.action, of_log.remaining.replicas()));
+                self.note(format_args!(
+                    "log {log}: {:?} on {:?}",
+                    of_log.action,
+                    of_log.remaining.replicas()
+                ));
                 self.counts.recovered[of_log.action as usize] += 1;
-                inherited(old.checkers.logs.remove(&log).unwrap_or_default(), log, of_log.action, usable)
+                inherited(
+                    old.checkers.logs.remove(&log).unwrap_or_default(),
+                    log,
+                    of_log.action,
+                    usable,
+                )
             };
         }
         // The nodes themselves delete the replicas of a deleted topic.
-        for (log, checks) in
-            old.checkers.logs.into_iter().filter(|(log, _)| catalogue.was_deleted(*log) && !log.has_state())
+        for (log, checks) in old
+            .checkers
+            .logs
+            .into_iter()
+            .filter(|(log, _)| catalogue.was_deleted(*log) && !log.has_state())
         {
             *self.checkers.of(log) = inherited(checks, log, Action::Keep, usable);
         }
         self.begin();
-        catalogue.topics().filter(|topic| !topic.name.is_reserved()).for_each(|topic| self.allocate(topic.topic));
+        catalogue
+            .topics()
+            .filter(|topic| !topic.name.is_reserved())
+            .for_each(|topic| self.allocate(topic.topic));
         Ok(())
     }
 
     /// New nodes join one by one, and the production planner gives them replicas.
     pub(super) fn regrow(&mut self) {
         let is_busy = self.operators.pending().any(|pending| pending.purpose == Purpose::Other);
-        let Some(Recovered { joining, founders }) = self.recovered.as_mut().filter(|_| !is_busy) else { return };
+        let Some(Recovered { joining, founders }) = self.recovered.as_mut().filter(|_| !is_busy)
+        else {
+            return;
+        };
         let (catalogue, next) = (Rc::clone(self.directory.catalogue()), joining.start);
         let commands = if catalogue.node(id_of(next)).is_some() {
             (joining.start, self.nodes[next].lost) = (next + 1, None);
             return self.start_after(next, 0);
         } else if next < joining.end {
             let (name, directory) = (name_of(next), directory_of(next).to_vec());
-            vec![CommandBody::AdmitNode(AdmitNode { peer_address: format!("{name}:2"), name, directory })]
+            vec![CommandBody::AdmitNode(AdmitNode {
+                peer_address: format!("{name}:2"),
+                name,
+                directory,
+            })]
         } else if catalogue.metadata_voters().intended.len() < voter_count(*founders) {
-            vec![CommandBody::SetMetadataVoters(SetMetadataVoters { nodes: self.sound_nodes(), intent: 0 })]
+            vec![CommandBody::SetMetadataVoters(SetMetadataVoters {
+                nodes: self.sound_nodes(),
+                intent: 0,
+            })]
         } else if self.has_regrown() {
             return;
         } else {
@@ -215,14 +278,21 @@ impl World {
         self.recovered.as_ref().is_none_or(|recovered| {
             catalogue.metadata_voters().intended.len() == recovered.founders
                 && catalogue.topics().all(|topic| {
-                    catalogue.partitions_of(topic.topic).all(|it| it.intended.len() >= topic.replicas as usize)
+                    catalogue
+                        .partitions_of(topic.topic)
+                        .all(|it| it.intended.len() >= topic.replicas as usize)
                 })
         })
     }
 }
 
 /// A kept log loses nothing. Another one loses only what no usable replica had.
-fn inherited(mut before: LogChecks, log: LogId, action: Action, usable: &[RestoredReplica]) -> LogChecks {
+fn inherited(
+    mut before: LogChecks,
+    log: LogId,
+    action: Action,
+    usable: &[RestoredReplica],
+) -> LogChecks {
     let acks = before.acks.after_recovery(before.log.end());
     if action == Action::Keep {
         return LogChecks {
@@ -237,13 +307,19 @@ fn inherited(mut before: LogChecks, log: LogId, action: Action, usable: &[Restor
     let replicas = usable.iter().filter(|it| it.state.log == log);
     // A recovery prefers the highest term, even if its leader has committed nothing.
     // Then a replica with a lower term keeps only what it knows to be committed.
-    let in_vain = replicas.clone().map(|it| it.last.term).max().filter(|term| !before.log.has_term(*term));
+    let in_vain =
+        replicas.clone().map(|it| it.last.term).max().filter(|term| !before.log.has_term(*term));
     let last_committed = |it: &RestoredReplica| {
         let term_at = |index| {
-            it.term_starts.iter().rfind(|start| start.index <= index).map_or(it.local_start.term, |start| start.term)
+            it.term_starts
+                .iter()
+                .rfind(|start| start.index <= index)
+                .map_or(it.local_start.term, |start| start.term)
         };
         let last = if Some(it.last.term) < in_vain { it.state.commit } else { it.last.index };
-        (1..=last.0).map(LogIndex).rfind(|index| before.log.term_at(*index) == Some(term_at(*index)))
+        (1..=last.0)
+            .map(LogIndex)
+            .rfind(|index| before.log.term_at(*index) == Some(term_at(*index)))
     };
     before.log.keep_up_to(replicas.filter_map(last_committed).max().unwrap_or_default());
     LogChecks { log: before.log, acks, stamps: before.stamps, ..LogChecks::default() }

@@ -52,7 +52,10 @@ fn one_offset(topic_id: u64, (partition, first): Job) -> JobRange {
 }
 
 fn offsets(ranges: &[v1::LetterRange]) -> impl Iterator<Item = u64> {
-    ranges.iter().filter_map(|range| range.letters.as_ref()).flat_map(|letters| letters.first..letters.end)
+    ranges
+        .iter()
+        .filter_map(|range| range.letters.as_ref())
+        .flat_map(|letters| letters.first..letters.end)
 }
 
 impl World {
@@ -67,7 +70,8 @@ impl World {
         if !matches!(self.phase, Phase::Safety | Phase::Core) {
             return Ok(());
         }
-        self.schedule.after(self.client_random.u64(1..150) * MILLISECOND, Event::Redrive { operator });
+        self.schedule
+            .after(self.client_random.u64(1..150) * MILLISECOND, Event::Redrive { operator });
         let (now, own) = (self.schedule.now(), &mut self.redrives.operators[operator]);
         if self.phase == Phase::Safety && self.client_random.u8(..40) == 0 {
             self.counts.redrives_killed += u64::from(own.batch.is_some());
@@ -96,8 +100,9 @@ impl World {
             }
             Some(Step::Release(ranges)) => (LetterChange::Release, ranges),
         };
-        let given =
-            |it: &v1::LetterRange| Some(LetterRange::new(span(it.letters.as_ref()?), it.jobs.as_ref().map(span)));
+        let given = |it: &v1::LetterRange| {
+            Some(LetterRange::new(span(it.letters.as_ref()?), it.jobs.as_ref().map(span)))
+        };
         let ranges = ranges.iter().filter_map(given).collect();
         self.ask_as_operator(operator, queue::Request::ChangeLetters { queue, change, ranges });
         Ok(())
@@ -126,7 +131,12 @@ impl World {
         Ok(())
     }
 
-    pub(crate) fn on_operator_answer(&mut self, operator: usize, attempt: u64, answer: Answer) -> Result<(), Failure> {
+    pub(crate) fn on_operator_answer(
+        &mut self,
+        operator: usize,
+        attempt: u64,
+        answer: Answer,
+    ) -> Result<(), Failure> {
         let own = &mut self.redrives.operators[operator];
         let awaited = own.awaits.take_if(|(awaited, _)| *awaited == attempt);
         let (Some((_, asked)), Answer::OfGroup(answer)) = (awaited, answer) else { return Ok(()) };
@@ -147,7 +157,8 @@ impl World {
     /// Begins a batch. The records of remembered jobs count as deleted, so their letters are sent too.
     fn letters_listed(&mut self, operator: usize, page: &LetterPage) -> Result<(), String> {
         let Redrives { operators, checker, .. } = &mut self.redrives;
-        let tail = page.tails.get(&(TopicId(LETTER_TOPIC_ID), PartitionIndex(0))).copied().unwrap_or(0);
+        let tail =
+            page.tails.get(&(TopicId(LETTER_TOPIC_ID), PartitionIndex(0))).copied().unwrap_or(0);
         let in_ranges = page.ranges.iter().flat_map(|range| range.letters.offsets());
         let waiting = Vec::from_iter(in_ranges.chain(tail..checker.end()));
         checker.listed(&waiting, &operators[operator].dead)?;
@@ -158,7 +169,10 @@ impl World {
         let skipped = self.client_random.usize(..=waiting.len().saturating_sub(BATCH_MAX));
         let offsets = Vec::from_iter(waiting.into_iter().skip(skipped).take(BATCH_MAX));
         let letter = |offset: &u64| {
-            let is_remembered = page.ranges.iter().any(|it| it.jobs.is_some() && it.letters.offsets().contains(offset));
+            let is_remembered = page
+                .ranges
+                .iter()
+                .any(|it| it.jobs.is_some() && it.letters.offsets().contains(offset));
             let job = checker.job(*offset).map(|job| one_offset(TOPIC_ID, job));
             let covered = one_offset(LETTER_TOPIC_ID, (0, *offset));
             Letter { covered, is_own: job.is_some(), job: if is_remembered { None } else { job } }
@@ -175,7 +189,8 @@ impl World {
         batch.step = match &batch.step {
             Step::Claim(_) => {
                 batch.claimed_at = asked;
-                let granted = parts.iter().map(|part| one_offset(LETTER_TOPIC_ID, (0, part.letters.first)));
+                let granted =
+                    parts.iter().map(|part| one_offset(LETTER_TOPIC_ID, (0, part.letters.first)));
                 batch.redrive.claimed(&Vec::from_iter(granted))
             }
             Step::Settle(_, ranges) => {

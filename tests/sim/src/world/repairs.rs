@@ -14,11 +14,18 @@ impl World {
     /// `false`: the node is lost by it.
     pub(crate) fn repair(&mut self, node: usize, replica: ReplicaId, error: &StorageError) -> bool {
         let Some(process) = &mut self.nodes[node].process else { return true };
-        let known = process.shard.replicator.host().get(replica).is_some_and(|machine| !machine.faults().is_empty());
+        let known = process
+            .shard
+            .replicator
+            .host()
+            .get(replica)
+            .is_some_and(|machine| !machine.faults().is_empty());
         if known && process.faulty.contains(&replica) {
             return true;
         }
-        let Some(faults) = process.shard.store.readers.get(&replica).and_then(|reader| faults_of(reader, error)) else {
+        let Some(faults) =
+            process.shard.store.readers.get(&replica).and_then(|reader| faults_of(reader, error))
+        else {
             return false;
         };
         process.faulty.insert(replica);
@@ -29,8 +36,15 @@ impl World {
     }
 
     /// A start found a segment missing or short.
-    pub(crate) fn report_damage(&mut self, process: &mut Process, replica: ReplicaId, error: &StorageError) {
-        let Some(faults) = process.shard.store.readers.get(&replica).and_then(|reader| faults_of(reader, error)) else {
+    pub(crate) fn report_damage(
+        &mut self,
+        process: &mut Process,
+        replica: ReplicaId,
+        error: &StorageError,
+    ) {
+        let Some(faults) =
+            process.shard.store.readers.get(&replica).and_then(|reader| faults_of(reader, error))
+        else {
             return;
         };
         self.note_of(replica, format_args!("{replica} starts without {faults:?}"));
@@ -72,7 +86,10 @@ impl World {
         // A node that is out for good may still be a member, and never answers that it has nothing.
         let waits_for_lost = (0..self.nodes.len()).any(|node| self.is_lost(node));
         for node in 0..self.nodes.len() {
-            let Some(process) = self.nodes[node].process.as_ref().filter(|_| !self.is_lost(node)) else { continue };
+            let Some(process) = self.nodes[node].process.as_ref().filter(|_| !self.is_lost(node))
+            else {
+                continue;
+            };
             let hopeless = |replica: &&ReplicaId| {
                 let Some(log) = self.directory.log_of(**replica) else { return false };
                 let given_up = |fault: &FaultStatus| fault.lost || waits_for_lost;
@@ -95,12 +112,16 @@ impl World {
     fn is_kept(&self, node: usize, log: LogId, fault: &FaultStatus) -> bool {
         (0..self.nodes.len()).filter(|other| *other != node && self.is_sound(*other)).any(|other| {
             let Some(process) = &self.nodes[other].process else { return true };
-            let Some(reader) = process.by_log.get(&log).and_then(|replica| process.shard.store.readers.get(replica))
+            let Some(reader) = process
+                .by_log
+                .get(&log)
+                .and_then(|replica| process.shard.store.readers.get(replica))
             else {
                 return false;
             };
             let last = reader.read_frames(fault.last, fault.last.next(), 1);
-            let same = last.is_ok_and(|frames| frames.first().is_some_and(|frame| frame.crc == fault.crc));
+            let same =
+                last.is_ok_and(|frames| frames.first().is_some_and(|frame| frame.crc == fault.crc));
             same && reader.local_start().index < fault.first
         })
     }
@@ -108,7 +129,10 @@ impl World {
     /// Whether a node has, or knows of, damage that others can repair.
     pub(crate) fn is_repairing(&self, node: usize) -> bool {
         let Some(process) = &self.nodes[node].process else { return false };
-        process.faulty.iter().any(|replica| !process.shard.replicator.host().faults(*replica).is_empty())
+        process
+            .faulty
+            .iter()
+            .any(|replica| !process.shard.replicator.host().faults(*replica).is_empty())
     }
 
     /// What became of frames that were put back.
@@ -119,15 +143,29 @@ impl World {
         replica: ReplicaId,
         (fault, result): (Fault, Result<Repaired, String>),
     ) {
-        process.shard.replicator.step(now, replica, Input::Repaired { fault: Box::new(fault), result });
-        let is_whole = process.shard.replicator.host().get(replica).is_some_and(|machine| machine.faults().is_empty());
+        process.shard.replicator.step(
+            now,
+            replica,
+            Input::Repaired { fault: Box::new(fault), result },
+        );
+        let is_whole = process
+            .shard
+            .replicator
+            .host()
+            .get(replica)
+            .is_some_and(|machine| machine.faults().is_empty());
         if is_whole && process.faulty.remove(&replica) {
             self.counts.repaired += 1;
         }
     }
 
     /// A replica has all that it needs to start.
-    pub(crate) fn load_intact(&mut self, node: usize, restored: RestoredReplica, seed: u64) -> Result<(), Failed> {
+    pub(crate) fn load_intact(
+        &mut self,
+        node: usize,
+        restored: RestoredReplica,
+        seed: u64,
+    ) -> Result<(), Failed> {
         let Some(mut process) = self.nodes[node].process.take() else { return Ok(()) };
         let replica = restored.state.replica;
         process.faulty.remove(&replica);

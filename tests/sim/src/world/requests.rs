@@ -40,9 +40,13 @@ impl World {
         let since = self.schedule.now();
         let one = &mut self.producers[producer];
         let order = if one.is_idempotent() { Order::Gapless } else { Order::Any };
-        let Some(request) = one.make(&mut self.client_random, self.options.value_bytes_max, since) else { return };
+        let Some(request) = one.make(&mut self.client_random, self.options.value_bytes_max, since)
+        else {
+            return;
+        };
         let (number, covered) = (request.number, request.acks != Acks::Leader);
-        let batch = SentBatch { producer, number, records: request.batch.records, order, covered, known };
+        let batch =
+            SentBatch { producer, number, records: request.batch.records, order, covered, known };
         self.checkers.of(log).acks.sent(request.batch.key, batch);
         self.send(producer, number);
     }
@@ -97,7 +101,9 @@ impl World {
             self.stamp(node, &mut inbound);
             if let Inbound::Propose { proposal, .. } = &mut inbound {
                 proposal.bound = self.bound();
-                let hashes = || changes(&proposal.batch, Offset::ZERO).map(|(key, _)| key_hash(&key)).collect();
+                let hashes = || {
+                    changes(&proposal.batch, Offset::ZERO).map(|(key, _)| key_hash(&key)).collect()
+                };
                 proposal.keys = (self.options.shape == Shape::Tables).then(hashes);
             }
             self.push(node, inbound);
@@ -110,7 +116,10 @@ impl World {
     pub(crate) fn answer(&mut self, asker: Asker, answer: Answer) {
         if matches!(
             asker,
-            Asker::Coordinator { .. } | Asker::Cleaner { .. } | Asker::Keeper { .. } | Asker::Table { .. }
+            Asker::Coordinator { .. }
+                | Asker::Cleaner { .. }
+                | Asker::Keeper { .. }
+                | Asker::Table { .. }
         ) {
             // It is on the same node.
             return self.schedule.after(MICROSECOND, Event::Answer { asker, answer });
@@ -131,11 +140,16 @@ impl World {
         match asker {
             Asker::Producer { producer, .. } => Some(self.producers[producer].log),
             Asker::PartitionQueue { queue, .. } => Some(self.queues[queue].log),
-            Asker::Run { log, .. } | Asker::End { log, .. } | Asker::Retention { log } | Asker::Cleaner { log, .. } => {
-                Some(log)
+            Asker::Run { log, .. }
+            | Asker::End { log, .. }
+            | Asker::Retention { log }
+            | Asker::Cleaner { log, .. } => Some(log),
+            Asker::Coordinator { replica, .. } | Asker::Keeper { replica, .. } => {
+                self.directory.log_of(replica)
             }
-            Asker::Coordinator { replica, .. } | Asker::Keeper { replica, .. } => self.directory.log_of(replica),
-            Asker::Member { .. } | Asker::Worker { .. } | Asker::Operator { .. } => Some(self.groups[0].log),
+            Asker::Member { .. } | Asker::Worker { .. } | Asker::Operator { .. } => {
+                Some(self.groups[0].log)
+            }
             Asker::Group { client, .. } => Some(self.groups[client].log),
             Asker::Table { log, .. } => Some(log),
             Asker::Command { .. } => Some(LogId::GROUP_ZERO),
@@ -161,7 +175,8 @@ impl World {
                 self.counts.ends_told += 1;
                 self.readers.iter_mut().for_each(|reader| reader.see_end(log, end));
                 self.want_end(node, log, known);
-                let text = || format!("log {log} was said to end at {end}, but {known} was acked before");
+                let text =
+                    || format!("log {log} was said to end at {end}, but {known} was acked before");
                 if end >= known { Ok(()) } else { Err(Failure::correctness(text()).about(log)) }
             }
             (Asker::Retention { log }, Answer::Start(log_start)) => {
@@ -170,16 +185,28 @@ impl World {
                 *start = (*start).max(log_start);
                 Ok(())
             }
-            (Asker::Command { number, .. }, Answer::Outcome(outcome)) => self.command_done(number, &outcome),
+            (Asker::Command { number, .. }, Answer::Outcome(outcome)) => {
+                self.command_done(number, &outcome)
+            }
             (Asker::Command { number, attempt }, answer) => {
                 self.command_failed(number, attempt, &answer);
                 Ok(())
             }
-            (Asker::Member { seat, attempt }, answer) => self.on_member_answer(seat, attempt, answer),
-            (Asker::Worker { worker, attempt }, answer) => self.on_worker_answer(worker, attempt, answer),
-            (Asker::Operator { operator, attempt }, answer) => self.on_operator_answer(operator, attempt, answer),
-            (Asker::Group { client, attempt }, answer) => self.on_group_answer(client, attempt, answer),
-            (Asker::Instance { instance, attempt }, answer) => self.on_instance_answer(instance, attempt, answer),
+            (Asker::Member { seat, attempt }, answer) => {
+                self.on_member_answer(seat, attempt, answer)
+            }
+            (Asker::Worker { worker, attempt }, answer) => {
+                self.on_worker_answer(worker, attempt, answer)
+            }
+            (Asker::Operator { operator, attempt }, answer) => {
+                self.on_operator_answer(operator, attempt, answer)
+            }
+            (Asker::Group { client, attempt }, answer) => {
+                self.on_group_answer(client, attempt, answer)
+            }
+            (Asker::Instance { instance, attempt }, answer) => {
+                self.on_instance_answer(instance, attempt, answer)
+            }
             (Asker::Node { call, .. }, answer) => {
                 self.on_call_answer(asker, call, answer);
                 Ok(())
@@ -204,7 +231,12 @@ impl World {
         }
     }
 
-    fn on_acked(&mut self, producer: usize, number: u64, appended: Appended) -> Result<(), Failure> {
+    fn on_acked(
+        &mut self,
+        producer: usize,
+        number: u64,
+        appended: Appended,
+    ) -> Result<(), Failure> {
         let log = self.producers[producer].log;
         // An answer to an attempt that was given up is as true as any.
         let Some(request) = self.producers[producer].find(number) else { return Ok(()) };
@@ -219,12 +251,19 @@ impl World {
         Ok(())
     }
 
-    fn on_not_acked(&mut self, producer: usize, number: u64, attempt: u64, answer: &Answer) -> Result<(), Failure> {
+    fn on_not_acked(
+        &mut self,
+        producer: usize,
+        number: u64,
+        attempt: u64,
+        answer: &Answer,
+    ) -> Result<(), Failure> {
         let leader = match answer {
             Answer::Refused(error) => error.leader,
             _ => None,
         };
-        let rejected = matches!(answer, Answer::Refused(error) if error.outcome == Outcome::Rejected);
+        let rejected =
+            matches!(answer, Answer::Refused(error) if error.outcome == Outcome::Rejected);
         let one = &mut self.producers[producer];
         if !one.is_current(number, attempt) {
             return Ok(());
@@ -236,22 +275,29 @@ impl World {
             one.done(number, Fate::Acked);
             return Ok(());
         }
-        if after.is_some() && matches!(answer, Answer::Refused(error) if error.code == ErrorCode::OutOfOrderSequence) {
+        if after.is_some()
+            && matches!(answer, Answer::Refused(error) if error.code == ErrorCode::OutOfOrderSequence)
+        {
             one.given_up(number);
             self.schedule.after(10 * MILLISECOND, Event::Resend { producer, number });
             return Ok(());
         }
         one.leader = match leader {
             Some(node) => number_of(node),
-            None => self.client_random.choice(self.directory.nodes_of(one.log)).unwrap_or(one.leader),
+            None => {
+                self.client_random.choice(self.directory.nodes_of(one.log)).unwrap_or(one.leader)
+            }
         };
         if rejected && !one.is_idempotent() && self.client_random.u8(0..REJECTED_GIVEN_UP) == 0 {
             let log = one.log;
-            let Some(key) = one.find(number).map(|request| request.batch.key) else { return Ok(()) };
+            let Some(key) = one.find(number).map(|request| request.batch.key) else {
+                return Ok(());
+            };
             one.done(number, Fate::Rejected);
             self.counts.rejected += 1;
             let told = self.checkers.of(log).acks.rejected(key);
-            return told.map_err(|what| Failure::correctness(format!("log {log}: {what}")).about(log));
+            return told
+                .map_err(|what| Failure::correctness(format!("log {log}: {what}")).about(log));
         }
         if one.is_idempotent() || rejected || self.options.broken == Broken::RetryWithoutSequence {
             one.given_up(number);
@@ -263,7 +309,12 @@ impl World {
         Ok(())
     }
 
-    pub(crate) fn on_timeout(&mut self, producer: usize, number: u64, attempt: u64) -> Result<(), Failure> {
+    pub(crate) fn on_timeout(
+        &mut self,
+        producer: usize,
+        number: u64,
+        attempt: u64,
+    ) -> Result<(), Failure> {
         self.on_not_acked(producer, number, attempt, &Answer::Broken)
     }
 
@@ -278,16 +329,21 @@ impl World {
         if reader % 2 == 1 {
             return self.poll_in_turn(reader, log);
         }
-        let Some(node) = self.client_random.choice(self.directory.nodes_of(log)) else { return Ok(()) };
+        let Some(node) = self.client_random.choice(self.directory.nodes_of(log)) else {
+            return Ok(());
+        };
         self.poll(reader, node, log)
     }
 
     pub(crate) fn poll(&mut self, reader: usize, node: usize, log: LogId) -> Result<(), Failure> {
-        let Some(process) = self.nodes[node].process.as_ref().filter(|_| !self.is_lost(node)) else {
+        let Some(process) = self.nodes[node].process.as_ref().filter(|_| !self.is_lost(node))
+        else {
             return Ok(());
         };
         let Some(&replica) = process.by_log.get(&log) else { return Ok(()) };
-        let Some(segments) = process.shard.store.readers.get(&replica).cloned() else { return Ok(()) };
+        let Some(segments) = process.shard.store.readers.get(&replica).cloned() else {
+            return Ok(());
+        };
         let progress = process.progress.get(&replica).copied().unwrap_or_default();
         let (mut bound, log_start, is_flagged) =
             (progress.durable_bound, progress.log_start, progress.has_transactions);
@@ -324,10 +380,13 @@ impl World {
             // A snapshot was just installed, and the machine doesn't know yet.
             Err(_) if from < segments.log_start() => return Ok(()),
             Err(error) => {
-                return Err(Failure::correctness(format!("replica {replica} at {from}: {error}")).about(log));
+                return Err(Failure::correctness(format!("replica {replica} at {from}: {error}"))
+                    .about(log));
             }
         };
-        let text = |what: String| Failure::correctness(format!("a reader of replica {replica}: {what}")).about(log);
+        let text = |what: String| {
+            Failure::correctness(format!("a reader of replica {replica}: {what}")).about(log)
+        };
         if read.batches.is_empty() {
             return Err(text(format!("nothing at {from}, below the bound {bound}")));
         }
@@ -345,7 +404,10 @@ impl World {
         }
         self.check_read(log, from, &read, clean_to).map_err(text)?;
         self.counts.batches_read += read.batches.len() as u64;
-        self.note_of(replica, format_args!("reader {reader} read replica {replica} from {from} to {}", read.next));
+        self.note_of(
+            replica,
+            format_args!("reader {reader} read replica {replica} from {from} to {}", read.next),
+        );
         let has_gaps = from < clean_to || is_flagged || self.options.transactions.is_some();
         self.take_answer(reader, log, from, &read, has_gaps).map_err(text)
     }
@@ -361,7 +423,9 @@ impl World {
                     let text = format!("log {log} was said to end at {said}, but ends at {end}");
                     return Err(Failure::correctness(text));
                 }
-                let Some(node) = self.client_random.choice(self.directory.nodes_of(log)) else { continue };
+                let Some(node) = self.client_random.choice(self.directory.nodes_of(log)) else {
+                    continue;
+                };
                 for _ in 0..last.0 + 1_000 {
                     if self.readers[reader].position(log) >= end {
                         break;
@@ -402,11 +466,18 @@ impl World {
     pub(super) fn draw_leader_of(&mut self, log: LogId, other: u8) -> Option<usize> {
         let nodes = self.directory.nodes_of(log);
         let leads = |node: &usize| {
-            let process = self.nodes[*node].process.as_ref().filter(|_| self.nodes[*node].lost.is_none())?;
+            let process =
+                self.nodes[*node].process.as_ref().filter(|_| self.nodes[*node].lost.is_none())?;
             Some(process.shard.replicator.host().get(*process.by_log.get(&log)?)?.is_leader())
         };
         let first = self.client_random.usize(0..nodes.len().max(1));
-        let leader = nodes.iter().cycle().skip(first).take(nodes.len()).copied().find(|node| leads(node) == Some(true));
+        let leader = nodes
+            .iter()
+            .cycle()
+            .skip(first)
+            .take(nodes.len())
+            .copied()
+            .find(|node| leads(node) == Some(true));
         let any = self.client_random.choice(nodes)?;
         Some(leader.filter(|_| self.client_random.u8(0..other) > 0).unwrap_or(any))
     }
@@ -422,7 +493,11 @@ impl World {
         let in_burst = asked || now % BURST_EVERY < BURST;
         let pause = self.client_random.u64(if in_burst { 1..5 } else { 20..200 });
         self.schedule.after(pause * MILLISECOND, Event::AskEnd);
-        let drawn = if asked || in_burst { self.burst_at((now / BURST_EVERY) as usize) } else { self.draw_leader(2) };
+        let drawn = if asked || in_burst {
+            self.burst_at((now / BURST_EVERY) as usize)
+        } else {
+            self.draw_leader(2)
+        };
         let Some((log, node)) = drawn else { return };
         let known = self.checkers.of(log).acks.acked_end();
         self.ask(node, Inbound::ReadIndex { log, asker: Asker::End { log, node, known } });

@@ -105,12 +105,16 @@ impl World {
             return None;
         }
         let shortens = |message: &FlusherMessage| match message {
-            FlusherMessage::Follow(groups) => groups.iter().any(|it| it.shortened().next().is_some()),
+            FlusherMessage::Follow(groups) => {
+                groups.iter().any(|it| it.shortened().next().is_some())
+            }
             _ => false,
         };
-        let before = process.shard.store.to_flusher.iter().position(shortens).filter(|before| *before > 0);
+        let before =
+            process.shard.store.to_flusher.iter().position(shortens).filter(|before| *before > 0);
         if before.is_some() || self.fault_random.u8(0..100) == 0 {
-            process.segments_still_until = self.schedule.now() + self.fault_random.u64(0..=still_ms) * MILLISECOND;
+            process.segments_still_until =
+                self.schedule.now() + self.fault_random.u64(0..=still_ms) * MILLISECOND;
         }
         before
     }

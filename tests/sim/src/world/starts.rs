@@ -80,15 +80,21 @@ impl World {
                 self.kill(node, lose);
                 Ok(())
             }
-            Failed::Storage(error) => Err(Failure::crash(format!("node {node} can't start: {error}"))),
+            Failed::Storage(error) => {
+                Err(Failure::crash(format!("node {node} can't start: {error}")))
+            }
             Failed::Load(error) => Err(Failure::crash(format!("node {node} can't go on: {error}"))),
-            Failed::Broken(what) => Err(Failure::correctness(format!("node {node} came back: {what}"))),
+            Failed::Broken(what) => {
+                Err(Failure::correctness(format!("node {node} came back: {what}")))
+            }
         }
     }
 
     /// Sometimes the power goes again in the middle of the recovery.
     fn arm_recovery(&mut self, node: usize) {
-        let power = |(fault, _): &(Fault, u32)| matches!(fault, Fault::Power | Fault::PowerAll | Fault::PowerSoon);
+        let power = |(fault, _): &(Fault, u32)| {
+            matches!(fault, Fault::Power | Fault::PowerAll | Fault::PowerSoon)
+        };
         let may = self.phase == Phase::Safety && self.options.faults.iter().any(power);
         if may && self.fault_random.u8(0..6) == 0 {
             self.nodes[node].disk.cut_power_after(self.fault_random.u64(0..60));
@@ -99,21 +105,33 @@ impl World {
 
     fn open(&mut self, node: usize) -> Result<Process, Failed> {
         let peer_check = self.open_peer_check(node).map_err(Failed::Storage)?;
-        let recovered =
-            Recovered::open(&self.nodes[node].disk, peer_check, self.options.store, full_disks::RESERVE_BYTES);
+        let recovered = Recovered::open(
+            &self.nodes[node].disk,
+            peer_check,
+            self.options.store,
+            full_disks::RESERVE_BYTES,
+        );
         let recovered = recovered.map_err(Failed::Storage)?;
         let store = &recovered.store;
-        let of_segments = |error: &StorageError| error.segment().is_some() && self.nodes[node].decayed;
-        let (missing, other): (Vec<_>, Vec<_>) = store.damage().into_iter().partition(|(_, error)| of_segments(error));
+        let of_segments =
+            |error: &StorageError| error.segment().is_some() && self.nodes[node].decayed;
+        let (missing, other): (Vec<_>, Vec<_>) =
+            store.damage().into_iter().partition(|(_, error)| of_segments(error));
         if let Some((replica, error)) = other.into_iter().next() {
             let told = format!("replica {replica} is damaged: {error}");
             let faulted = self.is_disk_bad(node) || self.nodes[node].decayed;
             return Err(if faulted { Failed::Storage(error) } else { Failed::Broken(told) });
         }
         let catalogue = self.load_catalogue(node).map_err(Failed::Broken)?;
-        let untold = |one: &RestoredReplica| LocalReplica::untold(one.state.replica, one.state.log, one.state.intent);
+        let untold = |one: &RestoredReplica| {
+            LocalReplica::untold(one.state.replica, one.state.log, one.state.intent)
+        };
         let standing: Vec<LocalReplica> = recovered.replicas.iter().map(untold).collect();
-        let local = LocalReplicas::new(id_of(node), standing, store.known_tombstones().map(|(replica, _)| replica));
+        let local = LocalReplicas::new(
+            id_of(node),
+            standing,
+            store.known_tombstones().map(|(replica, _)| replica),
+        );
         let synced = store.last_group();
         self.nodes[node].states.keep(|replica| local.get(replica).is_some());
         let now = self.nodes[node].clock(self.schedule.now());
@@ -123,7 +141,11 @@ impl World {
             shard,
             by_log: BTreeMap::new(),
             catalogue: Rc::default(),
-            apply: ApplyThread { catalogue, synced_at: self.schedule.now(), ..ApplyThread::default() },
+            apply: ApplyThread {
+                catalogue,
+                synced_at: self.schedule.now(),
+                ..ApplyThread::default()
+            },
             states: StatesThread { synced_at: self.schedule.now(), ..StatesThread::default() },
             coordinators: Coordinators::default(),
             reconcile_due: false,
@@ -176,17 +198,21 @@ impl World {
             restored.state.term, restored.last.index, restored.state.commit
         );
         let state = &self.nodes[node].state;
-        let found = StateFound { applied: state.applied(), origin: state.origin().map_err(Failed::Storage)? };
+        let found = StateFound {
+            applied: state.applied(),
+            origin: state.origin().map_err(Failed::Storage)?,
+        };
         let options = self.options.replica.clone();
         let mut states = self.nodes[node].states.found().map_err(Failed::Storage)?;
         if log == LogId::GROUP_ZERO {
             states.insert(id, found);
         }
-        let (loaded, missing) = process.shard.load(restored, &states, options, seed).map_err(|error| match error {
-            RestoreError::Storage(error) => Failed::Storage(error),
-            RestoreError::Load(error) => Failed::Load(error),
-            RestoreError::Missing(_) => Failed::Broken(error.to_string()),
-        })?;
+        let (loaded, missing) =
+            process.shard.load(restored, &states, options, seed).map_err(|error| match error {
+                RestoreError::Storage(error) => Failed::Storage(error),
+                RestoreError::Load(error) => Failed::Load(error),
+                RestoreError::Missing(_) => Failed::Broken(error.to_string()),
+            })?;
         process.by_log.insert(log, id);
         if let Loaded::Running(replica) = &loaded {
             self.note_of(id, format_args!("restored {text}"));

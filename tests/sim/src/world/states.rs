@@ -14,7 +14,12 @@ use dlog_storage::{StateStore, StorageError};
 
 impl World {
     /// Work for the thread.
-    pub(crate) fn queue_for_states(&mut self, node: usize, replica: ReplicaId, message: ApplyMessage) {
+    pub(crate) fn queue_for_states(
+        &mut self,
+        node: usize,
+        replica: ReplicaId,
+        message: ApplyMessage,
+    ) {
         if let Some(process) = &mut self.nodes[node].process {
             process.states.queue.push_back((replica, message));
             self.want_apply_states(node);
@@ -58,7 +63,8 @@ impl World {
         }
         if now >= process.states.synced_at + self.options.state_sync_ms * MILLISECOND {
             process.states.synced_at = now;
-            let synced = self.nodes[node].states.sync().map_err(|error| broken_store(node, &error))?;
+            let synced =
+                self.nodes[node].states.sync().map_err(|error| broken_store(node, &error))?;
             self.tell_disk(node, &mut process, states_synced(synced));
         }
         self.nodes[node].process = Some(process);
@@ -85,13 +91,15 @@ impl World {
                 process.inbox.push_back(Inbound::Applied(replica, last));
             }
             ApplyMessage::TakeState => {
-                let (index, image) = coordinator_state::take(&self.nodes[node].states.of(replica)).map_err(broken)?;
+                let (index, image) = coordinator_state::take(&self.nodes[node].states.of(replica))
+                    .map_err(broken)?;
                 process.inbox.push_back(Inbound::StateTaken(replica, index, image));
             }
             ApplyMessage::Install { index, state, origin } => {
                 let store = self.nodes[node].states.of(replica);
                 let before = store.applied();
-                let installed = coordinator_state::install(&store, index, &state, origin).map_err(broken)?;
+                let installed =
+                    coordinator_state::install(&store, index, &state, origin).map_err(broken)?;
                 self.counts.group_states_installed += u64::from(store.applied() > before);
                 process.inbox.push_back(Inbound::StateInstalled(replica, index, installed.result));
                 self.tell_disk(node, process, states_synced(vec![(replica, installed.synced)]));
@@ -107,7 +115,9 @@ impl World {
 
     /// Shows the checkers what a replica's state is.
     pub(crate) fn check_state(&mut self, node: usize, replica: ReplicaId) -> Result<(), Failure> {
-        let Some(log) = self.directory.log_of(replica).filter(|_| !self.is_lost(node)) else { return Ok(()) };
+        let Some(log) = self.directory.log_of(replica).filter(|_| !self.is_lost(node)) else {
+            return Ok(());
+        };
         let Some(store) = self.nodes[node].states.get(replica) else { return Ok(()) };
         let entries = store.scan(b"").map_err(|error| broken_store(node, &error))?;
         let told = self.checkers.of(log).states.told(store.applied(), &entries);

@@ -13,7 +13,9 @@ pub(crate) type EarlyRead = (LogId, Offset, BatchRead);
 
 impl World {
     pub(super) fn tail(&mut self, node: usize, replica: ReplicaId) -> Arc<Tail> {
-        Arc::clone(self.nodes[node].process.as_mut().expect("it runs").tails.entry(replica).or_default())
+        Arc::clone(
+            self.nodes[node].process.as_mut().expect("it runs").tails.entry(replica).or_default(),
+        )
     }
 
     /// Keeps a read for later if the checkers can't judge it yet, and judges the kept ones that they
@@ -25,10 +27,14 @@ impl World {
         from: Offset,
         read: &BatchRead,
     ) -> Result<bool, Failure> {
-        let (known, is_from_memory) = (&mut self.checkers.of(log).log, read.next > progress.read_bound);
+        let (known, is_from_memory) =
+            (&mut self.checkers.of(log).log, read.next > progress.read_bound);
         let end = known.end();
-        for (_, from, read) in self.early_reads.extract_if(.., |(of, _, read)| *of == log && read.next <= end) {
-            let text = |what| Failure::correctness(format!("a reader got from memory: {what}")).about(log);
+        for (_, from, read) in
+            self.early_reads.extract_if(.., |(of, _, read)| *of == log && read.next <= end)
+        {
+            let text =
+                |what| Failure::correctness(format!("a reader got from memory: {what}")).about(log);
             // Records can expire between a read from memory and their first write to a segment.
             if !known.has_passed_over(from..read.next) {
                 known.read(from, &read.batches, read.next).map_err(text)?;
@@ -45,9 +51,10 @@ impl World {
         let end = self.checkers.of(log).log.end();
         match self.early_reads.iter().find(|(of, _, read)| *of == log && read.next > end) {
             None => Ok(()),
-            Some((.., read)) => {
-                Err(Failure::correctness(format!("log {log} was read to {}, but ends at {end}", read.next)))
-            }
+            Some((.., read)) => Err(Failure::correctness(format!(
+                "log {log} was read to {}, but ends at {end}",
+                read.next
+            ))),
         }
     }
 }

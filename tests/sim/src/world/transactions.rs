@@ -57,8 +57,8 @@ impl World {
     }
 
     fn start_instance(&mut self, id: usize, wait_ms: u64) {
-        let is_old =
-            self.client_random.u32(0..100) < self.options.transactions.map_or(0, |options| options.old_percent);
+        let is_old = self.client_random.u32(0..100)
+            < self.options.transactions.map_or(0, |options| options.old_percent);
         self.transactions.instances.push(Instance::new(id, is_old, wait_ms));
         self.wake_instance(self.transactions.instances.len() - 1, 0);
     }
@@ -67,7 +67,8 @@ impl World {
     fn wake_instance(&mut self, instance: usize, after_ms: u64) {
         let one = &mut self.transactions.instances[instance];
         (one.attempt, one.waits) = (one.attempt + 1, false);
-        self.schedule.after(after_ms * MILLISECOND, Event::Transact { instance, attempt: one.attempt });
+        self.schedule
+            .after(after_ms * MILLISECOND, Event::Transact { instance, attempt: one.attempt });
     }
 
     /// An instance takes its next step, or has waited too long for an answer.
@@ -114,7 +115,9 @@ impl World {
             step if step.is_for_group() => log_of(&group_of(id)),
             _ => log_of(&name_of(id)),
         };
-        let node = self.leader_said(log).or_else(|| self.client_random.choice(self.directory.nodes_of(log)));
+        let node = self
+            .leader_said(log)
+            .or_else(|| self.client_random.choice(self.directory.nodes_of(log)));
         let node = node.unwrap_or_default();
         let inbound = self.request_of(instance, step, (node, log));
         let one = &self.transactions.instances[instance];
@@ -122,13 +125,19 @@ impl World {
         if matches!(step, Step::End { commits: true }) {
             self.checkers.transactions.commit_asked(transfer);
         }
-        let what = if let Step::Produce(..) = step { "Produce".to_owned() } else { format!("{step:?}") };
+        let what =
+            if let Step::Produce(..) = step { "Produce".to_owned() } else { format!("{step:?}") };
         let who = format_args!("instance {instance} of id {id}, {producer:?}, transfer {transfer}");
-        self.trace.note(self.schedule.now(), None, format_args!("{who}: {what} for log {log} to node {node}"));
+        self.trace.note(
+            self.schedule.now(),
+            None,
+            format_args!("{who}: {what} for log {log} to node {node}"),
+        );
         if self.phase != Phase::Safety || self.client_random.u8(0..LATE_ONE_IN) > 0 {
             return self.ask(node, inbound);
         }
-        let (life, most) = (self.nodes[node].life, [150, 150, 1_500][self.client_random.usize(0..3)]);
+        let (life, most) =
+            (self.nodes[node].life, [150, 150, 1_500][self.client_random.usize(0..3)]);
         let late = Event::AskLate { node, life, inbound: Box::new(inbound) };
         self.schedule.after(self.client_random.u64(10..most) * MILLISECOND, late);
         self.answer(Asker::Instance { instance, attempt }, Answer::Broken);
@@ -144,7 +153,11 @@ impl World {
                 // A transactional batch must wait for a majority all the same.
                 let plain = proposal(batch.bytes.clone(), Acks::Leader);
                 let (append_time, transaction) = (wants_append_time(log), Some(one.transaction()));
-                Inbound::Propose { log, asker, proposal: Proposal { append_time, transaction, ..plain } }
+                Inbound::Propose {
+                    log,
+                    asker,
+                    proposal: Proposal { append_time, transaction, ..plain },
+                }
             }
             Step::Fetch | Step::Stage => {
                 one.least = self.checkers.transactions.least_offset(one.id);
@@ -153,17 +166,26 @@ impl World {
             }
             _ => {
                 let connected = one.connect(step, Connection { node, life, accepted });
-                let timeout = Duration::from_millis(self.options.transactions.map_or(0, |options| options.timeout_ms));
+                let timeout = Duration::from_millis(
+                    self.options.transactions.map_or(0, |options| options.timeout_ms),
+                );
                 *producer_ids += 1;
-                let spare = one.needs_spare.then_some(ProducerId(FIRST_PRODUCER_ID + *producer_ids));
+                let spare =
+                    one.needs_spare.then_some(ProducerId(FIRST_PRODUCER_ID + *producer_ids));
                 Inbound::Group { log, asker, request: one.request(step, connected, timeout, spare) }
             }
         }
     }
 
-    pub(crate) fn on_instance_answer(&mut self, instance: usize, attempt: u64, answer: Answer) -> Result<(), Failure> {
+    pub(crate) fn on_instance_answer(
+        &mut self,
+        instance: usize,
+        attempt: u64,
+        answer: Answer,
+    ) -> Result<(), Failure> {
         let one = &self.transactions.instances[instance];
-        let Some(step) = one.steps.front().filter(|_| one.waits && one.attempt == attempt).cloned() else {
+        let Some(step) = one.steps.front().filter(|_| one.waits && one.attempt == attempt).cloned()
+        else {
             return Ok(());
         };
         let verdict = self.judge(instance, step, answer).map_err(Failure::correctness)?;
@@ -172,14 +194,18 @@ impl World {
     }
 
     fn judge(&mut self, instance: usize, step: Step, answer: Answer) -> Result<Verdict, String> {
-        let (one, checker) = (&mut self.transactions.instances[instance], &mut self.checkers.transactions);
+        let (one, checker) =
+            (&mut self.transactions.instances[instance], &mut self.checkers.transactions);
         match (step, answer) {
             (Step::Produce(log, batch), Answer::Appended(at)) => {
                 self.checkers.of(log).acks.acked(batch.key, at.base_offset, at.last_offset)?;
             }
-            (_, Answer::OfGroup(Ok(Told::Transaction(transactions::Answer::Producer(next))))) => one.go_on_as(next),
+            (_, Answer::OfGroup(Ok(Told::Transaction(transactions::Answer::Producer(next))))) => {
+                one.go_on_as(next)
+            }
             (_, Answer::OfGroup(Ok(Told::Transaction(transactions::Answer::Open(_))))) => {}
-            (_, Answer::OfGroup(Ok(Told::Committed(results)))) if results.iter().all(Result::is_ok) => {}
+            (_, Answer::OfGroup(Ok(Told::Committed(results))))
+                if results.iter().all(Result::is_ok) => {}
             (_, Answer::OfGroup(Ok(Told::StableOffsets { offsets, unstable }))) => {
                 if !unstable.is_empty() {
                     return Ok(Verdict::Again);
@@ -189,7 +215,9 @@ impl World {
             }
             (
                 Step::End { commits },
-                Answer::OfGroup(Ok(Told::Transaction(transactions::Answer::Ended { next, .. }))),
+                Answer::OfGroup(Ok(Told::Transaction(transactions::Answer::Ended {
+                    next, ..
+                }))),
             ) => {
                 checker.ended(one.transfer, commits)?;
                 one.go_on_as(next);
@@ -198,16 +226,26 @@ impl World {
                     self.transactions.committed_since.insert(one.id, one.since);
                 }
             }
-            (_, Answer::OfGroup(Err(GroupError::Transaction(error)))) => return self.judge_refusal(instance, error),
+            (_, Answer::OfGroup(Err(GroupError::Transaction(error)))) => {
+                return self.judge_refusal(instance, error);
+            }
             (_, Answer::Broken) => return Ok(Verdict::Reconnect),
             (_, Answer::Refused(error)) if error.is_retryable() => return Ok(Verdict::Again),
-            (_, Answer::Refused(error)) if error.code != ErrorCode::OutOfOrderSequence => return Ok(Verdict::Failed),
-            (step, answer) => return Err(format!("a transaction's step {step:?} was answered with {answer:?}")),
+            (_, Answer::Refused(error)) if error.code != ErrorCode::OutOfOrderSequence => {
+                return Ok(Verdict::Failed);
+            }
+            (step, answer) => {
+                return Err(format!("a transaction's step {step:?} was answered with {answer:?}"));
+            }
         }
         Ok(Verdict::Done)
     }
 
-    fn judge_refusal(&mut self, instance: usize, error: TransactionError) -> Result<Verdict, String> {
+    fn judge_refusal(
+        &mut self,
+        instance: usize,
+        error: TransactionError,
+    ) -> Result<Verdict, String> {
         Ok(match error {
             TransactionError::Ending => Verdict::Again,
             TransactionError::Late => Verdict::Reconnect,
@@ -264,7 +302,8 @@ impl World {
     /// Whether every id has committed a new transfer, in a cluster in which all is healed.
     pub(crate) fn transactions_go_on(&self) -> bool {
         let ids = self.options.transactions.map_or(0, |options| options.ids);
-        let fresh = self.transactions.committed_since.values().filter(|since| **since >= self.phase_since);
+        let fresh =
+            self.transactions.committed_since.values().filter(|since| **since >= self.phase_since);
         self.phase != Phase::Healed || fresh.count() == ids
     }
 

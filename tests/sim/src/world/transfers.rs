@@ -49,14 +49,21 @@ impl World {
         let (mut parts, mut batches) = (Vec::new(), BTreeMap::new());
         for (leg, (partition, log, amount)) in legs.into_iter().enumerate() {
             let batch = one.batch(&mut self.client_random, log, (leg, amount), keys);
-            let (acks, number, records) = (&mut self.checkers.of(log).acks, one.transfer as u64, batch.records);
+            let (acks, number, records) =
+                (&mut self.checkers.of(log).acks, one.transfer as u64, batch.records);
             let (order, known) = (Order::Any, acks.acked_end());
-            acks.sent(batch.key, SentBatch { producer: instance, number, records, order, covered: true, known });
+            acks.sent(
+                batch.key,
+                SentBatch { producer: instance, number, records, order, covered: true, known },
+            );
             batches.insert(batch.key, log);
             parts.push((Target::Partition(partition), Step::Produce(log, batch)));
         }
         self.checkers.transactions.begun(one.id, one.input, batches);
-        parts.insert(self.client_random.usize(0..=parts.len()), (Target::Group(group_of(one.id)), Step::Stage));
+        parts.insert(
+            self.client_random.usize(0..=parts.len()),
+            (Target::Group(group_of(one.id)), Step::Stage),
+        );
         let (mut steps, mut registered) = (Vec::new(), BTreeSet::new());
         for (target, step) in parts {
             if one.is_old && registered.insert(target.clone()) {
@@ -71,16 +78,22 @@ impl World {
     fn draw_ending(&mut self, instance: usize, mut steps: Vec<Step>) -> Vec<Step> {
         let (one, random) = (&self.transactions.instances[instance], &mut self.client_random);
         let timeout_ms = self.options.transactions.map_or(0, |options| options.timeout_ms);
-        let (middle, mut ending) = (random.usize(1..=steps.len()), vec![Step::End { commits: true }]);
+        let (middle, mut ending) =
+            (random.usize(1..=steps.len()), vec![Step::End { commits: true }]);
         match random.u8(0..50) {
             _ if self.phase != Phase::Safety => {}
             0..6 => ending = vec![Step::End { commits: false }],
             6..12 => {
                 steps.insert(steps.len() - 1, Step::Hurry);
                 // Only a new epoch keeps the request out of the next transaction.
-                ending = if one.is_old { vec![Step::Init, Step::Fetch] } else { vec![Step::End { commits: false }] };
+                ending = if one.is_old {
+                    vec![Step::Init, Step::Fetch]
+                } else {
+                    vec![Step::End { commits: false }]
+                };
             }
-            12 => steps.insert(middle, Step::Pause(random.u64(timeout_ms * 9 / 10..timeout_ms * 11 / 10))),
+            12 => steps
+                .insert(middle, Step::Pause(random.u64(timeout_ms * 9 / 10..timeout_ms * 11 / 10))),
             13 if !one.is_replaced => {
                 steps.truncate(middle);
                 ending = vec![Step::Replace(random.u64(0..timeout_ms * 3 / 2)), Step::Exit];

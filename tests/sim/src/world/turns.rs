@@ -51,7 +51,8 @@ impl World {
         }
         if let Some(at) = notice.filter(|_| notice != process.notice_turn) {
             process.notice_turn = notice;
-            self.schedule.after(at.since(now).as_nanos() as u64 + MICROSECOND, Event::Turn { node, life });
+            self.schedule
+                .after(at.since(now).as_nanos() as u64 + MICROSECOND, Event::Turn { node, life });
         }
         self.nodes[node].process = Some(process);
         self.execute(node, outputs)
@@ -88,7 +89,10 @@ impl World {
                 None => return Ok(false),
                 Some(Inbound::Stop) => return Ok(true),
                 Some(Inbound::TakeProducers) => {
-                    process.shard.replicator.take_producers(now, &mut |output| outputs.push(output));
+                    process
+                        .shard
+                        .replicator
+                        .take_producers(now, &mut |output| outputs.push(output));
                 }
                 Some(inbound) => self.take(node, now, process, inbound)?,
             }
@@ -110,7 +114,9 @@ impl World {
     ) -> Result<(), Failure> {
         let replicator = &mut process.shard.replicator;
         match inbound {
-            Inbound::TakeProducers | Inbound::Stop | Inbound::Group { .. } => unreachable!("taken by the caller"),
+            Inbound::TakeProducers | Inbound::Stop | Inbound::Group { .. } => {
+                unreachable!("taken by the caller")
+            }
             Inbound::Propose { log, asker, .. }
             | Inbound::ReadIndex { log, asker }
             | Inbound::MoveLogStart { log, asker, .. }
@@ -126,8 +132,12 @@ impl World {
                 }
             }
             Inbound::Trim { log, asker, per_mille } => {
-                let machine = process.by_log.get(&log).and_then(|replica| replicator.host().get(*replica));
-                let to = Offset(machine.map_or(0, |machine| machine.progress().high_watermark.0) * per_mille / 1000);
+                let machine =
+                    process.by_log.get(&log).and_then(|replica| replicator.host().get(*replica));
+                let to = Offset(
+                    machine.map_or(0, |machine| machine.progress().high_watermark.0) * per_mille
+                        / 1000,
+                );
                 self.checkers.of(log).tier.trimmed(to);
                 self.checkers.of(log).size.trimmed(to);
                 return self.take(node, now, process, Inbound::MoveLogStart { log, asker, to });
@@ -137,8 +147,12 @@ impl World {
             }
             Inbound::Disk(disk) => replicator.set_disk(now, disk),
             Inbound::Report(report) => process.shard.hear(now, report),
-            Inbound::Applied(replica, index) => replicator.step(now, replica, Input::Applied { index }),
-            Inbound::StateTaken(at, index, state) => replicator.step(now, at, Input::StateTaken { index, state }),
+            Inbound::Applied(replica, index) => {
+                replicator.step(now, replica, Input::Applied { index })
+            }
+            Inbound::StateTaken(at, index, state) => {
+                replicator.step(now, at, Input::StateTaken { index, state })
+            }
             Inbound::StateInstalled(at, index, result) => {
                 replicator.step(now, at, Input::StateInstalled { index, result });
             }
@@ -146,8 +160,12 @@ impl World {
             Inbound::EntriesRead { replica, fetch, result } => {
                 replicator.step(now, replica, Input::EntriesRead { fetch, result });
             }
-            Inbound::Measured(at, span, result) => replicator.step(now, at, Input::Measured { span, result }),
-            Inbound::Faulty(replica, faults) => replicator.step(now, replica, Input::Faulty { faults }),
+            Inbound::Measured(at, span, result) => {
+                replicator.step(now, at, Input::Measured { span, result })
+            }
+            Inbound::Faulty(replica, faults) => {
+                replicator.step(now, replica, Input::Faulty { faults })
+            }
             Inbound::Repaired(replica, told) => self.take_repaired(process, now, replica, *told),
             Inbound::Loaded(replica, loaded) => {
                 if let Some(ended) = replicator.loaded(now, replica, loaded) {
@@ -162,9 +180,13 @@ impl World {
                     replicator.step(now, *replica, Input::TransferLeadership { to: None });
                 }
             }
-            Inbound::Prefer { replica: at, to } => replicator.step(now, at, Input::TransferLeadership { to: Some(to) }),
+            Inbound::Prefer { replica: at, to } => {
+                replicator.step(now, at, Input::TransferLeadership { to: Some(to) })
+            }
             Inbound::Start(start) => return self.start_replica(node, now, process, start),
-            Inbound::Delete(replica, ended) => return self.delete_replica(node, now, process, replica, ended),
+            Inbound::Delete(replica, ended) => {
+                return self.delete_replica(node, now, process, replica, ended);
+            }
             Inbound::Intend(replica, intent) => replicator.intend(now, replica, *intent),
             Inbound::HandOver => _ = replicator.hand_over(now),
         }
@@ -184,7 +206,9 @@ impl World {
     fn send_to_disk(&mut self, node: usize, message: CommitterMessage) -> Result<(), Failure> {
         let Some(mut process) = self.nodes[node].process.take() else { return Ok(()) };
         match message {
-            CommitterMessage::Writes { writes, .. } => self.queue_writes(node, &mut process, writes),
+            CommitterMessage::Writes { writes, .. } => {
+                self.queue_writes(node, &mut process, writes)
+            }
             message => {
                 if let CommitterMessage::Producers(tables) = &message {
                     self.check_tables(node, tables)?;
@@ -198,7 +222,9 @@ impl World {
 
     fn check_tables(&mut self, node: usize, tables: &[ProducerTable]) -> Result<(), Failure> {
         for (replica, index, table) in tables {
-            let Some(log) = self.directory.log_of(*replica).filter(|_| !self.is_lost(node)) else { continue };
+            let Some(log) = self.directory.log_of(*replica).filter(|_| !self.is_lost(node)) else {
+                continue;
+            };
             let told = self.checkers.of(log).tables.told(*index, table);
             told.map_err(|what| Failure::correctness(format!("replica {replica}: {what}")))?;
         }
@@ -206,7 +232,11 @@ impl World {
     }
 
     /// Carries out what was said in a turn.
-    fn execute(&mut self, node: usize, outputs: Vec<ReplicatorOutput<Asker>>) -> Result<(), Failure> {
+    fn execute(
+        &mut self,
+        node: usize,
+        outputs: Vec<ReplicatorOutput<Asker>>,
+    ) -> Result<(), Failure> {
         for output in outputs {
             if self.nodes[node].process.is_none() {
                 // What was said last made it end.
@@ -214,7 +244,9 @@ impl World {
             }
             match output {
                 ReplicatorOutput::Disk(message) => self.send_to_disk(node, message)?,
-                ReplicatorOutput::Reply { replica, caller, result } => self.reply(node, replica, caller, result)?,
+                ReplicatorOutput::Reply { replica, caller, result } => {
+                    self.reply(node, replica, caller, result)?
+                }
                 ReplicatorOutput::Load { restored, seed } => {
                     if let Err(failed) = self.load_intact(node, *restored, seed) {
                         return self.on_failed(node, failed);
@@ -224,18 +256,26 @@ impl World {
                 ReplicatorOutput::StateEnded { replica, .. } => {
                     self.queue_for_apply(node, replica, ApplyMessage::Forget)
                 }
-                ReplicatorOutput::FromReplica(replica, output) => self.carry_out(node, replica, output)?,
+                ReplicatorOutput::FromReplica(replica, output) => {
+                    self.carry_out(node, replica, output)?
+                }
             }
         }
         Ok(())
     }
 
-    fn carry_out(&mut self, node: usize, replica: ReplicaId, output: Output) -> Result<(), Failure> {
+    fn carry_out(
+        &mut self,
+        node: usize,
+        replica: ReplicaId,
+        output: Output,
+    ) -> Result<(), Failure> {
         match output {
             Output::Send { message } => self.post(node, message)?,
             Output::ReadEntries { fetch, from, to, max_bytes, peer } => {
                 let fetch = Fetch { replica, fetch, from, to, max_bytes, peer };
-                let (life, delay) = (self.nodes[node].life, self.random.u64(50..3_000) * MICROSECOND);
+                let (life, delay) =
+                    (self.nodes[node].life, self.random.u64(50..3_000) * MICROSECOND);
                 self.schedule.after(delay, Event::Read { node, life, fetch });
             }
             Output::Unwritten(frames) => self.tail(node, replica).add(frames),
@@ -244,30 +284,45 @@ impl World {
                 let process = self.nodes[node].process.as_mut().expect("it speaks");
                 let before = process.progress.insert(replica, now).unwrap_or_default();
                 let text = |what| Failure::correctness(format!("replica {replica}: {what}"));
-                progress::moved(&before, &now).map_err(|what| text(what).about(self.directory.log_of(replica)))?;
+                progress::moved(&before, &now)
+                    .map_err(|what| text(what).about(self.directory.log_of(replica)))?;
                 self.note_of(replica, format_args!("{replica} progress {now:?}"));
                 self.observe(node, replica)?;
             }
             Output::Aborts(aborts) => {
-                self.nodes[node].process.as_mut().expect("it speaks").aborts.insert(replica, aborts);
+                self.nodes[node]
+                    .process
+                    .as_mut()
+                    .expect("it speaks")
+                    .aborts
+                    .insert(replica, aborts);
             }
-            Output::CheckTransaction { check, ask } => self.send_partition_check(replica, check, ask),
+            Output::CheckTransaction { check, ask } => {
+                self.send_partition_check(replica, check, ask)
+            }
             Output::Role(now) => {
                 self.note_of(replica, format_args!("{replica} role {now:?}"));
-                if let Some(process) = self.nodes[node].process.as_mut().filter(|process| process.has_groups(replica)) {
+                if let Some(process) =
+                    self.nodes[node].process.as_mut().filter(|process| process.has_groups(replica))
+                {
                     process.progress.insert(replica, now);
                     self.resume_transactions(replica);
                     self.want_coordinate(node);
                 }
             }
             Output::Refused { from, refusal } => {
-                self.note_of(replica, format_args!("{replica} refuses a message of {from}: {refusal}"));
+                self.note_of(
+                    replica,
+                    format_args!("{replica} refuses a message of {from}: {refusal}"),
+                );
             }
             Output::Confirmed { .. } if self.is_lost(node) => {}
             Output::Confirmed { intent, membership_index, membership } => {
                 self.note_of(
                     replica,
-                    format_args!("{replica} confirms {intent} as of {membership_index}: {membership:?}"),
+                    format_args!(
+                        "{replica} confirms {intent} as of {membership_index}: {membership:?}"
+                    ),
                 );
                 self.confirm(node, replica, intent, membership_index, &membership);
             }
@@ -280,7 +335,9 @@ impl World {
                 let log = self.directory.log_of(replica);
                 return Err(Failure::crash(format!("replica {replica}: {reason}")).about(log));
             }
-            Output::Apply { frames } => self.queue_for_apply(node, replica, ApplyMessage::Commands(frames)),
+            Output::Apply { frames } => {
+                self.queue_for_apply(node, replica, ApplyMessage::Commands(frames))
+            }
             Output::Measure { span } => self.measure_later(node, replica, span),
             Output::TakeState => self.queue_for_apply(node, replica, ApplyMessage::TakeState),
             Output::InstallState { index, state, origin } => {
@@ -298,7 +355,12 @@ impl World {
         Ok(())
     }
 
-    fn queue_writes(&mut self, node: usize, process: &mut Process, mut writes: Vec<(WriteId, ReplicaWrite)>) {
+    fn queue_writes(
+        &mut self,
+        node: usize,
+        process: &mut Process,
+        mut writes: Vec<(WriteId, ReplicaWrite)>,
+    ) {
         if writes.is_empty() {
             return;
         }
@@ -317,7 +379,8 @@ impl World {
             }
         }
         if self.options.broken == Broken::SyncLater {
-            let last: BTreeMap<ReplicaId, WriteId> = writes.iter().map(|(id, write)| (write.replica, *id)).collect();
+            let last: BTreeMap<ReplicaId, WriteId> =
+                writes.iter().map(|(id, write)| (write.replica, *id)).collect();
             process.inbox.push_back(Inbound::Report(DiskReport::Committed(
                 process.disk.synced,
                 last.into_iter().collect(),
@@ -332,9 +395,15 @@ impl World {
     fn post(&mut self, node: usize, message: PeerMessage) -> Result<(), Failure> {
         if !self.options.broken.spares_promises() && !self.is_lost(node) {
             let log = self.directory.log_of(message.from);
-            self.checkers.promises.sent(&message).map_err(|what| Failure::correctness(what).about(log))?;
+            self.checkers
+                .promises
+                .sent(&message)
+                .map_err(|what| Failure::correctness(what).about(log))?;
         }
-        if matches!(message.kind, MessageKind::Append | MessageKind::Heartbeat | MessageKind::Snapshot) {
+        if matches!(
+            message.kind,
+            MessageKind::Append | MessageKind::Heartbeat | MessageKind::Snapshot
+        ) {
             self.leads(node, message.from, message.term)?;
         }
         let to = node_of(message.to);
@@ -343,7 +412,11 @@ impl World {
             // itself, and drops the message too.
             return Ok(());
         }
-        if self.network.loses(node, to, message.entries.iter().map(|entry| entry.payload.len()).sum()) {
+        if self.network.loses(
+            node,
+            to,
+            message.entries.iter().map(|entry| entry.payload.len()).sum(),
+        ) {
             return Ok(());
         }
         let [one, other] = self.network.deliveries(node, to);
@@ -408,13 +481,21 @@ impl World {
         self.counts.catch_up_reads += 1;
         let Some(process) = &self.nodes[node].process else { return };
         let (replica, range) = (fetch.replica, fetch.from..fetch.to);
-        let read = process.shard.read(fetch).map(|read| read.map_err(|error| (self.is_damage(node, &error), error)));
+        let read = process
+            .shard
+            .read(fetch)
+            .map(|read| read.map_err(|error| (self.is_damage(node, &error), error)));
         let result = match read {
-            Some(Err((true, error))) if !self.repair(node, replica, &error) => return self.lose(node, Lost::Damaged),
+            Some(Err((true, error))) if !self.repair(node, replica, &error) => {
+                return self.lose(node, Lost::Damaged);
+            }
             Some(read) => read.map_err(|(_, error)| error.to_string()),
             None => Err("no segments here yet".to_owned()),
         };
-        self.note_of(replica, format_args!("{replica} read {range:?}: {:?}", result.as_ref().map(Vec::len)));
+        self.note_of(
+            replica,
+            format_args!("{replica} read {range:?}: {:?}", result.as_ref().map(Vec::len)),
+        );
         let result = result.map_err(|reason| FetchError { reason });
         self.push(node, Inbound::EntriesRead { replica, fetch: fetch.fetch, result });
     }
@@ -429,20 +510,27 @@ impl World {
         let process = self.nodes[node].process.as_ref().expect("it speaks");
         let machine = process.shard.replicator.host().get(replica);
         let known = machine.map(|machine| machine.progress().high_watermark);
-        let led = machine.map(dlog_consensus::Replica::progress).filter(|now| now.role == Role::Leader);
+        let led =
+            machine.map(dlog_consensus::Replica::progress).filter(|now| now.role == Role::Leader);
         if let (Some(now), Ok(Reply::Appended(_))) = (led, &result) {
             self.leads(node, replica, now.term)?;
         }
         let answer = match result {
-            Ok(Reply::ReadIndex { high_watermark, .. }) if known.is_some_and(|known| known < high_watermark) => {
-                let text = format!("replica {replica} says that the log ends at {high_watermark}, and knows {known:?}");
+            Ok(Reply::ReadIndex { high_watermark, .. })
+                if known.is_some_and(|known| known < high_watermark) =>
+            {
+                let text = format!(
+                    "replica {replica} says that the log ends at {high_watermark}, and knows {known:?}"
+                );
                 return Err(Failure::correctness(text));
             }
             Ok(Reply::Appended(appended)) => Answer::Appended(appended),
             Ok(Reply::ReadIndex { high_watermark, .. }) => Answer::End(high_watermark),
             Ok(Reply::NotAppended { look_to }) => Answer::NotAppended(look_to),
             Ok(Reply::LogStart { log_start }) => Answer::Start(log_start),
-            Ok(Reply::Command { index }) if !matches!(asker, Asker::Command { .. }) => Answer::Committed(index),
+            Ok(Reply::Command { index }) if !matches!(asker, Asker::Command { .. }) => {
+                Answer::Committed(index)
+            }
             Ok(Reply::Command { index }) => return self.command_committed(node, index, asker),
             Err(error) => {
                 self.counts.disk_full += u64::from(error.code == ErrorCode::DiskFull);
@@ -460,25 +548,47 @@ fn replica_gone() -> ErrorDetail {
 }
 
 /// Gives a request to the replica that it is for.
-fn take_request(process: &mut Process, (now, at): (MonotonicTime, TimestampMs), replica: ReplicaId, inbound: Inbound) {
+fn take_request(
+    process: &mut Process,
+    (now, at): (MonotonicTime, TimestampMs),
+    replica: ReplicaId,
+    inbound: Inbound,
+) {
     let replicator = &mut process.shard.replicator;
     match inbound {
-        Inbound::Propose { asker, proposal, .. } => replicator.propose(now, replica, proposal, asker),
-        Inbound::ReadIndex { asker, .. } => replicator.ask(now, replica, asker, |request| Input::ReadIndex { request }),
+        Inbound::Propose { asker, proposal, .. } => {
+            replicator.propose(now, replica, proposal, asker)
+        }
+        Inbound::ReadIndex { asker, .. } => {
+            replicator.ask(now, replica, asker, |request| Input::ReadIndex { request })
+        }
         Inbound::MoveLogStart { asker, to, .. } => {
-            replicator.ask(now, replica, asker, |request| Input::MoveLogStart { request, to: to.into() });
+            replicator
+                .ask(now, replica, asker, |request| Input::MoveLogStart { request, to: to.into() });
         }
         Inbound::Command { asker, command, term, .. } => {
-            replicator.ask(now, replica, asker, |request| Input::ProposeCommand { request, command, term });
+            replicator.ask(now, replica, asker, |request| Input::ProposeCommand {
+                request,
+                command,
+                term,
+            });
         }
         Inbound::Compaction { asker, entry, term, .. } => {
-            replicator.ask(now, replica, asker, |request| Input::ProposeCompaction { request, entry, term });
+            replicator.ask(now, replica, asker, |request| Input::ProposeCompaction {
+                request,
+                entry,
+                term,
+            });
         }
         Inbound::Tier { asker, entry, .. } => {
             replicator.ask(now, replica, asker, |request| Input::ProposeTier { request, entry });
         }
         Inbound::Marker { asker, marker, .. } => {
-            replicator.ask(now, replica, asker, |request| Input::ProposeMarker { request, marker, at });
+            replicator.ask(now, replica, asker, |request| Input::ProposeMarker {
+                request,
+                marker,
+                at,
+            });
         }
         _ => unreachable!("only requests name a log and an asker"),
     }

@@ -29,7 +29,10 @@ impl World {
         self.counts.objects_deleted += activity.deletions;
         self.counts.store_faults += activity.faults;
         for stored in activity.puts {
-            self.note_of(leader.replica, format_args!("{} puts {:?}", leader.replica, stored.object.offsets()));
+            self.note_of(
+                leader.replica,
+                format_args!("{} puts {:?}", leader.replica, stored.object.offsets()),
+            );
             self.checkers.of(log).tier.uploaded(stored.object);
             self.tier.uploads.push(Upload { log, stored, as_of: leader.applied.max(leader.as_of) });
         }
@@ -61,7 +64,9 @@ impl World {
     /// The store loses all or a part of an object of which the replicas still have all frames.
     pub(super) fn lose_object(&mut self, log: LogId) {
         let floor = self.tier.wanted_floors.get(&log).copied().unwrap_or_default();
-        let above: Vec<_> = intact(&self.tier.store.objects(log)).filter(|it| it.name.before.index >= floor).collect();
+        let above: Vec<_> = intact(&self.tier.store.objects(log))
+            .filter(|it| it.name.before.index >= floor)
+            .collect();
         if let Some(object) = self.fault_random.choice(above) {
             self.note(format_args!("the store loses {:?} of log {log}", object.offsets()));
             self.counts.objects_lost += 1;
@@ -86,14 +91,16 @@ impl World {
 
     /// An object has committed frames, and all that a reader must know of their transactions.
     fn check_upload(&mut self, Upload { log, stored, as_of }: Upload) -> Result<(), String> {
-        let (summary, frames) = match (read_whole(&stored.bytes, &stored.object), stored.is_intact) {
+        let (summary, frames) = match (read_whole(&stored.bytes, &stored.object), stored.is_intact)
+        {
             (Ok(whole), true) => whole,
             (Err(_), false) => return Ok(()),
             (Ok(_), false) => return Err("a changed bit isn't noticed".to_owned()),
             (Err(error), true) => return Err(error.to_string()),
         };
         frames.iter().try_for_each(|frame| self.observe_frame(log, frame))?;
-        let read = from_object(batches_of(&frames), stored.object.offsets(), usize::MAX, &summary.aborts);
+        let read =
+            from_object(batches_of(&frames), stored.object.offsets(), usize::MAX, &summary.aborts);
         self.checkers.transactions.read(log, &read, as_of).map(drop)
     }
 
@@ -101,7 +108,8 @@ impl World {
     pub(super) fn finish_uploads(&mut self) -> Result<(), Failure> {
         self.check_uploads()?;
         let Some(Upload { log, stored, .. }) = self.tier.uploads.first() else { return Ok(()) };
-        Err(Failure::correctness(format!("the object {} was never committed", stored.object.name)).about(*log))
+        Err(Failure::correctness(format!("the object {} was never committed", stored.object.name))
+            .about(*log))
     }
 
     /// Reads as a node does. If the store lacks the batch too, the error is that of the segments.
@@ -115,11 +123,19 @@ impl World {
         let tail = self.tail(node, segments.identity().replica);
         match from_replica((segments, &tail), range.clone(), bytes_max, aborts)? {
             Local::Batches(read) => Ok(read),
-            Local::BeforeStart(log_start) => Err(StorageError::OutOfRange { log_start, end: segments.log_end() }),
+            Local::BeforeStart(log_start) => {
+                Err(StorageError::OutOfRange { log_start, end: segments.log_end() })
+            }
             Local::InStore(error) => {
-                let (summary, frames) = object_with(&self.tier.store, segments, range.start).ok_or(error)?;
+                let (summary, frames) =
+                    object_with(&self.tier.store, segments, range.start).ok_or(error)?;
                 self.counts.tiered_reads += 1;
-                Ok(from_object(batches_of(&frames), range, bytes_max, aborts.map_or(&[], |_| &summary.aborts)))
+                Ok(from_object(
+                    batches_of(&frames),
+                    range,
+                    bytes_max,
+                    aborts.map_or(&[], |_| &summary.aborts),
+                ))
             }
         }
     }
@@ -136,7 +152,11 @@ fn intact(objects: &[Stored]) -> impl Iterator<Item = Object> {
 }
 
 /// The object that has an offset, in the chain that a replica knows.
-fn object_with(store: &SimStore, segments: &LogReader<SimDisk>, offset: Offset) -> Option<(Summary, Vec<Frame>)> {
+fn object_with(
+    store: &SimStore,
+    segments: &LogReader<SimDisk>,
+    offset: Offset,
+) -> Option<(Summary, Vec<Frame>)> {
     let objects = store.objects(segments.identity().log);
     let chain = Chain::back_from(segments.tier().end, segments.log_start(), intact(&objects));
     let object = chain.find(offset)?;

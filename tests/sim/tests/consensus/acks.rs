@@ -48,7 +48,11 @@ fn a_leaders_slow_disk_does_not_delay_acks() {
     assert_eq!(cluster.appended(request).base_offset, Offset(0));
     assert!(cluster.answer(own).is_none(), "acks=leader means the leader's own sync");
     let progress = cluster.machine(leader).progress();
-    assert_eq!((progress.high_watermark, progress.read_bound), (Offset(2), Offset(0)), "readable here once it is here");
+    assert_eq!(
+        (progress.high_watermark, progress.read_bound),
+        (Offset(2), Offset(0)),
+        "readable here once it is here"
+    );
     cluster.settle();
     assert_eq!(cluster.appended(own).base_offset, Offset(1));
     assert_eq!(cluster.machine(leader).progress().read_bound, Offset(2));
@@ -89,7 +93,11 @@ fn a_cut_off_leader_fails_its_requests_as_unknown() {
     }
     let error = cluster.error(request);
     assert_eq!((error.code, error.outcome), (ErrorCode::NotLeader, Outcome::Unknown));
-    let new = cluster.ids().into_iter().find(|id| *id != leader && cluster.leads(*id)).expect("another leads");
+    let new = cluster
+        .ids()
+        .into_iter()
+        .find(|id| *id != leader && cluster.leads(*id))
+        .expect("another leads");
     let kept = cluster.propose(new, named("kept", None), Acks::Quorum);
     cluster.settle_but(&[], &[leader]);
     assert_eq!(cluster.appended(kept).base_offset, Offset(0));
@@ -110,13 +118,18 @@ fn bounds_answer_overloaded_and_nothing_is_dropped_silently() {
     };
     let mut cluster = start(10, LogId(5), 3, 0, options);
     let leader = cluster.elect_and_settle();
-    let requests: Vec<_> =
-        (0..20).map(|n| cluster.propose(leader, named(&format!("{n}"), None), Acks::Quorum)).collect();
-    let refused: Vec<_> = requests.iter().filter(|id| matches!(cluster.answer(**id), Some(Err(_)))).collect();
+    let requests: Vec<_> = (0..20)
+        .map(|n| cluster.propose(leader, named(&format!("{n}"), None), Acks::Quorum))
+        .collect();
+    let refused: Vec<_> =
+        requests.iter().filter(|id| matches!(cluster.answer(**id), Some(Err(_)))).collect();
     assert!(!refused.is_empty() && refused.len() < 20);
     for id in refused {
         let error = cluster.error(*id);
-        assert_eq!((error.code, error.outcome, error.is_retryable()), (ErrorCode::Overloaded, Outcome::Rejected, true));
+        assert_eq!(
+            (error.code, error.outcome, error.is_retryable()),
+            (ErrorCode::Overloaded, Outcome::Rejected, true)
+        );
     }
     cluster.settle();
     let request = cluster.propose(leader, named("later", None), Acks::Quorum);
@@ -136,7 +149,10 @@ fn reads_are_confirmed_by_a_majority_from_any_replica() {
     cluster.settle();
     for read in [on_leader, on_follower] {
         assert!(
-            matches!(cluster.answer(read), Some(Ok(Reply::ReadIndex { high_watermark: Offset(1), .. }))),
+            matches!(
+                cluster.answer(read),
+                Some(Ok(Reply::ReadIndex { high_watermark: Offset(1), .. }))
+            ),
             "{:?}",
             cluster.answer(read)
         );

@@ -43,13 +43,20 @@ fn wrong_frames_are_not_sent_to_a_lagging_peer() {
     cluster.start(lagging);
     cluster.run_until_fetch(leader);
     let Fetch { fetch, from, .. } = cluster.node_mut(leader).reads.pop_front().expect("a fetch");
-    let wrong: Vec<_> =
-        cluster.node(leader).durable.frames.iter().filter(|frame| frame.index > from).cloned().collect();
+    let wrong: Vec<_> = cluster
+        .node(leader)
+        .durable
+        .frames
+        .iter()
+        .filter(|frame| frame.index > from)
+        .cloned()
+        .collect();
     cluster.network.clear();
     cluster.step(leader, Input::EntriesRead { fetch, result: Ok(wrong) });
     assert!(cluster.network.is_empty(), "{:?}", cluster.network);
     cluster.run_until_fetch(leader);
-    let Fetch { fetch, .. } = cluster.node_mut(leader).reads.pop_front().expect("it is asked for again");
+    let Fetch { fetch, .. } =
+        cluster.node_mut(leader).reads.pop_front().expect("it is asked for again");
     let broken = FetchError { reason: "a damaged segment".to_owned() };
     cluster.step(leader, Input::EntriesRead { fetch, result: Err(broken) });
     assert_eq!(cluster.machine(leader).status().failed_fetches, 2);
@@ -58,7 +65,11 @@ fn wrong_frames_are_not_sent_to_a_lagging_peer() {
 
 #[test]
 fn a_lagging_follower_catches_up_by_reads() {
-    let options = ReplicaOptions { append_bytes_max: 500, in_flight_bytes_max: 1000, ..ReplicaOptions::default() };
+    let options = ReplicaOptions {
+        append_bytes_max: 500,
+        in_flight_bytes_max: 1000,
+        ..ReplicaOptions::default()
+    };
     let mut cluster = start(9, LogId(5), 3, 0, options);
     let leader = cluster.elect_and_settle();
     let lagging = others(leader)[0];

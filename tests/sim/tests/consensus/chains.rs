@@ -19,11 +19,16 @@ fn send(cluster: &mut Cluster, leader: ReplicaId, chain: &Chain, text: &str) -> 
 
 #[test]
 fn a_batch_that_fits_is_refused_behind_one_that_does_not() {
-    let options = ReplicaOptions { append_bytes_max: 100, uncommitted_bytes_max: 400, ..ReplicaOptions::default() };
+    let options = ReplicaOptions {
+        append_bytes_max: 100,
+        uncommitted_bytes_max: 400,
+        ..ReplicaOptions::default()
+    };
     let (mut cluster, leader) = three(41, options);
     cluster.settle();
     let chain = Chain::default();
-    let mut proposals = Vec::from(["a", &"b".repeat(400), "c"].map(|text| linked(&chain, named(text, None))));
+    let mut proposals =
+        Vec::from(["a", &"b".repeat(400), "c"].map(|text| linked(&chain, named(text, None))));
     proposals.push(proposal(named("of another sender", None), Acks::Quorum));
     let requests = cluster.propose_all(leader, proposals);
     cluster.settle();
@@ -33,7 +38,10 @@ fn a_batch_that_fits_is_refused_behind_one_that_does_not() {
         assert_eq!((error.code, error.outcome), (ErrorCode::Overloaded, Outcome::Rejected));
     }
     let again = send(&mut cluster, leader, &Chain::default(), "e");
-    assert_eq!([requests[0], requests[3], again].map(|request| cluster.appended(request).base_offset.0), [0, 1, 2]);
+    assert_eq!(
+        [requests[0], requests[3], again].map(|request| cluster.appended(request).base_offset.0),
+        [0, 1, 2]
+    );
     cluster.heal_and_check();
 }
 
@@ -49,7 +57,10 @@ fn a_chain_ends_with_its_term_even_if_the_leader_comes_back() {
         cluster.settle();
     }
     let second = send(&mut cluster, leader, &chain, "b");
-    assert_eq!((cluster.error(second).code, cluster.error(second).outcome), (ErrorCode::NotLeader, Outcome::Rejected));
+    assert_eq!(
+        (cluster.error(second).code, cluster.error(second).outcome),
+        (ErrorCode::NotLeader, Outcome::Rejected)
+    );
     let again = send(&mut cluster, leader, &Chain::default(), "c");
     assert_eq!(cluster.appended(again).base_offset, Offset(1));
     cluster.heal_and_check();
@@ -59,7 +70,8 @@ fn a_chain_ends_with_its_term_even_if_the_leader_comes_back() {
 fn a_lasting_refusal_does_not_end_a_chain() {
     let (mut cluster, leader) = three_at_rest(43);
     let chain = Chain::default();
-    let proposals = [named("a", Some((1, 0, 5))), named("b", None)].map(|batch| linked(&chain, batch));
+    let proposals =
+        [named("a", Some((1, 0, 5))), named("b", None)].map(|batch| linked(&chain, batch));
     let requests = cluster.propose_all(leader, proposals.into());
     cluster.settle();
     assert_eq!(cluster.error(requests[0]).code, ErrorCode::UnknownProducerId);

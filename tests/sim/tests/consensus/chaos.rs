@@ -14,8 +14,15 @@ pub fn options() -> ReplicaOptions {
 }
 
 pub fn weather(cluster: &mut Cluster) -> Weather {
-    let mut up_to = |most: u32| if cluster.random.bool() { cluster.random.u32(0..=most) } else { 0 };
-    Weather { drop: up_to(20), double: up_to(20), delay: up_to(60), slow_disk: up_to(80), late_segments: up_to(50) }
+    let mut up_to =
+        |most: u32| if cluster.random.bool() { cluster.random.u32(0..=most) } else { 0 };
+    Weather {
+        drop: up_to(20),
+        double: up_to(20),
+        delay: up_to(60),
+        slow_disk: up_to(80),
+        late_segments: up_to(50),
+    }
 }
 
 /// One fault, or its end.
@@ -113,7 +120,10 @@ fn run_seeds(from: u64, voters: u32, learners: u32) {
         acked += clients.acked();
         reads += clients.reads_done;
     }
-    assert!(acked > 100 * usize::try_from(SEEDS).expect("small") / 10, "only {acked} batches were acked");
+    assert!(
+        acked > 100 * usize::try_from(SEEDS).expect("small") / 10,
+        "only {acked} batches were acked"
+    );
     assert!(reads > 0);
 }
 
@@ -123,11 +133,15 @@ fn run_with_retention(from: u64, voters: u32, learners: u32) {
     let (mut acked, mut installs) = (0, 0);
     for seed in from..from + SEEDS {
         println!("seed {seed}: {voters} voters, {learners} learners, with retention");
-        let (cluster, clients) = run_cluster(start_long(seed, LogId(5), voters, learners, options()), true);
+        let (cluster, clients) =
+            run_cluster(start_long(seed, LogId(5), voters, learners, options()), true);
         acked += clients.acked();
         installs += cluster.installs;
     }
-    assert!(acked > 100 * usize::try_from(SEEDS).expect("small") / 10, "only {acked} batches were acked");
+    assert!(
+        acked > 100 * usize::try_from(SEEDS).expect("small") / 10,
+        "only {acked} batches were acked"
+    );
     assert!(installs > SEEDS / 4, "only {installs} snapshots were installed");
 }
 
@@ -181,14 +195,20 @@ fn tight_bounds_in_clusters_of_every_size() {
     let (mut acked, mut fetches, mut errors) = (0, 0, Vec::new());
     for (seed, (voters, learners)) in (8000..8200).zip(sizes.into_iter().cycle()) {
         println!("seed {seed}: {voters} voters, {learners} learners");
-        let (cluster, clients) = run_cluster(start_long(seed, LogId(5), voters, learners, options.clone()), false);
+        let (cluster, clients) =
+            run_cluster(start_long(seed, LogId(5), voters, learners, options.clone()), false);
         acked += clients.acked();
         fetches += cluster.fetches;
         errors.extend(clients.errors);
     }
     assert!(acked > 2000 && fetches > 200, "{acked} acks, {fetches} reads");
-    for wanted in [(ErrorCode::Overloaded, Outcome::Rejected), (ErrorCode::NotLeader, Outcome::Unknown)] {
-        assert!(errors.iter().filter(|error| **error == wanted).count() > 10, "too few of {wanted:?}");
+    for wanted in
+        [(ErrorCode::Overloaded, Outcome::Rejected), (ErrorCode::NotLeader, Outcome::Unknown)]
+    {
+        assert!(
+            errors.iter().filter(|error| **error == wanted).count() > 10,
+            "too few of {wanted:?}"
+        );
     }
 }
 

@@ -15,7 +15,12 @@ pub fn batch(producer: Option<(i64, i16, i32)>, first: u64, count: u32) -> Bytes
 }
 
 /// The same with values of `bytes` bytes.
-pub fn sized_batch(producer: Option<(i64, i16, i32)>, first: u64, count: u32, bytes: usize) -> Bytes {
+pub fn sized_batch(
+    producer: Option<(i64, i16, i32)>,
+    first: u64,
+    count: u32,
+    bytes: usize,
+) -> Bytes {
     let value = |number: u64| {
         let mut value = number.to_be_bytes().to_vec();
         value.resize(bytes.max(8), 0);
@@ -114,7 +119,8 @@ impl Clients {
     fn target(cluster: &mut Cluster) -> Option<ReplicaId> {
         let ids = cluster.ids();
         let any = ids[cluster.random.usize(0..ids.len())];
-        let target = if cluster.random.u32(0..10) == 0 { any } else { cluster.leader().unwrap_or(any) };
+        let target =
+            if cluster.random.u32(0..10) == 0 { any } else { cluster.leader().unwrap_or(any) };
         cluster.is_up(target).then_some(target)
     }
 
@@ -169,7 +175,9 @@ impl Clients {
             }
         }
         let oldest = producer.waiting.front().map(|batch| batch.number);
-        let Some(next) = producer.waiting.iter_mut().find(|batch| batch.request.is_none()) else { return };
+        let Some(next) = producer.waiting.iter_mut().find(|batch| batch.request.is_none()) else {
+            return;
+        };
         let bytes = batch(Some((producer.id, 0, next.sequence)), next.number, next.count);
         next.in_order = oldest == Some(next.number);
         next.request = Some(cluster.propose(target, bytes, next.acks));
@@ -178,7 +186,8 @@ impl Clients {
     /// Takes the answers.
     pub fn listen(&mut self, cluster: &mut Cluster) {
         for answer in std::mem::take(&mut cluster.answers) {
-            self.errors.extend(answer.result.as_ref().err().map(|error| (error.code, error.outcome)));
+            self.errors
+                .extend(answer.result.as_ref().err().map(|error| (error.code, error.outcome)));
             self.reads_done += u64::from(matches!(answer.result, Ok(Reply::ReadIndex { .. })));
             if let Some(number) = self.plain_requests.remove(&answer.request) {
                 let fate = match &answer.result {
@@ -196,19 +205,35 @@ impl Clients {
         }
     }
 
-    fn listen_to_producer(&mut self, request: RequestId, result: &Result<Reply, dlog_core::error::ErrorDetail>) {
+    fn listen_to_producer(
+        &mut self,
+        request: RequestId,
+        result: &Result<Reply, dlog_core::error::ErrorDetail>,
+    ) {
         for producer in &mut self.producers {
-            let Some(at) = producer.waiting.iter().position(|batch| batch.request == Some(request)) else { continue };
+            let Some(at) = producer.waiting.iter().position(|batch| batch.request == Some(request))
+            else {
+                continue;
+            };
             let Ok(Reply::Appended(appended)) = result else {
-                let blames =
-                    [ErrorCode::OutOfOrderSequence, ErrorCode::UnknownProducerId, ErrorCode::InvalidProducerEpoch];
+                let blames = [
+                    ErrorCode::OutOfOrderSequence,
+                    ErrorCode::UnknownProducerId,
+                    ErrorCode::InvalidProducerEpoch,
+                ];
                 let is_blamed = result.as_ref().is_err_and(|error| blames.contains(&error.code));
-                assert!(!(is_blamed && producer.waiting[at].in_order), "an honest producer was told {result:?}");
+                assert!(
+                    !(is_blamed && producer.waiting[at].in_order),
+                    "an honest producer was told {result:?}"
+                );
                 producer.waiting[at].request = None;
                 return;
             };
             let batch = producer.waiting.remove(at).expect("found");
-            assert_eq!(appended.last_offset.since(appended.base_offset) + 1, u64::from(batch.count));
+            assert_eq!(
+                appended.last_offset.since(appended.base_offset) + 1,
+                u64::from(batch.count)
+            );
             let before = self.acked.insert(batch.number, (appended.base_offset, batch.count));
             assert_eq!(before, None);
             return;
@@ -236,24 +261,42 @@ impl Clients {
             assert_eq!(header.base_offset, frame.base_offset);
             assert_eq!(header.term(), Some(frame.term));
             let number = first_number(&frame.payload);
-            assert_eq!(found.insert(number, frame.base_offset), None, "nothing stands in the log twice");
+            assert_eq!(
+                found.insert(number, frame.base_offset),
+                None,
+                "nothing stands in the log twice"
+            );
             if let Some(sequence) = header.producer() {
                 let next = sequences.entry(sequence.id.0).or_default();
-                assert_eq!(sequence.base_sequence, *next, "batches of a producer stand in order, without a gap");
+                assert_eq!(
+                    sequence.base_sequence, *next,
+                    "batches of a producer stand in order, without a gap"
+                );
                 *next += i32::try_from(frame.record_count).expect("small");
                 assert_eq!(self.sequences[&number], (sequence.id.0, sequence.base_sequence));
             }
         }
         for node in cluster.member_nodes() {
-            assert!(node.progress.log_start >= self.log_start, "an acked move of the log start stands");
+            assert!(
+                node.progress.log_start >= self.log_start,
+                "an acked move of the log start stands"
+            );
         }
         for (number, (offset, _)) in &self.acked {
-            assert_eq!(found.get(number), Some(offset), "what was acked stands where it was said to stand");
+            assert_eq!(
+                found.get(number),
+                Some(offset),
+                "what was acked stands where it was said to stand"
+            );
         }
         for (number, (fate, acks)) in &self.plain {
             match fate {
-                Fate::Rejected => assert_eq!(found.get(number), None, "what was rejected is not in the log"),
-                Fate::Acked(offset) if *acks != Acks::Leader => assert_eq!(found.get(number), Some(offset)),
+                Fate::Rejected => {
+                    assert_eq!(found.get(number), None, "what was rejected is not in the log")
+                }
+                Fate::Acked(offset) if *acks != Acks::Leader => {
+                    assert_eq!(found.get(number), Some(offset))
+                }
                 // acks=leader may be lost, but stands nowhere else.
                 Fate::Acked(offset) => assert!(found.get(number).is_none_or(|at| at == offset)),
                 Fate::Unknown => {}

@@ -13,7 +13,8 @@ const SEGMENT_BYTES: u64 = 300;
 fn setup(seed: u64, log: LogId, replica: ReplicaOptions, segment_bytes: u64) -> Setup {
     let mut setup = Setup { seed, log, replica, ..Setup::default() };
     setup.store.log.segment_bytes = segment_bytes;
-    let short = StateLogOptions { segment_bytes: segment_bytes / 2, kept_entries: 0, kept_bytes: 0 };
+    let short =
+        StateLogOptions { segment_bytes: segment_bytes / 2, kept_entries: 0, kept_bytes: 0 };
     setup.store.state_logs = StateLogs { group_zero: short, coordinators: short };
     if log.has_state() {
         setup.store.journal.file_bytes = LARGE_JOURNAL_BYTES / 2;
@@ -22,12 +23,24 @@ fn setup(seed: u64, log: LogId, replica: ReplicaOptions, segment_bytes: u64) -> 
 }
 
 /// Voters 1 to `voters`, learners after them, all running.
-pub fn start(seed: u64, log: LogId, voters: u32, learners: u32, options: ReplicaOptions) -> Cluster {
+pub fn start(
+    seed: u64,
+    log: LogId,
+    voters: u32,
+    learners: u32,
+    options: ReplicaOptions,
+) -> Cluster {
     setup(seed, log, options, SEGMENT_BYTES).start(voters, learners)
 }
 
 /// The same for a long run. Its segments are larger, since a read for a peer ends with a segment.
-pub fn start_long(seed: u64, log: LogId, voters: u32, learners: u32, options: ReplicaOptions) -> Cluster {
+pub fn start_long(
+    seed: u64,
+    log: LogId,
+    voters: u32,
+    learners: u32,
+    options: ReplicaOptions,
+) -> Cluster {
     setup(seed, log, options, SEGMENT_BYTES << (2 + seed % 4)).start(voters, learners)
 }
 

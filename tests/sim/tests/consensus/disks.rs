@@ -3,14 +3,21 @@
 use crate::cluster::{others, start, three_at_rest};
 use dlog_consensus::{Acks, Input, ReplicaOptions, Reply};
 use dlog_core::error::{ErrorCode, Outcome};
-use dlog_core::{DiskState, FrameKind, LogId, LogIndex, Offset, ReplicaId, RequestId, Space, SpaceLevel};
+use dlog_core::{
+    DiskState, FrameKind, LogId, LogIndex, Offset, ReplicaId, RequestId, Space, SpaceLevel,
+};
 use dlog_sim::harness::cluster::{Cluster, named, replica};
 
-const STUCK: DiskState =
-    DiskState { space: Space { level: SpaceLevel::Ample, free_bytes: 0, reserve_bytes: 0, inodes: None }, stuck: true };
+const STUCK: DiskState = DiskState {
+    space: Space { level: SpaceLevel::Ample, free_bytes: 0, reserve_bytes: 0, inodes: None },
+    stuck: true,
+};
 
 fn room(level: SpaceLevel) -> DiskState {
-    DiskState { space: Space { level, free_bytes: 700, reserve_bytes: 1000, inodes: None }, stuck: false }
+    DiskState {
+        space: Space { level, free_bytes: 700, reserve_bytes: 1000, inodes: None },
+        stuck: false,
+    }
 }
 
 fn three(seed: u64) -> (Cluster, ReplicaId, [ReplicaId; 2]) {
@@ -54,8 +61,14 @@ fn full_disks_refuse_records_with_the_figures_and_nothing_else() {
     let next = named("b", Some((1, 0, 1)));
     let refused = cluster.propose(leader, next.clone(), Acks::Quorum);
     let error = cluster.error(refused);
-    assert_eq!((error.code, error.outcome, error.is_retryable()), (ErrorCode::DiskFull, Outcome::Rejected, true));
-    assert!(error.message.contains("700 bytes are free, 1000 bytes are kept in reserve"), "{error}");
+    assert_eq!(
+        (error.code, error.outcome, error.is_retryable()),
+        (ErrorCode::DiskFull, Outcome::Rejected, true)
+    );
+    assert!(
+        error.message.contains("700 bytes are free, 1000 bytes are kept in reserve"),
+        "{error}"
+    );
     assert!(error.retry_after_ms.is_some());
     let again = cluster.propose(leader, named("a", Some((1, 0, 0))), Acks::Quorum);
     assert!(cluster.appended(again).duplicate, "what is there already takes no room");
@@ -73,7 +86,11 @@ fn full_disks_refuse_records_with_the_figures_and_nothing_else() {
     let taken = cluster.propose(leader, next, Acks::Quorum);
     cluster.settle();
     let taken = cluster.appended(taken);
-    assert_eq!((taken.base_offset, taken.duplicate), (Offset(1), false), "what was refused isn't remembered");
+    assert_eq!(
+        (taken.base_offset, taken.duplicate),
+        (Offset(1), false),
+        "what was refused isn't remembered"
+    );
     cluster.heal_and_check();
 }
 
@@ -109,7 +126,9 @@ fn a_follower_without_room_acks_nothing_stops_nobody_and_catches_up() {
     for number in 0..20 {
         let request = cluster.propose(leader, named(&format!("{number}"), None), Acks::All);
         let to_full = cluster.network.iter().filter(|message| message.to == full);
-        sent += to_full.filter(|message| message.entries.iter().any(|e| e.kind == FrameKind::Records)).count();
+        sent += to_full
+            .filter(|message| message.entries.iter().any(|e| e.kind == FrameKind::Records))
+            .count();
         cluster.run_until("acked", |cluster| cluster.answer(request).is_some());
         cluster.appended(request);
         assert!(cluster.node(leader).reads.is_empty());
@@ -141,7 +160,8 @@ fn records_that_come_all_the_same_are_refused() {
     let end = last(&cluster, full);
     cluster.move_log_start(leader, Offset(1));
     cluster.propose(leader, named("b", None), Acks::Quorum);
-    let mut appends: Vec<_> = cluster.network.extract_if(.., |message| message.to == full).collect();
+    let mut appends: Vec<_> =
+        cluster.network.extract_if(.., |message| message.to == full).collect();
     let mut both = appends.remove(0);
     both.message.entries.extend(appends.remove(0).message.entries);
     cluster.arrive(both);

@@ -21,9 +21,13 @@ struct Regions {
 impl Regions {
     fn new(mut cluster: Cluster, far: Vec<ReplicaId>) -> Regions {
         for id in cluster.ids() {
-            let peers = cluster.ids().into_iter().filter(|peer| far.contains(peer) || far.contains(&id));
+            let peers =
+                cluster.ids().into_iter().filter(|peer| far.contains(peer) || far.contains(&id));
             let round_trips = peers.map(|peer| (peer.node(), ROUND_TRIP)).collect();
-            cluster.step(id, Input::Topology(Arc::new(Topology { round_trips, ..Topology::default() })));
+            cluster.step(
+                id,
+                Input::Topology(Arc::new(Topology { round_trips, ..Topology::default() })),
+            );
         }
         Regions { cluster, far, flying: Vec::new() }
     }
@@ -63,11 +67,14 @@ fn far_voters_replace_a_leader_in_one_term() {
         regions.cluster.crash_with(leader, 0);
         (0..ROUND_TRIP / 2).for_each(|_| regions.tick());
         if seed % 2 == 0 {
-            others(leader).into_iter().for_each(|id| regions.cluster.step(id, Input::Ended { peer: leader }));
+            others(leader)
+                .into_iter()
+                .for_each(|id| regions.cluster.step(id, Input::Ended { peer: leader }));
         }
         // The longest timeout, the election, and two checks for a majority.
         (0..20 + 2 * ROUND_TRIP + 20).for_each(|_| regions.tick());
-        let successor = regions.cluster.leader().unwrap_or_else(|| panic!("seed {seed}: nobody leads"));
+        let successor =
+            regions.cluster.leader().unwrap_or_else(|| panic!("seed {seed}: nobody leads"));
         assert_eq!(regions.cluster.machine(successor).progress().term.0, term.0 + 1, "seed {seed}");
         regions.cluster.heal_and_check();
     }
@@ -79,11 +86,15 @@ fn a_far_follower_stays_in_sync_with_a_near_pair() {
     cluster.settle();
     let mut regions = Regions::new(cluster, vec![others(leader)[0]]);
     for tick in 0..60 {
-        let request = regions.cluster.propose(leader, named(&format!("record {tick}"), None), Acks::Quorum);
+        let request =
+            regions.cluster.propose(leader, named(&format!("record {tick}"), None), Acks::Quorum);
         regions.tick();
         assert!(regions.cluster.answer(request).is_some(), "it waits for the far one");
         let peers = regions.cluster.machine(leader).status().peers;
-        assert!(tick < 2 * ROUND_TRIP || peers.iter().all(|peer| peer.in_sync), "tick {tick}: {peers:?}");
+        assert!(
+            tick < 2 * ROUND_TRIP || peers.iter().all(|peer| peer.in_sync),
+            "tick {tick}: {peers:?}"
+        );
     }
 }
 
@@ -104,18 +115,25 @@ fn many_small_writes_take_one_round_trip_each() {
 
 #[test]
 fn large_appends_after_many_small_ones_keep_to_the_bytes_in_flight() {
-    let options = ReplicaOptions { append_bytes_max: 1000, in_flight_bytes_max: 8000, ..ReplicaOptions::default() };
+    let options = ReplicaOptions {
+        append_bytes_max: 1000,
+        in_flight_bytes_max: 8000,
+        ..ReplicaOptions::default()
+    };
     let mut cluster = start(3, LogId(5), 3, 0, options);
     let leader = cluster.elect_and_settle();
     let (mut regions, mut most) = (Regions::new(cluster, others(leader)), 0);
     for tick in 0..120 {
         for number in 0..if tick < 12 { 5 } else { 0 } {
-            let value = format!("{tick} {number}").repeat(if tick < 6 { 1 } else { 400 }).into_bytes();
+            let value =
+                format!("{tick} {number}").repeat(if tick < 6 { 1 } else { 400 }).into_bytes();
             regions.cluster.propose(leader, batch_of(None, [value]), Acks::Quorum);
         }
         regions.tick();
         let to_one = regions.flying.iter().filter(|(_, bundle)| bundle.to == others(leader)[0]);
-        most = most.max(to_one.flat_map(|(_, bundle)| &bundle.entries).map(|entry| entry.payload.len()).sum());
+        most = most.max(
+            to_one.flat_map(|(_, bundle)| &bundle.entries).map(|entry| entry.payload.len()).sum(),
+        );
     }
     // One batch of 2,000 bytes may exceed it, and a heartbeat lets the raft crate send another.
     assert!((6000..=12_500).contains(&most), "{most}");
@@ -128,7 +146,10 @@ fn successor(seed: u64, preferred: usize, is_preferred_behind: bool) -> usize {
     let heirs = others(leader);
     let places = [(leader.node(), 0), (heirs[preferred].node(), 0)].into();
     let topology = Arc::new(Topology { places, ..Topology::default() });
-    cluster.ids().into_iter().for_each(|id| cluster.step(id, Input::Topology(Arc::clone(&topology))));
+    cluster
+        .ids()
+        .into_iter()
+        .for_each(|id| cluster.step(id, Input::Topology(Arc::clone(&topology))));
     cluster.propose(leader, named("last", None), Acks::Quorum);
     cluster.settle_but(&[], &heirs[preferred..preferred + usize::from(is_preferred_behind)]);
     if seed % 3 == 2 && !is_preferred_behind {
@@ -139,7 +160,10 @@ fn successor(seed: u64, preferred: usize, is_preferred_behind: bool) -> usize {
     for tick in 0..40 {
         // The other one is farther away, and notices the end after the first request for its vote.
         if seed % 3 == 1 && [0, 2].contains(&tick) {
-            cluster.step(heirs[if tick == 0 { preferred } else { 1 - preferred }], Input::Ended { peer: leader });
+            cluster.step(
+                heirs[if tick == 0 { preferred } else { 1 - preferred }],
+                Input::Ended { peer: leader },
+            );
         }
         cluster.tick_all();
         cluster.settle();

@@ -31,12 +31,16 @@ fn a_new_log_begins_above_its_first_term_also_after_a_power_loss() {
 fn the_appends_of_one_sync_get_one_answer() {
     let (mut cluster, leader) = large(22, 3);
     let [follower, absent] = others(leader)[..] else { panic!("there are two") };
-    let requests = ["a", "b", "c"].map(|text| cluster.propose(leader, named(text, None), Acks::Quorum));
+    let requests =
+        ["a", "b", "c"].map(|text| cluster.propose(leader, named(text, None), Acks::Quorum));
     cluster.settle_but(&[follower], &[absent]);
     cluster.sync(follower, usize::MAX);
     assert_eq!(cluster.network.len(), 1, "{:?}", cluster.network);
     cluster.settle_but(&[follower], &[absent]);
-    assert_eq!(requests.map(|request| cluster.appended(request).base_offset), [0, 1, 2].map(Offset));
+    assert_eq!(
+        requests.map(|request| cluster.appended(request).base_offset),
+        [0, 1, 2].map(Offset)
+    );
     cluster.heal_and_check();
 }
 
@@ -81,7 +85,8 @@ fn written_out_before_a_cut_does_not_count_for_the_frames_after_it() {
         cluster.settle_but(&[leader], &[leader]);
     }
     let new = others(leader).into_iter().find(|id| cluster.leads(*id)).expect("another leads");
-    let requests = ["a", "b", "c"].map(|text| cluster.propose(new, named(text, None), Acks::Quorum));
+    let requests =
+        ["a", "b", "c"].map(|text| cluster.propose(new, named(text, None), Acks::Quorum));
     cluster.settle_but(&[leader], &[leader]);
     for request in requests {
         cluster.appended(request);
@@ -99,7 +104,10 @@ fn written_out_before_a_cut_does_not_count_for_the_frames_after_it() {
     cluster.node_mut(leader).told.push_back(late);
     cluster.tell(leader, 1);
     let progress = cluster.machine(leader).progress();
-    assert!(progress.high_watermark >= Offset(3) && progress.read_bound == Offset(0), "{progress:?}");
+    assert!(
+        progress.high_watermark >= Offset(3) && progress.read_bound == Offset(0),
+        "{progress:?}"
+    );
     cluster.heal_and_check();
 }
 
@@ -109,7 +117,13 @@ fn a_replica_that_writes_does_not_campaign() {
     let mut cluster = start(21, LogId(5), 1, 1, ReplicaOptions::default());
     cluster.elect_and_settle();
     cluster.propose(replica(1), named("a", None), Acks::Quorum);
-    let answer = cluster.network.iter().find(|message| message.to == replica(2)).expect("an append").message.clone();
+    let answer = cluster
+        .network
+        .iter()
+        .find(|message| message.to == replica(2))
+        .expect("an append")
+        .message
+        .clone();
     let deposing = PeerMessage {
         from: replica(2),
         to: replica(1),
@@ -127,10 +141,18 @@ fn a_replica_that_writes_does_not_campaign() {
         cluster.tick(replica(1));
     }
     cluster.step(replica(1), Input::Campaign);
-    for kind in [MessageKind::TimeoutNow, MessageKind::RequestVoteResponse, MessageKind::RequestPreVoteResponse] {
+    for kind in [
+        MessageKind::TimeoutNow,
+        MessageKind::RequestVoteResponse,
+        MessageKind::RequestPreVoteResponse,
+    ] {
         cluster.step(replica(1), Input::Peer(PeerMessage { kind, ..deposing.clone() }));
     }
-    assert_eq!(cluster.refusals.len(), 1, "told to campaign; votes that nobody asked for have no effect");
+    assert_eq!(
+        cluster.refusals.len(),
+        1,
+        "told to campaign; votes that nobody asked for have no effect"
+    );
     assert!(!cluster.leads(replica(1)));
     cluster.elect_and_settle();
     cluster.heal_and_check();
@@ -145,7 +167,12 @@ fn an_entry_that_came_back_is_durable_only_with_its_last_write() {
     let append = |from: u32, term: u64, before: u64, entries: &[(u64, u64)]| PeerMessage {
         log_term: Term(before.min(1)),
         entries: entries.iter().map(|(index, term)| no_op(*index, *term)).collect(),
-        ..PeerMessage::blank(MessageKind::Append, (LogId(5), replica(from), replica(1)), Term(term), LogIndex(before))
+        ..PeerMessage::blank(
+            MessageKind::Append,
+            (LogId(5), replica(from), replica(1)),
+            Term(term),
+            LogIndex(before),
+        )
     };
     cluster.step(replica(1), Input::Peer(append(2, 1, 0, &[(1, 1), (2, 1)])));
     cluster.step(replica(1), Input::Peer(append(3, 2, 1, &[(2, 2)])));
@@ -161,7 +188,12 @@ fn an_entry_that_came_back_is_durable_only_with_its_last_write() {
 }
 
 fn no_op(index: u64, term: u64) -> WireEntry {
-    WireEntry { term: Term(term), index: LogIndex(index), kind: FrameKind::NoOp, payload: Bytes::new() }
+    WireEntry {
+        term: Term(term),
+        index: LogIndex(index),
+        kind: FrameKind::NoOp,
+        payload: Bytes::new(),
+    }
 }
 
 #[test]

@@ -14,7 +14,9 @@ fn a_leader_with_a_stuck_disk_acks_what_the_others_have() {
     let request = cluster.propose(leader, batch(None, 1, 3), Acks::Quorum);
     assert!(matches!(cluster.await_answer(request), Ok(Reply::Appended(_))));
     assert_eq!(cluster.node(leader).durable.last().index, before, "its own disk did nothing");
-    assert!(cluster.node(leader).progress.read_bound < cluster.node(leader).progress.high_watermark);
+    assert!(
+        cluster.node(leader).progress.read_bound < cluster.node(leader).progress.high_watermark
+    );
 }
 
 #[test]
@@ -27,7 +29,11 @@ fn followers_with_stuck_disks_answer_heartbeats_and_ack_nothing() {
         cluster.round();
     }
     assert!(cluster.take_answer(request).is_none(), "one disk is no majority");
-    assert_eq!(cluster.leader(), Some(leader), "a busy disk looks like a busy disk, not like death");
+    assert_eq!(
+        cluster.leader(),
+        Some(leader),
+        "a busy disk looks like a busy disk, not like death"
+    );
     assert_eq!(cluster.machine(leader).progress().term, term);
     cluster.stuck.clear();
     assert!(cluster.await_answer(request).is_ok());
@@ -49,7 +55,10 @@ fn a_follower_that_was_away_catches_up_by_reads() {
     let last = cluster.node(leader).durable.last().index;
     cluster.run_until("caught up", |cluster| cluster.node(away).durable.last().index >= last);
     assert!(cluster.fetches > 5, "{} reads", cluster.fetches);
-    assert!(cluster.node(away).durable.frames[..] == cluster.ledger[..cluster.node(away).durable.frames.len()]);
+    assert!(
+        cluster.node(away).durable.frames[..]
+            == cluster.ledger[..cluster.node(away).durable.frames.len()]
+    );
 }
 
 #[test]
@@ -58,7 +67,8 @@ fn a_large_step_fills_the_windows_without_waiting_for_answers() {
     let batches = (1..=6).map(|number| sized_batch(None, number, 1, 700_000));
     cluster.propose_all(leader, batches.map(|batch| proposal(batch, Acks::Quorum)).collect());
     for follower in others(leader) {
-        let appends = cluster.network.iter().filter(|m| m.to == follower && m.kind == MessageKind::Append);
+        let appends =
+            cluster.network.iter().filter(|m| m.to == follower && m.kind == MessageKind::Append);
         let entries: usize = appends.map(|message| message.entries.len()).sum();
         assert_eq!(entries, 6, "everything is on its way");
     }
@@ -93,7 +103,10 @@ fn leadership_moves_when_asked_and_nothing_is_lost() {
     let request = cluster.propose(leader, batch(None, 1, 3), Acks::Quorum);
     cluster.step(leader, Input::TransferLeadership { to: Some(target) });
     cluster.run_until("the target leads", |cluster| cluster.leader() == Some(target));
-    assert!(matches!(cluster.take_answer(request), Some(Ok(_))), "what was in flight is acked first");
+    assert!(
+        matches!(cluster.take_answer(request), Some(Ok(_))),
+        "what was in flight is acked first"
+    );
 }
 
 #[test]
@@ -102,8 +115,9 @@ fn the_high_watermark_is_known_after_a_restart() {
     for number in 0..5 {
         cluster.propose(leader, batch(None, number * 10 + 1, 2), Acks::Quorum);
     }
-    cluster
-        .run_until("noted everywhere", |cluster| cluster.nodes.values().all(|node| node.durable.commit >= LogIndex(6)));
+    cluster.run_until("noted everywhere", |cluster| {
+        cluster.nodes.values().all(|node| node.durable.commit >= LogIndex(6))
+    });
     // A commit index alone isn't synced.
     cluster.checkpoint(leader);
     cluster.flush(leader);
@@ -127,7 +141,14 @@ fn only_a_steady_stream_without_readers_at_followers_delays_its_commit_index() {
             cluster.propose(leader, batch(None, number, 1), Acks::Quorum);
             cluster.settle();
         }
-        let due = cluster.node(leader).shard.as_ref().expect("it runs").replicator.host().commit_notice_due();
+        let due = cluster
+            .node(leader)
+            .shard
+            .as_ref()
+            .expect("it runs")
+            .replicator
+            .host()
+            .commit_notice_due();
         due.expect("a notice is owed").since(cluster.now).as_millis()
     };
     assert_eq!([3, 20].map(|ticks| delay_after(&mut cluster, ticks)), [1, 50]);

@@ -141,7 +141,10 @@ fn run(log: LogId, seed: u64, keep: u64, changes: bool) -> Counts {
     let unexpected = cluster.refusals.iter().find(|(_, refusal)| {
         // A snapshot of a leader that is behind the one before, and what the first seeds of
         // `chaos.rs` have too.
-        !matches!(refusal, Refusal::NotDurable | Refusal::NotLeader | Refusal::Unasked | Refusal::Snapshot(_))
+        !matches!(
+            refusal,
+            Refusal::NotDurable | Refusal::NotLeader | Refusal::Unasked | Refusal::Snapshot(_)
+        )
     });
     assert_eq!(unexpected, None, "honest messages are taken");
     Counts { acked, installs: cluster.installs, changes: cluster.history.len() - 1 }
@@ -149,7 +152,13 @@ fn run(log: LogId, seed: u64, keep: u64, changes: bool) -> Counts {
 
 /// As many seeds as said, each with a log that keeps as many entries behind its state as `keep`
 /// says.
-fn run_seeds(log: LogId, from: u64, count: u64, changes: bool, keep: impl Fn(u64) -> u64) -> Counts {
+fn run_seeds(
+    log: LogId,
+    from: u64,
+    count: u64,
+    changes: bool,
+    keep: impl Fn(u64) -> u64,
+) -> Counts {
     let mut sum = Counts::default();
     for seed in from..from + count {
         println!("seed {seed}");
@@ -212,7 +221,8 @@ fn shorten(cluster: &mut Cluster, ids: &[ReplicaId]) {
     for id in ids {
         cluster.run_until("applied", |cluster| {
             apply_all(cluster);
-            cluster.node(*id).jobs.is_empty() && cluster.node(*id).progress.commit.0 == cluster.ledger.len() as u64
+            cluster.node(*id).jobs.is_empty()
+                && cluster.node(*id).progress.commit.0 == cluster.ledger.len() as u64
         });
         cluster.tick(*id);
         cluster.disk(*id);
@@ -231,7 +241,11 @@ fn with_one_away(seed: u64, count: u32, bytes: usize) -> (Cluster, ReplicaId, Re
     let away = others(leader)[0];
     cluster.crash(away);
     for number in 0..count {
-        command(&mut cluster, leader, [&number.to_be_bytes()[..], &vec![number as u8; bytes]].concat());
+        command(
+            &mut cluster,
+            leader,
+            [&number.to_be_bytes()[..], &vec![number as u8; bytes]].concat(),
+        );
     }
     shorten(&mut cluster, &[leader, others(leader)[1]]);
     (cluster, leader, away)
@@ -244,7 +258,11 @@ fn a_node_that_was_away_too_long_gets_the_state() {
     converge(&mut cluster);
     let status = cluster.machine(away).status();
     assert_eq!(status.installed_snapshots, 1);
-    assert_eq!(status.local_start, cluster.node(leader).store.now.applied, "it goes on behind the last command");
+    assert_eq!(
+        status.local_start,
+        cluster.node(leader).store.now.applied,
+        "it goes on behind the last command"
+    );
     assert_eq!(cluster.machine(leader).status().sent_snapshots, 1);
     // A start after it goes on with both, and the late one may lead.
     command(&mut cluster, leader, b"after".to_vec());
@@ -270,9 +288,16 @@ fn a_large_state_arrives_in_parts() {
     let mut parts = 0;
     cluster.run_until("installed", |cluster| {
         apply_all(cluster);
-        let queued: Vec<usize> =
-            cluster.network.iter().filter_map(|m| m.snapshot.as_ref()).map(|snapshot| snapshot.bytes()).collect();
-        assert!(queued.len() <= 1 && queued.iter().all(|bytes| *bytes < limits::PEER_BUNDLE_BYTES_MAX), "{queued:?}");
+        let queued: Vec<usize> = cluster
+            .network
+            .iter()
+            .filter_map(|m| m.snapshot.as_ref())
+            .map(|snapshot| snapshot.bytes())
+            .collect();
+        assert!(
+            queued.len() <= 1 && queued.iter().all(|bytes| *bytes < limits::PEER_BUNDLE_BYTES_MAX),
+            "{queued:?}"
+        );
         parts += queued.len();
         cluster.machine(away).status().installed_snapshots == 1
     });
@@ -287,9 +312,11 @@ fn a_crash_at_any_step_of_an_install_is_mended() {
     let (mut restarts, mut done) = (0, 0);
     for (of_leader, seed) in [(true, 1000), (false, 2000), (false, 3000), (false, 4000)] {
         for steps in 0..60 {
-            let (mut cluster, leader, away) = with_one_away(seed + u64::from(steps), 4, limits::STATE_PART_BYTES / 2);
+            let (mut cluster, leader, away) =
+                with_one_away(seed + u64::from(steps), 4, limits::STATE_PART_BYTES / 2);
             cluster.checks = Checks::Quick;
-            cluster.weather = Weather { drop: 5, double: 5, delay: 20, slow_disk: 30, late_segments: 20 };
+            cluster.weather =
+                Weather { drop: 5, double: 5, delay: 20, slow_disk: 30, late_segments: 20 };
             let doomed = if of_leader { leader } else { away };
             cluster.doomed = Some((doomed, steps));
             cluster.start(away);
@@ -305,7 +332,10 @@ fn a_crash_at_any_step_of_an_install_is_mended() {
                     cluster.start(doomed);
                     if behind {
                         restarts += 1;
-                        assert_eq!(cluster.node(doomed).said.start.index, cluster.node(doomed).store.synced.applied);
+                        assert_eq!(
+                            cluster.node(doomed).said.start.index,
+                            cluster.node(doomed).store.synced.applied
+                        );
                     }
                 }
             }
@@ -342,7 +372,10 @@ fn a_state_whose_sender_lost_leadership_does_no_harm() {
                 && cluster.machine(away).progress().term == cluster.machine(next).progress().term
         });
         cluster.apply(away, usize::MAX);
-        assert!(cluster.node(away).store.synced.applied > cluster.node(away).durable.last().index, "ahead of its log");
+        assert!(
+            cluster.node(away).store.synced.applied > cluster.node(away).durable.last().index,
+            "ahead of its log"
+        );
         if seed % 2 == 0 {
             cluster.crash(away);
             cluster.start(away);
@@ -368,7 +401,8 @@ fn a_state_that_can_not_be_installed_is_sent_again() {
             Some(index) => {
                 refused += 1;
                 cluster.node_mut(away).apply.clear();
-                cluster.step(away, Input::StateInstalled { index, result: Err("drawn".to_owned()) });
+                cluster
+                    .step(away, Input::StateInstalled { index, result: Err("drawn".to_owned()) });
             }
             None => apply_all(cluster),
         }
@@ -398,7 +432,10 @@ fn a_new_learner_gets_the_state() {
         }
         assert!(cluster.installs >= 3, "only {} snapshots", cluster.installs);
         for id in [4, 5, 6].map(replica) {
-            assert!(cluster.node(id).durable.start.index > LogIndex(8), "it has nothing of what nobody keeps");
+            assert!(
+                cluster.node(id).durable.start.index > LogIndex(8),
+                "it has nothing of what nobody keeps"
+            );
             cluster.crash(id);
             cluster.start(id);
         }
@@ -450,7 +487,10 @@ fn a_snapshot_in_a_joint_state_carries_it() {
         let status = cluster.machine(late).status();
         assert!(status.membership.is_joint() && cluster.members().is_joint());
         assert_eq!(status.standing, Some(Standing::Outgoing));
-        assert_eq!(status.membership_index, cluster.history.last().expect("the joint one").0.max(status.as_of));
+        assert_eq!(
+            status.membership_index,
+            cluster.history.last().expect("the joint one").0.max(status.as_of)
+        );
         cluster.stuck.clear();
         confirm(&mut cluster);
         elect(&mut cluster);

@@ -2,7 +2,9 @@
 
 use crate::clients::batch;
 use crate::cluster::{others, start, three};
-use dlog_consensus::{Acks, ChangeStep, Input, Intent, MessageKind, Refusal, ReplicaOptions, Reply, Role, Standing};
+use dlog_consensus::{
+    Acks, ChangeStep, Input, Intent, MessageKind, Refusal, ReplicaOptions, Reply, Role, Standing,
+};
 use dlog_core::{FrameKind, LogId, LogIndex, NodeId, Offset, ReplicaId, RequestId};
 use dlog_sim::harness::cluster::{Cluster, replica};
 use std::collections::BTreeSet;
@@ -25,7 +27,10 @@ fn ids(nodes: &[u32]) -> Vec<ReplicaId> {
 fn check_reached(cluster: &mut Cluster, version: LogIndex) {
     cluster.run_until_confirmed(version);
     let wanted = cluster.intents.last().expect("one").clone();
-    assert_eq!((&cluster.members().voters, &cluster.members().learners), (&wanted.voters, &wanted.learners));
+    assert_eq!(
+        (&cluster.members().voters, &cluster.members().learners),
+        (&wanted.voters, &wanted.learners)
+    );
     let request = append(cluster, 1_000_001);
     assert!(is_acked(cluster, request));
     cluster.converge();
@@ -39,9 +44,16 @@ fn a_replica_moves_in_safe_steps() {
     let version = cluster.intend(&[leader, stays, replica(4)], &[]);
     check_reached(&mut cluster, version);
     assert!(is_acked(&mut cluster, request));
-    let lists: Vec<[usize; 3]> =
-        cluster.history.iter().map(|(_, m)| [m.voters.len(), m.voters_outgoing.len(), m.learners.len()]).collect();
-    assert_eq!(lists, [[3, 0, 0], [3, 0, 1], [3, 3, 0], [3, 0, 1], [3, 0, 0]], "learner, joint, left, gone");
+    let lists: Vec<[usize; 3]> = cluster
+        .history
+        .iter()
+        .map(|(_, m)| [m.voters.len(), m.voters_outgoing.len(), m.learners.len()])
+        .collect();
+    assert_eq!(
+        lists,
+        [[3, 0, 0], [3, 0, 1], [3, 3, 0], [3, 0, 1], [3, 0, 0]],
+        "learner, joint, left, gone"
+    );
     assert_eq!(cluster.leader(), Some(leader), "nobody else had to lead");
     let status = cluster.machine(leader).status();
     assert_eq!(status.change.map(|change| change.step), Some(ChangeStep::Confirm));
@@ -92,7 +104,10 @@ fn a_leader_that_no_majority_hears_confirms_nothing() {
         cluster.tell_intent(leader);
     }
     assert_eq!(cluster.machine(leader).progress().role, Role::Leader, "it still thinks so");
-    assert_eq!(cluster.machine(leader).status().change.map(|change| change.step), Some(ChangeStep::Confirm));
+    assert_eq!(
+        cluster.machine(leader).status().change.map(|change| change.step),
+        Some(ChangeStep::Confirm)
+    );
     assert!(!cluster.is_confirmed(version));
     cluster.blocked.clear();
     cluster.run_until_confirmed(version);
@@ -109,7 +124,8 @@ fn a_leader_that_leaves_hands_over_first() {
         assert_ne!(cluster.leader(), Some(leader));
         // The leave was proposed in the term of a voter that stays.
         for (at, membership) in &cluster.history[1..] {
-            if membership.voters_outgoing.is_empty() && !cluster.members_as_of(at.previous()).voters_outgoing.is_empty()
+            if membership.voters_outgoing.is_empty()
+                && !cluster.members_as_of(at.previous()).voters_outgoing.is_empty()
             {
                 let term = cluster.ledger[at.0 as usize - 1].term;
                 assert_ne!(cluster.leaders.of(LogId(5), term).expect("it was led"), leader);
@@ -117,7 +133,10 @@ fn a_leader_that_leaves_hands_over_first() {
         }
         assert_eq!(cluster.machine(leader).progress().role, Role::Follower);
         let standing = cluster.machine(leader).status().standing;
-        assert!(matches!(standing, None | Some(Standing::Learner)), "it heard that it has no vote: {standing:?}");
+        assert!(
+            matches!(standing, None | Some(Standing::Learner)),
+            "it heard that it has no vote: {standing:?}"
+        );
         cluster.take_confirmation();
         assert!(!cluster.ids().contains(&leader), "it is deleted");
         cluster.converge();
@@ -161,8 +180,11 @@ fn a_change_survives_a_crash_in_each_step() {
             let (mut cluster, leader) = three(seed, ReplicaOptions::default());
             let stays = others(leader)[0];
             // The leader leaves in every other run.
-            let voters =
-                if moment % 2 == 0 { [leader, stays, replica(4)] } else { [others(leader)[1], stays, replica(4)] };
+            let voters = if moment % 2 == 0 {
+                [leader, stays, replica(4)]
+            } else {
+                [others(leader)[1], stays, replica(4)]
+            };
             let request = append(&mut cluster, 1);
             let version = cluster.intend(&voters, &[]);
             for _ in 0..moment / 2 {
@@ -231,7 +253,10 @@ fn a_newer_intent_is_followed_from_wherever_the_log_stands() {
             cluster.step(id, Input::Intend(older.clone()));
         }
         let leads = cluster.elect();
-        assert_eq!(cluster.machine(leads).status().change.and_then(|change| change.intent), Some(version));
+        assert_eq!(
+            cluster.machine(leads).status().change.and_then(|change| change.intent),
+            Some(version)
+        );
         check_reached(&mut cluster, version);
         assert!(cluster.members().learners.is_empty(), "learners of no use are gone");
     }
@@ -289,7 +314,8 @@ fn dangerous_intents_are_not_followed() {
     let good = cluster.intend(&all, &[]);
     cluster.run_until_confirmed(good);
     let many: Vec<ReplicaId> = (1..=10).map(replica).collect();
-    for (voters, learners) in [(vec![], vec![leader]), (many, vec![]), (vec![leader], vec![leader])] {
+    for (voters, learners) in [(vec![], vec![leader]), (many, vec![]), (vec![leader], vec![leader])]
+    {
         let version = LogIndex(good.0 + 1);
         let (voters, learners) = (voters.into_iter().collect(), learners.into_iter().collect());
         let intent = Intent { version, voters, learners, confirmed: false };
@@ -299,7 +325,10 @@ fn dangerous_intents_are_not_followed() {
         cluster.round();
     }
     assert_eq!(cluster.history.len(), 2);
-    assert_eq!(cluster.machine(leader).status().change.and_then(|change| change.intent), Some(good));
+    assert_eq!(
+        cluster.machine(leader).status().change.and_then(|change| change.intent),
+        Some(good)
+    );
 }
 
 #[test]
@@ -324,7 +353,10 @@ fn learners_decide_nothing() {
     for _ in 0..200 {
         cluster.round();
     }
-    assert!(!matches!(cluster.take_answer(request), Some(Ok(_))), "one voter and two learners are no majority");
+    assert!(
+        !matches!(cluster.take_answer(request), Some(Ok(_))),
+        "one voter and two learners are no majority"
+    );
     assert_eq!(cluster.leader(), None);
 }
 
@@ -362,8 +394,12 @@ fn a_replica_that_comes_back_is_another_one() {
         cluster.step(old, Input::Tick);
         cluster.network.iter().any(|message| message.from == old && message.kind.is_response())
     });
-    let late: Vec<_> =
-        cluster.network.iter().filter(|message| message.from == old || message.to == old).cloned().collect();
+    let late: Vec<_> = cluster
+        .network
+        .iter()
+        .filter(|message| message.from == old || message.to == old)
+        .cloned()
+        .collect();
     let version = cluster.intend(&[leader, stays, replica(4)], &[]);
     check_reached(&mut cluster, version);
     cluster.take_confirmation();
@@ -380,7 +416,13 @@ fn a_replica_that_comes_back_is_another_one() {
         cluster.step(new, Input::Peer(message.message));
     }
     assert!(cluster.refusals.iter().any(|(_, refusal)| *refusal == Refusal::NotAMember(old)));
-    assert!(cluster.refusals.iter().filter(|(id, _)| *id == new).all(|(_, r)| matches!(r, Refusal::NotForUs(_))));
+    assert!(
+        cluster
+            .refusals
+            .iter()
+            .filter(|(id, _)| *id == new)
+            .all(|(_, r)| matches!(r, Refusal::NotForUs(_)))
+    );
     for _ in 0..50 {
         cluster.round();
     }
@@ -404,7 +446,11 @@ fn a_removed_replica_disturbs_nobody() {
     for _ in 0..600 {
         cluster.round();
     }
-    assert_eq!(cluster.machine(gone).status().standing, Some(Standing::Voter), "as far as it knows");
+    assert_eq!(
+        cluster.machine(gone).status().standing,
+        Some(Standing::Voter),
+        "as far as it knows"
+    );
     assert_eq!((cluster.leader(), cluster.machine(leader).progress().term), (Some(leader), term));
 }
 
@@ -414,7 +460,9 @@ fn a_removed_replica_disturbs_nobody() {
 fn a_producer_table_waits_for_the_membership() {
     let (mut cluster, leader) = three(70, ReplicaOptions::default());
     cluster.intend(&[leader, others(leader)[0], replica(4)], &[]);
-    cluster.run_until("a change", |cluster| cluster.machine(leader).status().membership_index > LogIndex::ZERO);
+    cluster.run_until("a change", |cluster| {
+        cluster.machine(leader).status().membership_index > LogIndex::ZERO
+    });
     cluster.stuck.insert(leader);
     assert!(cluster.node(leader).durable.membership.is_none(), "the membership waits for the disk");
     assert_eq!(cluster.machine(leader).producer_table(), None);
@@ -436,8 +484,9 @@ fn a_membership_survives_a_crash_between_its_entry_and_its_write() {
     let first = cluster.history[0].1.encode();
     for id in cluster.ids() {
         // The start compares it with the ledger.
-        cluster
-            .boot(id, |found| (found.state.membership_index, found.state.membership) = (LogIndex::ZERO, first.clone()));
+        cluster.boot(id, |found| {
+            (found.state.membership_index, found.state.membership) = (LogIndex::ZERO, first.clone())
+        });
     }
     check_reached(&mut cluster, version);
 }
@@ -447,10 +496,16 @@ fn the_crates_own_steps_are_never_seen() {
     let (mut cluster, leader) = three(79, ReplicaOptions::default());
     let version = cluster.intend(&[others(leader)[0], replica(4), replica(5)], &[]);
     check_reached(&mut cluster, version);
-    let left = cluster.history.windows(2).filter(|pair| pair[0].1.is_joint() && !pair[1].1.is_joint()).count();
-    let changes = cluster.ledger.iter().filter(|frame| frame.kind == FrameKind::Configuration).count();
+    let left = cluster
+        .history
+        .windows(2)
+        .filter(|pair| pair[0].1.is_joint() && !pair[1].1.is_joint())
+        .count();
+    let changes =
+        cluster.ledger.iter().filter(|frame| frame.kind == FrameKind::Configuration).count();
     assert_eq!((left, changes), (1, cluster.history.len() - 1), "one joint state was left once");
-    let votes = cluster.network.iter().filter(|message| message.kind == MessageKind::RequestVote).count();
+    let votes =
+        cluster.network.iter().filter(|message| message.kind == MessageKind::RequestVote).count();
     assert_eq!(votes, 0);
 }
 
@@ -462,7 +517,9 @@ fn cut_off(cluster: &mut Cluster) {
     }
     let leader = cluster.elect();
     let request = cluster.move_log_start(leader, Offset(35));
-    cluster.run_until("an answer", |cluster| cluster.answers.iter().any(|answer| answer.request == request));
+    cluster.run_until("an answer", |cluster| {
+        cluster.answers.iter().any(|answer| answer.request == request)
+    });
     for id in cluster.ids().into_iter().filter(|id| cluster.is_up(*id)).collect::<Vec<_>>() {
         cluster.checkpoint(id);
         for _ in 0..3 {
@@ -471,7 +528,10 @@ fn cut_off(cluster: &mut Cluster) {
         cluster.checkpoint(id);
         cluster.disk(id);
     }
-    assert!(cluster.node(leader).durable.start.index > LogIndex(10), "the log no longer begins at 1");
+    assert!(
+        cluster.node(leader).durable.start.index > LogIndex(10),
+        "the log no longer begins at 1"
+    );
 }
 
 #[test]
@@ -486,7 +546,10 @@ fn a_new_replica_of_a_log_that_no_longer_begins_at_one_gets_a_snapshot() {
         }
         assert!(cluster.installs >= 3, "only {} snapshots", cluster.installs);
         for id in ids(&[4, 5, 6]) {
-            assert!(cluster.node(id).durable.start.index > LogIndex(10), "it has nothing of what nobody keeps");
+            assert!(
+                cluster.node(id).durable.start.index > LogIndex(10),
+                "it has nothing of what nobody keeps"
+            );
             cluster.crash(id);
             cluster.start(id);
         }
@@ -511,7 +574,9 @@ fn a_snapshot_is_sent_in_a_joint_state() {
         let installs = cluster.installs;
         cluster.start(late);
         cluster.run_until("a snapshot", |cluster| cluster.installs > installs);
-        cluster.run_until("installed", |cluster| cluster.machine(late).status().installed_snapshots > 0);
+        cluster.run_until("installed", |cluster| {
+            cluster.machine(late).status().installed_snapshots > 0
+        });
         assert_eq!(cluster.machine(late).status().standing, Some(Standing::Outgoing));
         cluster.stuck.clear();
         check_reached(&mut cluster, version);
@@ -526,7 +591,8 @@ fn an_intent_that_was_confirmed_is_never_undone_by_an_older_one() {
     for seed in 110..120 {
         let (mut cluster, _) = three(seed, ReplicaOptions::default());
         let voters = ids(&[4, 5, 6]).into_iter().collect();
-        let old = Intent { version: LogIndex(1), voters, learners: BTreeSet::new(), confirmed: false };
+        let old =
+            Intent { version: LogIndex(1), voters, learners: BTreeSet::new(), confirmed: false };
         // It is taken back before anything was done: the log is where the newer one wants it.
         cluster.intents.push(old.clone());
         let version = cluster.intend(&ids(&[1, 2, 3]), &[]);

@@ -25,9 +25,11 @@ impl Placements {
     fn on(&mut self, cluster: &Cluster, node: u32) -> ReplicaId {
         let number = self.ids.entry(node).or_insert(1);
         let known = ReplicaId::new(NodeId(node), *number);
-        let was_here =
-            cluster.intents.iter().any(|intent| intent.voters.contains(&known) || intent.learners.contains(&known))
-                || cluster.history[0].1.contains(known);
+        let was_here = cluster
+            .intents
+            .iter()
+            .any(|intent| intent.voters.contains(&known) || intent.learners.contains(&known))
+            || cluster.history[0].1.contains(known);
         if was_here && !cluster.ids().contains(&known) {
             *number += 1;
         }
@@ -40,7 +42,8 @@ impl Placements {
         cluster.random.shuffle(&mut nodes);
         let voters = [1, 2, 3, 3, 3, 5][cluster.random.usize(0..6)];
         let learners = if cluster.random.u32(0..4) == 0 { 1 } else { 0 };
-        let placed: Vec<ReplicaId> = nodes[..voters + learners].iter().map(|node| self.on(cluster, *node)).collect();
+        let placed: Vec<ReplicaId> =
+            nodes[..voters + learners].iter().map(|node| self.on(cluster, *node)).collect();
         cluster.intend(&placed[..voters], &placed[voters..]);
     }
 }
@@ -93,14 +96,16 @@ fn run(seed: u64, voters: u32, retention: bool) -> (Cluster, Clients) {
 
 fn run_seeds(from: u64, voters: u32, retention: bool) {
     let (mut acked, mut changes, mut joint, mut installs) = (0, 0, 0, 0);
-    let count = option_env!("DLOG_MEMBERSHIP_SEEDS").map_or(SEEDS, |count| count.parse().expect("a number"));
+    let count = option_env!("DLOG_MEMBERSHIP_SEEDS")
+        .map_or(SEEDS, |count| count.parse().expect("a number"));
     for seed in from..from + count {
         println!("seed {seed}: {voters} voters at first, retention {retention}");
         let (cluster, clients) = run(seed, voters, retention);
         let unexpected = cluster.refusals.iter().find(|(_, refusal)| {
             // Late answers of replicas that were removed, beside what `chaos.rs` expects.
             let of_others = matches!(refusal, Refusal::NotAMember(_) | Refusal::Snapshot(_));
-            !of_others && !matches!(refusal, Refusal::NotDurable | Refusal::NotLeader | Refusal::Unasked)
+            !of_others
+                && !matches!(refusal, Refusal::NotDurable | Refusal::NotLeader | Refusal::Unasked)
         });
         assert_eq!(unexpected, None, "honest messages are taken");
         acked += clients.acked();

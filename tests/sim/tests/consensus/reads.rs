@@ -35,7 +35,8 @@ fn a_follower_that_lags_answers_once_it_knows_that_much_to_be_committed() {
     assert!(before < Offset(2));
     assert!(end_of(cluster.await_answer(request)) >= Offset(2));
     assert!(cluster.node(late).progress.high_watermark >= Offset(2));
-    cluster.run_until("readable here", |cluster| cluster.node(late).progress.read_bound >= Offset(2));
+    cluster
+        .run_until("readable here", |cluster| cluster.node(late).progress.read_bound >= Offset(2));
 }
 
 #[test]
@@ -43,7 +44,8 @@ fn a_question_does_not_wait_for_the_followers_disk() {
     let (mut cluster, leader) = three(2, ReplicaOptions::default());
     let follower = others(leader)[0];
     append(&mut cluster, leader, 1);
-    cluster.run_until("known", |cluster| cluster.node(follower).progress.high_watermark >= Offset(2));
+    cluster
+        .run_until("known", |cluster| cluster.node(follower).progress.high_watermark >= Offset(2));
     cluster.stuck.insert(follower);
     append(&mut cluster, leader, 3);
     let request = cluster.read_index(follower);
@@ -66,7 +68,9 @@ fn lost_questions_and_answers_are_asked_again_under_another_context() {
                 cluster.disk(id);
             }
             let it = |message: &PeerMessage| message.kind == lost;
-            contexts.extend(cluster.network.iter().filter(|m| it(m)).map(|message| message.context.to_vec()));
+            contexts.extend(
+                cluster.network.iter().filter(|m| it(m)).map(|message| message.context.to_vec()),
+            );
             cluster.network.retain(|message| !it(message));
             cluster.deliver();
             if contexts.len() >= 2 {
@@ -77,7 +81,10 @@ fn lost_questions_and_answers_are_asked_again_under_another_context() {
         let asked = contexts.len();
         contexts.sort();
         contexts.dedup();
-        assert!(asked >= 2 && contexts.len() == asked, "asked again, and no context is used twice: {contexts:?}");
+        assert!(
+            asked >= 2 && contexts.len() == asked,
+            "asked again, and no context is used twice: {contexts:?}"
+        );
         assert_eq!(cluster.machine(others(leader)[0]).status().pending_requests, 0);
     }
 }
@@ -115,7 +122,9 @@ fn without_a_leader_a_read_is_refused_at_once_and_without_a_majority_in_time() {
     let error = cluster.await_answer(request).expect_err("nobody confirms it");
     assert!(error.is_retryable() && error.outcome == Outcome::Rejected, "{error}");
     cluster.crash(two);
-    cluster.run_until("one knows no leader", |cluster| cluster.machine(one).progress().leader.is_none());
+    cluster.run_until("one knows no leader", |cluster| {
+        cluster.machine(one).progress().leader.is_none()
+    });
     let request = cluster.read_index(one);
     let error = cluster.take_answer(request).expect("at once").expect_err("no leader");
     assert_eq!((error.code, error.is_retryable()), (ErrorCode::NoLeader, true));
@@ -124,7 +133,8 @@ fn without_a_leader_a_read_is_refused_at_once_and_without_a_majority_in_time() {
     cluster.start(two);
     let leader = cluster.elect();
     let lagging = others(leader)[0];
-    let append_is_lost = |message: &PeerMessage| message.to == lagging && message.kind == MessageKind::Append;
+    let append_is_lost =
+        |message: &PeerMessage| message.to == lagging && message.kind == MessageKind::Append;
     let request = cluster.propose(leader, batch(None, 9, 1), Acks::Quorum);
     let mut asked = None;
     for _ in 0..120 {
@@ -144,7 +154,8 @@ fn without_a_leader_a_read_is_refused_at_once_and_without_a_majority_in_time() {
 fn no_read_is_stale_across_changes_of_leader() {
     for seed in 0..40 {
         let (mut cluster, _) = three(100 + seed, ReplicaOptions::default());
-        cluster.weather = Weather { drop: 10, double: 10, delay: 30, slow_disk: 30, late_segments: 0 };
+        cluster.weather =
+            Weather { drop: 10, double: 10, delay: 30, slow_disk: 30, late_segments: 0 };
         let (mut acked, mut number) = (Offset::ZERO, 1);
         let mut writes: Vec<RequestId> = Vec::new();
         let mut reads: Vec<(RequestId, Offset)> = Vec::new();
@@ -170,7 +181,8 @@ fn no_read_is_stale_across_changes_of_leader() {
                         acked = acked.max(appended.last_offset.plus(1));
                     }
                     Ok(Reply::ReadIndex { high_watermark, .. }) => {
-                        let (_, before) = reads.iter().find(|(id, _)| *id == answer.request).expect("asked");
+                        let (_, before) =
+                            reads.iter().find(|(id, _)| *id == answer.request).expect("asked");
                         assert!(high_watermark >= *before, "seed {seed}: a stale read");
                         done += 1;
                     }
@@ -193,12 +205,14 @@ fn a_new_leader_says_so_while_its_high_watermark_lacks_acked_records() {
     cluster.take_answer(request).expect("answered").expect("acked");
     cluster.crash(old);
     let elected = (0..200).find_map(|_| {
-        cluster.round_losing(|message| message.kind == MessageKind::Append || message.commit > commit);
+        cluster
+            .round_losing(|message| message.kind == MessageKind::Append || message.commit > commit);
         others(old).into_iter().find(|other| cluster.machine(*other).is_leader())
     });
     let new = elected.expect("another one leads");
     let progress = cluster.machine(new).progress();
     assert_eq!((progress.high_watermark, progress.is_end_unknown), (Offset::ZERO, true));
-    cluster.run_until("it knows the end", |cluster| !cluster.machine(new).progress().is_end_unknown);
+    cluster
+        .run_until("it knows the end", |cluster| !cluster.machine(new).progress().is_end_unknown);
     assert_eq!(cluster.machine(new).progress().high_watermark, Offset(2));
 }

@@ -4,9 +4,13 @@
 use crate::cluster::{others, start};
 use bytes::Bytes;
 use dlog_consensus::{
-    Acks, Input, Membership, MessageKind, Output, PeerMessage, Refusal, ReplicaOptions, WireEntry, WireSnapshot,
+    Acks, Input, Membership, MessageKind, Output, PeerMessage, Refusal, ReplicaOptions, WireEntry,
+    WireSnapshot,
 };
-use dlog_core::{FrameKind, LogId, LogIndex, NodeId, Offset, ProducerId, ProducerSequence, ReplicaId, Term, batch};
+use dlog_core::{
+    FrameKind, LogId, LogIndex, NodeId, Offset, ProducerId, ProducerSequence, ReplicaId, Term,
+    batch,
+};
 use dlog_sim::harness::cluster::{Checks, Cluster, named, replica};
 use proptest::prelude::*;
 
@@ -67,7 +71,8 @@ fn message() -> impl Strategy<Value = PeerMessage> {
                 if contiguous {
                     // Past the first checks, to the deeper ones.
                     for (at, entry) in entries.iter_mut().enumerate() {
-                        (entry.index, entry.term) = (LogIndex(index.saturating_add(at as u64 + 1)), Term(term));
+                        (entry.index, entry.term) =
+                            (LogIndex(index.saturating_add(at as u64 + 1)), Term(term));
                     }
                 }
                 PeerMessage {
@@ -80,7 +85,11 @@ fn message() -> impl Strategy<Value = PeerMessage> {
                     index: LogIndex(index),
                     commit: LogIndex(commit),
                     commit_term: Term(commit_term),
-                    entries: if kind == MessageKind::Append || !contiguous { entries } else { Vec::new() },
+                    entries: if kind == MessageKind::Append || !contiguous {
+                        entries
+                    } else {
+                        Vec::new()
+                    },
                     reject,
                     reject_hint: LogIndex(hint),
                     context: context.into(),
@@ -187,8 +196,15 @@ fn scene() -> Scene {
     cluster.settle();
     cluster.propose(leader, named("c", None), Acks::Quorum);
     let follower = others(leader)[0];
-    let is_it = |message: &&PeerMessage| message.to == follower && message.kind == MessageKind::Append;
-    let good = cluster.network.iter().map(|bundle| &bundle.message).find(is_it).expect("an append").clone();
+    let is_it =
+        |message: &&PeerMessage| message.to == follower && message.kind == MessageKind::Append;
+    let good = cluster
+        .network
+        .iter()
+        .map(|bundle| &bundle.message)
+        .find(is_it)
+        .expect("an append")
+        .clone();
     cluster.network.clear();
     assert_eq!(good.entries.len(), 1);
     Scene { cluster, follower, good }
@@ -206,7 +222,11 @@ fn refusal_of(change: impl FnOnce(&mut PeerMessage)) -> Option<Refusal> {
     });
     if refusal.is_some() {
         assert_eq!(out.len(), 1, "a refusal is all: {out:?}");
-        assert_eq!(scene.cluster.machine(scene.follower).status(), before, "a refusal changes nothing");
+        assert_eq!(
+            scene.cluster.machine(scene.follower).status(),
+            before,
+            "a refusal changes nothing"
+        );
     }
     refusal
 }
@@ -223,12 +243,23 @@ fn an_ack_beyond_the_log_is_refused() {
     let leader = cluster.elect_and_settle();
     let last = cluster.node(leader).durable.last();
     let follower = others(leader)[0];
-    let ack =
-        PeerMessage::blank(MessageKind::AppendResponse, (LogId(5), follower, leader), last.term, last.index.next());
+    let ack = PeerMessage::blank(
+        MessageKind::AppendResponse,
+        (LogId(5), follower, leader),
+        last.term,
+        last.index.next(),
+    );
     cluster.step(leader, Input::Peer(ack.clone()));
     assert_eq!(cluster.refusals.len(), 1);
-    cluster
-        .step(leader, Input::Peer(PeerMessage { reject: true, reject_hint: LogIndex(99), index: last.index, ..ack }));
+    cluster.step(
+        leader,
+        Input::Peer(PeerMessage {
+            reject: true,
+            reject_hint: LogIndex(99),
+            index: last.index,
+            ..ack
+        }),
+    );
     assert_eq!(cluster.refusals.len(), 2);
 }
 
@@ -236,8 +267,12 @@ fn an_ack_beyond_the_log_is_refused() {
 #[test]
 fn a_replica_of_term_zero_is_not_asked_to_reject_a_vote() {
     let mut cluster = start(1, LogId(5), 3, 0, ReplicaOptions::default());
-    let blank =
-        PeerMessage::blank(MessageKind::RequestPreVote, (LogId(5), replica(2), replica(1)), Term(1), LogIndex(0));
+    let blank = PeerMessage::blank(
+        MessageKind::RequestPreVote,
+        (LogId(5), replica(2), replica(1)),
+        Term(1),
+        LogIndex(0),
+    );
     cluster.step(replica(1), Input::Peer(PeerMessage { priority: -1, ..blank.clone() }));
     assert_eq!(cluster.refusals.len(), 1);
     cluster.step(replica(1), Input::Peer(blank));
@@ -254,7 +289,8 @@ fn a_snapshot_never_takes_the_state_back() {
         Input::Peer(PeerMessage { kind, entries: Vec::new(), snapshot, ..good.clone() })
     };
     let mut step = |input| cluster.step_alone(follower, input);
-    let refused = |out: &[Output]| out.iter().any(|output| matches!(output, Output::Refused { .. }));
+    let refused =
+        |out: &[Output]| out.iter().any(|output| matches!(output, Output::Refused { .. }));
     let taken = step(snapshot([1, 1, 50, 62, 70]));
     let write = taken.iter().find_map(|output| match output {
         Output::Write { id, .. } => Some(*id),
@@ -269,14 +305,23 @@ fn a_snapshot_never_takes_the_state_back() {
 #[test]
 fn only_a_batch_that_may_be_a_copy_can_leave_a_gap() {
     let producer = Some(ProducerSequence { id: ProducerId(1), epoch: 0, base_sequence: 0 });
-    for (base, producer, is_refused) in
-        [(2, producer, false), (77, producer, true), (77, None, false), (1, None, true), (1 << 40, None, true)]
-    {
+    for (base, producer, is_refused) in [
+        (2, producer, false),
+        (77, producer, true),
+        (77, None, false),
+        (1, None, true),
+        (1 << 40, None, true),
+    ] {
         let refusal = refusal_of(|m| {
             let moved = batch::stamp(&m.entries[0].payload, Offset(base), m.entries[0].term, None);
-            m.entries[0].payload = producer.map_or(moved.clone(), |producer| batch::stamp_producer(&moved, producer));
+            m.entries[0].payload =
+                producer.map_or(moved.clone(), |producer| batch::stamp_producer(&moved, producer));
         });
-        assert_eq!(refusal.map(|it| matches!(it, Refusal::BaseOffset { .. })), is_refused.then_some(true), "{base}");
+        assert_eq!(
+            refusal.map(|it| matches!(it, Refusal::BaseOffset { .. })),
+            is_refused.then_some(true),
+            "{base}"
+        );
     }
 }
 
@@ -288,7 +333,10 @@ fn each_rule_refuses() {
     assert!(matches!(refusal_of(|m| m.from = m.to), Some(Refusal::Sender(_))));
     assert!(matches!(refusal_of(|m| m.term = Term(0)), Some(Refusal::Field("term"))));
     assert!(matches!(refusal_of(|m| m.term = Term(u64::MAX)), Some(Refusal::Field("term"))));
-    assert!(matches!(refusal_of(|m| m.kind = MessageKind::Snapshot), Some(Refusal::Field("snapshot"))));
+    assert!(matches!(
+        refusal_of(|m| m.kind = MessageKind::Snapshot),
+        Some(Refusal::Field("snapshot"))
+    ));
     assert!(matches!(
         refusal_of(|m| m.snapshot = Some(Box::new(forged_snapshot([1; 5])))),
         Some(Refusal::Field("snapshot"))
@@ -301,7 +349,10 @@ fn each_rule_refuses() {
     };
     assert_eq!(refusal_of(snapshot([1, 1, 50, 62, 70])), None, "a good one");
     assert!(matches!(refusal_of(snapshot([1, 1, 0, 62, 70])), Some(Refusal::Snapshot(_))));
-    assert!(matches!(refusal_of(snapshot([1, 1, 50, 62, 1])), Some(Refusal::Snapshot(_))), "offsets go back");
+    assert!(
+        matches!(refusal_of(snapshot([1, 1, 50, 62, 1])), Some(Refusal::Snapshot(_))),
+        "offsets go back"
+    );
     assert!(matches!(refusal_of(snapshot([1, 1, 50, 62, u64::MAX])), Some(Refusal::Snapshot(_))));
     let newer = |m: &mut PeerMessage| {
         snapshot([1, 1, 50, 62, 70])(m);
@@ -309,36 +360,68 @@ fn each_rule_refuses() {
     };
     assert_eq!(refusal_of(newer), Some(Refusal::Field("snapshot")));
     let kind = |kind: FrameKind, payload: &'static [u8]| {
-        move |m: &mut PeerMessage| (m.entries[0].kind, m.entries[0].payload) = (kind, Bytes::from_static(payload))
+        move |m: &mut PeerMessage| {
+            (m.entries[0].kind, m.entries[0].payload) = (kind, Bytes::from_static(payload))
+        }
     };
     assert_eq!(refusal_of(kind(FrameKind::LogStart, &[8, 2])), None, "the log start moves to 2");
-    assert!(matches!(refusal_of(kind(FrameKind::LogStart, &[8, 99])), Some(Refusal::Entry { .. })), "behind the end");
+    assert!(
+        matches!(refusal_of(kind(FrameKind::LogStart, &[8, 99])), Some(Refusal::Entry { .. })),
+        "behind the end"
+    );
     assert!(matches!(refusal_of(kind(FrameKind::LogStart, &[9])), Some(Refusal::Entry { .. })));
-    assert!(matches!(refusal_of(kind(FrameKind::ProducerExpiry, &[])), Some(Refusal::Entry { .. })));
+    assert!(matches!(
+        refusal_of(kind(FrameKind::ProducerExpiry, &[])),
+        Some(Refusal::Entry { .. })
+    ));
     assert!(matches!(refusal_of(|m| m.log_term = Term(0)), Some(Refusal::Field("log_term"))));
-    assert!(matches!(refusal_of(|m| m.entries[0].index = LogIndex(99)), Some(Refusal::Sequence(_))));
-    assert!(matches!(refusal_of(|m| m.entries[0].kind = FrameKind::Configuration), Some(Refusal::Entry { .. })));
-    assert_eq!(refusal_of(kind(FrameKind::Configuration, &[])), None, "a joint state is left, if there is one");
+    assert!(matches!(
+        refusal_of(|m| m.entries[0].index = LogIndex(99)),
+        Some(Refusal::Sequence(_))
+    ));
+    assert!(matches!(
+        refusal_of(|m| m.entries[0].kind = FrameKind::Configuration),
+        Some(Refusal::Entry { .. })
+    ));
+    assert_eq!(
+        refusal_of(kind(FrameKind::Configuration, &[])),
+        None,
+        "a joint state is left, if there is one"
+    );
     let voter: &[u8] = &[0x12, 0x06, 0x10, 0x81, 0x80, 0x80, 0x80, 0x10];
-    assert!(matches!(refusal_of(kind(FrameKind::Configuration, voter)), Some(Refusal::Entry { .. })), "no joint state");
-    assert!(matches!(refusal_of(|m| m.entries[0].kind = FrameKind::Command), Some(Refusal::Entry { .. })));
+    assert!(
+        matches!(refusal_of(kind(FrameKind::Configuration, voter)), Some(Refusal::Entry { .. })),
+        "no joint state"
+    );
+    assert!(matches!(
+        refusal_of(|m| m.entries[0].kind = FrameKind::Command),
+        Some(Refusal::Entry { .. })
+    ));
     let damaged = |m: &mut PeerMessage| {
         let mut bytes = m.entries[0].payload.to_vec();
         *bytes.last_mut().expect("bytes") ^= 1;
         m.entries[0].payload = Bytes::from(bytes);
     };
-    assert!(matches!(refusal_of(damaged), Some(Refusal::Entry { .. })), "a damaged batch is never appended");
+    assert!(
+        matches!(refusal_of(damaged), Some(Refusal::Entry { .. })),
+        "a damaged batch is never appended"
+    );
     let heartbeat = |commit: u64| {
         move |m: &mut PeerMessage| {
             (m.kind, m.entries, m.commit) = (MessageKind::Heartbeat, Vec::new(), LogIndex(commit));
         }
     };
-    assert!(matches!(refusal_of(heartbeat(1000)), Some(Refusal::Beyond { .. })), "the crate would panic");
+    assert!(
+        matches!(refusal_of(heartbeat(1000)), Some(Refusal::Beyond { .. })),
+        "the crate would panic"
+    );
     assert_eq!(refusal_of(heartbeat(2)), None);
-    let answer = |m: &mut PeerMessage| (m.kind, m.entries) = (MessageKind::ReadIndexResponse, Vec::new());
+    let answer =
+        |m: &mut PeerMessage| (m.kind, m.entries) = (MessageKind::ReadIndexResponse, Vec::new());
     assert!(refusal_of(answer).is_some());
     let response = |m: &mut PeerMessage| {
-        (m.kind, m.entries, m.from) = (MessageKind::AppendResponse, Vec::new(), ReplicaId::new(NodeId(44), 1));
+        (m.kind, m.entries, m.from) =
+            (MessageKind::AppendResponse, Vec::new(), ReplicaId::new(NodeId(44), 1));
     };
     assert!(matches!(refusal_of(response), Some(Refusal::NotAMember(_))));
 }

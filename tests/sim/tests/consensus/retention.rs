@@ -3,7 +3,9 @@
 
 use crate::clients::batch;
 use crate::cluster::{others, three};
-use dlog_consensus::{Acks, Input, MessageKind, Output, PeerMessage, Proposal, ReplicaOptions, Reply};
+use dlog_consensus::{
+    Acks, Input, MessageKind, Output, PeerMessage, Proposal, ReplicaOptions, Reply,
+};
 use dlog_core::error::{ErrorCode, Outcome};
 use dlog_core::write::WriteOp;
 use dlog_core::{FrameKind, LogIndex, Offset, ReplicaId};
@@ -30,7 +32,9 @@ pub fn drop_segments(cluster: &mut Cluster) {
     for id in &up {
         cluster.checkpoint(*id);
     }
-    cluster.run_until("all is durable", |cluster| up.iter().all(|id| cluster.node(*id).jobs.is_empty()));
+    cluster.run_until("all is durable", |cluster| {
+        up.iter().all(|id| cluster.node(*id).jobs.is_empty())
+    });
     for id in &up {
         cluster.checkpoint(*id);
         cluster.disk(*id);
@@ -66,7 +70,10 @@ fn all_replicas_agree_on_the_log_start() {
     assert_eq!((error.code, error.outcome), (ErrorCode::OffsetOutOfRange, Outcome::Rejected));
     let request = cluster.move_log_start(others(leader)[0], Offset(13));
     assert_eq!(cluster.await_answer(request).expect_err("a follower").code, ErrorCode::NotLeader);
-    assert_eq!(cluster.ledger.iter().filter(|frame| frame.kind == FrameKind::LogStart).count(), entries);
+    assert_eq!(
+        cluster.ledger.iter().filter(|frame| frame.kind == FrameKind::LogStart).count(),
+        entries
+    );
 }
 
 #[test]
@@ -77,7 +84,10 @@ fn a_move_that_is_under_way_answers_for_a_smaller_one() {
     let near = cluster.move_log_start(leader, Offset(11));
     let farther = cluster.move_log_start(leader, Offset(17));
     for (request, log_start) in [(far, 15), (near, 15), (farther, 17)] {
-        assert_eq!(cluster.await_answer(request), Ok(Reply::LogStart { log_start: Offset(log_start) }));
+        assert_eq!(
+            cluster.await_answer(request),
+            Ok(Reply::LogStart { log_start: Offset(log_start) })
+        );
     }
     assert_eq!(cluster.ledger.iter().filter(|frame| frame.kind == FrameKind::LogStart).count(), 2);
 }
@@ -90,7 +100,12 @@ fn a_log_start_survives_a_crash_between_its_entry_and_its_write() {
         let (mut cluster, leader) = three(3, ReplicaOptions::default());
         append(&mut cluster, leader, 0..10);
         move_log_start(&mut cluster, leader, 12);
-        let entry = cluster.ledger.iter().find(|frame| frame.kind == FrameKind::LogStart).expect("moved").index;
+        let entry = cluster
+            .ledger
+            .iter()
+            .find(|frame| frame.kind == FrameKind::LogStart)
+            .expect("moved")
+            .index;
         let follower = others(leader)[0];
         cluster.run_until("applied", |cluster| cluster.machine(follower).status().applied >= entry);
         // As if no write since the entry's own had reached the disk, but the table, and the commit
@@ -103,14 +118,17 @@ fn a_log_start_survives_a_crash_between_its_entry_and_its_write() {
             found.producers = keeps_producers.then_some(table);
         });
         assert_eq!(cluster.node(follower).progress.log_start, Offset(12), "{keeps_producers}");
-        cluster.run_until("it is written again", |cluster| cluster.node(follower).durable.log_start == Offset(12));
+        cluster.run_until("it is written again", |cluster| {
+            cluster.node(follower).durable.log_start == Offset(12)
+        });
         cluster.converge();
     }
 }
 
 #[test]
 fn a_replica_that_was_away_past_the_local_start_catches_up() {
-    let (mut cluster, leader) = three(4, ReplicaOptions { append_bytes_max: 500, ..ReplicaOptions::default() });
+    let (mut cluster, leader) =
+        three(4, ReplicaOptions { append_bytes_max: 500, ..ReplicaOptions::default() });
     append(&mut cluster, leader, 0..3);
     let away = others(leader)[0];
     cluster.crash(away);
@@ -118,12 +136,18 @@ fn a_replica_that_was_away_past_the_local_start_catches_up() {
     move_log_start(&mut cluster, leader, 40);
     drop_segments(&mut cluster);
     let start = cluster.machine(leader).status();
-    assert!(start.local_start > LogIndex(15) && start.local_start_offset <= Offset(40), "{start:?}");
+    assert!(
+        start.local_start > LogIndex(15) && start.local_start_offset <= Offset(40),
+        "{start:?}"
+    );
     append(&mut cluster, leader, 30..60);
     cluster.start(away);
     let fetches = cluster.fetches;
     cluster.converge();
-    assert!(cluster.fetches > fetches + 3, "the records follow as ordinary appends, read bit by bit");
+    assert!(
+        cluster.fetches > fetches + 3,
+        "the records follow as ordinary appends, read bit by bit"
+    );
     let status = cluster.machine(away).status();
     assert_eq!((status.installed_snapshots, status.local_start), (1, start.local_start));
     assert_eq!(status.membership_index, status.as_of);
@@ -136,7 +160,9 @@ fn a_replica_that_was_away_past_the_local_start_catches_up() {
     for sequence in [55, 59] {
         let retry = batch(Some((9, 0, sequence * 2)), sequence as u64 * 2 + 1, 2);
         let request = cluster.propose(away, retry, Acks::Quorum);
-        let Ok(Reply::Appended(appended)) = cluster.await_answer(request) else { panic!("refused") };
+        let Ok(Reply::Appended(appended)) = cluster.await_answer(request) else {
+            panic!("refused")
+        };
         assert!(appended.duplicate && appended.base_offset == Offset(sequence as u64 * 2));
     }
     append(&mut cluster, away, 60..62);
@@ -183,7 +209,9 @@ fn a_crash_at_any_step_of_an_install_leaves_a_replica_that_goes_on() {
             cluster.run_until("the late one leads", |cluster| cluster.leader() == Some(away));
             cluster.elect();
             let request = cluster.propose(away, duplicate, Acks::Quorum);
-            let Ok(Reply::Appended(appended)) = cluster.await_answer(request) else { panic!("refused") };
+            let Ok(Reply::Appended(appended)) = cluster.await_answer(request) else {
+                panic!("refused")
+            };
             assert!(appended.duplicate);
         }
     }
@@ -209,8 +237,16 @@ fn entries_up_to_c_change_nothing_across_restarts() {
             cluster.crash_with(away, usize::MAX);
             cluster.start(away);
             let status = cluster.machine(away).status();
-            assert_eq!((status.as_of, status.membership_index), (as_of, as_of), "C survives a restart");
-            assert_eq!(status.progress.commit, cluster.node(away).durable.last().index, "all that it has is committed");
+            assert_eq!(
+                (status.as_of, status.membership_index),
+                (as_of, as_of),
+                "C survives a restart"
+            );
+            assert_eq!(
+                status.progress.commit,
+                cluster.node(away).durable.last().index,
+                "all that it has is committed"
+            );
             cluster.checkpoint(away);
         }
         if restarts_below >= 5 {
@@ -224,7 +260,8 @@ fn entries_up_to_c_change_nothing_across_restarts() {
     }
     // The cluster compares the tables.
     cluster.converge();
-    let tables: Vec<_> = cluster.nodes.values().map(|node| node.machine().expect("up").producer_table()).collect();
+    let tables: Vec<_> =
+        cluster.nodes.values().map(|node| node.machine().expect("up").producer_table()).collect();
     assert!(tables.windows(2).all(|pair| pair[0] == pair[1]));
 }
 
@@ -234,7 +271,9 @@ fn a_lost_snapshot_is_sent_again() {
         let (mut cluster, leader, away) = with_one_away(7, ReplicaOptions::default());
         cluster.start(away);
         let is_snapshot = |message: &PeerMessage| message.kind == MessageKind::Snapshot;
-        cluster.run_until("a snapshot is sent", |cluster| cluster.network.iter().any(|one| is_snapshot(one)));
+        cluster.run_until("a snapshot is sent", |cluster| {
+            cluster.network.iter().any(|one| is_snapshot(one))
+        });
         cluster.network.retain(|message| !is_snapshot(message));
         if breaks {
             cluster.step(leader, Input::Unreachable { peer: away });
@@ -256,11 +295,16 @@ fn a_snapshot_survives_a_change_of_leader() {
     move_log_start(&mut cluster, first, 20);
     drop_segments(&mut cluster);
     cluster.start(third);
-    cluster.run_until("a snapshot is under way", |cluster| cluster.machine(first).status().sent_snapshots > 0);
+    cluster.run_until("a snapshot is under way", |cluster| {
+        cluster.machine(first).status().sent_snapshots > 0
+    });
     cluster.crash(first);
     let next = cluster.elect();
     append(&mut cluster, next, 20..25);
-    assert!(next == second || cluster.machine(third).status().last >= cluster.node(second).durable.last().index);
+    assert!(
+        next == second
+            || cluster.machine(third).status().last >= cluster.node(second).durable.last().index
+    );
     cluster.start(first);
     cluster.converge();
     append(&mut cluster, next, 25..30);
@@ -281,12 +325,15 @@ fn the_read_bound_waits_for_the_reset() {
     drop_segments(&mut cluster);
     cluster.start(away);
     cluster.stuck.insert(away);
-    cluster.run_until("a snapshot arrives", |cluster| cluster.node(away).said.start.index > LogIndex::ZERO);
+    cluster.run_until("a snapshot arrives", |cluster| {
+        cluster.node(away).said.start.index > LogIndex::ZERO
+    });
     let during = cluster.node(away).progress;
     assert!(during.high_watermark >= Offset(30) && during.read_bound <= Offset(6), "{during:?}");
     assert_eq!(cluster.machine(away).producer_table(), None, "its table isn't durable");
     cluster.stuck.clear();
-    cluster.run_until("installed", |cluster| cluster.machine(away).status().installed_snapshots == 1);
+    cluster
+        .run_until("installed", |cluster| cluster.machine(away).status().installed_snapshots == 1);
     assert!(cluster.node(away).progress.read_bound >= Offset(30));
     cluster.converge();
     assert!(cluster.node(away).durable.producers.is_some(), "its table came with the snapshot");
@@ -317,7 +364,8 @@ fn what_is_dropped_before_it_is_applied_is_still_applied() {
         cluster.round();
         cluster.checkpoint(away);
         cluster.commit(away, usize::MAX);
-        let (storage, machine) = (cluster.node(away).durable.start.index, cluster.machine(away).status());
+        let (storage, machine) =
+            (cluster.node(away).durable.start.index, cluster.machine(away).status());
         ahead += u32::from(storage > machine.applied);
     }
     assert!(ahead > 0, "it was dropped before it was applied");
@@ -335,19 +383,25 @@ fn silent_producers_are_forgotten_on_all_replicas_at_once() {
     let through = cluster.machine(leader).progress().commit;
     // Producer 9 goes on, producer 8 doesn't; the leader changes meanwhile.
     cluster.step(leader, Input::TransferLeadership { to: None });
-    cluster.run_until("another leads", |cluster| cluster.leader().is_some_and(|other| other != leader));
+    cluster.run_until("another leads", |cluster| {
+        cluster.leader().is_some_and(|other| other != leader)
+    });
     let (leader, next) = (cluster.elect(), 3);
     append(&mut cluster, leader, 2..next);
     cluster.ids().into_iter().for_each(|id| cluster.step(id, Input::ExpireProducers { through }));
-    cluster
-        .run_until("an expiry", |cluster| cluster.ledger.iter().any(|frame| frame.kind == FrameKind::ProducerExpiry));
+    cluster.run_until("an expiry", |cluster| {
+        cluster.ledger.iter().any(|frame| frame.kind == FrameKind::ProducerExpiry)
+    });
     let leader = cluster.elect();
     cluster.converge();
     for node in cluster.nodes.values() {
         assert_eq!(node.machine().expect("up").status().producers, 1);
     }
     let late = cluster.propose(leader, batch(Some((8, 0, 1)), 1002, 1), Acks::Quorum);
-    assert_eq!(cluster.await_answer(late).expect_err("forgotten").code, ErrorCode::UnknownProducerId);
+    assert_eq!(
+        cluster.await_answer(late).expect_err("forgotten").code,
+        ErrorCode::UnknownProducerId
+    );
     let epoch = cluster.propose(leader, batch(Some((8, 1, 0)), 1003, 1), Acks::Quorum);
     cluster.await_answer(epoch).expect("a new epoch begins anew");
     append(&mut cluster, leader, next..next + 1);
@@ -359,12 +413,17 @@ fn silent_producers_are_forgotten_on_all_replicas_at_once() {
     let leader = cluster.elect();
     append(&mut cluster, leader, next + 1..next + 2);
     cluster.converge();
-    let tables: Vec<_> = cluster.nodes.values().map(|node| node.machine().expect("up").producer_table()).collect();
+    let tables: Vec<_> =
+        cluster.nodes.values().map(|node| node.machine().expect("up").producer_table()).collect();
     assert!(tables.windows(2).all(|pair| pair[0] == pair[1]));
 }
 
 /// The answer to a batch of a producer whose earlier ones nobody knows.
-fn go_on(cluster: &mut Cluster, producer: i64, any_first_sequence: bool) -> Result<Reply, ErrorCode> {
+fn go_on(
+    cluster: &mut Cluster,
+    producer: i64,
+    any_first_sequence: bool,
+) -> Result<Reply, ErrorCode> {
     let leader = cluster.elect();
     let ordinary = proposal(batch(Some((producer, 0, 7)), producer as u64, 1), Acks::Quorum);
     let request = cluster.propose_all(leader, vec![Proposal { any_first_sequence, ..ordinary }])[0];
@@ -373,12 +432,17 @@ fn go_on(cluster: &mut Cluster, producer: i64, any_first_sequence: bool) -> Resu
 
 #[test]
 fn an_unknown_producer_goes_on_unless_one_that_may_retry_was_pushed_out() {
-    let (mut cluster, _) = three(13, ReplicaOptions { producers_max: 2, ..ReplicaOptions::default() });
+    let (mut cluster, _) =
+        three(13, ReplicaOptions { producers_max: 2, ..ReplicaOptions::default() });
     assert_eq!(go_on(&mut cluster, 1, false), Err(ErrorCode::UnknownProducerId));
     for producer in 1..=3 {
         go_on(&mut cluster, producer, true).expect("every producer so far is remembered");
     }
-    assert_eq!(go_on(&mut cluster, 4, true), Err(ErrorCode::UnknownProducerId), "producer 1 may retry");
+    assert_eq!(
+        go_on(&mut cluster, 4, true),
+        Err(ErrorCode::UnknownProducerId),
+        "producer 1 may retry"
+    );
     let leader = cluster.elect();
     let through = cluster.machine(leader).progress().commit;
     cluster.step(leader, Input::RetriesEnded { through });
@@ -403,7 +467,8 @@ fn an_unknown_producer_goes_on_unless_one_that_may_retry_was_pushed_out() {
 /// go ends in a snapshot.
 #[test]
 fn a_fetch_that_comes_too_late_ends_in_a_snapshot() {
-    let (mut cluster, leader) = three(12, ReplicaOptions { append_bytes_max: 300, ..ReplicaOptions::default() });
+    let (mut cluster, leader) =
+        three(12, ReplicaOptions { append_bytes_max: 300, ..ReplicaOptions::default() });
     let away = others(leader)[0];
     cluster.crash(away);
     append(&mut cluster, leader, 0..30);
@@ -415,6 +480,10 @@ fn a_fetch_that_comes_too_late_ends_in_a_snapshot() {
     assert!(cluster.machine(away).status().installed_snapshots > 0);
     let reset = |op: &WriteOp| matches!(op, WriteOp::Reset(_));
     assert!(
-        cluster.node(away).jobs.iter().all(|job| !matches!(job, Job::Write(_, write) if write.ops.iter().any(reset)))
+        cluster
+            .node(away)
+            .jobs
+            .iter()
+            .all(|job| !matches!(job, Job::Write(_, write) if write.ops.iter().any(reset)))
     );
 }

@@ -31,7 +31,10 @@ fn a_retry_returns_the_first_offset_across_leaders() {
     let epoch = cluster.propose(new, named("newer", Some((1, 3, 0))), Acks::Quorum);
     let fenced = cluster.propose(new, named("older", Some((1, 2, 0))), Acks::Quorum);
     cluster.settle();
-    assert_eq!((cluster.appended(retry).base_offset, cluster.appended(retry).duplicate), (Offset(1), true));
+    assert_eq!(
+        (cluster.appended(retry).base_offset, cluster.appended(retry).duplicate),
+        (Offset(1), true)
+    );
     assert_eq!(cluster.appended(next).base_offset, Offset(2));
     assert_eq!(cluster.error(gap).code, ErrorCode::OutOfOrderSequence);
     assert_eq!(cluster.error(old).code, ErrorCode::UnknownProducerId);
@@ -46,7 +49,8 @@ fn a_retry_returns_the_first_offset_across_leaders() {
 fn a_batch_that_comes_early_waits_until_it_can_be_judged() {
     for is_cut_off in [false, true] {
         let (mut cluster, leader) = three_at_rest(26);
-        let batches: Vec<Bytes> = (0..2).map(|n| named(&format!("p{n}"), Some((1, 0, n)))).collect();
+        let batches: Vec<Bytes> =
+            (0..2).map(|n| named(&format!("p{n}"), Some((1, 0, n)))).collect();
         cluster.propose(leader, batches[0].clone(), Acks::Quorum);
         cluster.settle();
         let heir = others(leader)[0];
@@ -67,7 +71,10 @@ fn a_batch_that_comes_early_waits_until_it_can_be_judged() {
             assert_eq!(cluster.error(next).outcome, Outcome::Rejected, "it was never appended");
         } else {
             cluster.settle();
-            assert_eq!((cluster.appended(retry).base_offset, cluster.appended(retry).duplicate), (Offset(0), true));
+            assert_eq!(
+                (cluster.appended(retry).base_offset, cluster.appended(retry).duplicate),
+                (Offset(0), true)
+            );
             assert_eq!(cluster.appended(next).base_offset, Offset(1));
         }
         cluster.heal_and_check();

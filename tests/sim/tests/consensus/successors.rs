@@ -90,7 +90,10 @@ fn a_handover_that_fails_lets_the_leader_go_on() {
 
 #[test]
 fn a_leader_with_a_stuck_disk_hands_over() {
-    let options = ReplicaOptions { stuck_disk: std::time::Duration::from_millis(300), ..ReplicaOptions::default() };
+    let options = ReplicaOptions {
+        stuck_disk: std::time::Duration::from_millis(300),
+        ..ReplicaOptions::default()
+    };
     let mut cluster = start(15, LogId(5), 3, 0, options);
     let leader = cluster.elect_and_settle();
     let request = cluster.propose(leader, named("a", None), Acks::Quorum);

@@ -2,10 +2,14 @@
 
 use crate::cluster::{others, three, three_at_rest};
 use crate::retention::{drop_segments, move_log_start};
-use dlog_consensus::{Acks, Chain, Input, Proposal, ReplicaOptions, Reply, SizeLimit, retry_transactional};
+use dlog_consensus::{
+    Acks, Chain, Input, Proposal, ReplicaOptions, Reply, SizeLimit, retry_transactional,
+};
 use dlog_core::error::{ErrorCode, ErrorReason, Outcome};
 use dlog_core::transaction::{CheckId, Entry, InTransaction, Marker, ProducerEpoch};
-use dlog_core::{BatchBuilder, BatchHeader, Codec, DiskState, FrameKind, LogIndex, Offset, ProducerId, Record};
+use dlog_core::{
+    BatchBuilder, BatchHeader, Codec, DiskState, FrameKind, LogIndex, Offset, ProducerId, Record,
+};
 use dlog_core::{ReplicaId, RequestId, Space, SpaceLevel, TimestampMs};
 use dlog_sim::harness::cluster::{Cluster, named, proposal, words};
 
@@ -46,9 +50,20 @@ fn begin(cluster: &mut Cluster, leader: ReplicaId, text: &str, sequence: Sequenc
     cluster.appended(request);
 }
 
-fn mark(cluster: &mut Cluster, leader: ReplicaId, id: i64, number: u64, commits: bool) -> RequestId {
-    let marker = Marker { producer: ProducerEpoch { id: ProducerId(id), epoch: 0 }, number, commits };
-    cluster.ask(leader, "a marker", |request| Input::ProposeMarker { request, marker, at: TimestampMs(1_000) })
+fn mark(
+    cluster: &mut Cluster,
+    leader: ReplicaId,
+    id: i64,
+    number: u64,
+    commits: bool,
+) -> RequestId {
+    let marker =
+        Marker { producer: ProducerEpoch { id: ProducerId(id), epoch: 0 }, number, commits };
+    cluster.ask(leader, "a marker", |request| Input::ProposeMarker {
+        request,
+        marker,
+        at: TimestampMs(1_000),
+    })
 }
 
 /// A marker is acknowledged.
@@ -116,7 +131,11 @@ fn an_open_transaction_holds_back_readers_and_retention() {
     assert_visible(&mut cluster, &["before", "commits"]);
     end(&mut cluster, leader, 2, 1, false);
     assert_visible(&mut cluster, &["before", "commits", "behind"]);
-    assert_eq!(cluster.node(leader).progress.last_stable(), Offset(6), "each marker takes an offset");
+    assert_eq!(
+        cluster.node(leader).progress.last_stable(),
+        Offset(6),
+        "each marker takes an offset"
+    );
     cluster.heal_and_check();
 }
 
@@ -125,7 +144,10 @@ fn a_marker_that_overtakes_a_check_leaves_nothing_open() {
     let (mut cluster, leader) = three_at_rest(2);
     let late = send(&mut cluster, leader, "late", (1, 0, 0));
     let asked = check(&mut cluster);
-    assert!(matches!(end(&mut cluster, leader, 1, 7, false), Reply::ReadIndex { .. }), "nothing is written");
+    assert!(
+        matches!(end(&mut cluster, leader, 1, 7, false), Reply::ReadIndex { .. }),
+        "nothing is written"
+    );
     confirm(&mut cluster, leader, asked, 7);
     assert_refused(&cluster, late, ErrorCode::NotInSync);
     assert_eq!(cluster.node(leader).progress.open_from, None);
@@ -193,7 +215,8 @@ fn a_deposed_leader_acknowledges_no_marker() {
 #[test]
 fn batches_behind_a_check_keep_their_order() {
     let (mut cluster, leader) = three_at_rest(6);
-    let requests = [("a", 0), ("b", 1), ("a", 0)].map(|(text, at)| send(&mut cluster, leader, text, (1, 0, at)));
+    let requests = [("a", 0), ("b", 1), ("a", 0)]
+        .map(|(text, at)| send(&mut cluster, leader, text, (1, 0, at)));
     plain(&mut cluster, leader, "other", Some((2, 0, 0)));
     let asked = check(&mut cluster);
     confirm(&mut cluster, leader, asked, 1);
@@ -205,11 +228,17 @@ fn batches_behind_a_check_keep_their_order() {
 #[test]
 fn no_batch_overtakes_one_whose_check_has_failed() {
     let ((mut cluster, leader), chain) = (three_at_rest(7), Some(Chain::default()));
-    let linked =
-        |text, at| Proposal { chain: chain.clone(), any_first_sequence: true, ..transactional(text, (1, 0, at)) };
+    let linked = |text, at| Proposal {
+        chain: chain.clone(),
+        any_first_sequence: true,
+        ..transactional(text, (1, 0, at))
+    };
     let first = cluster.propose_all(leader, vec![linked("a", 0)])[0];
     let check = check(&mut cluster);
-    cluster.step(leader, Input::TransactionChecked { check, result: Err(retry_transactional("it is busy")) });
+    cluster.step(
+        leader,
+        Input::TransactionChecked { check, result: Err(retry_transactional("it is busy")) },
+    );
     let second = cluster.propose_all(leader, vec![linked("b", 1)])[0];
     assert_refused(&cluster, first, ErrorCode::NotInSync);
     assert_refused(&cluster, second, ErrorCode::NotInSync);
@@ -258,7 +287,13 @@ fn held_batches_fail_after_two_seconds_on_an_idle_leader() {
 fn mixed_history(cluster: &mut Cluster, leader: ReplicaId) {
     for number in 0..6 {
         let commits = number == 2;
-        begin(cluster, leader, if commits { "committed" } else { "aborted" }, (1, 0, number), number as u64 + 1);
+        begin(
+            cluster,
+            leader,
+            if commits { "committed" } else { "aborted" },
+            (1, 0, number),
+            number as u64 + 1,
+        );
         end(cluster, leader, 1, number as u64 + 1, commits);
     }
     begin(cluster, leader, "open", (2, 0, 0), 1);
@@ -276,11 +311,14 @@ fn aborts_move_into_lists_and_go_with_their_batches() {
     assert_visible(&mut cluster, &["committed"]);
     let entries = cluster.ledger.iter().filter(|frame| frame.kind == FrameKind::Transaction);
     let markers = entries.filter_map(|frame| match Entry::decode(&frame.payload).expect("valid") {
-        Entry::Aborts(aborts) => Some(aborts.iter().map(|abort| abort.marker.0).collect::<Vec<_>>()),
+        Entry::Aborts(aborts) => {
+            Some(aborts.iter().map(|abort| abort.marker.0).collect::<Vec<_>>())
+        }
         Entry::Begin { .. } => None,
     });
     assert_eq!(markers.collect::<Vec<_>>(), [[1, 3], [7, 9]]);
-    let lists = |cluster: &Cluster| cluster.node(leader).aborts.lists_of(&(Offset(0)..Offset(99))).count();
+    let lists =
+        |cluster: &Cluster| cluster.node(leader).aborts.lists_of(&(Offset(0)..Offset(99))).count();
     assert_eq!((lists(&cluster), cluster.node(leader).aborts.recent().len()), (2, 1));
     move_log_start(&mut cluster, leader, 8);
     drop_segments(&mut cluster);
@@ -339,7 +377,8 @@ fn a_replica_behind_a_snapshot_shows_no_open_or_aborted_record() {
 
 #[test]
 fn a_full_producer_table_keeps_open_transactions_and_room_for_others() {
-    let (mut cluster, leader) = three(13, ReplicaOptions { producers_max: 4, ..ReplicaOptions::default() });
+    let (mut cluster, leader) =
+        three(13, ReplicaOptions { producers_max: 4, ..ReplicaOptions::default() });
     begin(&mut cluster, leader, "a", (1, 0, 0), 1);
     begin(&mut cluster, leader, "b", (2, 0, 0), 1);
     let third = send(&mut cluster, leader, "one too many", (3, 0, 0));
@@ -347,7 +386,8 @@ fn a_full_producer_table_keeps_open_transactions_and_room_for_others() {
     confirm(&mut cluster, leader, asked, 1);
     assert_refused(&cluster, third, ErrorCode::Overloaded);
     (10..20).for_each(|id| plain(&mut cluster, leader, "other", Some((id, 0, 0))));
-    let known: Vec<i64> = cluster.machine(leader).producers().iter().map(|known| known.producer.id.0).collect();
+    let known: Vec<i64> =
+        cluster.machine(leader).producers().iter().map(|known| known.producer.id.0).collect();
     assert_eq!(known, [1, 2, 18, 19]);
     let retry = send(&mut cluster, leader, "a", (1, 0, 0));
     assert!(cluster.appended(retry).duplicate);
@@ -361,8 +401,12 @@ fn a_full_producer_table_keeps_open_transactions_and_room_for_others() {
 fn full_disks_take_a_marker() {
     let (mut cluster, leader) = three_at_rest(14);
     begin(&mut cluster, leader, "a", (1, 0, 0), 1);
-    let space = Space { level: SpaceLevel::Exhausted, free_bytes: 100, reserve_bytes: 1000, inodes: None };
-    cluster.ids().into_iter().for_each(|id| cluster.step(id, Input::Disk(DiskState { space, stuck: false })));
+    let space =
+        Space { level: SpaceLevel::Exhausted, free_bytes: 100, reserve_bytes: 1000, inodes: None };
+    cluster
+        .ids()
+        .into_iter()
+        .for_each(|id| cluster.step(id, Input::Disk(DiskState { space, stuck: false })));
     for _ in 0..4 {
         cluster.tick_all();
         cluster.settle();
@@ -378,11 +422,16 @@ fn full_disks_take_a_marker() {
 
 #[test]
 fn a_full_log_takes_markers_and_begins_no_transaction() {
-    let ((mut cluster, leader), bound) = (three_at_rest(1), SizeLimit { as_of: LogIndex(3), bytes: Some(1024) });
+    let ((mut cluster, leader), bound) =
+        (three_at_rest(1), SizeLimit { as_of: LogIndex(3), bytes: Some(1024) });
     begin(&mut cluster, leader, &"a".repeat(1024), (1, 0, 0), 1);
     for sequence in [(1, 0, 1), (2, 0, 0)] {
-        let request = cluster.propose_all(leader, vec![Proposal { bound, ..transactional("b", sequence) }])[0];
-        assert_eq!(cluster.await_answer(request).expect_err("it is full").reason, Some(ErrorReason::TopicFull));
+        let request = cluster
+            .propose_all(leader, vec![Proposal { bound, ..transactional("b", sequence) }])[0];
+        assert_eq!(
+            cluster.await_answer(request).expect_err("it is full").reason,
+            Some(ErrorReason::TopicFull)
+        );
     }
     assert!(cluster.transaction_checks.is_empty());
     end(&mut cluster, leader, 1, 1, true);

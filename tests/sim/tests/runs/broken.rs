@@ -26,7 +26,8 @@ fn a_build_without_the_sync_fails() {
 fn a_build_that_syncs_in_the_background_loses_what_was_acked() {
     let failed = failures(Broken::SyncLater, Shape::PowerLoss, 40, 3);
     assert!(failed.len() >= 3, "found by {} of 40 seeds", failed.len());
-    let kinds: Vec<Kind> = failed.iter().filter_map(|report| Some(report.failure.as_ref()?.kind)).collect();
+    let kinds: Vec<Kind> =
+        failed.iter().filter_map(|report| Some(report.failure.as_ref()?.kind)).collect();
     assert!(kinds.contains(&Kind::Correctness), "{kinds:?}");
 }
 

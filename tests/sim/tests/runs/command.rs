@@ -38,7 +38,9 @@ fn several_seeds_are_counted() {
 
 #[test]
 fn nonsense_is_refused() {
-    for arguments in [&["--sed", "1"][..], &["--seed"], &["--seed", "x"], &["--shape", "x"], &["--broken", "x"]] {
+    for arguments in
+        [&["--sed", "1"][..], &["--seed"], &["--seed", "x"], &["--shape", "x"], &["--broken", "x"]]
+    {
         let output = sim(arguments);
         assert_eq!(output.status.code(), Some(2), "{arguments:?}");
         assert!(!output.stderr.is_empty());

@@ -11,8 +11,11 @@ fn folder() -> PathBuf {
 }
 
 fn scripts() -> Vec<PathBuf> {
-    let files = fs::read_dir(folder()).expect("the scenarios' folder").map(|entry| entry.expect("a file").path());
-    let mut scripts: Vec<PathBuf> = files.filter(|path| path.extension().is_some_and(|end| end == "txt")).collect();
+    let files = fs::read_dir(folder())
+        .expect("the scenarios' folder")
+        .map(|entry| entry.expect("a file").path());
+    let mut scripts: Vec<PathBuf> =
+        files.filter(|path| path.extension().is_some_and(|end| end == "txt")).collect();
     scripts.sort();
     scripts
 }
@@ -21,7 +24,8 @@ fn scripts() -> Vec<PathBuf> {
 fn look_at(path: &Path, update: bool) -> Result<(), String> {
     let name = path.file_name().expect("a file").to_string_lossy().into_owned();
     let text = fs::read_to_string(path).map_err(|error| format!("{name}: {error}"))?;
-    let Played { text: now, failures, unchecked } = play(&text).map_err(|error| format!("{name}: {error}"))?;
+    let Played { text: now, failures, unchecked } =
+        play(&text).map_err(|error| format!("{name}: {error}"))?;
     if update && now != text {
         fs::write(path, &now).map_err(|error| format!("{name}: {error}"))?;
     }
@@ -44,8 +48,15 @@ fn every_scenario_does_what_its_script_says() {
     let update = std::env::var_os("DLOG_SCENARIO_UPDATE").is_some_and(|value| value == "1");
     let scripts = scripts();
     assert!(!scripts.is_empty(), "there is no scenario");
-    let wrong: Vec<String> = scripts.iter().filter_map(|path| look_at(path, update).err()).collect();
-    assert!(wrong.is_empty(), "{} of {} scenarios:\n\n{}", wrong.len(), scripts.len(), wrong.join("\n\n"));
+    let wrong: Vec<String> =
+        scripts.iter().filter_map(|path| look_at(path, update).err()).collect();
+    assert!(
+        wrong.is_empty(),
+        "{} of {} scenarios:\n\n{}",
+        wrong.len(),
+        scripts.len(),
+        wrong.join("\n\n")
+    );
 }
 
 #[test]

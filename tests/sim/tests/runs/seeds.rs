@@ -21,7 +21,11 @@ fn run_all(shape: Shape, short: u64, long: u64) -> Vec<Report> {
         reports.push(report);
         true
     });
-    let failed: Vec<u64> = reports.iter().filter(|report| report.failure.is_some()).map(|report| report.seed).collect();
+    let failed: Vec<u64> = reports
+        .iter()
+        .filter(|report| report.failure.is_some())
+        .map(|report| report.seed)
+        .collect();
     assert!(failed.is_empty(), "{} of {count} seeds failed: {failed:?}", failed.len());
     assert_eq!(reports.len() as u64, count);
     reports
@@ -101,7 +105,8 @@ fn lost_disks_cost_nothing_acked() {
     let held = sum(&reports, |c| c.starts_held);
     assert!(held >= 3, "only {held} starts waited for lost frames");
     // Damage of journals and checkpoints is found by a node at its start, and never served.
-    let found = sum(&reports, |c| c.lost) - sum(&reports, |c| c.restored) - sum(&reports, |c| c.wiped);
+    let found =
+        sum(&reports, |c| c.lost) - sum(&reports, |c| c.restored) - sum(&reports, |c| c.wiped);
     assert!(found >= 3, "only {found} nodes found damage that nobody mends");
 }
 
@@ -118,7 +123,10 @@ fn changing_coordinators_lose_no_committed_offset() {
 #[test]
 fn no_partition_has_two_owners_and_no_removed_member_commits() {
     let reports = run_all(Shape::Members, 20, 1_000);
-    let happened = [("grants", sum(&reports, |c| c.grants)), ("fenced commits", sum(&reports, |c| c.fenced_commits))];
+    let happened = [
+        ("grants", sum(&reports, |c| c.grants)),
+        ("fenced commits", sum(&reports, |c| c.fenced_commits)),
+    ];
     assert_happened("members", &reports, &happened);
 }
 
@@ -140,7 +148,10 @@ fn each_job_has_one_lock_at_a_time_until_it_is_accepted_or_copied() {
 #[test]
 fn a_copy_has_each_batch_once_at_its_own_offset() {
     let reports = run_all(Shape::Mirror, 20, 2_000);
-    let happened = [("acks", sum(&reports, |c| c.acked)), ("repeated copies", sum(&reports, |c| c.duplicates))];
+    let happened = [
+        ("acks", sum(&reports, |c| c.acked)),
+        ("repeated copies", sum(&reports, |c| c.duplicates)),
+    ];
     assert_happened("mirror", &reports, &happened);
 }
 
@@ -206,14 +217,21 @@ fn tiered_records_stay_readable_until_they_expire() {
 #[test]
 fn a_well_majority_writes_beside_half_broken_links() {
     let reports = run_all(Shape::HalfBroken, 20, 2_000);
-    assert_happened("half-broken", &reports, &[("half-broken links", sum(&reports, |c| c.half_broken))]);
+    assert_happened(
+        "half-broken",
+        &reports,
+        &[("half-broken links", sum(&reports, |c| c.half_broken))],
+    );
 }
 
 #[test]
 fn power_loss_of_all_loses_nothing_acked() {
     let reports = run_all(Shape::PowerLoss, 40, 2_000);
     let (losses, acked) = (sum(&reports, |c| c.all_power_losses), sum(&reports, |c| c.acked));
-    println!("{} power-loss seeds: all lost power {losses} times, {acked} batches acked", reports.len());
+    println!(
+        "{} power-loss seeds: all lost power {losses} times, {acked} batches acked",
+        reports.len()
+    );
     assert!(losses >= 2 * reports.len() as u64, "only {losses} power losses of all");
     assert!(acked >= 50 * reports.len() as u64, "only {acked} acks");
 }

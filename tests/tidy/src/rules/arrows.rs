@@ -47,7 +47,11 @@ const PLACES: &[Place] = &[
     Place { name: SHARD, uses: &[CORE, STORAGE, CONSENSUS], runtime: false },
     Place { name: GROUPS, uses: &[CORE], runtime: false },
     Place { name: TIER, uses: &[CORE, STORAGE], runtime: false },
-    Place { name: RECOVERY, uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS], runtime: false },
+    Place {
+        name: RECOVERY,
+        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS],
+        runtime: false,
+    },
     Place { name: SCHEMA, uses: &[CORE], runtime: false },
     Place { name: PROTOCOL, uses: &[CORE], runtime: true },
     Place { name: STORE, uses: &[CORE, PROTOCOL], runtime: true },
@@ -56,19 +60,51 @@ const PLACES: &[Place] = &[
     Place { name: METRICS, uses: &[CORE, REPLICATION, SHARD, PROTOCOL], runtime: true },
     Place {
         name: NODE,
-        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, SHARD, GROUPS, TIER, RECOVERY, STORE, PROTOCOL, MEMORY, METRICS],
+        uses: &[
+            CORE,
+            STORAGE,
+            REPLICATION,
+            CONSENSUS,
+            SHARD,
+            GROUPS,
+            TIER,
+            RECOVERY,
+            STORE,
+            PROTOCOL,
+            MEMORY,
+            METRICS,
+        ],
         runtime: true,
     },
     Place { name: NET, uses: &[CORE, PROTOCOL, METRICS, NODE], runtime: true },
     Place { name: JOBS, uses: &[CORE, PROTOCOL, CLIENT], runtime: false },
     Place { name: FORMAT, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, JOBS], runtime: true },
     Place { name: REGISTRY, uses: &[CORE, SCHEMA, CLIENT, FORMAT], runtime: true },
-    Place { name: HTTP, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, MEMORY, JOBS, FORMAT, REGISTRY], runtime: true },
+    Place {
+        name: HTTP,
+        uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, MEMORY, JOBS, FORMAT, REGISTRY],
+        runtime: true,
+    },
     Place { name: MIRROR, uses: &[CORE, REPLICATION, PROTOCOL, CLIENT, FORMAT], runtime: true },
-    Place { name: TOOLS, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, JOBS, FORMAT, REGISTRY, HTTP, MIRROR], runtime: true },
+    Place {
+        name: TOOLS,
+        uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, JOBS, FORMAT, REGISTRY, HTTP, MIRROR],
+        runtime: true,
+    },
     Place {
         name: KAFKA,
-        uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, GROUPS, PROTOCOL, MEMORY, METRICS, NODE, NET],
+        uses: &[
+            CORE,
+            STORAGE,
+            REPLICATION,
+            CONSENSUS,
+            GROUPS,
+            PROTOCOL,
+            MEMORY,
+            METRICS,
+            NODE,
+            NET,
+        ],
         runtime: true,
     },
     Place {
@@ -101,7 +137,11 @@ const PLACES: &[Place] = &[
     },
     Place { name: SQL, uses: &[CORE, SCHEMA, STORE, PROTOCOL, CLIENT, FORMAT], runtime: true },
     Place { name: "dlog-bench", uses: &[CORE, "dlog-cluster-tests"], runtime: false },
-    Place { name: "dlog-cluster-tests", uses: &[CORE, REPLICATION, PROTOCOL, CLIENT], runtime: true },
+    Place {
+        name: "dlog-cluster-tests",
+        uses: &[CORE, REPLICATION, PROTOCOL, CLIENT],
+        runtime: true,
+    },
     Place {
         name: "dlog-fuzz",
         uses: &[CORE, STORAGE, REPLICATION, CONSENSUS, TIER, SCHEMA, PROTOCOL, CLIENT, KAFKA],
@@ -138,7 +178,9 @@ pub fn check(manifests: &[&TextFile]) -> Vec<Violation> {
     for manifest in manifests {
         match manifest.text.parse::<Table>() {
             Ok(table) => check_one(&manifest.path, &table, &mut violations),
-            Err(e) => violations.push(Violation::new(&manifest.path, 0, format!("is no TOML: {e}"))),
+            Err(e) => {
+                violations.push(Violation::new(&manifest.path, 0, format!("is no TOML: {e}")))
+            }
         }
     }
     violations
@@ -146,13 +188,18 @@ pub fn check(manifests: &[&TextFile]) -> Vec<Violation> {
 
 fn check_one(path: &str, table: &Table, violations: &mut Vec<Violation>) {
     // The workspace's own manifest names versions, not arrows.
-    let Some(name) = table.get("package").and_then(|p| p.get("name")).and_then(Value::as_str) else { return };
+    let Some(name) = table.get("package").and_then(|p| p.get("name")).and_then(Value::as_str)
+    else {
+        return;
+    };
     let mut tell = |message: String| violations.push(Violation::new(path, 0, message));
     if table.get("lints").and_then(|l| l.get("workspace")).and_then(Value::as_bool) != Some(true) {
         tell(format!("{name} lacks `[lints] workspace = true`"));
     }
     let Some(place) = PLACES.iter().find(|p| p.name == name) else {
-        return tell(format!("{name} has no place in the house plan (PLACES in tests/tidy/src/rules/arrows.rs)"));
+        return tell(format!(
+            "{name} has no place in the house plan (PLACES in tests/tidy/src/rules/arrows.rs)"
+        ));
     };
     for dependency in dependencies(table) {
         if dependency.starts_with("dlog-") && !place.uses.contains(&dependency.as_str()) {
@@ -203,16 +250,30 @@ mod tests {
     #[test]
     fn good_manifests_pass() {
         assert_eq!(
-            messages(&manifest("dlog-storage", "[dependencies]\ndlog-core.workspace = true\nbytes = \"1\"")),
+            messages(&manifest(
+                "dlog-storage",
+                "[dependencies]\ndlog-core.workspace = true\nbytes = \"1\""
+            )),
             [""; 0]
         );
-        assert_eq!(messages("[workspace]\nmembers = []\n[workspace.dependencies]\ntokio = \"1\""), [""; 0]);
+        assert_eq!(
+            messages("[workspace]\nmembers = []\n[workspace.dependencies]\ntokio = \"1\""),
+            [""; 0]
+        );
     }
 
     #[test]
     fn arrows_that_point_up_or_sideways_are_found() {
-        for section in ["dependencies", "dev-dependencies", "build-dependencies", "target.'cfg(unix)'.dependencies"] {
-            let found = messages(&manifest("dlog-storage", &format!("[{section}]\ndlog-replication.workspace = true")));
+        for section in [
+            "dependencies",
+            "dev-dependencies",
+            "build-dependencies",
+            "target.'cfg(unix)'.dependencies",
+        ] {
+            let found = messages(&manifest(
+                "dlog-storage",
+                &format!("[{section}]\ndlog-replication.workspace = true"),
+            ));
             assert_eq!(found.len(), 1, "{section}: {found:?}");
             assert!(found[0].contains("must not use dlog-replication"), "{found:?}");
         }
@@ -220,13 +281,19 @@ mod tests {
 
     #[test]
     fn a_renamed_dependency_is_seen_through() {
-        let found = messages(&manifest("dlog-core", "[dependencies]\nx = { package = \"tokio\", version = \"1\" }"));
+        let found = messages(&manifest(
+            "dlog-core",
+            "[dependencies]\nx = { package = \"tokio\", version = \"1\" }",
+        ));
         assert!(found.len() == 1 && found[0].contains("must not use tokio"), "{found:?}");
     }
 
     #[test]
     fn crates_kept_apart_strangers_and_missing_lints_are_found() {
-        assert_eq!(messages(&manifest("dlog-server", "[dependencies]\nraft.workspace = true")).len(), 1);
+        assert_eq!(
+            messages(&manifest("dlog-server", "[dependencies]\nraft.workspace = true")).len(),
+            1
+        );
         assert_eq!(messages(&manifest("dlog-client", "[dependencies]\nanyhow = \"1\"")).len(), 1);
         assert_eq!(messages(&manifest("dlog-new", "")).len(), 1);
         assert_eq!(messages("[package]\nname = \"dlog-core\"\n").len(), 1);

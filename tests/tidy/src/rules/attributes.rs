@@ -10,15 +10,23 @@ pub fn check(files: &[RustFile]) -> Vec<Violation> {
         for name in ["allow", "expect"] {
             for (at, inside) in file.attributes(name) {
                 if !inside.contains("reason") {
-                    let message = format!("`{name}` without a reason: say why the lint is wrong here, or obey it");
+                    let message = format!(
+                        "`{name}` without a reason: say why the lint is wrong here, or obey it"
+                    );
                     violations.push(Violation::new(&file.path, file.line_at(at), message));
                 }
             }
         }
         for (at, _) in file.attributes("ignore") {
             let line = file.line_at(at);
-            if !file.text.lines().nth(line - 1).is_some_and(|text| text.contains("#[ignore = \"make ")) {
-                let message = "an ignored test proves nothing: write `#[ignore = \"make TARGET runs it\"]`";
+            if !file
+                .text
+                .lines()
+                .nth(line - 1)
+                .is_some_and(|text| text.contains("#[ignore = \"make "))
+            {
+                let message =
+                    "an ignored test proves nothing: write `#[ignore = \"make TARGET runs it\"]`";
                 violations.push(Violation::new(&file.path, line, message));
             }
         }
@@ -31,7 +39,8 @@ mod tests {
     use super::*;
 
     fn lines(text: &str) -> Vec<usize> {
-        let mut lines: Vec<usize> = check(&[RustFile::scan("a/src/b.rs", text)]).iter().map(|v| v.line).collect();
+        let mut lines: Vec<usize> =
+            check(&[RustFile::scan("a/src/b.rs", text)]).iter().map(|v| v.line).collect();
         lines.sort_unstable();
         lines
     }
@@ -39,14 +48,19 @@ mod tests {
     #[test]
     fn reasons_are_asked_for() {
         assert_eq!(
-            lines("#![allow(x)]\n#[allow(y, reason = \"z\")]\n#[expect(x)]\n#[cfg_attr(a, allow(b))]\n"),
+            lines(
+                "#![allow(x)]\n#[allow(y, reason = \"z\")]\n#[expect(x)]\n#[cfg_attr(a, allow(b))]\n"
+            ),
             [1, 3, 4]
         );
     }
 
     #[test]
     fn code_that_only_looks_like_it_passes() {
-        assert_eq!(lines("// #[allow(x)]\nfn f() { g().expect(\"#[ignore]\"); allow(1); }\n"), [0usize; 0]);
+        assert_eq!(
+            lines("// #[allow(x)]\nfn f() { g().expect(\"#[ignore]\"); allow(1); }\n"),
+            [0usize; 0]
+        );
     }
 
     #[test]

@@ -12,7 +12,9 @@ pub fn check(files: &[&TextFile]) -> Vec<Violation> {
     let mut violations = Vec::new();
     for file in files {
         for (index, line) in file.text.lines().enumerate() {
-            if line.contains("env!(") && VARIABLES.iter().any(|name| is_only_compiled_in(line, name)) {
+            if line.contains("env!(")
+                && VARIABLES.iter().any(|name| is_only_compiled_in(line, name))
+            {
                 let message = "has the path of its build: use a relative path, or read the variable at run time";
                 violations.push(Violation::new(&file.path, index + 1, message));
             }
@@ -32,7 +34,9 @@ mod tests {
     #[test]
     fn only_a_fallback_may_be_compiled_in() {
         let name = "\"CARGO_MANIFEST_DIR\"";
-        let text = format!("env!({name})\nvar_os({name}).unwrap_or(env!({name}))\nenv!(\"CARGO_PKG_VERSION\")");
+        let text = format!(
+            "env!({name})\nvar_os({name}).unwrap_or(env!({name}))\nenv!(\"CARGO_PKG_VERSION\")"
+        );
         let found = check(&[&TextFile { path: "a.rs".into(), text }]);
         assert_eq!(Vec::from_iter(found.iter().map(|it| it.line)), [1]);
     }

@@ -10,7 +10,8 @@ pub fn check(of_workspace: &str, of_package: &str) -> Vec<Violation> {
     let wanted: BTreeSet<&str> = packages(of_workspace);
     let lacking: BTreeSet<&str> = &packages(of_package) - &wanted;
     let violation = |line| {
-        let message = format!("the workspace has more features than `{line}`: add the missing ones here");
+        let message =
+            format!("the workspace has more features than `{line}`: add the missing ones here");
         Violation::new("tests/features/Cargo.toml", 0, message)
     };
     lacking.into_iter().map(violation).collect()

@@ -12,16 +12,27 @@ pub fn check_order(files: &[RustFile]) -> Vec<Violation> {
     let mut violations = Vec::new();
     for name in ORDERED {
         let source = format!("{name}/src/");
-        let Some(lib) = files.iter().find(|file| file.path == format!("{source}lib.rs")) else { continue };
-        let order: Vec<&str> = lib.find_word("mod").into_iter().map(|at| word(&lib.code[at + "mod".len()..])).collect();
+        let Some(lib) = files.iter().find(|file| file.path == format!("{source}lib.rs")) else {
+            continue;
+        };
+        let order: Vec<&str> = lib
+            .find_word("mod")
+            .into_iter()
+            .map(|at| word(&lib.code[at + "mod".len()..]))
+            .collect();
         for file in files {
-            let Some(module) = file.path.strip_prefix(&source).and_then(|path| path.strip_suffix(".rs")) else {
+            let Some(module) =
+                file.path.strip_prefix(&source).and_then(|path| path.strip_suffix(".rs"))
+            else {
                 continue;
             };
-            let Some(own) = order.iter().position(|folder| *folder == word(module)) else { continue };
+            let Some(own) = order.iter().position(|folder| *folder == word(module)) else {
+                continue;
+            };
             for (at, used) in top_level_uses(file, module.split('/').count()) {
                 if order[own + 1..].contains(&used) && !file.in_test(at) {
-                    let message = format!("{} uses {used}, which lib.rs declares after it", order[own]);
+                    let message =
+                        format!("{} uses {used}, which lib.rs declares after it", order[own]);
                     violations.push(Violation::new(&file.path, file.line_at(at), message));
                 }
             }
@@ -43,18 +54,23 @@ pub fn check_cycles(files: &[RustFile]) -> Vec<Violation> {
     for (name, module, file) in modules {
         let Some(used) = uses.get_mut(&(name, word(module))) else { continue };
         let depth = module.trim_end_matches("/mod.rs").split('/').count();
-        let others =
-            top_level_uses(file, depth).into_iter().filter(|(at, to)| !file.in_test(*at) && *to != word(module));
+        let others = top_level_uses(file, depth)
+            .into_iter()
+            .filter(|(at, to)| !file.in_test(*at) && *to != word(module));
         used.extend(others.map(|(_, to)| to));
     }
     let is_in_cycle = |(name, folder): &&(&str, &str)| {
         let (mut reached, mut next) = (BTreeSet::new(), vec![*folder]);
         while let Some(from) = next.pop() {
-            next.extend(uses.get(&(*name, from)).into_iter().flatten().filter(|to| reached.insert(**to)));
+            next.extend(
+                uses.get(&(*name, from)).into_iter().flatten().filter(|to| reached.insert(**to)),
+            );
         }
         reached.contains(folder)
     };
-    let violation = |(name, folder): &(&str, &str)| Violation::new(&format!("{name}/src/{folder}"), 0, "is in a cycle");
+    let violation = |(name, folder): &(&str, &str)| {
+        Violation::new(&format!("{name}/src/{folder}"), 0, "is in a cycle")
+    };
     uses.keys().filter(is_in_cycle).map(violation).collect()
 }
 
@@ -94,12 +110,19 @@ fn word(text: &str) -> &str {
 pub fn check_shares(files: &[RustFile]) -> Vec<Violation> {
     let mut lines: BTreeMap<&str, usize> = BTreeMap::new();
     for file in files {
-        let Some(name) = file.path.split('/').take(2).find(|folder| folder.starts_with("dlog-")) else { continue };
+        let Some(name) = file.path.split('/').take(2).find(|folder| folder.starts_with("dlog-"))
+        else {
+            continue;
+        };
         *lines.entry(name).or_default() += file.text.lines().count();
     }
     let all: usize = lines.values().sum();
     let too_large = lines.into_iter().filter(|(_, lines)| 4 * lines > all);
-    too_large.map(|(name, lines)| Violation::new(name, 0, format!("has {lines} of {all} lines: split it"))).collect()
+    too_large
+        .map(|(name, lines)| {
+            Violation::new(name, 0, format!("has {lines} of {all} lines: split it"))
+        })
+        .collect()
 }
 
 #[cfg(test)]
@@ -107,8 +130,12 @@ mod tests {
     use super::*;
 
     fn lines(path: &str, text: &str) -> Vec<usize> {
-        let lib = RustFile::scan("node/dlog-node/src/lib.rs", "pub mod low;\n\nmod middle;\n\npub mod high;\n");
-        let found = check_order(&[lib, RustFile::scan(&format!("node/dlog-node/src/{path}"), text)]);
+        let lib = RustFile::scan(
+            "node/dlog-node/src/lib.rs",
+            "pub mod low;\n\nmod middle;\n\npub mod high;\n",
+        );
+        let found =
+            check_order(&[lib, RustFile::scan(&format!("node/dlog-node/src/{path}"), text)]);
         found.iter().map(|violation| violation.line).collect()
     }
 
@@ -135,19 +162,31 @@ mod tests {
 
     #[test]
     fn a_cycle_through_three_folders_is_found() {
-        let file =
-            |path: &str, used: &str| RustFile::scan(&format!("dlog-x/src/{path}"), &format!("use crate::{used};"));
-        let line =
-            [file("a/f.rs", "b"), file("b.rs", "c"), file("b/f.rs", "b"), file("c/f.rs", "d"), file("e/f.rs", "a")];
+        let file = |path: &str, used: &str| {
+            RustFile::scan(&format!("dlog-x/src/{path}"), &format!("use crate::{used};"))
+        };
+        let line = [
+            file("a/f.rs", "b"),
+            file("b.rs", "c"),
+            file("b/f.rs", "b"),
+            file("c/f.rs", "d"),
+            file("e/f.rs", "a"),
+        ];
         assert_eq!(check_cycles(&line), []);
         assert_eq!(check_cycles(&[&line[..], &[file("c.rs", "a")]].concat()).len(), 3);
     }
 
     #[test]
     fn a_crate_with_more_than_a_quarter_is_found() {
-        let file = |name: &str, lines| RustFile::scan(&format!("{name}/src/lib.rs"), &"\n".repeat(lines));
-        let equal =
-            [file("dlog-a", 2), file("dlog-b", 2), file("node/dlog-c", 2), file("node/dlog-d", 2), file("tests", 99)];
+        let file =
+            |name: &str, lines| RustFile::scan(&format!("{name}/src/lib.rs"), &"\n".repeat(lines));
+        let equal = [
+            file("dlog-a", 2),
+            file("dlog-b", 2),
+            file("node/dlog-c", 2),
+            file("node/dlog-d", 2),
+            file("tests", 99),
+        ];
         assert_eq!(check_shares(&equal), []);
         assert_eq!(check_shares(&[&equal[..], &[file("dlog-a", 1)]].concat()).len(), 1);
     }

@@ -16,13 +16,23 @@ pub fn check_headings(files: &[&TextFile]) -> Vec<Violation> {
     let mut violations = Vec::new();
     for file in files {
         let prose = prose_lines(&file.text);
-        let headings: Vec<usize> = prose.iter().filter(|(_, l)| l.starts_with("# ")).map(|(n, _)| *n).collect();
-        let first = prose.iter().find(|(_, line)| !line.trim().is_empty()).map_or(0, |(number, _)| *number);
+        let headings: Vec<usize> =
+            prose.iter().filter(|(_, l)| l.starts_with("# ")).map(|(n, _)| *n).collect();
+        let first =
+            prose.iter().find(|(_, line)| !line.trim().is_empty()).map_or(0, |(number, _)| *number);
         match headings.as_slice() {
             [only] if *only == first => {}
             [] => violations.push(Violation::new(&file.path, 0, "has no first-level heading")),
-            [only] => violations.push(Violation::new(&file.path, *only, "its heading does not come first")),
-            [_, second, ..] => violations.push(Violation::new(&file.path, *second, "has a second first-level heading")),
+            [only] => violations.push(Violation::new(
+                &file.path,
+                *only,
+                "its heading does not come first",
+            )),
+            [_, second, ..] => violations.push(Violation::new(
+                &file.path,
+                *second,
+                "has a second first-level heading",
+            )),
         }
     }
     violations
@@ -181,7 +191,8 @@ mod tests {
 
     #[test]
     fn dead_links_are_found() {
-        let paths = ["docs/a.md", "docs/b.md", "README.md", "docs/decisions/0001-x.md"].map(String::from);
+        let paths =
+            ["docs/a.md", "docs/b.md", "README.md", "docs/decisions/0001-x.md"].map(String::from);
         let good = "# A\n[b](b.md) [r](../README.md) [d](decisions) [w](https://example.org/x#y)\n```\n[x](y)\n```\n";
         assert_eq!(check_links(&[&file(good)], &paths), []);
         assert_eq!(lines(&check_links(&[&file("# A\n\n[b](b.md) [c](c.md)\n")], &paths)), [3]);
@@ -206,9 +217,14 @@ mod tests {
     fn only_pages_for_users_have_a_size_limit() {
         let text = "a\n".repeat(PAGE_BYTES_MAX / 2);
         assert_eq!(check_user_pages(&[&file(&text)]), []);
-        let too_large = |path: &str| !check_user_pages(&[&page(path, &format!("{text}a"))]).is_empty();
-        assert!(["README.md", "docs/operating/a.md", "deploy/README.md"].into_iter().all(too_large));
-        assert!(!["CHANGELOG.md", "docs/developers/a.md", "tests/README.md"].into_iter().any(too_large));
+        let too_large =
+            |path: &str| !check_user_pages(&[&page(path, &format!("{text}a"))]).is_empty();
+        assert!(
+            ["README.md", "docs/operating/a.md", "deploy/README.md"].into_iter().all(too_large)
+        );
+        assert!(
+            !["CHANGELOG.md", "docs/developers/a.md", "tests/README.md"].into_iter().any(too_large)
+        );
     }
 
     #[test]

@@ -17,14 +17,21 @@ pub fn check(manifests: &[&TextFile]) -> Vec<Violation> {
     for manifest in manifests {
         // A manifest that is no TOML is told by another rule.
         let Ok(table) = manifest.text.parse::<Table>() else { continue };
-        let package = table.get("package").and_then(|p| p.get("name")).and_then(Value::as_str).unwrap_or_default();
+        let package = table
+            .get("package")
+            .and_then(|p| p.get("name"))
+            .and_then(Value::as_str)
+            .unwrap_or_default();
         let mut named = Vec::new();
         walk(&mut String::new(), &Value::Table(table.clone()), &mut named);
         for (place, text) in named {
-            let may = SWITCHES.contains(&package) && place == format!("features.{FEATURE}") && text == SWITCHED;
+            let may = SWITCHES.contains(&package)
+                && place == format!("features.{FEATURE}")
+                && text == SWITCHED;
             if !may {
-                let message =
-                    format!("{place} switches `{text}` on: only {SWITCHES:?} may, by their feature {FEATURE}");
+                let message = format!(
+                    "{place} switches `{text}` on: only {SWITCHES:?} may, by their feature {FEATURE}"
+                );
                 violations.push(Violation::new(&manifest.path, 0, message));
             }
         }
@@ -70,12 +77,28 @@ mod tests {
         let sim = "[package]\nname = \"dlog-sim\"\n[features]\n";
         assert_eq!(count(&format!("{sim}mutants = [\"dlog-core/mutants\"]")), 0);
         assert_eq!(count("[package]\nname = \"dlog-core\"\n[features]\nmutants = []"), 0);
-        assert_eq!(count(&format!("{sim}default = [\"mutants\"]\nmutants = [\"dlog-core/mutants\"]")), 1);
-        assert_eq!(count("[package]\nname = \"dlog-server\"\n[features]\nmutants = [\"dlog-core/mutants\"]"), 1);
+        assert_eq!(
+            count(&format!("{sim}default = [\"mutants\"]\nmutants = [\"dlog-core/mutants\"]")),
+            1
+        );
+        assert_eq!(
+            count(
+                "[package]\nname = \"dlog-server\"\n[features]\nmutants = [\"dlog-core/mutants\"]"
+            ),
+            1
+        );
         let dependency = "dlog-core = { path = \"../dlog-core\", features = [\"mutants\"] }";
-        for section in ["dependencies", "dev-dependencies", "workspace.dependencies", "target.'cfg(unix)'.dependencies"]
-        {
-            assert_eq!(count(&format!("[package]\nname = \"dlog-sim\"\n[{section}]\n{dependency}")), 1, "{section}");
+        for section in [
+            "dependencies",
+            "dev-dependencies",
+            "workspace.dependencies",
+            "target.'cfg(unix)'.dependencies",
+        ] {
+            assert_eq!(
+                count(&format!("[package]\nname = \"dlog-sim\"\n[{section}]\n{dependency}")),
+                1,
+                "{section}"
+            );
         }
     }
 }

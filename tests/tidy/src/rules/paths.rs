@@ -5,7 +5,8 @@ use crate::tree::TextFile;
 
 /// Beginnings of paths that belong to one person or machine. Split, so that this file does not name
 /// them itself.
-const OWN: &[&str] = &[concat!("/", "root/"), concat!("/", "home/"), concat!("/", "Users/"), concat!("/", "work/")];
+const OWN: &[&str] =
+    &[concat!("/", "root/"), concat!("/", "home/"), concat!("/", "Users/"), concat!("/", "work/")];
 
 /// Finds such paths in any text file.
 pub fn check(files: &[TextFile]) -> Vec<Violation> {
@@ -37,7 +38,10 @@ mod tests {
 
     #[test]
     fn machine_paths_are_found() {
-        let text = format!("fine/home/x\ncd {}me/src\n\"{}x\"\n$A{}y ${{A}}{}y\n", OWN[1], OWN[0], OWN[3], OWN[3]);
+        let text = format!(
+            "fine/home/x\ncd {}me/src\n\"{}x\"\n$A{}y ${{A}}{}y\n",
+            OWN[1], OWN[0], OWN[3], OWN[3]
+        );
         let file = TextFile { path: "a.sh".into(), text };
         let lines: Vec<usize> = check(&[file]).iter().map(|v| v.line).collect();
         assert_eq!(lines, [2, 3]);

@@ -59,7 +59,15 @@ const BANS: &[Ban] = &[
             "dlog-client/src/producer/queue",
             "dlog-client/src/retry",
         ],
-        words: &["tokio::", "tonic::", "Instant::now", "SystemTime::now", "random_seed", "HashMap", "HashSet"],
+        words: &[
+            "tokio::",
+            "tonic::",
+            "Instant::now",
+            "SystemTime::now",
+            "random_seed",
+            "HashMap",
+            "HashSet",
+        ],
         tests_may: true,
         except: &[("dlog-client/src/backoff.rs", "has the seeds for everybody else")],
         why: "the client's decisions are pure, so that the simulator runs the very same ones",
@@ -70,7 +78,10 @@ const BANS: &[Ban] = &[
         tests_may: true,
         except: &[
             ("dlog-storage/src/disk/os_disk.rs", "the Disk over the operating system"),
-            ("dlog-storage/src/state_store/rocks/checks.rs", "RocksDB's own files, which no Disk holds"),
+            (
+                "dlog-storage/src/state_store/rocks/checks.rs",
+                "RocksDB's own files, which no Disk holds",
+            ),
         ],
         why: "dlog-storage reaches files and their clock through the Disk trait, so that the simulator can stand in for them",
     },
@@ -111,7 +122,16 @@ const BANS: &[Ban] = &[
     },
     Ban {
         crates: &["tests/sim"],
-        words: &["tokio::", "tonic::", "std::fs", "std::net", "std::thread", "SystemTime::now", "HashMap", "HashSet"],
+        words: &[
+            "tokio::",
+            "tonic::",
+            "std::fs",
+            "std::net",
+            "std::thread",
+            "SystemTime::now",
+            "HashMap",
+            "HashSet",
+        ],
         tests_may: false,
         except: &[
             ("tests/sim/src/main.rs", "asks how many cores there are"),
@@ -173,7 +193,8 @@ fn grouped_std(code: &str) -> Vec<(usize, String)> {
                 '}' if depth > 0 => depth -= 1,
                 ',' | '}' if depth == 0 => {
                     let item = code[start..open + 1 + index].trim();
-                    let module: String = item.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
+                    let module: String =
+                        item.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
                     found.push((at, format!("std::{module}")));
                     start = open + 2 + index;
                 }
@@ -197,7 +218,8 @@ mod tests {
         for ban in BANS {
             for word in ban.words {
                 for krate in ban.crates {
-                    let used = if word.ends_with("::") { format!("{word}x") } else { word.to_string() };
+                    let used =
+                        if word.ends_with("::") { format!("{word}x") } else { word.to_string() };
                     let text = format!("//! {used}\nfn f() {{ {used} }}\n");
                     let found = lines(&format!("{krate}/src/x.rs"), &text);
                     assert!(found.contains(&2) && !found.contains(&1), "{krate} {word}: {found:?}");
@@ -217,10 +239,16 @@ mod tests {
     fn grouped_imports_are_seen_through() {
         assert_eq!(lines("dlog-core/src/x.rs", "use std::{fmt, fs};\n"), [1]);
         assert_eq!(
-            lines("dlog-core/src/x.rs", "use std::{\n    collections::{BTreeMap, BTreeSet},\n    thread::sleep,\n};\n"),
+            lines(
+                "dlog-core/src/x.rs",
+                "use std::{\n    collections::{BTreeMap, BTreeSet},\n    thread::sleep,\n};\n"
+            ),
             [1]
         );
-        assert_eq!(lines("dlog-core/src/x.rs", "use std::{fmt, collections::BTreeMap};\n"), [0usize; 0]);
+        assert_eq!(
+            lines("dlog-core/src/x.rs", "use std::{fmt, collections::BTreeMap};\n"),
+            [0usize; 0]
+        );
     }
 
     #[test]

@@ -31,7 +31,9 @@ impl Ratchet {
             let length = |v: &Value| v.as_integer().and_then(|n| usize::try_from(n).ok());
             entries
                 .iter()
-                .map(|(k, v)| Ok((k.clone(), length(v).ok_or_else(|| format!("{k} has no length"))?)))
+                .map(|(k, v)| {
+                    Ok((k.clone(), length(v).ok_or_else(|| format!("{k} has no length"))?))
+                })
                 .collect()
         };
         Ok(Ratchet { files: read("files")?, functions: read("functions")? })
@@ -49,13 +51,18 @@ pub fn check(files: &[RustFile], ratchet: &Ratchet) -> Vec<Violation> {
         for f in file.functions() {
             // Two functions of one name in one file (two impls) share an exception: the longest
             // counts.
-            let entry = functions.entry(format!("{}::{}", file.path, f.name)).or_insert((file.path.clone(), f.line, 0));
+            let entry = functions.entry(format!("{}::{}", file.path, f.name)).or_insert((
+                file.path.clone(),
+                f.line,
+                0,
+            ));
             if f.lines > entry.2 {
                 *entry = (file.path.clone(), f.line, f.lines);
             }
         }
     }
-    let mut violations = compare(sizes.into_iter().collect(), &ratchet.files, FILE_LINES_MAX, "lines of code");
+    let mut violations =
+        compare(sizes.into_iter().collect(), &ratchet.files, FILE_LINES_MAX, "lines of code");
     violations.extend(compare(functions, &ratchet.functions, FUNCTION_LINES_MAX, "lines"));
     violations
 }
@@ -69,7 +76,10 @@ fn compare(
 ) -> Vec<Violation> {
     let mut violations = Vec::new();
     for (key, (path, line, length)) in &found {
-        let name = key.strip_prefix(path.as_str()).and_then(|rest| rest.strip_prefix("::")).unwrap_or("it");
+        let name = key
+            .strip_prefix(path.as_str())
+            .and_then(|rest| rest.strip_prefix("::"))
+            .unwrap_or("it");
         let complaint = match exceptions.get(key) {
             None if *length > max => {
                 format!("{name} has {length} {unit}, at most {max} are allowed: split it by nouns")
@@ -88,7 +98,11 @@ fn compare(
         violations.push(Violation::new(path, *line, complaint));
     }
     for key in exceptions.keys().filter(|k| !found.contains_key(*k)) {
-        violations.push(Violation::new("tests/tidy/ratchet.toml", 0, format!("{key} does not exist any more")));
+        violations.push(Violation::new(
+            "tests/tidy/ratchet.toml",
+            0,
+            format!("{key} does not exist any more"),
+        ));
     }
     violations
 }
@@ -99,7 +113,8 @@ mod tests {
 
     fn file(path: &str, function_lines: usize, constants: usize) -> RustFile {
         let body = "    x();\n".repeat(function_lines - 2);
-        let text = format!("//! Doc.\nfn f() {{\n{body}}}\n{}", "const A: u8 = 1;\n".repeat(constants));
+        let text =
+            format!("//! Doc.\nfn f() {{\n{body}}}\n{}", "const A: u8 = 1;\n".repeat(constants));
         RustFile::scan(path, &text)
     }
 
@@ -109,15 +124,27 @@ mod tests {
 
     #[test]
     fn bounds_hold() {
-        assert_eq!(count(file("a/src/b.rs", FUNCTION_LINES_MAX, FILE_LINES_MAX - FUNCTION_LINES_MAX), ""), 0);
+        assert_eq!(
+            count(file("a/src/b.rs", FUNCTION_LINES_MAX, FILE_LINES_MAX - FUNCTION_LINES_MAX), ""),
+            0
+        );
         assert_eq!(count(file("a/src/b.rs", FUNCTION_LINES_MAX + 1, 0), ""), 1);
-        assert_eq!(count(file("a/src/b.rs", FUNCTION_LINES_MAX, FILE_LINES_MAX - FUNCTION_LINES_MAX + 1), ""), 1);
+        assert_eq!(
+            count(
+                file("a/src/b.rs", FUNCTION_LINES_MAX, FILE_LINES_MAX - FUNCTION_LINES_MAX + 1),
+                ""
+            ),
+            1
+        );
     }
 
     #[test]
     fn a_files_tests_do_not_count() {
         assert_eq!(count(file("a/src/b_tests.rs", 2, FILE_LINES_MAX), ""), 0);
-        let text = format!("//! Doc.\n#[cfg(test)]\nmod tests {{\n{}}}\n", "const A: u8 = 1;\n".repeat(FILE_LINES_MAX));
+        let text = format!(
+            "//! Doc.\n#[cfg(test)]\nmod tests {{\n{}}}\n",
+            "const A: u8 = 1;\n".repeat(FILE_LINES_MAX)
+        );
         assert_eq!(check(&[RustFile::scan("a/src/b.rs", &text)], &Ratchet::default()), []);
     }
 
@@ -130,7 +157,10 @@ mod tests {
         assert_eq!(count(file("a/src/b.rs", long, 0), &ratchet(long + 1)), 1, "shrunk");
         assert_eq!(count(file("a/src/b.rs", 10, 0), &ratchet(long)), 1, "no exception any more");
         assert_eq!(count(file("a/src/c.rs", 10, 0), &ratchet(long)), 1, "gone");
-        assert_eq!(count(file("a/src/b.rs", 2, FILE_LINES_MAX), "[files]\n\"a/src/b.rs\" = 702\n"), 0);
+        assert_eq!(
+            count(file("a/src/b.rs", 2, FILE_LINES_MAX), "[files]\n\"a/src/b.rs\" = 702\n"),
+            0
+        );
     }
 
     #[test]

@@ -8,8 +8,15 @@ use toml::Table;
 
 const WINGS: [&str; 2] = ["node", "tools"];
 /// The crates at the top. Both wings build on them, apart from the server.
-const TOP: [&str; 7] =
-    ["dlog-core", "dlog-storage", "dlog-replication", "dlog-consensus", "dlog-protocol", "dlog-client", SERVER];
+const TOP: [&str; 7] = [
+    "dlog-core",
+    "dlog-storage",
+    "dlog-replication",
+    "dlog-consensus",
+    "dlog-protocol",
+    "dlog-client",
+    SERVER,
+];
 const SERVER: &str = "dlog-server";
 /// The only crossing: the gateway runs inside a node, within its budget of memory.
 const EXCEPTION: (&str, &str) = ("dlog-http", "dlog-memory");
@@ -30,14 +37,17 @@ pub fn check(manifests: &[&TextFile]) -> Vec<Violation> {
     let mut violations = Vec::new();
     for manifest in manifests {
         let Some((wing, name)) = place(&manifest.path) else { continue };
-        let mut report = |message: String| violations.push(Violation::new(&manifest.path, 0, message));
+        let mut report =
+            |message: String| violations.push(Violation::new(&manifest.path, 0, message));
         if wing.is_none() && !TOP.contains(&name) {
             report(format!("{name} belongs in node/ or in tools/"));
         }
         // Another rule reports a manifest that is no TOML.
         let Ok(table) = manifest.text.parse::<Table>() else { continue };
         for used in dependencies(&table) {
-            let Some((Some(other), _)) = places.iter().find(|(_, name)| *name == used) else { continue };
+            let Some((Some(other), _)) = places.iter().find(|(_, name)| *name == used) else {
+                continue;
+            };
             if wing != Some(other) && name != SERVER && (name, used.as_str()) != EXCEPTION {
                 report(format!("{name} must not use {used}, which is in {other}/"));
             }
@@ -51,8 +61,10 @@ mod tests {
     use super::*;
 
     fn count(folder: &str, used: &str) -> usize {
-        let manifest = |folder: &str, text: String| TextFile { path: format!("{folder}/Cargo.toml"), text };
-        let others = ["dlog-core", "node/dlog-memory", "tools/dlog-format"].map(|it| manifest(it, String::new()));
+        let manifest =
+            |folder: &str, text: String| TextFile { path: format!("{folder}/Cargo.toml"), text };
+        let others = ["dlog-core", "node/dlog-memory", "tools/dlog-format"]
+            .map(|it| manifest(it, String::new()));
         let own = manifest(folder, format!("[dev-dependencies]\n{used}.workspace = true"));
         check(&Vec::from_iter(others.iter().chain([&own]))).len()
     }

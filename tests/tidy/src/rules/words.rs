@@ -7,7 +7,8 @@ use crate::tree::TextFile;
 /// Macros that stand for missing code or forgotten debugging.
 const MACROS: &[&str] = &["todo!", "unimplemented!", "dbg!"];
 /// Marks that people leave for later. Split, so that this file does not hold them itself.
-const MARKS: &[&str] = &[concat!("FIX", "ME"), concat!("XX", "X"), concat!("HA", "CK"), concat!("TO", "DO")];
+const MARKS: &[&str] =
+    &[concat!("FIX", "ME"), concat!("XX", "X"), concat!("HA", "CK"), concat!("TO", "DO")];
 /// Where marks are looked for.
 const ENDINGS: &[&str] =
     &[".rs", ".proto", ".sh", ".toml", ".yml", ".yaml", ".md", "Makefile", "Dockerfile", ".ci/run"];
@@ -18,7 +19,11 @@ pub fn check_macros(files: &[RustFile]) -> Vec<Violation> {
     for file in files {
         for name in MACROS {
             for at in file.find_word(name) {
-                violations.push(Violation::new(&file.path, file.line_at(at), format!("{name} is left in the code")));
+                violations.push(Violation::new(
+                    &file.path,
+                    file.line_at(at),
+                    format!("{name} is left in the code"),
+                ));
             }
         }
     }

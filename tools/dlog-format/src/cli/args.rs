@@ -45,7 +45,8 @@ pub struct ClientArgs {
 impl ClientArgs {
     /// The bootstrap addresses, unless the login file has its own.
     pub fn servers(&self) -> Vec<String> {
-        let local = || LocalNode::find().map_or_else(|| SERVER_DEFAULT.to_owned(), |node| node.address);
+        let local =
+            || LocalNode::find().map_or_else(|| SERVER_DEFAULT.to_owned(), |node| node.address);
         self.server.clone().unwrap_or_else(|| vec![local()])
     }
 
@@ -53,7 +54,10 @@ impl ClientArgs {
     ///
     /// # Errors
     /// As [`Client::lazy`].
-    pub fn lazy(options: ClientOptions, login: Option<Login>) -> Result<Client, dlog_client::Error> {
+    pub fn lazy(
+        options: ClientOptions,
+        login: Option<Login>,
+    ) -> Result<Client, dlog_client::Error> {
         let router = LocalNode::find().map(|node| node.into_router(&options.servers));
         Client::routed(options, login, router)
     }
@@ -108,7 +112,8 @@ impl ClientArgs {
     ) -> anyhow::Result<T> {
         self.wait_for_local_login(timeout).await;
         let login = self.login()?;
-        let of_login = login.as_ref().filter(|login| self.server.is_none() && !login.servers().is_empty());
+        let of_login =
+            login.as_ref().filter(|login| self.server.is_none() && !login.servers().is_empty());
         let asked = of_login.map_or_else(|| self.servers(), |login| login.servers().to_vec());
         let options = ClientOptions::new(asked.iter().cloned()).with_timeout(timeout);
         let servers = asked.join(", ");
@@ -119,7 +124,8 @@ impl ClientArgs {
                 // Printed only once, since a command that waits for a cluster connects again and
                 // again.
                 static REPORTED: Once = Once::new();
-                REPORTED.call_once(|| out::note(format!("no answer from {servers} yet; still trying")));
+                REPORTED
+                    .call_once(|| out::note(format!("no answer from {servers} yet; still trying")));
                 connecting.await
             }
         };
@@ -128,7 +134,10 @@ impl ClientArgs {
             return Err(error.into());
         }
         match wrong_port::explain(&asked, &error).await {
-            Some(message) => Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, message).into()),
+            Some(message) => {
+                Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, message)
+                    .into())
+            }
             None => Err(error).with_context(|| format!("{failure} {servers}")),
         }
     }
@@ -138,7 +147,14 @@ impl ClientArgs {
 #[derive(clap::Args, Debug, Clone, Copy, Default)]
 pub struct Output {
     /// Output format
-    #[arg(short, long, value_enum, default_value_t, value_name = "table|json", hide_possible_values = true)]
+    #[arg(
+        short,
+        long,
+        value_enum,
+        default_value_t,
+        value_name = "table|json",
+        hide_possible_values = true
+    )]
     output: OutputKind,
 }
 
@@ -198,7 +214,9 @@ fn timeout_up_to(text: &str, max: &str) -> Result<Duration, String> {
 pub fn transactional_id(text: &str) -> Result<String, String> {
     match text.len() {
         1..=TRANSACTIONAL_ID_BYTES_MAX => Ok(text.to_owned()),
-        bytes => Err(format!("the id has {bytes} bytes: 1 to {TRANSACTIONAL_ID_BYTES_MAX} are allowed")),
+        bytes => {
+            Err(format!("the id has {bytes} bytes: 1 to {TRANSACTIONAL_ID_BYTES_MAX} are allowed"))
+        }
     }
 }
 
@@ -206,7 +224,9 @@ pub fn transactional_id(text: &str) -> Result<String, String> {
 pub fn server(text: &str) -> Result<String, String> {
     let is_url = |address: &Address| matches!(address.listener, Some("http" | "https"));
     match Address::split(text) {
-        Some(address) if address.has_valid_host() && address.port > 0 && !is_url(&address) => Ok(address.to_string()),
+        Some(address) if address.has_valid_host() && address.port > 0 && !is_url(&address) => {
+            Ok(address.to_string())
+        }
         _ => Err(format!("{text:?} is not a valid address: write HOST:PORT, like 127.0.0.1:7411")),
     }
 }
@@ -228,7 +248,10 @@ mod tests {
     #[test]
     fn timeouts() {
         assert_eq!(timeout("1ms"), Ok(Duration::from_millis(1)));
-        assert_eq!((timeout("10m"), timeout("5")), (Ok(Duration::from_secs(600)), Ok(Duration::from_secs(5))));
+        assert_eq!(
+            (timeout("10m"), timeout("5")),
+            (Ok(Duration::from_secs(600)), Ok(Duration::from_secs(5)))
+        );
         assert!(timeout("0").is_err() && timeout("11m").is_err());
     }
 }

@@ -43,14 +43,19 @@ impl DecryptArgs {
             decryption = decryption.allow_gaps();
         }
         if self.skip_unverified {
-            decryption = decryption.skip_unverified(|record| out::note(format!("warning: skipped: {record}")));
+            decryption = decryption
+                .skip_unverified(|record| out::note(format!("warning: skipped: {record}")));
         }
         Ok(Some(decryption))
     }
 }
 
 /// Reads the values of `--decrypt-with`, `--trust` and `--from-topic`.
-pub fn decryption(keys: &[PathBuf], trust: &[String], from_topic: Option<&TopicName>) -> anyhow::Result<Decryption> {
+pub fn decryption(
+    keys: &[PathBuf],
+    trust: &[String],
+    from_topic: Option<&TopicName>,
+) -> anyhow::Result<Decryption> {
     let keys = keys.iter().map(PrivateKey::read).collect::<Result<Vec<_>, _>>();
     let mut decryption = keys.and_then(Decryption::with).map_err(refused("--decrypt-with"))?;
     if !trust.is_empty() {

@@ -28,10 +28,13 @@ impl LocalNode {
     /// `None` if this process has no variable that shows a node.
     pub fn find() -> Option<LocalNode> {
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-        let noted = |dir: String| serde_json::from_slice(&std::fs::read(Path::new(&dir).join(DEV_FILE)).ok()?).ok();
+        let noted = |dir: String| {
+            serde_json::from_slice(&std::fs::read(Path::new(&dir).join(DEV_FILE)).ok()?).ok()
+        };
         // The file also knows the node's flags.
         variable("DLOG_DATA_DIR").and_then(noted).or_else(|| {
-            let listen = variable("DLOG_LISTEN").or_else(|| is_dev().then(|| DEV_LISTEN.to_owned()))?;
+            let listen =
+                variable("DLOG_LISTEN").or_else(|| is_dev().then(|| DEV_LISTEN.to_owned()))?;
             LocalNode::of(&listen, &variable("DLOG_ADVERTISE").unwrap_or_default())
         })
     }
@@ -46,14 +49,19 @@ impl LocalNode {
     /// Whether the variables show such a node, which hasn't written that login yet.
     pub fn lacks_admin_login() -> bool {
         let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-        is_dev() && is_set("DLOG_DEV_USERS") && is_set("DLOG_DATA_DIR") && LocalNode::admin_login().is_none()
+        is_dev()
+            && is_set("DLOG_DEV_USERS")
+            && is_set("DLOG_DATA_DIR")
+            && LocalNode::admin_login().is_none()
     }
 
     fn of(listen: &str, advertise: &str) -> Option<LocalNode> {
-        let listeners = listen.split(',').filter_map(Address::split).filter(|address| address.port > 0);
+        let listeners =
+            listen.split(',').filter_map(Address::split).filter(|address| address.port > 0);
         // Version 0.5 always asked the default port, so a listener there stays the first choice.
         let address = listeners.min_by_key(|address| address.port != 7411)?.on_own_machine();
-        let advertised = advertise.split(',').filter_map(Address::split).map(|address| address.to_string());
+        let advertised =
+            advertise.split(',').filter_map(Address::split).map(|address| address.to_string());
         Some(LocalNode { address, advertised: advertised.collect() })
     }
 
@@ -80,7 +88,11 @@ mod tests {
             ("db1:9092, 0.0.0.0:7411", Some("127.0.0.1:7411")),
             ("127.0.0.1:0", None),
         ] {
-            assert_eq!(LocalNode::of(listen, "").map(|node| node.address).as_deref(), address, "{listen}");
+            assert_eq!(
+                LocalNode::of(listen, "").map(|node| node.address).as_deref(),
+                address,
+                "{listen}"
+            );
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Keeps a `RUST_LOG` working after a module has moved to another crate.
 
 /// The path of each such module in version 0.6, and its crate.
-const MOVED: [(&str, &str); 2] = [("dlog_server::kafka", "dlog_kafka"), ("dlog_server::net", "dlog_net")];
+const MOVED: [(&str, &str); 2] =
+    [("dlog_server::kafka", "dlog_kafka"), ("dlog_server::net", "dlog_net")];
 
 /// Repeats for each moved module the directives that matched its old path.
 pub(super) fn with_moved_modules(filter: &str) -> String {
@@ -36,7 +37,8 @@ mod tests {
             ("info,dlog_server::grpc=debug", vec![]),
         ] {
             let effective = EnvFilter::new(with_moved_modules(filter)).to_string();
-            let of_kafka = Vec::from_iter(effective.split(',').filter(|it| it.starts_with("dlog_kafka")));
+            let of_kafka =
+                Vec::from_iter(effective.split(',').filter(|it| it.starts_with("dlog_kafka")));
             assert_eq!(of_kafka, wanted, "{filter}");
         }
     }

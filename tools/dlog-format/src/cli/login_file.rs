@@ -46,7 +46,10 @@ fn check_admin(login: &Login, chain: &Chain) -> anyhow::Result<()> {
     let ca = login.ca().as_bytes();
     let certificate = login.certificate().unwrap_or_default().as_bytes();
     tls::check_caller(ca, chain).map_err(|error| explain(error, ca, certificate))?;
-    ensure!(chain.is_for(ADMIN_NAME), "the certificate: its subject alternative names lack {ADMIN_NAME}");
+    ensure!(
+        chain.is_for(ADMIN_NAME),
+        "the certificate: its subject alternative names lack {ADMIN_NAME}"
+    );
     Ok(())
 }
 
@@ -65,6 +68,7 @@ pub fn text(servers: &[String], ca: &str, user: &str, others: &[(&str, &str)]) -
             format!("{key} = {}\n", json!(value))
         }
     };
-    let entries: String = [("user", user)].iter().chain(others).chain(&[("ca", ca)]).map(entry).collect();
+    let entries: String =
+        [("user", user)].iter().chain(others).chain(&[("ca", ca)]).map(entry).collect();
     format!("servers = {}\n{entries}", json!(servers))
 }

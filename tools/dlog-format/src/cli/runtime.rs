@@ -26,8 +26,10 @@ pub fn run(command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Resul
 
 fn block_on(command: Command<'_>) -> anyhow::Result<Exit> {
     init_tracing("off,dlog_client::batch_stream=warn");
-    let runtime =
-        tokio::runtime::Builder::new_multi_thread().enable_all().build().context("can't start the runtime")?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
+        .context("can't start the runtime")?;
     let result = runtime.block_on(command);
     // A thread that waits for input must not keep the process.
     runtime.shutdown_background();
@@ -35,14 +37,20 @@ fn block_on(command: Command<'_>) -> anyhow::Result<Exit> {
 }
 
 /// Runs a command that Ctrl-C simply cancels.
-pub fn run_until_interrupted(command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
+pub fn run_until_interrupted(
+    command: impl Future<Output = anyhow::Result<Exit>>,
+) -> anyhow::Result<Exit> {
     cancel_at_interrupt(Box::pin(command), None)
 }
 
 /// Does what [`run_until_interrupted`] does, for a command that changes something. At Ctrl-C it
 /// says that the outcome is unknown, and which command shows it.
-pub fn run_change(check_command: &str, command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
-    let note = format!("interrupted; the change may still have been applied: check with {check_command}");
+pub fn run_change(
+    check_command: &str,
+    command: impl Future<Output = anyhow::Result<Exit>>,
+) -> anyhow::Result<Exit> {
+    let note =
+        format!("interrupted; the change may still have been applied: check with {check_command}");
     cancel_at_interrupt(Box::pin(command), Some(note))
 }
 
@@ -123,9 +131,15 @@ pub fn init_tracing(default: &str) {
     use tracing_subscriber::EnvFilter;
     let wanted = std::env::var("RUST_LOG").ok().filter(|filter| !filter.is_empty());
     let wanted = wanted.as_deref().map(super::log_filter::with_moved_modules);
-    let filter = wanted.and_then(|filter| EnvFilter::try_new(filter).ok()).unwrap_or_else(|| EnvFilter::new(default));
-    let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|set| set.is_empty());
-    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(colour);
+    let filter = wanted
+        .and_then(|filter| EnvFilter::try_new(filter).ok())
+        .unwrap_or_else(|| EnvFilter::new(default));
+    let colour = std::io::stderr().is_terminal()
+        && std::env::var_os("NO_COLOR").is_none_or(|set| set.is_empty());
+    let lines = tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(std::io::stderr)
+        .with_ansi(colour);
     // If standard error is closed (a closed terminal, `2>&1 | head`), log lines are lost. Reporting
     // that there would panic. The call fails if another cluster in this process has set the
     // subscriber already.

@@ -27,10 +27,14 @@ impl StopSignals {
     /// Installs the signal handlers.
     pub fn listen() -> anyhow::Result<StopSignals> {
         // Once a signal has a listener, it never ends the process by itself again.
-        let listen = |kind: SignalKind| signal(kind).with_context(|| format!("can't listen for signal {kind:?}"));
+        let listen = |kind: SignalKind| {
+            signal(kind).with_context(|| format!("can't listen for signal {kind:?}"))
+        };
         // At the limit on a file's size, the write then fails with a message.
         let file_too_large = SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw());
-        for changes_nothing in [SignalKind::user_defined1(), SignalKind::user_defined2(), file_too_large] {
+        for changes_nothing in
+            [SignalKind::user_defined1(), SignalKind::user_defined2(), file_too_large]
+        {
             drop(listen(changes_nothing)?);
         }
         let hangup = if ignores_hangup() {
@@ -63,7 +67,10 @@ impl StopSignals {
     }
 
     /// Waits for a graceful shutdown, unless another Ctrl-C interrupts it.
-    pub async fn finish(mut self, stopping: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<Exit> {
+    pub async fn finish(
+        mut self,
+        stopping: impl Future<Output = anyhow::Result<()>>,
+    ) -> anyhow::Result<Exit> {
         tokio::select! {
             stopped = stopping => stopped.map(|()| Exit::Done),
             _ = self.interrupt.recv() => {
@@ -76,7 +83,9 @@ impl StopSignals {
 
 /// Whether this process has a terminal: it reads or writes one, or was started from one.
 fn has_terminal() -> bool {
-    let uses_one = std::io::stdin().is_terminal() || std::io::stdout().is_terminal() || std::io::stderr().is_terminal();
+    let uses_one = std::io::stdin().is_terminal()
+        || std::io::stdout().is_terminal()
+        || std::io::stderr().is_terminal();
     uses_one || File::open("/dev/tty").is_ok()
 }
 

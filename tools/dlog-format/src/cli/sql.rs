@@ -91,10 +91,20 @@ pub struct MemoryArgs {
 #[command(mut_arg("server", |server| server.help("Addresses of one or more nodes [default: 127.0.0.1:7411]")))]
 pub struct ServeArgs {
     /// Address for PostgreSQL's protocol
-    #[arg(long, env = "DLOG_SQL_PG_LISTEN", value_name = "HOST:PORT|off", default_value = "127.0.0.1:7414")]
+    #[arg(
+        long,
+        env = "DLOG_SQL_PG_LISTEN",
+        value_name = "HOST:PORT|off",
+        default_value = "127.0.0.1:7414"
+    )]
     pub pg_listen: String,
     /// Address for Arrow Flight and Flight SQL
-    #[arg(long, env = "DLOG_SQL_FLIGHT_LISTEN", value_name = "HOST:PORT|off", default_value = "127.0.0.1:7415")]
+    #[arg(
+        long,
+        env = "DLOG_SQL_FLIGHT_LISTEN",
+        value_name = "HOST:PORT|off",
+        default_value = "127.0.0.1:7415"
+    )]
     pub flight_listen: String,
     /// Directory from `dlog cert server`; both ports then require TLS and a user's token
     #[arg(long, env = "DLOG_SQL_CERTS", value_name = "DIR")]
@@ -138,7 +148,13 @@ pub struct ExportArgs {
     #[arg(long, value_name = "SIZE", default_value = "128MiB", value_parser = positive_size)]
     pub file_size: u64,
     /// What to do if records were deleted before they were exported
-    #[arg(long, value_enum, default_value_t, value_name = "fail|earliest", hide_possible_values = true)]
+    #[arg(
+        long,
+        value_enum,
+        default_value_t,
+        value_name = "fail|earliest",
+        hide_possible_values = true
+    )]
     pub on_gap: AtGap,
     /// URL of an S3-compatible server, or of another endpoint than the cloud's
     #[arg(long, value_name = "URL")]
@@ -162,7 +178,9 @@ pub enum AtGap {
 }
 
 fn positive_size(text: &str) -> Result<u64, String> {
-    Some(units::size(text)?).filter(|bytes| *bytes > 0).ok_or_else(|| "it must be more than 0".to_owned())
+    Some(units::size(text)?)
+        .filter(|bytes| *bytes > 0)
+        .ok_or_else(|| "it must be more than 0".to_owned())
 }
 
 fn period(text: &str) -> Result<Duration, String> {

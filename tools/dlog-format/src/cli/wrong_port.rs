@@ -12,8 +12,13 @@ const CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 pub async fn explain(servers: &[String], error: &Error) -> Option<String> {
     let where_clients_go = "clients connect to --listen, by default port 7411";
     if error.code() == ErrorCode::Unsupported && error.stage() == Stage::Connection {
-        let server = servers.iter().find(|server| error.to_string().contains(server.as_str())).or(servers.first())?;
-        return Some(format!("{server} is where nodes talk to each other (--peer-listen); {where_clients_go}"));
+        let server = servers
+            .iter()
+            .find(|server| error.to_string().contains(server.as_str()))
+            .or(servers.first())?;
+        return Some(format!(
+            "{server} is where nodes talk to each other (--peer-listen); {where_clients_go}"
+        ));
     }
     for server in servers {
         if matches!(tokio::time::timeout(CHECK_TIMEOUT, speaks_http(server)).await, Ok(Ok(true))) {
@@ -53,10 +58,20 @@ mod tests {
                 let _ = stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await;
             }
         });
-        let told = explain(&["127.0.0.1:1".into(), http.clone()], &error(ErrorCode::Timeout, "late")).await;
+        let told =
+            explain(&["127.0.0.1:1".into(), http.clone()], &error(ErrorCode::Timeout, "late"))
+                .await;
         assert!(told.expect("HTTP").contains(&format!("{http} answers plain HTTP")));
-        let told = explain(&[http.clone(), "b:2".into()], &error(ErrorCode::Unsupported, "b:2: no such service")).await;
+        let told = explain(
+            &[http.clone(), "b:2".into()],
+            &error(ErrorCode::Unsupported, "b:2: no such service"),
+        )
+        .await;
         assert!(told.expect("peers").starts_with("b:2 is where nodes talk"));
-        assert_eq!(explain(&["127.0.0.1:1".into()], &error(ErrorCode::Timeout, "late")).await, None, "nobody there");
+        assert_eq!(
+            explain(&["127.0.0.1:1".into()], &error(ErrorCode::Timeout, "late")).await,
+            None,
+            "nobody there"
+        );
     }
 }

@@ -12,21 +12,29 @@ const SAMPLE_WAIT: Duration = Duration::from_secs(1);
 /// Notices the habits of other languages: `==`, and single quotes.
 pub fn of_spelling(condition: &Condition) -> Option<String> {
     match (condition.test(), condition.operand()) {
-        (Test::KeyEquals | Test::HeaderEquals, [b'=', ..]) => {
-            Some(format!("{condition} looks for a text that begins with =; the operator is a single ="))
-        }
-        (_, [b'\'', .., b'\'']) if condition.test() != Test::ValueContains => {
-            Some(format!("{condition} looks for a text with single quotes around it; leave them out"))
-        }
+        (Test::KeyEquals | Test::HeaderEquals, [b'=', ..]) => Some(format!(
+            "{condition} looks for a text that begins with =; the operator is a single ="
+        )),
+        (_, [b'\'', .., b'\'']) if condition.test() != Test::ValueContains => Some(format!(
+            "{condition} looks for a text with single quotes around it; leave them out"
+        )),
         _ => None,
     }
 }
 
 /// Notices a condition on values in a topic whose latest records are encrypted, or in Avro or
 /// Protobuf.
-pub async fn of_values(client: &Client, filter: &Filter, reading: ConsumerOptions) -> Option<String> {
+pub async fn of_values(
+    client: &Client,
+    filter: &Filter,
+    reading: ConsumerOptions,
+) -> Option<String> {
     let is_on_value = |condition: &&Condition| match condition.test() {
-        Test::KeyEquals | Test::KeyPrefix | Test::HeaderExists | Test::HeaderEquals | Test::HeaderPrefix => false,
+        Test::KeyEquals
+        | Test::KeyPrefix
+        | Test::HeaderExists
+        | Test::HeaderEquals
+        | Test::HeaderPrefix => false,
         _ => !condition.operand().is_empty(),
     };
     let condition = filter.conditions().iter().find(is_on_value)?;
@@ -37,10 +45,13 @@ pub async fn of_values(client: &Client, filter: &Filter, reading: ConsumerOption
     };
     let sample = tokio::time::timeout(SAMPLE_WAIT, sample).await.ok()??;
     if let Some(format) = Part::Value.frame(&sample.record).as_ref().and_then(binary_format) {
-        return Some(format!("{condition} sees only the bytes of {format}; `dlog consume --decode` sees its JSON"));
+        return Some(format!(
+            "{condition} sees only the bytes of {format}; `dlog consume --decode` sees its JSON"
+        ));
     }
-    is_sealed(&sample.record)
-        .then(|| format!("{condition} can't match encrypted values without `dlog consume --decrypt-with`"))
+    is_sealed(&sample.record).then(|| {
+        format!("{condition} can't match encrypted values without `dlog consume --decrypt-with`")
+    })
 }
 
 #[cfg(test)]
@@ -51,6 +62,10 @@ mod tests {
     fn a_doubled_operator_and_single_quotes_are_noticed() {
         let is_doubted = |text: &str| of_spelling(&text.parse().expect(text)).is_some();
         assert!(["key==k1", "header.n == 5", "/s='JFK'", "key='a'"].into_iter().all(is_doubted));
-        assert!(!["key=a=", "key^==", "value*='a'", "/s=\"'a'\"", "key='", "header.n"].into_iter().any(is_doubted));
+        assert!(
+            !["key=a=", "key^==", "value*='a'", "/s=\"'a'\"", "key='", "header.n"]
+                .into_iter()
+                .any(is_doubted)
+        );
     }
 }

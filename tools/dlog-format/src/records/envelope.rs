@@ -126,7 +126,9 @@ pub fn wrong_field(error: &serde_json::Error, record: &[u8]) -> Option<&'static 
         return None;
     }
     let is_wrong = |json: &RawValue| serde_json::from_str::<Field>(json.get()).is_err();
-    [("key", key), ("value", value)].into_iter().find_map(|(name, json)| json.is_some_and(is_wrong).then_some(name))
+    [("key", key), ("value", value)]
+        .into_iter()
+        .find_map(|(name, json)| json.is_some_and(is_wrong).then_some(name))
 }
 
 struct FieldVisitor;
@@ -155,7 +157,8 @@ impl<'de> Visitor<'de> for FieldVisitor {
             return Err(A::Error::custom(format!("a key or a value is {FIELD}")));
         }
         let text: String = map.next_value()?;
-        let bytes = base64::decode(&text).ok_or_else(|| A::Error::custom(format!("{text:?} is not valid base64")))?;
+        let bytes = base64::decode(&text)
+            .ok_or_else(|| A::Error::custom(format!("{text:?} is not valid base64")))?;
         match map.next_key::<IgnoredAny>()? {
             None => Ok(Field(Some(bytes.into()))),
             Some(_) => Err(A::Error::custom("an object with \"base64\" must have no other field")),
@@ -181,20 +184,27 @@ pub fn parse(
     if parsed.is_err() && kcat::has_printed(line) {
         let (partition, mut record) = kcat::parse(line)?;
         record.timestamp = time::of_record(&record.timestamp.0.to_string(), unit, true, UNIT_FLAG)?;
-        return Ok(((partition_wanted || is_sealed(&record)).then_some(partition), record, UsedSchemas::default()));
+        return Ok((
+            (partition_wanted || is_sealed(&record)).then_some(partition),
+            record,
+            UsedSchemas::default(),
+        ));
     }
     let envelope: Envelope<'_> = parsed.map_err(|error| {
         // In a line that isn't JSON, an unknown field before the break would mislead.
         let error = serde_json::from_slice::<serde::de::IgnoredAny>(line).err().unwrap_or(error);
         let hint = match wrong_field(&error, line) {
             Some(name) => format!("; `jq -c '.{name} |= tojson'` makes text of the {name}"),
-            None if error.is_data() => "; without --format json each line is stored as a value, unchanged".into(),
+            None if error.is_data() => {
+                "; without --format json each line is stored as a value, unchanged".into()
+            }
             None => String::new(),
         };
         format!("{}{hint}", malformed::explain(&error, line))
     })?;
     let was_read = envelope.offset.is_some();
-    let timestamp = envelope.timestamp.map(|json| time::of_record(json.get(), unit, was_read, UNIT_FLAG));
+    let timestamp =
+        envelope.timestamp.map(|json| time::of_record(json.get(), unit, was_read, UNIT_FLAG));
     let record = Record {
         timestamp: timestamp.transpose()?.unwrap_or(TimestampMs::NONE),
         key: envelope.key.0,
@@ -203,14 +213,20 @@ pub fn parse(
     };
     let partition = match envelope.partition {
         Some(json) if partition_wanted || is_sealed(&record) => Some(partition(json)?),
-        None if partition_wanted => return Err("the record has no partition, which --keep-partitions requires".into()),
+        None if partition_wanted => {
+            return Err("the record has no partition, which --keep-partitions requires".into());
+        }
         _ => None,
     };
     Ok((partition, record, UsedSchemas { key: envelope.key_schema, value: envelope.value_schema }))
 }
 
 fn partition(json: &RawValue) -> Result<u32, String> {
-    let wrong = |_| format!("the record's partition is {json}, not a whole number as `consume -f json` prints it");
+    let wrong = |_| {
+        format!(
+            "the record's partition is {json}, not a whole number as `consume -f json` prints it"
+        )
+    };
     json.get().parse().map_err(wrong)
 }
 
@@ -222,7 +238,8 @@ mod tests {
 
     fn field() -> impl Strategy<Value = Option<Bytes>> {
         let text = ".{0,8}".prop_map(|text: String| Some(Bytes::from(text)));
-        let binary = proptest::collection::vec(any::<u8>(), 0..8).prop_map(|bytes| Some(Bytes::from(bytes)));
+        let binary =
+            proptest::collection::vec(any::<u8>(), 0..8).prop_map(|bytes| Some(Bytes::from(bytes)));
         prop_oneof![Just(None), text, binary]
     }
 
@@ -271,7 +288,10 @@ mod tests {
             (r#"{"value":"v","partition":0,"timestamp":1709618828}"#, "--timestamp-unit s"),
             (r#"{"value":"v","partition":-1}"#, "partition is -1"),
             (r#"{"value":"v"}"#, "--keep-partitions"),
-            (r#"{"value":"v","partition":0,"timestamp":1709618828.5}"#, "timestamp is 1709618828.5"),
+            (
+                r#"{"value":"v","partition":0,"timestamp":1709618828.5}"#,
+                "timestamp is 1709618828.5",
+            ),
             (r#"[{"value":"v"}]"#, "`jq -c '.[]'`"),
             ("7", "as `dlog consume -f json` prints it"),
             ("hello", "malformed JSON"),
@@ -282,6 +302,9 @@ mod tests {
         }
         let (partition, record, _) =
             parse(br#"{"value":null,"partition":"?"}"#, false, None).expect("the least there is");
-        assert_eq!((partition, record), (None, Record { timestamp: TimestampMs::NONE, ..Record::default() }));
+        assert_eq!(
+            (partition, record),
+            (None, Record { timestamp: TimestampMs::NONE, ..Record::default() })
+        );
     }
 }

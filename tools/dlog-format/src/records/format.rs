@@ -84,7 +84,9 @@ impl std::str::FromStr for Format {
                     }
                     other => {
                         let found = other.map(String::from).unwrap_or_default();
-                        return Err(format!("%{found} is not a field: use %t %p %o %T %k %v %S %h and %%"));
+                        return Err(format!(
+                            "%{found} is not a field: use %t %p %o %T %k %v %S %h and %%"
+                        ));
                     }
                 },
                 '\\' => {
@@ -94,7 +96,9 @@ impl std::str::FromStr for Format {
                         Some('\\') => literal.push('\\'),
                         other => {
                             let found = other.map(String::from).unwrap_or_default();
-                            return Err(format!("\\{found} is not an escape sequence: use \\n \\t and \\\\"));
+                            return Err(format!(
+                                "\\{found} is not an escape sequence: use \\n \\t and \\\\"
+                            ));
                         }
                     }
                     continue;
@@ -113,7 +117,9 @@ impl std::str::FromStr for Format {
             pieces.push(Piece::Literal(literal));
         }
         if pieces.iter().all(|p| matches!(p, Piece::Literal(_))) {
-            return Err(format!("{text:?} names no field: write raw, json, or a string with %k, %v and the like"));
+            return Err(format!(
+                "{text:?} names no field: write raw, json, or a string with %k, %v and the like"
+            ));
         }
         Ok(Format::Text(pieces))
     }
@@ -134,9 +140,9 @@ impl Format {
                 serde_json::to_writer(&mut *out, &RecordJson::new(record, None))?;
                 out.write_all(b"\n")
             }
-            Format::Text(pieces) => {
-                pieces.iter().try_for_each(|piece| write_piece(out, piece, record, record.value.map(Bytes::len)))
-            }
+            Format::Text(pieces) => pieces.iter().try_for_each(|piece| {
+                write_piece(out, piece, record, record.value.map(Bytes::len))
+            }),
         }
     }
 
@@ -164,7 +170,9 @@ impl Format {
                 serde_json::to_writer(&mut *out, &RecordJson::without_value(record, value_bytes))?;
                 out.write_all(b"\n")
             }
-            Format::Text(pieces) => pieces.iter().try_for_each(|piece| write_piece(out, piece, record, value_bytes)),
+            Format::Text(pieces) => {
+                pieces.iter().try_for_each(|piece| write_piece(out, piece, record, value_bytes))
+            }
         }
     }
 }
@@ -263,8 +271,10 @@ mod tests {
 
     fn print(format: &str, value: &'static [u8]) -> String {
         let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(value));
-        let header =
-            |key: &str, value: Option<&'static [u8]>| Header { key: key.into(), value: value.map(Bytes::from_static) };
+        let header = |key: &str, value: Option<&'static [u8]>| Header {
+            key: key.into(),
+            value: value.map(Bytes::from_static),
+        };
         let headers = [header("h", Some(b"1")), header("g", None)];
         let record = RecordView {
             topic: "t",
@@ -312,10 +322,17 @@ mod tests {
             format.write_without_value(&mut out, &record, value_bytes).expect("memory");
             String::from_utf8(out).expect("text")
         };
-        assert_eq!([listed("raw", Some(9)), listed("raw", None)], ["2\t3\t9\tk\n", "2\t3\t-1\tk\n"]);
+        assert_eq!(
+            [listed("raw", Some(9)), listed("raw", None)],
+            ["2\t3\t9\tk\n", "2\t3\t-1\tk\n"]
+        );
         assert_eq!([listed("%k=%v %S", Some(0)), print("%k=%v %S", b"abc")], ["k= 0", "k=abc 3"]);
-        assert!(listed("json", Some(9)).ends_with("\"key\":\"k\",\"headers\":[],\"value_bytes\":9}\n"));
-        assert!(listed("json", None).ends_with("\"key\":\"k\",\"headers\":[],\"value_bytes\":null}\n"));
+        assert!(
+            listed("json", Some(9)).ends_with("\"key\":\"k\",\"headers\":[],\"value_bytes\":9}\n")
+        );
+        assert!(
+            listed("json", None).ends_with("\"key\":\"k\",\"headers\":[],\"value_bytes\":null}\n")
+        );
     }
 
     #[test]

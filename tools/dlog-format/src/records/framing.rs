@@ -62,15 +62,22 @@ impl Part {
     /// What a part without a frame seems to have instead, unless it is text.
     pub fn other_framing(self, record: &Record) -> Option<&'static str> {
         let bytes = self.readable(record)?;
-        let is_apicurio = |name: &str| name.strip_prefix("apicurio.").is_some_and(|it| it.starts_with(self.name()));
+        let is_apicurio = |name: &str| {
+            name.strip_prefix("apicurio.").is_some_and(|it| it.starts_with(self.name()))
+        };
         // Logs have white space and the escapes of colours.
-        let is_control = |byte: &u8| matches!(byte, 0..=0x08 | 0x0b..=0x0c | 0x0e..=0x1a | 0x1c..=0x1f);
+        let is_control =
+            |byte: &u8| matches!(byte, 0..=0x08 | 0x0b..=0x0c | 0x0e..=0x1a | 0x1c..=0x1f);
         match bytes {
             [b'{', .., b'}'] => None,
-            _ if record.headers.iter().any(|header| is_apicurio(&header.key)) => Some("its id in Apicurio's header"),
+            _ if record.headers.iter().any(|header| is_apicurio(&header.key)) => {
+                Some("its id in Apicurio's header")
+            }
             [3, 0 | 5, ..] if bytes.len() >= 18 => Some("the prefix of AWS Glue's registry"),
             [0xc3, 1, ..] if bytes.len() >= 10 => Some("Avro's single-object encoding"),
-            _ if bytes.iter().any(is_control) || str::from_utf8(bytes).is_err() => Some("binary data without an id"),
+            _ if bytes.iter().any(is_control) || str::from_utf8(bytes).is_err() => {
+                Some("binary data without an id")
+            }
             _ => None,
         }
     }
@@ -78,7 +85,9 @@ impl Part {
 
 /// What a key or value seems to be, if only decoding makes it readable.
 pub fn binary_format(frame: &Frame<'_>) -> Option<String> {
-    frame.looks_binary().then(|| format!("Avro or Protobuf with the id {} of a schema registry", frame.id))
+    frame
+        .looks_binary()
+        .then(|| format!("Avro or Protobuf with the id {} of a schema registry", frame.id))
 }
 
 /// The schema by which a key or value was decoded

@@ -63,19 +63,26 @@ pub fn has_printed(line: &[u8]) -> bool {
 /// # Errors
 /// What is wrong with the line.
 pub fn parse(line: &[u8]) -> Result<(u32, Record), String> {
-    let said: Line = serde_json::from_slice(line).map_err(|error| malformed::explain(&error, line))?;
+    let said: Line =
+        serde_json::from_slice(line).map_err(|error| malformed::explain(&error, line))?;
     if let Some(error) = said.payload_error {
         return Err(format!("kcat couldn't decode the record ({error}); run it without -s"));
     }
     let bytes = |field: &Option<Raw>| field.as_ref().map(|raw| raw.0.clone());
     let header = |pair: &[Option<Raw>]| match pair {
-        [Some(name), value] => Some(Header { key: String::from_utf8(name.0.to_vec()).ok()?, value: bytes(value) }),
+        [Some(name), value] => {
+            Some(Header { key: String::from_utf8(name.0.to_vec()).ok()?, value: bytes(value) })
+        }
         _ => None,
     };
     let headers: Option<Vec<Header>> = said.headers.chunks(2).map(header).collect();
     let headers = headers.ok_or("kcat's headers must alternate between UTF-8 names and values")?;
-    let record =
-        Record { timestamp: TimestampMs(said.ts), key: bytes(&said.key), value: bytes(&said.payload), headers };
+    let record = Record {
+        timestamp: TimestampMs(said.ts),
+        key: bytes(&said.key),
+        value: bytes(&said.payload),
+        headers,
+    };
     Ok((said.partition, record))
 }
 
@@ -85,16 +92,31 @@ mod tests {
     use crate::records::envelope;
 
     fn line(rest: &[u8]) -> Vec<u8> {
-        [br#"{"topic":"t","partition":2,"offset":0,"tstype":"create","ts":5,"broker":1,"#, rest, b"}"].concat()
+        [
+            br#"{"topic":"t","partition":2,"offset":0,"tstype":"create","ts":5,"broker":1,"#,
+            rest,
+            b"}",
+        ]
+        .concat()
     }
 
     #[test]
     fn nulls_and_any_bytes_come_back() {
-        let line = line(b"\"headers\":[\"a\",\"1\",\"a\",null],\"key\":null,\"payload\":\"\\u0000\xff\\n\"");
-        let headers = [Some(Bytes::from("1")), None].map(|value| Header { key: "a".into(), value }).into();
-        let record =
-            Record { timestamp: TimestampMs(5), key: None, value: Some(Bytes::from_static(b"\0\xff\n")), headers };
-        assert_eq!(envelope::parse(&line, false, None), Ok((None, record.clone(), Default::default())));
+        let line = line(
+            b"\"headers\":[\"a\",\"1\",\"a\",null],\"key\":null,\"payload\":\"\\u0000\xff\\n\"",
+        );
+        let headers =
+            [Some(Bytes::from("1")), None].map(|value| Header { key: "a".into(), value }).into();
+        let record = Record {
+            timestamp: TimestampMs(5),
+            key: None,
+            value: Some(Bytes::from_static(b"\0\xff\n")),
+            headers,
+        };
+        assert_eq!(
+            envelope::parse(&line, false, None),
+            Ok((None, record.clone(), Default::default()))
+        );
         assert_eq!(envelope::parse(&line, true, None), Ok((Some(2), record, Default::default())));
     }
 

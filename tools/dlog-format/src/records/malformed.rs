@@ -4,7 +4,8 @@ use serde::de::IgnoredAny;
 use serde_json::error::Category;
 
 /// The error for a line that holds an array of records.
-pub const ARRAY: &str = "the line is a JSON array: `jq -c '.[]'` writes each of its records on a line of its own";
+pub const ARRAY: &str =
+    "the line is a JSON array: `jq -c '.[]'` writes each of its records on a line of its own";
 /// The advice for JSON that isn't UTF-8.
 pub const CONVERT: &str = "`iconv -f CP1252 -t UTF-8` converts Latin-1 and Windows text";
 /// Text of the line that an error shows.
@@ -47,9 +48,13 @@ pub fn explain(error: &serde_json::Error, line: &[u8]) -> String {
             let what = what.replace("EOF while parsing", "the line ends within");
             format!("malformed JSON: {what}; `jq -c .` writes each value on one line")
         }
-        _ if what == "invalid unicode code point" => format!("the line isn't UTF-8 (column {column}); {CONVERT}"),
+        _ if what == "invalid unicode code point" => {
+            format!("the line isn't UTF-8 (column {column}); {CONVERT}")
+        }
         _ if what == "trailing characters" && matches!(rest.first(), Some(b'{' | b'[')) => {
-            format!("malformed JSON: a second value at column {column}; `jq -c .` writes each value on one line")
+            format!(
+                "malformed JSON: a second value at column {column}; `jq -c .` writes each value on one line"
+            )
         }
         _ => {
             let shown: String = String::from_utf8_lossy(rest).chars().take(SHOWN_CHARS).collect();
@@ -81,12 +86,17 @@ mod tests {
         }
         let latin_1 = b"{\"id\":\"M\xfcller\"}";
         let error = serde_json::from_slice::<serde_json::Value>(latin_1).expect_err("not UTF-8");
-        assert!(explain(&error, latin_1).starts_with("the line isn't UTF-8 (column 9); `iconv"), "{error}");
+        assert!(
+            explain(&error, latin_1).starts_with("the line isn't UTF-8 (column 9); `iconv"),
+            "{error}"
+        );
     }
 
     #[test]
     fn several_objects_are_not_an_object_and_other_values() {
-        assert!(is_several_objects(b"{}{}") && is_several_objects(b" {\"a\":[1]}\n{\"b\":\"\xfc\"} "));
+        assert!(
+            is_several_objects(b"{}{}") && is_several_objects(b" {\"a\":[1]}\n{\"b\":\"\xfc\"} ")
+        );
         for line in ["", "{}", "{} 200", "{} \"GET /\"", "{} []", "{}{", "{}{} x"] {
             assert!(!is_several_objects(line.as_bytes()), "{line}");
         }

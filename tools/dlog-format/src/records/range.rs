@@ -89,9 +89,9 @@ impl To {
 /// A message that lists the valid forms.
 pub fn beginning(text: &str, now_ms: i64) -> Result<From, String> {
     match From::parse(text, now_ms) {
-        Ok(From::Offset(_) | From::Last(_)) | Err(_) if !text.starts_with('@') => {
-            Err(format!("{text:?} is not a valid start: write earliest, latest, or @ and a time, like @-1h"))
-        }
+        Ok(From::Offset(_) | From::Last(_)) | Err(_) if !text.starts_with('@') => Err(format!(
+            "{text:?} is not a valid start: write earliest, latest, or @ and a time, like @-1h"
+        )),
         from => from,
     }
 }

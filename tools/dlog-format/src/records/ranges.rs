@@ -28,13 +28,17 @@ impl Ranges {
     /// What is wrong with it.
     pub fn parse(text: &str) -> Result<Ranges, String> {
         if let Some(path) = text.strip_prefix('@') {
-            let read = std::fs::read_to_string(path).map_err(|error| format!("can't read {path}: {error}"))?;
+            let read = std::fs::read_to_string(path)
+                .map_err(|error| format!("can't read {path}: {error}"))?;
             return Ranges::parse(read.trim());
         }
         let mut ranges = Ranges::default();
         for part in text.split(',') {
-            let bad =
-                || format!("{part:?} is not a range of lines: write 1000-1999,2500, or 7- for all from line 7 on");
+            let bad = || {
+                format!(
+                    "{part:?} is not a range of lines: write 1000-1999,2500, or 7- for all from line 7 on"
+                )
+            };
             let (first, last) = part.split_once('-').unwrap_or((part, part));
             let number = |text: &str| text.trim().parse::<u64>().map_err(|_| bad());
             let first = number(first)?;

@@ -147,7 +147,10 @@ impl Report {
             self.rejected
         );
         for p in &self.partitions {
-            text.push_str(&format!("\n  partition {}: offsets {} to {}", p.partition, p.first_offset, p.last_offset));
+            text.push_str(&format!(
+                "\n  partition {}: offsets {} to {}",
+                p.partition, p.first_offset, p.last_offset
+            ));
         }
         text
     }
@@ -170,7 +173,8 @@ mod tests {
 
     #[test]
     fn the_keys_are_the_contract() {
-        let json = serde_json::to_string(&tally().report(Duration::from_millis(500))).expect("JSON");
+        let json =
+            serde_json::to_string(&tally().report(Duration::from_millis(500))).expect("JSON");
         assert_eq!(
             json,
             "{\"records\":3,\"unknown\":1,\"rejected\":1,\"bytes\":21,\"seconds\":0.5,\"partitions\":[\
@@ -187,7 +191,10 @@ mod tests {
              \u{20} partition 0: offsets 5 to 5\n\u{20} partition 2: offsets 6 to 7"
         );
         assert!(
-            Tally::default().report(Duration::ZERO).text().starts_with("0 records acked (0 B) in 0.000 s, 0 records/s")
+            Tally::default()
+                .report(Duration::ZERO)
+                .text()
+                .starts_with("0 records acked (0 B) in 0.000 s, 0 records/s")
         );
     }
 }

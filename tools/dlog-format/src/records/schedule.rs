@@ -30,14 +30,20 @@ impl Schedule {
     }
 
     fn checked(self) -> Result<Schedule, String> {
-        if self.delay() > DELAY_MAX { Err("a job can be delayed by 7d at most".to_owned()) } else { Ok(self) }
+        if self.delay() > DELAY_MAX {
+            Err("a job can be delayed by 7d at most".to_owned())
+        } else {
+            Ok(self)
+        }
     }
 
     /// The delay of a record that is read now.
     pub fn delay(self) -> Duration {
         match self {
             Schedule::After(delay) => delay,
-            Schedule::At(time) => Duration::from_millis(time.0.saturating_sub(units::now_ms()).try_into().unwrap_or(0)),
+            Schedule::At(time) => Duration::from_millis(
+                time.0.saturating_sub(units::now_ms()).try_into().unwrap_or(0),
+            ),
         }
     }
 

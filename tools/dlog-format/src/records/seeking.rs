@@ -25,8 +25,11 @@ impl Move {
     pub fn move_to(&mut self, offset: u64) {
         let offset = offset.clamp(*self.existing.start(), *self.existing.end());
         self.after.offset = offset;
-        self.redelivered =
-            self.jobs.as_ref().filter(|it| offset <= it.start.0).map_or(0, |it| finished_from(it, offset));
+        self.redelivered = self
+            .jobs
+            .as_ref()
+            .filter(|it| offset <= it.start.0)
+            .map_or(0, |it| finished_from(it, offset));
     }
 }
 
@@ -41,7 +44,13 @@ pub fn finished_from(partition: &QueuePartition, offset: u64) -> u64 {
 ///
 /// # Errors
 /// `group_in_use` while the group has members, and those of the cluster.
-pub async fn plan(admin: &Admin, group: &str, topic: &str, partitions: &[u32], to: From) -> Result<Vec<Move>, Error> {
+pub async fn plan(
+    admin: &Admin,
+    group: &str,
+    topic: &str,
+    partitions: &[u32],
+    to: From,
+) -> Result<Vec<Move>, Error> {
     let marks = admin.offsets(topic, partitions, to.start().query()).await?;
     let before = match admin.describe_group(group).await {
         Err(error) if error.code() == ErrorCode::UnknownGroup => Default::default(),
@@ -50,20 +59,30 @@ pub async fn plan(admin: &Admin, group: &str, topic: &str, partitions: &[u32], t
     if let Some(member) = before.members.first() {
         let client = escape(&member.client);
         let host = escape(&member.host);
-        let text = format!("the group has an active member: {client} at {host} reads as it; stop that consumer first");
+        let text = format!(
+            "the group has an active member: {client} at {host} reads as it; stop that consumer first"
+        );
         return Err(ErrorDetail::rejected(ErrorCode::GroupInUse, Stage::Client, text).into());
     }
     let is_queue = before.summary.as_ref().is_some_and(|it| it.kind == dlog_core::queue::KIND);
     let jobs = if is_queue { admin.describe_queue(group).await?.partitions } else { Vec::new() };
-    let known = before.positions.into_iter().filter_map(|lag| lag.position).filter(|at| at.topic == topic);
+    let known =
+        before.positions.into_iter().filter_map(|lag| lag.position).filter(|at| at.topic == topic);
     let known = BTreeMap::from_iter(known.map(|at| (at.partition, at.offset)));
     let moves = marks.iter().map(|marks| {
         let mut one = Move {
             before: known.get(&marks.partition).copied(),
-            after: GroupPosition { topic: topic.into(), partition: marks.partition, ..GroupPosition::default() },
+            after: GroupPosition {
+                topic: topic.into(),
+                partition: marks.partition,
+                ..GroupPosition::default()
+            },
             redelivered: 0,
             existing: marks.log_start..=marks.high_watermark.max(marks.log_start),
-            jobs: jobs.iter().find(|it| it.topic == topic && it.partition == marks.partition).cloned(),
+            jobs: jobs
+                .iter()
+                .find(|it| it.topic == topic && it.partition == marks.partition)
+                .cloned(),
         };
         one.move_to(offset(to, marks));
         one

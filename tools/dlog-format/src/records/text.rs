@@ -70,7 +70,8 @@ impl Encoded {
 /// # Errors
 /// If it begins like something else.
 pub fn without_mark(text: &[u8]) -> Result<&[u8], Encoded> {
-    let by_magic = MAGIC_BYTES.into_iter().find_map(|(bytes, what)| text.starts_with(bytes).then_some(what));
+    let by_magic =
+        MAGIC_BYTES.into_iter().find_map(|(bytes, what)| text.starts_with(bytes).then_some(what));
     match by_magic.or_else(|| if text.len() >= START_BYTES { unmarked_utf16(text) } else { None }) {
         Some(what) => Err(what),
         None => Ok(text.strip_prefix(MARK).unwrap_or(text)),
@@ -81,17 +82,24 @@ pub fn without_mark(text: &[u8]) -> Result<&[u8], Encoded> {
 fn unmarked_utf16(text: &[u8]) -> Option<Encoded> {
     let fits = |zero: usize| {
         text.iter().take(START_BYTES).enumerate().all(|(at, byte)| {
-            if at % 2 == zero { *byte == 0 } else { byte.is_ascii_graphic() || (at > 1 && byte.is_ascii_whitespace()) }
+            if at % 2 == zero {
+                *byte == 0
+            } else {
+                byte.is_ascii_graphic() || (at > 1 && byte.is_ascii_whitespace())
+            }
         })
     };
-    [(1, Encoded::Utf16Le), (0, Encoded::Utf16Be)].into_iter().find_map(|(zero, what)| fits(zero).then_some(what))
+    [(1, Encoded::Utf16Le), (0, Encoded::Utf16Be)]
+        .into_iter()
+        .find_map(|(zero, what)| fits(zero).then_some(what))
 }
 
 /// Whether further bytes may change the result of [`without_mark`].
 fn is_too_short(text: &[u8]) -> bool {
     let mut known = MAGIC_BYTES.into_iter().map(|(bytes, _)| bytes).chain([MARK]);
     text.len() < START_BYTES
-        && (known.any(|bytes| bytes.len() > text.len() && bytes.starts_with(text)) || unmarked_utf16(text).is_some())
+        && (known.any(|bytes| bytes.len() > text.len() && bytes.starts_with(text))
+            || unmarked_utf16(text).is_some())
 }
 
 /// What ends the lines of a text.
@@ -113,7 +121,9 @@ impl LineEnd {
             return Some(LineEnd::Newline);
         }
         match memchr::memchr(b'\n', start) {
-            Some(at) if at + 1 < text.len() || !has_return_inside(&start[..at]) => Some(LineEnd::Newline),
+            Some(at) if at + 1 < text.len() || !has_return_inside(&start[..at]) => {
+                Some(LineEnd::Newline)
+            }
             Some(_) => has_ended.then_some(LineEnd::Return),
             None if !has_ended && start.len() < FIRST_LINE_BYTES_MAX => None,
             None => Some(if start.contains(&b'\r') { LineEnd::Return } else { LineEnd::Newline }),
@@ -187,7 +197,8 @@ impl Decoder {
         let new = self.start.len().saturating_sub(START_BYTES);
         self.start.extend_from_slice(part);
         let is_long = without_mark(&self.start)?.len() >= FIRST_LINE_BYTES_MAX;
-        let may_tell = !is_too_short(&self.start) && (is_long || self.start[new..].contains(&b'\n'));
+        let may_tell =
+            !is_too_short(&self.start) && (is_long || self.start[new..].contains(&b'\n'));
         if may_tell { self.release_start(false, out) } else { Ok(()) }
     }
 
@@ -205,7 +216,8 @@ impl Decoder {
         let text = without_mark(&start)?;
         let has_newline = text[..text.len().min(FIRST_LINE_BYTES_MAX)].contains(&b'\n');
         let by_newlines = self.keeps_returns || (self.is_prompt && has_newline);
-        self.line_end = if by_newlines { Some(LineEnd::Newline) } else { LineEnd::of(text, has_ended) };
+        self.line_end =
+            if by_newlines { Some(LineEnd::Newline) } else { LineEnd::of(text, has_ended) };
         match self.line_end {
             Some(_) => self.convert(text, out),
             None => self.start = start,
@@ -261,7 +273,9 @@ mod tests {
     #[test]
     fn lines_come_out_before_the_input_ends() {
         let many = "line\r".repeat(FIRST_LINE_BYTES_MAX / 4);
-        for (input, text) in [("\n", "\n"), ("a\r\n", "a\r\n"), (many.as_str(), many.replace('\r', "\n").as_str())] {
+        for (input, text) in
+            [("\n", "\n"), ("a\r\n", "a\r\n"), (many.as_str(), many.replace('\r', "\n").as_str())]
+        {
             let (mut decoder, mut out) = (Decoder::default(), BytesMut::new());
             decoder.push(input.as_bytes(), &mut out).expect("text");
             assert!(out == text.as_bytes() && decoder.held_bytes() == 0);
@@ -270,7 +284,10 @@ mod tests {
 
     #[test]
     fn what_is_not_text_is_named() {
-        let unmarked = [(&b"a\0\n\0b\0\n\0c\0"[..], Encoded::Utf16Le), (b"\0{\0\"\0a\0\"\0:", Encoded::Utf16Be)];
+        let unmarked = [
+            (&b"a\0\n\0b\0\n\0c\0"[..], Encoded::Utf16Le),
+            (b"\0{\0\"\0a\0\"\0:", Encoded::Utf16Be),
+        ];
         for (input, what) in MAGIC_BYTES.into_iter().chain(unmarked) {
             assert!(input.len() <= START_BYTES);
             assert_eq!((in_parts(input, 1), Decoder::whole(input)), (Err(what), Err(what)));

@@ -51,7 +51,9 @@ impl Unit {
     pub fn ms(self, number: &str) -> Option<i64> {
         let (_, _, a_second) = self.facts();
         match number.parse::<i64>() {
-            Ok(whole) => i64::try_from((i128::from(whole) * 1000).div_euclid(i128::from(a_second))).ok(),
+            Ok(whole) => {
+                i64::try_from((i128::from(whole) * 1000).div_euclid(i128::from(a_second))).ok()
+            }
             Err(_) => {
                 // Exact to the millisecond for some hundred thousand years.
                 let ms = number.parse::<f64>().ok()? * 1000.0 / a_second as f64;
@@ -65,7 +67,8 @@ impl Unit {
     /// `option`.
     pub fn advice(self, number: &str, option: &str) -> String {
         let (name, words, _) = self.facts();
-        let time = self.ms(number).and_then(|ms| Timestamp::from_millisecond(ms).ok()).unwrap_or_default();
+        let time =
+            self.ms(number).and_then(|ms| Timestamp::from_millisecond(ms).ok()).unwrap_or_default();
         format!("it looks like {words} ({time}): if so, add {option}{name}")
     }
 }
@@ -76,7 +79,12 @@ impl Unit {
 ///
 /// # Errors
 /// What is wrong with the number. A unit's name completes `option`.
-pub fn of_record(number: &str, unit: Option<Unit>, was_read: bool, option: &str) -> Result<TimestampMs, String> {
+pub fn of_record(
+    number: &str,
+    unit: Option<Unit>,
+    was_read: bool,
+    option: &str,
+) -> Result<TimestampMs, String> {
     let whole = number.parse::<i64>().ok().map(TimestampMs);
     let found = match (unit, Unit::guess(number)) {
         _ if whole == Some(TimestampMs::NONE) => whole,
@@ -85,7 +93,9 @@ pub fn of_record(number: &str, unit: Option<Unit>, was_read: bool, option: &str)
         (None, None | Some(Unit::Ms)) => whole.filter(|time| time.0 >= 0),
         (None, Some(other)) => {
             let advice = other.advice(number, option);
-            return Err(format!("timestamp is {number}, which should be milliseconds; {advice}, otherwise {option}ms"));
+            return Err(format!(
+                "timestamp is {number}, which should be milliseconds; {advice}, otherwise {option}ms"
+            ));
         }
     };
     let wanted = unit.map_or("whole milliseconds", |unit| unit.facts().1);
@@ -98,7 +108,8 @@ mod tests {
 
     #[test]
     fn a_record_in_another_unit_is_refused_unless_it_was_read_or_has_the_unit() {
-        let ms = |number, unit, was_read| of_record(number, unit, was_read, "unit=").map(|time| time.0);
+        let ms =
+            |number, unit, was_read| of_record(number, unit, was_read, "unit=").map(|time| time.0);
         for (number, says) in [
             ("1766400000", "looks like seconds (2025-12-22T10:40:00Z): if so, add unit=s"),
             ("1766400000.5", "unit=s"),

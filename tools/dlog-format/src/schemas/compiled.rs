@@ -19,9 +19,13 @@ pub struct Compiled {
 }
 
 impl Compiled {
-    pub fn new(id: Option<u32>, schema: &Schema, proto_path: Option<PathBuf>) -> Result<Compiled, String> {
-        let codec =
-            Codec::new(schema, |name| import(proto_path.as_deref()?, name)).map_err(|error| error.to_string())?;
+    pub fn new(
+        id: Option<u32>,
+        schema: &Schema,
+        proto_path: Option<PathBuf>,
+    ) -> Result<Compiled, String> {
+        let codec = Codec::new(schema, |name| import(proto_path.as_deref()?, name))
+            .map_err(|error| error.to_string())?;
         Ok(Compiled { id, codec, rules: Vec::new(), subject: None, resolved: OnceLock::new() })
     }
 
@@ -31,9 +35,15 @@ impl Compiled {
     }
 
     /// The same by a codec that was made from its own.
-    pub fn decode_by(&self, codec: &Codec, frame: &Frame<'_>, forms: Forms) -> Result<(Decoded, SchemaJson), String> {
+    pub fn decode_by(
+        &self,
+        codec: &Codec,
+        frame: &Frame<'_>,
+        forms: Forms,
+    ) -> Result<(Decoded, SchemaJson), String> {
         let mut decoded = codec.decode(frame, forms).map_err(|error| error.to_string())?;
-        let schema = SchemaJson { id: self.id, kind: Some(codec.kind()), message: decoded.message.take() };
+        let schema =
+            SchemaJson { id: self.id, kind: Some(codec.kind()), message: decoded.message.take() };
         Ok((decoded, schema))
     }
 }

@@ -30,7 +30,9 @@ impl Schemas {
                 Ok(Ok(Some((_, newest)))) => match written.codec.resolved(&newest, forms) {
                     Ok(Some(codec)) => {
                         self.warn_of_conflict(&codec);
-                        return Ok(written.resolved.get_or_init(|| Resolved { codec, newest: Some(newest) }));
+                        return Ok(written
+                            .resolved
+                            .get_or_init(|| Resolved { codec, newest: Some(newest) }));
                     }
                     Ok(None) => continue,
                     Err(error) => error.to_string(),
@@ -40,7 +42,9 @@ impl Schemas {
                 // A login may be allowed to look up only ids.
                 Err(error) => error.message.replace("\nnext:", ";"),
             };
-            let text = format!("old records are read without the defaults and names of the newest {subject}: {why}");
+            let text = format!(
+                "old records are read without the defaults and names of the newest {subject}: {why}"
+            );
             (self.warn)(escape(&text).into_owned());
             break;
         }
@@ -49,7 +53,9 @@ impl Schemas {
 
     /// The id and the codec of a subject's newest version, if it has any.
     async fn newest(&self, subject: &str) -> Answer<Option<(Option<u32>, Codec)>> {
-        let Ok(registered) = self.find(&Name::Subject(subject.to_owned(), None)).await? else { return Ok(Ok(None)) };
+        let Ok(registered) = self.find(&Name::Subject(subject.to_owned(), None)).await? else {
+            return Ok(Ok(None));
+        };
         let id = registered.id;
         if let Some(known) = self.cache().newest.get(&(subject.to_owned(), id)) {
             return Ok(Ok(Some((id, known.clone()))));

@@ -9,7 +9,8 @@ use std::path::Path;
 
 /// Without a `kind`, the file's name or else its content says it. `-` is standard input.
 pub fn read(path: &Path, kind: Option<Kind>) -> anyhow::Result<Schema> {
-    let text = text_of(path).with_context(|| format!("can't read the schema in {}", path.display()))?;
+    let text =
+        text_of(path).with_context(|| format!("can't read the schema in {}", path.display()))?;
     Ok(Schema { kind: kind.unwrap_or_else(|| kind_of(path, &text)), text, references: Vec::new() })
 }
 
@@ -19,7 +20,8 @@ fn text_of(path: &Path) -> anyhow::Result<String> {
     let mut bytes = Vec::new();
     input.take(limits::SCHEMA_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
     limits::check_schema(bytes.len(), 0)?;
-    let text = without_mark(&bytes).map_err(|what| anyhow!("it is {}, and not text in UTF-8", what.facts().0))?;
+    let text = without_mark(&bytes)
+        .map_err(|what| anyhow!("it is {}, and not text in UTF-8", what.facts().0))?;
     anyhow::ensure!(!text.trim_ascii().is_empty(), "it is empty");
     Ok(str::from_utf8(text)?.replace("\r\n", "\n").replace('\r', "\n"))
 }
@@ -27,8 +29,9 @@ fn text_of(path: &Path) -> anyhow::Result<String> {
 fn kind_of(path: &Path, text: &str) -> Kind {
     let text = &*dlog_schema::without_comments(text);
     let is_avro = |json: Value| {
-        let is_only_in_avro =
-            |name: &str| "record enum fixed map int long float double bytes".split(' ').any(|it| it == name);
+        let is_only_in_avro = |name: &str| {
+            "record enum fixed map int long float double bytes".split(' ').any(|it| it == name)
+        };
         !json.is_object() || json["type"].as_str().is_some_and(is_only_in_avro)
     };
     match path.extension().unwrap_or_default().to_ascii_lowercase().to_str() {

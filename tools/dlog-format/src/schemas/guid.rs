@@ -7,8 +7,19 @@ use serde_json::Value;
 
 const OF_METADATA: [&str; 3] = ["tags", "properties", "sensitive"];
 const RULE_LISTS: [&str; 3] = ["migrationRules", "domainRules", "encodingRules"];
-const OF_RULE: [&str; 11] =
-    ["name", "doc", "kind", "mode", "type", "tags", "params", "expr", "onSuccess", "onFailure", "disabled"];
+const OF_RULE: [&str; 11] = [
+    "name",
+    "doc",
+    "kind",
+    "mode",
+    "type",
+    "tags",
+    "params",
+    "expr",
+    "onSuccess",
+    "onFailure",
+    "disabled",
+];
 
 pub fn of(schema: &Registered) -> u128 {
     let mut hash = Md5::new_with_prefix(&schema.schema);

@@ -32,7 +32,15 @@ impl References {
     pub fn of(root: &Arc<Registered>) -> References {
         let path = vec![Open { names: None, schema: Arc::clone(root), next: 0 }];
         let (done, seen, conflicts) = Default::default();
-        References { root: Arc::clone(root), path, done, seen, wanted: None, bytes: root.schema.len(), conflicts }
+        References {
+            root: Arc::clone(root),
+            path,
+            done,
+            seen,
+            wanted: None,
+            bytes: root.schema.len(),
+            conflicts,
+        }
     }
 
     /// The next schema to look up. As in Java, the first reference of each name counts.
@@ -40,18 +48,28 @@ impl References {
         while let Some(Open { schema, next, .. }) = self.path.last_mut() {
             limits::check_schema(self.bytes, self.seen.len()).map_err(|error| error.to_string())?;
             let Some(reference) = schema.references().get(*next).cloned() else {
-                self.done.extend(self.path.pop().and_then(|it| Some((it.names?.0, it.schema.schema.clone()))));
+                self.done.extend(
+                    self.path.pop().and_then(|it| Some((it.names?.0, it.schema.schema.clone()))),
+                );
                 continue;
             };
             *next += 1;
             let name = schema.name_of(&reference);
-            if self.path.iter().filter_map(|open| open.names.as_ref()).any(|(_, open)| *open == name) {
+            if self
+                .path
+                .iter()
+                .filter_map(|open| open.names.as_ref())
+                .any(|(_, open)| *open == name)
+            {
                 return Err(format!("the schema's references form a cycle at {name}"));
             }
             match self.seen.get(&reference.name) {
                 Some(first) if *first == name => {}
                 Some(first) => {
-                    self.conflicts.push(format!("a schema reaches {} both as {first} and as {name}", reference.name));
+                    self.conflicts.push(format!(
+                        "a schema reaches {} both as {first} and as {name}",
+                        reference.name
+                    ));
                 }
                 None => {
                     self.seen.insert(reference.name.clone(), name.clone());
@@ -73,6 +91,10 @@ impl References {
 
     /// The whole schema, once nothing is wanted.
     pub fn finish(self) -> Result<Schema, String> {
-        Ok(Schema { kind: self.root.kind()?, text: self.root.schema.clone(), references: self.done })
+        Ok(Schema {
+            kind: self.root.kind()?,
+            text: self.root.schema.clone(),
+            references: self.done,
+        })
     }
 }

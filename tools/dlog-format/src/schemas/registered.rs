@@ -38,7 +38,9 @@ impl FromStr for Name {
             Some((subject, version)) if is_number(version) => {
                 Ok(Name::Subject(subject.to_owned(), Some(version.parse().map_err(wrong)?)))
             }
-            None if is_number(text) => Ok(Name::Id(SchemaId::Number(text.parse().map_err(wrong)?), None)),
+            None if is_number(text) => {
+                Ok(Name::Id(SchemaId::Number(text.parse().map_err(wrong)?), None))
+            }
             _ => Ok(Name::Subject(text.to_owned(), None)),
         }
     }
@@ -49,7 +51,9 @@ impl fmt::Display for Name {
         match self {
             Name::Id(id, _) => write!(f, "schema with the id {id}"),
             Name::Subject(subject, None) => write!(f, "subject {subject}"),
-            Name::Subject(subject, Some(version)) => write!(f, "version {version} of subject {subject}"),
+            Name::Subject(subject, Some(version)) => {
+                write!(f, "version {version} of subject {subject}")
+            }
         }
     }
 }
@@ -141,7 +145,12 @@ impl Registered {
     }
 
     pub fn with_references(self, references: Vec<Reference>) -> Registered {
-        Registered { references: Some(references), guid: OnceLock::new(), fingerprint: OnceLock::new(), ..self }
+        Registered {
+            references: Some(references),
+            guid: OnceLock::new(),
+            fingerprint: OnceLock::new(),
+            ..self
+        }
     }
 
     /// Its subject and version. All in a topic have both.
@@ -188,8 +197,13 @@ impl Registered {
     }
 
     pub(super) fn read_fingerprint(&mut self, headers: &[Header]) {
-        let value = headers.iter().find(|header| header.key == FINGERPRINT_HEADER).and_then(|it| it.value.as_deref());
-        if let Some(Ok((env!("CARGO_PKG_VERSION"), fingerprint))) = value.map(serde_json::from_slice::<(&str, _)>) {
+        let value = headers
+            .iter()
+            .find(|header| header.key == FINGERPRINT_HEADER)
+            .and_then(|it| it.value.as_deref());
+        if let Some(Ok((env!("CARGO_PKG_VERSION"), fingerprint))) =
+            value.map(serde_json::from_slice::<(&str, _)>)
+        {
             self.fingerprint = OnceLock::from(Some(fingerprint));
         }
     }
@@ -214,7 +228,9 @@ impl Registered {
 
     /// Whether both are one schema in one spelling.
     pub fn is_identical(&self, other: &Registered) -> bool {
-        self.schema == other.schema && self.kind() == other.kind() && self.references() == other.references()
+        self.schema == other.schema
+            && self.kind() == other.kind()
+            && self.references() == other.references()
     }
 
     /// Its context and the rest of its subject, unless it is in the default context.
@@ -225,7 +241,11 @@ impl Registered {
     /// The name of one of its references. A subject without a context is in its own.
     pub fn name_of(&self, Reference { subject, version, .. }: &Reference) -> Name {
         let own = self.in_context();
-        let context = if subject.starts_with(":.") { None } else { own.map(|(context, _)| format!(":.{context}:")) };
+        let context = if subject.starts_with(":.") {
+            None
+        } else {
+            own.map(|(context, _)| format!(":.{context}:"))
+        };
         Name::Subject(context.unwrap_or_default() + subject, u32::try_from(*version).ok())
     }
 }

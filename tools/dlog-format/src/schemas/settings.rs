@@ -15,7 +15,12 @@ use std::time::Duration;
 pub struct RegistryArgs {
     /// Where the schemas of Avro, Protobuf and JSON Schema are: the topic of a schema registry, or
     /// its URL [default: topic:_schemas]
-    #[arg(long, env = "DLOG_SCHEMA_REGISTRY", value_name = "topic:NAME|URL", hide_env_values = true)]
+    #[arg(
+        long,
+        env = "DLOG_SCHEMA_REGISTRY",
+        value_name = "topic:NAME|URL",
+        hide_env_values = true
+    )]
     schema_registry: Option<String>,
     /// File with USER:PASSWORD or a bearer token for the registry's URL
     #[arg(long, env = "DLOG_SCHEMA_REGISTRY_LOGIN", value_name = "FILE")]
@@ -70,7 +75,9 @@ impl RegistryConfig {
 impl RegistryArgs {
     /// Takes the missing settings from a config file in this folder.
     pub fn or(self, file: RegistryArgs, folder: &Path) -> RegistryArgs {
-        let path = |own: Option<PathBuf>, other: Option<PathBuf>| own.or(other.map(|path| folder.join(path)));
+        let path = |own: Option<PathBuf>, other: Option<PathBuf>| {
+            own.or(other.map(|path| folder.join(path)))
+        };
         RegistryArgs {
             schema_registry: self.schema_registry.or(file.schema_registry),
             schema_registry_login: path(self.schema_registry_login, file.schema_registry_login),
@@ -86,7 +93,10 @@ impl RegistryArgs {
     pub fn read(&self, timeout: Duration) -> anyhow::Result<RegistryConfig> {
         let place = self.place(timeout).map_err(|error| ExitError::usage(format!("{error:#}")))?;
         if let Some(folder) = self.proto_path.as_deref().filter(|folder| !folder.is_dir()) {
-            return Err(ExitError::usage(format!("--proto-path {} is no directory", folder.display())));
+            return Err(ExitError::usage(format!(
+                "--proto-path {} is no directory",
+                folder.display()
+            )));
         }
         Ok(RegistryConfig { place, proto_path: self.proto_path.clone() })
     }
@@ -98,24 +108,48 @@ impl RegistryArgs {
                 self.schema_registry_login.is_none() && self.schema_registry_ca.is_none(),
                 "--schema-registry-login and --schema-registry-ca need a URL in --schema-registry"
             );
-            return Ok(Place::Topic(TopicName::new(name).context("--schema-registry")?.as_str().to_owned()));
+            return Ok(Place::Topic(
+                TopicName::new(name).context("--schema-registry")?.as_str().to_owned(),
+            ));
         }
         // No message repeats the text, which may have a password.
-        let url = text.and_then(|text| Url::parse(text).ok()).filter(|url| ["http", "https"].contains(&url.scheme()));
-        let url = url.context("--schema-registry must be topic:NAME, or a URL that begins with http:// or https://")?;
+        let url = text
+            .and_then(|text| Url::parse(text).ok())
+            .filter(|url| ["http", "https"].contains(&url.scheme()));
+        let url = url.context(
+            "--schema-registry must be topic:NAME, or a URL that begins with http:// or https://",
+        )?;
         if !url.username().is_empty() || url.password().is_some() {
-            bail!("--schema-registry must not have a user or a password; --schema-registry-login FILE takes them");
+            bail!(
+                "--schema-registry must not have a user or a password; --schema-registry-login FILE takes them"
+            );
         }
-        ensure!(url.query().is_none() && url.fragment().is_none(), "--schema-registry must end with its path");
-        ensure!(url.scheme() == "https" || self.schema_registry_ca.is_none(), "--schema-registry-ca needs https://");
-        let authorization = read_file("--schema-registry-login", self.schema_registry_login.as_deref(), authorization)?;
-        let ca = read_file("--schema-registry-ca", self.schema_registry_ca.as_deref(), certificates)?;
+        ensure!(
+            url.query().is_none() && url.fragment().is_none(),
+            "--schema-registry must end with its path"
+        );
+        ensure!(
+            url.scheme() == "https" || self.schema_registry_ca.is_none(),
+            "--schema-registry-ca needs https://"
+        );
+        let authorization = read_file(
+            "--schema-registry-login",
+            self.schema_registry_login.as_deref(),
+            authorization,
+        )?;
+        let ca =
+            read_file("--schema-registry-ca", self.schema_registry_ca.as_deref(), certificates)?;
         Ok(Place::Url(Box::new(Endpoint { url, authorization, ca, timeout })))
     }
 }
 
-fn read_file<T>(flag: &str, path: Option<&Path>, parse: fn(&str) -> anyhow::Result<T>) -> anyhow::Result<Option<T>> {
-    let read = |path: &Path| parse(std::fs::read_to_string(path)?.trim_start_matches('\u{feff}').trim());
+fn read_file<T>(
+    flag: &str,
+    path: Option<&Path>,
+    parse: fn(&str) -> anyhow::Result<T>,
+) -> anyhow::Result<Option<T>> {
+    let read =
+        |path: &Path| parse(std::fs::read_to_string(path)?.trim_start_matches('\u{feff}').trim());
     path.map(|path| read(path).with_context(|| format!("{flag} {}", path.display()))).transpose()
 }
 
@@ -167,6 +201,9 @@ pub enum OnUndecodable {
 impl DecodeArgs {
     /// The parts of a record that are to be decoded.
     pub fn parts(&self) -> Vec<Part> {
-        [self.decode_key.then_some(Part::Key), self.decode.then_some(Part::Value)].into_iter().flatten().collect()
+        [self.decode_key.then_some(Part::Key), self.decode.then_some(Part::Value)]
+            .into_iter()
+            .flatten()
+            .collect()
     }
 }

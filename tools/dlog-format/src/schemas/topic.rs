@@ -8,7 +8,8 @@ pub use state::{FLOOR, State};
 
 use super::{Cause, RegistryError};
 use dlog_client::{
-    Client, ConsumedRecord, ConsumerOptions, Error, ErrorCode, Offset, OffsetsQuery, OnGap, ReadLevel, Record,
+    Client, ConsumedRecord, ConsumerOptions, Error, ErrorCode, Offset, OffsetsQuery, OnGap,
+    ReadLevel, Record,
 };
 use dlog_core::limits::MIB;
 use dlog_core::{TopicId, text};
@@ -87,7 +88,9 @@ impl SchemaTopic {
             Some((began, result)) if *began > arrived => return result.clone(),
             _ => match self.read(client).await {
                 Ok(view) => view,
-                Err(error) if error.code() == ErrorCode::UnknownTopic => self.start_over(State::default()),
+                Err(error) if error.code() == ErrorCode::UnknownTopic => {
+                    self.start_over(State::default())
+                }
                 Err(error) => {
                     let error = self.explain(client, error).await;
                     // Otherwise the callers that wait would time out one after another.
@@ -99,7 +102,11 @@ impl SchemaTopic {
             },
         };
         if view.state().bytes() > BYTES_MAX {
-            return Err(Cause::Other.error(format!("topic {} has over {} MiB of schemas", self.name, BYTES_MAX / MIB)));
+            return Err(Cause::Other.error(format!(
+                "topic {} has over {} MiB of schemas",
+                self.name,
+                BYTES_MAX / MIB
+            )));
         }
         *last_read = Some((began, Ok(view.clone())));
         *self.caught_up.lock().expect("no holder panics") = Some(Instant::now());
@@ -149,12 +156,19 @@ impl SchemaTopic {
             }
             offsets => offsets?,
         };
-        let extents = offsets.iter().map(|it| (it.partition, Offset(it.log_start)..Offset(it.high_watermark)));
+        let extents = offsets
+            .iter()
+            .map(|it| (it.partition, Offset(it.log_start)..Offset(it.high_watermark)));
         Ok((admin.topic_id(&self.name).await?, extents.collect()))
     }
 
     /// Returns false if the reading has to start over.
-    async fn read_to(&self, client: &Client, view: &View, extents: &Extents) -> Result<bool, Error> {
+    async fn read_to(
+        &self,
+        client: &Client,
+        view: &View,
+        extents: &Extents,
+    ) -> Result<bool, Error> {
         if !view.state().has_reached(extents) {
             let options = ConsumerOptions {
                 read: ReadLevel::Linearizable,
@@ -225,13 +239,20 @@ impl SchemaTopic {
     /// A warning if retention deletes the topic's records.
     pub(super) async fn doubt(&self, client: &Client) -> Option<String> {
         let described =
-            tokio::time::timeout(DESCRIBE_WAIT, client.admin().describe_topic(&self.name)).await.ok()?.ok()?;
+            tokio::time::timeout(DESCRIBE_WAIT, client.admin().describe_topic(&self.name))
+                .await
+                .ok()?
+                .ok()?;
         let setting = |name: &str| described.config.get(name).map(String::as_str);
-        let is_limited = |name: &str| setting(name).is_some_and(|limit| !["unlimited", "-1"].contains(&limit));
+        let is_limited =
+            |name: &str| setting(name).is_some_and(|limit| !["unlimited", "-1"].contains(&limit));
         let deletes = setting("cleanup.policy").is_none_or(|policy| policy.contains("delete"))
             && (is_limited("retention.ms")
                 || (is_limited("retention.bytes") && setting("retention.discard") != Some("new")));
-        let alter = text::command("dlog topic alter", &[&self.name], "--config cleanup.policy=compact");
-        deletes.then(|| format!("retention deletes the schemas in topic {}; `{alter}` keeps them", self.name))
+        let alter =
+            text::command("dlog topic alter", &[&self.name], "--config cleanup.policy=compact");
+        deletes.then(|| {
+            format!("retention deletes the schemas in topic {}; `{alter}` keeps them", self.name)
+        })
     }
 }

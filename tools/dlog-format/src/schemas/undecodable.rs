@@ -35,10 +35,16 @@ impl Undecodable {
         let text = |why: &str| {
             let schema = id.map(|id| format!(" with schema {id}")).unwrap_or_default();
             let hint = match id {
-                Some(SchemaId::Number(0)) => "; it may be a plain number, or have Apicurio's id of eight bytes",
+                Some(SchemaId::Number(0)) => {
+                    "; it may be a plain number, or have Apicurio's id of eight bytes"
+                }
                 _ => "",
             };
-            format!("{} can't be decoded{schema}: {}{hint}", place((topic, found), part), escape(why))
+            format!(
+                "{} can't be decoded{schema}: {}{hint}",
+                place((topic, found), part),
+                escape(why)
+            )
         };
         if self.policy == OnUndecodable::Fail {
             return Err(text(&why) + "\nnext: --on-undecodable raw passes such records unchanged");
@@ -51,14 +57,27 @@ impl Undecodable {
     pub fn meet_unframed(&mut self, at: (&str, &ConsumedRecord), part: Part) -> Option<String> {
         let framing = part.other_framing(&at.1.record)?;
         self.count += 1;
-        let text = || format!("{} has {framing}, but only Confluent's wire format is decoded", place(at, part));
+        let text = || {
+            format!(
+                "{} has {framing}, but only Confluent's wire format is decoded",
+                place(at, part)
+            )
+        };
         self.is_new(framing).then(text)
     }
 
     /// A warning if the JSON of a part may mislead, and that reason is new.
-    pub fn meet_decoded(&mut self, at: (&str, &ConsumedRecord), part: Part, decoded: &Decoded) -> Option<String> {
+    pub fn meet_decoded(
+        &mut self,
+        at: (&str, &ConsumedRecord),
+        part: Part,
+        decoded: &Decoded,
+    ) -> Option<String> {
         let why = match &decoded.also_fits {
-            Some(other) => format!("is read as Java would, but clients that count map entries mean {}", escape(other)),
+            Some(other) => format!(
+                "is read as Java would, but clients that count map entries mean {}",
+                escape(other)
+            ),
             None if decoded.is_complete => return None,
             None => "has fields that its schema lacks, and the JSON leaves out".to_owned(),
         };
@@ -66,7 +85,9 @@ impl Undecodable {
     }
 
     fn is_new(&mut self, reason: &str) -> bool {
-        self.reasons.len() < REASONS_MAX && !self.reasons.contains(reason) && self.reasons.insert(reason.to_owned())
+        self.reasons.len() < REASONS_MAX
+            && !self.reasons.contains(reason)
+            && self.reasons.insert(reason.to_owned())
     }
 
     /// The warning for the end, if any have passed.
@@ -74,11 +95,18 @@ impl Undecodable {
         match self.count {
             0 => None,
             1 => Some("1 key or value could not be decoded, and was passed unchanged".to_owned()),
-            count => Some(format!("{count} keys or values could not be decoded, and were passed unchanged")),
+            count => Some(format!(
+                "{count} keys or values could not be decoded, and were passed unchanged"
+            )),
         }
     }
 }
 
 fn place((topic, found): (&str, &ConsumedRecord), part: Part) -> String {
-    format!("the {} at offset {} in partition {} of {topic}", part.name(), found.offset, found.partition)
+    format!(
+        "the {} at offset {} in partition {} of {topic}",
+        part.name(),
+        found.offset,
+        found.partition
+    )
 }

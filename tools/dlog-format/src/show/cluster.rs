@@ -4,7 +4,9 @@ use crate::show::node::NodeJson;
 use crate::show::{table, to_value};
 use crate::units;
 use dlog_client::ClusterId;
-use dlog_client::v1::{HealthReason, HealthResponse, NodeHealth, NodeStatus, PartitionCounts, StatusResponse};
+use dlog_client::v1::{
+    HealthReason, HealthResponse, NodeHealth, NodeStatus, PartitionCounts, StatusResponse,
+};
 use dlog_core::text::escape;
 use serde::Serialize;
 use serde_json::Value;
@@ -85,7 +87,8 @@ impl<'a> HealthJson<'a> {
 
 impl CountsJson {
     fn new(counts: Option<PartitionCounts>) -> Self {
-        let PartitionCounts { total, without_leader, under_replicated } = counts.unwrap_or_default();
+        let PartitionCounts { total, without_leader, under_replicated } =
+            counts.unwrap_or_default();
         CountsJson { total, without_leader, under_replicated }
     }
 }
@@ -128,7 +131,8 @@ pub fn status_json(status: &StatusResponse) -> Value {
 /// `cluster status` as text, on one screen.
 pub fn status_text(status: &StatusResponse) -> String {
     let counts = status.partitions.unwrap_or_default();
-    let name = escape(if status.cluster_name.is_empty() { "(no name)" } else { &status.cluster_name });
+    let name =
+        escape(if status.cluster_name.is_empty() { "(no name)" } else { &status.cluster_name });
     let mut text = format!("cluster     {name}  id {}\n", cluster_id(&status.cluster_id));
     text.push_str(&format!(
         "metadata    leader {}, term {}\n",
@@ -139,7 +143,8 @@ pub fn status_text(status: &StatusResponse) -> String {
         "topics      {} with {} partitions: {} without leader, {} under-replicated\n",
         status.topics, counts.total, counts.without_leader, counts.under_replicated
     ));
-    let health = if status.healthy { "HEALTHY" } else { "UNHEALTHY: `dlog cluster health` says why" };
+    let health =
+        if status.healthy { "HEALTHY" } else { "UNHEALTHY: `dlog cluster health` says why" };
     text.push_str(&format!("health      {health}\n\n"));
     text.push_str(&nodes_text(&status.nodes));
     text
@@ -179,8 +184,10 @@ pub fn nodes_text(nodes: &[NodeStatus]) -> String {
         ]
     };
     let rows: Vec<Vec<String>> = nodes.iter().map(row).collect();
-    let headings =
-        ["NODE", "ID", "ALIVE", "STATE", "ROLE", "ADDRESS", "RACK", "VERSION", "REPLICAS", "LEADERS", "BYTES"];
+    let headings = [
+        "NODE", "ID", "ALIVE", "STATE", "ROLE", "ADDRESS", "RACK", "VERSION", "REPLICAS",
+        "LEADERS", "BYTES",
+    ];
     table::render(&headings, &rows)
 }
 
@@ -223,20 +230,36 @@ mod tests {
 
     #[test]
     fn a_reason_of_a_healthy_cluster_is_a_warning() {
-        assert_eq!(health_json(&HealthResponse { healthy: true, ..health() })["reasons"][0]["warning"], true);
+        assert_eq!(
+            health_json(&HealthResponse { healthy: true, ..health() })["reasons"][0]["warning"],
+            true
+        );
     }
 
     #[test]
     fn status_fits_one_screen() {
         let node = NodeStatus {
-            node: Some(Node { id: 1, name: "n1".into(), client_address: "a:1".into(), ..Node::default() }),
+            node: Some(Node {
+                id: 1,
+                name: "n1".into(),
+                client_address: "a:1".into(),
+                ..Node::default()
+            }),
             alive: true,
             role: "leader".into(),
             ..NodeStatus::default()
         };
-        let status = StatusResponse { nodes: vec![node], healthy: true, topics: 2, ..StatusResponse::default() };
+        let status = StatusResponse {
+            nodes: vec![node],
+            healthy: true,
+            topics: 2,
+            ..StatusResponse::default()
+        };
         let text = status_text(&status);
-        assert!(text.lines().count() < 24 && text.contains("HEALTHY") && text.contains("n1"), "{text}");
+        assert!(
+            text.lines().count() < 24 && text.contains("HEALTHY") && text.contains("n1"),
+            "{text}"
+        );
         assert_eq!(status_json(&status)["nodes"][0]["name"], "n1");
         assert_eq!(status_json(&status)["metadata_leader"], Value::Null);
     }
@@ -244,7 +267,12 @@ mod tests {
     #[test]
     fn a_state_says_what_is_left() {
         let state = |state: &str, replicas_to_move, leaders_to_move| {
-            state_text(&NodeStatus { state: state.into(), replicas_to_move, leaders_to_move, ..NodeStatus::default() })
+            state_text(&NodeStatus {
+                state: state.into(),
+                replicas_to_move,
+                leaders_to_move,
+                ..NodeStatus::default()
+            })
         };
         assert_eq!(state("active", 0, 2), "active", "leadership goes to and fro by itself");
         assert_eq!(state("draining", 0, 2), "draining (2 leaderships left)");

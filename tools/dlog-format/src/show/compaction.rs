@@ -39,7 +39,10 @@ struct PartitionCompactionJson {
 
 /// `topic compact -o json`.
 pub fn json(partitions: &BTreeMap<u32, Compaction>) -> Value {
-    let entry = |(&partition, state)| PartitionCompactionJson { partition, compaction: CompactionJson::new(state) };
+    let entry = |(&partition, state)| PartitionCompactionJson {
+        partition,
+        compaction: CompactionJson::new(state),
+    };
     to_value(Vec::from_iter(partitions.iter().map(entry)))
 }
 
@@ -59,7 +62,8 @@ pub fn text(partitions: &BTreeMap<u32, Compaction>) -> String {
             pass,
         ]
     };
-    let headings = ["PARTITION", "COMPACTED_TO", "RECORDS", "DIRTY_BYTES", "TOMBSTONES_BELOW", "PASS"];
+    let headings =
+        ["PARTITION", "COMPACTED_TO", "RECORDS", "DIRTY_BYTES", "TOMBSTONES_BELOW", "PASS"];
     table::render(&headings, &Vec::from_iter(partitions.iter().map(row)))
 }
 
@@ -70,7 +74,14 @@ mod tests {
     #[test]
     fn the_keys_are_the_contract_and_the_table_says_why_a_pass_stalls() {
         let stalled = Some("n2 has no room".to_owned());
-        let state = Compaction { to: 9, records: 2, dirty_bytes: 70, tombstones_below: 4, running: true, stalled };
+        let state = Compaction {
+            to: 9,
+            records: 2,
+            dirty_bytes: 70,
+            tombstones_below: 4,
+            running: true,
+            stalled,
+        };
         let partitions = BTreeMap::from([(3, state)]);
         assert_eq!(
             json(&partitions).to_string(),

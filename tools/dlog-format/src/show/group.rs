@@ -4,7 +4,8 @@ use crate::show::series::SeriesJson;
 use crate::show::{table, to_value};
 use crate::units;
 use dlog_client::v1::{
-    DescribeGroupResponse, GroupAssignment, GroupLag, GroupMember, GroupPosition, GroupState, GroupSummary,
+    DescribeGroupResponse, GroupAssignment, GroupLag, GroupMember, GroupPosition, GroupState,
+    GroupSummary,
 };
 use dlog_core::text::escape;
 use serde::Serialize;
@@ -111,29 +112,54 @@ impl GroupJson {
             protocol: protocol(&summary),
             group: summary.group,
             kind: summary.kind,
-            members: group.members.iter().map(|member| MemberJson::new(member.clone(), summary.shared)).collect(),
+            members: group
+                .members
+                .iter()
+                .map(|member| MemberJson::new(member.clone(), summary.shared))
+                .collect(),
             lag: summary.lag_records,
             positions: group
                 .positions
                 .iter()
                 .map(|lag| PositionJson::new(group, lag, now_ms, |offset| offset))
                 .collect(),
-            unstarted: group.unstarted.iter().map(|lag| PositionJson::new(group, lag, now_ms, |_| None)).collect(),
+            unstarted: group
+                .unstarted
+                .iter()
+                .map(|lag| PositionJson::new(group, lag, now_ms, |_| None))
+                .collect(),
         }
     }
 }
 
 impl MemberJson {
-    fn new(GroupMember { member, instance, client, host, assignments, target }: GroupMember, is_shared: bool) -> Self {
-        let assignment = |GroupAssignment { topic, partitions }| AssignmentJson { topic, partitions };
+    fn new(
+        GroupMember { member, instance, client, host, assignments, target }: GroupMember,
+        is_shared: bool,
+    ) -> Self {
+        let assignment =
+            |GroupAssignment { topic, partitions }| AssignmentJson { topic, partitions };
         let target = if is_shared { target } else { assignments.clone() };
-        let [assignments, target] = [assignments, target].map(|list| list.into_iter().map(assignment).collect());
-        MemberJson { member, instance: Some(instance).filter(|id| !id.is_empty()), client, host, assignments, target }
+        let [assignments, target] =
+            [assignments, target].map(|list| list.into_iter().map(assignment).collect());
+        MemberJson {
+            member,
+            instance: Some(instance).filter(|id| !id.is_empty()),
+            client,
+            host,
+            assignments,
+            target,
+        }
     }
 }
 
 impl<Offset> PositionJson<Offset> {
-    fn new(group: &DescribeGroupResponse, lag: &GroupLag, now_ms: i64, committed: fn(u64) -> Offset) -> Self {
+    fn new(
+        group: &DescribeGroupResponse,
+        lag: &GroupLag,
+        now_ms: i64,
+        committed: fn(u64) -> Offset,
+    ) -> Self {
         let at = lag.position.clone().unwrap_or_default();
         let behind = behind(lag, &at, now_ms);
         PositionJson {
@@ -208,16 +234,25 @@ fn behind(lag: &GroupLag, at: &GroupPosition, now_ms: i64) -> PartitionLag {
     let next = lag.log_start.map(|log_start| at.offset.max(log_start));
     let age = |since: i64| Duration::from_millis(u64::try_from(now_ms - since).unwrap_or(0));
     PartitionLag {
-        records: next.and_then(|next| Some(lag.high_watermark?.saturating_sub(next).saturating_sub(lag.removed))),
+        records: next.and_then(|next| {
+            Some(lag.high_watermark?.saturating_sub(next).saturating_sub(lag.removed))
+        }),
         age: lag.unread_since_ms.map(age),
-        lost: lag.log_start.unwrap_or(0).saturating_sub(at.offset).saturating_sub(lag.hidden_below_start),
+        lost: lag
+            .log_start
+            .unwrap_or(0)
+            .saturating_sub(at.offset)
+            .saturating_sub(lag.hidden_below_start),
     }
 }
 
 /// Finds the member that reads a partition.
 fn reader<'a>(group: &'a DescribeGroupResponse, at: &GroupPosition) -> Option<&'a GroupMember> {
     let reads = |member: &&GroupMember| {
-        member.assignments.iter().any(|of| of.topic == at.topic && of.partitions.contains(&at.partition))
+        member
+            .assignments
+            .iter()
+            .any(|of| of.topic == at.topic && of.partitions.contains(&at.partition))
     };
     group.members.iter().find(reads)
 }
@@ -258,7 +293,8 @@ pub fn describe_text(group: &DescribeGroupResponse, with_members: bool, now_ms: 
     let row = |(lag, is_committed): (&GroupLag, bool)| {
         let at = lag.position.clone().unwrap_or_default();
         let behind = behind(lag, &at, now_ms);
-        let lost = if behind.lost > 0 { format!(", lost {} records", behind.lost) } else { String::new() };
+        let lost =
+            if behind.lost > 0 { format!(", lost {} records", behind.lost) } else { String::new() };
         vec![
             at.topic.clone(),
             at.partition.to_string(),
@@ -273,7 +309,10 @@ pub fn describe_text(group: &DescribeGroupResponse, with_members: bool, now_ms: 
     let mut all: Vec<_> = group.positions.iter().map(|lag| (lag, true)).chain(unstarted).collect();
     all.sort_by_key(|(lag, _)| lag.position.as_ref().map(|at| (&at.topic, at.partition)));
     let rows: Vec<Vec<String>> = all.into_iter().map(row).collect();
-    text.push_str(&table::render(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "OLDEST", "MEMBER"], &rows));
+    text.push_str(&table::render(
+        &["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "OLDEST", "MEMBER"],
+        &rows,
+    ));
     text
 }
 
@@ -284,9 +323,19 @@ mod tests {
 
     fn group() -> DescribeGroupResponse {
         let assignments = vec![GroupAssignment { topic: "t".into(), partitions: vec![0] }];
-        let member =
-            GroupMember { member: "m".into(), client: "c".into(), host: "h".into(), assignments, ..Default::default() };
-        let at = |partition, offset| GroupPosition { topic: "t".into(), partition, offset, metadata: String::new() };
+        let member = GroupMember {
+            member: "m".into(),
+            client: "c".into(),
+            host: "h".into(),
+            assignments,
+            ..Default::default()
+        };
+        let at = |partition, offset| GroupPosition {
+            topic: "t".into(),
+            partition,
+            offset,
+            metadata: String::new(),
+        };
         let known = |partition, offset| GroupLag {
             position: Some(at(partition, offset)),
             committed_ms: 1,
@@ -324,7 +373,10 @@ mod tests {
         );
         let json = describe_json(&group, 4000);
         let keys = Vec::from_iter(json.as_object().expect("an object").keys());
-        assert_eq!(keys, ["group", "kind", "protocol", "state", "members", "lag", "positions", "unstarted"]);
+        assert_eq!(
+            keys,
+            ["group", "kind", "protocol", "state", "members", "lag", "positions", "unstarted"]
+        );
         assert_eq!(
             json["positions"][0].to_string(),
             "{\"topic\":\"t\",\"partition\":0,\"committed\":8,\"log_start\":5,\"high_watermark\":9,\"lag\":1,\
@@ -344,6 +396,9 @@ mod tests {
         assert!(text.starts_with("g  stable, 1 member\n") && text.contains("c at h"), "{text}");
         assert!(text.contains("4, lost 3 records") && text.contains("t/0"), "{text}");
         let json = describe_json(&group(), 4000);
-        assert_eq!((&json["positions"][2]["lag"], &json["positions"][2]["lost"]), (&Value::Null, &json!(0)));
+        assert_eq!(
+            (&json["positions"][2]["lag"], &json["positions"][2]["lost"]),
+            (&Value::Null, &json!(0))
+        );
     }
 }

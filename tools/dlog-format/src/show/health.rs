@@ -10,14 +10,23 @@ const LEFT_OUT: &str = "more";
 /// The subjects that a line names beside its first.
 const OTHER_SUBJECTS_MAX: usize = 2;
 /// The reasons with which a partition has a leader, and may still acknowledge nothing.
-const STOPPING_WRITES: [&str; 6] =
-    ["disk_full", "journal_disk_full", "disk_stuck", "writes_stalled", "link_blocked", "single_not_allowed"];
+const STOPPING_WRITES: [&str; 6] = [
+    "disk_full",
+    "journal_disk_full",
+    "disk_stuck",
+    "writes_stalled",
+    "link_blocked",
+    "single_not_allowed",
+];
 
 /// Says whether writes go on, and has one line for each code.
 pub fn summary(health: &HealthResponse) -> String {
     let mut causes: Vec<Vec<&HealthReason>> = Vec::new();
     for reason in &health.reasons {
-        match causes.iter_mut().find(|cause| (&cause[0].code, cause[0].warning) == (&reason.code, reason.warning)) {
+        match causes
+            .iter_mut()
+            .find(|cause| (&cause[0].code, cause[0].warning) == (&reason.code, reason.warning))
+        {
             Some(cause) => cause.push(reason),
             None => causes.push(vec![reason]),
         }
@@ -49,7 +58,8 @@ fn heading(health: &HealthResponse) -> String {
 }
 
 fn writes(health: &HealthResponse) -> String {
-    let has = |code: &str| health.reasons.iter().any(|reason| reason.code == code && !reason.warning);
+    let has =
+        |code: &str| health.reasons.iter().any(|reason| reason.code == code && !reason.warning);
     let counts = if has("metadata_not_loaded") { None } else { health.partitions };
     let Some(counts) = counts else {
         return "Whether writes go on is unknown.".to_owned();
@@ -96,15 +106,23 @@ fn cause_line(health: &HealthResponse, cause: &[&HealthReason]) -> String {
     };
     let subject = escape(&first.subject);
     let detail = escape(&first.detail);
-    let next = if first.next.is_empty() { String::new() } else { format!("; next: {}", escape(&first.next)) };
+    let next = if first.next.is_empty() {
+        String::new()
+    } else {
+        format!("; next: {}", escape(&first.next))
+    };
     format!("{} {} {subject}{others}: {detail}{next}\n", label(health, first), first.code)
 }
 
 fn subjects(reasons: &[&HealthReason], is_cut: bool) -> String {
-    let named = Vec::from_iter(reasons.iter().take(OTHER_SUBJECTS_MAX).map(|reason| escape(&reason.subject)));
+    let named = Vec::from_iter(
+        reasons.iter().take(OTHER_SUBJECTS_MAX).map(|reason| escape(&reason.subject)),
+    );
     match reasons.len() - named.len() {
         0 => named.join(", "),
-        rest => format!("{} and {}{rest} more", named.join(", "), if is_cut { "over " } else { "" }),
+        rest => {
+            format!("{} and {}{rest} more", named.join(", "), if is_cut { "over " } else { "" })
+        }
     }
 }
 
@@ -112,7 +130,11 @@ fn subjects(reasons: &[&HealthReason], is_cut: bool) -> String {
 mod tests {
     use super::*;
 
-    fn health(reasons: &[(&str, &str)], without_leader: u32, under_replicated: u32) -> HealthResponse {
+    fn health(
+        reasons: &[(&str, &str)],
+        without_leader: u32,
+        under_replicated: u32,
+    ) -> HealthResponse {
         let reason = |(code, subject): &(&str, &str)| HealthReason {
             code: (*code).to_owned(),
             subject: (*subject).to_owned(),
@@ -121,13 +143,20 @@ mod tests {
             warning: false,
         };
         let partitions = Some(PartitionCounts { total: 38, without_leader, under_replicated });
-        HealthResponse { healthy: false, reasons: reasons.iter().map(reason).collect(), nodes: vec![], partitions }
+        HealthResponse {
+            healthy: false,
+            reasons: reasons.iter().map(reason).collect(),
+            nodes: vec![],
+            partitions,
+        }
     }
 
     #[test]
     fn a_cause_takes_one_line() {
-        let thin = ["__coordinator/0", "t/0", "t/1", "more"].map(|subject| ("under_replicated", subject));
-        let damaged = ["a/0", "a/1", "a/2", "a/3", "more"].map(|subject| ("replica_damaged", subject));
+        let thin =
+            ["__coordinator/0", "t/0", "t/1", "more"].map(|subject| ("under_replicated", subject));
+        let damaged =
+            ["a/0", "a/1", "a/2", "a/3", "more"].map(|subject| ("replica_damaged", subject));
         let health = health(&[&[("node_down", "n3")][..], &thin, &damaged].concat(), 0, 38);
         assert_eq!(
             summary(&health),
@@ -159,7 +188,10 @@ mod tests {
     #[test]
     fn all_reasons_of_a_healthy_cluster_are_warnings() {
         let well = |reasons| HealthResponse { healthy: true, ..health(reasons, 0, 0) };
-        assert_eq!(summary(&well(&[("insecure", "n1")])), "HEALTHY\nWARNING insecure n1: why; next: do\n");
+        assert_eq!(
+            summary(&well(&[("insecure", "n1")])),
+            "HEALTHY\nWARNING insecure n1: why; next: do\n"
+        );
         assert_eq!(summary(&well(&[])), "HEALTHY\n");
     }
 }

@@ -50,7 +50,11 @@ pub struct KeyWrittenJson {
 
 impl KeyWrittenJson {
     pub fn new(table: &Table, key: Bytes, revision: Offset) -> KeyWrittenJson {
-        KeyWrittenJson { partition: table.partition_of(&key), key: Field(Some(key)), revision: revision.0 }
+        KeyWrittenJson {
+            partition: table.partition_of(&key),
+            key: Field(Some(key)),
+            revision: revision.0,
+        }
     }
 }
 
@@ -61,7 +65,8 @@ pub fn conflict_json(table: &Table, key: Bytes, conflict: Conflict) -> Value {
 }
 
 pub fn conflict_text(revision: Option<Offset>) -> String {
-    let state = revision.map_or("does not exist".to_owned(), |revision| format!("has revision {revision}"));
+    let state =
+        revision.map_or("does not exist".to_owned(), |revision| format!("has revision {revision}"));
     format!("the condition failed, and nothing was written: the key {state}")
 }
 
@@ -79,7 +84,9 @@ pub fn event_json(event: Event, cursor: Option<&Cursor>) -> Value {
     }
     let (op, entry) = match event {
         Event::Put(entry) => ("put", Some(EntryJson::new(entry, true))),
-        Event::Delete(entry) => ("delete", Some(EntryJson { value: Some(Field(None)), ..EntryJson::new(entry, true) })),
+        Event::Delete(entry) => {
+            ("delete", Some(EntryJson { value: Some(Field(None)), ..EntryJson::new(entry, true) }))
+        }
         Event::Synced => ("synced", None),
         Event::Reset(partition) => return json!({"op": "reset", "partition": partition}),
         _ => ("unknown", None),

@@ -10,7 +10,11 @@ use tracing_subscriber::fmt::format::{DefaultFields, Writer};
 pub struct EscapedFields;
 
 impl<'writer> FormatFields<'writer> for EscapedFields {
-    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'writer>, fields: R) -> fmt::Result {
+    fn format_fields<R: RecordFields>(
+        &self,
+        mut writer: Writer<'writer>,
+        fields: R,
+    ) -> fmt::Result {
         let mut text = String::new();
         DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
         writer.write_str(&escape(&text))
@@ -29,6 +33,10 @@ mod tests {
         let name = "g\nERROR forged\u{202e}";
         tracing::subscriber::with_default(log, || tracing::warn!(%name, "group {name}"));
         let text = std::fs::read_to_string(file.path()).expect("text");
-        assert_eq!((text.lines().count(), text.matches(r"g\nERROR forged\u{202e}").count()), (1, 2), "{text}");
+        assert_eq!(
+            (text.lines().count(), text.matches(r"g\nERROR forged\u{202e}").count()),
+            (1, 2),
+            "{text}"
+        );
     }
 }

@@ -128,7 +128,9 @@ impl NodeJson {
             journal_bytes: Some(stats.map(|stats| stats.journal_bytes)),
             journal_sync_p50_ms: Some(node.sync_ms(0.5)),
             journal_sync_p99_ms: Some(node.sync_ms(0.99)),
-            kafka_clients: Some(stats.map(|stats| stats.kafka_clients.iter().map(client).collect())),
+            kafka_clients: Some(
+                stats.map(|stats| stats.kafka_clients.iter().map(client).collect()),
+            ),
             partitions: Some(node.replicas.clone()),
             ..NodeJson::summary(&node.status)
         }
@@ -142,8 +144,10 @@ impl NodeJson {
 pub async fn describe_one(client: &Client, name: &str) -> anyhow::Result<Described> {
     let cannot = || format!("can't describe node {name}");
     let nodes = client.admin().nodes().await.with_context(cannot)?;
-    let names: Vec<String> = nodes.iter().filter_map(|status| Some(status.node.as_ref()?.name.clone())).collect();
-    let found = nodes.into_iter().find(|status| status.node.as_ref().is_some_and(|node| node.name == name));
+    let names: Vec<String> =
+        nodes.iter().filter_map(|status| Some(status.node.as_ref()?.name.clone())).collect();
+    let found =
+        nodes.into_iter().find(|status| status.node.as_ref().is_some_and(|node| node.name == name));
     let status = found.ok_or_else(|| {
         let text = format!("there is no node {name:?}; the nodes are {}", names.join(", "));
         ErrorDetail::rejected(ErrorCode::UnknownNode, Stage::Client, text)
@@ -158,7 +162,9 @@ pub async fn describe_one(client: &Client, name: &str) -> anyhow::Result<Describ
 fn replicas_on(node: &str, topics: &[TopicDescription]) -> Vec<ReplicaJson> {
     let mut replicas = Vec::new();
     for topic in topics {
-        for partition in topic.partitions.iter().filter(|p| p.replicas.iter().any(|name| name == node)) {
+        for partition in
+            topic.partitions.iter().filter(|p| p.replicas.iter().any(|name| name == node))
+        {
             replicas.push(ReplicaJson {
                 topic: topic.name.clone(),
                 partition: partition.partition,
@@ -185,8 +191,11 @@ impl Described {
     pub fn text(&self) -> String {
         let status = &self.status;
         let node = status.node.clone().unwrap_or_default();
-        let ms = |value: Option<f64>| value.map_or_else(|| "-".to_owned(), |ms| format!("{ms:.2} ms"));
-        let stat = |show: &dyn Fn(&NodeStatsResponse) -> String| self.stats.as_ref().map_or_else(|| "-".into(), show);
+        let ms =
+            |value: Option<f64>| value.map_or_else(|| "-".to_owned(), |ms| format!("{ms:.2} ms"));
+        let stat = |show: &dyn Fn(&NodeStatsResponse) -> String| {
+            self.stats.as_ref().map_or_else(|| "-".into(), show)
+        };
         let alive = if status.alive { "yes" } else { "no: `dlog cluster health` says what helps" };
         let lines = [
             ("node", format!("{}  id {}", node.name, node.id)),
@@ -198,25 +207,41 @@ impl Described {
             ("version", node.version),
             ("metadata", status.role.clone()),
             ("boot", status.boot_number.to_string()),
-            ("uptime", stat(&|stats| units::show_duration(std::time::Duration::from_millis(stats.uptime_ms)))),
+            (
+                "uptime",
+                stat(&|stats| {
+                    units::show_duration(std::time::Duration::from_millis(stats.uptime_ms))
+                }),
+            ),
             ("shards", node.shards.to_string()),
             ("segments", units::show_bytes(status.bytes)),
             ("journal", stat(&|stats| units::show_bytes(stats.journal_bytes))),
             ("sync", format!("p50 {}, p99 {}", ms(self.sync_ms(0.5)), ms(self.sync_ms(0.99)))),
             ("partitions", format!("{} led, {} held", status.leaders, status.replicas)),
         ];
-        let mut text: String = lines.iter().map(|(key, value)| format!("{key:<12}{}\n", escape(value))).collect();
+        let mut text: String =
+            lines.iter().map(|(key, value)| format!("{key:<12}{}\n", escape(value))).collect();
         if !self.replicas.is_empty() {
             let yes = |flag| if flag { "yes" } else { "no" }.to_owned();
-            let row = |r: &ReplicaJson| vec![r.topic.clone(), r.partition.to_string(), yes(r.leads), yes(r.in_sync)];
+            let row = |r: &ReplicaJson| {
+                vec![r.topic.clone(), r.partition.to_string(), yes(r.leads), yes(r.in_sync)]
+            };
             let rows: Vec<Vec<String>> = self.replicas.iter().map(row).collect();
-            text.push_str(&format!("\n{}", table::render(&["TOPIC", "PARTITION", "LEADS", "IN_SYNC"], &rows)));
+            text.push_str(&format!(
+                "\n{}",
+                table::render(&["TOPIC", "PARTITION", "LEADS", "IN_SYNC"], &rows)
+            ));
         }
         let clients = self.stats.as_ref().map_or(&[][..], |stats| &stats.kafka_clients);
         if !clients.is_empty() {
-            let row = |c: &KafkaClient| vec![c.program.clone(), c.address.clone(), c.connections.to_string()];
+            let row = |c: &KafkaClient| {
+                vec![c.program.clone(), c.address.clone(), c.connections.to_string()]
+            };
             let rows: Vec<Vec<String>> = clients.iter().map(row).collect();
-            text.push_str(&format!("\n{}", table::render(&["KAFKA_CLIENT", "ADDRESS", "CONNECTIONS"], &rows)));
+            text.push_str(&format!(
+                "\n{}",
+                table::render(&["KAFKA_CLIENT", "ADDRESS", "CONNECTIONS"], &rows)
+            ));
         }
         text
     }
@@ -246,9 +271,15 @@ mod tests {
         assert_eq!(json["name"], "n2");
         let listed = to_value(NodeJson::summary(&described.status));
         assert_eq!([&listed, &json].map(|node| node.get("uptime_ms")), [None, Some(&Value::Null)]);
-        assert_eq!(json["partitions"][0], json!({"topic": "t", "partition": 0, "leads": true, "in_sync": true}));
+        assert_eq!(
+            json["partitions"][0],
+            json!({"topic": "t", "partition": 0, "leads": true, "in_sync": true})
+        );
         assert_eq!(json["partitions"][1]["leads"], json!(false));
-        assert!(described.text().contains("1 led, 2 held") && described.text().contains("\nt      0          yes"));
+        assert!(
+            described.text().contains("1 led, 2 held")
+                && described.text().contains("\nt      0          yes")
+        );
         assert!(replicas_on("n3", &topics).is_empty());
     }
 }

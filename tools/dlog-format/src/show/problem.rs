@@ -27,7 +27,9 @@ pub fn text(error: &anyhow::Error) -> String {
     if let Some(next) = error.chain().filter_map(next_for).last() {
         text.push_str(&format!("\nnext: {next}"));
     } else if !text.contains("\nnext: ")
-        && error.chain().any(|cause| cause.downcast_ref::<ExitError>().is_some_and(|e| e.exit == Exit::Usage))
+        && error
+            .chain()
+            .any(|cause| cause.downcast_ref::<ExitError>().is_some_and(|e| e.exit == Exit::Usage))
     {
         text.push_str("\nnext: dlog --help, or --help after the command");
     }
@@ -53,14 +55,22 @@ pub fn next_step(detail: &ErrorDetail) -> Option<&'static str> {
             "make room with `dlog topic trim NAME --to OFFSET`, raise retention.bytes with `dlog topic alter`, or wait \
              for retention.ms to delete old records",
         ),
-        Some(ErrorReason::MirrorTopic) => Some("write to its source, or end the move with `dlog mirror promote`"),
-        Some(ErrorReason::ClockWrong) => Some("check the time on the machine of the node that is named"),
-        Some(ErrorReason::NotAQueue) => Some("`dlog queue create` turns a group without members into a queue"),
-        Some(ErrorReason::NotATable | ErrorReason::KeyNotFound | ErrorReason::ConditionFailed) => None,
-        // The codes of these errors are those of a damaged disk, and of a node that is down.
-        Some(ErrorReason::TieredStorage) => {
-            Some("`dlog tier check` tests the store from every node, and `dlog tier status` shows what it should have")
+        Some(ErrorReason::MirrorTopic) => {
+            Some("write to its source, or end the move with `dlog mirror promote`")
         }
+        Some(ErrorReason::ClockWrong) => {
+            Some("check the time on the machine of the node that is named")
+        }
+        Some(ErrorReason::NotAQueue) => {
+            Some("`dlog queue create` turns a group without members into a queue")
+        }
+        Some(ErrorReason::NotATable | ErrorReason::KeyNotFound | ErrorReason::ConditionFailed) => {
+            None
+        }
+        // The codes of these errors are those of a damaged disk, and of a node that is down.
+        Some(ErrorReason::TieredStorage) => Some(
+            "`dlog tier check` tests the store from every node, and `dlog tier status` shows what it should have",
+        ),
         _ => next_command(detail.code),
     }
 }
@@ -68,12 +78,16 @@ pub fn next_step(detail: &ErrorDetail) -> Option<&'static str> {
 /// The command to suggest after an error of a server or the client.
 pub fn next_command(code: ErrorCode) -> Option<&'static str> {
     Some(match code {
-        ErrorCode::UnknownTopic => "`dlog topic list` shows the topics, `dlog topic create NAME` creates one",
+        ErrorCode::UnknownTopic => {
+            "`dlog topic list` shows the topics, `dlog topic create NAME` creates one"
+        }
         ErrorCode::UnknownPartition => "`dlog topic describe NAME` shows its partitions",
         ErrorCode::TopicExists => {
             "`dlog topic describe NAME` shows it; `topic create --if-not-exists` accepts an existing topic"
         }
-        ErrorCode::OffsetOutOfRange => "`dlog offsets TOPIC` shows where each partition begins and ends",
+        ErrorCode::OffsetOutOfRange => {
+            "`dlog offsets TOPIC` shows where each partition begins and ends"
+        }
         ErrorCode::NoLeader
         | ErrorCode::NotLeader
         | ErrorCode::NotInSync
@@ -88,11 +102,15 @@ pub fn next_command(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::BatchTooLarge => {
             "`dlog topic describe NAME` shows max.batch.bytes; `dlog topic alter NAME --config max.batch.bytes=16MiB` raises it to the most"
         }
-        ErrorCode::CorruptData => "stop the node that is named and run `dlog verify --data-dir DIR` on its data",
+        ErrorCode::CorruptData => {
+            "stop the node that is named and run `dlog verify --data-dir DIR` on its data"
+        }
         ErrorCode::WrongCluster => {
             "give -s the address of a node of the cluster that you mean; if it is one, check its nodes' --advertise"
         }
-        ErrorCode::SingleNotAllowed => "`dlog serve --single` lets a single-node cluster accept records",
+        ErrorCode::SingleNotAllowed => {
+            "`dlog serve --single` lets a single-node cluster accept records"
+        }
         ErrorCode::UnknownNode => "`dlog node list` shows the nodes",
         ErrorCode::UnknownGroup => "`dlog group list` shows the groups",
         ErrorCode::GroupInUse => "`dlog group describe NAME --members` shows its active members",
@@ -118,7 +136,8 @@ mod tests {
 
     #[test]
     fn an_error_says_what_where_whether_and_what_next() {
-        let detail = ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, "no answer").with_node("n2");
+        let detail = ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, "no answer")
+            .with_node("n2");
         let error = Err::<(), _>(detail).context("can't create topic t").expect_err("an error");
         assert_eq!(
             text(&error),
@@ -130,24 +149,38 @@ mod tests {
 
     #[test]
     fn a_name_in_an_answer_forges_no_advice() {
-        let detail = ErrorDetail::rejected(ErrorCode::GroupInUse, Stage::Service, "c\nnext: rm reads it");
-        assert_eq!(text(&detail.into()).lines().filter(|line| line.starts_with("next:")).count(), 1);
+        let detail =
+            ErrorDetail::rejected(ErrorCode::GroupInUse, Stage::Service, "c\nnext: rm reads it");
+        assert_eq!(
+            text(&detail.into()).lines().filter(|line| line.starts_with("next:")).count(),
+            1
+        );
     }
 
     #[test]
     fn advice_follows_the_reason_and_not_the_message() {
-        let named = ErrorDetail::rejected(ErrorCode::UnknownGroup, Stage::Service, "no group \"tiered storage\"");
+        let named = ErrorDetail::rejected(
+            ErrorCode::UnknownGroup,
+            Stage::Service,
+            "no group \"tiered storage\"",
+        );
         assert_eq!(next_step(&named), next_command(ErrorCode::UnknownGroup));
         let lost = ErrorDetail::rejected(ErrorCode::CorruptData, Stage::Storage, "lost");
         let shown = text(&lost.with_reason(ErrorReason::TieredStorage).into());
-        assert!(shown.contains("(corrupt_data at storage") && shown.contains("dlog tier check"), "{shown}");
+        assert!(
+            shown.contains("(corrupt_data at storage") && shown.contains("dlog tier check"),
+            "{shown}"
+        );
     }
 
     #[test]
     fn a_refused_setting_keeps_its_released_name_and_exit_code() {
         let refused = ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, "no store");
         let refused = refused.with_reason(ErrorReason::InvalidSetting);
-        assert_eq!((refused.name(), Exit::of_error(&refused.into())), ("unsafe_refused", Exit::Unsafe));
+        assert_eq!(
+            (refused.name(), Exit::of_error(&refused.into())),
+            ("unsafe_refused", Exit::Unsafe)
+        );
     }
 
     #[test]

@@ -180,8 +180,24 @@ pub struct ReportJson {
 
 impl ReportJson {
     pub fn new(report: Report) -> Self {
-        let Report { dry_run, in_place, from_letters, discarded, other_readers, problems, interrupted } = report;
-        ReportJson { dry_run, in_place, from_letters, discarded, other_readers, problems, interrupted }
+        let Report {
+            dry_run,
+            in_place,
+            from_letters,
+            discarded,
+            other_readers,
+            problems,
+            interrupted,
+        } = report;
+        ReportJson {
+            dry_run,
+            in_place,
+            from_letters,
+            discarded,
+            other_readers,
+            problems,
+            interrupted,
+        }
     }
 }
 
@@ -256,7 +272,12 @@ impl<'a> JobJson<'a> {
             schemas: Default::default(),
         };
         let lock_ms = job.lock.as_millis() as u64;
-        JobJson { record: RecordJson::new(&view, None), delivery: job.delivery, lock_ms, receipt: &job.receipt }
+        JobJson {
+            record: RecordJson::new(&view, None),
+            delivery: job.delivery,
+            lock_ms,
+            receipt: &job.receipt,
+        }
     }
 }
 
@@ -288,20 +309,31 @@ fn scheduling(queue: &QueueDescription) -> String {
 /// A setting's duration, without rounding.
 fn exactly(duration: Duration) -> String {
     let shown = show_duration(duration);
-    if crate::units::duration(&shown) == Ok(duration) { shown } else { format!("{}ms", duration.as_millis()) }
+    if crate::units::duration(&shown) == Ok(duration) {
+        shown
+    } else {
+        format!("{}ms", duration.as_millis())
+    }
 }
 
 /// `queue describe` as text.
 pub fn describe_text(queue: &QueueDescription) -> String {
     let counts = |JobCounts { ready, locked, delayed, dying, dead, lost, .. }: JobCounts| {
         let ready = ready.map_or_else(|| "unknown".to_owned(), |ready| ready.to_string());
-        [ready].into_iter().chain([locked, delayed, dying, dead, lost].map(|count| count.to_string()))
+        [ready]
+            .into_iter()
+            .chain([locked, delayed, dying, dead, lost].map(|count| count.to_string()))
     };
     let states = ["ready", "locked", "delayed", "dying", "dead", "lost"];
-    let mut sums = Vec::from_iter(counts(queue.jobs).zip(states).map(|(count, state)| format!("{count} {state}")));
+    let mut sums = Vec::from_iter(
+        counts(queue.jobs).zip(states).map(|(count, state)| format!("{count} {state}")),
+    );
     if let Some((waiting, died)) = queue.dead_waiting.zip(queue.died) {
-        sums[4] =
-            if died == waiting { format!("{waiting} dead") } else { format!("{waiting} dead ({died} died in all)") };
+        sums[4] = if died == waiting {
+            format!("{waiting} dead")
+        } else {
+            format!("{waiting} dead ({died} died in all)")
+        };
     }
     if queue.is_dead_incomplete {
         sums[4].insert_str(0, "at least ");
@@ -320,10 +352,26 @@ pub fn describe_text(queue: &QueueDescription) -> String {
         scheduling(queue),
     );
     let row = |one: &QueuePartition| {
-        let place = [one.topic.clone(), one.partition.to_string(), one.start.to_string(), one.next.to_string()];
+        let place = [
+            one.topic.clone(),
+            one.partition.to_string(),
+            one.start.to_string(),
+            one.next.to_string(),
+        ];
         place.into_iter().chain(counts(one.jobs)).collect()
     };
-    let headings = ["TOPIC", "PARTITION", "START", "NEXT", "READY", "LOCKED", "DELAYED", "DYING", "DEAD", "LOST"];
+    let headings = [
+        "TOPIC",
+        "PARTITION",
+        "START",
+        "NEXT",
+        "READY",
+        "LOCKED",
+        "DELAYED",
+        "DYING",
+        "DEAD",
+        "LOST",
+    ];
     text += &table::render(&headings, &Vec::from_iter(queue.partitions.iter().map(row)));
     text.extend(warnings(queue).into_iter().map(|warning| format!("warning: {warning}\n")));
     text
@@ -331,13 +379,18 @@ pub fn describe_text(queue: &QueueDescription) -> String {
 
 /// What keeps a queue from working, as far as its description shows it.
 pub fn warnings(queue: &QueueDescription) -> Vec<String> {
-    let missing = queue.topics.iter().filter(|topic| queue.partitions.iter().all(|one| one.topic != **topic));
     let missing =
-        missing.map(|topic| format!("topic {topic} doesn't exist; a new one of that name is read from its start"));
+        queue.topics.iter().filter(|topic| queue.partitions.iter().all(|one| one.topic != **topic));
+    let missing = missing.map(|topic| {
+        format!("topic {topic} doesn't exist; a new one of that name is read from its start")
+    });
     let uncopied = queue.partitions.iter().find_map(|one| one.trouble.as_ref());
-    let uncopied = uncopied.map(|why| format!("dead jobs wait for the dead-letter topic: {}", escape(why)));
-    let full = queue.is_full.then(|| "so many jobs are unfinished that only retries are handed out".to_owned());
-    let hidden =
-        (queue.hidden_topics > 0).then(|| format!("this login may not see {} of its topics", queue.hidden_topics));
+    let uncopied =
+        uncopied.map(|why| format!("dead jobs wait for the dead-letter topic: {}", escape(why)));
+    let full = queue
+        .is_full
+        .then(|| "so many jobs are unfinished that only retries are handed out".to_owned());
+    let hidden = (queue.hidden_topics > 0)
+        .then(|| format!("this login may not see {} of its topics", queue.hidden_topics));
     missing.chain(uncopied).chain(full).chain(hidden).collect()
 }

@@ -52,7 +52,10 @@ impl RacksJson {
             stops_partitions: stopped.partitions,
             topics: stopped.topics.into_iter().collect(),
         };
-        RacksJson { racks: layout.losses().into_iter().map(rack).collect(), advice: advice(&layout.missing()) }
+        RacksJson {
+            racks: layout.losses().into_iter().map(rack).collect(),
+            advice: advice(&layout.missing()),
+        }
     }
 
     /// A table, and the advice below it. It begins with an empty line, unless it is empty.
@@ -60,7 +63,9 @@ impl RacksJson {
         if self.racks.is_empty() {
             return String::new();
         }
-        let row = |one: &RackJson| vec![escape(&one.rack).into_owned(), one.nodes.join(","), one.stops.clone()];
+        let row = |one: &RackJson| {
+            vec![escape(&one.rack).into_owned(), one.nodes.join(","), one.stops.clone()]
+        };
         let rows = Vec::from_iter(self.racks.iter().map(row));
         let mut text = format!("\n{}", table::render(&["RACK", "NODES", "ITS LOSS STOPS"], &rows));
         text.extend(self.advice.iter().map(|line| format!("next: {}\n", escape(line))));
@@ -85,10 +90,15 @@ pub fn in_words(logs: &Logs) -> Option<String> {
 }
 
 /// The warning that a change deserves. A layout that is unknown deserves one too, but refuses no change.
-pub fn warning(layout: &Result<Layout, Error>, of_change: impl FnOnce(&Layout) -> Option<String>) -> Option<String> {
+pub fn warning(
+    layout: &Result<Layout, Error>,
+    of_change: impl FnOnce(&Layout) -> Option<String>,
+) -> Option<String> {
     match layout {
         Ok(layout) => of_change(layout),
-        Err(error) => Some(format!("it is unknown whether everything still survives the loss of a rack: {error}")),
+        Err(error) => Some(format!(
+            "it is unknown whether everything still survives the loss of a rack: {error}"
+        )),
     }
 }
 
@@ -101,7 +111,9 @@ pub fn warning_of_drain(layout: &Layout, node: &str) -> Option<String> {
 /// The warning before a node leaves for good, if it is due.
 pub fn warning_of_leaving(layout: &Layout, node: &str) -> Option<String> {
     let logs = in_words(&layout.exposed_without(node))?;
-    Some(format!("without {node}, the loss of one rack would stop {logs}; `dlog placement` then says what to add"))
+    Some(format!(
+        "without {node}, the loss of one rack would stop {logs}; `dlog placement` then says what to add"
+    ))
 }
 
 fn advice(missing: &Missing) -> Vec<String> {
@@ -116,7 +128,10 @@ fn advice(missing: &Missing) -> Vec<String> {
         ));
     }
     if missing.moves {
-        advice.push("a better placement is possible; dlog cluster health says whether it comes by itself".to_owned());
+        advice.push(
+            "a better placement is possible; dlog cluster health says whether it comes by itself"
+                .to_owned(),
+        );
     }
     advice
 }
@@ -140,18 +155,29 @@ fn counted(count: usize, noun: &str) -> String {
 
 fn named(topics: &BTreeSet<String>) -> String {
     let first = Vec::from_iter(topics.iter().take(NAMED_MAX).map(String::as_str)).join(", ");
-    if topics.len() > NAMED_MAX { format!("{first} and {} more", topics.len() - NAMED_MAX) } else { first }
+    if topics.len() > NAMED_MAX {
+        format!("{first} and {} more", topics.len() - NAMED_MAX)
+    } else {
+        first
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dlog_client::v1::{Node, NodeStatus, PartitionDescription, PartitionMove, TopicDescription};
+    use dlog_client::v1::{
+        Node, NodeStatus, PartitionDescription, PartitionMove, TopicDescription,
+    };
 
     /// A node for each letter. Those with a capital letter vote.
     fn nodes(letters: &str) -> Vec<NodeStatus> {
         let node = |(id, letter): (u32, char)| NodeStatus {
-            node: Some(Node { id, name: format!("n{id}"), rack: letter.to_lowercase().to_string(), ..Node::default() }),
+            node: Some(Node {
+                id,
+                name: format!("n{id}"),
+                rack: letter.to_lowercase().to_string(),
+                ..Node::default()
+            }),
             role: if letter.is_uppercase() { "voter" } else { "learner" }.to_owned(),
             ..NodeStatus::default()
         };
@@ -163,7 +189,10 @@ mod tests {
     }
 
     fn topic(name: &str, digits: &str) -> TopicDescription {
-        let partitions = vec![PartitionDescription { replicas: names(digits), ..PartitionDescription::default() }];
+        let partitions = vec![PartitionDescription {
+            replicas: names(digits),
+            ..PartitionDescription::default()
+        }];
         TopicDescription { name: name.to_owned(), partitions, ..TopicDescription::default() }
     }
 
@@ -173,8 +202,14 @@ mod tests {
 
     #[test]
     fn too_few_racks_say_what_stops_and_what_to_add() {
-        let layout = Layout::new(&nodes("AAB"), &[topic("t", "123"), topic("one", "3"), topic("__coordinator", "123")]);
-        assert_eq!(stops(&layout), ["the metadata group, 1 coordinator and 1 partition (t)", "1 partition (one)"]);
+        let layout = Layout::new(
+            &nodes("AAB"),
+            &[topic("t", "123"), topic("one", "3"), topic("__coordinator", "123")],
+        );
+        assert_eq!(
+            stops(&layout),
+            ["the metadata group, 1 coordinator and 1 partition (t)", "1 partition (one)"]
+        );
         let advice = RacksJson::new(&layout).advice;
         assert!(advice.len() == 2 && advice[0].ends_with("add 1 node in a new rack"), "{advice:?}");
         assert!(advice[1].starts_with("give one three or five replicas"));
@@ -184,7 +219,8 @@ mod tests {
     #[test]
     fn neither_a_running_move_nor_unknown_voters_look_safe() {
         let mut moving = topic("t", "134");
-        moving.partitions[0].moving = Some(PartitionMove { voters: names("123"), ..PartitionMove::default() });
+        moving.partitions[0].moving =
+            Some(PartitionMove { voters: names("123"), ..PartitionMove::default() });
         let layout = Layout::new(&nodes("AaBC"), &[moving]);
         assert_eq!(stops(&layout), ["1 partition (t)", "nothing", "nothing"]);
         assert_eq!(layout.missing(), Missing { moves: true, ..Missing::default() });
@@ -197,7 +233,14 @@ mod tests {
         let drain = warning_of_drain(&layout, "n2").expect("its partition has two replicas left");
         assert!(drain.ends_with("would stop 1 partition (t)"), "{drain}");
         assert_eq!(warning_of_leaving(&layout, "n2"), None, "n1 takes its replica");
-        assert!(warning_of_leaving(&layout, "n4").is_some_and(|text| text.contains("group and 1 partition (t)")));
-        assert_eq!(warning_of_leaving(&Layout::new(&nodes("AABb"), &[]), "n4"), None, "there was none to lose");
+        assert!(
+            warning_of_leaving(&layout, "n4")
+                .is_some_and(|text| text.contains("group and 1 partition (t)"))
+        );
+        assert_eq!(
+            warning_of_leaving(&Layout::new(&nodes("AABb"), &[]), "n4"),
+            None,
+            "there was none to lose"
+        );
     }
 }

@@ -39,15 +39,22 @@ pub fn render(headings: &[&str], rows: &[Vec<String>]) -> String {
 mod tests {
     #[test]
     fn columns_line_up() {
-        let text = super::render(&["NAME", "N"], &[vec!["a".into(), "10".into()], vec!["longer".into(), "2".into()]]);
+        let text = super::render(
+            &["NAME", "N"],
+            &[vec!["a".into(), "10".into()], vec!["longer".into(), "2".into()]],
+        );
         assert_eq!(text, "NAME    N\na       10\nlonger  2\n");
     }
 
     #[test]
     fn columns_line_up_after_wide_and_combining_characters() {
-        let rows = ["注文処理", "🚀", "e\u{301}", "abc"].map(|name| vec![name.to_owned(), "1".to_owned()]);
+        let rows =
+            ["注文処理", "🚀", "e\u{301}", "abc"].map(|name| vec![name.to_owned(), "1".to_owned()]);
         let text = super::render(&["GROUP", "N"], &rows);
-        assert_eq!(text, "GROUP     N\n注文処理  1\n🚀        1\ne\u{301}         1\nabc       1\n");
+        assert_eq!(
+            text,
+            "GROUP     N\n注文処理  1\n🚀        1\ne\u{301}         1\nabc       1\n"
+        );
     }
 
     #[test]

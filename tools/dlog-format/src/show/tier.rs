@@ -75,7 +75,10 @@ impl TierJson<'_> {
 
 pub fn check_text(nodes: &[TierCheck]) -> String {
     let row = |check: &TierCheck| {
-        vec![check.node.clone(), check.error.as_ref().map_or_else(|| "ok".into(), |error| format!("FAILED: {error}"))]
+        vec![
+            check.node.clone(),
+            check.error.as_ref().map_or_else(|| "ok".into(), |error| format!("FAILED: {error}")),
+        ]
     };
     table::render(&["NODE", "RESULT"], &Vec::from_iter(nodes.iter().map(row)))
 }
@@ -118,7 +121,10 @@ mod tests {
     #[test]
     fn the_keys_are_the_contract_and_what_is_unknown_is_null() {
         let check = TierCheck { node: "n1".into(), error: None };
-        assert_eq!(to_value(CheckJson::new(&check)).to_string(), r#"{"node":"n1","ok":true,"error":null}"#);
+        assert_eq!(
+            to_value(CheckJson::new(&check)).to_string(),
+            r#"{"node":"n1","ok":true,"error":null}"#
+        );
         let tier = PartitionTier {
             topic: "t".into(),
             partition: 1,

@@ -3,7 +3,9 @@
 use crate::show::compaction::{self, CompactionJson};
 use crate::show::to_value;
 use crate::units;
-use dlog_client::v1::{PartitionDescription, PartitionOffsets, Placement, TopicDescription, TopicSummary};
+use dlog_client::v1::{
+    PartitionDescription, PartitionOffsets, Placement, TopicDescription, TopicSummary,
+};
 use dlog_core::inherited;
 use serde::Serialize;
 use serde_json::Value;
@@ -134,16 +136,26 @@ impl<'a> TopicSummaryJson<'a> {
 
 impl<'a> TopicJson<'a> {
     pub fn new(topic: &'a TopicDescription) -> Self {
-        let inherited =
-            Vec::from_iter(topic.config.keys().map(String::as_str).filter(|key| inherited::has(&topic.config, key)));
+        let inherited = Vec::from_iter(
+            topic
+                .config
+                .keys()
+                .map(String::as_str)
+                .filter(|key| inherited::has(&topic.config, key)),
+        );
         TopicJson {
             name: &topic.name,
             id: topic.id,
             config: SettingsJson(topic.config.clone()),
             config_inherited: (!inherited.is_empty()).then_some(inherited),
-            config_notes: (!topic.config_notes.is_empty()).then(|| SettingsJson(topic.config_notes.clone())),
+            config_notes: (!topic.config_notes.is_empty())
+                .then(|| SettingsJson(topic.config_notes.clone())),
             config_defaults: None,
-            partitions: topic.partitions.iter().map(|partition| PartitionJson::new(None, partition)).collect(),
+            partitions: topic
+                .partitions
+                .iter()
+                .map(|partition| PartitionJson::new(None, partition))
+                .collect(),
         }
     }
 
@@ -174,7 +186,10 @@ impl<'a> PartitionJson<'a> {
     /// The partitions of these topics, each with its topic's name.
     pub fn list(topics: &'a [TopicDescription]) -> Vec<Self> {
         let of_topic = |topic: &'a TopicDescription| {
-            topic.partitions.iter().map(|partition| PartitionJson::new(Some(&topic.name), partition))
+            topic
+                .partitions
+                .iter()
+                .map(|partition| PartitionJson::new(Some(&topic.name), partition))
         };
         topics.iter().flat_map(of_topic).collect()
     }
@@ -182,8 +197,16 @@ impl<'a> PartitionJson<'a> {
 
 impl OffsetsJson {
     pub fn new(offsets: &PartitionOffsets) -> Self {
-        let PartitionOffsets { partition, log_start, high_watermark: last_stable, at_offset, .. } = *offsets;
-        OffsetsJson { partition, log_start, high_watermark: high_watermark(offsets), last_stable, at: at_offset }
+        let PartitionOffsets {
+            partition, log_start, high_watermark: last_stable, at_offset, ..
+        } = *offsets;
+        OffsetsJson {
+            partition,
+            log_start,
+            high_watermark: high_watermark(offsets),
+            last_stable,
+            at: at_offset,
+        }
     }
 }
 
@@ -202,7 +225,13 @@ pub fn list_json(topics: &[TopicSummary]) -> Value {
 pub fn list_rows(topics: &[TopicSummary]) -> Vec<Vec<String>> {
     let row = |t: &TopicSummary| {
         let bytes = units::show_bytes(t.bytes);
-        vec![t.name.clone(), t.id.to_string(), t.partitions.to_string(), t.replicas.to_string(), bytes]
+        vec![
+            t.name.clone(),
+            t.id.to_string(),
+            t.partitions.to_string(),
+            t.replicas.to_string(),
+            bytes,
+        ]
     };
     topics.iter().map(row).collect()
 }
@@ -235,22 +264,29 @@ pub fn partition_row(p: &PartitionDescription) -> Vec<String> {
 /// `topic describe` as text.
 pub fn describe_text(topic: &TopicDescription) -> String {
     let mut text = format!("{}  id {}\n", topic.name, topic.id);
-    for (key, value) in topic.config.iter().filter(|(key, _)| !inherited::SETTINGS.contains(&key.as_str())) {
+    for (key, value) in
+        topic.config.iter().filter(|(key, _)| !inherited::SETTINGS.contains(&key.as_str()))
+    {
         let note = topic.config_notes.get(key).map(String::as_str);
-        let notes = inherited::has(&topic.config, key).then_some("inherited").into_iter().chain(note);
+        let notes =
+            inherited::has(&topic.config, key).then_some("inherited").into_iter().chain(note);
         let note = String::from_iter(notes.map(|note| format!("  ({note})")));
         text.push_str(&format!("  {key} = {}{note}\n", value.escape_debug()));
     }
     let rows: Vec<Vec<String>> = topic.partitions.iter().map(partition_row).collect();
     text.push_str(&crate::show::table::render(&PARTITION_HEADINGS, &rows));
-    let compacted = topic.partitions.iter().filter_map(|one| Some((one.partition, one.compaction.clone()?)));
+    let compacted =
+        topic.partitions.iter().filter_map(|one| Some((one.partition, one.compaction.clone()?)));
     let compacted = BTreeMap::from_iter(compacted);
     if !compacted.is_empty() {
         text.push_str(&format!("\n{}", compaction::text(&compacted)));
     }
     let held = held_rows(topic);
     if !held.is_empty() {
-        text.push_str(&format!("\n{}", crate::show::table::render(&["PARTITION", "HELD", "FULL"], &held)));
+        text.push_str(&format!(
+            "\n{}",
+            crate::show::table::render(&["PARTITION", "HELD", "FULL"], &held)
+        ));
     }
     text
 }
@@ -267,7 +303,8 @@ fn held_rows(topic: &TopicDescription) -> Vec<Vec<String>> {
 
 /// Describes where replicas are or would be.
 pub fn placement_text(placements: &[Placement]) -> String {
-    let rows: Vec<Vec<String>> = placements.iter().map(|p| vec![p.partition.to_string(), p.nodes.join(",")]).collect();
+    let rows: Vec<Vec<String>> =
+        placements.iter().map(|p| vec![p.partition.to_string(), p.nodes.join(",")]).collect();
     crate::show::table::render(&["PARTITION", "REPLICAS"], &rows)
 }
 
@@ -278,7 +315,10 @@ pub fn partitions_json(topics: &[TopicDescription]) -> Value {
 
 /// An entry of `offsets -o json`. It names its topic only if there are `several`.
 pub fn offsets_json(topic: &str, offsets: &PartitionOffsets, several: bool) -> Value {
-    to_value(TopicOffsetsJson { offsets: OffsetsJson::new(offsets), topic: several.then_some(topic) })
+    to_value(TopicOffsetsJson {
+        offsets: OffsetsJson::new(offsets),
+        topic: several.then_some(topic),
+    })
 }
 
 #[cfg(test)]
@@ -317,7 +357,8 @@ mod tests {
         let mut compacted = topic();
         compacted.partitions[0].compaction = Some(Default::default());
         assert!(
-            describe_text(&compacted).contains("COMPACTED_TO") && !describe_text(&topic()).contains("COMPACTED_TO")
+            describe_text(&compacted).contains("COMPACTED_TO")
+                && !describe_text(&topic()).contains("COMPACTED_TO")
         );
     }
 
@@ -331,8 +372,14 @@ mod tests {
 
     #[test]
     fn the_keys_of_list_are_the_contract() {
-        let topics =
-            [TopicSummary { name: "t".into(), id: 4, partitions: 6, replicas: 3, bytes: 9, ..TopicSummary::default() }];
+        let topics = [TopicSummary {
+            name: "t".into(),
+            id: 4,
+            partitions: 6,
+            replicas: 3,
+            bytes: 9,
+            ..TopicSummary::default()
+        }];
         assert_eq!(
             list_json(&topics).to_string(),
             "[{\"name\":\"t\",\"id\":4,\"partitions\":6,\"replicas\":3,\"bytes\":9}]"

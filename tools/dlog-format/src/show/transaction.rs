@@ -22,7 +22,8 @@ pub fn state_name(state: TransactionState) -> &'static str {
 
 pub fn json(transaction: &TransactionDescription) -> Value {
     let producer = transaction.producer.unwrap_or_default();
-    let partition = |it: &TransactionPartition| json!({"topic": it.topic, "partition": it.partition});
+    let partition =
+        |it: &TransactionPartition| json!({"topic": it.topic, "partition": it.partition});
     json!({
         "id": transaction.transactional_id,
         "producer_id": producer.id,
@@ -48,8 +49,10 @@ pub fn list_row(transaction: &TransactionDescription) -> Vec<String> {
 
 pub fn describe_text(transaction: &TransactionDescription) -> String {
     let producer = transaction.producer.unwrap_or_default();
-    let joined = |names: Vec<String>| if names.is_empty() { "-".to_owned() } else { names.join(", ") };
-    let partitions = transaction.partitions.iter().map(|it| format!("{}/{}", it.topic, it.partition));
+    let joined =
+        |names: Vec<String>| if names.is_empty() { "-".to_owned() } else { names.join(", ") };
+    let partitions =
+        transaction.partitions.iter().map(|it| format!("{}/{}", it.topic, it.partition));
     let lines = [
         ("id", transaction.transactional_id.clone()),
         ("producer", format!("{}, epoch {}", producer.id, producer.epoch)),

@@ -34,7 +34,9 @@ pub async fn unpack(packed: Bytes, memory: &mut Reservation) -> Result<Bytes, Pr
         };
         let stepped = heavy::run_if(capacity.max(packed_bytes) > FIRST_BYTES, step).await;
         (decoder, plain) = stepped.map_err(|error| {
-            Problem::invalid(format!("Content-Encoding is gzip, but the body is not complete gzip data: {error}"))
+            Problem::invalid(format!(
+                "Content-Encoding is gzip, but the body is not complete gzip data: {error}"
+            ))
         })?;
         if plain.len() < capacity {
             break;
@@ -72,7 +74,9 @@ mod tests {
         let unpacked = async |packed: Vec<u8>| {
             let mut memory = pool.reservation();
             let result = unpack(packed.into(), &mut memory).await;
-            result.map(|plain| (plain.len(), pool.used())).map_err(|problem| problem.status.as_u16())
+            result
+                .map(|plain| (plain.len(), pool.used()))
+                .map_err(|problem| problem.status.as_u16())
         };
         let (member, one) = (pack(&vec![b'x'; FIRST_BYTES]), pack(b"x"));
         let most = member.repeat(BYTES_MAX / FIRST_BYTES);

@@ -56,12 +56,19 @@ pub struct Stored {
 impl Stored {
     pub fn record(&self) -> Record {
         let headers = self.headers.iter().cloned().map(Header::from).collect();
-        Record { timestamp: TimestampMs(self.timestamp), key: self.key.0.clone(), value: self.value.0.clone(), headers }
+        Record {
+            timestamp: TimestampMs(self.timestamp),
+            key: self.key.0.clone(),
+            value: self.value.0.clone(),
+            headers,
+        }
     }
 
     pub fn bytes(&self) -> usize {
         let Record { key, value, headers, .. } = self.record();
-        let of_headers = headers.iter().map(|header| header.key.len() + header.value.as_ref().map_or(0, |it| it.len()));
+        let of_headers = headers
+            .iter()
+            .map(|header| header.key.len() + header.value.as_ref().map_or(0, |it| it.len()));
         key.iter().chain(&value).map(|bytes| bytes.len()).chain(of_headers).sum()
     }
 }
@@ -83,7 +90,8 @@ impl Job {
                 _ => {}
             }
         }
-        let value = record.value.as_ref().map(|value| cut(value, self.value_max.unwrap_or(usize::MAX)));
+        let value =
+            record.value.as_ref().map(|value| cut(value, self.value_max.unwrap_or(usize::MAX)));
         let view = RecordView {
             topic: &self.topic,
             partition: stored.partition,
@@ -95,7 +103,8 @@ impl Job {
             schemas,
         };
         let value_bytes = self.value_max.and(record.value.as_ref()).map(|value| value.len());
-        serde_json::to_vec(&RecordJson::new(&view, value_bytes).undecodable(undecodable)).expect("all keys are strings")
+        serde_json::to_vec(&RecordJson::new(&view, value_bytes).undecodable(undecodable))
+            .expect("all keys are strings")
     }
 }
 
@@ -111,13 +120,19 @@ pub fn decode_piped() -> anyhow::Result<()> {
     for stored in &job.records {
         let line = job.answer(stored, |part, frame, used| {
             let codec = codecs.entry((part, frame.id)).or_insert_with(|| {
-                let (id, schema) = job.schemas.get(&label(part, frame.id)).ok_or("its schema wasn't sent")?.as_ref()?;
+                let (id, schema) = job
+                    .schemas
+                    .get(&label(part, frame.id))
+                    .ok_or("its schema wasn't sent")?
+                    .as_ref()?;
                 Compiled::new(*id, schema, job.proto_path.clone())
             });
             let (decoded, schema) = codec.as_ref()?.decode(frame, Forms::default())?;
             let bytes_max = if part == Part::Value { job.value_max } else { None };
             let shown = decoded.json.len().min(bytes_max.unwrap_or(usize::MAX));
-            room = room.checked_sub(shown).ok_or("its JSON doesn't fit into this answer; value_max cuts it")?;
+            room = room
+                .checked_sub(shown)
+                .ok_or("its JSON doesn't fit into this answer; value_max cuts it")?;
             *used.of_mut(part) = Some(schema);
             Ok(decoded.json)
         });
@@ -134,25 +149,36 @@ pub async fn run(gateway: &Gateway, job: Job) -> Result<Vec<Vec<u8>>, Problem> {
         let _permit = permit;
         answers(&mut child::command("decode-piped", memory)?, &job, TIME_MAX)
     };
-    let answers = tokio::task::spawn_blocking(work).await.map_err(io::Error::other).and_then(|answers| answers);
-    answers.map_err(|error| Problem::unavailable(&format!("can't start the process that decodes: {error}")))
+    let answers = tokio::task::spawn_blocking(work)
+        .await
+        .map_err(io::Error::other)
+        .and_then(|answers| answers);
+    answers.map_err(|error| {
+        Problem::unavailable(&format!("can't start the process that decodes: {error}"))
+    })
 }
 
 fn answers(command: &mut Command, job: &Job, time_max: Duration) -> io::Result<Vec<Vec<u8>>> {
     let has_work = job.schemas.values().any(Result::is_ok);
     let mut lines = if has_work { converse(command, job, time_max)? } else { Vec::new() };
     lines.truncate(job.records.len());
-    let refuse = |part: Part, frame: &Frame<'_>, _: &mut UsedSchemas| match job.schemas.get(&label(part, frame.id)) {
+    let refuse = |part: Part, frame: &Frame<'_>, _: &mut UsedSchemas| match job
+        .schemas
+        .get(&label(part, frame.id))
+    {
         Some(Err(why)) => Err(why.clone()),
         _ => Err("the process that decodes has run out of time or memory, or was ended".to_owned()),
     };
-    lines.extend(Vec::from_iter(job.records[lines.len()..].iter().map(|stored| job.answer(stored, refuse))));
+    lines.extend(Vec::from_iter(
+        job.records[lines.len()..].iter().map(|stored| job.answer(stored, refuse)),
+    ));
     Ok(lines)
 }
 
 /// The whole lines that a child writes until it ends or is killed.
 fn converse(command: &mut Command, job: &Job, time_max: Duration) -> io::Result<Vec<Vec<u8>>> {
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+    let mut child =
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
     let (input, output) = child.stdin.take().zip(child.stdout.take()).expect("both are pipes");
     let (done, ended) = mpsc::channel::<()>();
     let talk = move || {
@@ -162,7 +188,8 @@ fn converse(command: &mut Command, job: &Job, time_max: Duration) -> io::Result<
         let mut output = BufReader::new(output.take(child::OUTPUT_BYTES_MAX));
         let next_line = || {
             let mut line = Vec::new();
-            (output.read_until(b'\n', &mut line).is_ok() && line.pop() == Some(b'\n')).then_some(line)
+            (output.read_until(b'\n', &mut line).is_ok() && line.pop() == Some(b'\n'))
+                .then_some(line)
         };
         Vec::from_iter(std::iter::from_fn(next_line))
     };
@@ -184,15 +211,38 @@ mod tests {
         let schema = Schema { kind: Kind::Avro, text: "\"int\"".into(), references: Vec::new() };
         let stored = |offset| {
             let value = Field(Some(b"\0\0\0\0\x07\x02".to_vec().into()));
-            Stored { partition: 0, offset, timestamp: 1, key: Field(None), value, headers: Vec::new() }
+            Stored {
+                partition: 0,
+                offset,
+                timestamp: 1,
+                key: Field(None),
+                value,
+                headers: Vec::new(),
+            }
         };
         let schemas = Texts::from([("value 7".to_owned(), Ok((Some(7), schema)))]);
-        let job =
-            Job { topic: "t".into(), value_max: None, proto_path: None, schemas, records: vec![stored(0), stored(1)] };
-        for (script, seconds, answered) in [("printf '{}\\n{\"cut'; kill -9 $$", 60, 1), ("exec sleep 60", 1, 0)] {
-            let lines = answers(Command::new("sh").args(["-c", script]), &job, Duration::from_secs(seconds));
-            let lines = lines.expect("a shell").into_iter().map(|line| serde_json::from_slice(&line).expect("JSON"));
-            let is_refused = Vec::from_iter(lines.map(|json: serde_json::Value| json["undecodable"].is_string()));
+        let job = Job {
+            topic: "t".into(),
+            value_max: None,
+            proto_path: None,
+            schemas,
+            records: vec![stored(0), stored(1)],
+        };
+        for (script, seconds, answered) in
+            [("printf '{}\\n{\"cut'; kill -9 $$", 60, 1), ("exec sleep 60", 1, 0)]
+        {
+            let lines = answers(
+                Command::new("sh").args(["-c", script]),
+                &job,
+                Duration::from_secs(seconds),
+            );
+            let lines = lines
+                .expect("a shell")
+                .into_iter()
+                .map(|line| serde_json::from_slice(&line).expect("JSON"));
+            let is_refused = Vec::from_iter(
+                lines.map(|json: serde_json::Value| json["undecodable"].is_string()),
+            );
             assert_eq!(is_refused, [answered == 0, true], "{script}");
         }
     }

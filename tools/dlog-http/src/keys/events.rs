@@ -28,9 +28,13 @@ pub async fn watch(mut call: Call, prefix: Bytes) -> HttpResult {
     let (from, resets) = match header(&call.headers, "last-event-id").unwrap_or_default() {
         "" => (from, false),
         UNSYNCED => (WatchFrom::Snapshot, true),
-        last => (last.parse().map_err(|_| Problem::invalid("Last-Event-ID isn't the id of an event"))?, false),
+        last => (
+            last.parse().map_err(|_| Problem::invalid("Last-Event-ID isn't the id of an event"))?,
+            false,
+        ),
     };
-    let (_, partitions) = with_table(&call, |table| std::future::ready(Ok(table.partitions()))).await?;
+    let (_, partitions) =
+        with_table(&call, |table| std::future::ready(Ok(table.partitions()))).await?;
     if partitions > WATCHED_PARTITIONS_MAX {
         return Err(Problem::invalid(format!(
             "HTTP watches up to {WATCHED_PARTITIONS_MAX} partitions; use `dlog kv watch`"
@@ -82,7 +86,11 @@ async fn send(mut watch: Watch, mut next: String, sink: &Sink, turns: &Semaphore
         next = match tokio::time::timeout(HEARTBEAT_INTERVAL, watch.next()).await {
             Ok(Ok(event)) => text(event, watch.cursor()),
             Ok(Err(error)) => {
-                sink.send(format!("event: problem\ndata: {}\n", json_line(&Problem::from(error).to_json()))).await;
+                sink.send(format!(
+                    "event: problem\ndata: {}\n",
+                    json_line(&Problem::from(error).to_json())
+                ))
+                .await;
                 return sink.finish();
             }
             Err(_) => watch.cursor().map_or(":\n".to_owned(), |cursor| format!("id: {cursor}\n\n")),

@@ -6,8 +6,8 @@ mod queues;
 pub use queues::*;
 
 use super::parameters::{
-    choice, contains, dry_run, in_header, listing, no_values, number, partition_listing, query, required_text, string,
-    switch, text, value_max,
+    choice, contains, dry_run, in_header, listing, no_values, number, partition_listing, query,
+    required_text, string, switch, text, value_max,
 };
 use super::{Operation, success};
 use crate::cluster::{GROUP_ORDERS, MovesJson, NodeChangeJson};
@@ -19,7 +19,9 @@ use crate::recent::RecentJson;
 use crate::response::{BYTES, EVENTS, JSON, LINES};
 use crate::session::SessionJson;
 use crate::span::READ_LEVELS;
-use crate::topics::{AlteredTopicJson, NewSettingsJson, NewTopicJson, TOPIC_ORDERS, TopicChangeJson};
+use crate::topics::{
+    AlteredTopicJson, NewSettingsJson, NewTopicJson, TOPIC_ORDERS, TopicChangeJson,
+};
 use crate::write::{ProducerJson, WrittenJson};
 use dlog_core::filter::FORMS;
 use dlog_core::limits::FILTER_CONDITIONS_MAX;
@@ -35,8 +37,8 @@ use dlog_format::show::racks::RacksJson;
 use dlog_format::show::tier::TierJson;
 use dlog_format::show::topic::{OffsetsJson, PartitionJson, TopicJson, TopicSummaryJson};
 use utoipa::openapi::{
-    Array, ArrayBuilder, Content, KnownFormat, Object, ObjectBuilder, OneOfBuilder, Required, ResponseBuilder,
-    SchemaFormat,
+    Array, ArrayBuilder, Content, KnownFormat, Object, ObjectBuilder, OneOfBuilder, Required,
+    ResponseBuilder, SchemaFormat,
 };
 
 pub fn get_openapi(call: Operation) -> Operation {
@@ -48,11 +50,13 @@ pub fn get_session(call: Operation) -> Operation {
 }
 
 pub fn log_in(call: Operation) -> Operation {
-    call.summary("Store the token of the Authorization header in a cookie, for 12 hours").returns::<SessionJson>()
+    call.summary("Store the token of the Authorization header in a cookie, for 12 hours")
+        .returns::<SessionJson>()
 }
 
 pub fn log_out(call: Operation) -> Operation {
-    call.summary("Delete the login cookie").response("204", ResponseBuilder::new().description("Success"))
+    call.summary("Delete the login cookie")
+        .response("204", ResponseBuilder::new().description("Success"))
 }
 
 pub fn get_health(call: Operation) -> Operation {
@@ -137,15 +141,24 @@ pub fn seek_group(call: Operation) -> Operation {
         .parameters([
             required_text("name", "The name of the group", "billing"),
             required_text("topic", "The name of the topic", "orders"),
-            required_text("to", "earliest, latest, an offset, -N for the last N records, or @TIME", "earliest"),
+            required_text(
+                "to",
+                "earliest, latest, an offset, -N for the last N records, or @TIME",
+                "earliest",
+            ),
             number("partition", 0, None, "Only this partition"),
-            switch("planned", "The body is the answer of a dry run, and the group gets exactly its offsets"),
+            switch(
+                "planned",
+                "The body is the answer of a dry run, and the group gets exactly its offsets",
+            ),
         ])
         .returns::<crate::seek::SeekJson>()
 }
 
 pub fn list_all_partitions(call: Operation) -> Operation {
-    call.summary("The partitions of all topics").common(partition_listing()).returns_page::<PartitionJson>()
+    call.summary("The partitions of all topics")
+        .common(partition_listing())
+        .returns_page::<PartitionJson>()
 }
 
 pub fn create_producer(mut call: Operation) -> Operation {
@@ -157,7 +170,12 @@ pub fn create_producer(mut call: Operation) -> Operation {
 pub fn create_ids(mut call: Operation) -> Operation {
     let ids = call.inline::<IdsJson>();
     call.summary("Unique ids; any running node gives them, also without a majority")
-        .parameters([number("count", 1, Some(dlog_core::unique_id::COUNT_MAX), "The number of ids; 1 by default")])
+        .parameters([number(
+            "count",
+            1,
+            Some(dlog_core::unique_id::COUNT_MAX),
+            "The number of ids; 1 by default",
+        )])
         .response("200", success(JSON, ids))
 }
 
@@ -175,7 +193,10 @@ pub fn create_topic(mut call: Operation) -> Operation {
         .parameters([switch("if_not_exists", "Leave an existing topic of this name as it is")])
         .accepts::<NewTopicJson>()
         .response("201", success(JSON, change.clone()))
-        .response("200", success(JSON, change).description("The topic existed, or this was a dry run"))
+        .response(
+            "200",
+            success(JSON, change).description("The topic existed, or this was a dry run"),
+        )
 }
 
 pub fn describe_topic(call: Operation) -> Operation {
@@ -201,7 +222,9 @@ pub fn delete_topic(call: Operation) -> Operation {
 }
 
 pub fn list_partitions(call: Operation) -> Operation {
-    call.summary("The partitions of a topic").common(partition_listing()).returns_page::<PartitionJson>()
+    call.summary("The partitions of a topic")
+        .common(partition_listing())
+        .returns_page::<PartitionJson>()
 }
 
 pub fn list_offsets(call: Operation) -> Operation {
@@ -211,8 +234,10 @@ pub fn list_offsets(call: Operation) -> Operation {
 }
 
 pub fn describe_tier(call: Operation) -> Operation {
-    call.summary("What is local and what is in the object store; empty if the topic was never tiered")
-        .returns_list::<TierJson>()
+    call.summary(
+        "What is local and what is in the object store; empty if the topic was never tiered",
+    )
+    .returns_list::<TierJson>()
 }
 
 pub fn read_records(mut call: Operation) -> Operation {
@@ -222,22 +247,50 @@ pub fn read_records(mut call: Operation) -> Operation {
         text("partition", "3, or 0,2, or 0-99; by default all"),
         text("from", "earliest, latest, an offset, -N, @TIME, or `next` of the previous page"),
         text("to", "End before this offset or @TIME; with newest, `next` of the previous page"),
-        number("count", 1, None, "The maximum number of records; for a page 100 by default, and at most 1000"),
-        choice("read", READ_LEVELS, "linearizable waits for open transactions, instead of ending before them"),
-        number("newest", 1, Some(COUNT_MAX as u32), "The newest N records of up to 100 partitions, newest first"),
+        number(
+            "count",
+            1,
+            None,
+            "The maximum number of records; for a page 100 by default, and at most 1000",
+        ),
+        choice(
+            "read",
+            READ_LEVELS,
+            "linearizable waits for open transactions, instead of ending before them",
+        ),
+        number(
+            "newest",
+            1,
+            Some(COUNT_MAX as u32),
+            "The newest N records of up to 100 partitions, newest first",
+        ),
         switch("summary", "NDJSON only: a last line says that the export is complete"),
         text("key", "Only records with this key"),
         text("key_prefix", "Only records whose key has this prefix"),
-        text("header", "NAME:PREFIX: only records with a header of this name whose value has this prefix"),
+        text(
+            "header",
+            "NAME:PREFIX: only records with a header of this name whose value has this prefix",
+        ),
         text("contains", "Only records whose value contains this text"),
-        query("where", &format!("Only records that meet all these conditions: {FORMS}"), conditions),
+        query(
+            "where",
+            &format!("Only records that meet all these conditions: {FORMS}"),
+            conditions,
+        ),
         no_values(),
     ];
     call.summary("A page of records; as NDJSON all existing records, as events all new ones")
         .common([value_max()])
         .parameters(parameters)
-        .response("200", page.content(LINES, Content::default()).content(EVENTS, Content::default()))
-        .header("Dlog-Records", Required::False, "The number of records in NDJSON, unless it is a search or compacted")
+        .response(
+            "200",
+            page.content(LINES, Content::default()).content(EVENTS, Content::default()),
+        )
+        .header(
+            "Dlog-Records",
+            Required::False,
+            "The number of records in NDJSON, unless it is a search or compacted",
+        )
 }
 
 pub fn write_records(mut call: Operation) -> Operation {
@@ -246,16 +299,25 @@ pub fn write_records(mut call: Operation) -> Operation {
     let other_types = "application/x-ndjson and the other types of JSON lines have one record per line, and get a \
                        Report. So does a body with ?lines. A body of any other type is the value of one record. \
                        Content-Encoding may be gzip";
-    let result = OneOfBuilder::new().item(call.reference::<WrittenJson>()).item(call.reference::<Report>());
+    let result =
+        OneOfBuilder::new().item(call.reference::<WrittenJson>()).item(call.reference::<Report>());
     let parameters = [
         number("partition", 0, Some(u32::MAX), "The partition of all records"),
         number("producer", 0, None, "An id from /v1/producers; requires partition and sequence"),
-        number("sequence", 0, Some(i32::MAX as u32), "How many records this producer has written to the partition"),
+        number(
+            "sequence",
+            0,
+            Some(i32::MAX as u32),
+            "How many records this producer has written to the partition",
+        ),
         switch("raw", "Store the body as one value, even if it is JSON"),
         text("key", "The key, if the body has only values"),
         query("header", "NAME:VALUE, if the body has only values", Array::new(string())),
         number("timestamp", -1, None, "Milliseconds since 1970, if the body has only values"),
-        text("delay", "Queues with delay_max_ms deliver the records only after this time, like 10m; at most 7d"),
+        text(
+            "delay",
+            "Queues with delay_max_ms deliver the records only after this time, like 10m; at most 7d",
+        ),
         text("deliver_at", "The same with a point in time: RFC 3339, or milliseconds since 1970"),
         switch("lines", "Store each line that isn't blank as one value, whatever the type"),
         choice(
@@ -263,7 +325,12 @@ pub fn write_records(mut call: Operation) -> Operation {
             &["s", "ms", "us", "ns"],
             "By default ms, and what looks like another unit is refused",
         ),
-        number("if_end", 0, None, "Append one batch only if the partition ends here, else 412; requires partition"),
+        number(
+            "if_end",
+            0,
+            None,
+            "Append one batch only if the partition ends here, else 412; requires partition",
+        ),
     ];
     call.summary("Append records; 200 only if a majority has all of them on disk")
         .parameters(parameters)
@@ -272,7 +339,10 @@ pub fn write_records(mut call: Operation) -> Operation {
 }
 
 pub fn read_record(call: Operation) -> Operation {
-    call.summary("One record").common([value_max()]).parameters([no_values()]).returns::<RecordJson>()
+    call.summary("One record")
+        .common([value_max()])
+        .parameters([no_values()])
+        .returns::<RecordJson>()
 }
 
 pub fn read_value(call: Operation) -> Operation {
@@ -286,7 +356,8 @@ fn binary() -> ObjectBuilder {
 }
 
 const KEY_READ: &str = "committed may miss the newest writes, but works without a majority";
-const IF_MATCH: &str = "Write only if the key has this ETag or revision in quotes, or with * if it exists; else 412";
+const IF_MATCH: &str =
+    "Write only if the key has this ETag or revision in quotes, or with * if it exists; else 412";
 
 pub fn read_decoded(call: Operation) -> Operation {
     call.summary("Records whose keys and values in Avro, Protobuf or JSON Schema are JSON text")
@@ -312,7 +383,10 @@ pub fn list_keys(mut call: Operation) -> Operation {
 
 pub fn get_key(call: Operation) -> Operation {
     call.summary("The value of a table's key")
-        .parameters([choice("read", keys::READ_LEVELS, KEY_READ), in_header("If-None-Match", "304 for this ETag")])
+        .parameters([
+            choice("read", keys::READ_LEVELS, KEY_READ),
+            in_header("If-None-Match", "304 for this ETag"),
+        ])
         .response("200", success(BYTES, binary()))
         .header("ETag", Required::True, "The key's revision and the table's id")
         .header("Dlog-Partition", Required::True, "The key's partition")
@@ -322,12 +396,17 @@ pub fn get_key(call: Operation) -> Operation {
 
 pub fn put_key(call: Operation) -> Operation {
     call.summary("Set the value of a table's key; only after 504 is the outcome unknown")
-        .parameters([in_header("If-Match", IF_MATCH), in_header("If-None-Match", "With *, only if the key is absent")])
+        .parameters([
+            in_header("If-Match", IF_MATCH),
+            in_header("If-None-Match", "With *, only if the key is absent"),
+        ])
         .body_of(BYTES, Some("The value, whatever the type"), binary())
         .returns::<KeyWrittenJson>()
         .header("ETag", Required::True, "The key's new revision and the table's id")
 }
 
 pub fn delete_key(call: Operation) -> Operation {
-    call.summary("Delete a table's key").parameters([in_header("If-Match", IF_MATCH)]).returns::<KeyWrittenJson>()
+    call.summary("Delete a table's key")
+        .parameters([in_header("If-Match", IF_MATCH)])
+        .returns::<KeyWrittenJson>()
 }

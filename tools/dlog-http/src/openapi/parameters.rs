@@ -13,7 +13,10 @@ fn integer(minimum: i64, maximum: Option<u32>) -> ObjectBuilder {
 }
 
 pub fn query(name: &str, description: &str, schema: impl Into<RefOr<Schema>>) -> Parameter {
-    let parameter = ParameterBuilder::new().name(name).parameter_in(ParameterIn::Query).required(Required::False);
+    let parameter = ParameterBuilder::new()
+        .name(name)
+        .parameter_in(ParameterIn::Query)
+        .required(Required::False);
     parameter.description(Some(description)).schema(Some(schema)).build()
 }
 
@@ -22,7 +25,10 @@ pub fn text(name: &str, description: &str) -> Parameter {
 }
 
 pub fn required_text(name: &str, description: &str, example: &str) -> Parameter {
-    ParameterBuilder::from(text(name, description)).required(Required::True).example(Some(example.into())).build()
+    ParameterBuilder::from(text(name, description))
+        .required(Required::True)
+        .example(Some(example.into()))
+        .build()
 }
 
 pub fn switch(name: &str, description: &str) -> Parameter {
@@ -49,7 +55,8 @@ pub fn in_path(name: &str) -> Parameter {
         "offset" => (integer(0, None), 0.into()),
         other => unreachable!("the path parameter {other} has no schema"),
     };
-    let parameter = ParameterBuilder::new().name(name).parameter_in(ParameterIn::Path).required(Required::True);
+    let parameter =
+        ParameterBuilder::new().name(name).parameter_in(ParameterIn::Path).required(Required::True);
     parameter.schema(Some(schema)).example(Some(example)).build()
 }
 
@@ -58,7 +65,11 @@ pub fn in_header(name: &str, description: &str) -> Parameter {
 }
 
 pub fn timeout() -> Parameter {
-    query("timeout", "A timeout shorter than the default of 30s", string().pattern(Some("^[1-9][0-9]{0,4}(ms|s)$")))
+    query(
+        "timeout",
+        "A timeout shorter than the default of 30s",
+        string().pattern(Some("^[1-9][0-9]{0,4}(ms|s)$")),
+    )
 }
 
 pub fn fresh() -> Parameter {

@@ -45,9 +45,11 @@ impl Drop for KilledOnDrop {
 
 impl Running {
     fn start(mut command: Command) -> io::Result<Running> {
-        let mut process =
-            KilledOnDrop(command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?);
-        let (input, output) = process.0.stdin.take().zip(process.0.stdout.take()).expect("both are pipes");
+        let mut process = KilledOnDrop(
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?,
+        );
+        let (input, output) =
+            process.0.stdin.take().zip(process.0.stdout.take()).expect("both are pipes");
         let input = pipe::Sender::from_owned_fd(input.into())?;
         let output = pipe::Receiver::from_owned_fd(output.into())?;
         Ok(Running { process, input, output: BufReader::new(output), last_job: Instant::now() })
@@ -77,18 +79,25 @@ impl ChildParser {
     }
 
     async fn outcomes(&self, tasks: Vec<Task>) -> Result<Vec<Outcome>, Refusal> {
-        let unavailable = |why: String| Code::Unavailable.refusal(format!("the process that parses schemas {why}"));
-        let mut idle =
-            timeout(TIMEOUT, self.idle.lock()).await.map_err(|_| Problem::busy("requests that parse schemas"))?;
+        let unavailable = |why: String| {
+            Code::Unavailable.refusal(format!("the process that parses schemas {why}"))
+        };
+        let mut idle = timeout(TIMEOUT, self.idle.lock())
+            .await
+            .map_err(|_| Problem::busy("requests that parse schemas"))?;
         let count = tasks.len();
         let mut job = serde_json::to_vec(&tasks).expect("all keys are strings");
         job.push(b'\n');
         loop {
             let is_new = idle.is_none();
-            let running = idle.take().map_or_else(|| (self.command)(self.memory).and_then(Running::start), Ok);
-            let mut running = running.map_err(|error| unavailable(format!("doesn't start: {error}")))?;
+            let running = idle
+                .take()
+                .map_or_else(|| (self.command)(self.memory).and_then(Running::start), Ok);
+            let mut running =
+                running.map_err(|error| unavailable(format!("doesn't start: {error}")))?;
             let outcomes = timeout(self.job_time_max, running.work(&job, count)).await;
-            let outcomes = outcomes.map_err(|_| unavailable("took too long; try again".to_owned()))?;
+            let outcomes =
+                outcomes.map_err(|_| unavailable("took too long; try again".to_owned()))?;
             if outcomes.len() == count {
                 *idle = Some(running);
                 if is_new {
@@ -104,7 +113,9 @@ impl ChildParser {
 }
 
 async fn end_when_idle(idle: Arc<Mutex<Option<Running>>>) {
-    let Some(first) = idle.lock().await.as_ref().map(|running| running.process.0.id()) else { return };
+    let Some(first) = idle.lock().await.as_ref().map(|running| running.process.0.id()) else {
+        return;
+    };
     loop {
         tokio::time::sleep(IDLE_MAX).await;
         let mut idle = idle.lock().await;
@@ -147,7 +158,13 @@ mod tests {
     }
 
     async fn run(parser: &ChildParser, tasks: usize) -> Result<usize, Code> {
-        let task = || Task::Fingerprint(Schema { kind: Kind::Avro, text: String::new(), references: Vec::new() });
+        let task = || {
+            Task::Fingerprint(Schema {
+                kind: Kind::Avro,
+                text: String::new(),
+                references: Vec::new(),
+            })
+        };
         let outcomes = parser.run(std::iter::repeat_with(task).take(tasks).collect()).await;
         outcomes.map(|outcomes| outcomes.len()).map_err(|refusal| refusal.code)
     }
@@ -156,8 +173,14 @@ mod tests {
     async fn only_the_crash_of_a_new_child_ends_the_outcomes_and_a_timeout_is_none() {
         let command = |_| shell(r#"read job; printf '{"Failed":"a"}\n{"cut'; kill -9 $$"#);
         let crashing = ChildParser { command, ..ChildParser::new(0) };
-        assert_eq!([run(&crashing, 1).await, run(&crashing, 1).await, run(&crashing, 2).await], [Ok(1); 3]);
+        assert_eq!(
+            [run(&crashing, 1).await, run(&crashing, 1).await, run(&crashing, 2).await],
+            [Ok(1); 3]
+        );
         let (command, job_time_max) = (|_| shell("exec sleep 60"), Duration::from_millis(100));
-        assert_eq!(run(&ChildParser { command, job_time_max, ..ChildParser::new(0) }, 1).await, Err(Code::Unavailable));
+        assert_eq!(
+            run(&ChildParser { command, job_time_max, ..ChildParser::new(0) }, 1).await,
+            Err(Code::Unavailable)
+        );
     }
 }

@@ -53,13 +53,18 @@ impl Layout {
         let kind = header(headers, "content-type").unwrap_or_default();
         let kind = kind.split([';', ',']).next().unwrap_or_default().trim().to_ascii_lowercase();
         if raw && lines {
-            return Err(Problem::invalid("give either raw, for one record, or lines, for a record of each line"));
+            return Err(Problem::invalid(
+                "give either raw, for one record, or lines, for a record of each line",
+            ));
         }
         if raw {
             return Ok(Layout::Value(input::template(query, unit)?));
         }
-        if let Some((_, advice)) = WRAPPING_TYPES.iter().find(|(start, _)| kind.starts_with(start)) {
-            let text = format!("dlog doesn't unwrap {kind}: {advice}. To store the body as one record, add ?raw");
+        if let Some((_, advice)) = WRAPPING_TYPES.iter().find(|(start, _)| kind.starts_with(start))
+        {
+            let text = format!(
+                "dlog doesn't unwrap {kind}: {advice}. To store the body as one record, add ?raw"
+            );
             return Err(Problem::unsupported_body(&text));
         }
         Ok(match kind.as_str() {

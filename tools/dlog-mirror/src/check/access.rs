@@ -43,22 +43,27 @@ pub fn translate(access: &Access) -> (Vec<String>, Vec<Finding>) {
     let acls = access.acls.as_deref().unwrap_or_default();
     acls.iter().for_each(|acl| translation.acl(acl, acls));
     access.quotas.iter().flatten().for_each(|quota| translation.quota(quota));
-    let with_password = Vec::from_iter(access.users.iter().flatten().filter(|user| translation.add_user(user)));
+    let with_password =
+        Vec::from_iter(access.users.iter().flatten().filter(|user| translation.add_user(user)));
     if !with_password.is_empty() {
-        let detail = format!("these users have passwords, which the source doesn't give out: {}", list(&with_password));
+        let detail = format!(
+            "these users have passwords, which the source doesn't give out: {}",
+            list(&with_password)
+        );
         let next = "`dlog user password` reads each in clear text; or give the users tokens";
         translation.findings.push(Finding::new("passwords", Severity::Warning, detail, next));
     }
-    translation.later.extend(with_password.iter().map(|user| command("dlog user password", &[user], "")));
+    translation
+        .later
+        .extend(with_password.iter().map(|user| command("dlog user password", &[user], "")));
     let Translation { mut users, later, findings } = translation;
     // A user has one role.
     for flags in users.values_mut().filter(|flags| flags.contains(ADMIN)) {
         flags.remove(VIEWER);
     }
     let create = |(user, flags): (String, BTreeSet<String>)| match user.as_str() {
-        EVERY_USER => {
-            (!flags.is_empty()).then(|| command("dlog user grant", &[user], &Vec::from_iter(flags).join(" ")))
-        }
+        EVERY_USER => (!flags.is_empty())
+            .then(|| command("dlog user grant", &[user], &Vec::from_iter(flags).join(" "))),
         _ => Some(command(
             "dlog user create",
             &[user],
@@ -70,17 +75,24 @@ pub fn translate(access: &Access) -> (Vec<String>, Vec<Finding>) {
 
 /// The permissions that the source gives without ACLs. A broker says that these settings are set, and hides their
 /// values. `denies_by_default` says that it has refused a name without ACLs.
-pub fn of_authorizer(broker: &BTreeMap<String, Option<String>>, denies_by_default: bool) -> Vec<Finding> {
+pub fn of_authorizer(
+    broker: &BTreeMap<String, Option<String>>,
+    denies_by_default: bool,
+) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let may_allow = |value: &Option<String>| value.as_ref().map_or(!denies_by_default, |value| value == "true");
+    let may_allow =
+        |value: &Option<String>| value.as_ref().map_or(!denies_by_default, |value| value == "true");
     if broker.get(ALLOWS_EVERYONE).is_some_and(may_allow) {
-        let detail = format!("the source sets {ALLOWS_EVERYONE}, and dlog denies all that is not granted");
+        let detail =
+            format!("the source sets {ALLOWS_EVERYONE}, and dlog denies all that is not granted");
         let next = "if it is true, grant each application the names that it uses; `dlog cluster close --dry-run` \
                     lists who would be refused";
         findings.push(Finding::new("acl_default", Severity::Obstacle, detail, next));
     }
     if broker.contains_key("super.users") {
-        let detail = "the source has super.users, who need no ACLs, and the commands leave them out".to_owned();
+        let detail =
+            "the source has super.users, who need no ACLs, and the commands leave them out"
+                .to_owned();
         let next = "give --role admin to those that are no brokers";
         findings.push(Finding::new("super_users", Severity::Warning, detail, next));
     }
@@ -101,7 +113,8 @@ impl Translation {
             return false;
         }
         if user.contains('=') && !self.users.keys().any(|known| known.contains('=')) {
-            let detail = format!("users such as {user} are named by their certificate's whole subject");
+            let detail =
+                format!("users such as {user} are named by their certificate's whole subject");
             self.findings.push(Finding::new(
                 "subjects",
                 Severity::Warning,
@@ -126,7 +139,11 @@ impl Translation {
             );
         }
         let Some(user) = acl.principal.strip_prefix("User:") else {
-            return self.obstacle("acl_principal", format!("dlog has only users: {acl}"), "grant it to each member");
+            return self.obstacle(
+                "acl_principal",
+                format!("dlog has only users: {acl}"),
+                "grant it to each member",
+            );
         };
         if acl.host != "*" {
             return self.obstacle(
@@ -137,13 +154,20 @@ impl Translation {
         }
         let (flags, is_exact) = match grant_flags(acl) {
             Ok(flags) => flags,
-            Err(why) => return self.obstacle("acl_unfit", format!("{acl}: {why}"), "grant its names one by one"),
+            Err(why) => {
+                return self.obstacle(
+                    "acl_unfit",
+                    format!("{acl}: {why}"),
+                    "grant its names one by one",
+                );
+            }
         };
         if !self.add_user(user) {
             return;
         }
         self.users.entry(user.to_owned()).or_default().extend(flags);
-        let is_implied = |other: &Acl| other.allows && other.principal == acl.principal && covers(other, acl);
+        let is_implied =
+            |other: &Acl| other.allows && other.principal == acl.principal && covers(other, acl);
         if !is_exact && !all.iter().any(is_implied) {
             let detail = format!("no flag of `dlog user grant` gives just this: {acl}");
             let next = "if it is needed, add the same ACL to dlog with kafka-acls, or grant --admin or a --role";
@@ -170,7 +194,9 @@ impl Translation {
                 "producer_byte_rate" => flags.push(format!("--produce {}", value.ceil())),
                 "consumer_byte_rate" => flags.push(format!("--consume {}", value.ceil())),
                 _ => {
-                    let detail = format!("dlog has no quota {key}, which the source has for the user {user}");
+                    let detail = format!(
+                        "dlog has no quota {key}, which the source has for the user {user}"
+                    );
                     self.findings.push(Finding::new("quota", Severity::Warning, detail, ""));
                 }
             }
@@ -185,7 +211,9 @@ impl Translation {
 fn grant_flags(acl: &Acl) -> Result<(Option<String>, bool), String> {
     use Operation::{All, Describe, IdempotentWrite, Read, Write};
     // The others are for Kafka's brokers, or for features that dlog lacks.
-    let (Ok(resource), Ok(operation)) = (acl.resource(), acl.operation()) else { return Ok((None, true)) };
+    let (Ok(resource), Ok(operation)) = (acl.resource(), acl.operation()) else {
+        return Ok((None, true));
+    };
     let pattern = if acl.is_prefix { format!("{}*", acl.name) } else { acl.name.clone() };
     if resource != Resource::Cluster {
         Grant::new("", operation, resource, &pattern).check()?;
@@ -210,34 +238,54 @@ fn grant_flags(acl: &Acl) -> Result<(Option<String>, bool), String> {
 
 /// Whether the grant for `acl` includes `other`, which only describes.
 fn covers(acl: &Acl, other: &Acl) -> bool {
-    let describes = matches!(other.operation(), Ok(Operation::Describe | Operation::DescribeConfigs));
-    let includes = acl.name == "*" || acl.name == other.name || (acl.is_prefix && other.name.starts_with(&acl.name));
+    let describes =
+        matches!(other.operation(), Ok(Operation::Describe | Operation::DescribeConfigs));
+    let includes = acl.name == "*"
+        || acl.name == other.name
+        || (acl.is_prefix && other.name.starts_with(&acl.name));
     let is_granted = matches!(grant_flags(acl), Ok((Some(_), _)));
-    is_granted && includes && acl.resource == other.resource && (describes || acl.operation() == Ok(Operation::All))
+    is_granted
+        && includes
+        && acl.resource == other.resource
+        && (describes || acl.operation() == Ok(Operation::All))
 }
 
 /// Whether a DENY takes away part of what a grant for `acl` would give. Roles reach all resources.
 fn restricts(denial: &Acl, acl: &Acl) -> bool {
     let is_all = |acl: &Acl| acl.principal == "User:*";
     let includes = |acl: &Acl, other: &Acl| {
-        acl.name == "*" || acl.name == other.name || (acl.is_prefix && other.name.starts_with(&acl.name))
+        acl.name == "*"
+            || acl.name == other.name
+            || (acl.is_prefix && other.name.starts_with(&acl.name))
     };
-    let is_role =
-        acl.resource() == Ok(Resource::Cluster) && matches!(acl.operation(), Ok(Operation::All | Operation::Describe));
-    let overlaps = is_role || (denial.resource == acl.resource && (includes(denial, acl) || includes(acl, denial)));
+    let is_role = acl.resource() == Ok(Resource::Cluster)
+        && matches!(acl.operation(), Ok(Operation::All | Operation::Describe));
+    let overlaps = is_role
+        || (denial.resource == acl.resource && (includes(denial, acl) || includes(acl, denial)));
     // Every grant lets its user describe.
-    let is_implied =
-        matches!(denial.operation(), Ok(Operation::All | Operation::Describe | Operation::DescribeConfigs));
-    let shares_operation = is_implied || denial.operation == acl.operation || acl.operation() == Ok(Operation::All);
+    let is_implied = matches!(
+        denial.operation(),
+        Ok(Operation::All | Operation::Describe | Operation::DescribeConfigs)
+    );
+    let shares_operation =
+        is_implied || denial.operation == acl.operation || acl.operation() == Ok(Operation::All);
     let is_user = denial.principal.starts_with("User:");
-    (is_all(denial) || is_all(acl) || denial.principal == acl.principal || !is_user) && overlaps && shares_operation
+    (is_all(denial) || is_all(acl) || denial.principal == acl.principal || !is_user)
+        && overlaps
+        && shares_operation
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn acl(allows: bool, user: &str, operation: Operation, resource: Resource, pattern: &str) -> Acl {
+    fn acl(
+        allows: bool,
+        user: &str,
+        operation: Operation,
+        resource: Resource,
+        pattern: &str,
+    ) -> Acl {
         let prefix = pattern.strip_suffix('*').filter(|prefix| !prefix.is_empty());
         Acl {
             principal: format!("User:{user}"),
@@ -251,8 +299,12 @@ mod tests {
     }
 
     fn translated(acls: Vec<Acl>) -> (Vec<String>, Vec<&'static str>) {
-        let (commands, findings) =
-            translate(&Access { has_authorizer: true, acls: Ok(acls), quotas: Ok(Vec::new()), users: Ok(Vec::new()) });
+        let (commands, findings) = translate(&Access {
+            has_authorizer: true,
+            acls: Ok(acls),
+            quotas: Ok(Vec::new()),
+            users: Ok(Vec::new()),
+        });
         (commands, findings.iter().map(|finding| finding.code).collect())
     }
 
@@ -290,7 +342,8 @@ mod tests {
             ("shop", Read, "public", false),
         ] {
             let denial = acl(false, user, operation, Resource::Topic, pattern);
-            let (commands, codes) = translated(vec![acl(true, "shop", Read, Resource::Topic, "s*"), denial]);
+            let (commands, codes) =
+                translated(vec![acl(true, "shop", Read, Resource::Topic, "s*"), denial]);
             assert_eq!(commands.is_empty(), is_restricted, "{user} {operation:?} {pattern}");
             assert!(codes.contains(&"acl_deny"));
         }

@@ -31,19 +31,24 @@ const KEYS: [&str; 14] = [
 pub fn translate(broker: &BTreeMap<String, String>) -> (Option<String>, Vec<Finding>) {
     let mut config = BTreeMap::new();
     let mut findings = Vec::new();
-    for (key, value) in KEYS.into_iter().filter_map(|key| Some((key, kafka_value(key, broker.get(key)?)))) {
-        let value = Setting::of_broker(key).and_then(|it| it.values.parse_kafka(&value)).unwrap_or(value);
+    for (key, value) in
+        KEYS.into_iter().filter_map(|key| Some((key, kafka_value(key, broker.get(key)?))))
+    {
+        let value =
+            Setting::of_broker(key).and_then(|it| it.values.parse_kafka(&value)).unwrap_or(value);
         let set = match SetTopicDefaults::requested(&[(key.to_owned(), value.clone())].into()) {
             Ok(set) => set,
             Err(error) => {
-                let detail = format!("dlog can't have the source's default for new topics: {error}");
+                let detail =
+                    format!("dlog can't have the source's default for new topics: {error}");
                 let next = "choose another value with `dlog cluster defaults`";
                 findings.push(Finding::new("default_refused", Severity::Warning, detail, next));
                 continue;
             }
         };
         // Kafka's default of one replica must not replace dlog's three.
-        for (name, count, own) in [("partitions", set.partitions, 1), ("replicas", set.replicas, 3)] {
+        for (name, count, own) in [("partitions", set.partitions, 1), ("replicas", set.replicas, 3)]
+        {
             if count > Some(own) {
                 config.insert(name.to_owned(), value.clone());
             }
@@ -75,17 +80,33 @@ mod tests {
             ("log.cleaner.delete.retention.ms", "-1"),
             ("log.message.timestamp.type", "Sometimes"),
         ]);
-        assert_eq!(command, Some(format!("dlog cluster defaults --config delete.retention.ms={}", i64::MAX)));
-        assert_eq!(Vec::from_iter(findings.iter().map(|finding| finding.code)), ["default_refused"]);
+        assert_eq!(
+            command,
+            Some(format!("dlog cluster defaults --config delete.retention.ms={}", i64::MAX))
+        );
+        assert_eq!(
+            Vec::from_iter(findings.iter().map(|finding| finding.code)),
+            ["default_refused"]
+        );
     }
 
     #[test]
     fn the_finest_unit_counts_and_no_replica_is_lost() {
         let of = |pairs: &[(&str, &str)]| translated(pairs).0;
-        let (week, one_replica) = (("log.retention.hours", "168"), ("default.replication.factor", "1"));
-        assert_eq!(of(&[week, one_replica]).as_deref(), Some("dlog cluster defaults --config retention.ms=604800000"));
-        assert_eq!(of(&[week, ("log.retention.ms", "-1"), ("log.message.timestamp.type", "CreateTime")]), None);
+        let (week, one_replica) =
+            (("log.retention.hours", "168"), ("default.replication.factor", "1"));
+        assert_eq!(
+            of(&[week, one_replica]).as_deref(),
+            Some("dlog cluster defaults --config retention.ms=604800000")
+        );
+        assert_eq!(
+            of(&[week, ("log.retention.ms", "-1"), ("log.message.timestamp.type", "CreateTime")]),
+            None
+        );
         assert_eq!(of(&[("compression.type", "producer")]), None);
-        assert!(of(&[("compression.type", "zstd")]).is_some_and(|line| line.ends_with("compression.type=zstd")));
+        assert!(
+            of(&[("compression.type", "zstd")])
+                .is_some_and(|line| line.ends_with("compression.type=zstd"))
+        );
     }
 }

@@ -2,11 +2,13 @@
 
 use super::{Error, Kafka, Metadata, check, text};
 use dlog_core::grant::{Operation, Resource};
-use kafka_protocol::ResponseError::{GroupAuthorizationFailed, SecurityDisabled, TopicAuthorizationFailed};
+use kafka_protocol::ResponseError::{
+    GroupAuthorizationFailed, SecurityDisabled, TopicAuthorizationFailed,
+};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
-    DescribeAclsRequest, DescribeClientQuotasRequest, DescribeUserScramCredentialsRequest, FindCoordinatorRequest,
-    MetadataRequest,
+    DescribeAclsRequest, DescribeClientQuotasRequest, DescribeUserScramCredentialsRequest,
+    FindCoordinatorRequest, MetadataRequest,
 };
 use std::fmt;
 
@@ -63,17 +65,27 @@ impl fmt::Display for Acl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Acl { principal, name, host, .. } = self;
         let verb = if self.allows { "ALLOW" } else { "DENY" };
-        let operation = self.operation().map_or_else(|number| format!("operation {number}"), |it| it.name().to_owned());
-        let resource = self.resource().map_or_else(|number| format!("resource {number}"), |it| it.name().to_owned());
-        write!(f, "{verb} {principal} {operation} on {resource} {name}{}", if self.is_prefix { "*" } else { "" })?;
+        let operation = self
+            .operation()
+            .map_or_else(|number| format!("operation {number}"), |it| it.name().to_owned());
+        let resource = self
+            .resource()
+            .map_or_else(|number| format!("resource {number}"), |it| it.name().to_owned());
+        write!(
+            f,
+            "{verb} {principal} {operation} on {resource} {name}{}",
+            if self.is_prefix { "*" } else { "" }
+        )?;
         if host == "*" { Ok(()) } else { write!(f, " from {host}") }
     }
 }
 
 impl fmt::Display for Quota {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let entity =
-            self.entity.iter().map(|(kind, name)| format!("{kind} {}", name.as_deref().unwrap_or("(default)")));
+        let entity = self
+            .entity
+            .iter()
+            .map(|(kind, name)| format!("{kind} {}", name.as_deref().unwrap_or("(default)")));
         let values = self.values.iter().map(|(key, value)| format!("{key}={value}"));
         f.write_str(&Vec::from_iter(entity.chain(values)).join(", "))
     }
@@ -84,10 +96,17 @@ impl Kafka {
         let acls = self.acls(metadata).await;
         // A cluster without an authorizer shows its users to everybody, unless it is an open dlog.
         let has_none = |error: &Error| matches!((&acls, error), (Ok(None), Error::Denied { .. }));
-        let users =
-            self.users(metadata).await.or_else(|error| if has_none(&error) { Ok(Vec::new()) } else { Err(error) });
+        let users = self
+            .users(metadata)
+            .await
+            .or_else(|error| if has_none(&error) { Ok(Vec::new()) } else { Err(error) });
         let has_authorizer = !matches!(acls, Ok(None));
-        Access { has_authorizer, acls: acls.map(Option::unwrap_or_default), quotas: self.quotas(metadata).await, users }
+        Access {
+            has_authorizer,
+            acls: acls.map(Option::unwrap_or_default),
+            quotas: self.quotas(metadata).await,
+            users,
+        }
     }
 
     /// `None` if the cluster has no authorizer.
@@ -95,38 +114,53 @@ impl Kafka {
     /// # Errors
     /// If the broker doesn't answer, or the login may not describe the cluster.
     pub async fn acls(&self, metadata: &Metadata) -> Result<Option<Vec<Acl>>, Error> {
-        let request = DescribeAclsRequest::default().with_resource_type_filter(ANY).with_pattern_type_filter(ANY);
+        let request = DescribeAclsRequest::default()
+            .with_resource_type_filter(ANY)
+            .with_pattern_type_filter(ANY);
         let request = request.with_operation(ANY).with_permission_type(ANY);
-        let request = request.with_resource_name_filter(None).with_principal_filter(None).with_host_filter(None);
+        let request = request
+            .with_resource_name_filter(None)
+            .with_principal_filter(None)
+            .with_host_filter(None);
         let answer = self.link(&metadata.answered_by).ask(1..=3, &request).await?;
         if answer.error_code == SecurityDisabled.code() {
             return Ok(None);
         }
         check("DescribeAcls", answer.error_code)?;
         let all =
-            answer.resources.iter().flat_map(|of| of.acls.iter().map(move |acl| (of, acl))).map(|(of, acl)| Acl {
-                principal: acl.principal.to_string(),
-                host: acl.host.to_string(),
-                allows: acl.permission_type == ALLOW,
-                operation: acl.operation,
-                resource: of.resource_type,
-                name: of.resource_name.to_string(),
-                is_prefix: of.pattern_type == PREFIXED,
-            });
+            answer.resources.iter().flat_map(|of| of.acls.iter().map(move |acl| (of, acl))).map(
+                |(of, acl)| Acl {
+                    principal: acl.principal.to_string(),
+                    host: acl.host.to_string(),
+                    allows: acl.permission_type == ALLOW,
+                    operation: acl.operation,
+                    resource: of.resource_type,
+                    name: of.resource_name.to_string(),
+                    is_prefix: of.pattern_type == PREFIXED,
+                },
+            );
         let mut all = Vec::from_iter(all);
         all.sort_by_cached_key(Acl::to_string);
         Ok(Some(all))
     }
 
     async fn quotas(&self, metadata: &Metadata) -> Result<Vec<Quota>, Error> {
-        let answer = self.link(&metadata.answered_by).ask(0..=1, &DescribeClientQuotasRequest::default()).await?;
+        let answer = self
+            .link(&metadata.answered_by)
+            .ask(0..=1, &DescribeClientQuotasRequest::default())
+            .await?;
         check("DescribeClientQuotas", answer.error_code)?;
         let mut all = Vec::from_iter(answer.entries.into_iter().flatten().map(|entry| {
             Quota {
                 entity: entry
                     .entity
                     .iter()
-                    .map(|it| (it.entity_type.to_string(), it.entity_name.as_ref().map(ToString::to_string)))
+                    .map(|it| {
+                        (
+                            it.entity_type.to_string(),
+                            it.entity_name.as_ref().map(ToString::to_string),
+                        )
+                    })
                     .collect(),
                 values: entry.values.iter().map(|it| (it.key.to_string(), it.value)).collect(),
             }
@@ -150,14 +184,22 @@ impl Kafka {
     ///
     /// # Errors
     /// If the broker doesn't answer.
-    pub async fn refused_topics(&self, metadata: &Metadata, names: &[String]) -> Result<Vec<String>, Error> {
+    pub async fn refused_topics(
+        &self,
+        metadata: &Metadata,
+        names: &[String],
+    ) -> Result<Vec<String>, Error> {
         let mut refused = Vec::new();
         for some in names.chunks(PROBES_MAX) {
-            let topics = some.iter().map(|name| MetadataRequestTopic::default().with_name(Some(text(name))));
+            let topics =
+                some.iter().map(|name| MetadataRequestTopic::default().with_name(Some(text(name))));
             let request = MetadataRequest::default().with_topics(Some(topics.collect()));
             let request = request.with_allow_auto_topic_creation(false);
             let answer = self.link(&metadata.answered_by).ask(7..=12, &request).await?;
-            let topics = answer.topics.into_iter().filter(|topic| topic.error_code == TopicAuthorizationFailed.code());
+            let topics = answer
+                .topics
+                .into_iter()
+                .filter(|topic| topic.error_code == TopicAuthorizationFailed.code());
             refused.extend(topics.map(|topic| topic.name.unwrap_or_default().to_string()));
         }
         refused.sort_unstable();

@@ -8,7 +8,8 @@ use dlog_protocol::scram::{self, ClientExchange, Mechanism};
 use dlog_protocol::wire::Wire;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::{
-    ApiKey, ApiVersionsRequest, RequestHeader, ResponseHeader, SaslAuthenticateRequest, SaslHandshakeRequest,
+    ApiKey, ApiVersionsRequest, RequestHeader, ResponseHeader, SaslAuthenticateRequest,
+    SaslHandshakeRequest,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
 use std::io;
@@ -51,7 +52,12 @@ struct Connection {
 
 impl Link {
     pub fn new(address: &str, settings: &Arc<Settings>, timeout: Duration) -> Link {
-        Link { address: address.to_owned(), settings: Arc::clone(settings), timeout, idle: Mutex::default() }
+        Link {
+            address: address.to_owned(),
+            settings: Arc::clone(settings),
+            timeout,
+            idle: Mutex::default(),
+        }
     }
 
     pub fn timeout(&self) -> Duration {
@@ -59,7 +65,11 @@ impl Link {
     }
 
     /// Sends a request in the newest of these versions that the broker knows.
-    pub async fn ask<R: Request>(&self, versions: RangeInclusive<i16>, request: &R) -> Result<R::Response, Error> {
+    pub async fn ask<R: Request>(
+        &self,
+        versions: RangeInclusive<i16>,
+        request: &R,
+    ) -> Result<R::Response, Error> {
         Ok(self.ask_all(versions, std::slice::from_ref(request)).await?.remove(0))
     }
 
@@ -123,9 +133,11 @@ impl Link {
         idle.silent_at = (error.kind() == io::ErrorKind::TimedOut).then(Instant::now);
         match error.kind() {
             io::ErrorKind::InvalidData => Error::Refused(format!("{at}: {error}")),
-            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => Error::Transient(format!(
-                "{at} has closed the connection; if it always does, check security.protocol in --source-config"
-            )),
+            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
+                Error::Transient(format!(
+                    "{at} has closed the connection; if it always does, check security.protocol in --source-config"
+                ))
+            }
             _ => Error::Transient(format!("{at}: {error}")),
         }
     }
@@ -141,11 +153,15 @@ async fn within<T>(timeout: Duration, step: impl Future<Output = io::Result<T>>)
 
 fn explain_tls(error: io::Error) -> io::Error {
     match error.kind() {
-        io::ErrorKind::InvalidData if error.to_string().contains("UnsupportedCertVersion") => refused(
-            "TLS: its certificate is of X.509 version 1, which dlog can't check. Issue it again with an extension \
+        io::ErrorKind::InvalidData if error.to_string().contains("UnsupportedCertVersion") => {
+            refused(
+                "TLS: its certificate is of X.509 version 1, which dlog can't check. Issue it again with an extension \
              (`openssl x509 -req -extfile`), use another listener, or copy with MirrorMaker",
-        ),
-        io::ErrorKind::InvalidData => refused(format!("TLS: {error}; check the ssl.* keys of --source-config")),
+            )
+        }
+        io::ErrorKind::InvalidData => {
+            refused(format!("TLS: {error}; check the ssl.* keys of --source-config"))
+        }
         _ => error,
     }
 }
@@ -155,19 +171,23 @@ fn refused(why: impl ToString) -> io::Error {
 }
 
 fn not_kafka() -> io::Error {
-    refused("its answer isn't in Kafka's protocol; check the port, and security.protocol in --source-config")
+    refused(
+        "its answer isn't in Kafka's protocol; check the port, and security.protocol in --source-config",
+    )
 }
 
 impl Connection {
     async fn open(address: &str, settings: &Settings, timeout: Duration) -> io::Result<Connection> {
         let stream = within(timeout, dlog_protocol::names::connect(address)).await?;
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host.trim_matches(['[', ']']));
+        let host =
+            address.rsplit_once(':').map_or(address, |(host, _)| host.trim_matches(['[', ']']));
         let wire = match &settings.tls {
             Some(tls) => within(timeout, tls.connect(host, stream)).await.map_err(explain_tls)?,
             None => Wire::Plain(stream),
         };
         let mut connection = Connection { wire, versions: Vec::new(), correlation: 0, timeout };
-        connection.versions = connection.exchange(0, &[ApiVersionsRequest::default()]).await?.remove(0).api_keys;
+        connection.versions =
+            connection.exchange(0, &[ApiVersionsRequest::default()]).await?.remove(0).api_keys;
         if let Some(sasl) = &settings.sasl {
             connection.log_in(sasl).await?;
         }
@@ -176,14 +196,19 @@ impl Connection {
 
     async fn log_in(&mut self, Sasl { scram, user, password }: &Sasl) -> io::Result<()> {
         let name = scram.map_or("PLAIN", Mechanism::name);
-        let agreed = self.ask(1..=1, &SaslHandshakeRequest::default().with_mechanism(text(name))).await?;
+        let agreed =
+            self.ask(1..=1, &SaslHandshakeRequest::default().with_mechanism(text(name))).await?;
         if agreed.error_code != 0 {
-            let offered = Vec::from_iter(agreed.mechanisms.iter().map(|name| name.as_str())).join(", ");
+            let offered =
+                Vec::from_iter(agreed.mechanisms.iter().map(|name| name.as_str())).join(", ");
             return Err(refused(format!("it takes no login by {name}; it offers [{offered}]")));
         }
-        let Some(mechanism) = scram else { return self.authenticate(format!("\0{user}\0{password}")).await.map(drop) };
+        let Some(mechanism) = scram else {
+            return self.authenticate(format!("\0{user}\0{password}")).await.map(drop);
+        };
         let (exchange, first) = ClientExchange::begin(*mechanism, user, scram::nonce());
-        let (proof, expected) = exchange.prove(&self.authenticate(first).await?, password).map_err(refused)?;
+        let (proof, expected) =
+            exchange.prove(&self.authenticate(first).await?, password).map_err(refused)?;
         if self.authenticate(proof).await?.starts_with(expected.as_bytes()) {
             Ok(())
         } else {
@@ -192,33 +217,54 @@ impl Connection {
     }
 
     async fn authenticate(&mut self, message: String) -> io::Result<Bytes> {
-        let answer = self.ask(0..=2, &SaslAuthenticateRequest::default().with_auth_bytes(message.into())).await?;
+        let answer = self
+            .ask(0..=2, &SaslAuthenticateRequest::default().with_auth_bytes(message.into()))
+            .await?;
         match answer.error_code {
             0 => Ok(answer.auth_bytes),
-            _ => Err(refused(format!("it refuses the login: {}", answer.error_message.unwrap_or_default()))),
+            _ => Err(refused(format!(
+                "it refuses the login: {}",
+                answer.error_message.unwrap_or_default()
+            ))),
         }
     }
 
-    async fn ask<R: Request>(&mut self, ours: RangeInclusive<i16>, request: &R) -> io::Result<R::Response> {
+    async fn ask<R: Request>(
+        &mut self,
+        ours: RangeInclusive<i16>,
+        request: &R,
+    ) -> io::Result<R::Response> {
         Ok(self.exchange(self.version::<R>(ours)?, std::slice::from_ref(request)).await?.remove(0))
     }
 
     fn version<R: Request>(&self, ours: RangeInclusive<i16>) -> io::Result<i16> {
         let theirs = self.versions.iter().find(|api| api.api_key == R::KEY);
-        let common =
-            theirs.and_then(|api| ours.clone().rev().find(|it| (api.min_version..=api.max_version).contains(it)));
+        let common = theirs.and_then(|api| {
+            ours.clone().rev().find(|it| (api.min_version..=api.max_version).contains(it))
+        });
         common.ok_or_else(|| {
-            let name = ApiKey::try_from(R::KEY).map_or_else(|()| R::KEY.to_string(), |key| format!("{key:?}"));
-            let offered =
-                theirs.map_or_else(|| "none".to_owned(), |api| format!("{} to {}", api.min_version, api.max_version));
-            let is_needed =
-                [ApiKey::Metadata, ApiKey::Fetch, ApiKey::ListOffsets].iter().any(|key| *key as i16 == R::KEY);
+            let name = ApiKey::try_from(R::KEY)
+                .map_or_else(|()| R::KEY.to_string(), |key| format!("{key:?}"));
+            let offered = theirs.map_or_else(
+                || "none".to_owned(),
+                |api| format!("{} to {}", api.min_version, api.max_version),
+            );
+            let is_needed = [ApiKey::Metadata, ApiKey::Fetch, ApiKey::ListOffsets]
+                .iter()
+                .any(|key| *key as i16 == R::KEY);
             let next = if is_needed { "; MirrorMaker can copy from such a source" } else { "" };
-            refused(format!("dlog needs version {} of the request {name}, and it offers {offered}{next}", ours.start()))
+            refused(format!(
+                "dlog needs version {} of the request {name}, and it offers {offered}{next}",
+                ours.start()
+            ))
         })
     }
 
-    async fn exchange<R: Request>(&mut self, version: i16, requests: &[R]) -> io::Result<Vec<R::Response>> {
+    async fn exchange<R: Request>(
+        &mut self,
+        version: i16,
+        requests: &[R],
+    ) -> io::Result<Vec<R::Response>> {
         let mut answers = Vec::new();
         for some in requests.chunks(IN_FLIGHT_MAX) {
             let mut messages = BytesMut::new();
@@ -230,8 +276,12 @@ impl Connection {
             for _ in some {
                 self.correlation = self.correlation.wrapping_add(1);
                 let mut answer = self.receive().await?;
-                let header = ResponseHeader::decode(&mut answer, R::Response::header_version(version));
-                header.ok().filter(|header| header.correlation_id == self.correlation).ok_or_else(not_kafka)?;
+                let header =
+                    ResponseHeader::decode(&mut answer, R::Response::header_version(version));
+                header
+                    .ok()
+                    .filter(|header| header.correlation_id == self.correlation)
+                    .ok_or_else(not_kafka)?;
                 answers.push(R::Response::decode(&mut answer, version).map_err(|_| not_kafka())?);
             }
         }
@@ -241,7 +291,8 @@ impl Connection {
     /// Reads an answer. On a thin link that may take any time, as long as bytes arrive.
     async fn receive(&mut self) -> io::Result<Bytes> {
         let length = within(self.timeout, self.wire.read_u32()).await? as usize;
-        if length > if self.versions.is_empty() { FIRST_ANSWER_BYTES_MAX } else { ANSWER_BYTES_MAX } {
+        if length > if self.versions.is_empty() { FIRST_ANSWER_BYTES_MAX } else { ANSWER_BYTES_MAX }
+        {
             return Err(not_kafka());
         }
         let mut answer = vec![0; length];
@@ -258,7 +309,8 @@ impl Connection {
 
 /// A request with its length before it.
 fn encode<R: Request>(correlation: i32, version: i16, request: &R) -> io::Result<BytesMut> {
-    let header = RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
+    let header =
+        RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
     let header = header.with_correlation_id(correlation).with_client_id(Some(text("dlog-mirror")));
     let mut message = BytesMut::zeroed(4);
     header.encode(&mut message, R::header_version(version)).map_err(refused)?;

@@ -75,17 +75,28 @@ impl Fetcher {
     ///
     /// # Errors
     /// The broker's, also if the leader's epoch has changed.
-    pub async fn fetch(&self, kafka: &Kafka, route: &Route, offset: Offset, polls: bool) -> Result<Fetched, Error> {
+    pub async fn fetch(
+        &self,
+        kafka: &Kafka,
+        route: &Route,
+        offset: Offset,
+        polls: bool,
+    ) -> Result<Fetched, Error> {
         let start = || {
             let (sender, receiver) = mpsc::unbounded_channel();
             tokio::spawn(
-                FetchLoop { link: kafka.own_link(&route.leader), limits: Arc::clone(&self.limits), polls }
-                    .run(receiver),
+                FetchLoop {
+                    link: kafka.own_link(&route.leader),
+                    limits: Arc::clone(&self.limits),
+                    polls,
+                }
+                .run(receiver),
             );
             sender
         };
         let key = (Arc::clone(&route.leader), polls);
-        let sender = self.loops.lock().expect("no holder panics").entry(key).or_insert_with(start).clone();
+        let sender =
+            self.loops.lock().expect("no holder panics").entry(key).or_insert_with(start).clone();
         let (reply, answer) = oneshot::channel();
         // A loop that has ended drops the reply.
         let _ = sender.send(Wanted { route: route.clone(), offset, was_throttled: false, reply });
@@ -120,7 +131,10 @@ impl FetchLoop {
         // Partitions that got nothing stay in front, so each has its turn.
         let mut waiting = Vec::new();
         while !waiting.is_empty() || new.recv_many(&mut waiting, 1).await > 0 {
-            let Ok(memory) = Arc::clone(&self.limits.memory).acquire_many_owned(bytes_max).await else { return };
+            let Ok(memory) = Arc::clone(&self.limits.memory).acquire_many_owned(bytes_max).await
+            else {
+                return;
+            };
             waiting.extend(std::iter::from_fn(|| new.try_recv().ok()));
             waiting.retain(|wanted: &Wanted| !wanted.reply.is_closed());
             if waiting.is_empty() {
@@ -131,52 +145,81 @@ impl FetchLoop {
                 Ok((answers, throttle)) => {
                     let bytes = answers.iter().map(bytes_of).sum();
                     self.limits.keep_rate(bytes, began).await;
-                    waiting.iter_mut().for_each(|wanted| wanted.was_throttled |= !throttle.is_zero());
+                    waiting
+                        .iter_mut()
+                        .for_each(|wanted| wanted.was_throttled |= !throttle.is_zero());
                     waiting = self.hand_out(waiting, answers, memory, !throttle.is_zero());
                     let pause = throttle.max(if self.polls { REJOIN } else { Duration::ZERO });
                     if !pause.is_zero() {
                         sleep(pause).await;
                     }
                 }
-                Err(error) => waiting.drain(..).for_each(|wanted| _ = wanted.reply.send(Err(error.clone()))),
+                Err(error) => {
+                    waiting.drain(..).for_each(|wanted| _ = wanted.reply.send(Err(error.clone())))
+                }
             }
         }
     }
 
     /// The answer for each partition, and the pause that the broker's quota asks for.
-    async fn ask(&self, waiting: &[Wanted], bytes_max: u32) -> Result<(Vec<PartitionData>, Duration), Error> {
+    async fn ask(
+        &self,
+        waiting: &[Wanted],
+        bytes_max: u32,
+    ) -> Result<(Vec<PartitionData>, Duration), Error> {
         let mut topics = Vec::new();
         let mut places = HashMap::new();
         for Wanted { route, offset, .. } in waiting {
             let place = *places.entry((&route.topic, route.topic_id)).or_insert_with(|| {
-                topics.push(FetchTopic::default().with_topic(text(&route.topic)).with_topic_id(route.topic_id));
+                topics.push(
+                    FetchTopic::default()
+                        .with_topic(text(&route.topic))
+                        .with_topic_id(route.topic_id),
+                );
                 topics.len() - 1
             });
-            let partition =
-                FetchPartition::default().with_partition(route.partition as i32).with_fetch_offset(offset.0 as i64);
-            topics[place]
-                .partitions
-                .push(partition.with_current_leader_epoch(route.epoch).with_partition_max_bytes(PARTITION_BYTES));
+            let partition = FetchPartition::default()
+                .with_partition(route.partition as i32)
+                .with_fetch_offset(offset.0 as i64);
+            topics[place].partitions.push(
+                partition
+                    .with_current_leader_epoch(route.epoch)
+                    .with_partition_max_bytes(PARTITION_BYTES),
+            );
         }
         // From version 13 on, a topic is named only by its id.
         let newest = if topics.iter().any(|topic| topic.topic_id.is_nil()) { 12 } else { 13 };
-        let request = FetchRequest::default().with_isolation_level(READ_COMMITTED).with_topics(topics);
-        let wait = if self.polls { POLL } else { BACKLOG_WAIT.min(self.link.timeout() / 2).max(POLL) };
         let request =
-            request.with_min_bytes(1).with_max_bytes(bytes_max as i32).with_max_wait_ms(wait.as_millis() as i32);
+            FetchRequest::default().with_isolation_level(READ_COMMITTED).with_topics(topics);
+        let wait =
+            if self.polls { POLL } else { BACKLOG_WAIT.min(self.link.timeout() / 2).max(POLL) };
+        let request = request
+            .with_min_bytes(1)
+            .with_max_bytes(bytes_max as i32)
+            .with_max_wait_ms(wait.as_millis() as i32);
         let answer = self.link.ask(10..=newest, &request).await?;
         check("Fetch", answer.error_code)?;
-        let all = answer.responses.iter().flat_map(|topic| topic.partitions.iter().map(move |data| (topic, data)));
-        let found: HashMap<_, _> =
-            all.map(|(of, data)| ((of.topic.as_str(), of.topic_id, data.partition_index as u32), data)).collect();
+        let all = answer
+            .responses
+            .iter()
+            .flat_map(|topic| topic.partitions.iter().map(move |data| (topic, data)));
+        let found: HashMap<_, _> = all
+            .map(|(of, data)| ((of.topic.as_str(), of.topic_id, data.partition_index as u32), data))
+            .collect();
         let answer_for = |Wanted { route, .. }: &Wanted| {
-            let keys = [("", route.topic_id, route.partition), (&route.topic, uuid::Uuid::nil(), route.partition)];
+            let keys = [
+                ("", route.topic_id, route.partition),
+                (&route.topic, uuid::Uuid::nil(), route.partition),
+            ];
             keys.iter()
                 .find_map(|key| found.get(key).copied())
                 .cloned()
                 .unwrap_or_else(|| PartitionData::default().with_last_stable_offset(-1))
         };
-        Ok((waiting.iter().map(answer_for).collect(), Duration::from_millis(answer.throttle_time_ms.max(0) as u64)))
+        Ok((
+            waiting.iter().map(answer_for).collect(),
+            Duration::from_millis(answer.throttle_time_ms.max(0) as u64),
+        ))
     }
 
     /// Returns the partitions that go on waiting: for new records, for room in an answer, or for a quota.
@@ -191,7 +234,11 @@ impl FetchLoop {
         let is_full = is_throttled || answers.iter().any(|data| bytes_of(data) > 0);
         for (wanted, data) in waiting.into_iter().zip(answers) {
             // A poll may never have room for a large batch, so its partition moves to the other loop.
-            let may_wait = if self.polls { data.last_stable_offset <= wanted.offset.0 as i64 } else { is_full };
+            let may_wait = if self.polls {
+                data.last_stable_offset <= wanted.offset.0 as i64
+            } else {
+                is_full
+            };
             if may_wait && data.error_code == 0 && bytes_of(&data) == 0 {
                 unserved.push(wanted);
                 continue;
@@ -199,7 +246,9 @@ impl FetchLoop {
             let offset = |offset: i64| Offset(offset.max(0) as u64);
             let aborts = data.aborted_transactions.iter().flatten();
             let fetched = Fetched {
-                aborts: aborts.map(|abort| (offset(abort.first_offset), ProducerId(abort.producer_id.0))).collect(),
+                aborts: aborts
+                    .map(|abort| (offset(abort.first_offset), ProducerId(abort.producer_id.0)))
+                    .collect(),
                 last_stable: offset(data.last_stable_offset),
                 was_throttled: wanted.was_throttled,
                 memory: memory.split(bytes_of(&data).min(memory.num_permits())),

@@ -7,7 +7,9 @@ use futures_util::future::join_all;
 use kafka_protocol::ResponseError::{GroupIdNotFound, NotCoordinator};
 use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
-use kafka_protocol::messages::{DescribeGroupsRequest, FindCoordinatorRequest, ListGroupsRequest, OffsetFetchRequest};
+use kafka_protocol::messages::{
+    DescribeGroupsRequest, FindCoordinatorRequest, ListGroupsRequest, OffsetFetchRequest,
+};
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,10 +40,20 @@ struct Fetched {
 }
 
 impl Fetched {
-    fn add(&mut self, topic: &str, (partition, offset): (i32, i64), metadata: Option<&StrBytes>, code: i16) {
+    fn add(
+        &mut self,
+        topic: &str,
+        (partition, offset): (i32, i64),
+        metadata: Option<&StrBytes>,
+        code: i16,
+    ) {
         let metadata = metadata.map(ToString::to_string).unwrap_or_default();
-        let position =
-            |offset| GroupPosition { topic: topic.to_owned(), partition: partition as u32, offset, metadata };
+        let position = |offset| GroupPosition {
+            topic: topic.to_owned(),
+            partition: partition as u32,
+            offset,
+            metadata,
+        };
         self.positions.extend(u64::try_from(offset).ok().map(position));
         self.codes.push(code);
     }
@@ -67,7 +79,11 @@ impl Kafka {
     ) -> (BTreeMap<String, Group>, Vec<Error>) {
         let mut groups = BTreeMap::<String, Group>::new();
         let mut failures = Vec::new();
-        for listed in join_all(metadata.brokers.iter().map(|broker| self.groups_at(broker, &is_wanted, stable))).await {
+        for listed in join_all(
+            metadata.brokers.iter().map(|broker| self.groups_at(broker, &is_wanted, stable)),
+        )
+        .await
+        {
             // A group may come twice while its coordinator moves.
             for (name, group) in listed.map_err(|error| failures.push(error)).unwrap_or_default() {
                 if groups.get(&name).is_none_or(|known| known.progress.is_err()) {
@@ -77,9 +93,13 @@ impl Kafka {
         }
         for name in named {
             if !groups.contains_key(*name) {
-                let positions = self.at_coordinator(&self.link(&metadata.answered_by), name, stable).await;
+                let positions =
+                    self.at_coordinator(&self.link(&metadata.answered_by), name, stable).await;
                 let progress = positions.map(Progress::Committed);
-                groups.insert((*name).to_owned(), Group { has_members: false, is_streams: false, progress });
+                groups.insert(
+                    (*name).to_owned(),
+                    Group { has_members: false, is_streams: false, progress },
+                );
             }
         }
         (groups, failures)
@@ -112,30 +132,52 @@ impl Kafka {
                     _ => self.at_coordinator(&link, &name, stable).await.map(Progress::Committed),
                 };
                 let is_streams = one.protocol_type.as_str() == "streams";
-                groups.push((name.clone(), Group { has_members: busy.contains(&name), is_streams, progress }));
+                groups.push((
+                    name.clone(),
+                    Group { has_members: busy.contains(&name), is_streams, progress },
+                ));
             }
         }
         Ok(groups)
     }
 
-    async fn at_coordinator(&self, any: &Link, name: &str, stable: bool) -> Result<Vec<GroupPosition>, Error> {
+    async fn at_coordinator(
+        &self,
+        any: &Link,
+        name: &str,
+        stable: bool,
+    ) -> Result<Vec<GroupPosition>, Error> {
         let found = any.ask(0..=3, &FindCoordinatorRequest::default().with_key(text(name))).await?;
         check("FindCoordinator", found.error_code)?;
-        let fetched = fetch(&self.link(&address(&found.host, found.port)), &[name], stable).await?.remove(name);
-        fetched.ok_or_else(|| Error::Transient("the source's answer lacks the group".into()))?.result()
+        let fetched = fetch(&self.link(&address(&found.host, found.port)), &[name], stable)
+            .await?
+            .remove(name);
+        fetched
+            .ok_or_else(|| Error::Transient("the source's answer lacks the group".into()))?
+            .result()
     }
 }
 
-async fn fetch(link: &Link, names: &[&str], stable: bool) -> Result<BTreeMap<String, Fetched>, Error> {
+async fn fetch(
+    link: &Link,
+    names: &[&str],
+    stable: bool,
+) -> Result<BTreeMap<String, Fetched>, Error> {
     let mut all = BTreeMap::new();
     let newest = link.newest::<OffsetFetchRequest>().await?;
     if newest >= Some(MANY_GROUPS_SINCE) {
-        let group = |name: &&str| OffsetFetchRequestGroup::default().with_group_id(text(name)).with_topics(None);
-        let request =
-            OffsetFetchRequest::default().with_groups(names.iter().map(group).collect()).with_require_stable(stable);
+        let group = |name: &&str| {
+            OffsetFetchRequestGroup::default().with_group_id(text(name)).with_topics(None)
+        };
+        let request = OffsetFetchRequest::default()
+            .with_groups(names.iter().map(group).collect())
+            .with_require_stable(stable);
         for group in link.ask(MANY_GROUPS_SINCE..=MANY_GROUPS_SINCE, &request).await?.groups {
             let mut fetched = Fetched { codes: vec![group.error_code], ..Fetched::default() };
-            for (topic, it) in group.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
+            for (topic, it) in group
+                .topics
+                .iter()
+                .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
             {
                 fetched.add(
                     &topic.name,
@@ -150,11 +192,21 @@ async fn fetch(link: &Link, names: &[&str], stable: bool) -> Result<BTreeMap<Str
     }
     let request = OffsetFetchRequest::default().with_topics(None);
     let request = request.with_require_stable(stable && newest >= Some(STABLE_SINCE));
-    let requests = Vec::from_iter(names.iter().map(|name| request.clone().with_group_id(text(name))));
+    let requests =
+        Vec::from_iter(names.iter().map(|name| request.clone().with_group_id(text(name))));
     for (name, answer) in names.iter().zip(link.ask_all(2..=7, &requests).await?) {
         let mut fetched = Fetched { codes: vec![answer.error_code], ..Fetched::default() };
-        for (topic, it) in answer.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it))) {
-            fetched.add(&topic.name, (it.partition_index, it.committed_offset), it.metadata.as_ref(), it.error_code);
+        for (topic, it) in answer
+            .topics
+            .iter()
+            .flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
+        {
+            fetched.add(
+                &topic.name,
+                (it.partition_index, it.committed_offset),
+                it.metadata.as_ref(),
+                it.error_code,
+            );
         }
         all.insert((*name).to_owned(), fetched);
     }
@@ -164,10 +216,16 @@ async fn fetch(link: &Link, names: &[&str], stable: bool) -> Result<BTreeMap<Str
 async fn with_members(link: &Link, groups: &[ListedGroup]) -> Result<BTreeSet<String>, Error> {
     // Kafka lists the states from 2.6 on.
     if groups.iter().all(|one| !one.group_state.is_empty()) {
-        let busy = groups.iter().filter(|one| !["Empty", "Dead"].contains(&one.group_state.as_str()));
+        let busy =
+            groups.iter().filter(|one| !["Empty", "Dead"].contains(&one.group_state.as_str()));
         return Ok(busy.map(|one| one.group_id.to_string()).collect());
     }
-    let request = DescribeGroupsRequest::default().with_groups(groups.iter().map(|one| one.group_id.clone()).collect());
+    let request = DescribeGroupsRequest::default()
+        .with_groups(groups.iter().map(|one| one.group_id.clone()).collect());
     let described = link.ask(0..=5, &request).await?.groups;
-    Ok(described.iter().filter(|group| !group.members.is_empty()).map(|group| group.group_id.to_string()).collect())
+    Ok(described
+        .iter()
+        .filter(|group| !group.members.is_empty())
+        .map(|group| group.group_id.to_string())
+        .collect())
 }

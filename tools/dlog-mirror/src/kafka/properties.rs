@@ -9,16 +9,20 @@ pub fn parse(file: &[u8]) -> anyhow::Result<BTreeMap<String, String>> {
     anyhow::ensure!(!text.contains('\0'), "it is no text file");
     let mut lines = (1..).zip(text.split(['\n', '\r']).map(str::trim_start));
     let mut properties = BTreeMap::new();
-    while let Some((number, first)) = lines.find(|(_, line)| !line.is_empty() && !line.starts_with(['#', '!'])) {
+    while let Some((number, first)) =
+        lines.find(|(_, line)| !line.is_empty() && !line.starts_with(['#', '!']))
+    {
         let mut line = first.to_owned();
         while ends_in_escape(&line) {
             line.pop();
             line.push_str(lines.next().map_or("", |(_, next)| next));
         }
-        let separator = line.match_indices(['=', ':', ' ', '\t']).find(|(at, _)| !ends_in_escape(&line[..*at]));
+        let separator =
+            line.match_indices(['=', ':', ' ', '\t']).find(|(at, _)| !ends_in_escape(&line[..*at]));
         let (key, rest) = line.split_at(separator.map_or(line.len(), |(at, _)| at));
         let value = rest.trim_start().strip_prefix(['=', ':']).unwrap_or(rest);
-        let malformed = || format!("line {number} has \\u without four hex digits; write a backslash as \\\\");
+        let malformed =
+            || format!("line {number} has \\u without four hex digits; write a backslash as \\\\");
         let (key, value) = unescape(key).zip(unescape(value)).with_context(malformed)?;
         properties.insert(key, value.trim().to_owned());
     }
@@ -33,7 +37,8 @@ fn decode(file: &[u8]) -> String {
     match file {
         [0xff, 0xfe, ..] => utf16(u16::from_le_bytes),
         [0xfe, 0xff, ..] => utf16(u16::from_be_bytes),
-        _ => str::from_utf8(file).map_or_else(|_| file.iter().copied().map(char::from).collect(), str::to_owned),
+        _ => str::from_utf8(file)
+            .map_or_else(|_| file.iter().copied().map(char::from).collect(), str::to_owned),
     }
 }
 
@@ -45,17 +50,20 @@ fn unescape(text: &str) -> Option<String> {
     let mut chars = text.chars();
     let mut units = Vec::new();
     while let Some(first) = chars.next() {
-        let meant = match (first == '\\').then(|| chars.next()).flatten() {
-            Some('u') => {
-                units.push((0..4).try_fold(0, |unit, _| Some(unit * 16 + chars.next()?.to_digit(16)? as u16))?);
-                continue;
-            }
-            Some('n') => '\n',
-            Some('r') => '\r',
-            Some('t') => '\t',
-            Some('f') => '\x0c',
-            other => other.unwrap_or(first),
-        };
+        let meant =
+            match (first == '\\').then(|| chars.next()).flatten() {
+                Some('u') => {
+                    units.push((0..4).try_fold(0, |unit, _| {
+                        Some(unit * 16 + chars.next()?.to_digit(16)? as u16)
+                    })?);
+                    continue;
+                }
+                Some('n') => '\n',
+                Some('r') => '\r',
+                Some('t') => '\t',
+                Some('f') => '\x0c',
+                other => other.unwrap_or(first),
+            };
         units.extend_from_slice(meant.encode_utf16(&mut [0; 2]));
     }
     Some(String::from_utf16_lossy(&units))
@@ -69,7 +77,8 @@ pub fn jaas_option(mut rest: &str, wanted: &str) -> Option<String> {
         let value;
         (value, rest) = match after.split_at_checked(1) {
             Some((quote @ ("\"" | "'"), inner)) => {
-                let (end, _) = inner.match_indices(quote).find(|(at, _)| !ends_in_escape(&inner[..*at]))?;
+                let (end, _) =
+                    inner.match_indices(quote).find(|(at, _)| !ends_in_escape(&inner[..*at]))?;
                 (&inner[..end], &inner[end + 1..])
             }
             _ => after.split_once([' ', '\t', '\n', ';']).unwrap_or((after, "")),
@@ -89,10 +98,13 @@ mod tests {
     fn a_file_as_people_save_it_equals_a_clean_one() {
         let clean = parse("servers=a:1,b:2\npass word=é=\\\\\nempty=\n".as_bytes()).expect("valid");
         assert_eq!(Vec::from_iter(clean.values()), ["", "word=é=\\", "a:1,b:2"]);
-        let saved =
-            "\u{feff}servers : a\\:1,\\\r\n    b:2 \r\n# a comment \\\r\n  pass\t=word\\=\\u00e9=\\\\\r!x\nempty";
+        let saved = "\u{feff}servers : a\\:1,\\\r\n    b:2 \r\n# a comment \\\r\n  pass\t=word\\=\\u00e9=\\\\\r!x\nempty";
         let utf16 = Vec::from_iter(saved.encode_utf16().flat_map(u16::to_le_bytes));
-        for file in [saved.as_bytes(), &utf16, b"servers=old\nservers a:1,b:2\npass:word=\xe9=\\\\\nempty:\\"] {
+        for file in [
+            saved.as_bytes(),
+            &utf16,
+            b"servers=old\nservers a:1,b:2\npass:word=\xe9=\\\\\nempty:\\",
+        ] {
             assert_eq!(parse(file).expect("valid"), clean);
         }
         let error = parse(b"\npassword=secret\\user").expect_err("malformed").to_string();
@@ -101,9 +113,13 @@ mod tests {
 
     #[test]
     fn jaas_values_have_either_quote_or_none() {
-        let line = r#"Module required note="password=no" username = 'a b' password="x\";\\" bare=1;"#;
+        let line =
+            r#"Module required note="password=no" username = 'a b' password="x\";\\" bare=1;"#;
         let found = ["username", "password", "bare", "other"].map(|key| jaas_option(line, key));
-        assert_eq!(found.each_ref().map(Option::as_deref), [Some("a b"), Some("x\";\\"), Some("1"), None]);
+        assert_eq!(
+            found.each_ref().map(Option::as_deref),
+            [Some("a b"), Some("x\";\\"), Some("1"), None]
+        );
     }
 
     proptest! {

@@ -11,9 +11,12 @@ use std::path::Path;
 /// The keys for a part of TLS: those that hold it in PEM form, and those that name its file.
 type PemKeys = [[&'static str; 2]; 2];
 
-const CA: PemKeys = [["ssl.truststore.certificates", "ssl.ca.pem"], [TRUSTSTORE, "ssl.ca.location"]];
-const CERTIFICATE: PemKeys =
-    [["ssl.keystore.certificate.chain", "ssl.certificate.pem"], [KEYSTORE, "ssl.certificate.location"]];
+const CA: PemKeys =
+    [["ssl.truststore.certificates", "ssl.ca.pem"], [TRUSTSTORE, "ssl.ca.location"]];
+const CERTIFICATE: PemKeys = [
+    ["ssl.keystore.certificate.chain", "ssl.certificate.pem"],
+    [KEYSTORE, "ssl.certificate.location"],
+];
 const KEY: PemKeys = [["ssl.keystore.key", "ssl.key.pem"], [KEYSTORE, "ssl.key.location"]];
 const TRUSTSTORE: &str = "ssl.truststore.location";
 const KEYSTORE: &str = "ssl.keystore.location";
@@ -45,9 +48,16 @@ impl Settings {
         let file = Properties(properties::parse(&std::fs::read(path)?)?);
         let protocol = file.get(&["security.protocol"]).unwrap_or("PLAINTEXT").to_ascii_uppercase();
         let known = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
-        ensure!(known.contains(&protocol.as_str()), "security.protocol must be one of {}", known.join(", "));
-        let servers = file.get(&["bootstrap.servers", "metadata.broker.list"]).unwrap_or_default().split(',');
-        let servers = servers.filter_map(|server| server.trim().rsplit("://").next()).filter(|it| !it.is_empty());
+        ensure!(
+            known.contains(&protocol.as_str()),
+            "security.protocol must be one of {}",
+            known.join(", ")
+        );
+        let servers =
+            file.get(&["bootstrap.servers", "metadata.broker.list"]).unwrap_or_default().split(',');
+        let servers = servers
+            .filter_map(|server| server.trim().rsplit("://").next())
+            .filter(|it| !it.is_empty());
         Ok(Settings {
             servers: servers.map(str::to_owned).collect(),
             tls: protocol.ends_with("SSL").then(|| file.tls()).transpose()?,
@@ -58,11 +68,17 @@ impl Settings {
 
 impl Properties {
     fn get(&self, keys: &[&str]) -> Option<&str> {
-        keys.iter().filter_map(|key| self.0.get(*key)).map(String::as_str).find(|value| !value.is_empty())
+        keys.iter()
+            .filter_map(|key| self.0.get(*key))
+            .map(String::as_str)
+            .find(|value| !value.is_empty())
     }
 
     fn sasl(&self) -> anyhow::Result<Sasl> {
-        let mechanism = self.get(&["sasl.mechanism", "sasl.mechanisms"]).unwrap_or_default().to_ascii_uppercase();
+        let mechanism = self
+            .get(&["sasl.mechanism", "sasl.mechanisms"])
+            .unwrap_or_default()
+            .to_ascii_uppercase();
         let scram = Mechanism::named(&mechanism);
         ensure!(
             scram.is_some() || mechanism == "PLAIN",
@@ -71,7 +87,9 @@ impl Properties {
         let [user, password] = ["username", "password"].map(|name| {
             let in_jaas = self.get(&["sasl.jaas.config"]).and_then(|line| jaas_option(line, name));
             let found = in_jaas.or_else(|| self.get(&[&format!("sasl.{name}")]).map(str::to_owned));
-            found.with_context(|| format!("it needs sasl.{name}, or {name}=\"…\" in sasl.jaas.config"))
+            found.with_context(|| {
+                format!("it needs sasl.{name}, or {name}=\"…\" in sasl.jaas.config")
+            })
         });
         Ok(Sasl { scram, user: user?, password: password? })
     }
@@ -87,9 +105,13 @@ impl Properties {
         };
         let certificate = self.pem(CERTIFICATE)?;
         let key = self.pem(KEY)?;
-        ensure!(certificate.is_some() == key.is_some(), "a client certificate and its key must both be given");
+        ensure!(
+            certificate.is_some() == key.is_some(),
+            "a client certificate and its key must both be given"
+        );
         let algorithm = self.0.get("ssl.endpoint.identification.algorithm");
-        let checks_name = algorithm.is_none_or(|name| !name.is_empty() && !name.eq_ignore_ascii_case("none"));
+        let checks_name =
+            algorithm.is_none_or(|name| !name.is_empty() && !name.eq_ignore_ascii_case("none"));
         Ok(ForeignClient::new(trusted, certificate.as_deref().zip(key.as_deref()), checks_name)?)
     }
 
@@ -97,7 +119,8 @@ impl Properties {
         if let Some(text) = self.get(&inline) {
             return Ok(Some(with_lines(text).into_bytes()));
         }
-        let Some((key, path)) = files.into_iter().find_map(|key| Some((key, self.get(&[key])?))) else {
+        let Some((key, path)) = files.into_iter().find_map(|key| Some((key, self.get(&[key])?)))
+        else {
             return Ok(None);
         };
         ensure!(!path.contains("-----"), "{key} must name a file");
@@ -113,7 +136,9 @@ impl Properties {
             KEYSTORE => format!("openssl pkcs12 -in {path} -nodes -out own.pem"),
             _ => return Ok(Some(file)),
         };
-        bail!("{key} names a JKS or PKCS#12 file; convert it to PEM, and name the result\nnext: {command}")
+        bail!(
+            "{key} names a JKS or PKCS#12 file; convert it to PEM, and name the result\nnext: {command}"
+        )
     }
 }
 

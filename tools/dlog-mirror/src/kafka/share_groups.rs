@@ -30,16 +30,21 @@ pub(super) async fn describe(link: &Link, name: &str) -> Result<ShareGroup, Erro
 }
 
 async fn settings(link: &Link, name: &str) -> Result<BTreeMap<String, String>, Error> {
-    let resource = DescribeConfigsResource::default().with_resource_type(GROUP).with_resource_name(text(name));
-    let request = DescribeConfigsRequest::default().with_resources(vec![resource.with_configuration_keys(None)]);
+    let resource =
+        DescribeConfigsResource::default().with_resource_type(GROUP).with_resource_name(text(name));
+    let request = DescribeConfigsRequest::default()
+        .with_resources(vec![resource.with_configuration_keys(None)]);
     let answer = link.ask(1..=4, &request).await?;
-    let result =
-        answer.results.first().ok_or_else(|| Error::Transient("the source's answer lacks the group".into()))?;
+    let result = answer
+        .results
+        .first()
+        .ok_or_else(|| Error::Transient("the source's answer lacks the group".into()))?;
     check("DescribeConfigs of a share group", result.error_code)?;
     let copied = result.configs.iter().filter_map(|it| {
         let (name, default) = settings::ALL.iter().find(|(name, _)| *name == it.name.as_str())?;
         let value = kafka_value(name, it.value.as_ref()?);
-        (it.config_source == SET_FOR_GROUP || value != *default).then(|| ((*name).to_owned(), value))
+        (it.config_source == SET_FOR_GROUP || value != *default)
+            .then(|| ((*name).to_owned(), value))
     });
     Ok(copied.collect())
 }

@@ -26,36 +26,63 @@ pub fn plan(facts: &Facts, group: &Group, options: &Options, plan: &mut Plan) {
         (Ok(positions), Ok(copy), None) => (positions, copy),
         (Err(why), ..) | (_, Err(why), _) | (.., Some(why)) => {
             let detail = format!("group {} is not copied: {why}", quote(name));
-            let cause = if group.has_open_transaction { "let its open transaction end" } else { "remove the cause" };
+            let cause = if group.has_open_transaction {
+                "let its open transaction end"
+            } else {
+                "remove the cause"
+            };
             let next = format!("{cause}, or leave it out with {}", flag("--exclude-group", name));
             plan.find(Finding::new("group_failed", Severity::Unknown, detail, next).of_group(name));
             return plan.verdict.groups.push((name.clone(), GroupState::Unknown));
         }
     };
-    let pairs = Vec::from_iter(positions.iter().filter_map(|at| Pair::of(facts, facts.topic(&at.topic)?, at, copy)));
+    let pairs = Vec::from_iter(
+        positions.iter().filter_map(|at| Pair::of(facts, facts.topic(&at.topic)?, at, copy)),
+    );
     let is_topicless = group.queue.is_some() && positions.is_empty();
-    let Some(state) = pairs.iter().map(Pair::state).max().or(is_topicless.then_some(GroupState::Equal)) else { return };
+    let Some(state) =
+        pairs.iter().map(Pair::state).max().or(is_topicless.then_some(GroupState::Equal))
+    else {
+        return;
+    };
     // Settings that only dlog's queue has stay, and after a promotion so do its changes.
     let is_mirrored = pairs.iter().any(|pair| !pair.is_promoted);
     let lacks_settings = group.queue.as_ref().is_some_and(|wanted| match &copy.queue {
-        Some(own) => is_mirrored && wanted.settings.iter().any(|(key, value)| own.get(key) != Some(value)),
+        Some(own) => {
+            is_mirrored && wanted.settings.iter().any(|(key, value)| own.get(key) != Some(value))
+        }
         None => is_mirrored || is_topicless || options.purpose == Purpose::Promote,
     });
-    let state = if lacks_settings && state == GroupState::Equal { GroupState::Behind } else { state };
-    plan.verdict.groups.push((name.clone(), if copy.has_members { GroupState::InUse } else { state }));
+    let state =
+        if lacks_settings && state == GroupState::Equal { GroupState::Behind } else { state };
+    plan.verdict
+        .groups
+        .push((name.clone(), if copy.has_members { GroupState::InUse } else { state }));
     // A promoted topic gets late offsets only from another `promote`.
-    let wanted = pairs.iter().filter(|pair| !pair.is_promoted || options.purpose == Purpose::Promote);
+    let wanted =
+        pairs.iter().filter(|pair| !pair.is_promoted || options.purpose == Purpose::Promote);
     let commits = Vec::from_iter(wanted.filter_map(|pair| pair.commit(facts.now_ms.is_some())));
     if (lacks_settings || !commits.is_empty()) && !copy.has_members {
-        let queue = if lacks_settings { group.queue.as_ref().map(|queue| queue.settings.clone()) } else { None };
+        let queue = if lacks_settings {
+            group.queue.as_ref().map(|queue| queue.settings.clone())
+        } else {
+            None
+        };
         plan.steps.push(Step::Commit { group: name.clone(), positions: commits, queue });
     }
-    let findings =
-        pairs.iter().filter_map(|pair| pair.finding(name, copy.has_members, facts.now_ms.is_some(), options));
-    plan.verdict.findings.extend(findings.rev().max_by_key(|finding| finding.severity).map(|it| it.of_group(name)));
-    let has_ended = options.purpose == Purpose::Promote || pairs.iter().any(|pair| pair.is_promoted);
+    let findings = pairs
+        .iter()
+        .filter_map(|pair| pair.finding(name, copy.has_members, facts.now_ms.is_some(), options));
+    plan.verdict
+        .findings
+        .extend(findings.rev().max_by_key(|finding| finding.severity).map(|it| it.of_group(name)));
+    let has_ended =
+        options.purpose == Purpose::Promote || pairs.iter().any(|pair| pair.is_promoted);
     if group.has_members_at_source && has_ended {
-        let detail = format!("group {} has members at the source, whose further commits aren't copied", quote(name));
+        let detail = format!(
+            "group {} has members at the source, whose further commits aren't copied",
+            quote(name)
+        );
         let next = "stop them, and run `dlog mirror promote` again";
         plan.find(Finding::new("group_at_source", Severity::Warning, detail, next).of_group(name));
     }
@@ -77,7 +104,9 @@ fn dead_jobs(group: &Group) -> Option<Finding> {
             "the dead jobs of queue {name} will be its letters in {topic}, even those that were retried or discarded"
         ),
         // Only dlog has this setting, and Kafka keeps no dead jobs.
-        None if settings.contains_key(RETRY_DELAY) => format!("if queue {name} has dead jobs, they are not copied"),
+        None if settings.contains_key(RETRY_DELAY) => {
+            format!("if queue {name} has dead jobs, they are not copied")
+        }
         None => return None,
     };
     let list = command("dlog queue jobs", &[&group.name], "--state dead");
@@ -94,12 +123,18 @@ pub fn differences(group: &Group) -> impl Iterator<Item = Finding> {
         let next = "set group.protocol=classic in its application";
         findings.push(Finding::new("group_protocol", Severity::Warning, detail, next));
     }
-    if let Some(count) = group.queue.as_ref().map(|queue| queue.redelivered).filter(|count| *count > 0) {
-        let detail = format!("queue {name} will redeliver up to {count} finished jobs, which follow an unfinished one");
+    if let Some(count) =
+        group.queue.as_ref().map(|queue| queue.redelivered).filter(|count| *count > 0)
+    {
+        let detail = format!(
+            "queue {name} will redeliver up to {count} finished jobs, which follow an unfinished one"
+        );
         let next = "let its workers finish all jobs at the source before the promotion";
         findings.push(Finding::new("jobs_redelivered", Severity::Warning, detail, next));
     }
-    if let Some(partitions) = group.queue.as_ref().map(|queue| &queue.unstarted).filter(|all| !all.is_empty()) {
+    if let Some(partitions) =
+        group.queue.as_ref().map(|queue| &queue.unstarted).filter(|all| !all.is_empty())
+    {
         let detail = format!(
             "share group {name} has acknowledged nothing in {}, so it begins there by its share.auto.offset.reset: \
              at the end with latest, and otherwise at the first record",
@@ -112,7 +147,12 @@ pub fn differences(group: &Group) -> impl Iterator<Item = Finding> {
 }
 
 impl<'a> Pair<'a> {
-    fn of(facts: &Facts, topic: &Topic, source: &'a GroupPosition, copy: &'a GroupCopy) -> Option<Pair<'a>> {
+    fn of(
+        facts: &Facts,
+        topic: &Topic,
+        source: &'a GroupPosition,
+        copy: &'a GroupCopy,
+    ) -> Option<Pair<'a>> {
         let number = source.partition as usize;
         let partition = topic.partitions.get(number)?;
         let (state, _) = facts.relation(topic)?;
@@ -125,7 +165,9 @@ impl<'a> Pair<'a> {
                     None
                 }
             }
-            State::Promoted if topic.mirrors().is_some() && number < topic.copied_partitions().len() => {
+            State::Promoted
+                if topic.mirrors().is_some() && number < topic.copied_partitions().len() =>
+            {
                 topic.promoted_end(number)
             }
             _ => return None,
@@ -134,7 +176,13 @@ impl<'a> Pair<'a> {
         // Kafka takes offsets beyond a partition's end.
         let end = if is_promoted { limit } else { partition.source.map(|it| it.high_watermark) };
         let known = copy.positions.get(&(source.topic.clone(), source.partition));
-        Some(Pair { source, known, is_promoted, goal: source.offset.min(end.unwrap_or(u64::MAX)), limit })
+        Some(Pair {
+            source,
+            known,
+            is_promoted,
+            goal: source.offset.min(end.unwrap_or(u64::MAX)),
+            limit,
+        })
     }
 
     fn state(&self) -> GroupState {
@@ -164,9 +212,17 @@ impl<'a> Pair<'a> {
         (self.follows() && is_due).then(|| GroupPosition { offset, ..self.source.clone() })
     }
 
-    fn finding(&self, group: &str, has_members: bool, keeps_notes: bool, options: &Options) -> Option<Finding> {
+    fn finding(
+        &self,
+        group: &str,
+        has_members: bool,
+        keeps_notes: bool,
+        options: &Options,
+    ) -> Option<Finding> {
         let GroupPosition { topic, partition, .. } = self.source;
-        let here = self.known.map_or_else(|| "has none".to_owned(), |known| format!("is at {}", known.offset));
+        let here = self
+            .known
+            .map_or_else(|| "has none".to_owned(), |known| format!("is at {}", known.offset));
         let detail = format!(
             "group {} is at offset {} of {topic}/{partition} at the source, and {here} in dlog",
             quote(group),
@@ -175,12 +231,16 @@ impl<'a> Pair<'a> {
         let source_has_moved = self.known.and_then(|known| known.copied) != Some(self.goal);
         let (code, severity, next) = match self.state() {
             GroupState::Equal => return None,
-            _ if self.follows() && has_members => {
-                ("group_behind", Severity::Obstacle, "stop its members in dlog until the offset is copied".to_owned())
-            }
-            _ if self.follows() && self.is_promoted => {
-                ("group_behind", Severity::Loss, "copy the offset with another `dlog mirror promote`".to_owned())
-            }
+            _ if self.follows() && has_members => (
+                "group_behind",
+                Severity::Obstacle,
+                "stop its members in dlog until the offset is copied".to_owned(),
+            ),
+            _ if self.follows() && self.is_promoted => (
+                "group_behind",
+                Severity::Loss,
+                "copy the offset with another `dlog mirror promote`".to_owned(),
+            ),
             _ if self.follows() => ("group_behind", Severity::Lag, String::new()),
             GroupState::Behind if source_has_moved && !self.is_promoted => {
                 let reset = command("dlog group delete", &[group], &flag("--topic", topic));
@@ -190,15 +250,24 @@ impl<'a> Pair<'a> {
                 );
                 ("group_conflict", Severity::Obstacle, next)
             }
-            GroupState::Ahead if keeps_notes && self.known.is_some_and(|known| known.copied.is_none()) => {
+            GroupState::Ahead
+                if keeps_notes && self.known.is_some_and(|known| known.copied.is_none()) =>
+            {
                 let next = "it began in dlog without a copied offset, and may have skipped the records in between; \
                             `dlog group seek` moves it back";
                 ("group_uncopied", Severity::Warning, next.to_owned())
             }
             // A group that has moved goes its own way, which only a promotion needs to mention.
             _ if options.purpose != Purpose::Promote || has_members => return None,
-            _ => ("group_moved", Severity::Warning, "it keeps dlog's offset; `dlog group seek` moves it".to_owned()),
+            _ => (
+                "group_moved",
+                Severity::Warning,
+                "it keeps dlog's offset; `dlog group seek` moves it".to_owned(),
+            ),
         };
-        Some(Finding { partition: Some(*partition), ..Finding::new(code, severity, detail, next).of_topic(topic) })
+        Some(Finding {
+            partition: Some(*partition),
+            ..Finding::new(code, severity, detail, next).of_topic(topic)
+        })
     }
 }

@@ -24,26 +24,36 @@ pub fn plan(facts: &Facts, topic: &Topic, options: &Options, may_trim: bool, pla
         if start > copy.start && is_checked {
             starts.insert(number as u32, start);
         }
-        let findings =
-            [missing(facts, topic, number, options), at_end(topic, number), expiring(facts, topic, number, options)];
+        let findings = [
+            missing(facts, topic, number, options),
+            at_end(topic, number),
+            expiring(facts, topic, number, options),
+        ];
         findings.into_iter().flatten().for_each(|finding| plan.find(finding));
     }
     if !starts.is_empty() && may_trim && !topic.has_own_retention(&options.config) {
         plan.steps.push(Step::Trim { topic: topic.name.clone(), starts });
     }
     if !unknown.is_empty() {
-        let detail = format!("topic {} has partitions that a side hasn't reported: {}", topic.name, list(&unknown));
+        let detail = format!(
+            "topic {} has partitions that a side hasn't reported: {}",
+            topic.name,
+            list(&unknown)
+        );
         plan.find(
-            Finding::new("unchecked", Severity::Unknown, detail, "check that they have leaders").of_topic(&topic.name),
+            Finding::new("unchecked", Severity::Unknown, detail, "check that they have leaders")
+                .of_topic(&topic.name),
         );
     }
-    let findings = lag(topic).into_iter().chain(losses(topic)).chain(differences(facts, topic, options));
+    let findings =
+        lag(topic).into_iter().chain(losses(topic)).chain(differences(facts, topic, options));
     findings.for_each(|finding| plan.find(finding));
 }
 
 fn lag(topic: &Topic) -> Option<Finding> {
-    let behind =
-        |partition: &Partition| Some(partition.source?.last_stable.saturating_sub(partition.copy.as_ref()?.end));
+    let behind = |partition: &Partition| {
+        Some(partition.source?.last_stable.saturating_sub(partition.copy.as_ref()?.end))
+    };
     let lag = topic.partitions.iter().filter_map(behind).fold(0, u64::saturating_add);
     let detail = format!("topic {} is {lag} offsets behind the source", topic.name);
     (lag > 0).then(|| Finding::new("lag", Severity::Lag, detail, "").of_topic(&topic.name))
@@ -54,25 +64,45 @@ fn at_end(topic: &Topic, number: usize) -> Option<Finding> {
     let partition = &topic.partitions[number];
     let source = partition.source?;
     let name = format!("{}/{number}", topic.name);
-    if let Some(earlier) = partition.earlier_end.filter(|earlier| *earlier < source.high_watermark) {
+    if let Some(earlier) = partition.earlier_end.filter(|earlier| *earlier < source.high_watermark)
+    {
         let next = "stop its producers, and take away their permission to write there";
-        let finding = Finding::new(GROWING, Severity::Obstacle, format!("{name} has grown at the source"), next);
+        let finding = Finding::new(
+            GROWING,
+            Severity::Obstacle,
+            format!("{name} has grown at the source"),
+            next,
+        );
         return Some(finding.of_offsets(&topic.name, number, earlier..source.high_watermark));
     }
     let held = source.last_stable.max(partition.copy.as_ref()?.end)..source.high_watermark;
     (!held.is_empty()).then(|| {
-        let detail = format!("{name} has an open transaction at the source, which holds back {}", offsets(&held));
-        let finding = Finding::new("open_transaction", Severity::Obstacle, detail, "let it end, or abort it there");
+        let detail = format!(
+            "{name} has an open transaction at the source, which holds back {}",
+            offsets(&held)
+        );
+        let finding = Finding::new(
+            "open_transaction",
+            Severity::Obstacle,
+            detail,
+            "let it end, or abort it there",
+        );
         finding.of_offsets(&topic.name, number, held)
     })
 }
 
 /// The groups whose offset at the source is below this one.
-fn groups_below<'a>(facts: &'a Facts, topic: &Topic, partition: usize, offset: u64) -> Vec<&'a str> {
+fn groups_below<'a>(
+    facts: &'a Facts,
+    topic: &Topic,
+    partition: usize,
+    offset: u64,
+) -> Vec<&'a str> {
     let below = facts.groups.all.iter().filter(|group| {
         let mut positions = group.source.iter().flatten();
-        let is_below =
-            positions.any(|at| at.topic == topic.name && at.partition as usize == partition && at.offset < offset);
+        let is_below = positions.any(|at| {
+            at.topic == topic.name && at.partition as usize == partition && at.offset < offset
+        });
         let key = (topic.name.clone(), partition as u32);
         let in_dlog = group.copy.iter().find_map(|copy| copy.positions.get(&key));
         is_below && in_dlog.is_none_or(|at| at.offset < offset || at.copied == Some(at.offset))
@@ -84,15 +114,22 @@ fn groups_below<'a>(facts: &'a Facts, topic: &Topic, partition: usize, offset: u
 fn missing(facts: &Facts, topic: &Topic, number: usize, options: &Options) -> Option<Finding> {
     let partition = &topic.partitions[number];
     let source = partition.source?;
-    let range =
-        partition.first_record.unwrap_or(source.log_start)..partition.copy.as_ref()?.start.min(source.last_stable);
+    let range = partition.first_record.unwrap_or(source.log_start)
+        ..partition.copy.as_ref()?.start.min(source.last_stable);
     if range.is_empty() {
         return None;
     }
     let groups = groups_below(facts, topic, number, range.end);
-    let unread = if groups.is_empty() { String::new() } else { format!("; these groups need them: {}", list(&groups)) };
-    let detail =
-        format!("dlog has deleted {} of {}/{number}, which the source still has{unread}", offsets(&range), topic.name);
+    let unread = if groups.is_empty() {
+        String::new()
+    } else {
+        format!("; these groups need them: {}", list(&groups))
+    };
+    let detail = format!(
+        "dlog has deleted {} of {}/{number}, which the source still has{unread}",
+        offsets(&range),
+        topic.name
+    );
     let next = format!(
         "copy the topic again after `{}`, or promote it with --accept-loss",
         command("dlog topic delete", &[&topic.name], "")
@@ -111,17 +148,23 @@ fn expiring(facts: &Facts, topic: &Topic, number: usize, options: &Options) -> O
     }
     let copy = partition.copy.clone()?;
     let settings = parsed(&topic.copy.as_ref()?.config);
-    let limit = settings.size_limit().filter(|limit| partition.bytes > *limit && !settings.discards_new());
+    let limit =
+        settings.size_limit().filter(|limit| partition.bytes > *limit && !settings.discards_new());
     // Records differ in size, so only half of what fits on average counts as safe.
-    let safe = limit.map(|limit| ((copy.end - copy.start) as f64 * limit as f64 / partition.bytes as f64 / 2.0) as u64);
+    let safe = limit.map(|limit| {
+        ((copy.end - copy.start) as f64 * limit as f64 / partition.bytes as f64 / 2.0) as u64
+    });
     let below = safe.map_or(0, |safe| copy.end - safe).max(partition.aged_below).min(copy.end);
     let range = copy.start.max(partition.source?.log_start)..below;
     if range.is_empty() {
         return None;
     }
     let groups = groups_below(facts, topic, number, range.end);
-    let mut detail =
-        format!("after the promotion, retention may soon delete {} of {}/{number}", offsets(&range), topic.name);
+    let mut detail = format!(
+        "after the promotion, retention may soon delete {} of {}/{number}",
+        offsets(&range),
+        topic.name
+    );
     if !groups.is_empty() {
         detail += &format!("; these groups need them: {}", list(&groups));
     }
@@ -145,14 +188,23 @@ fn expired(topic: &Topic, partition: &Partition) -> Option<Range<u64>> {
 
 /// What a mirror has passed over, or is about to.
 fn losses(topic: &Topic) -> Vec<Finding> {
-    let mut all = Vec::from_iter(topic.own_notes().into_iter().flat_map(|notes| notes.losses.iter().copied()));
+    let mut all = Vec::from_iter(
+        topic.own_notes().into_iter().flat_map(|notes| notes.losses.iter().copied()),
+    );
     for (number, partition) in (0..).zip(&topic.partitions) {
-        let is_known = partition.copy.is_some() || number as usize >= topic.copied_partitions().len();
+        let is_known =
+            partition.copy.is_some() || number as usize >= topic.copied_partitions().len();
         let coming = if is_known { expired(topic, partition) } else { None };
-        let coming =
-            coming.map(|range| CopyLoss { partition: number, from: range.start, to: range.end, is_skipped: false });
+        let coming = coming.map(|range| CopyLoss {
+            partition: number,
+            from: range.start,
+            to: range.end,
+            is_skipped: false,
+        });
         for loss in partition.task.losses.iter().copied().chain(coming) {
-            let covers = |it: &CopyLoss| it.partition == loss.partition && it.from <= loss.from && loss.to <= it.to;
+            let covers = |it: &CopyLoss| {
+                it.partition == loss.partition && it.from <= loss.from && loss.to <= it.to
+            };
             if !all.iter().any(covers) {
                 all.push(loss);
             }
@@ -165,11 +217,21 @@ fn loss_finding(topic: &str, loss: &CopyLoss) -> Finding {
     let range = loss.from..loss.to;
     let what = format!("{} of {topic}/{}", offsets(&range), loss.partition);
     let finding = if loss.is_skipped {
-        let detail = format!("records are lost: the mirror has skipped {what}, which dlog can't take");
-        Finding::new("skipped", Severity::Loss, detail, "save them from the source; `promote` needs --accept-loss")
+        let detail =
+            format!("records are lost: the mirror has skipped {what}, which dlog can't take");
+        Finding::new(
+            "skipped",
+            Severity::Loss,
+            detail,
+            "save them from the source; `promote` needs --accept-loss",
+        )
     } else {
-        let detail = format!("records are lost: the source has deleted {what} before they were copied");
-        let next = format!("accept that with `dlog mirror run --once --accept-loss {}`", flag("--topic", topic));
+        let detail =
+            format!("records are lost: the source has deleted {what} before they were copied");
+        let next = format!(
+            "accept that with `dlog mirror run --once --accept-loss {}`",
+            flag("--topic", topic)
+        );
         Finding::new("expired", Severity::Loss, detail, next)
     };
     finding.of_offsets(topic, loss.partition as usize, range)
@@ -178,7 +240,10 @@ fn loss_finding(topic: &str, loss: &CopyLoss) -> Finding {
 /// Whether the source may have removed a tombstone before it was copied, so that its key is still there.
 pub fn may_lack_tombstones(facts: &Facts, topic: &Topic) -> bool {
     let settings = topic.source_settings();
-    let longest_wait_ms = topic.own_notes().zip(facts.age_ms(topic)).map(|(notes, age)| notes.longest_wait_ms.max(age));
+    let longest_wait_ms = topic
+        .own_notes()
+        .zip(facts.age_ms(topic))
+        .map(|(notes, age)| notes.longest_wait_ms.max(age));
     // The two clusters' clocks may differ.
     settings.cleanup_policy().compacts()
         && longest_wait_ms.is_none_or(|wait| wait >= settings.delete_retention_ms() / 2)
@@ -190,25 +255,37 @@ fn differences(facts: &Facts, topic: &Topic, options: &Options) -> Option<Findin
     let finding = match &topic.attempts.differences {
         Some(Ok(differences)) => {
             let first = differences.first()?;
-            let detail =
-                format!("{name}/{}: the record at offset {} is {} in dlog", first.partition, first.offset, first.why);
+            let detail = format!(
+                "{name}/{}: the record at offset {} is {} in dlog",
+                first.partition, first.offset, first.why
+            );
             let delete = command("dlog topic delete", &[name], "");
-            let next =
-                format!("{verify} lists more; copy the topic again after `{delete}`, or promote it with --accept-loss");
+            let next = format!(
+                "{verify} lists more; copy the topic again after `{delete}`, or promote it with --accept-loss"
+            );
             Finding::new("records_differ", Severity::Loss, detail, next)
         }
-        Some(Err(why)) => {
-            Finding::new("unchecked", Severity::Unknown, format!("topic {name} can't be compared: {why}"), "")
-        }
+        Some(Err(why)) => Finding::new(
+            "unchecked",
+            Severity::Unknown,
+            format!("topic {name} can't be compared: {why}"),
+            "",
+        ),
         None if !may_lack_tombstones(facts, topic) => return None,
         None => {
-            let detail =
-                format!("topic {name} may have keys whose tombstones expired at the source before they were copied");
+            let detail = format!(
+                "topic {name} may have keys whose tombstones expired at the source before they were copied"
+            );
             let severity = match options.purpose {
                 Purpose::Promote => Severity::Unknown,
                 _ => facts.age_ms(topic).map(|_| Severity::Warning)?,
             };
-            Finding::new("tombstones_unknown", severity, detail, format!("{verify} finds out, and so does `promote`"))
+            Finding::new(
+                "tombstones_unknown",
+                severity,
+                detail,
+                format!("{verify} finds out, and so does `promote`"),
+            )
         }
     };
     Some(finding.of_topic(name))
@@ -226,15 +303,20 @@ pub fn after_promotion(facts: &Facts, topic: &Topic, plan: &mut Plan) {
             continue;
         };
         // Without notes, only a source that is ahead of all that dlog has shows it.
-        let Some(end) = topic.promoted_end(number).or(partition.copy.as_ref().map(|copy| copy.end)) else { continue };
+        let Some(end) = topic.promoted_end(number).or(partition.copy.as_ref().map(|copy| copy.end))
+        else {
+            continue;
+        };
         let has_shrunk = topic.promoted_end(number).is_some_and(|end| source.high_watermark < end);
         let is_other = is_recreated || has_shrunk;
         let late = if is_other { 0 } else { end }..source.high_watermark;
         if late.is_empty() {
             continue;
         }
-        let mut detail =
-            format!("the source got {} of {name}/{number}, which the promoted topic lacks", offsets(&late));
+        let mut detail = format!(
+            "the source got {} of {name}/{number}, which the promoted topic lacks",
+            offsets(&late)
+        );
         if is_other {
             detail += "; its topic was created again, or has lost records";
         }
@@ -246,20 +328,33 @@ pub fn after_promotion(facts: &Facts, topic: &Topic, plan: &mut Plan) {
              ones need nothing); then delete the topic at the source, or give {}",
             flag("--exclude", name)
         );
-        plan.find(Finding::new("late", Severity::Loss, detail, next).of_offsets(name, number, late));
+        plan.find(
+            Finding::new("late", Severity::Loss, detail, next).of_offsets(name, number, late),
+        );
     }
     if !unknown.is_empty() {
-        let detail = format!("the source hasn't reported the ends of these partitions of {name}: {}", list(&unknown));
-        plan.find(Finding::new("unchecked", Severity::Unknown, detail, "check that they have leaders").of_topic(name));
+        let detail = format!(
+            "the source hasn't reported the ends of these partitions of {name}: {}",
+            list(&unknown)
+        );
+        plan.find(
+            Finding::new("unchecked", Severity::Unknown, detail, "check that they have leaders")
+                .of_topic(name),
+        );
     }
     if topic.promoted_end(0).is_none() {
-        let detail =
-            format!("dlog doesn't know where {name} ended when it was promoted, so late records may go unnoticed");
+        let detail = format!(
+            "dlog doesn't know where {name} ended when it was promoted, so late records may go unnoticed"
+        );
         plan.find(Finding::new("ends_unknown", Severity::Warning, detail, "").of_topic(name));
     }
-    if topic.notes.as_ref().is_some_and(|notes| !notes.promoted_from.is_empty()) && topic.mirrors().is_none() {
-        let detail = format!("topic {name} was promoted and then deleted in dlog, and is left alone");
-        let next = format!("to copy it again, run `dlog mirror run --recopy {}`", flag("--topic", name));
+    if topic.notes.as_ref().is_some_and(|notes| !notes.promoted_from.is_empty())
+        && topic.mirrors().is_none()
+    {
+        let detail =
+            format!("topic {name} was promoted and then deleted in dlog, and is left alone");
+        let next =
+            format!("to copy it again, run `dlog mirror run --recopy {}`", flag("--topic", name));
         plan.find(Finding::new("deleted_in_dlog", Severity::Warning, detail, next).of_topic(name));
     }
 }

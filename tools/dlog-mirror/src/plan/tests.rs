@@ -62,7 +62,8 @@ fn copied() -> Facts {
 }
 
 fn set_at_source(topic: &mut Topic, name: &str, value: &str, origin: Origin) {
-    let settings = topic.source.as_mut().and_then(|source| source.settings.as_mut().ok()).expect("settings");
+    let settings =
+        topic.source.as_mut().and_then(|source| source.settings.as_mut().ok()).expect("settings");
     settings.retain(|setting| setting.name != name);
     settings.push(Setting { name: name.into(), value: value.into(), origin });
 }
@@ -108,11 +109,17 @@ fn whatever_is_unknown_keeps_a_promotion_from_going_on() {
 #[test]
 fn a_group_that_began_in_dlog_without_its_offset_is_told() {
     let mut facts = copied();
-    for at in facts.groups.all.iter_mut().flat_map(|group| &mut group.copy).flat_map(|copy| copy.positions.values_mut())
+    for at in facts
+        .groups
+        .all
+        .iter_mut()
+        .flat_map(|group| &mut group.copy)
+        .flat_map(|copy| copy.positions.values_mut())
     {
         (at.offset, at.copied) = (at.offset + 1, None);
     }
-    let findings = plan(&facts, &Options { purpose: Purpose::Watch, ..Options::default() }).verdict.findings;
+    let findings =
+        plan(&facts, &Options { purpose: Purpose::Watch, ..Options::default() }).verdict.findings;
     assert_eq!(Vec::from_iter(findings.iter().map(|finding| finding.code)), ["group_uncopied"]);
 }
 
@@ -150,7 +157,8 @@ fn redpandas_default_is_taken_and_a_refused_setting_names_the_flag() {
     set_at_source(&mut facts.topics[0], "segment.ms", "-5", Origin::Topic);
     let verdict = plan(&facts, &Options::default()).verdict;
     assert!(
-        verdict.states == [State::Failed] && verdict.findings[0].next.contains("--config segment.ms="),
+        verdict.states == [State::Failed]
+            && verdict.findings[0].next.contains("--config segment.ms="),
         "{verdict:?}"
     );
 }
@@ -162,5 +170,8 @@ fn a_copy_that_doesnt_record_its_own_settings_keeps_them_and_its_records() {
     set_at_source(topic, "retention.ms", "5000", Origin::Topic);
     topic.copy.as_mut().expect("a copy").config.remove("mirror.own");
     topic.partitions[0].source.as_mut().expect("bounds").log_start = 1;
-    assert_eq!((plan(&facts, &promoting()).steps, obstacles(&facts)), (Vec::new(), vec!["settings_differ"]));
+    assert_eq!(
+        (plan(&facts, &promoting()).steps, obstacles(&facts)),
+        (Vec::new(), vec!["settings_differ"])
+    );
 }

@@ -58,7 +58,9 @@ impl Comparison {
         match key_in_doubt {
             Some(_) if either.is_tombstone => {}
             Some(key) => _ = self.doubts.insert(key, (either.offset, why)),
-            None if self.differences.len() < LISTED_MAX => self.differences.push((either.offset, why)),
+            None if self.differences.len() < LISTED_MAX => {
+                self.differences.push((either.offset, why))
+            }
             None => {}
         }
     }
@@ -82,11 +84,15 @@ mod tests {
 
     /// A letter is a record with that key, a capital its tombstone, and a dot a gap.
     fn differences(compacts: bool, source: &str, copy: &str) -> Vec<Difference> {
-        let mut comparison =
-            Comparison { end: Some(source.len().min(copy.len()) as u64), ..Comparison::new(compacts, None) };
+        let mut comparison = Comparison {
+            end: Some(source.len().min(copy.len()) as u64),
+            ..Comparison::new(compacts, None)
+        };
         let at = |log: &str, offset: u64| {
-            let letter = log.as_bytes().get(offset as usize).copied().filter(|letter| *letter != b'.')?;
-            let (key, is_tombstone) = (Some(letter.to_ascii_lowercase().into()), letter.is_ascii_uppercase());
+            let letter =
+                log.as_bytes().get(offset as usize).copied().filter(|letter| *letter != b'.')?;
+            let (key, is_tombstone) =
+                (Some(letter.to_ascii_lowercase().into()), letter.is_ascii_uppercase());
             Some(Digest { offset, content: letter.into(), key, is_tombstone })
         };
         (0..20).for_each(|offset| comparison.take(at(source, offset), at(copy, offset)));
@@ -95,9 +101,16 @@ mod tests {
 
     #[test]
     fn compaction_explains_only_tombstones_and_replaced_records() {
-        assert_eq!(differences(false, "ab.dab", ".bcxa"), [(0, "missing"), (2, "extra"), (3, "changed")]);
+        assert_eq!(
+            differences(false, "ab.dab", ".bcxa"),
+            [(0, "missing"), (2, "extra"), (3, "changed")]
+        );
         assert_eq!(differences(true, "a...ac", ".bBca"), []);
-        assert_eq!(differences(true, "..b", "a.b"), [(0, "extra")], "its tombstone has expired uncopied");
+        assert_eq!(
+            differences(true, "..b", "a.b"),
+            [(0, "extra")],
+            "its tombstone has expired uncopied"
+        );
         assert_eq!(differences(true, "aa", "Aa"), [(0, "changed")]);
         assert_eq!(differences(true, "abcdefghijkl", "............").len(), LISTED_MAX);
     }

@@ -7,7 +7,10 @@ use crate::{deletion, settings};
 use serde_json::{Value, json};
 
 pub async fn register(call: &Call<'_>, subject: &str) -> Result<Value> {
-    let added = call.registry.register(call.client, &call.subject(subject), call.schema()?, call.options()?).await?;
+    let added = call
+        .registry
+        .register(call.client, &call.subject(subject), call.schema()?, call.options()?)
+        .await?;
     version_json(call, &call.registry.topic().known(), &added.version).await
 }
 
@@ -24,8 +27,9 @@ pub async fn delete_version(call: &Call<'_>, subject: &str, version: &str) -> Re
     let subject = call.subject(subject);
     let number = request::version(version)?;
     let is_permanent = call.switch("permanent");
-    let deleted =
-        call.registry.change(call.client, |state| deletion::of_version(state, &subject, number, is_permanent));
+    let deleted = call
+        .registry
+        .change(call.client, |state| deletion::of_version(state, &subject, number, is_permanent));
     deleted.await.map(Value::from)
 }
 
@@ -33,14 +37,19 @@ pub async fn set_config(call: &Call<'_>) -> Result<Value> {
     let scope = call.scope();
     let config = settings::checked_config(&call.object()?)?;
     call.registry
-        .change(call.client, |state| Ok((settings::set_config(state, scope.as_deref(), &config)?, ())))
+        .change(call.client, |state| {
+            Ok((settings::set_config(state, scope.as_deref(), &config)?, ()))
+        })
         .await?;
     Ok(config.into())
 }
 
 pub async fn delete_config(call: &Call<'_>) -> Result<Value> {
     let scope = call.scope();
-    call.registry.change(call.client, |state| settings::delete_config(state, scope.as_deref())).await.map(Value::from)
+    call.registry
+        .change(call.client, |state| settings::delete_config(state, scope.as_deref()))
+        .await
+        .map(Value::from)
 }
 
 pub async fn set_mode(call: &Call<'_>) -> Result<Value> {
@@ -54,6 +63,9 @@ pub async fn set_mode(call: &Call<'_>) -> Result<Value> {
 
 pub async fn delete_mode(call: &Call<'_>) -> Result<Value> {
     let scope = call.scope();
-    let mode = call.registry.change(call.client, |state| settings::delete_mode(state, scope.as_deref())).await?;
+    let mode = call
+        .registry
+        .change(call.client, |state| settings::delete_mode(state, scope.as_deref()))
+        .await?;
     Ok(json!({"mode": mode}))
 }

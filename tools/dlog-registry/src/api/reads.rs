@@ -39,17 +39,24 @@ fn stored_json(version: &Registered) -> Value {
 }
 
 /// A version in the `format` that the call asks for.
-pub async fn version_json(call: &Call<'_>, view: &View, version: &Arc<Registered>) -> Result<Value> {
+pub async fn version_json(
+    call: &Call<'_>,
+    view: &View,
+    version: &Arc<Registered>,
+) -> Result<Value> {
     let mut json = stored_json(version);
     match (call.parameter("format").map(str::to_ascii_lowercase).as_deref(), version.kind()) {
         (Some("serialized"), Ok(Kind::Protobuf)) => {
-            let failed = |why: &str| Code::InvalidSchema.refusal(format!("the schema can't be serialized: {why}"));
-            let schema = view.state().resolve(version).map_err(|why| failed(&why))?;
-            json["schema"] = match call.registry.parser.run(vec![Task::Serialize(schema)]).await?.pop() {
-                Some(Outcome::Serialized(text)) => text.into(),
-                Some(Outcome::Failed(why)) => return Err(failed(&why)),
-                _ => return Err(failed("its parser has ended")),
+            let failed = |why: &str| {
+                Code::InvalidSchema.refusal(format!("the schema can't be serialized: {why}"))
             };
+            let schema = view.state().resolve(version).map_err(|why| failed(&why))?;
+            json["schema"] =
+                match call.registry.parser.run(vec![Task::Serialize(schema)]).await?.pop() {
+                    Some(Outcome::Serialized(text)) => text.into(),
+                    Some(Outcome::Failed(why)) => return Err(failed(&why)),
+                    _ => return Err(failed("its parser has ended")),
+                };
         }
         (Some("resolved"), Ok(Kind::Avro)) if !version.references().is_empty() => {
             return unsupported("format=resolved");
@@ -78,7 +85,9 @@ fn missing(id: &str) -> crate::Refusal {
 /// A view in which to look for an id. An unknown one always makes it read the topic.
 async fn view_for(call: &Call<'_>, id: SchemaId) -> Result<View> {
     let has_id = |view: &View| !holders(call, &view.state(), id).is_empty();
-    if let Some(recent) = call.registry.topic().recent(FRESH_FOR).filter(|view| is_settled(call, &view.state(), id)) {
+    if let Some(recent) =
+        call.registry.topic().recent(FRESH_FOR).filter(|view| is_settled(call, &view.state(), id))
+    {
         return Ok(recent);
     }
     let mut reading = std::pin::pin!(call.view());
@@ -99,7 +108,8 @@ fn is_settled(call: &Call<'_>, state: &State, id: SchemaId) -> bool {
     let subject = call.subject(call.parameter("subject").unwrap_or_default());
     let (context, name) = subject::split(&subject);
     let is_meant = |it: &Arc<Registered>| {
-        subject::context_of(it) == context && (name.is_empty() || it.subject.as_ref() == Some(&subject))
+        subject::context_of(it) == context
+            && (name.is_empty() || it.subject.as_ref() == Some(&subject))
     };
     holders(call, state, id).iter().any(is_meant)
 }
@@ -109,7 +119,9 @@ async fn identified(call: &Call<'_>, id: SchemaId) -> Result<Value> {
     let found = holders(call, &view.state(), id);
     let first = found.first().ok_or_else(|| missing(&id.to_string()))?;
     if !call.registry.reader.are_alike(&view, &found).await? {
-        return Code::Internal.refuse(format!("different schemas have the id {id}; the parameter subject chooses one"));
+        return Code::Internal.refuse(format!(
+            "different schemas have the id {id}; the parameter subject chooses one"
+        ));
     }
     version_json(call, &view, first).await
 }
@@ -127,13 +139,20 @@ async fn places(call: &Call<'_>, text: &str) -> Result<BTreeSet<(String, u32)>> 
     let id = text.parse().map_err(|_| missing(text))?;
     let view = call.view().await?;
     let state = view.state();
-    let first = holders(call, &state, SchemaId::Number(id)).into_iter().next().ok_or_else(|| missing(text))?;
-    let all = state.with_id(id).iter().filter(|it| subject::context_of(it) == subject::context_of(&first));
+    let first = holders(call, &state, SchemaId::Number(id))
+        .into_iter()
+        .next()
+        .ok_or_else(|| missing(text))?;
+    let all = state
+        .with_id(id)
+        .iter()
+        .filter(|it| subject::context_of(it) == subject::context_of(&first));
     Ok(all.filter(|it| call.switch("deleted") || !it.is_deleted()).map(|it| it.place()).collect())
 }
 
 pub async fn subjects_of(call: &Call<'_>, id: &str) -> Result<Value> {
-    let subjects = BTreeSet::from_iter(places(call, id).await?.into_iter().map(|(subject, _)| subject));
+    let subjects =
+        BTreeSet::from_iter(places(call, id).await?.into_iter().map(|(subject, _)| subject));
     Ok(call.page(subjects)?.collect())
 }
 
@@ -185,7 +204,8 @@ pub async fn subjects(call: &Call<'_>) -> Result<Value> {
     let state = view.state();
     let versions = selected(call, &state);
     let subjects = versions.chunk_by(|one, other| one.subject == other.subject);
-    let subjects = subjects.filter(|versions| listed.has(versions.iter().all(|it| it.is_deleted())));
+    let subjects =
+        subjects.filter(|versions| listed.has(versions.iter().all(|it| it.is_deleted())));
     Ok(call.page(subjects)?.map(|versions| json!(versions[0].subject)).collect())
 }
 
@@ -196,11 +216,17 @@ pub async fn schemas(call: &Call<'_>) -> Result<Value> {
     let mut versions = selected(call, &state);
     versions.retain(|version| listed.has(version.is_deleted()));
     if call.switch("latestOnly") {
-        versions = versions.chunk_by(|one, other| one.subject == other.subject).map(|it| it[it.len() - 1]).collect();
+        versions = versions
+            .chunk_by(|one, other| one.subject == other.subject)
+            .map(|it| it[it.len() - 1])
+            .collect();
     }
     let page = Vec::from_iter(call.page(versions)?);
-    if page.iter().map(|version| LISTED_BYTES + version.schema.len()).sum::<usize>() > LIST_BYTES_MAX {
-        return Code::TooLarge.refuse("these schemas are too many for one answer\nnext: give offset and limit");
+    if page.iter().map(|version| LISTED_BYTES + version.schema.len()).sum::<usize>()
+        > LIST_BYTES_MAX
+    {
+        return Code::TooLarge
+            .refuse("these schemas are too many for one answer\nnext: give offset and limit");
     }
     Ok(page.into_iter().map(|version| stored_json(version)).collect())
 }
@@ -208,7 +234,9 @@ pub async fn schemas(call: &Call<'_>) -> Result<Value> {
 pub async fn contexts(call: &Call<'_>) -> Result<Value> {
     let view = call.view().await?;
     let state = view.state();
-    let all = BTreeSet::from_iter(state.versions().map(|it| subject::context_of(it)).chain([DEFAULT_CONTEXT]));
+    let all = BTreeSet::from_iter(
+        state.versions().map(|it| subject::context_of(it)).chain([DEFAULT_CONTEXT]),
+    );
     Ok(call.page(all)?.collect())
 }
 
@@ -216,8 +244,15 @@ pub async fn versions(call: &Call<'_>, subject: &str) -> Result<Value> {
     let view = call.view().await?;
     let listed = Listed::by(call);
     let state = view.state();
-    let all = subject::versions(&state, &settings::target(&state, &call.subject(subject)), listed != Listed::Live)?;
-    Ok(call.page(all.into_iter().filter(|it| listed.has(it.is_deleted())))?.map(|it| json!(it.version)).collect())
+    let all = subject::versions(
+        &state,
+        &settings::target(&state, &call.subject(subject)),
+        listed != Listed::Live,
+    )?;
+    Ok(call
+        .page(all.into_iter().filter(|it| listed.has(it.is_deleted())))?
+        .map(|it| json!(it.version))
+        .collect())
 }
 
 fn named(
@@ -227,7 +262,8 @@ fn named(
     number: Option<u32>,
     with_deleted: bool,
 ) -> Result<Arc<Registered>> {
-    subject::version(state, &settings::target(state, &call.subject(subject)), number, with_deleted).cloned()
+    subject::version(state, &settings::target(state, &call.subject(subject)), number, with_deleted)
+        .cloned()
 }
 
 pub async fn version(call: &Call<'_>, subject: &str, version: &str) -> Result<Value> {
@@ -241,8 +277,13 @@ pub async fn referrers(call: &Call<'_>, subject: &str, version: &str) -> Result<
     let number = request::version(version)?;
     let view = call.view().await?;
     let state = view.state();
-    let all = subject::referrers(&state, &[&named(call, &state, subject, number, number.is_some())?]);
-    Ok(call.page(BTreeSet::from_iter(all.into_iter().filter(|it| !it.is_deleted()).filter_map(|it| it.id)))?.collect())
+    let all =
+        subject::referrers(&state, &[&named(call, &state, subject, number, number.is_some())?]);
+    Ok(call
+        .page(BTreeSet::from_iter(
+            all.into_iter().filter(|it| !it.is_deleted()).filter_map(|it| it.id),
+        ))?
+        .collect())
 }
 
 pub async fn look_up(call: &Call<'_>, subject: &str) -> Result<Value> {
@@ -257,7 +298,10 @@ pub async fn look_up(call: &Call<'_>, subject: &str) -> Result<Value> {
             Step::Parse(work) => Step::Parse(work),
         })
     };
-    match Candidate::new(subject.clone(), sent, false)?.answer(&*call.registry.parser, &view, find).await? {
+    match Candidate::new(subject.clone(), sent, false)?
+        .answer(&*call.registry.parser, &view, find)
+        .await?
+    {
         Some(found) => version_json(call, &view, &found).await,
         None => Code::NoSuchSchema.refuse(format!("subject {subject} doesn't have this schema")),
     }
@@ -284,10 +328,15 @@ pub async fn compatibility(call: &Call<'_>, subject: &str, version: Option<&str>
             Step::Parse(work) => Ok(Step::Parse(work)),
         }
     };
-    let checked =
-        async { Candidate::new(subject.clone(), sent, true)?.answer(&*call.registry.parser, &view, check).await };
+    let checked = async {
+        Candidate::new(subject.clone(), sent, true)?
+            .answer(&*call.registry.parser, &view, check)
+            .await
+    };
     let messages = match checked.await {
-        Err(refusal) if refusal.code == Code::InvalidSchema && call.switch("verbose") => vec![refusal.message],
+        Err(refusal) if refusal.code == Code::InvalidSchema && call.switch("verbose") => {
+            vec![refusal.message]
+        }
         messages => messages?,
     };
     let mut json = json!({"is_compatible": messages.is_empty()});
@@ -306,7 +355,9 @@ pub async fn config(call: &Call<'_>) -> Result<Value> {
         return Ok(settings::config(&state, scope.as_deref()).into());
     };
     let own = settings::own_config(&state, Some(subject)).map(Value::from);
-    own.ok_or_else(|| Code::NoOwnConfig.refusal(format!("subject {subject} has no config of its own")))
+    own.ok_or_else(|| {
+        Code::NoOwnConfig.refusal(format!("subject {subject} has no config of its own"))
+    })
 }
 
 pub async fn mode(call: &Call<'_>) -> Result<Value> {

@@ -67,19 +67,26 @@ pub fn guid(text: &str) -> Option<u128> {
 
 fn decoded(text: &str) -> Result<String> {
     let decoded = percent_decode_str(text).decode_utf8();
-    decoded.map(String::from).map_err(|_| Code::BadRequest.refusal(format!("{text:.200} isn't valid URL encoding")))
+    decoded
+        .map(String::from)
+        .map_err(|_| Code::BadRequest.refusal(format!("{text:.200} isn't valid URL encoding")))
 }
 
 fn tree<T: for<'a> Deserialize<'a>>(json: &[u8]) -> Result<T> {
     if json.len() > TREE_BYTES_MAX {
-        return Code::TooLarge
-            .refuse(format!("a config, metadata and rules have at most {} KiB", TREE_BYTES_MAX / KIB));
+        return Code::TooLarge.refuse(format!(
+            "a config, metadata and rules have at most {} KiB",
+            TREE_BYTES_MAX / KIB
+        ));
     }
     serde_json::from_slice(json).map_err(malformed)
 }
 
 fn malformed(error: serde_json::Error) -> crate::Refusal {
-    Code::BadRequest.refusal(format!("the body isn't the JSON that this call takes: {:.300}", error.to_string()))
+    Code::BadRequest.refusal(format!(
+        "the body isn't the JSON that this call takes: {:.300}",
+        error.to_string()
+    ))
 }
 
 /// `None` stands for the newest.
@@ -88,14 +95,20 @@ pub fn version(text: &str) -> Result<Option<u32>> {
         Ok(number @ 1..) => Ok(Some(number.unsigned_abs())),
         Ok(-1) => Ok(None),
         _ if text.eq_ignore_ascii_case("latest") => Ok(None),
-        _ => Code::InvalidVersion.refuse(format!("{text:.60} is no version; write a number from 1, or latest")),
+        _ => Code::InvalidVersion
+            .refuse(format!("{text:.60} is no version; write a number from 1, or latest")),
     }
 }
 
 impl<'a> Call<'a> {
-    pub fn new(registry: &'a SchemaRegistry, client: &'a Client, request: Request<'a>) -> Result<Call<'a>> {
+    pub fn new(
+        registry: &'a SchemaRegistry,
+        client: &'a Client,
+        request: Request<'a>,
+    ) -> Result<Call<'a>> {
         let (path, query) = request.target.split_once('?').unwrap_or((request.target, ""));
-        let mut path = path.trim_matches('/').split('/').map(decoded).collect::<Result<Vec<_>>>()?;
+        let mut path =
+            path.trim_matches('/').split('/').map(decoded).collect::<Result<Vec<_>>>()?;
         let mut context = DEFAULT_CONTEXT.to_owned();
         if path.len() > 2 && path[0] == "contexts" {
             context = format!(".{}", path[1].trim_matches(':').trim_start_matches('.'));
@@ -120,7 +133,8 @@ impl<'a> Call<'a> {
 
     /// The subject of a config or a mode, unless that is the global one.
     pub fn scope(&self) -> Option<String> {
-        Some(self.subject(self.path.get(1).map_or("", String::as_str))).filter(|subject| !subject.is_empty())
+        Some(self.subject(self.path.get(1).map_or("", String::as_str)))
+            .filter(|subject| !subject.is_empty())
     }
 
     pub fn has_context(&self) -> bool {
@@ -138,11 +152,18 @@ impl<'a> Call<'a> {
 
     /// The items that `offset` and `limit` select. A negative limit is none.
     pub fn page<T>(&self, items: impl IntoIterator<Item = T>) -> Result<impl Iterator<Item = T>> {
-        let number = |name: &str| match self.parameter(name).filter(|text| !text.is_empty()).map(str::parse::<i64>) {
+        let number = |name: &str| match self
+            .parameter(name)
+            .filter(|text| !text.is_empty())
+            .map(str::parse::<i64>)
+        {
             Some(Err(_)) => Code::BadRequest.refuse(format!("{name} is a number")),
             number => Ok(number.and_then(|number| usize::try_from(number.ok()?).ok())),
         };
-        Ok(items.into_iter().skip(number("offset")?.unwrap_or(0)).take(number("limit")?.unwrap_or(usize::MAX)))
+        Ok(items
+            .into_iter()
+            .skip(number("offset")?.unwrap_or(0))
+            .take(number("limit")?.unwrap_or(usize::MAX)))
     }
 
     pub fn object(&self) -> Result<Config> {
@@ -162,19 +183,26 @@ impl<'a> Call<'a> {
 
     pub fn schema(&self) -> Result<Registered> {
         let body: SchemaBody<'_> = serde_json::from_slice(self.body).map_err(malformed)?;
-        if [&body.schema_tags_to_add, &body.schema_tags_to_remove].into_iter().flatten().any(|tags| !tags.is_empty()) {
+        if [&body.schema_tags_to_add, &body.schema_tags_to_remove]
+            .into_iter()
+            .flatten()
+            .any(|tags| !tags.is_empty())
+        {
             return unsupported("tags");
         }
         let references = body.references.unwrap_or_default();
-        if let Some(wrong) =
-            references.iter().find(|it| it.version != -1 && !(1..=i32::MAX.into()).contains(&it.version))
+        if let Some(wrong) = references
+            .iter()
+            .find(|it| it.version != -1 && !(1..=i32::MAX.into()).contains(&it.version))
         {
-            return Code::InvalidSchema.refuse(format!("the reference {:.200} has no valid version", wrong.name));
+            return Code::InvalidSchema
+                .refuse(format!("the reference {:.200} has no valid version", wrong.name));
         }
-        let [metadata, rules] =
-            [body.metadata, body.rule_set].map(|it| it.map(|raw| tree::<Value>(raw.get().as_bytes())));
+        let [metadata, rules] = [body.metadata, body.rule_set]
+            .map(|it| it.map(|raw| tree::<Value>(raw.get().as_bytes())));
         // Java sends the id -1 and the version 0 for none.
-        let [id, version] = [body.id, body.version].map(|number| number.filter(|number| *number > 0));
+        let [id, version] =
+            [body.id, body.version].map(|number| number.filter(|number| *number > 0));
         let members = json!({
             "id": id,
             "version": version,
@@ -183,7 +211,8 @@ impl<'a> Call<'a> {
             "metadata": metadata.transpose()?,
             "ruleSet": rules.transpose()?,
         });
-        let mut schema = Registered::deserialize(members).map_err(malformed)?.with_references(references);
+        let mut schema =
+            Registered::deserialize(members).map_err(malformed)?.with_references(references);
         schema.schema = body.schema.unwrap_or_default();
         Ok(schema)
     }

@@ -13,15 +13,18 @@ type Found<'a> = Step<Option<&'a Arc<Registered>>>;
 
 /// The metadata and the rules of a schema, without what says nothing.
 pub fn extras(schema: &Registered) -> [Option<Value>; 2] {
-    [schema.metadata(), schema.rule_set()].map(|extra| extra.filter(|it| !is_blank(it)).map(without_blanks))
+    [schema.metadata(), schema.rule_set()]
+        .map(|extra| extra.filter(|it| !is_blank(it)).map(without_blanks))
 }
 
 fn without_blanks(value: &Value) -> Value {
     match value {
         Value::Array(items) => items.iter().map(without_blanks).collect(),
-        Value::Object(members) => {
-            members.iter().filter(|(_, it)| !is_blank(it)).map(|(name, it)| (name, without_blanks(it))).collect()
-        }
+        Value::Object(members) => members
+            .iter()
+            .filter(|(_, it)| !is_blank(it))
+            .map(|(name, it)| (name, without_blanks(it)))
+            .collect(),
         other => other.clone(),
     }
 }
@@ -29,7 +32,12 @@ fn without_blanks(value: &Value) -> Value {
 impl Candidate {
     /// The version of its subject that has it. With `is_loose`, the indexes of Protobuf's messages
     /// may differ, as they may in Confluent's registry if it normalizes.
-    pub fn in_subject<'a>(&self, state: &'a State, with_deleted: bool, is_loose: bool) -> Found<'a> {
+    pub fn in_subject<'a>(
+        &self,
+        state: &'a State,
+        with_deleted: bool,
+        is_loose: bool,
+    ) -> Found<'a> {
         let sent = extras(&self.sent);
         // A serializer knows nothing of the metadata and rules that were added to its schema.
         let fits = |old: &&Arc<Registered>| {
@@ -47,12 +55,16 @@ impl Candidate {
         let is_plain = |old: &Registered| old.metadata().is_none() && old.rule_set().is_none();
         let fits = |old: &&Arc<Registered>| {
             let is_draft = is_respelled && old.is_identical(&self.pinned);
-            self.has_references_of(old) && is_plain(old) && subject::context_of(old) == DEFAULT_CONTEXT && !is_draft
+            self.has_references_of(old)
+                && is_plain(old)
+                && subject::context_of(old) == DEFAULT_CONTEXT
+                && !is_draft
         };
         match self.among(state.versions().filter(fits).collect(), false) {
             // Two registries that have raced can leave two schemas with one id.
             Step::Done(found) => Step::Done(found.filter(|found| {
-                holders(state, found.id.unwrap_or(0)).all(|it| it.is_identical(found) || self.equals(it, false))
+                holders(state, found.id.unwrap_or(0))
+                    .all(|it| it.is_identical(found) || self.equals(it, false))
             })),
             parse => parse,
         }
@@ -61,11 +73,16 @@ impl Candidate {
     pub(super) fn has_references_of(&self, old: &Registered) -> bool {
         let own = self.pinned.references();
         let other = old.references();
-        own == other || (own.len() == other.len() && BTreeSet::from_iter(own) == BTreeSet::from_iter(other))
+        own == other
+            || (own.len() == other.len() && BTreeSet::from_iter(own) == BTreeSet::from_iter(other))
     }
 
     /// The identical text counts first, and needs no parser.
-    pub(super) fn among<'a>(&self, mut versions: Vec<&'a Arc<Registered>>, is_loose: bool) -> Found<'a> {
+    pub(super) fn among<'a>(
+        &self,
+        mut versions: Vec<&'a Arc<Registered>>,
+        is_loose: bool,
+    ) -> Found<'a> {
         let kind = self.sent.kind();
         versions.retain(|old| old.id.is_some() && old.kind() == kind);
         if let Some(identical) = versions.iter().find(|old| old.is_identical(&self.pinned)) {
@@ -81,8 +98,14 @@ impl Candidate {
     }
 
     fn equals(&self, old: &Registered, is_loose: bool) -> bool {
-        let both = self.prepared.as_ref().map(|it| it.fingerprint).zip(old.fingerprint.get().copied().flatten());
-        both.is_some_and(|(own, old)| own.content == old.content && (is_loose || own.indexes == old.indexes))
+        let both = self
+            .prepared
+            .as_ref()
+            .map(|it| it.fingerprint)
+            .zip(old.fingerprint.get().copied().flatten());
+        both.is_some_and(|(own, old)| {
+            own.content == old.content && (is_loose || own.indexes == old.indexes)
+        })
     }
 }
 

@@ -53,7 +53,13 @@ impl SchemaRegistry {
     ///
     /// # Errors
     /// If the schema is invalid or incompatible, or the registry takes no changes.
-    pub async fn register(&self, client: &Client, subject: &str, sent: Registered, options: Options) -> Result<Added> {
+    pub async fn register(
+        &self,
+        client: &Client,
+        subject: &str,
+        sent: Registered,
+        options: Options,
+    ) -> Result<Added> {
         let named = subject::qualified(subject::DEFAULT_CONTEXT, subject);
         let mut candidate = Candidate::new(named.clone(), sent, true)?;
         let mut change = self.begin(client);
@@ -61,8 +67,12 @@ impl SchemaRegistry {
             let view = self.topic().catch_up(client).await?;
             let judge = |candidate: &Candidate, state: &State| {
                 Ok(match candidate.judge(state, options)? {
-                    Step::Done((edits, added)) if edits.is_empty() || options.is_dry_run => Step::Done((None, added)),
-                    Step::Done((edits, added)) => Step::Done((Some(self.place(client, state).batch(edits)), added)),
+                    Step::Done((edits, added)) if edits.is_empty() || options.is_dry_run => {
+                        Step::Done((None, added))
+                    }
+                    Step::Done((edits, added)) => {
+                        Step::Done((Some(self.place(client, state).batch(edits)), added))
+                    }
                     Step::Parse(work) => Step::Parse(work),
                 })
             };
@@ -92,7 +102,8 @@ pub fn unsupported_in(state: &State, subject: &str) -> Option<&'static str> {
         return Some("contexts");
     }
     let newest = state.versions_of(subject).rfind(|version| !version.is_deleted());
-    settings::unsupported_in(&settings::config(state, Some(subject))).or_else(|| feature_of(newest?))
+    settings::unsupported_in(&settings::config(state, Some(subject)))
+        .or_else(|| feature_of(newest?))
 }
 
 fn feature_of(schema: &Registered) -> Option<&'static str> {
@@ -101,7 +112,10 @@ fn feature_of(schema: &Registered) -> Option<&'static str> {
 }
 
 fn unchanged(version: &Arc<Registered>) -> Judged {
-    Ok(Step::Done((Vec::new(), Added { version: Arc::clone(version), is_new: false, warnings: Vec::new() })))
+    Ok(Step::Done((
+        Vec::new(),
+        Added { version: Arc::clone(version), is_new: false, warnings: Vec::new() },
+    )))
 }
 
 impl Candidate {
@@ -116,7 +130,8 @@ impl Candidate {
         let newest = || state.versions_of(&self.subject).rfind(|it| !it.is_deleted())?.version;
         let version = if options.must_be_newest { newest() } else { self.sent.version };
         let is_asked_for = |old: &&Arc<Registered>| {
-            self.sent.id.is_none_or(|id| old.id == Some(id)) && version.is_none_or(|it| old.version == Some(it))
+            self.sent.id.is_none_or(|id| old.id == Some(id))
+                && version.is_none_or(|it| old.version == Some(it))
         };
         // Usually the schema is new, so one batch of the parser gets all that this needs.
         let mut work = match self.in_subject(state, false, options.is_loose) {
@@ -135,10 +150,16 @@ impl Candidate {
         feature_of(&self.sent).map_or(Ok(()), unsupported)?;
         if let Some(feature) = unsupported_in(state, &self.subject) {
             let next = "use another subject, or delete the version or the config that has them";
-            return unsupported(&format!("{feature}, which subject {} has\nnext: {next}", self.subject));
+            return unsupported(&format!(
+                "{feature}, which subject {} has\nnext: {next}",
+                self.subject
+            ));
         }
         if state.bytes() + self.sent.schema.len() > BYTES_MAX {
-            let text = format!("the registry has {} MiB of schemas\nnext: delete some permanently", BYTES_MAX / MIB);
+            let text = format!(
+                "the registry has {} MiB of schemas\nnext: delete some permanently",
+                BYTES_MAX / MIB
+            );
             return Code::TooLarge.refuse(text);
         }
         Ok(())
@@ -151,7 +172,8 @@ impl Candidate {
             return Code::NotPermitted.refuse("in the mode IMPORT, a new version needs its id");
         }
         if self.sent.id.is_some() || self.sent.version.is_some_and(|asked| asked != version) {
-            return Code::NotPermitted.refuse("only the mode IMPORT lets a client choose an id or a version");
+            return Code::NotPermitted
+                .refuse("only the mode IMPORT lets a client choose an id or a version");
         }
         self.check_new(state)?;
         let warnings = match self.differences(state, &self.predecessors(state)) {
@@ -161,7 +183,9 @@ impl Candidate {
         let new = match self.anywhere(state) {
             Step::Parse(work) => return Ok(Step::Parse(work)),
             // Confluent's registry drops a record whose id has another text.
-            Step::Done(Some(same)) => same.placed(&self.subject, version, same.id.unwrap_or_default()),
+            Step::Done(Some(same)) => {
+                same.placed(&self.subject, version, same.id.unwrap_or_default())
+            }
             Step::Done(None) => self.stored(version, id_after(state.highest_id(), 1)?),
         };
         let added = Added { version: Arc::new(new.clone()), is_new: true, warnings };
@@ -169,7 +193,12 @@ impl Candidate {
     }
 
     /// Returns the warnings.
-    fn enforce(&self, state: &State, differences: Result<Vec<String>>, options: Options) -> Result<Vec<String>> {
+    fn enforce(
+        &self,
+        state: &State,
+        differences: Result<Vec<String>>,
+        options: Options,
+    ) -> Result<Vec<String>> {
         let Rules { level, is_level_set, .. } = Rules::of(state, &self.subject);
         if options.is_lenient && !is_level_set {
             return Ok(differences.unwrap_or_else(|unknown| vec![unknown.message]));
@@ -178,7 +207,8 @@ impl Candidate {
         if differences.is_empty() {
             return Ok(differences);
         }
-        let command = text::command("dlog schema config", &[&self.subject], "--compatibility LEVEL");
+        let command =
+            text::command("dlog schema config", &[&self.subject], "--compatibility LEVEL");
         Code::Incompatible.refuse(format!(
             "the schema is incompatible at the level {level}: {}\nnext: change the schema, or run `{command}`",
             differences.join("; ")
@@ -186,14 +216,25 @@ impl Candidate {
     }
 
     fn next_version(&self, state: &State) -> Result<u32> {
-        id_after(state.versions_of(&self.subject).next_back().and_then(|newest| newest.version).unwrap_or(0), 1)
+        id_after(
+            state
+                .versions_of(&self.subject)
+                .next_back()
+                .and_then(|newest| newest.version)
+                .unwrap_or(0),
+            1,
+        )
     }
 
     fn stored(&self, version: u32, id: u32) -> Registered {
         let prepared = self.prepared.as_ref().expect("a new schema was parsed");
         let text = prepared.text.clone().unwrap_or_else(|| self.sent.schema.clone());
         let kind = self.sent.kind().expect("it was checked");
-        let new = Registered::new(kind, text, self.pinned.references().to_vec()).placed(&self.subject, version, id);
+        let new = Registered::new(kind, text, self.pinned.references().to_vec()).placed(
+            &self.subject,
+            version,
+            id,
+        );
         new.fingerprint.get_or_init(|| Some(prepared.fingerprint));
         new
     }
@@ -201,9 +242,13 @@ impl Candidate {
     fn import(&self, state: &State, id: u32, options: Options) -> Judged {
         let is_alike = |it: &Registered| it.id == Some(id) && it.is_deleted() == options.is_deleted;
         let with_id = || state.versions_of(&self.subject).rfind(|it| is_alike(it))?.version;
-        let version = self.sent.version.or_else(with_id).map_or_else(|| self.next_version(state), Ok)?;
-        let others = Vec::from_iter(holders(state, id).filter(|it| it.subject.as_deref() != Some(FLOOR)));
-        let same = match self.among(others.iter().copied().filter(|it| self.has_references_of(it)).collect(), false) {
+        let version =
+            self.sent.version.or_else(with_id).map_or_else(|| self.next_version(state), Ok)?;
+        let others =
+            Vec::from_iter(holders(state, id).filter(|it| it.subject.as_deref() != Some(FLOOR)));
+        let same = match self
+            .among(others.iter().copied().filter(|it| self.has_references_of(it)).collect(), false)
+        {
             Step::Parse(work) => return Ok(Step::Parse(work)),
             Step::Done(same) => same,
         };
@@ -213,7 +258,10 @@ impl Candidate {
             return Code::NotPermitted
                 .refuse(format!("the id {id} has another schema, in {}", subject::name_of(other)));
         }
-        let new = same.map_or_else(|| self.stored(version, id), |same| same.placed(&self.subject, version, id));
+        let new = same.map_or_else(
+            || self.stored(version, id),
+            |same| same.placed(&self.subject, version, id),
+        );
         if options.guid.is_some_and(|guid| guid != new.guid()) {
             return Code::NotPermitted.refuse(
                 "the schema would get another GUID, which is a hash of its text\nnext: send the text as the old \
@@ -225,16 +273,25 @@ impl Candidate {
             // Records still need a version that is softly deleted.
             Some(old) if old.id != Some(id) => {
                 let name = subject::name_of(old);
-                return Code::NotPermitted
-                    .refuse(format!("{name} exists, with another id\nnext: delete that permanently"));
+                return Code::NotPermitted.refuse(format!(
+                    "{name} exists, with another id\nnext: delete that permanently"
+                ));
             }
             Some(old) if !old.is_deleted() => {
-                return Code::NotPermitted.refuse(format!("{} exists, and isn't deleted", subject::name_of(old)));
+                return Code::NotPermitted
+                    .refuse(format!("{} exists, and isn't deleted", subject::name_of(old)));
             }
             _ => self.check_subject(state)?,
         }
         let new = if options.is_deleted { new.softly_deleted() } else { new };
-        let edits = floor_for_import(state, id)?.into_iter().chain([new.clone()]).map(Edit::Version).collect();
-        Ok(Step::Done((edits, Added { version: Arc::new(new), is_new: true, warnings: Vec::new() })))
+        let edits = floor_for_import(state, id)?
+            .into_iter()
+            .chain([new.clone()])
+            .map(Edit::Version)
+            .collect();
+        Ok(Step::Done((
+            edits,
+            Added { version: Arc::new(new), is_new: true, warnings: Vec::new() },
+        )))
     }
 }

@@ -33,11 +33,15 @@ fn simple(kind: &Type) -> Option<Simple> {
     Some(match kind {
         Type::Null => Simple::Null,
         Type::Boolean => Simple::Boolean,
-        Type::Integer(width) | Type::Temporal(_, width, _) => Simple::Number(u8::from(*width == Width::Long)),
+        Type::Integer(width) | Type::Temporal(_, width, _) => {
+            Simple::Number(u8::from(*width == Width::Long))
+        }
         Type::Float => Simple::Number(2),
         Type::Double => Simple::Number(3),
         Type::String(_) => Simple::StringOrBytes,
-        Type::Bytes(size) | Type::Decimal { size, .. } => size.map_or(Simple::StringOrBytes, Simple::Fixed),
+        Type::Bytes(size) | Type::Decimal { size, .. } => {
+            size.map_or(Simple::StringOrBytes, Simple::Fixed)
+        }
         Type::Uuid => Simple::Fixed(16),
         _ => return None,
     })
@@ -60,18 +64,29 @@ impl Comparison<'_> {
         let reader = self.reader;
         let writer = self.writer;
         match (reader.get(read), writer.get(written)) {
-            (_, Type::Union(branches)) => branches.iter().try_for_each(|branch| self.compare(read, *branch)),
+            (_, Type::Union(branches)) => {
+                branches.iter().try_for_each(|branch| self.compare(read, *branch))
+            }
             (Type::Union(branches), _) => self.find_branch(branches, written),
             (Type::Array(read), Type::Array(written)) | (Type::Map(read), Type::Map(written)) => {
                 self.compare(*read, *written)
             }
-            (Type::Record(fields, _), Type::Record(old_fields, _)) if self.names_match(read, written) => {
+            (Type::Record(fields, _), Type::Record(old_fields, _))
+                if self.names_match(read, written) =>
+            {
                 self.compare_fields(fields, old_fields)
             }
-            (Type::Enum(symbols, default), Type::Enum(old_symbols, _)) if self.names_match(read, written) => {
+            (Type::Enum(symbols, default), Type::Enum(old_symbols, _))
+                if self.names_match(read, written) =>
+            {
                 let symbols = BTreeSet::from_iter(symbols);
-                match old_symbols.iter().find(|symbol| default.is_none() && !symbols.contains(symbol)) {
-                    Some(symbol) => incompatible(format!("the enum lacks {symbol:.100}, and has no default")),
+                match old_symbols
+                    .iter()
+                    .find(|symbol| default.is_none() && !symbols.contains(symbol))
+                {
+                    Some(symbol) => {
+                        incompatible(format!("the enum lacks {symbol:.100}, and has no default"))
+                    }
                     None => Ok(()),
                 }
             }
@@ -79,7 +94,9 @@ impl Comparison<'_> {
                 Some((Simple::Fixed(size), Simple::Fixed(old_size))) if size != old_size => {
                     incompatible(format!("a fixed of {size} bytes can't read one of {old_size}"))
                 }
-                Some((Simple::Fixed(_), _)) if !self.names_match(read, written) => self.other_type(read, written),
+                Some((Simple::Fixed(_), _)) if !self.names_match(read, written) => {
+                    self.other_type(read, written)
+                }
                 Some((Simple::Number(new), Simple::Number(old))) if new >= old => Ok(()),
                 Some((new, old)) if new == old => Ok(()),
                 _ => self.other_type(read, written),
@@ -88,7 +105,11 @@ impl Comparison<'_> {
     }
 
     fn other_type(&self, read: Id, written: Id) -> Verdict {
-        incompatible(format!("the type {} can't read {}", self.reader.name(read), self.writer.name(written)))
+        incompatible(format!(
+            "the type {} can't read {}",
+            self.reader.name(read),
+            self.writer.name(written)
+        ))
     }
 
     /// An alias without a namespace has that of its type.
@@ -103,7 +124,8 @@ impl Comparison<'_> {
                 old_name.strip_prefix(namespace) == Some(alias)
             }
         };
-        short_name(name) == short_name(old_name) || self.reader.types[read].aliases.iter().any(is_old_name)
+        short_name(name) == short_name(old_name)
+            || self.reader.types[read].aliases.iter().any(is_old_name)
     }
 
     fn find_branch(&mut self, branches: &[Id], written: Id) -> Verdict {
@@ -115,14 +137,22 @@ impl Comparison<'_> {
         // The branch of the same name tells best what has changed.
         match branches.iter().find(|branch| self.names_match(**branch, written)) {
             Some(branch) => self.compare(*branch, written),
-            None => incompatible(format!("the union has no branch that reads {}", self.writer.name(written))),
+            None => incompatible(format!(
+                "the union has no branch that reads {}",
+                self.writer.name(written)
+            )),
         }
     }
 
     fn compare_fields(&mut self, fields: &[Field], old_fields: &[Field]) -> Verdict {
-        let old_kinds = BTreeMap::from_iter(old_fields.iter().map(|field| (&field.name, field.kind)));
+        let old_kinds =
+            BTreeMap::from_iter(old_fields.iter().map(|field| (&field.name, field.kind)));
         fields.iter().try_for_each(|field| {
-            let verdict = match [&field.name].into_iter().chain(&field.aliases).find_map(|name| old_kinds.get(name)) {
+            let verdict = match [&field.name]
+                .into_iter()
+                .chain(&field.aliases)
+                .find_map(|name| old_kinds.get(name))
+            {
                 Some(written) => self.compare(field.kind, *written),
                 None if field.default.is_some() => Ok(()),
                 None => incompatible("a field that the data lacks needs a default"),

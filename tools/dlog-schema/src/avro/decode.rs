@@ -32,7 +32,8 @@ impl<'a> Decoder<'a> {
 
     /// Reads the index of a symbol or a branch.
     fn one_of<T>(&mut self, choices: &'a [T], what: &str) -> Result<&'a T> {
-        let chosen = usize::try_from(self.integer(Width::Long)?).ok().and_then(|index| choices.get(index));
+        let chosen =
+            usize::try_from(self.integer(Width::Long)?).ok().and_then(|index| choices.get(index));
         chosen.ok_or_else(|| Error::new(format!("the data has {what} that the schema lacks")))
     }
 
@@ -41,7 +42,10 @@ impl<'a> Decoder<'a> {
         let size = match size {
             Some(size) => size,
             None if self.avro.is_bare_bytes() => self.data.len(),
-            None => self.integer(Width::Long)?.try_into().map_err(|_| Error::new("a length is negative"))?,
+            None => self
+                .integer(Width::Long)?
+                .try_into()
+                .map_err(|_| Error::new("a length is negative"))?,
         };
         self.data.split_off(..size).ok_or_else(Error::cut_short)
     }
@@ -96,12 +100,16 @@ impl<'a> Decoder<'a> {
                     None => self.out.scalar(units),
                 }
             }
-            Type::Enum(symbols, _) => self.one_of(symbols, "an enum's symbol").map(|symbol| self.out.scalar(symbol))?,
+            Type::Enum(symbols, _) => {
+                self.one_of(symbols, "an enum's symbol").map(|symbol| self.out.scalar(symbol))?
+            }
             Type::Record(fields, added) => self.record(fields, added)?,
             Type::Array(item) => self.array(*item)?,
             Type::Map(value) => self.map(*value)?,
             Type::Numbers(branches) => self.union(branches, false)?,
-            Type::Union(branches) => self.union(branches, self.avro.optional(branches).is_none())?,
+            Type::Union(branches) => {
+                self.union(branches, self.avro.optional(branches).is_none())?
+            }
         }
         Ok(())
     }
@@ -163,7 +171,8 @@ impl<'a> Decoder<'a> {
                 let from = self.out.bytes.len() - start;
                 self.value(value)?;
                 // Of equal keys the last counts, as in Avro's libraries.
-                self.out.is_complete &= members.insert(key, from..self.out.bytes.len() - start).is_none();
+                self.out.is_complete &=
+                    members.insert(key, from..self.out.bytes.len() - start).is_none();
             }
         }
         if !is_sorted {

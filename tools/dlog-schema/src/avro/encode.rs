@@ -46,7 +46,9 @@ pub fn encode(avro: &Avro, value: &Value, is_avro_json: bool, out: &mut Vec<u8>)
     let spelling = if is_avro_json { Spelling::Avro } else { Spelling::Own };
     let written = encoder.value(avro.root, value, Place { level: 0, spelling });
     if encoder.has_avro_union && encoder.has_bytes {
-        return Err(Error::new("it seems to be Avro's own JSON, which spells bytes otherwise; --avro-json reads that"));
+        return Err(Error::new(
+            "it seems to be Avro's own JSON, which spells bytes otherwise; --avro-json reads that",
+        ));
     }
     written
 }
@@ -62,7 +64,10 @@ pub(super) fn default_of(avro: &Avro, field: &Field) -> Option<Vec<u8>> {
 /// The typed forms are taken too. The plain ones are never the same kind of JSON.
 fn type_for<'a>(avro: &'a Avro, id: Id, value: &Value) -> &'a Type {
     match (avro.types[id].typed.as_deref(), value) {
-        (Some(typed @ (Type::Decimal { .. } | Type::VariableDecimal | Type::Numbers(_))), Value::Number(_))
+        (
+            Some(typed @ (Type::Decimal { .. } | Type::VariableDecimal | Type::Numbers(_))),
+            Value::Number(_),
+        )
         | (Some(typed @ (Type::Temporal(..) | Type::Numbers(_))), Value::String(_)) => typed,
         _ => avro.get(id),
     }
@@ -82,8 +87,11 @@ fn bytes_as_characters(value: &Value) -> Result<Vec<u8>> {
 
 fn uuid(value: &Value) -> Result<[u8; 16]> {
     let digits = input::string(value)?.replace('-', "");
-    let number =
-        if digits.len() == 32 && !digits.starts_with('+') { u128::from_str_radix(&digits, 16).ok() } else { None };
+    let number = if digits.len() == 32 && !digits.starts_with('+') {
+        u128::from_str_radix(&digits, 16).ok()
+    } else {
+        None
+    };
     number.map(u128::to_be_bytes).ok_or_else(|| mismatch(value, "a UUID"))
 }
 
@@ -91,7 +99,11 @@ fn uuid(value: &Value) -> Result<[u8; 16]> {
 fn uuid_text(value: &Value) -> Result<&str> {
     let text = input::string(value)?;
     let is_valid = uuid(value).is_ok() && text.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
-    if is_valid { Ok(text) } else { Err(mismatch(value, "a UUID like \"123e4567-e89b-12d3-a456-426614174000\"")) }
+    if is_valid {
+        Ok(text)
+    } else {
+        Err(mismatch(value, "a UUID like \"123e4567-e89b-12d3-a456-426614174000\""))
+    }
 }
 
 /// The count of `unit` nanoseconds, from a text or from that count itself.
@@ -99,13 +111,17 @@ fn time_units(value: &Value, temporal: Temporal, width: Width, unit: i128) -> Re
     if value.is_number() {
         let units = integer(value, width)?;
         // Readers fail at other dates and times of day. A timestamp far away often stands for "never".
-        if matches!(temporal, Temporal::Utc | Temporal::Local) || temporal.show(i128::from(units) * unit).is_some() {
+        if matches!(temporal, Temporal::Utc | Temporal::Local)
+            || temporal.show(i128::from(units) * unit).is_some()
+        {
             return Ok(units);
         }
     }
     let nanos = temporal.read(value)?;
     if nanos % unit != 0 {
-        return Err(Error::new(format!("{value} would be rounded: its type has fewer digits of a second")));
+        return Err(Error::new(format!(
+            "{value} would be rounded: its type has fewer digits of a second"
+        )));
     }
     (nanos / unit).try_into().map_err(|_| mismatch(value, "in the range of its type"))
 }
@@ -124,7 +140,12 @@ impl<'a> Encoder<'a> {
             None if self.avro.is_bare_bytes() => {}
             None => self.count(bytes.len()),
             Some(size) if size == bytes.len() => {}
-            Some(size) => return Err(Error::new(format!("it takes {} bytes, and its type has {size}", bytes.len()))),
+            Some(size) => {
+                return Err(Error::new(format!(
+                    "it takes {} bytes, and its type has {size}",
+                    bytes.len()
+                )));
+            }
         }
         self.out.extend_from_slice(bytes);
         limits::check_json(self.out.len())
@@ -140,8 +161,12 @@ impl<'a> Encoder<'a> {
             Type::Null => value.as_null().ok_or_else(|| mismatch(value, "null"))?,
             Type::Boolean => self.out.push(input::boolean(value)?.into()),
             Type::Integer(width) => varint::write_zigzag(self.out, integer(value, *width)?),
-            Type::Float => self.out.extend(numbers::float::<f32>(input::number(value)?)?.to_le_bytes()),
-            Type::Double => self.out.extend(numbers::float::<f64>(input::number(value)?)?.to_le_bytes()),
+            Type::Float => {
+                self.out.extend(numbers::float::<f32>(input::number(value)?)?.to_le_bytes())
+            }
+            Type::Double => {
+                self.out.extend(numbers::float::<f64>(input::number(value)?)?.to_le_bytes())
+            }
             Type::String(FieldType::Uuid) => self.bytes(uuid_text(value)?.as_bytes(), None)?,
             Type::String(_) => self.bytes(input::string(value)?.as_bytes(), None)?,
             Type::Bytes(size) | Type::Decimal { size, .. } if !is_own => {
@@ -152,10 +177,13 @@ impl<'a> Encoder<'a> {
             Type::Uuid => self.out.extend(uuid(value)?),
             Type::Decimal { size, precision, scale } => {
                 // With a scale above the precision, Connect says nothing of the digits.
-                let digits = if i64::from(*scale) > i64::from(*precision) { u32::MAX } else { *precision };
+                let digits =
+                    if i64::from(*scale) > i64::from(*precision) { u32::MAX } else { *precision };
                 let mut units = numbers::decimal(input::quoted_number(value)?, digits, *scale)?;
                 let sign = if units[0] < 0x80 { 0 } else { 0xff };
-                let padding = size.map_or(0, |size| size.min(limits::DECIMAL_DIGITS_MAX).saturating_sub(units.len()));
+                let padding = size.map_or(0, |size| {
+                    size.min(limits::DECIMAL_DIGITS_MAX).saturating_sub(units.len())
+                });
                 units.splice(..0, std::iter::repeat_n(sign, padding));
                 self.bytes(&units, *size)?;
             }
@@ -170,16 +198,22 @@ impl<'a> Encoder<'a> {
             }
             Type::Enum(symbols, _) => {
                 let index = symbols.iter().position(|symbol| value == symbol);
-                self.count(index.ok_or_else(|| mismatch(value, &format!("one of {:.200}", symbols.join(", "))))?);
+                self.count(index.ok_or_else(|| {
+                    mismatch(value, &format!("one of {:.200}", symbols.join(", ")))
+                })?);
             }
             Type::Record(fields, _) => self.record(fields, value, place.deeper()?)?,
-            Type::Array(item) => self.block(input::array(value)?.iter().enumerate(), |this, (index, value)| {
-                this.value(*item, value, place.deeper()?).map_err(|error| error.within(index))
-            })?,
-            Type::Map(item) => self.block(input::sorted(value)?.into_iter(), |this, (key, value)| {
-                this.bytes(key.as_bytes(), None)?;
-                this.value(*item, value, place.deeper()?).map_err(|error| error.within(key))
-            })?,
+            Type::Array(item) => {
+                self.block(input::array(value)?.iter().enumerate(), |this, (index, value)| {
+                    this.value(*item, value, place.deeper()?).map_err(|error| error.within(index))
+                })?
+            }
+            Type::Map(item) => {
+                self.block(input::sorted(value)?.into_iter(), |this, (key, value)| {
+                    this.bytes(key.as_bytes(), None)?;
+                    this.value(*item, value, place.deeper()?).map_err(|error| error.within(key))
+                })?
+            }
             Type::Numbers(branches) => self.number(branches, value, place)?,
             Type::Union(branches) => self.union(branches, value, place)?,
         }
@@ -193,7 +227,9 @@ impl<'a> Encoder<'a> {
             Some(Err(_)) => ["long", "double", "float"],
             None => ["double", "float", "long"],
         };
-        let index = preferred.into_iter().find_map(|name| branches.iter().position(|it| self.avro.name(*it) == name));
+        let index = preferred
+            .into_iter()
+            .find_map(|name| branches.iter().position(|it| self.avro.name(*it) == name));
         let index = index.expect("it has two of the four types of numbers");
         self.count(index);
         self.value(branches[index], value, place)
@@ -217,7 +253,8 @@ impl<'a> Encoder<'a> {
         let given = Vec::from_iter(fields.iter().map(|field| object.get(&field.name)));
         // A misspelt field is missing too, but its own name says more.
         if given.iter().flatten().count() < object.len()
-            && let Some(unknown) = object.keys().find(|name| fields.iter().all(|field| field.name != **name))
+            && let Some(unknown) =
+                object.keys().find(|name| fields.iter().all(|field| field.name != **name))
         {
             return Err(Error::unknown_field(unknown));
         }
@@ -235,23 +272,39 @@ impl<'a> Encoder<'a> {
         let too_many = || Error::new(format!("the line takes more than {DEFAULTS_MAX} defaults"));
         self.defaults_left = self.defaults_left.checked_sub(1).ok_or_else(too_many)?;
         let Some(default) = &field.default else {
-            return self.value(field.kind, &Value::Null, place).map_err(|_| Error::new("the field is missing"));
+            return self
+                .value(field.kind, &Value::Null, place)
+                .map_err(|_| Error::new("the field is missing"));
         };
         let default = serde_json::from_str(default).map_err(|error| Error::new(error.to_string()));
-        let written =
-            default.and_then(|it| self.value(field.kind, &it, Place { spelling: Spelling::Default, ..place }));
-        written.map_err(|_| Error::new("the field is missing, and the schema's default for it can't be used"))
+        let written = default.and_then(|it| {
+            self.value(field.kind, &it, Place { spelling: Spelling::Default, ..place })
+        });
+        written.map_err(|_| {
+            Error::new("the field is missing, and the schema's default for it can't be used")
+        })
     }
 
     /// The content of `{"BRANCH":value}`, unless that could be a value of the branch itself.
-    fn without_branch_name<'v>(&self, branch: Id, value: &'v Value, spelling: Spelling) -> Option<&'v Value> {
+    fn without_branch_name<'v>(
+        &self,
+        branch: Id,
+        value: &'v Value,
+        spelling: Spelling,
+    ) -> Option<&'v Value> {
         let avro = self.avro;
         let name = self.avro.name(branch);
         let inner = value.as_object().filter(|object| object.len() == 1)?.get(name)?;
-        let takes_objects =
-            |id| matches!(avro.get(avro.unless_null(id)), Type::Record(..) | Type::Map(_) | Type::Union(_));
+        let takes_objects = |id| {
+            matches!(
+                avro.get(avro.unless_null(id)),
+                Type::Record(..) | Type::Map(_) | Type::Union(_)
+            )
+        };
         let is_named = match (spelling, avro.get(branch)) {
-            (Spelling::Own, Type::Record(fields, _)) => fields.iter().all(|field| field.name != name),
+            (Spelling::Own, Type::Record(fields, _)) => {
+                fields.iter().all(|field| field.name != name)
+            }
             (Spelling::Own, Type::Map(item)) => inner.is_object() && !takes_objects(*item),
             _ => spelling != Spelling::Default,
         };
@@ -274,11 +327,19 @@ impl<'a> Encoder<'a> {
         }
         let avro = self.avro;
         let names = || branches.iter().map(|branch| avro.name(*branch));
-        let only = value.as_object().filter(|object| object.len() == 1).and_then(|object| object.iter().next());
-        let chosen = only.and_then(|(name, inner)| Some((names().position(|known| known == name)?, name, inner)));
+        let only = value
+            .as_object()
+            .filter(|object| object.len() == 1)
+            .and_then(|object| object.iter().next());
+        let chosen = only.and_then(|(name, inner)| {
+            Some((names().position(|known| known == name)?, name, inner))
+        });
         let Some((index, name, inner)) = chosen else {
             let names = Vec::from_iter(names()).join(", ");
-            return Err(mismatch(value, &format!("{{\"BRANCH\":value}} with one of the branches {names:.200}")));
+            return Err(mismatch(
+                value,
+                &format!("{{\"BRANCH\":value}} with one of the branches {names:.200}"),
+            ));
         };
         self.count(index);
         self.value(branches[index], inner, place.deeper()?).map_err(|error| error.within(name))

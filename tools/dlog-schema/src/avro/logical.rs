@@ -47,14 +47,21 @@ pub(super) fn of_avro(json: &Value, plain: &Type) -> Option<Type> {
 pub(super) fn of_connect(json: &Value, plain: &Type) -> Option<Type> {
     let name = json["connect.name"].as_str().unwrap_or_default();
     match plain {
-        Type::Bytes(size) if name == "org.apache.kafka.connect.data.Decimal" || json["logicalType"] == "decimal" => {
-            let scale =
-                json["scale"].as_i64().or_else(|| json["connect.parameters"]["scale"].as_str()?.parse().ok())?;
-            let precision = json["precision"].as_u64().map_or(Ok(CONNECT_PRECISION), u32::try_from).ok()?;
+        Type::Bytes(size)
+            if name == "org.apache.kafka.connect.data.Decimal"
+                || json["logicalType"] == "decimal" =>
+        {
+            let scale = json["scale"]
+                .as_i64()
+                .or_else(|| json["connect.parameters"]["scale"].as_str()?.parse().ok())?;
+            let precision =
+                json["precision"].as_u64().map_or(Ok(CONNECT_PRECISION), u32::try_from).ok()?;
             Some(Type::Decimal { size: *size, precision, scale: scale.try_into().ok()? })
         }
         Type::String(_) => match name {
-            "io.debezium.time.ZonedTimestamp" => Some(Type::String(FieldType::Temporal(Temporal::Utc))),
+            "io.debezium.time.ZonedTimestamp" => {
+                Some(Type::String(FieldType::Temporal(Temporal::Utc)))
+            }
             "io.debezium.data.Uuid" => Some(Type::String(FieldType::Uuid)),
             _ => None,
         },

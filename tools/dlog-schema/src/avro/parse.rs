@@ -32,7 +32,10 @@ impl Avro {
         let mut parser = Parser { types, named: BTreeMap::new(), conflict: None };
         let mut root = 0;
         for text in schema.references.iter().map(|(_, text)| text).chain([&schema.text]) {
-            root = parser.parse(&nesting::parse_schema(&super::without_comments(text)).map_err(invalid)?, "")?;
+            root = parser.parse(
+                &nesting::parse_schema(&super::without_comments(text)).map_err(invalid)?,
+                "",
+            )?;
         }
         Ok(Avro { types: parser.types, root, conflict: parser.conflict })
     }
@@ -51,7 +54,13 @@ fn list<'a>(json: &'a Value, key: &str) -> Result<&'a Vec<Value>> {
 }
 
 fn aliases(json: &Value) -> Vec<String> {
-    json["aliases"].as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
+    json["aliases"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str)
+        .map(str::to_owned)
+        .collect()
 }
 
 pub fn is_primitive(name: &str) -> bool {
@@ -77,8 +86,12 @@ impl Parser {
             (Value::String(name), _) => self.find(name, namespace),
             (Value::Array(branches), _) => self.union(branches, namespace),
             (_, Some("record" | "error" | "enum" | "fixed")) => self.define(json, namespace),
-            (_, Some("array")) => self.parse(&json["items"], namespace).map(|id| self.add("array", Type::Array(id))),
-            (_, Some("map")) => self.parse(&json["values"], namespace).map(|id| self.add("map", Type::Map(id))),
+            (_, Some("array")) => {
+                self.parse(&json["items"], namespace).map(|id| self.add("array", Type::Array(id)))
+            }
+            (_, Some("map")) => {
+                self.parse(&json["values"], namespace).map(|id| self.add("map", Type::Map(id)))
+            }
             (_, Some(name)) => {
                 let plain = self.find(name, namespace)?;
                 if plain >= PRIMITIVES.len() {
@@ -98,7 +111,9 @@ impl Parser {
         let Entry { name, plain, .. } = &self.types[id];
         if let Some(logical) = logical::of_avro(json, plain) {
             self.types[id].plain = logical;
-        } else if short_name(name) == "VariableScaleDecimal" && self.outline(id) == ["scale", "int", "value", "bytes"] {
+        } else if short_name(name) == "VariableScaleDecimal"
+            && self.outline(id) == ["scale", "int", "value", "bytes"]
+        {
             self.types[id].typed = Some(Box::new(Type::VariableDecimal));
         } else {
             self.types[id].typed = logical::of_connect(json, plain).map(Box::new);
@@ -107,12 +122,17 @@ impl Parser {
 
     fn find(&self, name: &str, namespace: &str) -> Result<Id> {
         let primitive = self.types[..PRIMITIVES.len()].iter().position(|known| known.name == name);
-        let named = || self.named.get(&full_name(name, namespace)).or_else(|| self.named.get(name)).copied();
+        let named = || {
+            self.named.get(&full_name(name, namespace)).or_else(|| self.named.get(name)).copied()
+        };
         primitive.or_else(named).ok_or_else(|| invalid(format!("there is no type {name}")))
     }
 
     fn union(&mut self, branches: &[Value], namespace: &str) -> Result<Id> {
-        let branches = branches.iter().map(|branch| self.parse(branch, namespace)).collect::<Result<Vec<_>>>()?;
+        let branches = branches
+            .iter()
+            .map(|branch| self.parse(branch, namespace))
+            .collect::<Result<Vec<_>>>()?;
         let mut names = BTreeSet::new();
         let mut numbers = 0;
         let mut others = 0;
@@ -143,8 +163,11 @@ impl Parser {
         self.types[id].aliases = aliases(json);
         self.types[id].plain = match json["type"].as_str() {
             Some("enum") => {
-                let symbols = list(json, "symbols")?.iter().map(|symbol| symbol.as_str().map(str::to_owned));
-                let symbols = symbols.collect::<Option<_>>().ok_or_else(|| invalid("a symbol is no string"))?;
+                let symbols =
+                    list(json, "symbols")?.iter().map(|symbol| symbol.as_str().map(str::to_owned));
+                let symbols = symbols
+                    .collect::<Option<_>>()
+                    .ok_or_else(|| invalid("a symbol is no string"))?;
                 Type::Enum(symbols, json["default"].as_str().map(str::to_owned))
             }
             Some("fixed") => {
@@ -158,8 +181,9 @@ impl Parser {
         };
         self.interpret(id, json);
         if earlier.is_some_and(|earlier| self.outline(earlier) != self.outline(id)) {
-            self.conflict =
-                Some(format!("a schema defines {name} twice; dlog takes the later one, but other readers may not"));
+            self.conflict = Some(format!(
+                "a schema defines {name} twice; dlog takes the later one, but other readers may not"
+            ));
         }
         Ok(id)
     }

@@ -27,8 +27,14 @@ impl Entry {
 impl Avro {
     pub fn resolved(&self, reader: &Avro, forms: Forms) -> Result<Option<Avro>> {
         let (paired, waiting) = Default::default();
-        let mut resolver =
-            Resolver { table: Avro { conflict: None, ..self.clone() }, reader, forms, paired, waiting, added_bytes: 0 };
+        let mut resolver = Resolver {
+            table: Avro { conflict: None, ..self.clone() },
+            reader,
+            forms,
+            paired,
+            waiting,
+            added_bytes: 0,
+        };
         // A topic may have several kinds of record, so the names must agree here.
         for own in self.branches(self.root) {
             if let Some(partner) = reader.branch_named(reader.root, self.name(own)) {
@@ -55,20 +61,29 @@ impl Resolver<'_> {
         if let Type::Union(branches) = self.table.get(own).clone() {
             let is_optional = self.table.optional(&branches).is_some();
             let adapt = |branch: Id| {
-                let has_partner = is_optional || reader.branch_named(wanted, self.table.name(branch)).is_some();
+                let has_partner =
+                    is_optional || reader.branch_named(wanted, self.table.name(branch)).is_some();
                 if has_partner { self.adapt(branch, wanted) } else { branch }
             };
             let adapted = branches.into_iter().map(adapt).collect();
             self.table.types[own].plain = Type::Union(adapted);
             return own;
         }
-        let wanted = reader.branch_named(wanted, self.table.name(own)).unwrap_or(reader.unless_null(wanted));
+        let wanted =
+            reader.branch_named(wanted, self.table.name(own)).unwrap_or(reader.unless_null(wanted));
         let is_plain = self.table.types[own].typed.is_none();
         match (&mut self.table.types[own].plain, reader.get(wanted)) {
-            (Type::Record(..), Type::Record(..)) if self.paired.insert(own) => self.waiting.push((own, wanted)),
-            (Type::Enum(symbols, _), Type::Enum(known, Some(default))) if self.paired.insert(own) => {
+            (Type::Record(..), Type::Record(..)) if self.paired.insert(own) => {
+                self.waiting.push((own, wanted))
+            }
+            (Type::Enum(symbols, _), Type::Enum(known, Some(default)))
+                if self.paired.insert(own) =>
+            {
                 let known = BTreeSet::from_iter(known);
-                symbols.iter_mut().filter(|symbol| !known.contains(&**symbol)).for_each(|it| it.clone_from(default));
+                symbols
+                    .iter_mut()
+                    .filter(|symbol| !known.contains(&**symbol))
+                    .for_each(|it| it.clone_from(default));
             }
             (&mut Type::Array(item), Type::Array(other)) => {
                 self.table.types[own].plain = Type::Array(self.adapt(item, *other))
@@ -96,11 +111,14 @@ impl Resolver<'_> {
         else {
             return Ok(());
         };
-        let mut unpaired = BTreeMap::from_iter(fields.iter().map(|field| field.name.clone()).zip(0_usize..));
+        let mut unpaired =
+            BTreeMap::from_iter(fields.iter().map(|field| field.name.clone()).zip(0_usize..));
         // A name goes before the alias of another field.
         let by_name = Vec::from_iter(wanted.iter().map(|field| unpaired.remove(&field.name)));
         for (new, by_name) in wanted.iter().zip(by_name) {
-            if let Some(index) = by_name.or_else(|| new.aliases.iter().find_map(|alias| unpaired.remove(alias))) {
+            if let Some(index) =
+                by_name.or_else(|| new.aliases.iter().find_map(|alias| unpaired.remove(alias)))
+            {
                 let field = &mut fields[index];
                 field.kind = self.adapt(field.kind, new.kind);
                 if field.name != new.name {

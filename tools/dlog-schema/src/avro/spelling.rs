@@ -36,7 +36,11 @@ pub fn without_comments(text: &str) -> Cow<'_, str> {
         kept.extend([&text[copied..start], " "]);
         (copied, at) = (start + length, start + length);
     }
-    if copied == 0 { Cow::Borrowed(text) } else { Cow::Owned((kept + &text[copied..]).trim().to_owned()) }
+    if copied == 0 {
+        Cow::Borrowed(text)
+    } else {
+        Cow::Owned((kept + &text[copied..]).trim().to_owned())
+    }
 }
 
 /// The root, and the named types that it reaches. So it doesn't matter where a type is defined.
@@ -83,7 +87,9 @@ impl Named {
                 }
                 return uses.push(name.clone());
             }
-            Value::Array(branches) => return branches.iter_mut().for_each(|it| self.respell(it, namespace, uses)),
+            Value::Array(branches) => {
+                return branches.iter_mut().for_each(|it| self.respell(it, namespace, uses));
+            }
             Value::Object(object) => object,
             _ => return,
         };
@@ -112,7 +118,10 @@ impl Named {
         let mut uses = Vec::new();
         let fields = object.get_mut("fields").and_then(Value::as_array_mut).into_iter().flatten();
         for field in fields.filter_map(Value::as_object_mut) {
-            field.get_mut("type").into_iter().for_each(|kind| self.respell(kind, namespace, &mut uses));
+            field
+                .get_mut("type")
+                .into_iter()
+                .for_each(|kind| self.respell(kind, namespace, &mut uses));
             field.retain(|key, value| key != "order" || value != "ascending");
             respell_attributes(field, "");
         }
@@ -131,7 +140,9 @@ impl Named {
 fn respell_attributes(object: &mut Map<String, Value>, namespace: &str) {
     object.retain(|key, value| key != "doc" || !value.is_null());
     let Some(Value::Array(aliases)) = object.remove("aliases") else { return };
-    let names = BTreeSet::from_iter(aliases.iter().filter_map(Value::as_str).map(|alias| full_name(alias, namespace)));
+    let names = BTreeSet::from_iter(
+        aliases.iter().filter_map(Value::as_str).map(|alias| full_name(alias, namespace)),
+    );
     if !names.is_empty() {
         object.insert("aliases".to_owned(), json!(names));
     }

@@ -72,8 +72,12 @@ impl Judge {
     fn check_word(&mut self, word: &str) {
         // Java looks at units of UTF-16, so no sign that needs two is a letter.
         let is_letter = |sign: char| sign == '_' || (sign.is_alphabetic() && sign.len_utf16() == 1);
-        if !word.starts_with(is_letter) || !word.chars().all(|sign| is_letter(sign) || sign.is_ascii_digit()) {
-            self.invalid(format!("{word:?} is no name in Avro; use letters, _, and digits after the first"));
+        if !word.starts_with(is_letter)
+            || !word.chars().all(|sign| is_letter(sign) || sign.is_ascii_digit())
+        {
+            self.invalid(format!(
+                "{word:?} is no name in Avro; use letters, _, and digits after the first"
+            ));
         }
     }
 
@@ -92,7 +96,8 @@ impl Judge {
 
     fn resolve(&self, name: &str, namespace: &str) -> String {
         let full = full_name(name, namespace);
-        let is_global = is_primitive(name) || (!self.named.contains_key(&full) && self.named.contains_key(name));
+        let is_global = is_primitive(name)
+            || (!self.named.contains_key(&full) && self.named.contains_key(name));
         if is_global { name.to_owned() } else { full }
     }
 
@@ -100,12 +105,17 @@ impl Judge {
     fn shape_of(&mut self, json: &mut Value, namespace: &str) -> Value {
         let object = match json {
             Value::String(name) => return self.resolve(name, namespace).into(),
-            Value::Array(branches) => return branches.iter_mut().map(|it| self.shape_of(it, namespace)).collect(),
+            Value::Array(branches) => {
+                return branches.iter_mut().map(|it| self.shape_of(it, namespace)).collect();
+            }
             Value::Object(object) => object,
             _ => return Value::Null,
         };
         let Some(kind) = object.get("type").and_then(Value::as_str).map(str::to_owned) else {
-            self.unparsable(r#"in {"type":…}, the type must be a name; write a union or an object without it"#.into());
+            self.unparsable(
+                r#"in {"type":…}, the type must be a name; write a union or an object without it"#
+                    .into(),
+            );
             return Value::Null;
         };
         let name = match kind.as_str() {
@@ -116,7 +126,9 @@ impl Judge {
             "array" | "map" => {
                 let key = if kind == "array" { "items" } else { "values" };
                 let mut shape = compared(object, &[key, "doc"]);
-                shape[key] = object.get_mut(key).map_or(Value::Null, |inner| self.shape_of(inner, namespace));
+                shape[key] = object
+                    .get_mut(key)
+                    .map_or(Value::Null, |inner| self.shape_of(inner, namespace));
                 return shape;
             }
             _ if is_primitive(&kind) && object.len() == 1 => return kind.into(),
@@ -131,10 +143,13 @@ impl Judge {
     /// Returns the full name, and whether this is its first definition.
     fn define(&mut self, object: &mut Map<String, Value>, namespace: &str) -> (String, bool) {
         let text = |key: &str| object.get(key).and_then(Value::as_str);
-        let name = full_name(text("name").unwrap_or_default(), text("namespace").unwrap_or(namespace));
+        let name =
+            full_name(text("name").unwrap_or_default(), text("namespace").unwrap_or(namespace));
         let namespace = name.rsplit_once('.').map_or("", |(namespace, _)| namespace);
         if is_primitive(&name) {
-            self.unparsable(format!("a type can't have the name {name}, which is that of a primitive one"));
+            self.unparsable(format!(
+                "a type can't have the name {name}, which is that of a primitive one"
+            ));
         }
         self.check_name(&name);
         for alias in self.aliases(object, &name) {
@@ -143,7 +158,8 @@ impl Judge {
         let is_first = !self.named.contains_key(&name);
         self.named.entry(name.clone()).or_default();
 
-        let mut shape = compared(object, &["name", "namespace", "doc", "aliases", "default", "fields"]);
+        let mut shape =
+            compared(object, &["name", "namespace", "doc", "aliases", "default", "fields"]);
         match shape["type"].as_str() {
             Some("enum") => self.check_enum(&name, object),
             Some("fixed") if shape["size"].as_u64() > Some(FIXED_BYTES_MAX) => {
@@ -151,8 +167,12 @@ impl Judge {
             }
             Some("fixed") => {}
             _ => {
-                let fields = object.get_mut("fields").and_then(Value::as_array_mut).into_iter().flatten();
-                shape["fields"] = fields.filter_map(Value::as_object_mut).map(|it| self.field(it, namespace)).collect();
+                let fields =
+                    object.get_mut("fields").and_then(Value::as_array_mut).into_iter().flatten();
+                shape["fields"] = fields
+                    .filter_map(Value::as_object_mut)
+                    .map(|it| self.field(it, namespace))
+                    .collect();
             }
         }
         if is_first {
@@ -165,13 +185,23 @@ impl Judge {
 
     fn check_enum(&mut self, name: &str, object: &Map<String, Value>) {
         let mut symbols = BTreeSet::new();
-        for symbol in object.get("symbols").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str) {
+        for symbol in object
+            .get("symbols")
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str)
+        {
             self.check_word(symbol);
             if !symbols.insert(symbol) {
                 self.unparsable(format!("{name} has the symbol {symbol} twice"));
             }
         }
-        if object.get("default").and_then(Value::as_str).is_some_and(|default| !symbols.contains(default)) {
+        if object
+            .get("default")
+            .and_then(Value::as_str)
+            .is_some_and(|default| !symbols.contains(default))
+        {
             self.unparsable(format!("the default of {name} is none of its symbols"));
         }
     }
@@ -180,7 +210,9 @@ impl Judge {
         let name = field.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
         self.check_word(&name);
         self.aliases(field, &name);
-        let order = field.get("order").map_or(Some(ORDERS[0].to_owned()), |it| it.as_str().map(str::to_lowercase));
+        let order = field
+            .get("order")
+            .map_or(Some(ORDERS[0].to_owned()), |it| it.as_str().map(str::to_lowercase));
         if !order.as_deref().is_some_and(|order| ORDERS.contains(&order)) {
             self.unparsable(format!("the order of {name} must be ascending, descending or ignore"));
         }
@@ -190,7 +222,9 @@ impl Judge {
         match field.get("default") {
             Some(Value::String(text)) if is_float && !is_number(text) => self.unparsable(misfit()),
             Some(Value::String(_)) if is_float => {}
-            Some(default) if self.checks_defaults && !self.fits(default, &kind) => self.invalid(misfit()),
+            Some(default) if self.checks_defaults && !self.fits(default, &kind) => {
+                self.invalid(misfit())
+            }
             _ => {}
         }
         let mut shape = compared(field, &["type", "doc", "aliases"]);
@@ -203,15 +237,26 @@ impl Judge {
         if let Value::Array(branches) = shape {
             return branches.iter().any(|branch| self.fits(value, branch));
         }
-        let shape =
-            shape.as_str().filter(|name| !is_primitive(name)).and_then(|it| self.named.get(it)).unwrap_or(shape);
+        let shape = shape
+            .as_str()
+            .filter(|name| !is_primitive(name))
+            .and_then(|it| self.named.get(it))
+            .unwrap_or(shape);
         match (shape.as_str().or(shape["type"].as_str()).unwrap_or_default(), value) {
-            ("null", Value::Null) | ("boolean", Value::Bool(_)) | ("float" | "double", Value::Number(_)) => true,
+            ("null", Value::Null)
+            | ("boolean", Value::Bool(_))
+            | ("float" | "double", Value::Number(_)) => true,
             ("string" | "bytes" | "enum" | "fixed", Value::String(_)) => true,
-            ("int", Value::Number(number)) => number.as_i64().is_some_and(|number| i32::try_from(number).is_ok()),
+            ("int", Value::Number(number)) => {
+                number.as_i64().is_some_and(|number| i32::try_from(number).is_ok())
+            }
             ("long", Value::Number(number)) => number.is_i64(),
-            ("array", Value::Array(items)) => items.iter().all(|item| self.fits(item, &shape["items"])),
-            ("map", Value::Object(entries)) => entries.values().all(|entry| self.fits(entry, &shape["values"])),
+            ("array", Value::Array(items)) => {
+                items.iter().all(|item| self.fits(item, &shape["items"]))
+            }
+            ("map", Value::Object(entries)) => {
+                entries.values().all(|entry| self.fits(entry, &shape["values"]))
+            }
             ("record" | "error", Value::Object(members)) => {
                 shape["fields"].as_array().into_iter().flatten().all(|field| {
                     match members.get(field["name"].as_str().unwrap_or_default()) {

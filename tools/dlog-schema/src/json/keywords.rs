@@ -41,10 +41,14 @@ enum Rule {
 
 fn check<const INDEX: usize>(value: &Value) -> Result<(), Box<dyn Error>> {
     CURRENT.with_borrow(|rules| match (rules.own.get(INDEX), value) {
-        (Some((_, Rule::MultipleOf(divisor))), Value::Number(it)) if !numbers::is_multiple(it.as_str(), divisor) => {
+        (Some((_, Rule::MultipleOf(divisor))), Value::Number(it))
+            if !numbers::is_multiple(it.as_str(), divisor) =>
+        {
             Err(format!("is not a multiple of {divisor}").into())
         }
-        (Some((pattern, Rule::Pattern(regex))), Value::String(text)) if regex.find(text).is_none() => {
+        (Some((pattern, Rule::Pattern(regex))), Value::String(text))
+            if regex.find(text).is_none() =>
+        {
             Err(format!("does not match the pattern {pattern}").into())
         }
         _ => Ok(()),
@@ -94,7 +98,8 @@ impl Rules {
     /// Replaces the keywords in a schema's document.
     pub fn take_over(&mut self, document: &mut Value) {
         // The rules need formats to be checked, which the drafts since 2019 don't do for their own.
-        let drops_formats = document["$schema"].as_str().is_some_and(|url| !url.contains("/draft-0"));
+        let drops_formats =
+            document["$schema"].as_str().is_some_and(|url| !url.contains("/draft-0"));
         let mut waiting = vec![document];
         while let Some(next) = waiting.pop() {
             let schema = match next {
@@ -104,7 +109,11 @@ impl Rules {
                     continue;
                 }
             };
-            if drops_formats && schema.get("format").is_some_and(|name| name.as_str().is_some_and(|it| !is_rule(it))) {
+            if drops_formats
+                && schema
+                    .get("format")
+                    .is_some_and(|name| name.as_str().is_some_and(|it| !is_rule(it)))
+            {
                 schema.remove("format");
             }
             self.replace(schema, "multipleOf");
@@ -112,8 +121,8 @@ impl Rules {
             for (keyword, value) in schema {
                 match keyword.as_str() {
                     "const" | "enum" | "default" | "examples" => {}
-                    "properties" | "patternProperties" | "definitions" | "$defs" | "dependencies"
-                    | "dependentSchemas" => {
+                    "properties" | "patternProperties" | "definitions" | "$defs"
+                    | "dependencies" | "dependentSchemas" => {
                         waiting.extend(value.as_object_mut().into_iter().flat_map(Map::values_mut));
                     }
                     _ => waiting.push(value),
@@ -133,7 +142,11 @@ impl Rules {
             };
             self.own.push((value.clone(), rule));
         }
-        schema.entry("allOf").or_insert_with(|| json!([])).as_array_mut()?.push(json!({"format": format.name}));
+        schema
+            .entry("allOf")
+            .or_insert_with(|| json!([]))
+            .as_array_mut()?
+            .push(json!({"format": format.name}));
         schema.remove(keyword).map(drop)
     }
 }

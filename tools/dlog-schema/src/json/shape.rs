@@ -102,7 +102,15 @@ impl Combination {
 
 impl Type {
     fn named(name: &Value) -> Option<Type> {
-        let all = [Type::Null, Type::Boolean, Type::String, Type::Integer, Type::Number, Type::Array, Type::Object];
+        let all = [
+            Type::Null,
+            Type::Boolean,
+            Type::String,
+            Type::Integer,
+            Type::Number,
+            Type::Array,
+            Type::Object,
+        ];
         all.into_iter().find(|it| *name == it.name())
     }
 
@@ -122,8 +130,14 @@ impl Type {
 impl Documents {
     pub fn parse(schema: &Schema) -> Result<Documents> {
         let references = schema.references.iter().map(|(name, text)| (name.as_str(), text));
-        let parse = |(name, text): (&str, &String)| Ok((name.to_owned(), nesting::parse_schema(text)?));
-        [("", &schema.text)].into_iter().chain(references).map(parse).collect::<Result<_>>().map(Documents)
+        let parse =
+            |(name, text): (&str, &String)| Ok((name.to_owned(), nesting::parse_schema(text)?));
+        [("", &schema.text)]
+            .into_iter()
+            .chain(references)
+            .map(parse)
+            .collect::<Result<_>>()
+            .map(Documents)
     }
 
     pub fn root(&self) -> Node<'_> {
@@ -159,13 +173,16 @@ impl<'a> Node<'a> {
     fn conditions(self) -> Vec<Shape> {
         let has = |keyword: &str| self.json.get(keyword).is_some();
         // Before the draft of 2019, a reference hides its siblings.
-        if has("$ref") && !self.root["$schema"].as_str().is_some_and(|draft| draft.contains("/draft/20")) {
+        if has("$ref")
+            && !self.root["$schema"].as_str().is_some_and(|draft| draft.contains("/draft/20"))
+        {
             return vec![Shape::Reference];
         }
         let mut shapes = match &self.json["type"] {
             Value::Array(_) => vec![Shape::Types],
             Value::Null => {
-                let used = KEYWORDS.iter().filter(|(_, keywords)| keywords.iter().copied().any(has));
+                let used =
+                    KEYWORDS.iter().filter(|(_, keywords)| keywords.iter().copied().any(has));
                 used.map(|(kind, _)| Shape::Typed(*kind)).collect()
             }
             name => Vec::from_iter(Type::named(name).map(Shape::Typed)),
@@ -181,11 +198,16 @@ impl<'a> Node<'a> {
         let list = |keyword: &str| self.json[keyword].as_array().into_iter().flatten();
         let with = |shape| Node { shape, ..self };
         Some(match self.shape {
-            Shape::Conditions => (Combination::All, self.conditions().into_iter().map(with).collect()),
-            Shape::Types => {
-                (Combination::Any, list("type").filter_map(Type::named).map(Shape::Typed).map(with).collect())
+            Shape::Conditions => {
+                (Combination::All, self.conditions().into_iter().map(with).collect())
             }
-            Shape::Combined(how) => (how, list(how.keyword()).map(|json| self.inner(json)).collect()),
+            Shape::Types => (
+                Combination::Any,
+                list("type").filter_map(Type::named).map(Shape::Typed).map(with).collect(),
+            ),
+            Shape::Combined(how) => {
+                (how, list(how.keyword()).map(|json| self.inner(json)).collect())
+            }
             _ => return None,
         })
     }
@@ -196,13 +218,18 @@ impl<'a> Node<'a> {
         let (address, fragment) = reference.split_once('#').unwrap_or((reference, ""));
         let relative = |name: &'a str| name.trim_end_matches('#').trim_start_matches(['.', '/']);
         let is_meant = |(name, root): &&'a (String, Value)| {
-            relative(name) == relative(address) || root["$id"].as_str().map(relative) == Some(relative(address))
+            relative(name) == relative(address)
+                || root["$id"].as_str().map(relative) == Some(relative(address))
         };
-        let root =
-            if address.is_empty() { Some(self.root) } else { self.documents.0.iter().find(is_meant).map(|it| &it.1) };
+        let root = if address.is_empty() {
+            Some(self.root)
+        } else {
+            self.documents.0.iter().find(is_meant).map(|it| &it.1)
+        };
         let found = root.and_then(|root| Some((root, root.pointer(fragment)?)));
-        let (root, json) =
-            found.ok_or_else(|| Error::new(format!("the reference {reference:.200} can't be followed")))?;
+        let (root, json) = found.ok_or_else(|| {
+            Error::new(format!("the reference {reference:.200} can't be followed"))
+        })?;
         Ok(Node::new(self.documents, root, json))
     }
 }

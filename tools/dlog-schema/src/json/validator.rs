@@ -35,10 +35,13 @@ impl UrlLoader for References {
 
 impl Validator {
     pub fn new(schema: &Schema) -> Result<Validator> {
-        let invalid = |why: String| Error::new(format!("the schema is invalid: {:.500}", why.replace('\n', " ")));
+        let invalid = |why: String| {
+            Error::new(format!("the schema is invalid: {:.500}", why.replace('\n', " ")))
+        };
         let mut rules = Rules::default();
         let mut parse = |text: &str| -> Result<Value> {
-            let mut json = serde_json::from_str(text).map_err(|error| Error::new(error.to_string()))?;
+            let mut json =
+                serde_json::from_str(text).map_err(|error| Error::new(error.to_string()))?;
             rules.take_over(&mut json);
             Ok(json)
         };
@@ -78,8 +81,12 @@ impl Validator {
             first = cause;
         }
         let mut error = match &first.kind {
-            ErrorKind::Required { want } if !want.is_empty() => Error::new("the field is missing").within(want[0]),
-            ErrorKind::AdditionalProperties { got } if !got.is_empty() => Error::unknown_field(&got[0]),
+            ErrorKind::Required { want } if !want.is_empty() => {
+                Error::new("the field is missing").within(want[0])
+            }
+            ErrorKind::AdditionalProperties { got } if !got.is_empty() => {
+                Error::unknown_field(&got[0])
+            }
             ErrorKind::Format { got, want, err } if keywords::is_rule(want) => {
                 Error::new(format!("{:.60} {:.300}", got.to_string(), err.to_string()))
             }

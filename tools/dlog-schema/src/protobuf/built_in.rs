@@ -5,11 +5,15 @@
 pub fn text(name: &str) -> Option<String> {
     let (package, types) = match name.strip_suffix(".proto")? {
         "confluent/meta" => {
-            let meta =
-                message("Meta", "string doc|map<string, string> params|repeated string tags|repeated Rule rules");
+            let meta = message(
+                "Meta",
+                "string doc|map<string, string> params|repeated string tags|repeated Rule rules",
+            );
             ("confluent", meta + &message("Rule", "string name|string doc|string expr|string sql"))
         }
-        "confluent/type/variant" => ("confluent.type", message("Variant", "bytes metadata|bytes value")),
+        "confluent/type/variant" => {
+            ("confluent.type", message("Variant", "bytes metadata|bytes value"))
+        }
         // Python's client has it in a folder of another name.
         "confluent/type/decimal" | "confluent/types/decimal" => {
             ("confluent.type", message("Decimal", "bytes value|uint32 precision|int32 scale"))
@@ -31,7 +35,9 @@ pub fn with_options(name: &str) -> Option<String> {
             ("Enum", "enum"),
             ("EnumValue", "enum_value"),
         ];
-        let extend = |(place, name)| format!("extend google.protobuf.{place}Options {{ Meta {name}_meta = 1088; }}");
+        let extend = |(place, name)| {
+            format!("extend google.protobuf.{place}Options {{ Meta {name}_meta = 1088; }}")
+        };
         text.extend(places.map(extend));
     }
     Some(text)
@@ -42,10 +48,14 @@ fn of_google(name: &str) -> Option<String> {
     const TIME: &str = "int32 hours|int32 minutes|int32 seconds|int32 nanos";
     let import = |file: &str| format!("import 'google/protobuf/{file}.proto';");
     Some(match name {
-        "calendar_period" => {
-            symbols("CalendarPeriod", "CALENDAR_PERIOD_UNSPECIFIED|DAY|WEEK|FORTNIGHT|MONTH|QUARTER|HALF|YEAR")
+        "calendar_period" => symbols(
+            "CalendarPeriod",
+            "CALENDAR_PERIOD_UNSPECIFIED|DAY|WEEK|FORTNIGHT|MONTH|QUARTER|HALF|YEAR",
+        ),
+        "color" => {
+            import("wrappers")
+                + &message("Color", "float red|float green|float blue|protobuf.FloatValue alpha")
         }
-        "color" => import("wrappers") + &message("Color", "float red|float green|float blue|protobuf.FloatValue alpha"),
         "date" => message("Date", DATE),
         "datetime" => format!(
             "{} {} message DateTime {{ {} {} oneof time_offset {{ {} }} }}",
@@ -55,14 +65,18 @@ fn of_google(name: &str) -> Option<String> {
             numbered(4, TIME),
             numbered(8, "protobuf.Duration utc_offset|TimeZone time_zone")
         ),
-        "dayofweek" => {
-            symbols("DayOfWeek", "DAY_OF_WEEK_UNSPECIFIED|MONDAY|TUESDAY|WEDNESDAY|THURSDAY|FRIDAY|SATURDAY|SUNDAY")
-        }
+        "dayofweek" => symbols(
+            "DayOfWeek",
+            "DAY_OF_WEEK_UNSPECIFIED|MONDAY|TUESDAY|WEDNESDAY|THURSDAY|FRIDAY|SATURDAY|SUNDAY",
+        ),
         "decimal" => message("Decimal", "string value"),
-        "expr" => message("Expr", "string expression|string title|string description|string location"),
+        "expr" => {
+            message("Expr", "string expression|string title|string description|string location")
+        }
         "fraction" => message("Fraction", "int64 numerator|int64 denominator"),
         "interval" => {
-            import("timestamp") + &message("Interval", "protobuf.Timestamp start_time|protobuf.Timestamp end_time")
+            import("timestamp")
+                + &message("Interval", "protobuf.Timestamp start_time|protobuf.Timestamp end_time")
         }
         "latlng" => message("LatLng", "double latitude|double longitude"),
         "localized_text" => message("LocalizedText", "string text|string language_code"),

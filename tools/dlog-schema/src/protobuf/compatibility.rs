@@ -16,9 +16,13 @@ struct Comparison<'a> {
 impl Protobuf {
     pub fn can_read(&self, writer: &Protobuf) -> Verdict {
         if self.package != writer.package {
-            return incompatible(format!("the package is {:?}, and the data has {:?}", self.package, writer.package));
+            return incompatible(format!(
+                "the package is {:?}, and the data has {:?}",
+                self.package, writer.package
+            ));
         }
-        let mut comparison = Comparison { reader: self, writer, found: BTreeSet::new(), waiting: Vec::new() };
+        let mut comparison =
+            Comparison { reader: self, writer, found: BTreeSet::new(), waiting: Vec::new() };
         for (name, written) in writer.named.iter().filter(|(_, id)| writer.is_own(**id)) {
             match self.named.get(name) {
                 Some(read) => comparison.add(*read, *written),
@@ -56,7 +60,9 @@ impl Message {
 fn encoding(kind: Kind) -> Option<Type> {
     Some(match kind {
         Kind::Message(_) => return None,
-        Kind::Enum(_) | Kind::Scalar(Type::Int64 | Type::Uint32 | Type::Uint64 | Type::Bool) => Type::Int32,
+        Kind::Enum(_) | Kind::Scalar(Type::Int64 | Type::Uint32 | Type::Uint64 | Type::Bool) => {
+            Type::Int32
+        }
         Kind::Scalar(Type::Sint64) => Type::Sint32,
         Kind::Scalar(Type::Sfixed32) => Type::Fixed32,
         Kind::Scalar(Type::Sfixed64) => Type::Fixed64,
@@ -92,7 +98,9 @@ impl Comparison<'_> {
                 within(&field.name, self.compare_fields(field, old_field))?;
             }
         }
-        if let Some(gone) = old.fields.iter().find(|it| it.is_required && new.field(it.number).is_none()) {
+        if let Some(gone) =
+            old.fields.iter().find(|it| it.is_required && new.field(it.number).is_none())
+        {
             return within(&gone.name, incompatible("a required field can't be removed"));
         }
         compare_oneofs(new, old)
@@ -104,14 +112,22 @@ impl Comparison<'_> {
         let name = reader.type_name(new);
         let old_name = writer.type_name(old);
         match (new.kind, old.kind) {
-            (Kind::Message(read), Kind::Message(written)) if name == old_name && new.is_group == old.is_group => {
+            (Kind::Message(read), Kind::Message(written))
+                if name == old_name && new.is_group == old.is_group =>
+            {
                 self.add(read, written);
                 return Ok(());
             }
             (read, written) if encoding(read).is_some() && encoding(read) == encoding(written) => {}
-            _ => return incompatible(format!("the type {name} can't read {old_name} in field {}", new.number)),
+            _ => {
+                return incompatible(format!(
+                    "the type {name} can't read {old_name} in field {}",
+                    new.number
+                ));
+            }
         }
-        if new.kind.is_packable() && label(new).zip(label(old)).is_some_and(|(new, old)| new != old) {
+        if new.kind.is_packable() && label(new).zip(label(old)).is_some_and(|(new, old)| new != old)
+        {
             return incompatible("a number can't change between optional, required and repeated");
         }
         Ok(())
@@ -134,8 +150,12 @@ fn compare_oneofs(new: &Message, old: &Message) -> Verdict {
             members[index] = (count + 1, entering.or(old_field.oneof.is_none().then_some(field)));
         }
     }
-    match members.into_iter().find_map(|(count, entering)| if count > 1 { entering } else { None }) {
-        Some(field) => within(&field.name, incompatible("a field can't enter a oneof beside another existing one")),
+    match members.into_iter().find_map(|(count, entering)| if count > 1 { entering } else { None })
+    {
+        Some(field) => within(
+            &field.name,
+            incompatible("a field can't enter a oneof beside another existing one"),
+        ),
         None => Ok(()),
     }
 }

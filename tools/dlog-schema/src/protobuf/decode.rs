@@ -35,7 +35,8 @@ enum Key<'a> {
 }
 
 pub fn decode(file: &Protobuf, id: Id, data: &[u8], forms: Forms) -> Result<Decoded> {
-    let mut decoder = Decoder { file, data, items: Vec::with_capacity(32), out: Output::for_data(data, forms) };
+    let mut decoder =
+        Decoder { file, data, items: Vec::with_capacity(32), out: Output::for_data(data, forms) };
     decoder.items.push(Item::whole(data)?);
     decoder.message(&file.messages[id], 0..1)?;
     decoder.out.finish(Some(file.messages[id].name.to_string()))
@@ -51,7 +52,8 @@ impl<'a> Decoder<'a> {
     ) -> Result<T> {
         let first = self.items.len();
         for part in parts {
-            self.out.is_complete &= wire::scan(message, self.data, self.items[part], &mut self.items)?;
+            self.out.is_complete &=
+                wire::scan(message, self.data, self.items[part], &mut self.items)?;
         }
         let count = wire::arrange(message, &mut self.items[first..]);
         let result = work(self, first..first + count);
@@ -61,7 +63,9 @@ impl<'a> Decoder<'a> {
 
     /// The items of one field among `all` of its message.
     fn of_field(&self, all: &Items, index: usize) -> Items {
-        let first_of = |index| all.start + self.items[all.clone()].partition_point(|it| (it.field as usize) < index);
+        let first_of = |index| {
+            all.start + self.items[all.clone()].partition_point(|it| (it.field as usize) < index)
+        };
         first_of(index)..first_of(index + 1)
     }
 
@@ -87,10 +91,16 @@ impl<'a> Decoder<'a> {
             match message.form {
                 Form::Wrapper => this.field(&message.fields[0], all)?,
                 Form::Value if all.is_empty() => this.out.raw("null"),
-                Form::Value => this.field(&message.fields[this.items[all.start].field as usize], all)?,
+                Form::Value => {
+                    this.field(&message.fields[this.items[all.start].field as usize], all)?
+                }
                 _ => {
                     this.out.open(b'{')?;
-                    if message.form == Form::Any { this.any(message, all) } else { this.members(message, all) }?;
+                    if message.form == Form::Any {
+                        this.any(message, all)
+                    } else {
+                        this.members(message, all)
+                    }?;
                     this.out.close(b'}');
                 }
             }
@@ -100,8 +110,11 @@ impl<'a> Decoder<'a> {
 
     /// The string that stands for a message of its form, if one can.
     fn as_string(&self, message: &Message, all: &Items) -> Option<String> {
-        let number = |index| if let Ok(Scalar::Signed(it)) = self.get(message, all, index) { Some(it) } else { None };
-        let nanos = |index| number(index).map(i128::from).filter(|nanos| (0..SECOND).contains(nanos));
+        let number = |index| {
+            if let Ok(Scalar::Signed(it)) = self.get(message, all, index) { Some(it) } else { None }
+        };
+        let nanos =
+            |index| number(index).map(i128::from).filter(|nanos| (0..SECOND).contains(nanos));
         let small = |index| i8::try_from(number(index)?).ok();
         match message.form.shown_in(self.out.forms) {
             // The year 0 stands for a date without one.
@@ -115,15 +128,21 @@ impl<'a> Decoder<'a> {
             }
             Form::Timestamp => Temporal::Utc.show(i128::from(number(0)?) * SECOND + nanos(1)?),
             Form::Duration => {
-                let seconds = number(0).filter(|seconds| seconds.unsigned_abs() <= DURATION_SECONDS_MAX)?;
+                let seconds =
+                    number(0).filter(|seconds| seconds.unsigned_abs() <= DURATION_SECONDS_MAX)?;
                 let duration = prost_types::Duration { seconds, nanos: number(1)? as i32 };
                 (duration.normalized() == duration).then(|| duration.to_string())
             }
-            Form::FieldMask => self.items[all.clone()].iter().try_fold(String::new(), |text, item| {
-                let path = str::from_utf8(item.of(self.data)).ok().filter(|it| !it.is_empty() && !it.contains(','))?;
-                let spelt = Some(forms::to_camel_case(path)).filter(|spelt| forms::to_snake_case(spelt) == path)?;
-                Some(if text.is_empty() { spelt } else { text + "," + &spelt })
-            }),
+            Form::FieldMask => {
+                self.items[all.clone()].iter().try_fold(String::new(), |text, item| {
+                    let path = str::from_utf8(item.of(self.data))
+                        .ok()
+                        .filter(|it| !it.is_empty() && !it.contains(','))?;
+                    let spelt = Some(forms::to_camel_case(path))
+                        .filter(|spelt| forms::to_snake_case(spelt) == path)?;
+                    Some(if text.is_empty() { spelt } else { text + "," + &spelt })
+                })
+            }
             _ => None,
         }
     }
@@ -132,7 +151,10 @@ impl<'a> Decoder<'a> {
         let get = |index| self.get(message, all, index).ok();
         match message.form.shown_in(self.out.forms) {
             Form::Decimal { units, scale } => {
-                let (Scalar::Bytes(units), Scalar::Signed(scale)) = (get(units)?, get(scale)?) else { return None };
+                let (Scalar::Bytes(units), Scalar::Signed(scale)) = (get(units)?, get(scale)?)
+                else {
+                    return None;
+                };
                 numbers::show_decimal(units, scale as i32).ok()
             }
             Form::DecimalText => {
@@ -160,7 +182,8 @@ impl<'a> Decoder<'a> {
 
     fn members(&mut self, message: &Message, mut rest: Items) -> Result<()> {
         for (index, field) in (0..).zip(&message.fields) {
-            let count = self.items[rest.clone()].iter().take_while(|item| item.field == index).count();
+            let count =
+                self.items[rest.clone()].iter().take_while(|item| item.field == index).count();
             if count > 0 || !field.has_presence {
                 self.out.member(&field.name)?;
                 let from = self.out.bytes.len();
@@ -217,7 +240,9 @@ impl<'a> Decoder<'a> {
                 Key::Unsigned(number) => self.out.member(&number.to_string())?,
                 Key::Text(text) => self.out.member(text)?,
             }
-            self.within(entry, at..at + 1, |this, all| this.value(entry.fields[1].kind, this.of_field(&all, 1)))?;
+            self.within(entry, at..at + 1, |this, all| {
+                this.value(entry.fields[1].kind, this.of_field(&all, 1))
+            })?;
         }
         self.out.close(b'}');
         Ok(())
@@ -232,8 +257,12 @@ impl<'a> Decoder<'a> {
 
     fn scalar(&mut self, kind: Kind, value: Scalar<'_>) {
         match (kind, value) {
-            (Kind::Enum(id), Scalar::Signed(0)) if self.file.enums[id].is_null => self.out.raw("null"),
-            (Kind::Enum(id), Scalar::Signed(number)) if let Some(name) = self.file.enums[id].name_of(number as i32) => {
+            (Kind::Enum(id), Scalar::Signed(0)) if self.file.enums[id].is_null => {
+                self.out.raw("null")
+            }
+            (Kind::Enum(id), Scalar::Signed(number))
+                if let Some(name) = self.file.enums[id].name_of(number as i32) =>
+            {
                 self.out.scalar(name);
             }
             (_, Scalar::Bool(truth)) => self.out.scalar(truth),

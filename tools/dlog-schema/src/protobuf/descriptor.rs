@@ -39,7 +39,9 @@ impl Part {
             (Part::File, 8) | (Part::Message, 7) | (Part::Enum | Part::Service, 3) => Part::Options,
             (Part::WithOptions(options), _) if number == options => Part::Options,
             // Reserved ranges, uninterpreted options, and locations.
-            (Part::Message, 9) | (Part::Enum, 4) | (Part::Options, 999) | (Part::SourceInfo, 1) => Part::Leaf,
+            (Part::Message, 9) | (Part::Enum, 4) | (Part::Options, 999) | (Part::SourceInfo, 1) => {
+                Part::Leaf
+            }
             _ => return None,
         })
     }
@@ -49,7 +51,8 @@ impl Part {
         while !data.is_empty() {
             let (number, wire_type) = wire::tag(&mut data)?;
             let rest = data;
-            let [start, end] = wire::skip(&mut data, (number, wire_type), level)?.map(|left| rest.len() - left);
+            let [start, end] =
+                wire::skip(&mut data, (number, wire_type), level)?.map(|left| rest.len() - left);
             if wire_type == WireType::LengthDelimited
                 && let Some(inner) = self.inner(number)
             {

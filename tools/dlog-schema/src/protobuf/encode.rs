@@ -18,9 +18,14 @@ impl Message {
     /// A field's own name goes before the JSON name of another.
     fn field_named(&self, name: &str) -> Option<&Field> {
         let by_name = self.by_name.get_or_init(|| {
-            let in_json =
-                self.fields.iter().map(|it| it.json_name.clone().unwrap_or_else(|| forms::to_camel_case(&it.name)));
-            in_json.zip(0..).chain(self.fields.iter().map(|field| field.name.clone()).zip(0..)).collect()
+            let in_json = self
+                .fields
+                .iter()
+                .map(|it| it.json_name.clone().unwrap_or_else(|| forms::to_camel_case(&it.name)));
+            in_json
+                .zip(0..)
+                .chain(self.fields.iter().map(|field| field.name.clone()).zip(0..))
+                .collect()
         });
         by_name.get(name).map(|index| &self.fields[*index])
     }
@@ -44,7 +49,9 @@ impl Protobuf {
                 };
                 self.field(message.field_named(name).expect("it is built in"), value, level, out)?;
             }
-            (Form::Any, Value::Object(object)) if object.contains_key("@type") => self.any(object, level, out)?,
+            (Form::Any, Value::Object(object)) if object.contains_key("@type") => {
+                self.any(object, level, out)?
+            }
             (Form::Plain | Form::Any, _) | (_, Value::Object(_)) => {
                 self.members(message, input::object(value)?, level, out)?
             }
@@ -60,23 +67,39 @@ impl Protobuf {
                 self.in_order(message, [at.year(), at.month().into(), at.day().into()], out)?;
             }
             (Form::TimeOfDay, _) => {
-                let at = times::civil(Temporal::TimeOfDay.read(value)?).expect("it is on the first day");
+                let at =
+                    times::civil(Temporal::TimeOfDay.read(value)?).expect("it is on the first day");
                 self.in_order(
                     message,
-                    [at.hour().into(), at.minute().into(), at.second().into(), at.subsec_nanosecond()],
+                    [
+                        at.hour().into(),
+                        at.minute().into(),
+                        at.second().into(),
+                        at.subsec_nanosecond(),
+                    ],
                     out,
                 )?;
             }
             (Form::Decimal { .. }, _) => self.decimal(message, value, None, out)?,
             (Form::DecimalText, _) => {
-                self.in_order(message, [value.as_number().ok_or_else(|| mismatch(value, "a number"))?.as_str()], out)?;
+                self.in_order(
+                    message,
+                    [value.as_number().ok_or_else(|| mismatch(value, "a number"))?.as_str()],
+                    out,
+                )?;
             }
             (Form::Duration, _) => {
-                let duration = value.as_str().and_then(|text| text.parse::<prost_types::Duration>().ok());
-                out.extend(duration.ok_or_else(|| mismatch(value, "a duration like \"1.5s\""))?.encode_to_vec());
+                let duration =
+                    value.as_str().and_then(|text| text.parse::<prost_types::Duration>().ok());
+                out.extend(
+                    duration
+                        .ok_or_else(|| mismatch(value, "a duration like \"1.5s\""))?
+                        .encode_to_vec(),
+                );
             }
             (Form::FieldMask, _) => {
-                let paths = input::string(value)?.split_terminator(',').map(forms::to_snake_case).collect();
+                let paths =
+                    input::string(value)?.split_terminator(',').map(forms::to_snake_case).collect();
                 out.extend(prost_types::FieldMask { paths }.encode_to_vec());
             }
         }
@@ -90,14 +113,26 @@ impl Protobuf {
         values: impl IntoIterator<Item: Into<Value>>,
         out: &mut Vec<u8>,
     ) -> Result<()> {
-        message.fields.iter().zip(values).try_for_each(|(field, value)| self.field(field, &value.into(), 0, out))
+        message
+            .fields
+            .iter()
+            .zip(values)
+            .try_for_each(|(field, value)| self.field(field, &value.into(), 0, out))
     }
 
     /// Connect's readers need a decimal in the scale of its field.
-    fn decimal(&self, message: &Message, value: &Value, digits: Option<Digits>, out: &mut Vec<u8>) -> Result<()> {
+    fn decimal(
+        &self,
+        message: &Message,
+        value: &Value,
+        digits: Option<Digits>,
+        out: &mut Vec<u8>,
+    ) -> Result<()> {
         let text = input::quoted_number(value)?;
         let scale = digits.map_or_else(|| numbers::scale_of(text), |digits| digits.scale);
-        let precision = digits.map(|it| it.precision).filter(|precision| i64::from(*precision) >= i64::from(scale));
+        let precision = digits
+            .map(|it| it.precision)
+            .filter(|precision| i64::from(*precision) >= i64::from(scale));
         let units = numbers::decimal(text, precision.unwrap_or(u32::MAX), scale)?;
         let count = BigInt::from_signed_bytes_be(&units).magnitude().to_string().len();
         let values = message.fields.iter().map(|field| match field.kind {
@@ -112,7 +147,8 @@ impl Protobuf {
         let mut rest = object.clone();
         let url = rest.remove("@type").unwrap_or_default();
         let named = url.as_str().and_then(|url| Some((url.to_owned(), self.packed(url)?)));
-        let (type_url, packed) = named.ok_or_else(|| mismatch(&url, "a message of the schema").within("@type"))?;
+        let (type_url, packed) =
+            named.ok_or_else(|| mismatch(&url, "a message of the schema").within("@type"))?;
         let mut value = Vec::new();
         if self.messages[packed].form.shown_in(Forms::default()) == Form::Plain {
             self.members(&self.messages[packed], &rest, level, &mut value)?;
@@ -120,7 +156,8 @@ impl Protobuf {
             return Err(Error::unknown_field(unknown));
         } else {
             let content = rest.get("value").unwrap_or(&Value::Null);
-            self.encode(packed, content, level, &mut value).map_err(|error| error.within("value"))?;
+            self.encode(packed, content, level, &mut value)
+                .map_err(|error| error.within("value"))?;
         }
         out.extend(prost_types::Any { type_url, value }.encode_to_vec());
         Ok(())
@@ -135,7 +172,13 @@ impl Protobuf {
         }
     }
 
-    fn members(&self, message: &Message, object: &Map<String, Value>, level: usize, out: &mut Vec<u8>) -> Result<()> {
+    fn members(
+        &self,
+        message: &Message,
+        object: &Map<String, Value>,
+        level: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<()> {
         let mut given = Vec::with_capacity(object.len());
         let mut chosen = Vec::new();
         for (name, value) in object {
@@ -146,7 +189,8 @@ impl Protobuf {
             if let Some(oneof) = field.oneof {
                 if chosen.contains(&oneof) {
                     let oneof = &message.oneofs[oneof];
-                    return Err(Error::new(format!("another field of the oneof {oneof} is set")).within(name));
+                    return Err(Error::new(format!("another field of the oneof {oneof} is set"))
+                        .within(name));
                 }
                 chosen.push(oneof);
             }
@@ -154,10 +198,15 @@ impl Protobuf {
         }
         given.sort_by_key(|(field, ..)| field.number);
         if let Some(twice) = given.windows(2).find(|pair| pair[0].0.number == pair[1].0.number) {
-            return Err(Error::new(format!("it is the same field as {}", twice[0].1)).within(twice[1].1));
+            return Err(
+                Error::new(format!("it is the same field as {}", twice[0].1)).within(twice[1].1)
+            );
         }
-        let is_given = |number: u32| given.binary_search_by_key(&number, |(field, ..)| field.number).is_ok();
-        if let Some(missing) = message.fields.iter().find(|field| field.is_required && !is_given(field.number)) {
+        let is_given =
+            |number: u32| given.binary_search_by_key(&number, |(field, ..)| field.number).is_ok();
+        if let Some(missing) =
+            message.fields.iter().find(|field| field.is_required && !is_given(field.number))
+        {
             return Err(Error::new("the field is missing").within(&missing.name));
         }
         for (field, name, value) in given {
@@ -181,16 +230,26 @@ impl Protobuf {
         let items = input::array(value)?;
         let mut each = items.iter().enumerate();
         if !field.is_packed || items.is_empty() {
-            return each
-                .try_for_each(|(at, item)| self.tagged(field, item, level, out).map(drop).map_err(|e| e.within(at)));
+            return each.try_for_each(|(at, item)| {
+                self.tagged(field, item, level, out).map(drop).map_err(|e| e.within(at))
+            });
         }
         tag(field.number, WireType::LengthDelimited, out);
         with_length(out, |out| {
-            each.try_for_each(|(at, item)| self.bare(field, item, level, out).map_err(|e| e.within(at)))
+            each.try_for_each(|(at, item)| {
+                self.bare(field, item, level, out).map_err(|e| e.within(at))
+            })
         })
     }
 
-    fn map(&self, number: u32, entry: &Message, value: &Value, level: usize, out: &mut Vec<u8>) -> Result<()> {
+    fn map(
+        &self,
+        number: u32,
+        entry: &Message,
+        value: &Value,
+        level: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<()> {
         let keys = &entry.fields[0];
         let items = &entry.fields[1];
         for (name, item) in input::sorted(value)? {
@@ -209,7 +268,13 @@ impl Protobuf {
     }
 
     /// Writes one value with its tag, and returns where the tag ends.
-    fn tagged(&self, field: &Field, value: &Value, level: usize, out: &mut Vec<u8>) -> Result<usize> {
+    fn tagged(
+        &self,
+        field: &Field,
+        value: &Value,
+        level: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<usize> {
         tag(field.number, field.wire_type(), out);
         let content = out.len();
         self.bare(field, value, level, out)?;
@@ -224,7 +289,9 @@ impl Protobuf {
                 self.encode(id, value, level, out)?;
                 tag(field.number, WireType::EndGroup, out);
             }
-            Kind::Message(id) if matches!(self.messages[id].form, Form::Decimal { .. }) && !value.is_object() => {
+            Kind::Message(id)
+                if matches!(self.messages[id].form, Form::Decimal { .. }) && !value.is_object() =>
+            {
                 with_length(out, |out| self.decimal(&self.messages[id], value, field.digits, out))?;
             }
             Kind::Message(id) => with_length(out, |out| self.encode(id, value, level, out))?,
@@ -275,9 +342,8 @@ fn scalar(kind: Type, value: &Value, out: &mut Vec<u8>) -> Result<()> {
 fn symbol(of: &Enum, value: &Value) -> Result<i32> {
     let number = match value {
         Value::Null if of.is_null => Some(0),
-        Value::Number(number) => {
-            Some(numbers::integer(number.as_str())?).filter(|it| of.is_open || of.name_of(*it).is_some())
-        }
+        Value::Number(number) => Some(numbers::integer(number.as_str())?)
+            .filter(|it| of.is_open || of.name_of(*it).is_some()),
         _ => of.symbols.iter().find(|(_, name)| value == name).map(|(number, _)| *number),
     };
     number.ok_or_else(|| {

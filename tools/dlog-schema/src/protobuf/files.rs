@@ -40,7 +40,10 @@ pub fn parse(schema: &Schema, import: impl Fn(&str) -> Option<String>) -> Result
     let mut bytes = schema.bytes();
     let mut references = schema.references.len();
     let mut declarations = 0;
-    let mut files = Files { parsed: vec![File::parse("", &schema.text, &mut declarations)?], missing: Vec::new() };
+    let mut files = Files {
+        parsed: vec![File::parse("", &schema.text, &mut declarations)?],
+        missing: Vec::new(),
+    };
     let mut wanted = files.parsed[0].proto.dependency.clone();
     let mut seen = BTreeSet::new();
     while let Some(name) = wanted.pop() {
@@ -48,7 +51,11 @@ pub fn parse(schema: &Schema, import: impl Fn(&str) -> Option<String>) -> Result
             continue;
         }
         let file = if let Ok(known) = GoogleFileResolver::new().open_file(&name) {
-            File { name, proto: layout_of(known.file_descriptor_proto()), origin: Origin::WellKnown }
+            File {
+                name,
+                proto: layout_of(known.file_descriptor_proto()),
+                origin: Origin::WellKnown,
+            }
         } else if let Some((_, text)) = schema.references.iter().find(|(known, _)| *known == name) {
             File::parse(&name, text, &mut declarations)?
         } else if let Some(text) = import(&name) {
@@ -69,10 +76,15 @@ pub fn parse(schema: &Schema, import: impl Fn(&str) -> Option<String>) -> Result
 }
 
 pub fn missing_imports(schema: &Schema) -> Vec<String> {
-    let mut names = Source::parse("", &schema.text, &mut 0).map(|source| source.proto.dependency).unwrap_or_default();
-    let is_built_in =
-        |name: &str| DescriptorPool::global().get_file_by_name(name).is_some() || built_in::text(name).is_some();
-    names.retain(|name| !is_built_in(name) && schema.references.iter().all(|(known, _)| known != name));
+    let mut names = Source::parse("", &schema.text, &mut 0)
+        .map(|source| source.proto.dependency)
+        .unwrap_or_default();
+    let is_built_in = |name: &str| {
+        DescriptorPool::global().get_file_by_name(name).is_some() || built_in::text(name).is_some()
+    };
+    names.retain(|name| {
+        !is_built_in(name) && schema.references.iter().all(|(known, _)| known != name)
+    });
     names
 }
 
@@ -106,14 +118,18 @@ impl Source {
             Error::new(if name.is_empty() || name == ROOT { why } else { format!("{name}: {why}") })
         })?;
         // The places of its tokens take most of the memory.
-        Ok(Source { proto: FileDescriptorProto { source_code_info: None, ..parsed.into() }, encoded: None })
+        Ok(Source {
+            proto: FileDescriptorProto { source_code_info: None, ..parsed.into() },
+            encoded: None,
+        })
     }
 }
 
 /// Only the error's debug form has its place, as `NAME:LINE:COLUMN: MESSAGE`.
 fn with_line(name: &str, error: &protox::Error) -> String {
     let debug = format!("{error:?}");
-    let line = debug.strip_prefix(name).and_then(|rest| rest.trim_start_matches(':').split(':').next());
+    let line =
+        debug.strip_prefix(name).and_then(|rest| rest.trim_start_matches(':').split(':').next());
     match line.and_then(|line| line.parse::<u32>().ok()) {
         Some(line) => format!("line {line}: {error}"),
         None => error.to_string(),
@@ -152,7 +168,9 @@ fn count_declarations(mut text: &str) -> Result<usize> {
         let after = |end: &str| rest.split_once(end).map_or("", |(_, after)| after);
         text = match sign {
             "/" if rest.starts_with('/') => after("\n"),
-            "/" if rest.starts_with('*') => rest[1..].split_once("*/").map_or("", |(_, after)| after),
+            "/" if rest.starts_with('*') => {
+                rest[1..].split_once("*/").map_or("", |(_, after)| after)
+            }
             "\"" | "'" => after_string(rest, sign),
             _ => rest,
         };

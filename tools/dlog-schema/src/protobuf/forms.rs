@@ -31,7 +31,11 @@ pub enum Form {
 impl Form {
     pub fn shown_in(self, forms: Forms) -> Form {
         match self {
-            Form::Date | Form::TimeOfDay | Form::Decimal { .. } | Form::DecimalText if !forms.is_typed => Form::Plain,
+            Form::Date | Form::TimeOfDay | Form::Decimal { .. } | Form::DecimalText
+                if !forms.is_typed =>
+            {
+                Form::Plain
+            }
             own => own,
         }
     }
@@ -51,7 +55,11 @@ impl Form {
             _ => return Form::Plain,
         };
         let wanted = types.iter().map(|kind| (Kind::Scalar(*kind), false));
-        if fields.iter().map(|field| (field.kind, field.is_repeated)).eq(wanted) { form } else { Form::Plain }
+        if fields.iter().map(|field| (field.kind, field.is_repeated)).eq(wanted) {
+            form
+        } else {
+            Form::Plain
+        }
     }
 
     /// The form of a message in a file of `google/protobuf`.
@@ -63,7 +71,8 @@ impl Form {
             "Any" => Form::Any,
             "Value" => Form::Value,
             "Struct" | "ListValue" | "BoolValue" | "StringValue" | "BytesValue" => Form::Wrapper,
-            "DoubleValue" | "FloatValue" | "Int64Value" | "UInt64Value" | "Int32Value" | "UInt32Value" => Form::Wrapper,
+            "DoubleValue" | "FloatValue" | "Int64Value" | "UInt64Value" | "Int32Value"
+            | "UInt32Value" => Form::Wrapper,
             _ => Form::Plain,
         }
     }

@@ -7,7 +7,9 @@ use super::{Digits, Enum, Field, Id, Kind, Message, Protobuf};
 use crate::error::{Error, Result};
 use crate::limits;
 use prost_types::field_descriptor_proto::{Label, Type};
-use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, UninterpretedOption};
+use prost_types::{
+    DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, UninterpretedOption,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -27,10 +29,17 @@ type Scope<'a> = (usize, &'a str);
 
 pub fn link(files: &Files) -> Result<Protobuf> {
     let visible = (0..files.parsed.len()).map(|file| visible_from(&files.parsed, file)).collect();
-    let mut linker = Linker { files, visible, table: Protobuf::default(), sources: Vec::new(), types: BTreeMap::new() };
+    let mut linker = Linker {
+        files,
+        visible,
+        table: Protobuf::default(),
+        sources: Vec::new(),
+        types: BTreeMap::new(),
+    };
     for (file, File { proto, .. }) in files.parsed.iter().enumerate() {
         limits::check_name(proto.package().len())?;
-        let roots = linker.declare((file, proto.package()), None, &proto.message_type, &proto.enum_type)?;
+        let roots =
+            linker.declare((file, proto.package()), None, &proto.message_type, &proto.enum_type)?;
         if file == 0 {
             linker.table.roots = roots;
             linker.table.package = proto.package().to_owned();
@@ -56,7 +65,12 @@ fn visible_from(files: &[File], file: usize) -> BTreeSet<usize> {
             && visible.insert(found)
         {
             let proto = &files[found].proto;
-            names.extend(proto.public_dependency.iter().filter_map(|index| proto.dependency.get(*index as usize)));
+            names.extend(
+                proto
+                    .public_dependency
+                    .iter()
+                    .filter_map(|index| proto.dependency.get(*index as usize)),
+            );
         }
     }
     visible
@@ -79,10 +93,16 @@ fn switch(options: &[UninterpretedOption], name: &str) -> Option<bool> {
 fn digits(options: &[UninterpretedOption]) -> Option<Digits> {
     let text = option(options, "confluent.field_meta")?.aggregate_value();
     let number = |key: &str| {
-        let mut pairs = text.split(['{', '}']).map(|pair| pair.split(['"', '\'']).skip(1).step_by(2));
-        pairs.find(|strings| strings.clone().any(|it| it == key))?.find_map(|it| it.parse::<i32>().ok())
+        let mut pairs =
+            text.split(['{', '}']).map(|pair| pair.split(['"', '\'']).skip(1).step_by(2));
+        pairs
+            .find(|strings| strings.clone().any(|it| it == key))?
+            .find_map(|it| it.parse::<i32>().ok())
     };
-    Some(Digits { precision: number("precision").map_or(u32::MAX, i32::unsigned_abs), scale: number("scale")? })
+    Some(Digits {
+        precision: number("precision").map_or(u32::MAX, i32::unsigned_abs),
+        scale: number("scale")?,
+    })
 }
 
 impl<'a> Linker<'a> {
@@ -107,7 +127,8 @@ impl<'a> Linker<'a> {
     ) -> Result<Vec<Id>> {
         for proto in enums {
             let name = self.add_name(scope, proto.name(), Kind::Enum(self.table.enums.len()))?;
-            let mut symbols = Vec::from_iter(proto.value.iter().map(|it| (it.number(), it.name().to_owned())));
+            let mut symbols =
+                Vec::from_iter(proto.value.iter().map(|it| (it.number(), it.name().to_owned())));
             symbols.sort_by_key(|(number, _)| *number);
             let is_null = &*name == "google.protobuf.NullValue";
             self.table.enums.push(Enum { symbols, is_open: self.is_proto3(file), is_null });
@@ -119,11 +140,18 @@ impl<'a> Linker<'a> {
             let name = self.add_name(scope, proto.name(), Kind::Message(id))?;
             // The parser sets this option for the entries that it makes, and interprets no other.
             let is_marked = proto.options.as_ref().is_some_and(|options| options.map_entry());
-            let spelt = proto.options.as_ref().and_then(|options| switch(&options.uninterpreted_option, "map_entry"));
+            let spelt = proto
+                .options
+                .as_ref()
+                .and_then(|options| switch(&options.uninterpreted_option, "map_entry"));
             self.table.named.entry(Arc::clone(&name)).or_insert(id);
             self.table.messages.push(Message {
                 name: Arc::clone(&name),
-                form: if origin == Origin::WellKnown { Form::of_well_known(proto.name()) } else { Form::Plain },
+                form: if origin == Origin::WellKnown {
+                    Form::of_well_known(proto.name())
+                } else {
+                    Form::Plain
+                },
                 oneofs: proto.oneof_decl.iter().map(|oneof| oneof.name().to_owned()).collect(),
                 parent,
                 is_entry: spelt.unwrap_or(is_marked),
@@ -155,8 +183,12 @@ impl<'a> Linker<'a> {
                 && !self.table.messages[id].name.starts_with("google.protobuf.")
             {
                 let name = format!("[{}]", full_name(scope.1, proto.name()));
-                let field =
-                    Field { json_name: Some(name.clone()), name, has_presence: true, ..self.field(scope, proto)? };
+                let field = Field {
+                    json_name: Some(name.clone()),
+                    name,
+                    has_presence: true,
+                    ..self.field(scope, proto)?
+                };
                 self.table.messages[id].fields.push(field);
             }
         }
@@ -164,24 +196,37 @@ impl<'a> Linker<'a> {
     }
 
     fn field(&self, scope @ (file, _): Scope<'_>, proto: &FieldDescriptorProto) -> Result<Field> {
-        let kind = if proto.r#type.is_none() || matches!(proto.r#type(), Type::Message | Type::Group | Type::Enum) {
+        let kind = if proto.r#type.is_none()
+            || matches!(proto.r#type(), Type::Message | Type::Group | Type::Enum)
+        {
             self.find(scope, proto.type_name())?
         } else {
             Kind::Scalar(proto.r#type())
         };
         let is_repeated = proto.label() == Label::Repeated;
         let is_message = matches!(kind, Kind::Message(_));
-        let packed = proto.options.as_ref().and_then(|it| it.packed.or(switch(&it.uninterpreted_option, "packed")));
-        let is_explicit = proto.proto3_optional() || proto.oneof_index.is_some() || !self.is_proto3(file);
+        let packed = proto
+            .options
+            .as_ref()
+            .and_then(|it| it.packed.or(switch(&it.uninterpreted_option, "packed")));
+        let is_explicit =
+            proto.proto3_optional() || proto.oneof_index.is_some() || !self.is_proto3(file);
         Ok(Field {
             name: proto.name().to_owned(),
             json_name: proto.json_name.clone(),
             former: None,
-            digits: proto.options.as_ref().and_then(|options| digits(&options.uninterpreted_option)),
+            digits: proto
+                .options
+                .as_ref()
+                .and_then(|options| digits(&options.uninterpreted_option)),
             number: proto.number() as u32,
             kind,
             // An `optional` has a oneof to itself.
-            oneof: if proto.proto3_optional() { None } else { proto.oneof_index.map(|index| index as usize) },
+            oneof: if proto.proto3_optional() {
+                None
+            } else {
+                proto.oneof_index.map(|index| index as usize)
+            },
             is_repeated,
             is_required: proto.label() == Label::Required,
             is_packed: is_repeated && kind.is_packable() && packed.unwrap_or(self.is_proto3(file)),
@@ -201,8 +246,11 @@ impl<'a> Linker<'a> {
             _ => Err(Error::new(format!("the type {name} is defined twice"))),
         };
         for all in scopes.filter_map(|scope| self.types.get(full_name(scope, name).as_str())) {
-            let of = |test: &dyn Fn(usize) -> bool| Vec::from_iter(all.iter().filter(|it| test(it.0)).map(|it| it.1));
-            let near = [of(&|other| other == file), of(&|other| self.visible[file].contains(&other))];
+            let of = |test: &dyn Fn(usize) -> bool| {
+                Vec::from_iter(all.iter().filter(|it| test(it.0)).map(|it| it.1))
+            };
+            let near =
+                [of(&|other| other == file), of(&|other| self.visible[file].contains(&other))];
             if let Some(kinds) = near.into_iter().find(|kinds| !kinds.is_empty()) {
                 return only(kinds);
             }
@@ -226,10 +274,18 @@ fn finish(message: &mut Message) -> Result<()> {
     let mut last = 0;
     for Field { name, number, oneof, .. } in &message.fields {
         if !names.insert(name) || *number == last {
-            return Err(Error::new(format!("{} has the field {name}, or its number, twice", message.name)));
+            return Err(Error::new(format!(
+                "{} has the field {name}, or its number, twice",
+                message.name
+            )));
         }
-        if *number > prost::encoding::MAX_TAG || oneof.is_some_and(|index| index >= message.oneofs.len()) {
-            return Err(Error::new(format!("the field {name} of {} has an invalid number or oneof", message.name)));
+        if *number > prost::encoding::MAX_TAG
+            || oneof.is_some_and(|index| index >= message.oneofs.len())
+        {
+            return Err(Error::new(format!(
+                "the field {name} of {} has an invalid number or oneof",
+                message.name
+            )));
         }
         last = *number;
     }

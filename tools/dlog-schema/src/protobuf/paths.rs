@@ -25,8 +25,9 @@ impl Protobuf {
         // Java counts no entries at all if it normalizes its schemas.
         let of_normalized = self.at(&path, |message| !message.is_entry);
         let mut candidates = [of_java, of_descriptor, of_normalized].into_iter().flatten();
-        let first =
-            candidates.next().ok_or_else(|| Error::new(format!("the schema has no message at the path {path:?}")))?;
+        let first = candidates
+            .next()
+            .ok_or_else(|| Error::new(format!("the schema has no message at the path {path:?}")))?;
         let other_that_fits = |id: Id| {
             if id == first {
                 return None;
@@ -35,7 +36,8 @@ impl Protobuf {
         };
         match decode(self, first, data, forms) {
             Ok(decoded) if decoded.is_complete => {
-                let also_fits = of_descriptor.and_then(other_that_fits).and_then(|other| other.message);
+                let also_fits =
+                    of_descriptor.and_then(other_that_fits).and_then(|other| other.message);
                 Ok(Decoded { also_fits, ..decoded })
             }
             misfit => candidates.find_map(other_that_fits).map_or(misfit, Ok),
@@ -45,7 +47,8 @@ impl Protobuf {
     fn at(&self, path: &[usize], is_counted: fn(&Message) -> bool) -> Option<Id> {
         let (first, rest) = path.split_first()?;
         let child = |parent: Id, index: &usize| {
-            let mut counted = self.messages[parent].nested.iter().filter(|id| is_counted(&self.messages[**id]));
+            let mut counted =
+                self.messages[parent].nested.iter().filter(|id| is_counted(&self.messages[**id]));
             counted.nth(*index).copied().filter(|id| !self.messages[*id].is_entry)
         };
         rest.iter().try_fold(*self.roots.get(*first)?, child)
@@ -54,10 +57,17 @@ impl Protobuf {
     /// Writes the path as Java does.
     pub fn write_path(&self, id: Id, out: &mut Vec<u8>) {
         let index = |id: Id| {
-            let siblings = self.messages[id].parent.map_or(&self.roots, |parent| &self.messages[parent].nested);
-            siblings.iter().filter(|other| **other < id && !self.messages[**other].is_implicit).count()
+            let siblings = self.messages[id]
+                .parent
+                .map_or(&self.roots, |parent| &self.messages[parent].nested);
+            siblings
+                .iter()
+                .filter(|other| **other < id && !self.messages[**other].is_implicit)
+                .count()
         };
-        let mut path = Vec::from_iter(std::iter::successors(Some(id), |id| self.messages[*id].parent).map(index));
+        let mut path = Vec::from_iter(
+            std::iter::successors(Some(id), |id| self.messages[*id].parent).map(index),
+        );
         if path == [0] {
             path.clear();
         }

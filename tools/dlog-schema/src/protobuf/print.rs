@@ -3,8 +3,8 @@
 use prost::encoding::MAX_TAG;
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{
-    DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto, ServiceDescriptorProto,
-    UninterpretedOption,
+    DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
+    ServiceDescriptorProto, UninterpretedOption,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -22,7 +22,9 @@ pub enum Maps {
 /// The options of a declaration, each as `name = value`.
 macro_rules! options {
     ($declaration:expr) => {
-        options_of($declaration.options.as_ref().map_or(&[], |options| &options.uninterpreted_option))
+        options_of(
+            $declaration.options.as_ref().map_or(&[], |options| &options.uninterpreted_option),
+        )
     };
 }
 
@@ -37,14 +39,16 @@ struct Printer {
 }
 
 pub fn file(file: &FileDescriptorProto, maps: Maps) -> String {
-    let mut printer = Printer { text: String::new(), level: 0, is_proto3: file.syntax() == "proto3", maps };
+    let mut printer =
+        Printer { text: String::new(), level: 0, is_proto3: file.syntax() == "proto3", maps };
     printer.line(if printer.is_proto3 { "syntax = \"proto3\";" } else { "syntax = \"proto2\";" });
     if !file.package().is_empty() {
         printer.line(&format!("package {};", file.package()));
     }
     for (index, name) in (0..).zip(&file.dependency) {
         let marks = [("public ", &file.public_dependency), ("weak ", &file.weak_dependency)];
-        let mark = marks.iter().find(|(_, marked)| marked.contains(&index)).map_or("", |(mark, _)| mark);
+        let mark =
+            marks.iter().find(|(_, marked)| marked.contains(&index)).map_or("", |(mark, _)| mark);
         printer.line(&format!("import {mark}{};", quoted(name.as_bytes())));
     }
     printer.options(options!(file));
@@ -76,10 +80,9 @@ pub fn quoted(bytes: &[u8]) -> String {
 
 fn options_of(options: &[UninterpretedOption]) -> Vec<String> {
     let one = |option: &UninterpretedOption| {
-        let parts = option
-            .name
-            .iter()
-            .map(|part| if part.is_extension { format!("({})", part.name_part) } else { part.name_part.clone() });
+        let parts = option.name.iter().map(|part| {
+            if part.is_extension { format!("({})", part.name_part) } else { part.name_part.clone() }
+        });
         let values = [
             option.identifier_value.clone(),
             option.positive_int_value.map(|number| number.to_string()),
@@ -109,13 +112,17 @@ fn range(first: i32, last: i32, max: i32) -> String {
 }
 
 fn type_of(field: &FieldDescriptorProto) -> String {
-    field.type_name.clone().unwrap_or_else(|| field.r#type().as_str_name().trim_start_matches("TYPE_").to_lowercase())
+    field
+        .type_name
+        .clone()
+        .unwrap_or_else(|| field.r#type().as_str_name().trim_start_matches("TYPE_").to_lowercase())
 }
 
 fn camel_case(name: &str) -> String {
     let mut words = name.split('_');
     let first = words.next().unwrap_or_default().to_owned();
-    let capitalized = |word: &str| word.get(..1).map(|first| first.to_ascii_uppercase() + &word[1..]);
+    let capitalized =
+        |word: &str| word.get(..1).map(|first| first.to_ascii_uppercase() + &word[1..]);
     first + &String::from_iter(words.filter_map(capitalized))
 }
 
@@ -152,17 +159,26 @@ impl Printer {
         fields: impl Iterator<Item = &'a FieldDescriptorProto> + Clone,
     ) -> Inline<'a> {
         let type_name = |field: &'a FieldDescriptorProto| crate::short_name(field.type_name());
-        let groups = BTreeSet::from_iter(fields.clone().filter(|it| it.r#type() == Type::Group).map(type_name));
-        let maps = fields.filter(|field| field.label() == Label::Repeated && type_name(field) == entry_name(field));
+        let groups = BTreeSet::from_iter(
+            fields.clone().filter(|it| it.r#type() == Type::Group).map(type_name),
+        );
+        let maps = fields.filter(|field| {
+            field.label() == Label::Repeated && type_name(field) == entry_name(field)
+        });
         let maps = BTreeSet::from_iter(maps.map(type_name));
         let last_plain = messages.iter().rposition(|message| !is_entry(message));
         let mut inline = Inline::new();
         for (index, message) in messages.iter().enumerate() {
-            let is_map = is_entry(message) && message.field.len() == 2 && maps.contains(message.name());
-            if groups.contains(message.name()) || (is_map && (self.maps == Maps::Short || Some(index) > last_plain)) {
+            let is_map =
+                is_entry(message) && message.field.len() == 2 && maps.contains(message.name());
+            if groups.contains(message.name())
+                || (is_map && (self.maps == Maps::Short || Some(index) > last_plain))
+            {
                 inline.insert(message.name(), message);
             } else {
-                self.block(&format!("message {}", message.name()), |printer| printer.members(message));
+                self.block(&format!("message {}", message.name()), |printer| {
+                    printer.members(message)
+                });
             }
         }
         enums.iter().for_each(|symbols| self.symbols(symbols));
@@ -171,20 +187,29 @@ impl Printer {
 
     fn members(&mut self, message: &DescriptorProto) {
         self.options(options!(message));
-        let inline =
-            self.types(&message.nested_type, &message.enum_type, message.field.iter().chain(&message.extension));
+        let inline = self.types(
+            &message.nested_type,
+            &message.enum_type,
+            message.field.iter().chain(&message.extension),
+        );
         // An `optional` has a oneof to itself.
-        let oneof_of = |field: &FieldDescriptorProto| if field.proto3_optional() { None } else { field.oneof_index };
+        let oneof_of = |field: &FieldDescriptorProto| {
+            if field.proto3_optional() { None } else { field.oneof_index }
+        };
         let mut oneofs: BTreeMap<i32, Vec<&FieldDescriptorProto>> = BTreeMap::new();
         for field in &message.field {
-            oneof_of(field).into_iter().for_each(|index| oneofs.entry(index).or_default().push(field));
+            oneof_of(field)
+                .into_iter()
+                .for_each(|index| oneofs.entry(index).or_default().push(field));
         }
         for field in &message.field {
             let Some(index) = oneof_of(field) else {
                 self.field(field, self.label(field), &inline);
                 continue;
             };
-            if let Some((oneof, fields)) = message.oneof_decl.get(index as usize).zip(oneofs.remove(&index)) {
+            if let Some((oneof, fields)) =
+                message.oneof_decl.get(index as usize).zip(oneofs.remove(&index))
+            {
                 self.block(&format!("oneof {}", oneof.name()), |printer| {
                     printer.options(options!(oneof));
                     fields.iter().for_each(|field| printer.field(field, "", &inline));
@@ -193,9 +218,16 @@ impl Printer {
         }
         let exclusive = |start: i32, end: i32| range(start, end.saturating_sub(1), MAX_TAG as i32);
         for open in &message.extension_range {
-            self.line(&format!("extensions {}{};", exclusive(open.start(), open.end()), in_brackets(&options!(open))));
+            self.line(&format!(
+                "extensions {}{};",
+                exclusive(open.start(), open.end()),
+                in_brackets(&options!(open))
+            ));
         }
-        self.reserved(message.reserved_range.iter().map(|it| exclusive(it.start(), it.end())), &message.reserved_name);
+        self.reserved(
+            message.reserved_range.iter().map(|it| exclusive(it.start(), it.end())),
+            &message.reserved_name,
+        );
         self.extensions(&message.extension, &inline);
     }
 
@@ -210,7 +242,9 @@ impl Printer {
 
     fn field(&mut self, field: &FieldDescriptorProto, label: &str, inline: &Inline<'_>) {
         let mut options = options!(field);
-        if let Some(name) = field.json_name.as_ref().filter(|name| **name != camel_case(field.name())) {
+        if let Some(name) =
+            field.json_name.as_ref().filter(|name| **name != camel_case(field.name()))
+        {
             options.insert(0, format!("json_name = {}", quoted(name.as_bytes())));
         }
         if let Some(default) = &field.default_value {
@@ -226,10 +260,16 @@ impl Printer {
         let rest = format!("= {}{}", field.number(), in_brackets(&options));
         match inline.get(crate::short_name(field.type_name())) {
             Some(group) if field.r#type() == Type::Group => {
-                self.block(&format!("{label}group {} {rest}", group.name()), |printer| printer.members(group));
+                self.block(&format!("{label}group {} {rest}", group.name()), |printer| {
+                    printer.members(group)
+                });
             }
             Some(entry) if is_entry(entry) && entry.name() == entry_name(field) => {
-                self.line(&format!("map<{}, {}> {name} {rest};", type_of(&entry.field[0]), type_of(&entry.field[1])));
+                self.line(&format!(
+                    "map<{}, {}> {name} {rest};",
+                    type_of(&entry.field[0]),
+                    type_of(&entry.field[1])
+                ));
             }
             _ => self.line(&format!("{label}{} {name} {rest};", type_of(field))),
         }
@@ -252,9 +292,15 @@ impl Printer {
         self.block(&format!("enum {}", symbols.name()), |printer| {
             printer.options(options!(symbols));
             for symbol in &symbols.value {
-                printer.line(&format!("{} = {}{};", symbol.name(), symbol.number(), in_brackets(&options!(symbol))));
+                printer.line(&format!(
+                    "{} = {}{};",
+                    symbol.name(),
+                    symbol.number(),
+                    in_brackets(&options!(symbol))
+                ));
             }
-            let ranges = symbols.reserved_range.iter().map(|it| range(it.start(), it.end(), i32::MAX));
+            let ranges =
+                symbols.reserved_range.iter().map(|it| range(it.start(), it.end(), i32::MAX));
             printer.reserved(ranges, &symbols.reserved_name);
         });
     }
@@ -265,7 +311,8 @@ impl Printer {
             for method in &service.method {
                 let stream = |is_stream| if is_stream { "stream " } else { "" };
                 let input = format!("{}{}", stream(method.client_streaming()), method.input_type());
-                let output = format!("{}{}", stream(method.server_streaming()), method.output_type());
+                let output =
+                    format!("{}{}", stream(method.server_streaming()), method.output_type());
                 let head = format!("rpc {}({input}) returns ({output})", method.name());
                 printer.block(&head, |printer| printer.options(options!(method)));
             }

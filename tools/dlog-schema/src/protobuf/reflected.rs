@@ -8,7 +8,9 @@ use crate::Schema;
 use crate::error::{Error, Result};
 use prost_types::uninterpreted_option::NamePart;
 use prost_types::{FileDescriptorProto, UninterpretedOption};
-use protox::prost_reflect::{DescriptorPool, DynamicMessage, FileDescriptor, Kind, ReflectMessage, Value};
+use protox::prost_reflect::{
+    DescriptorPool, DynamicMessage, FileDescriptor, Kind, ReflectMessage, Value,
+};
 use std::collections::BTreeSet;
 
 /// The name of a schema's own file, as in Confluent's descriptors.
@@ -17,7 +19,8 @@ const CONFLUENTS_OPTIONS: &str = "confluent/meta.proto";
 const OPTIONS_AS_TEXT: &str = "uninterpreted_option";
 
 pub fn compile(schema: &Schema, root: &Source) -> Result<FileDescriptor> {
-    let mut compiler = Compiler { schema, pool: DescriptorPool::new(), seen: BTreeSet::new(), declarations: 0 };
+    let mut compiler =
+        Compiler { schema, pool: DescriptorPool::new(), seen: BTreeSet::new(), declarations: 0 };
     compiler.add(ROOT, root)?;
     compiler.pool.get_file_by_name(ROOT).ok_or_else(|| Error::new("the descriptor has no name"))
 }
@@ -62,13 +65,22 @@ impl Compiler<'_> {
 
     fn import(&mut self, name: &str) -> Result<Source> {
         if let Some(known) = DescriptorPool::global().get_file_by_name(name) {
-            let proto = FileDescriptorProto { source_code_info: None, ..known.file_descriptor_proto().clone() };
+            let proto = FileDescriptorProto {
+                source_code_info: None,
+                ..known.file_descriptor_proto().clone()
+            };
             return Ok(Source { proto, encoded: None });
         }
-        let referred = self.schema.references.iter().find(|(known, _)| known == name).map(|(_, text)| text.clone());
+        let referred = self
+            .schema
+            .references
+            .iter()
+            .find(|(known, _)| known == name)
+            .map(|(_, text)| text.clone());
         let text = referred.or_else(|| built_in::with_options(name));
-        let text =
-            text.ok_or_else(|| Error::new(format!("it imports {name:.200}, which is none of its references")))?;
+        let text = text.ok_or_else(|| {
+            Error::new(format!("it imports {name:.200}, which is none of its references"))
+        })?;
         Source::parse(name, &text, &mut self.declarations)
     }
 }
@@ -80,7 +92,8 @@ pub fn readable(file: &FileDescriptor) -> Result<FileDescriptorProto> {
     // Only the file's own pool knows the custom options.
     let kind = file.parent_pool().get_message_by_name(standard.full_name()).unwrap_or(standard);
     let wrong = |error: prost::DecodeError| Error::new(error.to_string());
-    let mut message = DynamicMessage::decode(kind, file.encode_to_vec().as_slice()).map_err(wrong)?;
+    let mut message =
+        DynamicMessage::decode(kind, file.encode_to_vec().as_slice()).map_err(wrong)?;
     spell_options(&mut message);
     message.transcode_to().map_err(wrong)
 }
@@ -89,7 +102,9 @@ fn spell_options(declaration: &mut DynamicMessage) {
     for (field, value) in declaration.fields_mut() {
         match value {
             Value::Message(options) if field.name() == "options" => *options = spelled(options),
-            Value::List(items) => items.iter_mut().filter_map(Value::as_message_mut).for_each(spell_options),
+            Value::List(items) => {
+                items.iter_mut().filter_map(Value::as_message_mut).for_each(spell_options)
+            }
             _ => {}
         }
     }
@@ -101,12 +116,21 @@ fn spelled(options: &DynamicMessage) -> DynamicMessage {
     let Some(list) = options.descriptor().get_field_by_name(OPTIONS_AS_TEXT) else { return result };
     let Kind::Message(item) = list.kind() else { return result };
     let mut all = Vec::new();
-    for (name, kind, value) in members(options).filter(|(name, ..)| name.name_part != OPTIONS_AS_TEXT) {
+    for (name, kind, value) in
+        members(options).filter(|(name, ..)| name.name_part != OPTIONS_AS_TEXT)
+    {
         for value in value.as_list().unwrap_or(std::slice::from_ref(value)) {
             let name = vec![name.clone()];
             let identifier_value = Some(text_of(&kind, value));
             let mut option = DynamicMessage::new(item.clone());
-            if option.transcode_from(&UninterpretedOption { name, identifier_value, ..Default::default() }).is_ok() {
+            if option
+                .transcode_from(&UninterpretedOption {
+                    name,
+                    identifier_value,
+                    ..Default::default()
+                })
+                .is_ok()
+            {
                 all.push(Value::Message(option));
             }
         }
@@ -118,8 +142,14 @@ fn spelled(options: &DynamicMessage) -> DynamicMessage {
 
 fn members(message: &DynamicMessage) -> impl Iterator<Item = (NamePart, Kind, &Value)> {
     let name = |name: &str, is_extension| NamePart { name_part: name.to_owned(), is_extension };
-    let fields = message.fields().map(move |(field, value)| (name(field.name(), false), field.kind(), value));
-    fields.chain(message.extensions().map(move |(field, value)| (name(field.full_name(), true), field.kind(), value)))
+    let fields = message
+        .fields()
+        .map(move |(field, value)| (name(field.name(), false), field.kind(), value));
+    fields.chain(
+        message
+            .extensions()
+            .map(move |(field, value)| (name(field.full_name(), true), field.kind(), value)),
+    )
 }
 
 /// A value in Protobuf's text format. The library's own would print a map in any order.
@@ -130,14 +160,19 @@ fn text_of(kind: &Kind, value: &Value) -> String {
         (_, Value::Bytes(bytes)) => quoted(bytes),
         (_, Value::F32(number)) => fraction(number),
         (_, Value::F64(number)) => fraction(number),
-        (Kind::Enum(symbols), Value::EnumNumber(number)) => {
-            symbols.get_value(*number).map_or_else(|| number.to_string(), |symbol| symbol.name().to_owned())
-        }
+        (Kind::Enum(symbols), Value::EnumNumber(number)) => symbols
+            .get_value(*number)
+            .map_or_else(|| number.to_string(), |symbol| symbol.name().to_owned()),
         (_, Value::List(items)) => list(items.iter().map(|item| text_of(kind, item)).collect()),
         (Kind::Message(entry), Value::Map(entries)) => {
-            let [of_key, of_value] = [entry.map_entry_key_field(), entry.map_entry_value_field()].map(|it| it.kind());
+            let [of_key, of_value] =
+                [entry.map_entry_key_field(), entry.map_entry_value_field()].map(|it| it.kind());
             let entries = entries.iter().map(|(key, value)| {
-                format!("{{ key: {}, value: {} }}", text_of(&of_key, &key.clone().into()), text_of(&of_value, value))
+                format!(
+                    "{{ key: {}, value: {} }}",
+                    text_of(&of_key, &key.clone().into()),
+                    text_of(&of_value, value)
+                )
             });
             list(BTreeSet::from_iter(entries).into_iter().collect())
         }

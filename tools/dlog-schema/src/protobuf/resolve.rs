@@ -11,7 +11,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 impl Protobuf {
     pub fn resolved(&self, reader: &Protobuf) -> Result<Option<Protobuf>> {
         // The package may have changed.
-        let roots = BTreeMap::from_iter(reader.roots.iter().map(|id| (short_name(&reader.messages[*id].name), *id)));
+        let roots = BTreeMap::from_iter(
+            reader.roots.iter().map(|id| (short_name(&reader.messages[*id].name), *id)),
+        );
         let partner = |id: Id| match &self.messages[id] {
             Message { name, parent: None, .. } => roots.get(short_name(name)).copied(),
             Message { name, .. } => reader.named.get(name).copied(),
@@ -32,8 +34,9 @@ impl Protobuf {
             let is_by_name = renumbered.is_some() && is_of_connect(&message.name);
             if let Some(name) = renumbered {
                 let by = if is_by_name { "names, as Kafka Connect does" } else { "numbers" };
-                table.conflict =
-                    Some(format!("{name} has another number in old records, which are read by their {by}"));
+                table.conflict = Some(format!(
+                    "{name} has another number in old records, which are read by their {by}"
+                ));
             }
             for pair in message.adopt_names(wanted, is_by_name) {
                 match pair {
@@ -48,9 +51,14 @@ impl Protobuf {
                 }
             }
             let names = BTreeSet::from_iter(message.fields.iter().map(|field| &field.name));
-            let new = wanted.fields.iter().filter(|field| !field.has_presence && !names.contains(&field.name));
-            message.added = new.map(|field| (field.name.clone(), reader.zero_json(field))).collect();
-            added_bytes += message.added.iter().map(|(name, json)| name.len() + json.len()).sum::<usize>();
+            let new = wanted
+                .fields
+                .iter()
+                .filter(|field| !field.has_presence && !names.contains(&field.name));
+            message.added =
+                new.map(|field| (field.name.clone(), reader.zero_json(field))).collect();
+            added_bytes +=
+                message.added.iter().map(|(name, json)| name.len() + json.len()).sum::<usize>();
             limits::check_added(added_bytes)?;
         }
         Ok((!messages.is_empty()).then_some(table))
@@ -76,8 +84,12 @@ impl Protobuf {
 impl Message {
     /// A name that has another number in `wanted`.
     fn renumbered_in(&self, wanted: &Message) -> Option<String> {
-        let numbers = BTreeMap::from_iter(wanted.fields.iter().map(|field| (&field.name, field.number)));
-        let field = self.fields.iter().find(|own| numbers.get(&own.name).is_some_and(|new| *new != own.number))?;
+        let numbers =
+            BTreeMap::from_iter(wanted.fields.iter().map(|field| (&field.name, field.number)));
+        let field = self
+            .fields
+            .iter()
+            .find(|own| numbers.get(&own.name).is_some_and(|new| *new != own.number))?;
         Some(format!("{}.{}", self.name, field.name))
     }
 
@@ -89,7 +101,11 @@ impl Message {
         let mut taken = BTreeMap::new();
         for field in &mut self.fields {
             let by_number = wanted.index_of(field.number).map(|index| &wanted.fields[index]);
-            let Some(new) = (if is_by_name { by_name.get(&field.name).copied() } else { by_number }) else { continue };
+            let Some(new) =
+                (if is_by_name { by_name.get(&field.name).copied() } else { by_number })
+            else {
+                continue;
+            };
             if new.wire_type() != field.wire_type() || is_message(new) != is_message(field) {
                 continue;
             }
@@ -103,7 +119,11 @@ impl Message {
             taken.insert(&new.name, field.number);
             pairs.push((field.kind, new.kind));
         }
-        for field in self.fields.iter_mut().filter(|own| taken.get(&own.name).is_some_and(|by| *by != own.number)) {
+        for field in self
+            .fields
+            .iter_mut()
+            .filter(|own| taken.get(&own.name).is_some_and(|by| *by != own.number))
+        {
             field.name = format!("{}#{}", field.name, field.number);
         }
         pairs

@@ -9,7 +9,9 @@ use crate::spelling::UNPARSABLE;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use prost::Message;
 use prost_types::field_descriptor_proto::Type;
-use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto};
+use prost_types::{
+    DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
+};
 use std::borrow::Cow;
 
 /// The file with full names of types and with its options as text. Kafka Connect registers files
@@ -28,10 +30,12 @@ pub fn canonical(schema: &Schema) -> Result<(String, Option<String>)> {
     let mut file = resolved(schema, &source)?;
     let shifted = |message: &DescriptorProto| {
         // The parser marks only the entries that it makes itself, which Java doesn't count.
-        source.encoded.is_some() || !message.options.as_ref().is_some_and(|options| options.map_entry())
+        source.encoded.is_some()
+            || !message.options.as_ref().is_some_and(|options| options.map_entry())
     };
-    let [counted, plain] = [&shifted as &dyn Fn(&DescriptorProto) -> bool, &|message| !print::is_entry(message)]
-        .map(|is_counted| indexes(&source.proto.message_type, is_counted));
+    let [counted, plain] =
+        [&shifted as &dyn Fn(&DescriptorProto) -> bool, &|message| !print::is_entry(message)]
+            .map(|is_counted| indexes(&source.proto.message_type, is_counted));
     sort_file(&mut file);
     // A group is printed among the fields, so the text alone doesn't have the order of messages.
     // Sorting would hide that an enum begins with another value than 0.
@@ -54,16 +58,22 @@ pub fn as_text(schema: &Schema) -> Result<Cow<'_, str>> {
     if source.encoded.is_none() {
         return Ok(Cow::Borrowed(&schema.text));
     }
-    let printed = Schema { text: print::file(&resolved(schema, &source)?, Maps::InPlace), ..schema.clone() };
+    let printed =
+        Schema { text: print::file(&resolved(schema, &source)?, Maps::InPlace), ..schema.clone() };
     if canonical(&printed).ok() != Some(canonical(schema)?) {
-        return Err(Error::new("dlog can't write this descriptor as text; register its .proto file"));
+        return Err(Error::new(
+            "dlog can't write this descriptor as text; register its .proto file",
+        ));
     }
     Ok(Cow::Owned(printed.text))
 }
 
 pub fn as_descriptor(schema: &Schema) -> Result<String> {
     let source = Source::parse(ROOT, &schema.text, &mut 0)?;
-    let compiled = || compile(schema, &source).map_or_else(|_| source.proto.encode_to_vec(), |it| it.encode_to_vec());
+    let compiled = || {
+        compile(schema, &source)
+            .map_or_else(|_| source.proto.encode_to_vec(), |it| it.encode_to_vec())
+    };
     Ok(BASE64_STANDARD.encode(source.encoded.clone().unwrap_or_else(compiled)))
 }
 
@@ -72,7 +82,11 @@ fn sort_file(file: &mut FileDescriptorProto) {
     let mut imports = Vec::from_iter((0..).zip(std::mem::take(&mut file.dependency)));
     imports.sort_by(|(_, one), (_, other)| one.cmp(other));
     for marked in [&mut file.public_dependency, &mut file.weak_dependency] {
-        *marked = (0..).zip(&imports).filter(|(_, (old, _))| marked.contains(old)).map(|(new, _)| new).collect();
+        *marked = (0..)
+            .zip(&imports)
+            .filter(|(_, (old, _))| marked.contains(old))
+            .map(|(new, _)| new)
+            .collect();
     }
     file.dependency = imports.into_iter().map(|(_, name)| name).collect();
     file.service.sort_by(|one, other| one.name.cmp(&other.name));
@@ -99,7 +113,8 @@ fn sort_members(
         symbols.reserved_name.sort();
         symbols.reserved_range.sort_by_key(|range| range.start);
     }
-    extensions.sort_by(|one, other| (&one.extendee, one.number).cmp(&(&other.extendee, other.number)));
+    extensions
+        .sort_by(|one, other| (&one.extendee, one.number).cmp(&(&other.extendee, other.number)));
     extensions.iter_mut().for_each(respell_default);
 }
 

@@ -10,9 +10,16 @@ pub fn unparsable(file: &FileDescriptorProto) -> Option<String> {
     in_scope(&file.message_type, &file.enum_type, file.syntax() == "proto3")
 }
 
-fn in_scope(messages: &[DescriptorProto], enums: &[EnumDescriptorProto], is_proto3: bool) -> Option<String> {
+fn in_scope(
+    messages: &[DescriptorProto],
+    enums: &[EnumDescriptorProto],
+    is_proto3: bool,
+) -> Option<String> {
     let mut names = BTreeSet::new();
-    let mut all = messages.iter().map(DescriptorProto::name).chain(enums.iter().map(EnumDescriptorProto::name));
+    let mut all = messages
+        .iter()
+        .map(DescriptorProto::name)
+        .chain(enums.iter().map(EnumDescriptorProto::name));
     if let Some(name) = all.find(|name| !names.insert(*name)) {
         return Some(format!("it defines {name} twice"));
     }
@@ -26,5 +33,7 @@ fn in_scope(messages: &[DescriptorProto], enums: &[EnumDescriptorProto], is_prot
             Some(_) => {}
         }
     }
-    messages.iter().find_map(|message| in_scope(&message.nested_type, &message.enum_type, is_proto3))
+    messages
+        .iter()
+        .find_map(|message| in_scope(&message.nested_type, &message.enum_type, is_proto3))
 }

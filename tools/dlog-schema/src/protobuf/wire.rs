@@ -19,7 +19,11 @@ pub struct Item {
 
 impl Item {
     pub fn whole(data: &[u8]) -> Result<Item> {
-        Ok(Item { field: 0, start: 0, end: data.len().try_into().map_err(|_| malformed("it has 4 GiB or more"))? })
+        Ok(Item {
+            field: 0,
+            start: 0,
+            end: data.len().try_into().map_err(|_| malformed("it has 4 GiB or more"))?,
+        })
     }
 
     pub fn of(self, data: &[u8]) -> &[u8] {
@@ -47,7 +51,9 @@ impl Kind {
         match self {
             Kind::Scalar(Type::Double | Type::Fixed64 | Type::Sfixed64) => WireType::SixtyFourBit,
             Kind::Scalar(Type::Float | Type::Fixed32 | Type::Sfixed32) => WireType::ThirtyTwoBit,
-            Kind::Scalar(Type::String | Type::Bytes) | Kind::Message(_) => WireType::LengthDelimited,
+            Kind::Scalar(Type::String | Type::Bytes) | Kind::Message(_) => {
+                WireType::LengthDelimited
+            }
             Kind::Scalar(_) | Kind::Enum(_) => WireType::Varint,
         }
     }
@@ -83,9 +89,10 @@ impl Kind {
             Type::Sfixed64 => Scalar::Signed(i64::from_le_bytes(fixed(data)?)),
             Type::Float => Scalar::Float(f32::from_le_bytes(fixed(data)?)),
             Type::Double => Scalar::Double(f64::from_le_bytes(fixed(data)?)),
-            Type::String => {
-                Scalar::Text(str::from_utf8(std::mem::take(data)).map_err(|_| malformed("a string is not UTF-8"))?)
-            }
+            Type::String => Scalar::Text(
+                str::from_utf8(std::mem::take(data))
+                    .map_err(|_| malformed("a string is not UTF-8"))?,
+            ),
             Type::Bytes | Type::Message | Type::Group => Scalar::Bytes(std::mem::take(data)),
         })
     }
@@ -99,12 +106,14 @@ impl Field {
 
     /// A list of numbers may be packed or not, whatever the schema says.
     fn takes(&self, found: WireType) -> bool {
-        found == self.wire_type() || (found == WireType::LengthDelimited && self.is_repeated && !self.is_group)
+        found == self.wire_type()
+            || (found == WireType::LengthDelimited && self.is_repeated && !self.is_group)
     }
 }
 
 fn varint(data: &mut &[u8]) -> Result<u64> {
-    prost::encoding::decode_varint(data).map_err(|_| malformed("an integer is cut short, or has more than 64 bits"))
+    prost::encoding::decode_varint(data)
+        .map_err(|_| malformed("an integer is cut short, or has more than 64 bits"))
 }
 
 fn fixed<const N: usize>(data: &mut &[u8]) -> Result<[u8; N]> {
@@ -116,7 +125,11 @@ pub(super) fn tag(data: &mut &[u8]) -> Result<(u32, WireType)> {
 }
 
 /// Passes over the content after a tag. Returns how many bytes were left at its start and its end.
-pub(super) fn skip(data: &mut &[u8], (number, wire_type): (u32, WireType), level: usize) -> Result<[usize; 2]> {
+pub(super) fn skip(
+    data: &mut &[u8],
+    (number, wire_type): (u32, WireType),
+    level: usize,
+) -> Result<[usize; 2]> {
     let before = data.len();
     let length = match wire_type {
         WireType::Varint => return varint(data).map(|_| [before, data.len()]),
@@ -138,17 +151,28 @@ pub(super) fn skip(data: &mut &[u8], (number, wire_type): (u32, WireType), level
 }
 
 /// Appends the items in one part of a message. Returns whether the schema has all their fields.
-pub(super) fn scan(message: &Message, data: &[u8], part: Item, items: &mut Vec<Item>) -> Result<bool> {
+pub(super) fn scan(
+    message: &Message,
+    data: &[u8],
+    part: Item,
+    items: &mut Vec<Item>,
+) -> Result<bool> {
     let mut rest = part.of(data);
     let mut knows_all = true;
     while !rest.is_empty() {
         let (number, wire_type) = tag(&mut rest)?;
-        let [start, end] = skip(&mut rest, (number, wire_type), 0)?.map(|left| part.end - left as u32);
+        let [start, end] =
+            skip(&mut rest, (number, wire_type), 0)?.map(|left| part.end - left as u32);
         match message.index_of(number) {
             Some(index) if message.fields[index].takes(wire_type) => {
                 items.push(Item { field: index as u32, start, end })
             }
-            Some(index) => return Err(malformed(&format!("{} has another wire type", message.fields[index].name))),
+            Some(index) => {
+                return Err(malformed(&format!(
+                    "{} has another wire type",
+                    message.fields[index].name
+                )));
+            }
             None => knows_all = false,
         }
     }

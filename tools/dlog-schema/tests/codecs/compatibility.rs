@@ -20,7 +20,11 @@ const STRICTER: &[(&str, &[usize], &[usize])] = &[
 const PROTOBUF: &str = "Protobuf: structure";
 
 fn compiled(kind: Kind, schema: &Value, references: &[(&str, &str)]) -> Codec {
-    let text = if kind == Kind::Protobuf { schema.as_str().expect("a text").to_owned() } else { schema.to_string() };
+    let text = if kind == Kind::Protobuf {
+        schema.as_str().expect("a text").to_owned()
+    } else {
+        schema.to_string()
+    };
     compile(kind, &text, references).expect(&text)
 }
 
@@ -33,13 +37,18 @@ fn the_verdicts_are_those_of_java_or_stricter_where_listed() {
     let all: Value = serde_json::from_str(VERDICTS).expect("JSON");
     let (mut pairs, mut wrong) = (0, Vec::new());
     for family in all["families"].as_array().expect("a list") {
-        let (name, rows) = (family["name"].as_str().expect("a name"), family["rows"].as_array().expect("a list"));
-        let kind = serde_json::from_str(&family["type"].to_string().to_lowercase()).expect("a kind");
-        let policy = if name.contains("LENIENT") { JsonPolicy::Lenient } else { JsonPolicy::Strict };
+        let (name, rows) =
+            (family["name"].as_str().expect("a name"), family["rows"].as_array().expect("a list"));
+        let kind =
+            serde_json::from_str(&family["type"].to_string().to_lowercase()).expect("a kind");
+        let policy =
+            if name.contains("LENIENT") { JsonPolicy::Lenient } else { JsonPolicy::Strict };
         let codecs = Vec::from_iter(rows.iter().map(|row| compiled(kind, &row[1], &[])));
         for (new, row) in rows.iter().enumerate() {
             for (old, sign) in row[0].as_str().expect("signs").chars().enumerate() {
-                let is_stricter = STRICTER.iter().any(|it| it.0 == name && it.1.contains(&new) && it.2.contains(&old));
+                let is_stricter = STRICTER
+                    .iter()
+                    .any(|it| it.0 == name && it.1.contains(&new) && it.2.contains(&old));
                 let found = codecs[new].can_read(&codecs[old], policy);
                 assert!(found != Err(Mismatch::TooComplex) && (sign == 'y' || !is_stricter));
                 if found.is_ok() != (sign == 'y' && !is_stricter) {
@@ -64,8 +73,18 @@ fn a_mismatch_names_the_field_and_the_rule() {
     let object = |property: Value| json!({"type": "object", "properties": {"a": property}});
     for (kind, new, old, says) in [
         (Kind::Avro, inner("int"), inner("long"), "/a/n: the type int can't read long"),
-        (Kind::Avro, inner("int"), record(json!([])), "/a: a field that the data lacks needs a default"),
-        (Kind::Protobuf, proto("string a"), proto("int32 a"), "/M/a: the type string can't read int32 in field 1"),
+        (
+            Kind::Avro,
+            inner("int"),
+            record(json!([])),
+            "/a: a field that the data lacks needs a default",
+        ),
+        (
+            Kind::Protobuf,
+            proto("string a"),
+            proto("int32 a"),
+            "/M/a: the type string can't read int32 in field 1",
+        ),
         (
             Kind::Json,
             object(json!({"type": ["null", "string"], "maxLength": 3})),
@@ -75,9 +94,12 @@ fn a_mismatch_names_the_field_and_the_rule() {
     ] {
         assert_eq!(verdict(kind, &new, &old).expect_err(says).to_string(), says);
     }
-    let other =
-        compiled(Kind::Json, &json!({}), &[]).can_read(&compiled(Kind::Avro, &json!("int"), &[]), JsonPolicy::Strict);
-    assert_eq!(other.expect_err("two kinds").to_string(), "a schema of type json can't read data of type avro");
+    let other = compiled(Kind::Json, &json!({}), &[])
+        .can_read(&compiled(Kind::Avro, &json!("int"), &[]), JsonPolicy::Strict);
+    assert_eq!(
+        other.expect_err("two kinds").to_string(),
+        "a schema of type json can't read data of type avro"
+    );
 }
 
 #[test]
@@ -86,11 +108,20 @@ fn references_are_compared_too() {
     for (kind, root, pattern, [old, new]) in [
         (Kind::Avro, json!("P"), r#"{"type":"fixed","name":"P","size":?}"#, ["1", "2"]),
         (Kind::Protobuf, proto, "syntax = \"proto3\"; message P { ? n = 1; }", ["int32", "string"]),
-        (Kind::Json, json!({"$ref": "p#/definitions/d"}), r#"{"definitions":{"d":{"type":"?"}}}"#, ["null", "string"]),
+        (
+            Kind::Json,
+            json!({"$ref": "p#/definitions/d"}),
+            r#"{"definitions":{"d":{"type":"?"}}}"#,
+            ["null", "string"],
+        ),
     ] {
-        let [old, new] = [old, new].map(|it| compiled(kind, &root, &[("p", &pattern.replace('?', it))]));
+        let [old, new] =
+            [old, new].map(|it| compiled(kind, &root, &[("p", &pattern.replace('?', it))]));
         assert_eq!(old.can_read(&old, JsonPolicy::Strict), Ok(()));
-        assert!(matches!(new.can_read(&old, JsonPolicy::Strict), Err(Mismatch::Incompatible(_))), "{kind:?}");
+        assert!(
+            matches!(new.can_read(&old, JsonPolicy::Strict), Err(Mismatch::Incompatible(_))),
+            "{kind:?}"
+        );
     }
 }
 
@@ -107,15 +138,17 @@ fn what_relied_on_an_incompatible_pair_is_compared_again() {
         })
     };
     let a = json!({"$ref": "#/definitions/a"});
-    let found = verdict(Kind::Json, &schema(json!({"anyOf": [a, {}]}), "null"), &schema(a, "string"));
+    let found =
+        verdict(Kind::Json, &schema(json!({"anyOf": [a, {}]}), "null"), &schema(a, "string"));
     assert_eq!(found.expect_err("z has changed").to_string(), "/y/a/z: null can't replace string");
 }
 
 #[test]
 fn too_much_work_is_no_verdict() {
     let wide = json!({"anyOf": Vec::from_iter((0..2_000).map(|number| json!({"const": number})))});
-    let link =
-        |number: usize| (number.to_string(), json!({"items": {"$ref": format!("#/definitions/{}", number + 1)}}));
+    let link = |number: usize| {
+        (number.to_string(), json!({"items": {"$ref": format!("#/definitions/{}", number + 1)}}))
+    };
     let deep = json!({"$ref": "#/definitions/0", "definitions": serde_json::Map::from_iter((0..5_000).map(link))});
     for schema in [wide, deep] {
         assert_eq!(verdict(Kind::Json, &schema, &schema), Err(Mismatch::TooComplex));

@@ -16,10 +16,17 @@ fn record(name: &str, fields: &str) -> String {
 
 #[test]
 fn avro_applies_aliases_defaults_and_promotions() {
-    let (a, b) = (r#"{"name":"a","type":"int"}"#, r#"{"name":"b","aliases":["a"],"type":"long","default":9}"#);
+    let (a, b) = (
+        r#"{"name":"a","type":"int"}"#,
+        r#"{"name":"b","aliases":["a"],"type":"long","default":9}"#,
+    );
     let of_type = |kind: &str| format!(r#"{{"name":"f","type":{kind}}}"#);
-    let list = |fields| of_type(&format!(r#"["null",{{"type":"array","items":{}}}]"#, record("I", fields)));
-    let symbols = |all: &str| of_type(&format!(r#"{{"type":"enum","name":"E","symbols":[{all}],"default":"X"}}"#));
+    let list = |fields| {
+        of_type(&format!(r#"["null",{{"type":"array","items":{}}}]"#, record("I", fields)))
+    };
+    let symbols = |all: &str| {
+        of_type(&format!(r#"{{"type":"enum","name":"E","symbols":[{all}],"default":"X"}}"#))
+    };
     let date = of_type(r#"{"type":"int","logicalType":"date"},"default":1"#);
     for (old, new, line, wanted) in [
         (a, b, r#"{"a":5}"#, r#"{"b":5,"a":5}"#),
@@ -28,10 +35,18 @@ fn avro_applies_aliases_defaults_and_promotions() {
         (a, &of_type(r#""int","default":"invalid""#), r#"{"a":5}"#, r#"{"a":5}"#),
         (&list(a), &list(b), r#"{"f":[{"a":5}]}"#, r#"{"f":[{"b":5}]}"#),
         (&symbols(r#""X","Y""#), &symbols(r#""X""#), r#"{"f":"Y"}"#, r#"{"f":"X"}"#),
-        (&of_type(r#""bytes""#), &of_type(r#"["null","string"]"#), r#"{"f":"YQ=="}"#, r#"{"f":"a"}"#),
+        (
+            &of_type(r#""bytes""#),
+            &of_type(r#"["null","string"]"#),
+            r#"{"f":"YQ=="}"#,
+            r#"{"f":"a"}"#,
+        ),
         (&of_type(r#""int""#), &date, r#"{"f":0}"#, r#"{"f":"1970-01-01"}"#),
     ] {
-        assert_eq!(read(Kind::Avro, [record("v1.R", old), record("v2.R", new)], line).as_deref(), Some(wanted));
+        assert_eq!(
+            read(Kind::Avro, [record("v1.R", old), record("v2.R", new)], line).as_deref(),
+            Some(wanted)
+        );
     }
     assert_eq!(read(Kind::Avro, [record("Paid", a), record("Refunded", b)], r#"{"a":5}"#), None);
 }
@@ -40,11 +55,31 @@ fn avro_applies_aliases_defaults_and_promotions() {
 fn protobuf_applies_numbers_and_zeros() {
     let file = |fields: &str| format!("syntax = 'proto3'; message M {{ {fields} }}");
     for (old, new, line, wanted) in [
-        ("int32 a = 1;", "int64 b = 1; bool c = 2; optional bool d = 3;", r#"{"a":5}"#, r#"{"b":5,"a":5,"c":false}"#),
-        ("int32 a = 1;", "string b = 1; map<int32, M> m = 2;", r#"{"a":5}"#, r#"{"a":5,"b":"","m":{}}"#),
-        ("int32 a = 1; int32 b = 2;", "int32 b = 1;", r#"{"a":5,"b":6}"#, r#"{"b":5,"a":5,"b#2":6}"#),
+        (
+            "int32 a = 1;",
+            "int64 b = 1; bool c = 2; optional bool d = 3;",
+            r#"{"a":5}"#,
+            r#"{"b":5,"a":5,"c":false}"#,
+        ),
+        (
+            "int32 a = 1;",
+            "string b = 1; map<int32, M> m = 2;",
+            r#"{"a":5}"#,
+            r#"{"a":5,"b":"","m":{}}"#,
+        ),
+        (
+            "int32 a = 1; int32 b = 2;",
+            "int32 b = 1;",
+            r#"{"a":5,"b":6}"#,
+            r#"{"b":5,"a":5,"b#2":6}"#,
+        ),
         ("int32 a = 1;", "int32 old = 1; int32 a = 2;", r#"{"a":5}"#, r#"{"old":5,"a":0}"#),
-        ("enum E { X = 0; } E e = 1;", "enum F { Y = 0; } F e = 1; F f = 2;", "{}", r#"{"e":"Y","f":"Y"}"#),
+        (
+            "enum E { X = 0; } E e = 1;",
+            "enum F { Y = 0; } F e = 1; F f = 2;",
+            "{}",
+            r#"{"e":"Y","f":"Y"}"#,
+        ),
         (
             "A n = 1; message A { int32 a = 1; }",
             "B n = 1; message B { int32 b = 1; }",
@@ -54,8 +89,12 @@ fn protobuf_applies_numbers_and_zeros() {
     ] {
         assert_eq!(read(Kind::Protobuf, [old, new].map(file), line).as_deref(), Some(wanted));
     }
-    let of_connect = ["int32 a = 1; int32 b = 2;", "int32 b = 1;"].map(|it| file(it).replace(" M ", " Value "));
-    assert_eq!(read(Kind::Protobuf, of_connect, r#"{"a":5,"b":6}"#).as_deref(), Some(r#"{"a":5,"b":6}"#));
+    let of_connect =
+        ["int32 a = 1; int32 b = 2;", "int32 b = 1;"].map(|it| file(it).replace(" M ", " Value "));
+    assert_eq!(
+        read(Kind::Protobuf, of_connect, r#"{"a":5,"b":6}"#).as_deref(),
+        Some(r#"{"a":5,"b":6}"#)
+    );
 }
 
 #[test]

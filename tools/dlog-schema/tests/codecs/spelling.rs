@@ -4,13 +4,15 @@ use super::{assert_refused, compile};
 use dlog_schema::{Kind, Schema};
 
 fn schema(kind: Kind, text: &str, references: &[(&str, &str)]) -> Schema {
-    let references = references.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect();
+    let references =
+        references.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect();
     Schema { kind, text: text.to_owned(), references }
 }
 
 #[track_caller]
 fn assert_same(kind: Kind, one: &str, other: &str, is_same: bool) {
-    let [first, second] = [one, other].map(|text| schema(kind, text, &[]).fingerprint().expect(text));
+    let [first, second] =
+        [one, other].map(|text| schema(kind, text, &[]).fingerprint().expect(text));
     assert_eq!(first == second, is_same, "{one}\n{other}");
 }
 
@@ -25,24 +27,54 @@ fn in_avro_and_json_schema_only_the_spelling_does_not_count() {
     for (one, other, is_same) in [
         (record(full, r#""int""#), record(apart, r#"{"type":"int"}"#), true),
         (record(full, r#"["null","U"]"#), record(apart, r#"["null","x.U"]"#), true),
-        (record(full, r#"{"type":"map","values":"U"}"#), record(full, r#"{"values":"x.U","type":"map"}"#), true),
-        (record(full, r#""int""#), format!("// a \"licence\n{} /* end */", record(full, r#""int""#)), true),
-        (record(full, r#""int""#), record(full, r#""int","order":"ascending","aliases":[],"doc":null"#), true),
-        (record(full, r#""double","default":0.00001"#), record(full, r#""double","default":1.0E-5"#), true),
+        (
+            record(full, r#"{"type":"map","values":"U"}"#),
+            record(full, r#"{"values":"x.U","type":"map"}"#),
+            true,
+        ),
+        (
+            record(full, r#""int""#),
+            format!("// a \"licence\n{} /* end */", record(full, r#""int""#)),
+            true,
+        ),
+        (
+            record(full, r#""int""#),
+            record(full, r#""int","order":"ascending","aliases":[],"doc":null"#),
+            true,
+        ),
+        (
+            record(full, r#""double","default":0.00001"#),
+            record(full, r#""double","default":1.0E-5"#),
+            true,
+        ),
         (aliased("Old"), aliased("x.Old"), true),
         (aliased("Old"), aliased("y.Old"), false),
-        (record(full, r#""double","default":10"#), record(full, r#""double","default":1.0"#), false),
+        (
+            record(full, r#""double","default":10"#),
+            record(full, r#""double","default":1.0"#),
+            false,
+        ),
         (record(full, r#""int""#), record(r#""name":"U""#, r#""int""#), false),
         (record(full, r#""int""#), record(full, r#"{"type":"int","logicalType":"date"}"#), false),
         (record(full, r#"["null","int"]"#), record(full, r#"["int","null"]"#), false),
-        (record(full, r#""string","default":"U""#), record(full, r#""string","default":"x.U""#), false),
+        (
+            record(full, r#""string","default":"U""#),
+            record(full, r#""string","default":"x.U""#),
+            false,
+        ),
         (record(full, r#""int","doc":"\"//a""#), record(full, r#""int","doc":"\"//b""#), false),
     ] {
         assert_same(Kind::Avro, &one, &other, is_same);
     }
-    assert_same(Kind::Json, r#"{"type":"number","minimum":0.0}"#, r#"{ "minimum": 0, "type": "number" }"#, true);
+    assert_same(
+        Kind::Json,
+        r#"{"type":"number","minimum":0.0}"#,
+        r#"{ "minimum": 0, "type": "number" }"#,
+        true,
+    );
     assert_same(Kind::Json, r#"{"enum":[1,2]}"#, r#"{"enum":[1,20]}"#, false);
-    let [avro, json] = [Kind::Avro, Kind::Json].map(|kind| schema(kind, r#"{"type":"string"}"#, &[]).fingerprint());
+    let [avro, json] = [Kind::Avro, Kind::Json]
+        .map(|kind| schema(kind, r#"{"type":"string"}"#, &[]).fingerprint());
     assert_ne!(avro, json);
 }
 
@@ -50,7 +82,8 @@ fn in_avro_and_json_schema_only_the_spelling_does_not_count() {
 fn avros_references_count_by_their_content() {
     let [inner, changed] = [r#""int""#, r#""long""#].map(|kind| record(r#""name":"x.I""#, kind));
     let outer = |kind: &str| record(r#""name":"x.O""#, kind);
-    let referring = |text: &str| schema(Kind::Avro, &outer(r#""I""#), &[("x.I", text)]).fingerprint();
+    let referring =
+        |text: &str| schema(Kind::Avro, &outer(r#""I""#), &[("x.I", text)]).fingerprint();
     assert_eq!(referring(&inner), schema(Kind::Avro, &outer(&inner), &[]).fingerprint());
     assert_ne!(referring(&inner), referring(&changed));
 }
@@ -58,22 +91,33 @@ fn avros_references_count_by_their_content() {
 #[test]
 fn avro_is_stored_without_its_comments() {
     let text = "/* © */ // b\n{\"type\": \"int\", \"doc\": \"a // b\\\\\"} // c";
-    assert_eq!(schema(Kind::Avro, text, &[]).portable_text().expect("text"), r#"{"type": "int", "doc": "a // b\\"}"#);
+    assert_eq!(
+        schema(Kind::Avro, text, &[]).portable_text().expect("text"),
+        r#"{"type": "int", "doc": "a // b\\"}"#
+    );
     compile(Kind::Avro, text, &[]).expect("valid");
 }
 
 #[test]
 fn in_protobuf_the_order_of_messages_counts_and_that_of_fields_does_not() {
-    let meta = |value: &str| format!("import 'confluent/meta.proto'; message M {{ optional int32 a = 1 [{value}]; }}");
+    let meta = |value: &str| {
+        format!("import 'confluent/meta.proto'; message M {{ optional int32 a = 1 [{value}]; }}")
+    };
     let [dotted, whole, other] = [
         meta("(confluent.field_meta).tags = 'PII'"),
         meta("(.confluent.field_meta) = { tags: [\"PII\"] }"),
         meta("(confluent.field_meta).tags = 'other'"),
     ];
-    let default = |kind: &str, value: &str| format!("message M {{ optional {kind} a = 1 [default = {value}]; }}");
+    let default = |kind: &str, value: &str| {
+        format!("message M {{ optional {kind} a = 1 [default = {value}]; }}")
+    };
     let two = "message M { optional int32 a = 1; optional M b = 2; }";
     for (one, other, is_same) in [
-        (two, "// ü\nsyntax='proto2'; message M{/* } */optional .M b=2; optional int32 a=1;}", true),
+        (
+            two,
+            "// ü\nsyntax='proto2'; message M{/* } */optional .M b=2; optional int32 a=1;}",
+            true,
+        ),
         (two, "message M { optional int32 a = 1; optional M b = 2 [json_name = 'c']; }", false),
         (two, "message M { oneof o { int32 a = 1; M b = 2; } }", false),
         ("message A {} message B {}", "message B {} message A {}", false),
@@ -83,7 +127,11 @@ fn in_protobuf_the_order_of_messages_counts_and_that_of_fields_does_not() {
             true,
         ),
         ("enum E { A = 0; B = 1; }", "enum E { B = 1; A = 0; }", false),
-        ("option go_package = 'a'; option java_package = 'b';", "option java_package='b';option go_package='a';", true),
+        (
+            "option go_package = 'a'; option java_package = 'b';",
+            "option java_package='b';option go_package='a';",
+            true,
+        ),
         (&dotted, &whole, true),
         (&dotted, &other, false),
         (&default("string", "', '"), &default("string", "','"), false),
@@ -121,8 +169,10 @@ const PROTO3: &str = "syntax = 'proto3'; import 'google/protobuf/timestamp.proto
 /// The file's descriptor, and that printed as text.
 fn there_and_back(text: &str) -> [Schema; 3] {
     let given = schema(Kind::Protobuf, text, &[("options.proto", OPTIONS)]);
-    let descriptor = Schema { text: given.serialized().expect("valid").into_owned(), ..given.clone() };
-    let printed = Schema { text: descriptor.portable_text().expect("valid").into_owned(), ..given.clone() };
+    let descriptor =
+        Schema { text: given.serialized().expect("valid").into_owned(), ..given.clone() };
+    let printed =
+        Schema { text: descriptor.portable_text().expect("valid").into_owned(), ..given.clone() };
     [given, descriptor, printed]
 }
 
@@ -135,15 +185,26 @@ fn sorted_bytes(descriptor: &Schema) -> Vec<u8> {
 
 #[test]
 fn a_descriptor_is_printed_with_all_that_it_has() {
-    for text in [PROTO2, PROTO3, "syntax = 'proto3'; package google.protobuf; message Timestamp { int64 s = 1; }"] {
+    for text in [
+        PROTO2,
+        PROTO3,
+        "syntax = 'proto3'; package google.protobuf; message Timestamp { int64 s = 1; }",
+    ] {
         let [given, descriptor, printed] = there_and_back(text);
-        assert_eq!([descriptor.fingerprint(), printed.fingerprint()], [given.fingerprint(), given.fingerprint()]);
+        assert_eq!(
+            [descriptor.fingerprint(), printed.fingerprint()],
+            [given.fingerprint(), given.fingerprint()]
+        );
         // The entries of a map in an option are encoded in any order.
         let [_, again, _] = there_and_back(&printed.text);
         assert_eq!(sorted_bytes(&again), sorted_bytes(&descriptor), "{}", printed.text);
     }
     let [.., printed] = there_and_back(PROTO2);
-    for part in ["map<string, .a.b.M.N> by_name = 6;", "option (o.levels) = HIGH;", r#"{ key: "scale", value: "2" }"#] {
+    for part in [
+        "map<string, .a.b.M.N> by_name = 6;",
+        "option (o.levels) = HIGH;",
+        r#"{ key: "scale", value: "2" }"#,
+    ] {
         assert!(printed.text.contains(part), "{}", printed.text);
     }
 }
@@ -152,11 +213,18 @@ fn a_descriptor_is_printed_with_all_that_it_has() {
 fn a_printed_descriptor_keeps_the_indexes_of_its_messages() {
     let [given, descriptor, printed] =
         there_and_back("syntax = 'proto3'; message M { map<string, int32> m = 1; message N {} }");
-    let path = |schema: &Schema| compile(Kind::Protobuf, &schema.text, &[]).expect("valid").path(Some("M.N"));
+    let path = |schema: &Schema| {
+        compile(Kind::Protobuf, &schema.text, &[]).expect("valid").path(Some("M.N"))
+    };
     assert_eq!(path(&printed), path(&descriptor));
     assert_ne!(path(&printed), path(&given));
-    let [given, descriptor, printed] = [given, descriptor, printed].map(|it| it.fingerprint().expect("valid"));
-    assert!(printed == descriptor && given.content == printed.content && given.indexes != printed.indexes);
+    let [given, descriptor, printed] =
+        [given, descriptor, printed].map(|it| it.fingerprint().expect("valid"));
+    assert!(
+        printed == descriptor
+            && given.content == printed.content
+            && given.indexes != printed.indexes
+    );
 }
 
 #[test]

@@ -69,13 +69,22 @@ impl<'a> Source<'a> {
         let mut entries = Vec::new();
         for (key, value) in table {
             let start = key.span().start;
-            entries.push(Entry { key: key.get_ref().to_string(), value: value.get_ref(), source: self, start });
+            entries.push(Entry {
+                key: key.get_ref().to_string(),
+                value: value.get_ref(),
+                source: self,
+                start,
+            });
         }
         entries.sort_by_key(|entry| entry.start);
         entries
     }
 
-    pub fn fields(self, table: &'a DeTable<'a>, known: &'static [&'static str]) -> anyhow::Result<Fields<'a>> {
+    pub fn fields(
+        self,
+        table: &'a DeTable<'a>,
+        known: &'static [&'static str],
+    ) -> anyhow::Result<Fields<'a>> {
         Fields::new(self.entries(table), known, None)
     }
 }
@@ -107,7 +116,9 @@ impl<'a> Entry<'a> {
             DeValue::Table(table) if !table.is_empty() => {
                 let inner = self.source.entries(table).into_iter();
                 inner
-                    .flat_map(|entry| Entry { key: format!("{}.{}", self.key, entry.key), ..entry }.flattened())
+                    .flat_map(|entry| {
+                        Entry { key: format!("{}.{}", self.key, entry.key), ..entry }.flattened()
+                    })
                     .collect()
             }
             _ => vec![self],
@@ -117,21 +128,27 @@ impl<'a> Entry<'a> {
     /// The items of a list. A single value is a list of one.
     pub fn items(&self) -> Vec<Entry<'a>> {
         let DeValue::Array(list) = self.value else { return vec![self.clone()] };
-        list.iter().map(|item| Entry { value: item.get_ref(), start: item.span().start, ..self.clone() }).collect()
+        list.iter()
+            .map(|item| Entry { value: item.get_ref(), start: item.span().start, ..self.clone() })
+            .collect()
     }
 
     /// The value as it would be written after a flag.
     pub fn text(&self) -> anyhow::Result<String> {
         match self.value {
             DeValue::String(text) => Ok(text.to_string()),
-            DeValue::Integer(number) => match i64::from_str_radix(number.as_str(), number.radix()) {
-                Ok(number) => Ok(number.to_string()),
-                Err(_) => Err(self.error(format!("{} is too large", self.key))),
-            },
+            DeValue::Integer(number) => {
+                match i64::from_str_radix(number.as_str(), number.radix()) {
+                    Ok(number) => Ok(number.to_string()),
+                    Err(_) => Err(self.error(format!("{} is too large", self.key))),
+                }
+            }
             DeValue::Float(number) => Ok(number.as_str().to_owned()),
             DeValue::Boolean(switch) => Ok(switch.to_string()),
             DeValue::Datetime(time) => Ok(time.to_string()),
-            DeValue::Array(_) | DeValue::Table(_) => Err(self.error(format!("{} must be a single value", self.key))),
+            DeValue::Array(_) | DeValue::Table(_) => {
+                Err(self.error(format!("{} must be a single value", self.key)))
+            }
         }
     }
 
@@ -142,13 +159,21 @@ impl<'a> Entry<'a> {
 
 impl<'a> Fields<'a> {
     /// `owner` is the table's own key.
-    fn new(all: Vec<Entry<'a>>, known: &'static [&'static str], owner: Option<&str>) -> anyhow::Result<Fields<'a>> {
+    fn new(
+        all: Vec<Entry<'a>>,
+        known: &'static [&'static str],
+        owner: Option<&str>,
+    ) -> anyhow::Result<Fields<'a>> {
         let mut entries = BTreeMap::new();
         for entry in all {
             // A flag has a hyphen where its key has an underscore.
             let key = entry.key.replace('-', "_");
             if !known.contains(&key.as_str()) {
-                return Err(entry.error(format!("there is no key {}; {}", entry.key, advice(&entry, known, owner))));
+                return Err(entry.error(format!(
+                    "there is no key {}; {}",
+                    entry.key,
+                    advice(&entry, known, owner)
+                )));
             }
             if entries.contains_key(&key) {
                 return Err(entry.error(format!("{key} is given twice")));
@@ -163,7 +188,11 @@ impl<'a> Fields<'a> {
         self.entries.get(key)
     }
 
-    pub fn value<T, E: Display>(&self, key: &str, parser: impl Fn(&str) -> Result<T, E>) -> anyhow::Result<Option<T>> {
+    pub fn value<T, E: Display>(
+        &self,
+        key: &str,
+        parser: impl Fn(&str) -> Result<T, E>,
+    ) -> anyhow::Result<Option<T>> {
         self.entry(key).map(|entry| entry.parse(parser)).transpose()
     }
 
@@ -171,7 +200,11 @@ impl<'a> Fields<'a> {
         self.entry(key).map(Entry::text).transpose()
     }
 
-    pub fn list<T, E: Display>(&self, key: &str, parser: impl Fn(&str) -> Result<T, E>) -> anyhow::Result<Vec<T>> {
+    pub fn list<T, E: Display>(
+        &self,
+        key: &str,
+        parser: impl Fn(&str) -> Result<T, E>,
+    ) -> anyhow::Result<Vec<T>> {
         self.entry(key).into_iter().flat_map(Entry::items).map(|item| item.parse(&parser)).collect()
     }
 
@@ -198,6 +231,8 @@ fn advice(unknown: &Entry<'_>, known: &[&str], owner: Option<&str>) -> String {
 pub fn number(range: std::ops::RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, String> {
     move |text| match text.parse() {
         Ok(number) if range.contains(&number) => Ok(number),
-        _ => Err(format!("{text:?} is not a whole number from {} to {}", range.start(), range.end())),
+        _ => {
+            Err(format!("{text:?} is not a whole number from {} to {}", range.start(), range.end()))
+        }
     }
 }

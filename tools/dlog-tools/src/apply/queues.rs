@@ -47,7 +47,8 @@ pub struct Change<'a> {
 impl Queue {
     pub fn parse(entry: &Entry<'_>) -> anyhow::Result<Queue> {
         let fields = entry.fields(KEYS)?;
-        let count = |text: &str| text.parse().map_err(|_| format!("{text:?} is not a whole number"));
+        let count =
+            |text: &str| text.parse().map_err(|_| format!("{text:?} is not a whole number"));
         let mut settings = QueueSettings::default();
         settings.lock = fields.value("lock", units::duration)?;
         settings.deliveries = fields.value("deliveries", count)?;
@@ -62,7 +63,8 @@ impl Queue {
         settings.check().map_err(|error| entry.error(&error.detail().message))?;
         let topics = BTreeSet::from_iter(fields.list("topics", str::parse::<TopicName>)?);
         if topics.is_empty() {
-            return Err(entry.error(format!("queue {} needs topics, like topics = [\"orders\"]", entry.key)));
+            return Err(entry
+                .error(format!("queue {} needs topics, like topics = [\"orders\"]", entry.key)));
         }
         dlog_core::queue::check_topics(topics.len()).map_err(|why| entry.error(why))?;
         Ok(Queue {
@@ -75,7 +77,11 @@ impl Queue {
     }
 
     /// The `declared` topics will exist when the change is made.
-    pub async fn compare(&self, client: &Client, declared: &[Topic]) -> anyhow::Result<Difference<Change<'_>>> {
+    pub async fn compare(
+        &self,
+        client: &Client,
+        declared: &[Topic],
+    ) -> anyhow::Result<Difference<Change<'_>>> {
         let admin = client.admin();
         let object = format!("queue {}", escape(&self.name));
         let cannot = || format!("{}: can't apply {object}", self.place);
@@ -87,11 +93,22 @@ impl Queue {
         };
         let present = found.as_ref().map_or(&[][..], |found| &found.topics);
         let named = Vec::from_iter(self.topics.iter().map(TopicName::as_str));
-        let added = Vec::from_iter(named.iter().copied().filter(|topic| !present.iter().any(|own| own == topic)));
+        let added = Vec::from_iter(
+            named.iter().copied().filter(|topic| !present.iter().any(|own| own == topic)),
+        );
         let dead_letter = self.settings.dead_letter.as_deref().filter(|topic| !topic.is_empty());
-        let kept = self.settings.dead_letter.as_ref().or(found.as_ref().and_then(|found| found.dead_letter.as_ref()));
-        if let Some(topic) = kept.filter(|topic| named.contains(&topic.as_str()) || present.contains(topic)) {
-            bail!("{}: {topic} can't be both a topic of the queue and its dead-letter topic", cannot());
+        let kept = self
+            .settings
+            .dead_letter
+            .as_ref()
+            .or(found.as_ref().and_then(|found| found.dead_letter.as_ref()));
+        if let Some(topic) =
+            kept.filter(|topic| named.contains(&topic.as_str()) || present.contains(topic))
+        {
+            bail!(
+                "{}: {topic} can't be both a topic of the queue and its dead-letter topic",
+                cannot()
+            );
         }
         for topic in added.iter().copied().chain(dead_letter) {
             if !declared.iter().any(|declared| declared.name.as_str() == topic) {
@@ -100,8 +117,11 @@ impl Queue {
         }
         self.check_delays(client, found.as_ref(), declared).await.with_context(cannot)?;
         for topic in present.iter().filter(|topic| !named.contains(&topic.as_str())) {
-            let delete = text::command("dlog queue delete", &[&self.name], &text::flag("--topic", topic));
-            out::note(format!("{object} keeps topic {topic}, which the file doesn't name; `{delete}` takes it out"));
+            let delete =
+                text::command("dlog queue delete", &[&self.name], &text::flag("--topic", topic));
+            out::note(format!(
+                "{object} keeps topic {topic}, which the file doesn't name; `{delete}` takes it out"
+            ));
         }
 
         let mut details = Vec::from_iter(found.is_none().then(|| "create".to_owned()));
@@ -144,7 +164,9 @@ impl Queue {
             // A deleted topic has no jobs, and a declared one reports its own errors.
             if config.is_ok_and(|config| queue_losses::is_retention_short(delay_max, &config)) {
                 let least = 2 * delay_max.as_millis();
-                bail!("topic {name} could delete jobs while they wait; it needs retention.ms = {least} or more");
+                bail!(
+                    "topic {name} could delete jobs while they wait; it needs retention.ms = {least} or more"
+                );
             }
         }
         Ok(())
@@ -171,7 +193,9 @@ fn texts(settings: &QueueSettings) -> [(&'static str, Option<String>); 9] {
         0 => format!("{}s", time.as_secs()),
         _ => format!("{}ms", time.as_millis()),
     };
-    let isolation = |isolation| if isolation == Isolation::Committed { "committed" } else { "uncommitted" }.to_owned();
+    let isolation = |isolation| {
+        if isolation == Isolation::Committed { "committed" } else { "uncommitted" }.to_owned()
+    };
     [
         ("lock", settings.lock.map(duration)),
         ("deliveries", settings.deliveries.map(|count| count.to_string())),

@@ -22,9 +22,11 @@ fn a_setting_is_the_same_however_it_is_written() {
         "config.retention.ms = 0x3e8\r\nconfig.'cleanup.policy' = 'compact,delete'",
         "[topics.t.config]\nretention.ms = '1000'\ncleanup = { policy = 'compact,delete' }",
     ] {
-        let declared = parse(&format!("\u{feff}[topics.t]\npartitions = '6'\n{config}")).expect(config);
+        let declared =
+            parse(&format!("\u{feff}[topics.t]\npartitions = '6'\n{config}")).expect(config);
         let topic = &declared.topics[0];
-        let settings = Vec::from_iter(topic.config.iter().map(|(key, value)| format!("{key}={value}")));
+        let settings =
+            Vec::from_iter(topic.config.iter().map(|(key, value)| format!("{key}={value}")));
         assert_eq!(settings, ["cleanup.policy=compact,delete", "retention.ms=1000"], "{config}");
         assert_eq!((topic.partitions, topic.replicas), (Some(6), None));
     }
@@ -38,9 +40,13 @@ fn values_are_read_as_those_of_flags() {
                 password_file = 'secret'";
     let Declared { queues, users, .. } = parse(text).expect("valid");
     let (settings, time) = (&queues[0].settings, Some(Duration::from_secs(90)));
-    assert_eq!((settings.lock, settings.retry_delay, settings.remembers_dead), (time, time, Some(false)));
+    assert_eq!(
+        (settings.lock, settings.retry_delay, settings.remembers_dead),
+        (time, time, Some(false))
+    );
     assert_eq!((settings.delay_max, settings.ordered), (time, Some(false)));
-    let grants = Vec::from_iter(users[0].grants.iter().map(|grant| format!("{} {grant}", grant.user)));
+    let grants =
+        Vec::from_iter(users[0].grants.iter().map(|grant| format!("{} {grant}", grant.user)));
     assert_eq!(grants, ["a.b admin group g", "a.b read topic a*", "a.b role viewer"]);
     assert_eq!((users[0].produce, users[0].consume), (Some(1 << 20), None));
     assert_eq!(users[0].password, Some(PasswordSource::File("folder/secret".into())));
@@ -50,8 +56,14 @@ fn values_are_read_as_those_of_flags() {
 fn a_mistake_is_refused_with_its_line_and_without_a_password() {
     for (text, says) in [
         ("[topic.t]", "line 1: there is no key topic; did you mean topics?"),
-        ("[topics.t]\n\npartition = 3", "line 3: there is no key partition; did you mean partitions?"),
-        ("[topics.orders.v1]", "line 1: there is no key v1; the keys here are partitions, replicas, config; a name"),
+        (
+            "[topics.t]\n\npartition = 3",
+            "line 3: there is no key partition; did you mean partitions?",
+        ),
+        (
+            "[topics.orders.v1]",
+            "line 1: there is no key v1; the keys here are partitions, replicas, config; a name",
+        ),
         ("[[topics]]\nname = 't'", "line 1: topics must be a table"),
         ("[topics]\nt = 3", "line 2: t must be a table"),
         ("[topics.'a b']", "line 1: "),
@@ -59,7 +71,10 @@ fn a_mistake_is_refused_with_its_line_and_without_a_password() {
         ("[topics.t]\npartitions = 1.5", "line 2: partitions: \"1.5\" is not a whole number"),
         ("[topics.t]\nreplicas = [3]", "line 2: replicas must be a single value"),
         ("[topics.t]\nconfig = 'retention.ms=7d'", "line 2: config must be a table"),
-        ("[topics.t.config]\n'segment.ms' = 1\nsegment.ms = 2", "line 3: segment.ms is given twice"),
+        (
+            "[topics.t.config]\n'segment.ms' = 1\nsegment.ms = 2",
+            "line 3: segment.ms is given twice",
+        ),
         ("[topics.t.config]\ncleanup.policy = []", "line 2: cleanup.policy is an empty list"),
         ("[topics.t.config]\nretention = {}", "line 2: retention must be a single value"),
         ("[topics.t]\n[topics.t]", "line 2: this isn't valid TOML"),
@@ -72,7 +87,10 @@ fn a_mistake_is_refused_with_its_line_and_without_a_password() {
         ("[users.u]\nrole = 'root'", "line 2: role: write viewer, operator or admin"),
         ("[users.u]\npassword = 'hunter2'", "line 2: there is no key password"),
         ("[users.u]\npassword = hunter2", "line 2: this isn't valid TOML"),
-        ("[users.u]\npassword_env = 'A'\npassword_file = 'b'", "line 1: give password_env or password_file"),
+        (
+            "[users.u]\npassword_env = 'A'\npassword_file = 'b'",
+            "line 1: give password_env or password_file",
+        ),
         ("[users.'*']\npassword_env = 'A'", "has no password"),
         ("# nothing\n[topics]", "declares no topic, queue or user"),
     ] {

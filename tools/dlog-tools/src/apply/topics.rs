@@ -50,12 +50,17 @@ impl Topic {
         let mut config = Config::new();
         let mut places = BTreeMap::new();
         for setting in fields.table("config")?.into_iter().flat_map(Entry::flattened) {
-            let items = setting.items().iter().map(Entry::text).collect::<anyhow::Result<Vec<_>>>()?;
+            let items =
+                setting.items().iter().map(Entry::text).collect::<anyhow::Result<Vec<_>>>()?;
             // As text, it would restore the default.
             if items.is_empty() {
-                return Err(setting.error(format!("{} is an empty list; write none, or default", setting.key)));
+                return Err(setting
+                    .error(format!("{} is an empty list; write none, or default", setting.key)));
             }
-            if config.insert(setting.key.clone(), units::setting(&setting.key, &items.join(","))).is_some() {
+            if config
+                .insert(setting.key.clone(), units::setting(&setting.key, &items.join(",")))
+                .is_some()
+            {
                 return Err(setting.error(format!("{} is given twice", setting.key)));
             }
             places.insert(setting.key.clone(), setting.place());
@@ -81,7 +86,9 @@ impl Topic {
         let found = match admin.describe_topic(self.name.as_str()).await {
             Ok(found) => Some(found),
             Err(error) if error.code() == ErrorCode::UnknownTopic => None,
-            Err(error) => return Err(error).with_context(|| format!("can't describe topic {}", self.name)),
+            Err(error) => {
+                return Err(error).with_context(|| format!("can't describe topic {}", self.name));
+            }
         };
         let compared = match &found {
             Some(found) => self.alteration(client, found, listed, delaying).await,
@@ -99,7 +106,9 @@ impl Topic {
     pub async fn config_after(&self, admin: &Admin) -> Result<Config, Error> {
         let name = self.name.as_str();
         let described = match admin.describe_topic(name).await {
-            Err(error) if error.code() == ErrorCode::UnknownTopic => return Ok(self.config.clone()),
+            Err(error) if error.code() == ErrorCode::UnknownTopic => {
+                return Ok(self.config.clone());
+            }
             described => described?,
         };
         if self.config.is_empty() {
@@ -138,10 +147,12 @@ impl Topic {
     }
 
     async fn creation(&self, admin: &Admin) -> Result<Difference<Change<'_>>, Error> {
-        let placements = admin.create_topic(self.new_topic(self.config.clone(), true)).await?.placements;
+        let placements =
+            admin.create_topic(self.new_topic(self.config.clone(), true)).await?.placements;
         tables::warn_of_retention(self.name.as_str(), &self.config, &self.config);
         let replicas = placements.first().map_or(0, |placement| placement.nodes.len());
-        let mut details = vec![format!("create with partitions = {}, replicas = {replicas}", placements.len())];
+        let mut details =
+            vec![format!("create with partitions = {}, replicas = {replicas}", placements.len())];
         details.extend(self.config.iter().map(|(key, value)| setting(key, value, None)));
         Ok(self.difference(details, false, Change::Create(self)))
     }
@@ -164,7 +175,11 @@ impl Topic {
         if let Some(count) = self.replicas.filter(|count| Some(*count) != intended) {
             let plan = admin.change_replicas(name, count, self.config.clone(), true).await?;
             if plan.before != count {
-                details.push(setting("replicas", &count.to_string(), Some(&plan.before.to_string())));
+                details.push(setting(
+                    "replicas",
+                    &count.to_string(),
+                    Some(&plan.before.to_string()),
+                ));
                 replicas = Some(count);
             }
             if let Some(risk) = risk(count)
@@ -181,7 +196,8 @@ impl Topic {
         let settings = alter::changes(&before, &after);
         let has_settings = !settings.is_empty();
         details.extend(settings);
-        let deletes = has_settings && warn_of_losses(client, found, &changed(&before, &after), &after, delaying).await;
+        let deletes = has_settings
+            && warn_of_losses(client, found, &changed(&before, &after), &after, delaying).await;
 
         let present = found.partitions.len() as u32;
         let partitions = self.partitions.filter(|count| *count != present);
@@ -196,7 +212,12 @@ impl Topic {
         Ok(self.difference(details, deletes || partitions.is_some(), change))
     }
 
-    fn difference<'a>(&self, details: Vec<String>, needs_yes: bool, change: Change<'a>) -> Difference<Change<'a>> {
+    fn difference<'a>(
+        &self,
+        details: Vec<String>,
+        needs_yes: bool,
+        change: Change<'a>,
+    ) -> Difference<Change<'a>> {
         Difference { object: format!("topic {}", self.name), details, needs_yes, change }
     }
 }
@@ -243,7 +264,10 @@ impl Change<'_> {
     pub async fn apply(&self, client: &Client) -> Result<(), Error> {
         match *self {
             Change::Create(topic) => {
-                let created = client.admin().create_topic(topic.new_topic(topic.config.clone(), false)).await?;
+                let created = client
+                    .admin()
+                    .create_topic(topic.new_topic(topic.config.clone(), false))
+                    .await?;
                 // The topic has the cluster's defaults for these, where the file asks for dlog's.
                 if topic.config.values().any(|value| RESETS.contains(&value.as_str())) {
                     let admin = client.admin().only_topic(TopicId(created.topic_id));

@@ -58,16 +58,21 @@ impl User {
     /// A password's file is relative to `folder`.
     pub fn parse(entry: &Entry<'_>, folder: &Path) -> anyhow::Result<User> {
         let fields = entry.fields(KEYS)?;
-        let grants = BTreeSet::from_iter(permissions(&fields)?.grants(&entry.key).iter().map(Grant::from));
+        let grants =
+            BTreeSet::from_iter(permissions(&fields)?.grants(&entry.key).iter().map(Grant::from));
         for grant in &grants {
             grant.check().map_err(|why| entry.error(format!("can't grant \"{grant}\": {why}")))?;
         }
         let password = match (fields.text("password_env")?, fields.text("password_file")?) {
             (None, None) => None,
-            _ if entry.key == EVERY_USER => return Err(entry.error("* stands for all users, and has no password")),
+            _ if entry.key == EVERY_USER => {
+                return Err(entry.error("* stands for all users, and has no password"));
+            }
             (Some(name), None) => Some(PasswordSource::Variable(name)),
             (None, Some(path)) => Some(PasswordSource::File(folder.join(path))),
-            (Some(_), Some(_)) => return Err(entry.error("give password_env or password_file, not both")),
+            (Some(_), Some(_)) => {
+                return Err(entry.error("give password_env or password_file, not both"));
+            }
         };
         Ok(User {
             name: entry.key.clone(),
@@ -84,7 +89,11 @@ impl User {
     }
 
     /// `found` is missing for a new user, and for `*` without grants and quotas.
-    fn difference(&self, found: Option<&show::User>, options: Options) -> anyhow::Result<Difference<Change>> {
+    fn difference(
+        &self,
+        found: Option<&show::User>,
+        options: Options,
+    ) -> anyhow::Result<Difference<Change>> {
         let mut details = Vec::new();
         let mut request = ChangeAccessRequest::default();
         if found.is_none() && self.name != EVERY_USER {
@@ -121,17 +130,25 @@ impl User {
             match source.read() {
                 Ok(text) => request.set_passwords = password::hashed(&self.name, &text),
                 // A job that only looks for differences shouldn't need the secrets.
-                Err(why) if options.is_dry_run => out::note(format!("warning: {}: {why:#}", self.object())),
+                Err(why) if options.is_dry_run => {
+                    out::note(format!("warning: {}: {why:#}", self.object()))
+                }
                 Err(why) => return Err(why),
             }
         }
-        Ok(Difference { object: self.object(), details, needs_yes: false, change: Change(Box::new(request)) })
+        Ok(Difference {
+            object: self.object(),
+            details,
+            needs_yes: false,
+            change: Change(Box::new(request)),
+        })
     }
 }
 
 fn permissions(fields: &Fields<'_>) -> anyhow::Result<Permissions> {
     let patterns = |key| fields.list(key, |text| Ok::<_, Infallible>(text.to_owned()));
-    let role = |text: &str| Role::from_str(text, false).map_err(|_| "write viewer, operator or admin");
+    let role =
+        |text: &str| Role::from_str(text, false).map_err(|_| "write viewer, operator or admin");
     Ok(Permissions {
         read: patterns("read")?,
         write: patterns("write")?,
@@ -150,12 +167,14 @@ fn show_rate(bytes: u64) -> String {
 impl PasswordSource {
     fn read(&self) -> anyhow::Result<String> {
         let (place, bytes) = match self {
-            PasswordSource::Variable(name) => {
-                (format!("the variable {}", escape(name)), std::env::var_os(name).unwrap_or_default().into_vec())
-            }
+            PasswordSource::Variable(name) => (
+                format!("the variable {}", escape(name)),
+                std::env::var_os(name).unwrap_or_default().into_vec(),
+            ),
             PasswordSource::File(path) => {
                 let place = format!("the file {}", path.display());
-                let bytes = std::fs::read(path).with_context(|| format!("can't read the password in {place}"))?;
+                let bytes = std::fs::read(path)
+                    .with_context(|| format!("can't read the password in {place}"))?;
                 (place, bytes)
             }
         };
@@ -175,7 +194,9 @@ pub async fn compare(
     let security = client.security();
     let access = security.describe().await.context("nothing was changed: can't list the users")?;
     if !access.closed {
-        out::note("warning: authentication is off, so no grant is enforced: see `dlog cluster close --dry-run`");
+        out::note(
+            "warning: authentication is off, so no grant is enforced: see `dlog cluster close --dry-run`",
+        );
     }
     let all = show::User::all(&access);
     let own = security.who_am_i().await?.user;
@@ -184,13 +205,18 @@ pub async fn compare(
     let mut compared = Vec::new();
     for user in declared {
         let checked = async {
-            let difference = user.difference(all.iter().find(|found| found.name == user.name), options)?;
+            let difference =
+                user.difference(all.iter().find(|found| found.name == user.name), options)?;
             if !difference.is_empty() {
-                security.change(ChangeAccessRequest { dry_run: true, ..*difference.change.0.clone() }).await?;
+                security
+                    .change(ChangeAccessRequest { dry_run: true, ..*difference.change.0.clone() })
+                    .await?;
             }
             anyhow::Ok(difference)
         };
-        compared.push(checked.await.with_context(|| format!("{}: can't apply {}", user.place, user.object())));
+        compared.push(
+            checked.await.with_context(|| format!("{}: can't apply {}", user.place, user.object())),
+        );
     }
     Ok(compared)
 }

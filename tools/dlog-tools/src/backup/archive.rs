@@ -40,7 +40,8 @@ use std::sync::Mutex;
 const VERSION: u32 = 1;
 /// Names that a directory may have and still count as empty: those of file systems and file
 /// managers, and that of a first backup that was interrupted at once.
-const IGNORED: [&str; 5] = ["lost+found", ".DS_Store", "Thumbs.db", "desktop.ini", "cluster.json.new"];
+const IGNORED: [&str; 5] =
+    ["lost+found", ".DS_Store", "Thumbs.db", "desktop.ini", "cluster.json.new"];
 /// The bit of a mode that marks a directory as shared by all users.
 const STICKY: u32 = 0o1000;
 
@@ -140,8 +141,12 @@ impl TopicFile {
 
     /// The log start and the end of a partition that is restored with its offsets.
     pub fn offsets(&self, has: &Extent) -> Range<u64> {
-        let log_start = self.log_starts.get(has.partition as usize).copied().unwrap_or(has.first_offset);
-        let end = has.next_offset.max(log_start).max(self.read_to.get(&has.partition).copied().unwrap_or(0));
+        let log_start =
+            self.log_starts.get(has.partition as usize).copied().unwrap_or(has.first_offset);
+        let end = has
+            .next_offset
+            .max(log_start)
+            .max(self.read_to.get(&has.partition).copied().unwrap_or(0));
         // An earlier backup may have saved records below the log start.
         if has.records > 0 { log_start.min(has.first_offset)..end } else { log_start..end }
     }
@@ -154,7 +159,8 @@ impl TopicFile {
     }
 
     fn is_in_order(&self) -> bool {
-        !self.partitions.is_empty() && (0..).zip(&self.partitions).all(|(number, has)| has.partition == number)
+        !self.partitions.is_empty()
+            && (0..).zip(&self.partitions).all(|(number, has)| has.partition == number)
     }
 }
 
@@ -219,10 +225,16 @@ impl Archive {
     /// If the directory has no backup, or a backup is writing to it.
     pub fn for_restore(dir: &Path) -> anyhow::Result<Archive> {
         let path = dir.join("cluster.json");
-        let no_backup =
-            || format!("{} has no backup (no cluster.json); `dlog cluster backup DIR` creates one", dir.display());
-        let lock = dir.exists().then(|| lock(dir, File::try_lock_shared)).with_context(no_backup)??;
-        let ClusterFile { version, cluster_id, contents } = read_json(&path)?.with_context(no_backup)?;
+        let no_backup = || {
+            format!(
+                "{} has no backup (no cluster.json); `dlog cluster backup DIR` creates one",
+                dir.display()
+            )
+        };
+        let lock =
+            dir.exists().then(|| lock(dir, File::try_lock_shared)).with_context(no_backup)??;
+        let ClusterFile { version, cluster_id, contents } =
+            read_json(&path)?.with_context(no_backup)?;
         check_version(&path, version)?;
         Ok(Archive { dir: dir.to_owned(), cluster_id, contents: Mutex::new(contents), _lock: lock })
     }
@@ -235,7 +247,10 @@ impl Archive {
         let path = self.topic_path(name);
         let topic: Option<TopicFile> = read_json(&path)?;
         if topic.as_ref().is_some_and(|topic| topic.name != name || !topic.is_in_order()) {
-            bail!(BadFile::new(&path, format!("its name isn't {name}, or its partitions aren't 0, 1, 2, …")));
+            bail!(BadFile::new(
+                &path,
+                format!("its name isn't {name}, or its partitions aren't 0, 1, 2, …")
+            ));
         }
         Ok(topic)
     }
@@ -247,7 +262,8 @@ impl Archive {
     pub fn recount(&self, mut topic: TopicFile) -> anyhow::Result<TopicFile> {
         if topic.log_starts.is_empty() {
             for has in topic.partitions.iter_mut().filter(|has| has.bytes > 0) {
-                *has = BatchReader::recount(&self.partition_path(&topic.name, has.partition), *has)?;
+                *has =
+                    BatchReader::recount(&self.partition_path(&topic.name, has.partition), *has)?;
             }
         }
         Ok(topic)
@@ -278,9 +294,17 @@ impl Archive {
     ///
     /// # Errors
     /// As [`BatchReader::records_before`].
-    pub fn records_before_each(&self, topic: &str, has: Extent, offsets: &[u64]) -> anyhow::Result<Vec<u64>> {
+    pub fn records_before_each(
+        &self,
+        topic: &str,
+        has: Extent,
+        offsets: &[u64],
+    ) -> anyhow::Result<Vec<u64>> {
         if !has.has_gaps() || offsets.last().is_none_or(|last| *last <= has.first_offset) {
-            return Ok(offsets.iter().map(|offset| offset.saturating_sub(has.first_offset).min(has.records)).collect());
+            return Ok(offsets
+                .iter()
+                .map(|offset| offset.saturating_sub(has.first_offset).min(has.records))
+                .collect());
         }
         let path = self.partition_path(topic, has.partition);
         let mut reader = BatchReader::open(&path, Extent::empty(has.partition), has.bytes)?;
@@ -317,7 +341,9 @@ fn names(dir: &Path) -> anyhow::Result<Vec<String>> {
 
 /// A name in a directory, unless the directory counts as empty.
 fn first_file(dir: &Path) -> anyhow::Result<Option<String>> {
-    Ok(names(dir)?.into_iter().find(|name| !IGNORED.contains(&name.as_str()) && !name.starts_with("._")))
+    Ok(names(dir)?
+        .into_iter()
+        .find(|name| !IGNORED.contains(&name.as_str()) && !name.starts_with("._")))
 }
 
 /// Locks the directory until the returned file is dropped. Continues without a lock if the file
@@ -328,7 +354,9 @@ fn lock(dir: &Path, take: impl Fn(&File) -> Result<(), TryLockError>) -> anyhow:
         Err(TryLockError::WouldBlock) => {
             bail!("another backup or restore is using {}; wait for it to finish", dir.display())
         }
-        Err(TryLockError::Error(error)) => out::note(format!("can't lock {}: {error}", dir.display())),
+        Err(TryLockError::Error(error)) => {
+            out::note(format!("can't lock {}: {error}", dir.display()))
+        }
         Ok(()) => {}
     }
     Ok(file)
@@ -347,9 +375,9 @@ fn check_version(path: &Path, version: u32) -> anyhow::Result<()> {
 /// Reads a JSON file; `None` if there is none.
 fn read_json<T: DeserializeOwned>(path: &Path) -> anyhow::Result<Option<T>> {
     match fs::read(path) {
-        Ok(bytes) => {
-            serde_json::from_slice(&bytes).map(Some).map_err(|error| BadFile::new(path, error.to_string()).into())
-        }
+        Ok(bytes) => serde_json::from_slice(&bytes)
+            .map(Some)
+            .map_err(|error| BadFile::new(path, error.to_string()).into()),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error).with_context(|| format!("can't read {}", path.display())),
     }
@@ -396,13 +424,18 @@ fn private_dir(dir: &Path) -> anyhow::Result<()> {
         let _ = fs::set_permissions(dir, Permissions::from_mode(0o700));
         return Ok(());
     }
-    DirBuilder::new().mode(0o700).create(dir).with_context(|| format!("can't create {}", dir.display()))?;
+    DirBuilder::new()
+        .mode(0o700)
+        .create(dir)
+        .with_context(|| format!("can't create {}", dir.display()))?;
     sync_dir(dir.parent().unwrap_or(Path::new(".")))
 }
 
 /// Makes names in a directory durable.
 fn sync_dir(dir: &Path) -> anyhow::Result<()> {
-    File::open(dir).and_then(|dir| dir.sync_all()).with_context(|| format!("can't sync {}", dir.display()))
+    File::open(dir)
+        .and_then(|dir| dir.sync_all())
+        .with_context(|| format!("can't sync {}", dir.display()))
 }
 
 #[cfg(test)]
@@ -416,15 +449,23 @@ mod tests {
         let said = |result: anyhow::Result<Archive>| format!("{:#}", result.expect_err("refused"));
         assert!(said(Archive::for_restore(dir.path())).contains("has no backup"));
         let first = Archive::for_backup(dir.path(), "a").expect("an empty folder");
-        assert!(said(Archive::for_restore(dir.path())).contains("another backup or restore is using"));
+        assert!(
+            said(Archive::for_restore(dir.path())).contains("another backup or restore is using")
+        );
         drop(first);
         assert!(said(Archive::for_backup(dir.path(), "b")).contains("a backup of cluster a"));
         let readers = [Archive::for_restore(dir.path()), Archive::for_restore(dir.path())];
         assert!(readers.iter().all(Result::is_ok), "several may read");
-        assert!(said(Archive::for_backup(dir.path(), "a")).contains("another backup or restore is using"));
+        assert!(
+            said(Archive::for_backup(dir.path(), "a"))
+                .contains("another backup or restore is using")
+        );
         let other = tempfile::tempdir().expect("a folder");
         fs::write(other.path().join("identity"), "").expect("our own file");
-        assert!(said(Archive::for_backup(other.path(), "a")).contains("isn't empty: it contains identity"));
+        assert!(
+            said(Archive::for_backup(other.path(), "a"))
+                .contains("isn't empty: it contains identity")
+        );
     }
 
     #[test]
@@ -437,7 +478,8 @@ mod tests {
                 fs::set_permissions(path, Permissions::from_mode(mode)).expect("our own");
             }
             drop(Archive::for_backup(dir.path(), "a"));
-            [dir.path(), path.as_path()].map(|path| path.metadata().expect("it exists").permissions().mode() & 0o1777)
+            [dir.path(), path.as_path()]
+                .map(|path| path.metadata().expect("it exists").permissions().mode() & 0o1777)
         };
         assert_eq!(modes_after(0o755, "cluster.json"), [0o700, 0o600]);
         assert_eq!(modes_after(0o1777, "cluster.json"), [0o1777, 0o600]);
@@ -450,7 +492,8 @@ mod tests {
         let archive = Archive::for_backup(dir.path(), "a").expect("an empty folder");
         assert_eq!(archive.topic("t").expect("readable"), None);
         let config = [("retention.ms".to_owned(), "5".to_owned())].into();
-        let partitions = vec![Extent { partition: 0, bytes: 9, records: 2, first_offset: 3, next_offset: 5 }];
+        let partitions =
+            vec![Extent { partition: 0, bytes: 9, records: 2, first_offset: 3, next_offset: 5 }];
         let topic = TopicFile {
             name: "t".into(),
             id: 7,
@@ -471,6 +514,9 @@ mod tests {
         assert_eq!(archive.topic("t").expect("readable"), Some(topic));
         assert_eq!(archive.topic_names().expect("readable"), ["t"]);
         fs::write(dir.path().join("topics/t/topic.json"), "{").expect("our own file");
-        assert!(format!("{:#}", archive.topic("t").expect_err("damaged")).contains("topic.json is damaged"));
+        assert!(
+            format!("{:#}", archive.topic("t").expect_err("damaged"))
+                .contains("topic.json is damaged")
+        );
     }
 }

@@ -95,7 +95,8 @@ mod tests {
                 anyhow::Ok(number)
             }
         };
-        let topic = |number: usize| partitions(vec![partition(2 * number), partition(2 * number + 1)]);
+        let topic =
+            |number: usize| partitions(vec![partition(2 * number), partition(2 * number + 1)]);
         let results = topics(Vec::from_iter((0..50).map(topic))).await.expect("all are good");
         assert_eq!((results.concat(), most.load(SeqCst)), (Vec::from_iter(0..100), AT_ONCE));
     }

@@ -108,11 +108,15 @@ impl Backup {
         };
         if !results.failed.is_empty() {
             let failed = selection::list(&results.failed);
-            let error = anyhow!("topics that aren't backed up: {failed}; run the same command again to retry");
+            let error = anyhow!(
+                "topics that aren't backed up: {failed}; run the same command again to retry"
+            );
             return Err(if results.lacks_leader { self.with_way_out(error).await } else { error });
         }
         if self.args.node.is_none() && !results.missing.is_empty() {
-            return Err(self.with_way_out(anyhow!("the records are saved, but not the groups")).await);
+            return Err(self
+                .with_way_out(anyhow!("the records are saved, but not the groups"))
+                .await);
         }
         ensure!(
             !results.missing.iter().any(Missing::is_failure),
@@ -139,9 +143,13 @@ impl Backup {
         // same id before and after, and for partitions that exist afterwards.
         let groups = self.source.groups(&self.archive, &before).await?;
         let mut after = self.source.survey(chosen.len()).await?;
-        after.retain(|name, topic| before.get(name).is_some_and(|before| before.id == topic.shape.id));
+        after.retain(|name, topic| {
+            before.get(name).is_some_and(|before| before.id == topic.shape.id)
+        });
 
-        let mut results = self.all_topics(Vec::from_iter(chosen.iter().map(|name| after.remove(name))), chosen).await?;
+        let mut results = self
+            .all_topics(Vec::from_iter(chosen.iter().map(|name| after.remove(name))), chosen)
+            .await?;
         results.missing.extend(groups.missing);
         let saved = Vec::from_iter(results.done.iter().map(|one| &one.topic));
         self.archive.write_groups(&groups.all, sees_all, &saved)?;
@@ -152,12 +160,18 @@ impl Backup {
         }
         self.archive.finish(&saved, &results.deleted)?;
 
-        let gone = Vec::from_iter(self.archive.topic_names()?.into_iter().filter(|name| is_deleted(name)));
+        let gone =
+            Vec::from_iter(self.archive.topic_names()?.into_iter().filter(|name| is_deleted(name)));
         selection::print_unselected(&left_out);
         selection::print_left_out(&results.deleted, "because they were deleted during the backup");
-        selection::print_left_out(&gone, "because they no longer exist in the cluster (their existing backup is kept)");
+        selection::print_left_out(
+            &gone,
+            "because they no longer exist in the cluster (their existing backup is kept)",
+        );
         if !sees_all {
-            out::note("left out, because this login has no role: the topics and groups that it may not see");
+            out::note(
+                "left out, because this login has no role: the topics and groups that it may not see",
+            );
         }
         left_out.extend(results.deleted.iter().cloned());
         self.report(&results, &left_out, sees_all)?;
@@ -173,11 +187,16 @@ impl Backup {
         let meter = Arc::new(Meter::new(found.iter().flatten().map(|topic| topic.bytes).sum()));
         let mut jobs = Vec::with_capacity(names.len());
         for (name, found) in names.iter().zip(found) {
-            let known = found.as_ref().map_or(Ok(None), |found| topic::saved_part(&self.archive, name, found.shape.id));
+            let known = found
+                .as_ref()
+                .map_or(Ok(None), |found| topic::saved_part(&self.archive, name, found.shape.id));
             jobs.push(Arc::clone(self).one_topic(name.clone(), found, known, Arc::clone(&meter)));
         }
         // The schemas come last, so that the backup has those of all its records.
-        let last = names.iter().position(|name| name == schemas::TOPIC).map(|index| (index, jobs.remove(index)));
+        let last = names
+            .iter()
+            .position(|name| name == schemas::TOPIC)
+            .map(|index| (index, jobs.remove(index)));
         let mut outcomes = concurrent::topics(jobs).await?;
         if let Some((index, job)) = last {
             outcomes.insert(index, job.await?);
@@ -282,7 +301,9 @@ impl Backup {
 /// Whether an error is of the kind that a lost majority causes.
 fn lacks_leader(error: &anyhow::Error) -> bool {
     let mut causes = error.chain().filter_map(|cause| cause.downcast_ref::<dlog_client::Error>());
-    causes.any(|cause| matches!(cause.code(), ErrorCode::Timeout | ErrorCode::NoLeader | ErrorCode::NotLeader))
+    causes.any(|cause| {
+        matches!(cause.code(), ErrorCode::Timeout | ErrorCode::NoLeader | ErrorCode::NotLeader)
+    })
 }
 
 /// Whether the cluster's lists of topics and groups are complete for this login.
@@ -290,7 +311,9 @@ pub async fn sees_all(client: &Client) -> anyhow::Result<bool> {
     match client.security().who_am_i().await {
         // A version that had no users.
         Err(error) if error.code() == ErrorCode::Unsupported => Ok(true),
-        own => Ok(own.map(|own| !own.closed || !own.role.is_empty()).context("can't check the login")?),
+        own => Ok(own
+            .map(|own| !own.closed || !own.role.is_empty())
+            .context("can't check the login")?),
     }
 }
 

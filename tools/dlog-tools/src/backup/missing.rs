@@ -42,7 +42,10 @@ pub fn warn(all: &[Missing]) {
             out::note(format!("warning: {subject}: {detail}"));
         }
         if same.len() > PRINTED_MAX {
-            out::note(format!("warning: likewise {} more partitions; -o json lists all", same.len() - PRINTED_MAX));
+            out::note(format!(
+                "warning: likewise {} more partitions; -o json lists all",
+                same.len() - PRINTED_MAX
+            ));
         }
     }
 }

@@ -51,7 +51,13 @@ impl Retry {
 impl Replicas {
     /// The batches that have records from the offset `next` on, up to the offset `until`.
     pub fn read(&self, next: u64, until: u64) -> BatchStream {
-        let mut stream = BatchStream::new(&self.client, self.topic.clone(), self.id, self.partition, self.timeout);
+        let mut stream = BatchStream::new(
+            &self.client,
+            self.topic.clone(),
+            self.id,
+            self.partition,
+            self.timeout,
+        );
         stream.seek(next, Some(until));
         stream.patient(self.timeout)
     }
@@ -60,7 +66,10 @@ impl Replicas {
     ///
     /// # Errors
     /// As [`BatchStream::next`].
-    pub async fn first_batch(&self, offsets: Range<u64>) -> Result<Option<(BatchHeader, Bytes)>, Error> {
+    pub async fn first_batch(
+        &self,
+        offsets: Range<u64>,
+    ) -> Result<Option<(BatchHeader, Bytes)>, Error> {
         let mut stream = self.read(offsets.start, offsets.end);
         while let Some(answer) = stream.next().await? {
             if let Some(first) = answer.batches.into_iter().next() {
@@ -85,7 +94,9 @@ impl Replicas {
         let admin = self.client.admin();
         loop {
             // The client finds topics by name in its cache, which may be older or newer than `id`.
-            let answer = admin.offsets(self.topic.as_str(), &[self.partition], OffsetsQuery::default()).await;
+            let answer = admin
+                .offsets(self.topic.as_str(), &[self.partition], OffsetsQuery::default())
+                .await;
             if admin.topic_id(self.topic.as_str()).await? == self.id {
                 match answer.map(|mut offsets| offsets.pop()) {
                     Ok(Some(offsets)) => return Ok(offsets),
@@ -101,11 +112,14 @@ impl Replicas {
 
     /// The partition's metadata, and the cluster's nodes.
     async fn locate(&self) -> Result<(v1::PartitionMetadata, Vec<v1::Node>), Error> {
-        let mut request = v1::MetadataRequest { topics: Vec::from_iter(self.selector()), ..Default::default() };
+        let mut request =
+            v1::MetadataRequest { topics: Vec::from_iter(self.selector()), ..Default::default() };
         loop {
             let known = self.client.direct().metadata(request.clone()).await?;
             let topic = known.topics.into_iter().find(|topic| topic.id == self.id.0);
-            match topic.map(|topic| topic.partitions.into_iter().find(|found| found.partition == self.partition)) {
+            match topic.map(|topic| {
+                topic.partitions.into_iter().find(|found| found.partition == self.partition)
+            }) {
                 Some(Some(partition)) => return Ok((partition, known.nodes)),
                 // The node may only lag.
                 _ if !request.fresh => request.fresh = true,
@@ -113,7 +127,12 @@ impl Replicas {
                     let text = format!("there is no {}/{}", self.topic, self.partition);
                     return Err(rejected(ErrorCode::UnknownPartition, text));
                 }
-                None => return Err(rejected(ErrorCode::UnknownTopic, format!("topic {} was deleted", self.topic))),
+                None => {
+                    return Err(rejected(
+                        ErrorCode::UnknownTopic,
+                        format!("topic {} was deleted", self.topic),
+                    ));
+                }
             }
         }
     }
@@ -142,12 +161,17 @@ fn rejected(code: ErrorCode, text: String) -> Error {
 }
 
 /// Runs one call with a timeout.
-pub async fn with_timeout<T>(call: impl Future<Output = Result<T, tonic::Status>>) -> Result<T, Error> {
+pub async fn with_timeout<T>(
+    call: impl Future<Output = Result<T, tonic::Status>>,
+) -> Result<T, Error> {
     match tokio::time::timeout(ATTEMPT, call).await {
         Ok(answer) => answer.map_err(|failure| status::from_status(&failure).into()),
-        Err(_) => {
-            Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Connection, "the node didn't respond in time").into())
-        }
+        Err(_) => Err(ErrorDetail::unknown(
+            ErrorCode::Timeout,
+            Stage::Connection,
+            "the node didn't respond in time",
+        )
+        .into()),
     }
 }
 
@@ -190,7 +214,10 @@ impl Appender {
             acks: Acks::Quorum.to_message(),
             ..v1::ProduceOnceRequest::default()
         };
-        Ok(with_timeout(leader.produce_once(replicas.request(request))).await?.into_inner().base_offset)
+        Ok(with_timeout(leader.produce_once(replicas.request(request)))
+            .await?
+            .into_inner()
+            .base_offset)
     }
 }
 
@@ -204,7 +231,9 @@ async fn leader_with_settings(
         return Ok(services::log_client(channel));
     }
     let request = replicas.request(v1::DescribeTopicRequest { topic: replicas.selector() });
-    let answer = with_timeout(services::admin_client(channel.clone()).describe_topic(request)).await?.into_inner();
+    let answer = with_timeout(services::admin_client(channel.clone()).describe_topic(request))
+        .await?
+        .into_inner();
     let has = answer.topic.unwrap_or_default().config;
     // During an upgrade, a node accepts some settings without effect and doesn't store them.
     if config.iter().any(|(key, value)| has.get(key).is_some_and(|has| has != value)) {

@@ -77,9 +77,15 @@ struct Restore {
 
 pub fn run(args: RestoreArgs) -> anyhow::Result<Exit> {
     if args.new_name.is_some() && args.topic.len() > 1 {
-        return Err(ExitError::usage("--as renames one topic: give --topic once, and run the command for each topic"));
+        return Err(ExitError::usage(
+            "--as renames one topic: give --topic once, and run the command for each topic",
+        ));
     }
-    if args.check { runtime::run_local(false, move |_| check::check(&args)) } else { runtime::run(restore(args)) }
+    if args.check {
+        runtime::run_local(false, move |_| check::check(&args))
+    } else {
+        runtime::run(restore(args))
+    }
 }
 
 async fn restore(args: RestoreArgs) -> anyhow::Result<Exit> {
@@ -103,23 +109,32 @@ impl Restore {
         let plans = self.plans(std::mem::take(&mut survey.topics)).await?;
         report::warn(&plans);
         report::warn_of_gaps(&survey);
-        tokio::task::block_in_place(|| plans.iter().for_each(|plan| renaming::warn(&self.archive, plan)));
+        tokio::task::block_in_place(|| {
+            plans.iter().for_each(|plan| renaming::warn(&self.archive, plan))
+        });
         self.warn_of_other_queues(&plans, &survey.groups).await;
         if self.args.dry_run {
             for plan in &plans {
                 tiering::enable(&self.client, plan, true).await?;
             }
             let topics = Vec::from_iter(plans.iter().map(|plan| &plan.topic));
-            survey.damaged = tokio::task::block_in_place(|| survey::check_records(&self.archive, &topics))?;
+            survey.damaged =
+                tokio::task::block_in_place(|| survey::check_records(&self.archive, &topics))?;
         } else {
-            let complete = self.execute(&plans, survey.groups.clone().into(), &mut survey.damaged).await?;
-            let moved = committed_offsets::restore(&self.client, &self.archive, &survey.groups, &complete).await?;
+            let complete =
+                self.execute(&plans, survey.groups.clone().into(), &mut survey.damaged).await?;
+            let moved =
+                committed_offsets::restore(&self.client, &self.archive, &survey.groups, &complete)
+                    .await?;
             if moved > 0 {
-                out::note(format!("consumer groups whose committed offsets were restored: {moved}"));
+                out::note(format!(
+                    "consumer groups whose committed offsets were restored: {moved}"
+                ));
             }
         }
         users::restore(&self.client, std::mem::take(&mut survey.users), self.args.dry_run).await?;
-        super::archive::defaults::restore(&self.client, &survey.defaults, self.args.dry_run).await?;
+        super::archive::defaults::restore(&self.client, &survey.defaults, self.args.dry_run)
+            .await?;
         report::print(&self.args, &plans, &survey)?;
         report::print_damage(&survey);
         match survey.problems() {
@@ -141,9 +156,14 @@ impl Restore {
         let queues = Queues::find(&self.client).await;
         for plan in plans.iter().filter(|plan| plan.missing_records() > 0) {
             let has_start = |queue: &str| {
-                groups.iter().any(|it| it.group == queue && it.positions.iter().any(|at| at.is_in(&plan.topic)))
+                groups.iter().any(|it| {
+                    it.group == queue && it.positions.iter().any(|at| at.is_in(&plan.topic))
+                })
             };
-            queues.of_restore(&plan.name, plan.missing_records(), has_start).into_iter().for_each(out::note);
+            queues
+                .of_restore(&plan.name, plan.missing_records(), has_start)
+                .into_iter()
+                .for_each(out::note);
         }
     }
 
@@ -153,13 +173,23 @@ impl Restore {
         let nodes = usable_nodes(&self.client).await.context("can't list the nodes")?;
         let timeout = self.args.client.timeout();
         let keeps_offsets = self.args.keep_offsets;
-        let planner =
-            Planner { client: self.client.clone(), archive: Arc::clone(&self.archive), timeout, nodes, keeps_offsets };
+        let planner = Planner {
+            client: self.client.clone(),
+            archive: Arc::clone(&self.archive),
+            timeout,
+            nodes,
+            keeps_offsets,
+        };
         if !self.args.ignore_schemas {
-            schemas::check(&planner, &saved, there.get(schemas::TOPIC).map(|shape| shape.id)).await?;
+            schemas::check(&planner, &saved, there.get(schemas::TOPIC).map(|shape| shape.id))
+                .await?;
         }
         let jobs = Vec::from_iter(saved.into_iter().map(|topic| {
-            let name = self.args.new_name.as_ref().map_or_else(|| topic.name.clone(), TopicName::to_string);
+            let name = self
+                .args
+                .new_name
+                .as_ref()
+                .map_or_else(|| topic.name.clone(), TopicName::to_string);
             let id = there.get(&name).map(|shape| shape.id);
             planner.clone().plan(topic, name, id)
         }));
@@ -192,12 +222,15 @@ impl Restore {
     ) -> anyhow::Result<Vec<&'a TopicPlan>> {
         let share = |plan: &TopicPlan| {
             let parts = plan.topic.partitions.iter().zip(&plan.missing);
-            let bytes =
-                |(has, missing): (&Extent, &u64)| has.bytes as f64 * *missing as f64 / has.records.max(1) as f64;
+            let bytes = |(has, missing): (&Extent, &u64)| {
+                has.bytes as f64 * *missing as f64 / has.records.max(1) as f64
+            };
             parts.map(bytes).sum::<f64>() as u64
         };
         let meter = Arc::new(Meter::new(plans.iter().map(share).sum()));
-        let one_topic = |plan: &TopicPlan| Arc::clone(self).one_topic(plan.clone(), groups.clone(), Arc::clone(&meter));
+        let one_topic = |plan: &TopicPlan| {
+            Arc::clone(self).one_topic(plan.clone(), groups.clone(), Arc::clone(&meter))
+        };
         let jobs = Vec::from_iter(plans.iter().map(one_topic));
         let mut complete = Vec::new();
         for (plan, (id, found)) in plans.iter().zip(concurrent::topics(jobs).await?) {
@@ -226,10 +259,15 @@ impl Restore {
         let id = self.prepare(&plan).await.with_context(cannot)?;
         if !plan.is_done() {
             self.note_origin(&plan.name, id).await.with_context(cannot)?;
-            committed_offsets::start_queues(&self.client, &self.archive, &groups, &plan).await.with_context(cannot)?;
+            committed_offsets::start_queues(&self.client, &self.archive, &groups, &plan)
+                .await
+                .with_context(cannot)?;
         }
-        let damaged =
-            if plan.is_done() { Vec::new() } else { self.fill(&plan, id, &meter).await.with_context(cannot)? };
+        let damaged = if plan.is_done() {
+            Vec::new()
+        } else {
+            self.fill(&plan, id, &meter).await.with_context(cannot)?
+        };
         Ok((id, damaged))
     }
 
@@ -238,11 +276,18 @@ impl Restore {
         if self.client.cluster_id().is_some_and(|id| id.to_string() == self.archive.cluster_id) {
             return Ok(());
         }
-        let note = CopyNote { topic: name.to_owned(), topic_id: id.0, is_restored: true, ..CopyNote::default() };
+        let note = CopyNote {
+            topic: name.to_owned(),
+            topic_id: id.0,
+            is_restored: true,
+            ..CopyNote::default()
+        };
         match self.client.admin().note_copies(vec![note]).await {
             Err(error) if error.code() == ErrorCode::Unsupported => {
                 static WARNING: std::sync::Once = std::sync::Once::new();
-                WARNING.call_once(|| out::note(format!("warning: {}", dlog_format::COUNTED_PRODUCERS)));
+                WARNING.call_once(|| {
+                    out::note(format!("warning: {}", dlog_format::COUNTED_PRODUCERS))
+                });
                 Ok(())
             }
             noted => Ok(noted?),
@@ -253,7 +298,9 @@ impl Restore {
     async fn prepare(&self, plan: &TopicPlan) -> anyhow::Result<TopicId> {
         let admin = self.client.admin();
         let name = &plan.name;
-        let Some(id) = plan.there else { return Ok(TopicId(admin.create_topic(plan.new_topic()).await?.topic_id)) };
+        let Some(id) = plan.there else {
+            return Ok(TopicId(admin.create_topic(plan.new_topic()).await?.topic_id));
+        };
         if !plan.is_done() {
             check_id(plan, id, topics::current_id(&self.client, name).await?)?;
             admin.alter_topic(name, plan.restore_settings(), false).await?;
@@ -264,7 +311,12 @@ impl Restore {
         Ok(id)
     }
 
-    async fn fill(&self, plan: &TopicPlan, id: TopicId, meter: &Arc<Meter>) -> anyhow::Result<Vec<Damage>> {
+    async fn fill(
+        &self,
+        plan: &TopicPlan,
+        id: TopicId,
+        meter: &Arc<Meter>,
+    ) -> anyhow::Result<Vec<Damage>> {
         let admin = self.client.admin();
         let topic = &plan.topic;
         let tiering = {
@@ -274,25 +326,46 @@ impl Restore {
         // A leader that knows a new topic knows the settings that it was created with.
         let config = if plan.there.is_some() { plan.restore_settings() } else { BTreeMap::new() };
         let name = TopicName::new(&plan.name)?;
-        let lacking =
-            topic.partitions.iter().zip(&plan.missing).filter(|(_, missing)| **missing > 0 || plan.keeps_offsets);
+        let lacking = topic
+            .partitions
+            .iter()
+            .zip(&plan.missing)
+            .filter(|(_, missing)| **missing > 0 || plan.keeps_offsets);
         let jobs = lacking.map(|(has, _)| {
             let client = self.client.clone();
             let timeout = self.args.client.timeout();
-            let replicas = Replicas { client, topic: name.clone(), id, partition: has.partition, timeout };
+            let replicas =
+                Replicas { client, topic: name.clone(), id, partition: has.partition, timeout };
             let path = self.archive.partition_path(&topic.name, has.partition);
-            let restore =
-                PartitionRestore { replicas, config: config.clone(), path, has: *has, meter: Arc::clone(meter) };
+            let restore = PartitionRestore {
+                replicas,
+                config: config.clone(),
+                path,
+                has: *has,
+                meter: Arc::clone(meter),
+            };
             let keeps_offsets = plan.keeps_offsets;
             let offsets = topic.offsets(has);
-            async move { if keeps_offsets { keeping::fill(restore, offsets).await } else { restore.run().await } }
+            async move {
+                if keeps_offsets {
+                    keeping::fill(restore, offsets).await
+                } else {
+                    restore.run().await
+                }
+            }
         });
         let filled = concurrent::partitions(jobs.collect::<Vec<_>>()).await?;
         let damaged: Vec<Damage> = filled.into_iter().flatten().collect();
         if damaged.is_empty() {
             // The real settings come last: the restored records are old, and retention could delete
             // them during the restore.
-            admin.alter_topic(&plan.name, plan.final_settings().into_iter().chain(tiering).collect(), false).await?;
+            admin
+                .alter_topic(
+                    &plan.name,
+                    plan.final_settings().into_iter().chain(tiering).collect(),
+                    false,
+                )
+                .await?;
         }
         Ok(damaged)
     }

@@ -12,11 +12,18 @@ const LISTED_MAX: usize = 10;
 ///
 /// # Errors
 /// If a named topic doesn't exist in `place`.
-pub fn choose(all: Vec<String>, named: &[TopicName], place: &str) -> anyhow::Result<(Vec<String>, Vec<String>)> {
-    if let Some(missing) = named.iter().find(|name| !all.iter().any(|known| known == name.as_str())) {
+pub fn choose(
+    all: Vec<String>,
+    named: &[TopicName],
+    place: &str,
+) -> anyhow::Result<(Vec<String>, Vec<String>)> {
+    if let Some(missing) = named.iter().find(|name| !all.iter().any(|known| known == name.as_str()))
+    {
         bail!("there is no topic {missing} in {place}; it has {}", list(&all));
     }
-    Ok(all.into_iter().partition(|known| named.is_empty() || named.iter().any(|name| name.as_str() == known)))
+    Ok(all
+        .into_iter()
+        .partition(|known| named.is_empty() || named.iter().any(|name| name.as_str() == known)))
 }
 
 /// Says which topics were left out, if any were.
@@ -30,7 +37,9 @@ pub fn print_left_out(names: &[String], why: &str) {
 pub fn print_unselected(names: &[String]) {
     print_left_out(names, "because they were not selected with --topic");
     if names.iter().any(|name| name == TOPIC) {
-        out::note(format!("warning: without {TOPIC}, no Avro or Protobuf can be decoded; --topic {TOPIC} adds it"));
+        out::note(format!(
+            "warning: without {TOPIC}, no Avro or Protobuf can be decoded; --topic {TOPIC} adds it"
+        ));
     }
 }
 
@@ -43,7 +52,9 @@ pub fn topics(count: usize) -> String {
 pub fn list(names: &[String]) -> String {
     match names.len() {
         0 => "none".to_owned(),
-        count if count > LISTED_MAX => format!("{} and {} more", names[..LISTED_MAX].join(", "), count - LISTED_MAX),
+        count if count > LISTED_MAX => {
+            format!("{} and {} more", names[..LISTED_MAX].join(", "), count - LISTED_MAX)
+        }
         _ => names.join(", "),
     }
 }
@@ -55,13 +66,18 @@ mod tests {
     #[test]
     fn names_choose_and_must_exist() {
         let all = || ["a", "b", "c"].map(String::from).to_vec();
-        let named = |names: &[&str]| names.iter().map(|name| TopicName::new(name).expect("valid")).collect::<Vec<_>>();
+        let named = |names: &[&str]| {
+            names.iter().map(|name| TopicName::new(name).expect("valid")).collect::<Vec<_>>()
+        };
         assert_eq!(choose(all(), &[], "it").expect("all"), (all(), vec![]));
         let (chosen, others) = choose(all(), &named(&["c", "a"]), "it").expect("two");
         assert_eq!((chosen.concat(), others.concat()), ("ac".into(), "b".into()));
         let error = choose(all(), &named(&["a", "x"]), "the cluster").expect_err("no x");
         assert_eq!(error.to_string(), "there is no topic x in the cluster; it has a, b, c");
         let many: Vec<String> = (0..12).map(|n| n.to_string()).collect();
-        assert_eq!((list(&[]), list(&many)), ("none".into(), "0, 1, 2, 3, 4, 5, 6, 7, 8, 9 and 2 more".into()));
+        assert_eq!(
+            (list(&[]), list(&many)),
+            ("none".into(), "0, 1, 2, 3, 4, 5, 6, 7, 8, 9 and 2 more".into())
+        );
     }
 }

@@ -21,9 +21,16 @@ pub struct TopicShape {
 pub async fn current(client: &Client) -> anyhow::Result<BTreeMap<String, TopicShape>> {
     let request = MetadataRequest { all_topics: true, fresh: true, ..MetadataRequest::default() };
     let topics = client.direct().metadata(request).await.context("can't list the topics")?.topics;
-    let topics = topics.into_iter().filter(|topic| TopicName::new(&topic.name).is_ok_and(|name| !name.is_reserved()));
+    let topics = topics
+        .into_iter()
+        .filter(|topic| TopicName::new(&topic.name).is_ok_and(|name| !name.is_reserved()));
     Ok(topics
-        .map(|topic| (topic.name, TopicShape { id: TopicId(topic.id), partitions: topic.partitions.len() as u32 }))
+        .map(|topic| {
+            (
+                topic.name,
+                TopicShape { id: TopicId(topic.id), partitions: topic.partitions.len() as u32 },
+            )
+        })
         .collect())
 }
 
@@ -31,6 +38,10 @@ pub async fn current(client: &Client) -> anyhow::Result<BTreeMap<String, TopicSh
 pub async fn current_id(client: &Client, name: &str) -> anyhow::Result<Option<TopicId>> {
     let topics = vec![(&TopicRef::Name(TopicName::new(name)?)).into()];
     let request = MetadataRequest { topics, fresh: true, ..MetadataRequest::default() };
-    let found = client.direct().metadata(request).await.with_context(|| format!("can't look up topic {name}"))?;
+    let found = client
+        .direct()
+        .metadata(request)
+        .await
+        .with_context(|| format!("can't look up topic {name}"))?;
     Ok(found.topics.first().map(|topic| TopicId(topic.id)))
 }

@@ -62,8 +62,9 @@ impl ClosedLoop {
             measured,
         });
         let progress = Rate::show(Arc::clone(&run.records));
-        let running =
-            JoinSet::from_iter(workers.into_iter().map(|worker| Arc::clone(&run).repeat(worker, self.records)));
+        let running = JoinSet::from_iter(
+            workers.into_iter().map(|worker| Arc::clone(&run).repeat(worker, self.records)),
+        );
         stop.run_until_cancelled(tokio::time::sleep_until(begins.into())).await;
         let before = node_stats(admin).await;
         running.join_all().await;
@@ -109,8 +110,12 @@ impl Run {
     fn note(&self, result: anyhow::Result<()>, took: Duration) {
         let mut measured = self.measured.lock().expect("no holder panics");
         match result {
-            Ok(()) => measured.latencies.saturating_record(took.as_micros().try_into().unwrap_or(u64::MAX)),
-            Err(error) => (measured.errors, measured.last_error) = (measured.errors + 1, Some(error)),
+            Ok(()) => measured
+                .latencies
+                .saturating_record(took.as_micros().try_into().unwrap_or(u64::MAX)),
+            Err(error) => {
+                (measured.errors, measured.last_error) = (measured.errors + 1, Some(error))
+            }
         }
     }
 }

@@ -57,7 +57,8 @@ pub fn run(args: DiskArgs) -> anyhow::Result<Exit> {
 
 fn measure_all(args: &DiskArgs, stop: &AtomicBool) -> anyhow::Result<Exit> {
     let dir = args.dir.join(format!(".dlog-bench-{}", std::process::id()));
-    std::fs::create_dir_all(&dir).with_context(|| format!("can't create a directory in {}", args.dir.display()))?;
+    std::fs::create_dir_all(&dir)
+        .with_context(|| format!("can't create a directory in {}", args.dir.display()))?;
     let result = [Kind::Growing, Kind::Allocated, Kind::Overwritten]
         .into_iter()
         .map(|kind| measure(&dir, kind, args.duration, stop))
@@ -90,7 +91,12 @@ fn measure_all(args: &DiskArgs, stop: &AtomicBool) -> anyhow::Result<Exit> {
             .iter()
             .map(|m| {
                 let ms = |us: u64| format!("{:.3}", us as f64 / 1e3);
-                vec![format!("{:?}", m.kind).to_lowercase(), ms(m.p50_us), ms(m.p99_us), format!("{:.0}", m.mb_per_s)]
+                vec![
+                    format!("{:?}", m.kind).to_lowercase(),
+                    ms(m.p50_us),
+                    ms(m.p99_us),
+                    format!("{:.0}", m.mb_per_s),
+                ]
             })
             .collect();
         table::print(&["FILE", "4KIB+FDATASYNC_P50_MS", "P99_MS", "1MIB_MB_PER_S"], &rows)?;
@@ -110,7 +116,12 @@ fn carried(all: &[Measured]) -> [f64; 2] {
     [slowest / 3.0, slowest * 0.8]
 }
 
-fn measure(dir: &Path, kind: Kind, duration: Duration, stop: &AtomicBool) -> anyhow::Result<Measured> {
+fn measure(
+    dir: &Path,
+    kind: Kind,
+    duration: Duration,
+    stop: &AtomicBool,
+) -> anyhow::Result<Measured> {
     let goes_on = |began: Instant| began.elapsed() < duration && !stop.load(Ordering::Relaxed);
     let mut latencies: Histogram<u64> = Histogram::new_with_bounds(1, 60_000_000, 3)?;
     let small = open(dir, "small", kind)?;

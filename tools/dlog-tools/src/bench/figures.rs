@@ -47,11 +47,18 @@ impl NodeSync {
     /// For each node that was there before the load.
     pub fn all(before: &NodeStats, after: &NodeStats) -> Vec<NodeSync> {
         let after = |name| after.get(name).and_then(Option::as_ref);
-        before.iter().map(|(name, before)| NodeSync::new(name.clone(), before.as_ref(), after(name))).collect()
+        before
+            .iter()
+            .map(|(name, before)| NodeSync::new(name.clone(), before.as_ref(), after(name)))
+            .collect()
     }
 
     /// From two reports of the node, before and after the load; `None` if it didn't answer.
-    pub fn new(name: String, before: Option<&NodeStatsResponse>, after: Option<&NodeStatsResponse>) -> NodeSync {
+    pub fn new(
+        name: String,
+        before: Option<&NodeStatsResponse>,
+        after: Option<&NodeStatsResponse>,
+    ) -> NodeSync {
         let before = before.and_then(|stats| stats.journal_sync.as_ref());
         let after = after.and_then(|stats| stats.journal_sync.as_ref());
         let during = before.zip(after).map(|(before, after)| between(before, after));
@@ -103,8 +110,9 @@ impl Figures {
     /// The default output.
     pub fn text(&self) -> String {
         let at = |share| ms(self.latencies.value_at_quantile(share));
-        let transactions =
-            |count| format!("{count} transactions: {:.0} transactions/s\n", self.per_second(count as f64));
+        let transactions = |count| {
+            format!("{count} transactions: {:.0} transactions/s\n", self.per_second(count as f64))
+        };
         let mut text = format!(
             "{}{} records in {:.1} s: {:.0} records/s, {:.1} MB/s, {} errors\n\
              {}  p50 {:.2} ms  p99 {:.2} ms  p99.9 {:.2} ms  max {:.2} ms\n\
@@ -122,9 +130,13 @@ impl Figures {
             ms(self.latencies.max()),
             self.durability,
         );
-        let cell = |us: Option<u64>| us.map_or_else(|| "-".to_string(), |us| format!("{:.2}", ms(us)));
-        let rows: Vec<Vec<String>> =
-            self.nodes.iter().map(|node| vec![node.name.clone(), cell(node.p50_us), cell(node.p99_us)]).collect();
+        let cell =
+            |us: Option<u64>| us.map_or_else(|| "-".to_string(), |us| format!("{:.2}", ms(us)));
+        let rows: Vec<Vec<String>> = self
+            .nodes
+            .iter()
+            .map(|node| vec![node.name.clone(), cell(node.p50_us), cell(node.p99_us)])
+            .collect();
         text.push_str(&table::render(&["NODE", "JOURNAL_SYNC_P50_MS", "P99_MS"], &rows));
         text
     }
@@ -136,7 +148,8 @@ mod tests {
     use dlog_client::v1;
 
     fn stats(counts: &[u64]) -> NodeStatsResponse {
-        let journal_sync = v1::Histogram { bounds_us: vec![1000, 2000], counts: counts.to_vec(), max_us: 1500 };
+        let journal_sync =
+            v1::Histogram { bounds_us: vec![1000, 2000], counts: counts.to_vec(), max_us: 1500 };
         NodeStatsResponse { journal_sync: Some(journal_sync), ..NodeStatsResponse::default() }
     }
 
@@ -159,7 +172,10 @@ mod tests {
             ],
         };
         let json = figures.to_json();
-        assert_eq!((&json["records_per_s"], &json["mb_per_s"], &json["errors"]), (&json!(5.0), &json!(2.5), &json!(1)));
+        assert_eq!(
+            (&json["records_per_s"], &json["mb_per_s"], &json["errors"]),
+            (&json!(5.0), &json!(2.5), &json!(1))
+        );
         for key in ["p50_ms", "p99_ms", "p999_ms", "max_ms", "durability"] {
             assert!(!json[key].is_null(), "{key}");
         }

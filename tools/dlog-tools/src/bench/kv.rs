@@ -64,15 +64,23 @@ fn key(number: u32) -> String {
 }
 
 pub fn run(args: KvArgs) -> anyhow::Result<Exit> {
-    ensure!(args.load.acks == Acks::Quorum, ExitError::usage("a table is always synced on a majority: remove --acks"));
-    ensure!(args.keys >= args.clients, ExitError::usage("each client needs a key of its own: raise --keys"));
+    ensure!(
+        args.load.acks == Acks::Quorum,
+        ExitError::usage("a table is always synced on a majority: remove --acks")
+    );
+    ensure!(
+        args.keys >= args.clients,
+        ExitError::usage("each client needs a key of its own: raise --keys")
+    );
     measure(args.load.clone(), async move |client: &Client, stop: &CancellationToken| {
         if let Some(table) = &args.load.topic {
             return args.run_on(client, table.as_str(), stop).await;
         }
-        let own = TemporaryTopic::create(client, args.load.partitions.unwrap_or(PARTITIONS_DEFAULT)).await?;
-        let settings =
-            [("cleanup.policy", "compact"), (PARTITIONER, "murmur2")].map(|(key, to)| (key.into(), to.into()));
+        let own =
+            TemporaryTopic::create(client, args.load.partitions.unwrap_or(PARTITIONS_DEFAULT))
+                .await?;
+        let settings = [("cleanup.policy", "compact"), (PARTITIONER, "murmur2")]
+            .map(|(key, to)| (key.into(), to.into()));
         let result = match client.admin().alter_topic(&own.name, settings.into(), false).await {
             Ok(_) => args.run_on(client, &own.name, stop).await,
             Err(error) => Err(error.into()),
@@ -83,12 +91,26 @@ pub fn run(args: KvArgs) -> anyhow::Result<Exit> {
 }
 
 impl KvArgs {
-    async fn run_on(&self, client: &Client, name: &str, stop: &CancellationToken) -> anyhow::Result<Figures> {
-        let level =
-            if self.operation == Operation::GetCommitted { ReadLevel::Committed } else { ReadLevel::Linearizable };
-        let table = client.table(name).await.with_context(|| format!("can't use table {name}"))?.with_read(level);
-        let clients =
-            stop.run_until_cancelled(self.fill(&table)).await.context("interrupted before the measurement began")??;
+    async fn run_on(
+        &self,
+        client: &Client,
+        name: &str,
+        stop: &CancellationToken,
+    ) -> anyhow::Result<Figures> {
+        let level = if self.operation == Operation::GetCommitted {
+            ReadLevel::Committed
+        } else {
+            ReadLevel::Linearizable
+        };
+        let table = client
+            .table(name)
+            .await
+            .with_context(|| format!("can't use table {name}"))?
+            .with_read(level);
+        let clients = stop
+            .run_until_cancelled(self.fill(&table))
+            .await
+            .context("interrupted before the measurement began")??;
         let admin = client.admin();
         let LoadArgs { duration, record_bytes, acks, .. } = self.load.clone();
         let durability = durability(acks, &admin.describe_topic(name).await?);
@@ -109,7 +131,13 @@ impl KvArgs {
         let operation = self.operation;
         let mut clients = Vec::from_iter((0..self.clients).map(|number| {
             let random = fastrand::Rng::with_seed(number.into());
-            TableClient { table: table.clone(), operation, value: value.clone(), keys: Vec::new(), random }
+            TableClient {
+                table: table.clone(),
+                operation,
+                value: value.clone(),
+                keys: Vec::new(),
+                random,
+            }
         }));
         let mut numbers = 0..self.keys;
         let mut puts = JoinSet::new();
@@ -117,7 +145,9 @@ impl KvArgs {
             for number in numbers.by_ref().take(FILL_WINDOW - puts.len()) {
                 let table = table.clone();
                 let value = value.clone();
-                puts.spawn(async move { table.put(key(number), value).await.map(|revision| (number, revision)) });
+                puts.spawn(async move {
+                    table.put(key(number), value).await.map(|revision| (number, revision))
+                });
             }
             let Some(put) = puts.join_next().await else { return Ok(clients) };
             let (number, revision) = put?.context("can't fill the table")?;

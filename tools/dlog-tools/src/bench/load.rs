@@ -62,13 +62,19 @@ impl Load {
         if let Some(topic) = &self.topic {
             return self.run_on(client, topic, stop).await;
         }
-        let own = TemporaryTopic::create(client, self.partitions.unwrap_or(PARTITIONS_DEFAULT)).await?;
+        let own =
+            TemporaryTopic::create(client, self.partitions.unwrap_or(PARTITIONS_DEFAULT)).await?;
         let result = self.run_on(client, &own.name, stop).await;
         own.delete().await;
         result
     }
 
-    async fn run_on(&self, client: &Client, topic: &str, stop: &CancellationToken) -> anyhow::Result<Figures> {
+    async fn run_on(
+        &self,
+        client: &Client,
+        topic: &str,
+        stop: &CancellationToken,
+    ) -> anyhow::Result<Figures> {
         let admin = client.admin();
         let described = similar::explain(&admin, topic, admin.describe_topic(topic).await).await;
         let described = described.with_context(|| format!("can't use topic {topic}"))?;
@@ -91,7 +97,8 @@ impl Load {
         let begins = Instant::now() + self.warm_up;
         let span = Span { begins, ends: begins + self.duration };
         let progress = Rate::show(Arc::clone(&sender.acked));
-        let sending = sending::run(Arc::clone(&sender), self.pace, span, (self.window, self.timeout), stop);
+        let sending =
+            sending::run(Arc::clone(&sender), self.pace, span, (self.window, self.timeout), stop);
         let before = async {
             tokio::select! {
                 () = tokio::time::sleep_until(begins.into()) => {}
@@ -134,7 +141,10 @@ impl Load {
 }
 
 /// The number of partitions to write to: those that are `wanted`, or all.
-pub(super) fn partition_count(topic: &TopicDescription, wanted: Option<u32>) -> anyhow::Result<u32> {
+pub(super) fn partition_count(
+    topic: &TopicDescription,
+    wanted: Option<u32>,
+) -> anyhow::Result<u32> {
     let there = topic.partitions.len() as u32;
     match wanted {
         Some(wanted) if wanted > there => {
@@ -159,9 +169,16 @@ pub(super) async fn node_stats(admin: &Admin) -> NodeStats {
 pub(super) fn durability(acks: Acks, topic: &TopicDescription) -> String {
     let replicas = topic.partitions.first().map_or(0, |partition| partition.replicas.len());
     match acks {
-        Acks::Quorum => format!("quorum: fdatasync on {} of {replicas} replicas before each ack", replicas / 2 + 1),
-        Acks::Leader => format!("leader: fdatasync on the leader alone before each ack, of {replicas} replicas"),
-        Acks::All => format!("all: fdatasync on every replica in sync before each ack, of {replicas} replicas"),
+        Acks::Quorum => format!(
+            "quorum: fdatasync on {} of {replicas} replicas before each ack",
+            replicas / 2 + 1
+        ),
+        Acks::Leader => {
+            format!("leader: fdatasync on the leader alone before each ack, of {replicas} replicas")
+        }
+        Acks::All => format!(
+            "all: fdatasync on every replica in sync before each ack, of {replicas} replicas"
+        ),
     }
 }
 
@@ -171,7 +188,8 @@ mod tests {
     use dlog_client::v1::PartitionDescription;
 
     fn topic(replicas: usize) -> TopicDescription {
-        let partition = PartitionDescription { replicas: vec!["n".into(); replicas], ..Default::default() };
+        let partition =
+            PartitionDescription { replicas: vec!["n".into(); replicas], ..Default::default() };
         TopicDescription { name: "t".into(), partitions: vec![partition], ..Default::default() }
     }
 

@@ -55,7 +55,8 @@ impl ReadLoad {
         if let Some(topic) = &self.topic {
             return self.run_on(client, topic, stop).await;
         }
-        let own = TemporaryTopic::create(client, self.partitions.unwrap_or(PARTITIONS_DEFAULT)).await?;
+        let own =
+            TemporaryTopic::create(client, self.partitions.unwrap_or(PARTITIONS_DEFAULT)).await?;
         let result = async {
             self.fill(client, &own.name, stop).await?;
             self.run_on(client, &own.name, stop).await
@@ -65,12 +66,24 @@ impl ReadLoad {
         result
     }
 
-    async fn fill(&self, client: &Client, topic: &str, stop: &CancellationToken) -> anyhow::Result<()> {
-        let options = ProducerOptions { acks: self.acks, timeout: self.timeout, ..ProducerOptions::default() };
+    async fn fill(
+        &self,
+        client: &Client,
+        topic: &str,
+        stop: &CancellationToken,
+    ) -> anyhow::Result<()> {
+        let options = ProducerOptions {
+            acks: self.acks,
+            timeout: self.timeout,
+            ..ProducerOptions::default()
+        };
         let producer = client.producer(options).context("can't produce")?;
         // Random bytes, so that compression can't improve the results.
         let mut random = dlog_format::cli::runtime::random();
-        let value: Bytes = std::iter::repeat_with(|| random.u8(..)).take(self.record_bytes).collect::<Vec<u8>>().into();
+        let value: Bytes = std::iter::repeat_with(|| random.u8(..))
+            .take(self.record_bytes)
+            .collect::<Vec<u8>>()
+            .into();
         let partitions = self.partitions.unwrap_or(PARTITIONS_DEFAULT);
         let mut flying: VecDeque<Delivery> = VecDeque::new();
         let cannot = || format!("can't fill topic {topic}");
@@ -84,7 +97,11 @@ impl ReadLoad {
                 oldest.await.with_context(cannot)?;
             }
             let partition = Some(number as u32 % partitions);
-            let record = Record { timestamp: TimestampMs::NONE, value: Some(value.clone()), ..Record::default() };
+            let record = Record {
+                timestamp: TimestampMs::NONE,
+                value: Some(value.clone()),
+                ..Record::default()
+            };
             flying.push_back(producer.send(topic, partition, record).await.with_context(cannot)?);
         }
         for delivery in flying {
@@ -93,7 +110,12 @@ impl ReadLoad {
         Ok(())
     }
 
-    async fn run_on(&self, client: &Client, topic: &str, stop: &CancellationToken) -> anyhow::Result<Figures> {
+    async fn run_on(
+        &self,
+        client: &Client,
+        topic: &str,
+        stop: &CancellationToken,
+    ) -> anyhow::Result<Figures> {
         let admin = client.admin();
         let described = similar::explain(&admin, topic, admin.describe_topic(topic).await).await;
         let described = described.with_context(|| format!("can't use topic {topic}"))?;
@@ -131,7 +153,9 @@ impl ReadLoad {
             took,
             what: "wait for a record",
             latencies: read.waits,
-            durability: "read: what a majority of the replicas has synced, up to the high watermark".to_owned(),
+            durability:
+                "read: what a majority of the replicas has synced, up to the high watermark"
+                    .to_owned(),
             nodes: NodeSync::all(&before, &after),
         })
     }
@@ -159,7 +183,9 @@ impl ReadLoad {
                 if asked >= ends.into_std() {
                     break;
                 }
-                let Some(record) = consumer.next().await.transpose().context("can't read")? else { break };
+                let Some(record) = consumer.next().await.transpose().context("can't read")? else {
+                    break;
+                };
                 let waited = u64::try_from(asked.elapsed().as_micros()).unwrap_or(u64::MAX);
                 read.waits.saturating_record(waited.max(1));
                 read.records += 1;

@@ -53,7 +53,11 @@ pub struct Measured {
 
 impl Measured {
     fn new() -> anyhow::Result<Measured> {
-        Ok(Measured { latencies: Histogram::new_with_bounds(1, LATENCY_US_MAX, 3)?, errors: 0, last_error: None })
+        Ok(Measured {
+            latencies: Histogram::new_with_bounds(1, LATENCY_US_MAX, 3)?,
+            errors: 0,
+            last_error: None,
+        })
     }
 
     fn take(&mut self, sent: Sent, took: Duration) {
@@ -100,7 +104,8 @@ impl Order {
     fn place(&self, call: u64) -> (usize, impl Iterator<Item = u32>) {
         let producer = call % self.producers;
         let own = call / self.producers * self.together;
-        let partition = move |record: u64| ((record / self.stay + producer) % self.partitions) as u32;
+        let partition =
+            move |record: u64| ((record / self.stay + producer) % self.partitions) as u32;
         (producer as usize, (own..own + self.together).map(partition))
     }
 }
@@ -124,11 +129,21 @@ pub(super) fn random_value(bytes: usize) -> Bytes {
 impl Sender {
     /// Every value has `record_bytes` bytes.
     pub fn new(producers: Vec<Producer>, topic: &str, order: Order, record_bytes: usize) -> Sender {
-        Sender { producers, topic: topic.to_string(), order, value: random_value(record_bytes), acked: Arc::default() }
+        Sender {
+            producers,
+            topic: topic.to_string(),
+            order,
+            value: random_value(record_bytes),
+            acked: Arc::default(),
+        }
     }
 
     fn record(&self) -> Record {
-        Record { timestamp: TimestampMs::NONE, value: Some(self.value.clone()), ..Record::default() }
+        Record {
+            timestamp: TimestampMs::NONE,
+            value: Some(self.value.clone()),
+            ..Record::default()
+        }
     }
 
     async fn send(&self, producer: usize, partition: u32) -> Result<(), Error> {
@@ -155,7 +170,8 @@ impl Sender {
         let failed = |error, failed| Sent { failed, error: Some(error), ..Sent::default() };
         if self.order.together == 1 {
             let sent = self.send(producer, partitions.next().expect("one record")).await;
-            return sent.map_or_else(|error| failed(error, 1), |()| Sent { acked: 1, ..Sent::default() });
+            return sent
+                .map_or_else(|error| failed(error, 1), |()| Sent { acked: 1, ..Sent::default() });
         }
         let records = partitions.map(|partition| (Some(partition), self.record())).collect();
         let deliveries = match self.producers[producer].send_all(&self.topic, records).await {
@@ -199,7 +215,9 @@ pub async fn run(
     match pace {
         Pace::Closed => send_closed(sender, span, window, &measured, stop).await,
         Pace::ClosedAt(rate) => send_due(sender, rate, None, (span, window), &measured, stop).await,
-        Pace::Open(rate) => send_due(sender, rate, Some(timeout), (span, window), &measured, stop).await,
+        Pace::Open(rate) => {
+            send_due(sender, rate, Some(timeout), (span, window), &measured, stop).await
+        }
     }
     let empty = Measured::new()?;
     Ok(std::mem::replace(&mut *measured.lock().expect("no holder panics"), empty))
@@ -248,7 +266,8 @@ async fn send_due(
     let ends = tokio::time::Instant::from_std(span.ends + open.unwrap_or_default());
     let mut number = 0;
     loop {
-        let next = async { Some((due.recv().await?, Arc::clone(&slots).acquire_owned().await.ok()?)) };
+        let next =
+            async { Some((due.recv().await?, Arc::clone(&slots).acquire_owned().await.ok()?)) };
         let (due_at, place) = tokio::select! {
             biased;
             () = stop.cancelled() => break,

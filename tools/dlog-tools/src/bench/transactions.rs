@@ -8,7 +8,9 @@ use super::sending::random_value;
 use super::temporary_topic::TemporaryTopic;
 use anyhow::{Context, bail};
 use bytes::Bytes;
-use dlog_client::{Client, ProducerOptions, Record, TimestampMs, TransactionOptions, TransactionalProducer};
+use dlog_client::{
+    Client, ProducerOptions, Record, TimestampMs, TransactionOptions, TransactionalProducer,
+};
 use dlog_format::cli::similar;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -47,13 +49,19 @@ impl TransactionLoad {
         if let Some(topic) = &self.topic {
             return self.run_on(client, topic, stop).await;
         }
-        let own = TemporaryTopic::create(client, self.partitions.unwrap_or(PARTITIONS_DEFAULT)).await?;
+        let own =
+            TemporaryTopic::create(client, self.partitions.unwrap_or(PARTITIONS_DEFAULT)).await?;
         let result = self.run_on(client, &own.name, stop).await;
         own.delete().await;
         result
     }
 
-    async fn run_on(&self, client: &Client, topic: &str, stop: &CancellationToken) -> anyhow::Result<Figures> {
+    async fn run_on(
+        &self,
+        client: &Client,
+        topic: &str,
+        stop: &CancellationToken,
+    ) -> anyhow::Result<Figures> {
         let admin = client.admin();
         let described = similar::explain(&admin, topic, admin.describe_topic(topic).await).await;
         let described = described.with_context(|| format!("can't use topic {topic}"))?;
@@ -64,15 +72,28 @@ impl TransactionLoad {
         let TransactionLoad { warm_up, duration, records, record_bytes, .. } = *self;
         let what = "begin to commit";
         let durability = durability(self.options.acks, &described);
-        let load = ClosedLoop { warm_up, duration, records: records.into(), record_bytes, what, durability };
+        let load = ClosedLoop {
+            warm_up,
+            duration,
+            records: records.into(),
+            record_bytes,
+            what,
+            durability,
+        };
         let figures = load.run(&admin, committers, stop).await?;
         Ok(Figures { transactions: Some(figures.latencies.len()), ..figures })
     }
 
     /// Each has committed once, so that a lasting error ends the benchmark at once.
-    async fn start_committers(&self, client: &Client, topic: &str, partitions: u32) -> anyhow::Result<Vec<Committer>> {
+    async fn start_committers(
+        &self,
+        client: &Client,
+        topic: &str,
+        partitions: u32,
+    ) -> anyhow::Result<Vec<Committer>> {
         let mut options = TransactionOptions::default();
-        options.producer = ProducerOptions { linger: options.producer.linger, ..self.options.clone() };
+        options.producer =
+            ProducerOptions { linger: options.producer.linger, ..self.options.clone() };
         let mut committers = Vec::new();
         let value = random_value(self.record_bytes);
         for _ in 0..self.producers {
@@ -81,7 +102,8 @@ impl TransactionLoad {
             let topic = topic.to_owned();
             let partitions = (0..partitions).cycle();
             let value = value.clone();
-            let mut committer = Committer { producer, topic, partitions, records: self.records, value };
+            let mut committer =
+                Committer { producer, topic, partitions, records: self.records, value };
             committer.operate().await.context("can't commit a transaction")?;
             committers.push(committer);
         }
@@ -94,7 +116,11 @@ impl Worker for Committer {
         let mut transaction = self.producer.begin();
         for _ in 0..self.records {
             transaction
-                .send(&self.topic, self.partitions.next(), Record::new(TimestampMs::NONE, self.value.clone()))
+                .send(
+                    &self.topic,
+                    self.partitions.next(),
+                    Record::new(TimestampMs::NONE, self.value.clone()),
+                )
                 .await?;
         }
         Ok(transaction.commit().await?)

@@ -31,14 +31,33 @@ impl Folder {
     ///
     /// # Errors
     /// If the directory has a CA or can't be written, or a name can't stand in a certificate.
-    pub fn create(dir: &Path, nodes: &BTreeMap<String, String>, hosts: &[(String, String)]) -> anyhow::Result<Folder> {
-        ensure!(!dir.join(CA_KEY).exists(), "{} has a CA already; use `dlog cert node` to add a node", dir.display());
+    pub fn create(
+        dir: &Path,
+        nodes: &BTreeMap<String, String>,
+        hosts: &[(String, String)],
+    ) -> anyhow::Result<Folder> {
+        ensure!(
+            !dir.join(CA_KEY).exists(),
+            "{} has a CA already; use `dlog cert node` to add a node",
+            dir.display()
+        );
         let folder = Folder { dir: dir.to_owned(), authority: Authority::create()? };
-        let list = Vec::from_iter(nodes.iter().map(|(name, address)| format!("{name}={address}"))).join(",");
+        let list = Vec::from_iter(nodes.iter().map(|(name, address)| format!("{name}={address}")))
+            .join(",");
         // A mistake in one node must leave no half-made directory.
         let planned = nodes.iter().map(|(name, address)| {
-            let hosts = Vec::from_iter(hosts.iter().filter(|(of, _)| of == name).map(|(_, host)| host.clone()));
-            Ok((name, folder.plan_node(name, address, &hosts, &format!("initial_cluster = \"{list}\""))?))
+            let hosts = Vec::from_iter(
+                hosts.iter().filter(|(of, _)| of == name).map(|(_, host)| host.clone()),
+            );
+            Ok((
+                name,
+                folder.plan_node(
+                    name,
+                    address,
+                    &hosts,
+                    &format!("initial_cluster = \"{list}\""),
+                )?,
+            ))
         });
         for (name, (issued, settings)) in planned.collect::<anyhow::Result<Vec<_>>>()? {
             folder.write_node(name, &issued, Some(&settings))?;
@@ -55,7 +74,8 @@ impl Folder {
     /// If it has none.
     pub fn open(dir: &Path) -> anyhow::Result<Folder> {
         let read = |name: &str| {
-            std::fs::read_to_string(dir.join(name)).with_context(|| format!("can't read {}", dir.join(name).display()))
+            std::fs::read_to_string(dir.join(name))
+                .with_context(|| format!("can't read {}", dir.join(name).display()))
         };
         Ok(Folder { dir: dir.to_owned(), authority: Authority::read(&read(CA_KEY)?, read(CA)?)? })
     }
@@ -65,7 +85,11 @@ impl Folder {
     ///
     /// # Errors
     /// If the directory can't be written, or a name can't stand in a certificate.
-    pub fn certify_single_node(dir: &Path, name: &str, hosts: &[String]) -> anyhow::Result<PathBuf> {
+    pub fn certify_single_node(
+        dir: &Path,
+        name: &str,
+        hosts: &[String],
+    ) -> anyhow::Result<PathBuf> {
         let folder = if dir.join(CA).exists() {
             Folder::open(dir)?
         } else {
@@ -96,25 +120,55 @@ impl Folder {
     pub fn write_admin_at(&self, name: &str, servers: &[String]) -> anyhow::Result<()> {
         let Issued { certificate, key } = self.authority.issue_admin(name)?;
         let proof = [("certificate", certificate.as_str()), ("key", &key)];
-        write(&self.login_path(name), &login_file::text(servers, self.authority.certificate_pem(), name, &proof), true)
+        write(
+            &self.login_path(name),
+            &login_file::text(servers, self.authority.certificate_pem(), name, &proof),
+            true,
+        )
     }
 
     /// Writes the directory of a node that joins the others.
-    pub(super) fn add_node(&self, name: &str, address: &str, hosts: &[String]) -> anyhow::Result<()> {
-        let others = self.servers().iter().map(|server| beside(server, 1)).collect::<anyhow::Result<Vec<_>>>()?;
-        let (issued, settings) = self.plan_node(name, address, hosts, &format!("join = \"{}\"", others.join(",")))?;
+    pub(super) fn add_node(
+        &self,
+        name: &str,
+        address: &str,
+        hosts: &[String],
+    ) -> anyhow::Result<()> {
+        let others = self
+            .servers()
+            .iter()
+            .map(|server| beside(server, 1))
+            .collect::<anyhow::Result<Vec<_>>>()?;
+        let (issued, settings) =
+            self.plan_node(name, address, hosts, &format!("join = \"{}\"", others.join(",")))?;
         self.write_node(name, &issued, Some(&settings))
     }
 
     /// Writes a new key and certificate for a node, with the hosts of the `old` one and these.
-    pub(super) fn renew_node(&self, name: &str, old: Option<&Chain>, hosts: &[String]) -> anyhow::Result<()> {
-        ensure!(!old.is_some_and(|old| is_server(old, name)), "{name} is no node; `dlog cert server` renews it");
+    pub(super) fn renew_node(
+        &self,
+        name: &str,
+        old: Option<&Chain>,
+        hosts: &[String],
+    ) -> anyhow::Result<()> {
+        ensure!(
+            !old.is_some_and(|old| is_server(old, name)),
+            "{name} is no node; `dlog cert server` renews it"
+        );
         self.write_node(name, &self.authority.issue_node(name, &with_known(old, hosts)?)?, None)
     }
 
     /// The same for a server that is no node.
-    pub(super) fn write_server(&self, name: &str, old: Option<&Chain>, hosts: &[String]) -> anyhow::Result<()> {
-        ensure!(old.is_none_or(|old| is_server(old, name)), "{name} is a node; give the server another name");
+    pub(super) fn write_server(
+        &self,
+        name: &str,
+        old: Option<&Chain>,
+        hosts: &[String],
+    ) -> anyhow::Result<()> {
+        ensure!(
+            old.is_none_or(|old| is_server(old, name)),
+            "{name} is a node; give the server another name"
+        );
         self.write_node(name, &self.authority.issue_server(name, &with_known(old, hosts)?)?, None)
     }
 
@@ -124,11 +178,16 @@ impl Folder {
             return login.servers().to_vec();
         }
         let listen = |entry: std::fs::DirEntry| {
-            let settings: toml::Table = std::fs::read_to_string(entry.path().join(SETTINGS)).ok()?.parse().ok()?;
+            let settings: toml::Table =
+                std::fs::read_to_string(entry.path().join(SETTINGS)).ok()?.parse().ok()?;
             Some(settings.get("listen")?.as_str()?.to_owned())
         };
-        let found: BTreeSet<String> =
-            std::fs::read_dir(&self.dir).into_iter().flatten().flatten().filter_map(listen).collect();
+        let found: BTreeSet<String> = std::fs::read_dir(&self.dir)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter_map(listen)
+            .collect();
         found.into_iter().collect()
     }
 
@@ -151,8 +210,11 @@ impl Folder {
         let Address { host: own, port, .. } = Address::parse(name, address)?;
         let is_here = own == "localhost" || own.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
         // The metrics port has no authentication and reveals topic names.
-        let (data_dir, ops) =
-            if is_here { (name, address.to_owned()) } else { ("/var/lib/dlog", format!("127.0.0.1:{port}")) };
+        let (data_dir, ops) = if is_here {
+            (name, address.to_owned())
+        } else {
+            ("/var/lib/dlog", format!("127.0.0.1:{port}"))
+        };
         let listen = beside(address, -1)?;
         let ops = beside(&ops, 1)?;
         let settings = format!(
@@ -162,7 +224,12 @@ impl Folder {
         Ok((self.authority.issue_node(name, &[&[own.to_owned()], hosts].concat())?, settings))
     }
 
-    fn write_node(&self, name: &str, issued: &Issued, settings: Option<&str>) -> anyhow::Result<()> {
+    fn write_node(
+        &self,
+        name: &str,
+        issued: &Issued,
+        settings: Option<&str>,
+    ) -> anyhow::Result<()> {
         let dir = self.dir.join(name);
         let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir);
         made.with_context(|| format!("can't create {}", dir.display()))?;
@@ -196,8 +263,11 @@ fn write(path: &Path, text: &str, is_secret: bool) -> anyhow::Result<()> {
 /// Adds `by` to the port of a node's address for other nodes. Clients use the port below it, HTTP
 /// the port above.
 fn beside(address: &str, by: i32) -> anyhow::Result<String> {
-    let (host, port) = address.rsplit_once(':').with_context(|| format!("{address} has no port"))?;
+    let (host, port) =
+        address.rsplit_once(':').with_context(|| format!("{address} has no port"))?;
     let port = u16::try_from(port.parse::<i32>()? + by).ok().filter(|port| *port > 0);
-    let port = port.with_context(|| format!("the ports below and above that of {address} must be valid too"))?;
+    let port = port.with_context(|| {
+        format!("the ports below and above that of {address} must be valid too")
+    })?;
     Ok(format!("{host}:{port}"))
 }

@@ -7,8 +7,8 @@ use dlog_protocol::tls::{ADMIN_NAME, Chain, NODE_NAME};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, SanType,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose, SanType,
 };
 use sha2::{Digest, Sha256};
 use std::net::IpAddr;
@@ -32,7 +32,8 @@ pub struct Issued {
 
 fn pem(label: &str, der: &[u8]) -> String {
     let text = base64::encode(der);
-    let lines: Vec<&str> = text.as_bytes().chunks(64).map(|line| str::from_utf8(line).expect("base64")).collect();
+    let lines: Vec<&str> =
+        text.as_bytes().chunks(64).map(|line| str::from_utf8(line).expect("base64")).collect();
     format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n"))
 }
 
@@ -43,7 +44,8 @@ fn dated(until: Timestamp) -> CertificateParams {
         rcgen::date_time_ymd(day.year().into(), day.month() as u8, day.day() as u8)
     };
     let mut params = CertificateParams::default();
-    (params.not_before, params.not_after) = (date(Timestamp::now() - SignedDuration::from_hours(24)), date(until));
+    (params.not_before, params.not_after) =
+        (date(Timestamp::now() - SignedDuration::from_hours(24)), date(until));
     params
 }
 
@@ -109,7 +111,8 @@ impl Authority {
     /// If a host name isn't valid in a certificate.
     pub fn issue_node(&self, node: &str, hosts: &[String]) -> anyhow::Result<Issued> {
         let own = [NODE_NAME, &name_of(node), "localhost", "127.0.0.1", "::1"].map(str::to_owned);
-        let purposes = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        let purposes =
+            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         self.issue(node, &[&own, hosts].concat(), purposes, CA_LIFE)
     }
 
@@ -119,8 +122,12 @@ impl Authority {
     /// If a name isn't valid in a certificate, or would let the server pose as a node.
     pub fn issue_server(&self, name: &str, hosts: &[String]) -> anyhow::Result<Issued> {
         let hosts = [&["localhost", name, "127.0.0.1", "::1"].map(str::to_owned), hosts].concat();
-        let is_reserved = |host: &String| host.to_lowercase().trim_end_matches('.').ends_with(".dlog.internal");
-        ensure!(!hosts.iter().any(is_reserved), "names below dlog.internal are reserved for nodes and admins");
+        let is_reserved =
+            |host: &String| host.to_lowercase().trim_end_matches('.').ends_with(".dlog.internal");
+        ensure!(
+            !hosts.iter().any(is_reserved),
+            "names below dlog.internal are reserved for nodes and admins"
+        );
         self.issue(name, &hosts, vec![ExtendedKeyUsagePurpose::ServerAuth], CA_LIFE)
     }
 
@@ -146,14 +153,17 @@ impl Authority {
             let name = match host.parse::<IpAddr>() {
                 Ok(address) => SanType::IpAddress(address),
                 Err(_) => SanType::DnsName(
-                    host.as_str().try_into().with_context(|| format!("{host:?} is not a valid host name"))?,
+                    host.as_str()
+                        .try_into()
+                        .with_context(|| format!("{host:?} is not a valid host name"))?,
                 ),
             };
             if !names.contains(&name) {
                 names.push(name);
             }
         }
-        let mut params = dated(certificates::last_end(&self.certificate_pem)?.min(Timestamp::now() + life));
+        let mut params =
+            dated(certificates::last_end(&self.certificate_pem)?.min(Timestamp::now() + life));
         params.distinguished_name = named(holder);
         params.subject_alt_names = names;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];

@@ -15,9 +15,8 @@ use std::path::Path;
 pub fn of_file(path: &Path) -> anyhow::Result<Chain> {
     let bytes = std::fs::read(path).with_context(|| format!("can't read {}", path.display()))?;
     let chain = match Login::parse(&String::from_utf8_lossy(&bytes)) {
-        Ok(login) => {
-            login_file::chain(&login)?.context("it is a user's login: see `dlog login show` and `dlog token revoke`")
-        }
+        Ok(login) => login_file::chain(&login)?
+            .context("it is a user's login: see `dlog login show` and `dlog token revoke`"),
         Err(_) => Chain::from_pem(&bytes).map_err(anyhow::Error::from),
     };
     chain.with_context(|| format!("{} has no certificate of its own", path.display()))
@@ -28,7 +27,9 @@ pub async fn show(of: &str, output: Output) -> anyhow::Result<Exit> {
     let chain = if Path::new(of).exists() {
         of_file(Path::new(of))?
     } else {
-        tls::shown_by(of).await.with_context(|| format!("{of} is neither a file nor a node that uses TLS"))?
+        tls::shown_by(of)
+            .await
+            .with_context(|| format!("{of} is neither a file nor a node that uses TLS"))?
     };
     let mut text = String::new();
     let mut documents = Vec::new();
@@ -42,7 +43,9 @@ pub async fn show(of: &str, output: Output) -> anyhow::Result<Exit> {
         } else {
             format!("{}: it has no subject alternative names", escape(&subject))
         };
-        text += &format!("for          {shown}\nvalid        {from} to {until}\nfingerprint  {fingerprint}\n");
+        text += &format!(
+            "for          {shown}\nvalid        {from} to {until}\nfingerprint  {fingerprint}\n"
+        );
         documents.push(json!({"names": names, "from": from.as_millisecond(), "until": until.as_millisecond(), "fingerprint": fingerprint}));
     }
     if output.is_json() {

@@ -43,7 +43,9 @@ pub async fn bundle(args: BundleArgs) -> anyhow::Result<Exit> {
     }
     let Some(path) = path.map(|path| path.display().to_string()) else { return Ok(Exit::Done) };
     if args.output.is_json() {
-        out::json(&json!({"file": path, "files": Vec::from_iter(bundle.files.keys()), "missing": bundle.missing}))?;
+        out::json(
+            &json!({"file": path, "files": Vec::from_iter(bundle.files.keys()), "missing": bundle.missing}),
+        )?;
     } else {
         out::line(&path)?;
         out::note("it has names and addresses, but no records and no secrets");
@@ -66,6 +68,10 @@ fn destination(args: &BundleArgs, name: &str) -> anyhow::Result<Option<PathBuf>>
         Some(file) => file.clone(),
         None => default,
     };
-    ensure!(path.symlink_metadata().is_err(), "{} already exists; name another file", path.display());
+    ensure!(
+        path.symlink_metadata().is_err(),
+        "{} already exists; name another file",
+        path.display()
+    );
     Ok(Some(path))
 }

@@ -36,7 +36,10 @@ pub async fn close(args: CloseArgs) -> anyhow::Result<Exit> {
                 "cluster close asks you to confirm these users; without a terminal, add --yes",
             ));
         }
-        confirm::agreed("Do you recognize all these users, and should all other clients be rejected?").await?;
+        confirm::agreed(
+            "Do you recognize all these users, and should all other clients be rejected?",
+        )
+        .await?;
         if logins(&access::describe(&args.change.client).await?) != shown {
             return Err(confirm::outdated("the users, their grants or their secrets have changed"));
         }
@@ -54,9 +57,14 @@ fn logins(all: &DescribeAccessResponse) -> impl PartialEq + use<> {
 /// outage.
 pub async fn open(args: CloseArgs) -> anyhow::Result<Exit> {
     if !args.confirm.yes && !args.change.dry_run && confirm::has_terminal() {
-        confirm::agreed("Turn authentication off, and give full access to anyone who can reach the cluster?").await?;
+        confirm::agreed(
+            "Turn authentication off, and give full access to anyone who can reach the cluster?",
+        )
+        .await?;
     }
-    args.change.apply(ChangeAccessRequest { closed: Some(false), ..ChangeAccessRequest::default() }).await
+    args.change
+        .apply(ChangeAccessRequest { closed: Some(false), ..ChangeAccessRequest::default() })
+        .await
 }
 
 fn plan(mut all: DescribeAccessResponse) -> String {
@@ -65,7 +73,9 @@ fn plan(mut all: DescribeAccessResponse) -> String {
         users_text(&User::all(&all))
     );
     if all.refusals.is_empty() {
-        return format!("{admitted}\nSince they started, the nodes have seen no client that would be refused.\n");
+        return format!(
+            "{admitted}\nSince they started, the nodes have seen no client that would be refused.\n"
+        );
     }
     all.refusals.sort_by_key(|refusal| std::cmp::Reverse(refusal.last_ms));
     let row = |refusal: Refusal| {

@@ -36,21 +36,34 @@ pub async fn run(args: DefaultsArgs) -> anyhow::Result<Exit> {
     let defaults = if config.is_empty() {
         admin.topic_defaults().await.context("can't read the defaults")?
     } else {
-        let expirations = Vec::from_iter(EXPIRATIONS.into_iter().filter(|key| config.contains_key(*key)));
-        let replication = Vec::from_iter(REPLICATION.into_iter().filter(|key| config.contains_key(*key)));
+        let expirations =
+            Vec::from_iter(EXPIRATIONS.into_iter().filter(|key| config.contains_key(*key)));
+        let replication =
+            Vec::from_iter(REPLICATION.into_iter().filter(|key| config.contains_key(*key)));
         let is_for_topics = config.len() > expirations.len() + replication.len();
-        let changed = admin.alter_topic_defaults(config, args.dry_run).await.context("can't change the defaults")?;
+        let changed = admin
+            .alter_topic_defaults(config, args.dry_run)
+            .await
+            .context("can't change the defaults")?;
         if args.dry_run {
-            out::note("nothing was changed; without --dry-run, new topics would get these defaults");
+            out::note(
+                "nothing was changed; without --dry-run, new topics would get these defaults",
+            );
         } else if is_for_topics {
-            out::note("changed the defaults of new topics; existing ones keep their settings (`dlog topic alter`)");
+            out::note(
+                "changed the defaults of new topics; existing ones keep their settings (`dlog topic alter`)",
+            );
         }
         let retention = changed.config.get("retention.ms").and_then(|ms| ms.parse::<u64>().ok());
         if let Some(ms) = retention.filter(|ms| is_for_topics && *ms < SHORT_RETENTION_MS) {
-            out::note(format!("warning: retention.ms={ms} is less than a second; seven days are retention.ms=7d"));
+            out::note(format!(
+                "warning: retention.ms={ms} is less than a second; seven days are retention.ms=7d"
+            ));
         }
         for key in expirations {
-            out::note(format!("{key} applies to the whole cluster, and time that has already passed counts"));
+            out::note(format!(
+                "{key} applies to the whole cluster, and time that has already passed counts"
+            ));
         }
         for key in replication {
             out::note(format!("{key} applies to the whole cluster, also to existing topics"));
@@ -60,10 +73,13 @@ pub async fn run(args: DefaultsArgs) -> anyhow::Result<Exit> {
     if args.output.is_json() {
         out::json(&json!({"config": defaults.config, "notes": defaults.notes}))?;
     } else if defaults.config.is_empty() {
-        out::note("no defaults are set: a new topic has one partition and up to three replicas, and keeps all records");
+        out::note(
+            "no defaults are set: a new topic has one partition and up to three replicas, and keeps all records",
+        );
     } else {
         for (key, value) in &defaults.config {
-            let note = defaults.notes.get(key).map(|note| format!("  ({note})")).unwrap_or_default();
+            let note =
+                defaults.notes.get(key).map(|note| format!("  ({note})")).unwrap_or_default();
             out::print(&format!("{key}={}{note}\n", escape(value)))?;
         }
     }

@@ -20,7 +20,8 @@ pub struct FinishUpgradeArgs {
 
 pub async fn finish_upgrade(args: FinishUpgradeArgs) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
-    let answer = client.admin().finish_upgrade(args.dry_run).await.context("can't finish the upgrade")?;
+    let answer =
+        client.admin().finish_upgrade(args.dry_run).await.context("can't finish the upgrade")?;
     if args.output.is_json() {
         out::json(&json!({
             "level_before": answer.before,
@@ -62,7 +63,9 @@ fn summary(answer: &FinishUpgradeResponse, dry_run: bool) -> String {
     if !compacted_topics.is_empty() {
         let begins = if dry_run { "compaction would then begin" } else { "compaction begins now" };
         let topics = compacted_topics.join(", ");
-        text += &format!("\n{begins}, and permanently deletes all but the newest record of each key in: {topics}");
+        text += &format!(
+            "\n{begins}, and permanently deletes all but the newest record of each key in: {topics}"
+        );
     }
     text
 }
@@ -73,12 +76,19 @@ mod tests {
 
     #[test]
     fn it_says_what_changed_or_that_nothing_did() {
-        let answer = |before, level| FinishUpgradeResponse { before, level, ..FinishUpgradeResponse::default() };
+        let answer = |before, level| FinishUpgradeResponse {
+            before,
+            level,
+            ..FinishUpgradeResponse::default()
+        };
         assert!(summary(&answer(2, 3), true).contains("would go from feature level 2 to 3"));
         assert!(summary(&answer(2, 3), false).contains("is finished"));
         assert!(summary(&answer(3, 3), false).contains("no upgrade to finish"));
         assert!(!summary(&answer(3, 4), true).contains("compaction"));
-        let compacting = FinishUpgradeResponse { compacted_topics: vec!["a".into(), "b".into()], ..answer(3, 4) };
+        let compacting = FinishUpgradeResponse {
+            compacted_topics: vec!["a".into(), "b".into()],
+            ..answer(3, 4)
+        };
         assert!(summary(&compacting, true).ends_with("the newest record of each key in: a, b"));
     }
 }

@@ -36,19 +36,25 @@ pub struct Typed<'a> {
 
 impl Conditions {
     pub fn new(filter: &Filter) -> Conditions {
-        let part = |conditions: Vec<Condition>| Filter::new(conditions).expect("they are fewer than in a valid filter");
+        let part = |conditions: Vec<Condition>| {
+            Filter::new(conditions).expect("they are fewer than in a valid filter")
+        };
         let mut fields = Vec::new();
         let mut others = Vec::new();
         for condition in filter.conditions().iter().cloned() {
             match Pointer::new(condition.name()) {
-                Ok(pointer) if holds(condition.test(), Ordering::Equal).is_some() => fields.push(OnField {
-                    plain: part(vec![condition.clone()]),
-                    path: pointer.names(),
-                    pointer,
-                    literal: String::from_utf8_lossy(condition.operand()).trim_matches('"').to_owned(),
-                    warning: Once::new(),
-                    condition,
-                }),
+                Ok(pointer) if holds(condition.test(), Ordering::Equal).is_some() => {
+                    fields.push(OnField {
+                        plain: part(vec![condition.clone()]),
+                        path: pointer.names(),
+                        pointer,
+                        literal: String::from_utf8_lossy(condition.operand())
+                            .trim_matches('"')
+                            .to_owned(),
+                        warning: Once::new(),
+                        condition,
+                    })
+                }
                 _ => others.push(condition),
             }
         }
@@ -61,8 +67,10 @@ impl Conditions {
 
     /// Whether the typed forms differ from the plain ones in a field that is compared.
     pub fn needs_types(&self, codec: &Codec, message: Option<&str>) -> bool {
-        let differs =
-            |path| codec.type_at(message, path, Forms::TYPED) != codec.type_at(message, path, Forms::default());
+        let differs = |path| {
+            codec.type_at(message, path, Forms::TYPED)
+                != codec.type_at(message, path, Forms::default())
+        };
         self.fields.iter().any(|field| differs(&field.path))
     }
 
@@ -73,9 +81,11 @@ impl Conditions {
             let text: String = serde_json::from_slice(record.key.as_deref()?).ok()?;
             Some(Record { key: Some(text.into()), ..record.clone() })
         };
-        let on_field =
-            |field: &OnField| typed.and_then(|it| field.holds(it)).unwrap_or_else(|| field.plain.matches(record));
-        (self.others.matches(record) || (has_decoded_key && unquoted().is_some_and(|it| self.others.matches(&it))))
+        let on_field = |field: &OnField| {
+            typed.and_then(|it| field.holds(it)).unwrap_or_else(|| field.plain.matches(record))
+        };
+        (self.others.matches(record)
+            || (has_decoded_key && unquoted().is_some_and(|it| self.others.matches(&it))))
             && self.fields.iter().all(on_field)
     }
 }
@@ -85,15 +95,22 @@ impl OnField {
     fn holds(&self, Typed { resolved, message, json }: &Typed<'_>) -> Option<bool> {
         let mut codecs = [&resolved.codec].into_iter().chain(&resolved.newest);
         let kind = codecs.find_map(|codec| codec.type_at(*message, &self.path, Forms::TYPED))?;
-        let text = || self.pointer.find(str::from_utf8(json).ok()?)?.strip_prefix('"')?.strip_suffix('"');
+        let text =
+            || self.pointer.find(str::from_utf8(json).ok()?)?.strip_prefix('"')?.strip_suffix('"');
         let is_number = || self.literal.parse::<f64>().is_ok();
         let order = match kind {
             _ if self.literal == "null" => None,
             // Debezium's dates are printed as numbers, and Connect's decimals as base64.
-            FieldType::Temporal(_) if is_number() && self.is_integer(&resolved.codec, *message) => return None,
+            FieldType::Temporal(_) if is_number() && self.is_integer(&resolved.codec, *message) => {
+                return None;
+            }
             FieldType::Decimal { .. } | FieldType::Number if !is_number() => return None,
-            FieldType::Temporal(temporal) => text().and_then(|text| self.order_in_time(temporal, text)),
-            FieldType::Uuid => text().map(|text| text.to_lowercase().cmp(&self.literal.to_lowercase())),
+            FieldType::Temporal(temporal) => {
+                text().and_then(|text| self.order_in_time(temporal, text))
+            }
+            FieldType::Uuid => {
+                text().map(|text| text.to_lowercase().cmp(&self.literal.to_lowercase()))
+            }
             FieldType::Bytes => {
                 self.warn("compares bytes in base64");
                 None
@@ -102,7 +119,9 @@ impl OnField {
         };
         match order {
             Some(order) => holds(self.condition.test(), order),
-            None => Some(self.plain.matches(&Record { value: Some(json.clone()), ..Record::default() })),
+            None => {
+                Some(self.plain.matches(&Record { value: Some(json.clone()), ..Record::default() }))
+            }
         }
     }
 

@@ -32,14 +32,20 @@ pub struct FileSchema {
 
 impl FileSchema {
     /// Without `--proto-path`, imports are looked for beside the file.
-    pub fn read(path: &Path, message: Option<String>, registry: &Registry) -> anyhow::Result<FileSchema> {
-        let imports = registry.proto_path.clone().or_else(|| Some(Path::new(".").join(path.parent()?)));
+    pub fn read(
+        path: &Path,
+        message: Option<String>,
+        registry: &Registry,
+    ) -> anyhow::Result<FileSchema> {
+        let imports =
+            registry.proto_path.clone().or_else(|| Some(Path::new(".").join(path.parent()?)));
         anyhow::ensure!(
             path == "-" || !matches!(path.try_exists(), Ok(false)),
             "there is no file {}\nnext: --schema takes the file of a schema here; `--decode` finds schemas in the registry",
             path.display()
         );
-        let compiled = Compiled::new(None, &file::read(path, None)?, imports).map_err(anyhow::Error::msg);
+        let compiled =
+            Compiled::new(None, &file::read(path, None)?, imports).map_err(anyhow::Error::msg);
         let compiled = compiled.with_context(|| format!("can't use {}", path.display()))?;
         compiled.codec.path(message.as_deref())?;
         compiled.resolved.get_or_init(|| Resolved { codec: compiled.codec.clone(), newest: None });
@@ -57,7 +63,12 @@ struct Read {
 }
 
 impl Decoder {
-    pub fn new(args: &DecodeArgs, schemas: Schemas, file: Option<FileSchema>, filter: &Filter) -> Decoder {
+    pub fn new(
+        args: &DecodeArgs,
+        schemas: Schemas,
+        file: Option<FileSchema>,
+        filter: &Filter,
+    ) -> Decoder {
         Decoder {
             schemas,
             parts: args.parts(),
@@ -73,7 +84,11 @@ impl Decoder {
     ///
     /// # Errors
     /// If the registry gives no answer, or the record can't be decoded.
-    pub async fn decode(&mut self, topic: &str, found: &mut ConsumedRecord) -> anyhow::Result<Option<UsedSchemas>> {
+    pub async fn decode(
+        &mut self,
+        topic: &str,
+        found: &mut ConsumedRecord,
+    ) -> anyhow::Result<Option<UsedSchemas>> {
         let mut used = UsedSchemas::default();
         let mut value = None;
         for part in Part::BOTH {
@@ -90,7 +105,9 @@ impl Decoder {
                     }
                 }
                 Ok(None) => warn(self.undecodable.meet_unframed((topic, found), part)),
-                Err(why) => warn(self.undecodable.meet((topic, found), part, why).map_err(anyhow::Error::msg)?),
+                Err(why) => warn(
+                    self.undecodable.meet((topic, found), part, why).map_err(anyhow::Error::msg)?,
+                ),
             }
         }
         let typed = value.as_ref().and_then(|(compiled, compared)| {
@@ -107,10 +124,14 @@ impl Decoder {
     async fn read(&self, topic: &str, part: Part, record: &Record) -> Answer<Option<Read>> {
         // Data without a frame can begin with a zero too, so the file comes first.
         if let (Part::Value, Some(file), Some(data)) = (part, &self.file, part.readable(record)) {
-            match self.read_by(Arc::clone(&file.compiled), &Frame::bare(data, file.message.as_deref())) {
+            match self
+                .read_by(Arc::clone(&file.compiled), &Frame::bare(data, file.message.as_deref()))
+            {
                 Err(why) if part.frame(record).is_some() => {
                     if !self.parts.contains(&part) {
-                        return Ok(Err(format!("--schema doesn't fit it ({why}); --decode looks its id up")));
+                        return Ok(Err(format!(
+                            "--schema doesn't fit it ({why}); --decode looks its id up"
+                        )));
                     }
                 }
                 read => return Ok(read.map(Some)),
@@ -131,9 +152,11 @@ impl Decoder {
         let (decoded, schema) = compiled.decode(frame, self.forms)?;
         let mut compared = None;
         if let Some(resolved) = compiled.resolved.get()
-            && (resolved.newest.is_some() || self.conditions.needs_types(&resolved.codec, schema.message.as_deref()))
+            && (resolved.newest.is_some()
+                || self.conditions.needs_types(&resolved.codec, schema.message.as_deref()))
         {
-            compared = Some(compiled.decode_by(&resolved.codec, frame, Forms::TYPED)?.0.json.into());
+            compared =
+                Some(compiled.decode_by(&resolved.codec, frame, Forms::TYPED)?.0.json.into());
         }
         Ok(Read { decoded, schema, compiled, compared })
     }

@@ -38,7 +38,15 @@ pub fn warn(consumer: &mut Source) {
 impl<W: Write> Printer<W> {
     pub fn new(format: Format, selection: Selection, out: W, left: u64) -> Printer<W> {
         let sink = Sink::new(out);
-        Printer { format, selection, sink, left, unprinted: None, has_met_sealed: false, hints_at_decoding: false }
+        Printer {
+            format,
+            selection,
+            sink,
+            left,
+            unprinted: None,
+            has_met_sealed: false,
+            hints_at_decoding: false,
+        }
     }
 
     pub async fn print_all(
@@ -75,7 +83,9 @@ impl<W: Write> Printer<W> {
             match (next.transpose()?, decoder.as_deref_mut()) {
                 (None, _) => break,
                 (Some(Step::Flush), _) => out::check(self.sink.flush())?,
-                (Some(Step::Record(topic, record)), None) => self.print(&topic, record, UsedSchemas::default())?,
+                (Some(Step::Record(topic, record)), None) => {
+                    self.print(&topic, record, UsedSchemas::default())?
+                }
                 (Some(Step::Record(topic, mut record)), Some(decoder)) => {
                     self.unprinted = Some((record.partition, record.offset));
                     let used = {
@@ -117,11 +127,18 @@ impl<W: Write> Printer<W> {
             && let Some(format) = Part::Value.frame(record).as_ref().and_then(binary_format)
         {
             self.hints_at_decoding = false;
-            out::note(format!("warning: values of {topic} seem to be {format}; --decode prints them as JSON"));
+            out::note(format!(
+                "warning: values of {topic} seem to be {format}; --decode prints them as JSON"
+            ));
         }
     }
 
-    fn print(&mut self, topic: &str, record: ConsumedRecord, schemas: UsedSchemas) -> anyhow::Result<()> {
+    fn print(
+        &mut self,
+        topic: &str,
+        record: ConsumedRecord,
+        schemas: UsedSchemas,
+    ) -> anyhow::Result<()> {
         let ConsumedRecord { partition, offset, record } = record;
         self.hint(topic, &record);
         let omits_value = self.selection.omits_values;
@@ -137,7 +154,11 @@ impl<W: Write> Printer<W> {
         };
         self.left -= 1;
         let written = if omits_value {
-            self.format.write_without_value(self.sink.buffer(), &view, self.selection.value_bytes(&record))
+            self.format.write_without_value(
+                self.sink.buffer(),
+                &view,
+                self.selection.value_bytes(&record),
+            )
         } else {
             self.format.write(self.sink.buffer(), &view)
         };

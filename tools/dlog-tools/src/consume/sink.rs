@@ -48,7 +48,8 @@ impl<W: Write> Sink<W> {
 pub fn is_reader_gone() -> bool {
     let out = io::stdout();
     let err = io::stderr();
-    let mut watched = [PollFd::new(&out, PollFlags::empty()), PollFd::new(&err, PollFlags::empty())];
+    let mut watched =
+        [PollFd::new(&out, PollFlags::empty()), PollFd::new(&err, PollFlags::empty())];
     poll(&mut watched, Some(&Timespec::default())).is_ok_and(|count| count > 0)
 }
 

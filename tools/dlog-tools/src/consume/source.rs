@@ -2,8 +2,8 @@
 
 use dlog_client::encryption::Decryption;
 use dlog_client::{
-    Client, ConsumedRecord, Consumer, ConsumerOptions, Error, Event, GroupConsumer, Offset, SharedConsumer,
-    SharedOptions, Start,
+    Client, ConsumedRecord, Consumer, ConsumerOptions, Error, Event, GroupConsumer, Offset,
+    SharedConsumer, SharedOptions, Start,
 };
 use dlog_format::out;
 use std::collections::VecDeque;
@@ -48,13 +48,16 @@ impl Source {
             }
             Some(group) if shares => {
                 let mut shared = SharedOptions::new(topics.iter().copied());
-                (shared.from, shared.follow, shared.prefer_rack) = (options.from, options.follow, options.prefer_rack);
-                (shared.read, shared.on_gap, shared.timeout) = (options.read, options.on_gap, options.timeout);
+                (shared.from, shared.follow, shared.prefer_rack) =
+                    (options.from, options.follow, options.prefer_rack);
+                (shared.read, shared.on_gap, shared.timeout) =
+                    (options.read, options.on_gap, options.timeout);
                 Source::Shared(Box::new(client.shared_consumer(group, shared).await?.by_hand()))
             }
-            Some(group) => {
-                Source::Group(topics[0].into(), Box::new(client.group_consumer(group, options).await?.by_hand()))
-            }
+            Some(group) => Source::Group(
+                topics[0].into(),
+                Box::new(client.group_consumer(group, options).await?.by_hand()),
+            ),
         })
     }
 
@@ -62,10 +65,14 @@ impl Source {
         let Some(decryption) = decryption else { return Ok(self) };
         Ok(match self {
             Source::Plain(all) => {
-                let all = all.into_iter().map(|(topic, it)| Ok((topic, Box::new(it.decrypting(decryption.clone())?))));
+                let all = all
+                    .into_iter()
+                    .map(|(topic, it)| Ok((topic, Box::new(it.decrypting(decryption.clone())?))));
                 Source::Plain(all.collect::<Result<_, Error>>()?)
             }
-            Source::Group(topic, consumer) => Source::Group(topic, Box::new(consumer.decrypting(decryption)?)),
+            Source::Group(topic, consumer) => {
+                Source::Group(topic, Box::new(consumer.decrypting(decryption)?))
+            }
             Source::Shared(consumer) => Source::Shared(Box::new(consumer.decrypting(decryption)?)),
         })
     }
@@ -73,7 +80,9 @@ impl Source {
     /// Warnings that weren't returned yet.
     pub fn take_warnings(&mut self) -> Vec<String> {
         match self {
-            Source::Plain(all) => all.iter_mut().flat_map(|(_, consumer)| consumer.take_warnings()).collect(),
+            Source::Plain(all) => {
+                all.iter_mut().flat_map(|(_, consumer)| consumer.take_warnings()).collect()
+            }
             Source::Group(_, consumer) => consumer.take_warnings(),
             Source::Shared(consumer) => consumer.take_warnings(),
         }
@@ -96,7 +105,9 @@ impl Source {
     pub async fn close(mut self, unprinted: Option<(u32, Offset)>) -> Result<(), Error> {
         let may_mark = match (&mut self, unprinted) {
             (_, None) => true,
-            (Source::Group(_, group), Some((partition, at))) => group.seek(partition, Start::Offset(at)).await.is_ok(),
+            (Source::Group(_, group), Some((partition, at))) => {
+                group.seek(partition, Start::Offset(at)).await.is_ok()
+            }
             _ => false,
         };
         if may_mark {
@@ -131,7 +142,9 @@ impl Stream for Source {
                 }
                 nothing
             }
-            Source::Group(topic, consumer) => Pin::new(consumer).poll_next(context).map_ok(|it| record(topic, it)),
+            Source::Group(topic, consumer) => {
+                Pin::new(consumer).poll_next(context).map_ok(|it| record(topic, it))
+            }
             Source::Shared(consumer) => Pin::new(consumer).poll_next(context).map_ok(step),
         }
     }
@@ -140,7 +153,9 @@ impl Stream for Source {
 fn step(event: Event) -> Step {
     match event {
         Event::Record { topic, record } => return Step::Record(topic, record),
-        Event::Lost(_) => out::note("warning: the group has removed this member, which rejoins; records may repeat"),
+        Event::Lost(_) => out::note(
+            "warning: the group has removed this member, which rejoins; records may repeat",
+        ),
         _ => {}
     }
     Step::Flush

@@ -15,7 +15,11 @@ pub struct Losses {
 
 impl Losses {
     /// Those in these topics, or in all if there are none.
-    pub async fn of(client: &Client, (kind, group): (Kind, &str), topics: &[String]) -> anyhow::Result<Losses> {
+    pub async fn of(
+        client: &Client,
+        (kind, group): (Kind, &str),
+        topics: &[String],
+    ) -> anyhow::Result<Losses> {
         let named = Vec::from_iter(topics.iter().map(String::as_str));
         let unfinished = kind.check(&client.admin(), group, (&named, None)).await?;
         if kind != Kind::Queue {
@@ -25,7 +29,10 @@ impl Losses {
             Err(error) if !error.is_retryable() => Known::default(),
             known => known?,
         };
-        let dead = known.ranges().chain(&known.counted).filter(|it| topics.is_empty() || topics.contains(&it.topic));
+        let dead = known
+            .ranges()
+            .chain(&known.counted)
+            .filter(|it| topics.is_empty() || topics.contains(&it.topic));
         Ok(Losses { unfinished, dead: dead.map(|it| it.end - it.first).sum() })
     }
 

@@ -33,7 +33,8 @@ pub struct SeekArgs {
 fn topic(text: &str) -> Result<(TopicName, Option<u32>), String> {
     let (name, partition) = match text.split_once(':') {
         Some((name, partition)) => {
-            let number = partition.parse().map_err(|_| format!("{partition:?} isn't a partition number"))?;
+            let number =
+                partition.parse().map_err(|_| format!("{partition:?} isn't a partition number"))?;
             (name, Some(number))
         }
         None => (text, None),
@@ -50,8 +51,12 @@ pub(super) async fn seek(args: SeekArgs, kind: Kind) -> anyhow::Result<Exit> {
     let (topic, partition) = &args.topic;
     let admin = args.client.connect().await?.admin();
     let cannot = || format!("can't move {group}");
-    let jobs = kind.check(&admin, &args.group, (&[topic.as_str()], *partition)).await.with_context(cannot)?;
-    let moves = seeking::plan(&admin, &args.group, topic.as_str(), partition.as_slice(), args.to).await;
+    let jobs = kind
+        .check(&admin, &args.group, (&[topic.as_str()], *partition))
+        .await
+        .with_context(cannot)?;
+    let moves =
+        seeking::plan(&admin, &args.group, topic.as_str(), partition.as_slice(), args.to).await;
     let moves = similar::explain(&admin, topic.as_str(), moves).await.with_context(cannot)?;
     for Move { before, after, .. } in &moves {
         let was = before.map_or_else(|| "no offset".to_owned(), |offset| offset.to_string());
@@ -59,16 +64,22 @@ pub(super) async fn seek(args: SeekArgs, kind: Kind) -> anyhow::Result<Exit> {
     }
     let redelivered: u64 = moves.iter().map(|one| one.redelivered).sum();
     if redelivered > 0 {
-        out::note(format!("warning: from there, up to {redelivered} finished jobs will be redelivered"));
+        out::note(format!(
+            "warning: from there, up to {redelivered} finished jobs will be redelivered"
+        ));
     }
     let positions = moves.into_iter().map(|one| one.after).collect();
     if args.dry_run {
-        out::note(format!("nothing was changed; without --dry-run, {group} would move to these offsets"));
+        out::note(format!(
+            "nothing was changed; without --dry-run, {group} would move to these offsets"
+        ));
         return Ok(Exit::Done);
     }
     admin.set_positions(&args.group, positions).await.with_context(cannot)?;
     out::note(format!("moved {group}"));
-    jobs.into_iter().for_each(|jobs| out::note(format!("it had {jobs} there; those before the new start are gone")));
+    jobs.into_iter().for_each(|jobs| {
+        out::note(format!("it had {jobs} there; those before the new start are gone"))
+    });
     Ok(Exit::Done)
 }
 
@@ -94,7 +105,14 @@ mod tests {
             last_records_offset: Some(7),
             ..PartitionOffsets::default()
         };
-        let all = [From::Earliest, From::Latest, From::Offset(2), From::Offset(8), From::Offset(99), From::Last(2)];
+        let all = [
+            From::Earliest,
+            From::Latest,
+            From::Offset(2),
+            From::Offset(8),
+            From::Offset(99),
+            From::Last(2),
+        ];
         assert_eq!(all.map(|to| offset(to, &marks)), [5, 9, 5, 8, 9, 7]);
         assert_eq!(offset(From::At(1), &marks), 9, "nothing is so late yet");
     }

@@ -128,23 +128,32 @@ pub struct PromoteArgs {
 }
 
 fn group_pattern(text: &str) -> Result<Pattern, String> {
-    if text.is_empty() { Err("write a name, or a prefix and *".into()) } else { Pattern::parse(text) }
+    if text.is_empty() {
+        Err("write a name, or a prefix and *".into())
+    } else {
+        Pattern::parse(text)
+    }
 }
 
 fn rate(text: &str) -> Result<u64, String> {
-    Some(units::size(text)?).filter(|bytes| *bytes > 0).ok_or_else(|| "the rate must be above 0".into())
+    Some(units::size(text)?)
+        .filter(|bytes| *bytes > 0)
+        .ok_or_else(|| "the rate must be above 0".into())
 }
 
 impl SourceArgs {
     pub(super) fn settings(&self) -> anyhow::Result<Settings> {
         let read = |path: &PathBuf| {
-            Settings::read(path).map_err(|why| ExitError::usage(format!("can't use {}: {why:#}", path.display())))
+            Settings::read(path)
+                .map_err(|why| ExitError::usage(format!("can't use {}: {why:#}", path.display())))
         };
         let mut settings = self.source_config.as_ref().map(read).transpose()?.unwrap_or_default();
         if !self.source.is_empty() {
             settings.servers.clone_from(&self.source);
         }
-        if settings.servers.is_empty() || settings.servers.iter().any(|address| server(address).is_err()) {
+        if settings.servers.is_empty()
+            || settings.servers.iter().any(|address| server(address).is_err())
+        {
             return Err(ExitError::usage(
                 "name the source as HOST:PORT, with --source or with bootstrap.servers in --source-config",
             ));
@@ -175,7 +184,9 @@ impl ConfigArgs {
         for (key, value) in &self.config {
             let (name, _) = settings::normal(key, value).map_err(ExitError::usage)?;
             if copy::SETTINGS.contains(&name.as_str()) {
-                return Err(ExitError::usage(format!("--config can't set {key}: the mirror does that")));
+                return Err(ExitError::usage(format!(
+                    "--config can't set {key}: the mirror does that"
+                )));
             }
             pairs.push((name, value.clone()));
         }

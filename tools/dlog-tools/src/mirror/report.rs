@@ -19,7 +19,9 @@ const TOLD_MAX: usize = 20;
 /// Writes findings to standard error. `is_error` gives `None` for those to leave out.
 pub fn tell(findings: &[Finding], is_error: impl Fn(&Finding) -> Option<bool>) {
     let mut counts = BTreeMap::<&str, usize>::new();
-    for (finding, is_error) in findings.iter().filter_map(|finding| Some((finding, is_error(finding)?))) {
+    for (finding, is_error) in
+        findings.iter().filter_map(|finding| Some((finding, is_error(finding)?)))
+    {
         let count = counts.entry(finding.code).or_default();
         *count += 1;
         if *count <= TOLD_MAX {
@@ -33,7 +35,8 @@ pub fn tell(findings: &[Finding], is_error: impl Fn(&Finding) -> Option<bool>) {
 
 /// Lag is in the table, and is no reason for a message.
 fn is_alarm(finding: &Finding) -> Option<bool> {
-    (finding.severity != Severity::Lag || finding.code == "absent").then_some(finding.severity >= Severity::Unknown)
+    (finding.severity != Severity::Lag || finding.code == "absent")
+        .then_some(finding.severity >= Severity::Unknown)
 }
 
 /// For `status` and `run --once`.
@@ -46,9 +49,13 @@ pub fn print_state(output: Output, report: &Report) -> anyhow::Result<Exit> {
 pub fn print(output: Output, Report { facts, verdict }: &Report) -> anyhow::Result<()> {
     let topics = facts.topics.iter().zip(verdict.states.iter().copied());
     if output.is_json() {
-        let topics = Value::from_iter(topics.map(|(topic, state)| topic_json(topic, state, verdict)));
+        let topics =
+            Value::from_iter(topics.map(|(topic, state)| topic_json(topic, state, verdict)));
         let groups = Value::from_iter(
-            verdict.groups.iter().map(|(name, state)| json!({ "group": name, "state": state.name() })),
+            verdict
+                .groups
+                .iter()
+                .map(|(name, state)| json!({ "group": name, "state": state.name() })),
         );
         let findings = findings_json(&verdict.findings);
         return out::json(
@@ -58,13 +65,22 @@ pub fn print(output: Output, Report { facts, verdict }: &Report) -> anyhow::Resu
     // Beside a lag, the age would say nothing new.
     let shows_age = facts.cluster.is_none();
     let rows = Vec::from_iter(topics.map(|(topic, state)| {
-        let age = || facts.age_ms(topic).map_or_else(|| "-".to_owned(), |ms| show_duration(Duration::from_millis(ms)));
+        let age = || {
+            facts
+                .age_ms(topic)
+                .map_or_else(|| "-".to_owned(), |ms| show_duration(Duration::from_millis(ms)))
+        };
         let last = if shows_age { age() } else { lag_text(topic, state) };
         vec![topic.name.clone(), state.name().into(), topic.partitions.len().to_string(), last]
     }));
-    let mut text = table::render(&["TOPIC", "STATE", "PARTITIONS", if shows_age { "AGE" } else { "LAG" }], &rows);
+    let mut text = table::render(
+        &["TOPIC", "STATE", "PARTITIONS", if shows_age { "AGE" } else { "LAG" }],
+        &rows,
+    );
     if !verdict.groups.is_empty() {
-        let rows = Vec::from_iter(verdict.groups.iter().map(|(name, state)| vec![name.clone(), state.name().into()]));
+        let rows = Vec::from_iter(
+            verdict.groups.iter().map(|(name, state)| vec![name.clone(), state.name().into()]),
+        );
         text = format!("{text}\n{}", table::render(&["GROUP", "STATE"], &rows));
     }
     out::print(&text)
@@ -78,7 +94,8 @@ fn lag_text(topic: &Topic, state: State) -> String {
             topic.partitions[number].source.map(|it| it.high_watermark.saturating_sub(it.log_start))
         }
     };
-    let sum = (0..topic.partitions.len()).try_fold(0, |sum, number| Some(lag(number)?.saturating_add(sum)));
+    let sum = (0..topic.partitions.len())
+        .try_fold(0, |sum, number| Some(lag(number)?.saturating_add(sum)));
     sum.map_or_else(|| "-".to_owned(), |lag| lag.to_string())
 }
 
@@ -121,22 +138,29 @@ pub fn print_verified(
     });
     let compared = Vec::from_iter(compared);
     let printed = if output.is_json() {
-        let topics =
-            compared.iter().map(|(name, records, all)| json!({ "name": name, "records": records, "differences": all }));
+        let topics = compared.iter().map(
+            |(name, records, all)| json!({ "name": name, "records": records, "differences": all }),
+        );
         let findings = findings_json(&verdict.findings);
-        out::json(&json!({ "topics": Value::from_iter(topics), "verdict": verdict.name(), "findings": findings }))
+        out::json(
+            &json!({ "topics": Value::from_iter(topics), "verdict": verdict.name(), "findings": findings }),
+        )
     } else {
-        let rows = compared
-            .iter()
-            .map(|(name, records, all)| vec![(*name).clone(), records.to_string(), all.len().to_string()]);
+        let rows = compared.iter().map(|(name, records, all)| {
+            vec![(*name).clone(), records.to_string(), all.len().to_string()]
+        });
         table::print(&["TOPIC", "RECORDS", "DIFFERENCES"], &Vec::from_iter(rows))
     };
     for (name, _, differences) in &compared {
         for Difference { partition, offset, why } in *differences {
-            out::note(format!("{name}/{partition}: the record at offset {offset} is {why} in dlog"));
+            out::note(format!(
+                "{name}/{partition}: the record at offset {offset} is {why} in dlog"
+            ));
         }
     }
-    tell(&verdict.findings, |finding| if finding.code != "records_differ" { is_alarm(finding) } else { None });
+    tell(&verdict.findings, |finding| {
+        if finding.code != "records_differ" { is_alarm(finding) } else { None }
+    });
     let has = |severity| verdict.findings.iter().any(|finding| finding.severity == severity);
     if has(Severity::Loss) || compared.iter().any(|(.., differences)| !differences.is_empty()) {
         Ok(Exit::ConditionFailed)

@@ -103,7 +103,10 @@ fn warning_of(change: NodeChange) -> Option<Warning> {
     match change {
         NodeChange::Drain => Some(warning_of_drain),
         NodeChange::Decommission => Some(warning_of_leaving),
-        NodeChange::Unspecified | NodeChange::Undrain | NodeChange::Recommission | NodeChange::Remove => None,
+        NodeChange::Unspecified
+        | NodeChange::Undrain
+        | NodeChange::Recommission
+        | NodeChange::Remove => None,
     }
 }
 
@@ -130,10 +133,15 @@ fn planned(step: &NodeChangeStep) -> String {
             )
         }
         (false, false) => {
-            format!("{topic}/{partition}: the replica on {from} would go to {to} ({})", units::show_bytes(step.bytes))
+            format!(
+                "{topic}/{partition}: the replica on {from} would go to {to} ({})",
+                units::show_bytes(step.bytes)
+            )
         }
         (false, true) => {
-            format!("{topic}/{partition}: the replica on {from} would be rebuilt once there is a node that can take it")
+            format!(
+                "{topic}/{partition}: the replica on {from} would be rebuilt once there is a node that can take it"
+            )
         }
     }
 }
@@ -165,7 +173,9 @@ fn summary(name: &str, change: NodeChange, answer: &ChangeNodeResponse) -> Strin
                 "{name} is removed: {go} replicas are rebuilt on other nodes, {stay} wait for a node that can take them"
             )
         }
-        NodeChange::Remove => format!("{name} is removed: {go} replicas ({bytes}) are rebuilt on other nodes"),
+        NodeChange::Remove => {
+            format!("{name} is removed: {go} replicas ({bytes}) are rebuilt on other nodes")
+        }
         NodeChange::Decommission | NodeChange::Unspecified => format!(
             "{name} is being decommissioned: {go} replicas ({bytes}) go to other nodes, then it is removed; \
              `{}` cancels this",
@@ -180,7 +190,14 @@ mod tests {
 
     fn step(to: &str, leadership: bool) -> NodeChangeStep {
         let bytes = if leadership { 0 } else { 2048 };
-        NodeChangeStep { topic: "t".into(), partition: 1, from: "n1".into(), to: to.into(), leadership, bytes }
+        NodeChangeStep {
+            topic: "t".into(),
+            partition: 1,
+            from: "n1".into(),
+            to: to.into(),
+            leadership,
+            bytes,
+        }
     }
 
     #[test]
@@ -193,12 +210,24 @@ mod tests {
 
     #[test]
     fn what_was_decided_fits_one_line() {
-        let answer =
-            |before: &str, state: &str, steps| ChangeNodeResponse { before: before.into(), state: state.into(), steps };
+        let answer = |before: &str, state: &str, steps| ChangeNodeResponse {
+            before: before.into(),
+            state: state.into(),
+            steps,
+        };
         let drained = answer("active", "draining", vec![step("n2", true), step("", true)]);
-        assert!(summary("n1", NodeChange::Drain, &drained).contains("1 leaderships go to other nodes, 1 stay"));
+        assert!(
+            summary("n1", NodeChange::Drain, &drained)
+                .contains("1 leaderships go to other nodes, 1 stay")
+        );
         let leaving = answer("active", "decommissioning", vec![step("n2", false)]);
-        assert!(summary("n1", NodeChange::Decommission, &leaving).contains("1 replicas (2.0 KiB) go to other nodes"));
-        assert_eq!(summary("n1", NodeChange::Drain, &answer("draining", "draining", vec![])), "n1 is draining already");
+        assert!(
+            summary("n1", NodeChange::Decommission, &leaving)
+                .contains("1 replicas (2.0 KiB) go to other nodes")
+        );
+        assert_eq!(
+            summary("n1", NodeChange::Drain, &answer("draining", "draining", vec![])),
+            "n1 is draining already"
+        );
     }
 }

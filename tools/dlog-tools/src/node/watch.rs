@@ -2,7 +2,9 @@
 
 use crate::waiting::{Remaining, wait};
 use dlog_client::Client;
-use dlog_client::v1::{NodeChange, NodeChangeStep, NodeStatus, PartitionDescription, PartitionMove, TopicDescription};
+use dlog_client::v1::{
+    NodeChange, NodeChangeStep, NodeStatus, PartitionDescription, PartitionMove, TopicDescription,
+};
 use dlog_format::cli::ClientArgs;
 use dlog_format::{out, units};
 use std::collections::BTreeSet;
@@ -18,16 +20,20 @@ pub async fn until_complete(
     change: NodeChange,
     steps: &[NodeChangeStep],
 ) -> anyhow::Result<()> {
-    let partitions: BTreeSet<(String, u32)> = steps.iter().map(|step| (step.topic.clone(), step.partition)).collect();
+    let partitions: BTreeSet<(String, u32)> =
+        steps.iter().map(|step| (step.topic.clone(), step.partition)).collect();
     let mut begun = false;
     let mut undone = None;
     let took = wait(args, async || {
         if change == NodeChange::Remove {
-            let topics = client.admin().list_partitions(None).await.map_err(|error| error.to_string())?;
+            let topics =
+                client.admin().list_partitions(None).await.map_err(|error| error.to_string())?;
             return Ok(rebuilding(&topics, &partitions));
         }
         let nodes = client.admin().nodes().await.map_err(|error| error.to_string())?;
-        let status = nodes.into_iter().find(|status| status.node.as_ref().is_some_and(|node| node.name == name));
+        let status = nodes
+            .into_iter()
+            .find(|status| status.node.as_ref().is_some_and(|node| node.name == name));
         match left(status.as_ref(), name, change, &mut begun) {
             Ok(left) => Ok(left),
             Err(why) => {
@@ -41,7 +47,9 @@ pub async fn until_complete(
         anyhow::bail!(why);
     }
     let end = match change {
-        NodeChange::Drain => "leads nothing any more, except partitions that no other node can lead",
+        NodeChange::Drain => {
+            "leads nothing any more, except partitions that no other node can lead"
+        }
         NodeChange::Undrain => "leads its partitions again",
         NodeChange::Decommission => {
             "holds no more replicas and was let go from the cluster: its process exits, and its data \
@@ -65,7 +73,11 @@ fn left(
     begun: &mut bool,
 ) -> Result<Option<Remaining>, String> {
     let Some(status) = status else {
-        return if change == NodeChange::Decommission { Ok(None) } else { Err(format!("node {name} was removed")) };
+        return if change == NodeChange::Decommission {
+            Ok(None)
+        } else {
+            Err(format!("node {name} was removed"))
+        };
     };
     let (wanted, count) = match change {
         NodeChange::Drain => ("draining", status.leaders_to_move),
@@ -74,7 +86,10 @@ fn left(
     };
     if status.state != wanted {
         return if *begun {
-            Err(format!("node {name} is {} now: its state was changed by another command", status.state))
+            Err(format!(
+                "node {name} is {} now: its state was changed by another command",
+                status.state
+            ))
         } else {
             Ok(Some(Remaining { bytes: 0, summary: format!("{name} is still {}", status.state) }))
         };
@@ -84,7 +99,9 @@ fn left(
         return Ok(None);
     }
     let summary = match change {
-        NodeChange::Decommission if status.replicas_to_move == 0 => format!("{name} holds only the cluster's metadata"),
+        NodeChange::Decommission if status.replicas_to_move == 0 => {
+            format!("{name} holds only the cluster's metadata")
+        }
         NodeChange::Decommission => {
             let bytes = units::show_bytes(status.bytes_to_move);
             format!("{name} still holds {} replicas ({bytes})", status.replicas_to_move)
@@ -95,12 +112,18 @@ fn left(
 }
 
 /// What is left until all replicas of these partitions are in sync. `None`: nothing.
-fn rebuilding(topics: &[TopicDescription], partitions: &BTreeSet<(String, u32)>) -> Option<Remaining> {
+fn rebuilding(
+    topics: &[TopicDescription],
+    partitions: &BTreeSet<(String, u32)>,
+) -> Option<Remaining> {
     let mut open = Vec::new();
     for topic in topics {
-        let awaited = |entry: &&PartitionDescription| partitions.contains(&(topic.name.clone(), entry.partition));
+        let awaited = |entry: &&PartitionDescription| {
+            partitions.contains(&(topic.name.clone(), entry.partition))
+        };
         let is_open = |entry: &&PartitionDescription| {
-            entry.moving.is_some() || entry.replicas.iter().any(|name| !entry.in_sync.contains(name))
+            entry.moving.is_some()
+                || entry.replicas.iter().any(|name| !entry.in_sync.contains(name))
         };
         open.extend(topic.partitions.iter().filter(awaited).filter(is_open));
     }
@@ -133,12 +156,22 @@ mod tests {
         let is_done = |status, change| look(status, change, false);
         assert_eq!(is_done(Some(status("draining", 0, 2, 0)), NodeChange::Drain), Ok(false));
         assert_eq!(is_done(Some(status("draining", 0, 0, 0)), NodeChange::Drain), Ok(true));
-        assert_eq!(is_done(Some(status("active", 0, 0, 0)), NodeChange::Drain), Ok(false), "not heard of yet");
+        assert_eq!(
+            is_done(Some(status("active", 0, 0, 0)), NodeChange::Drain),
+            Ok(false),
+            "not heard of yet"
+        );
         assert_eq!(is_done(Some(status("active", 0, 0, 3)), NodeChange::Undrain), Ok(false));
         assert_eq!(is_done(Some(status("active", 0, 0, 0)), NodeChange::Undrain), Ok(true));
-        assert_eq!(is_done(Some(status("decommissioning", 0, 0, 0)), NodeChange::Decommission), Ok(false));
+        assert_eq!(
+            is_done(Some(status("decommissioning", 0, 0, 0)), NodeChange::Decommission),
+            Ok(false)
+        );
         assert_eq!(is_done(None, NodeChange::Decommission), Ok(true), "it was let go");
-        assert!(look(Some(status("active", 0, 0, 0)), NodeChange::Decommission, true).is_err(), "taken back");
+        assert!(
+            look(Some(status("active", 0, 0, 0)), NodeChange::Decommission, true).is_err(),
+            "taken back"
+        );
         assert!(is_done(None, NodeChange::Drain).is_err());
     }
 
@@ -152,7 +185,11 @@ mod tests {
             ..PartitionDescription::default()
         };
         let left = |entry| {
-            let topic = TopicDescription { name: "t".into(), partitions: vec![entry], ..TopicDescription::default() };
+            let topic = TopicDescription {
+                name: "t".into(),
+                partitions: vec![entry],
+                ..TopicDescription::default()
+            };
             rebuilding(&[topic], &BTreeSet::from([("t".to_owned(), 1)])).map(|left| left.bytes)
         };
         let half = PartitionMove { bytes_done: 5, bytes_total: 12, ..PartitionMove::default() };

@@ -38,14 +38,17 @@ pub async fn relocate(args: MoveArgs) -> anyhow::Result<Exit> {
     let partition = args.partition.1;
     let place = format!("{topic}/{partition}");
     let client = args.client.connect().await?;
-    let answer = client.admin().move_partition(topic, partition, &args.replicas, args.dry_run).await;
+    let answer =
+        client.admin().move_partition(topic, partition, &args.replicas, args.dry_run).await;
     let answer = similar::explain(&client.admin(), topic, answer).await;
     let answer = answer.with_context(|| format!("can't move {place}"))?;
     placement::warn(&Layout::ask(&client.admin()).await, |layout| {
         let was_stopped = layout.stopping(&answer.from);
         let stopping = layout.stopping(&answer.to);
         let loses = was_stopped.is_empty() && !stopping.is_empty();
-        loses.then(|| format!("on these nodes, the loss of rack {} would stop {place}", stopping.join(" or ")))
+        loses.then(|| {
+            format!("on these nodes, the loss of rack {} would stop {place}", stopping.join(" or "))
+        })
     });
     let from = set(&answer.from);
     let to = set(&answer.to);
@@ -70,7 +73,11 @@ pub async fn relocate(args: MoveArgs) -> anyhow::Result<Exit> {
     });
     if args.wait {
         let took = wait(&args.client, async || {
-            let topics = client.admin().list_partitions(Some(topic)).await.map_err(|error| error.to_string())?;
+            let topics = client
+                .admin()
+                .list_partitions(Some(topic))
+                .await
+                .map_err(|error| error.to_string())?;
             Ok(left(&topics, partition, &to))
         });
         let took = took.await.with_context(|| format!("waiting for {place}"))?;
@@ -87,12 +94,16 @@ fn set(names: &[String]) -> BTreeSet<String> {
 fn left(topics: &[TopicDescription], partition: u32, to: &BTreeSet<String>) -> Option<Remaining> {
     let mut entries = topics.iter().flat_map(|topic| &topic.partitions);
     let entry = entries.find(|entry| entry.partition == partition)?;
-    let is_there = entry.moving.is_none() && set(&entry.replicas) == *to && set(&entry.in_sync) == *to;
+    let is_there =
+        entry.moving.is_none() && set(&entry.replicas) == *to && set(&entry.in_sync) == *to;
     if is_there {
         return None;
     }
     let Some(moving) = &entry.moving else {
-        return Some(Remaining { bytes: 0, summary: "not all of its replicas are in sync".to_owned() });
+        return Some(Remaining {
+            bytes: 0,
+            summary: "not all of its replicas are in sync".to_owned(),
+        });
     };
     let summary = format!(
         "{} of {} are copied{}",
@@ -114,17 +125,35 @@ mod tests {
 
     #[test]
     fn a_partition_is_there_when_its_new_replicas_are_in_sync() {
-        let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
+        let names =
+            |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         let left = |replicas: &[&str], in_sync: &[&str], moving| {
             let (replicas, in_sync) = (names(replicas), names(in_sync));
-            let entry = PartitionDescription { partition: 2, replicas, in_sync, moving, ..Default::default() };
-            let topic = TopicDescription { name: "t".into(), partitions: vec![entry], ..Default::default() };
+            let entry = PartitionDescription {
+                partition: 2,
+                replicas,
+                in_sync,
+                moving,
+                ..Default::default()
+            };
+            let topic = TopicDescription {
+                name: "t".into(),
+                partitions: vec![entry],
+                ..Default::default()
+            };
             left(&[topic], 2, &set(&names(&["n1", "n4"])))
         };
-        let moving =
-            PartitionMove { waits_for: names(&["n4"]), bytes_done: 1024, bytes_total: 3072, ..Default::default() };
+        let moving = PartitionMove {
+            waits_for: names(&["n4"]),
+            bytes_done: 1024,
+            bytes_total: 3072,
+            ..Default::default()
+        };
         let state = left(&["n1", "n4"], &["n1", "n2"], Some(moving)).expect("on its way");
-        assert_eq!((state.bytes, state.summary.as_str()), (2048, "1.0 KiB of 3.0 KiB are copied, waiting for n4"));
+        assert_eq!(
+            (state.bytes, state.summary.as_str()),
+            (2048, "1.0 KiB of 3.0 KiB are copied, waiting for n4")
+        );
         assert!(left(&["n1", "n2"], &["n1", "n2"], None).is_some(), "not heard of yet");
         assert!(left(&["n1", "n4"], &["n1"], None).is_some());
         assert_eq!(left(&["n1", "n4"], &["n4", "n1"], None), None);

@@ -57,7 +57,9 @@ pub async fn transfer(args: TransferArgs) -> anyhow::Result<Exit> {
         out::line(&if from == to {
             format!("{place}: {to} leads already, and would stay the preferred leader")
         } else {
-            format!("{place}: leadership would go from {from} to {to}, the preferred leader from then on")
+            format!(
+                "{place}: leadership would go from {from} to {to}, the preferred leader from then on"
+            )
         })?;
         out::note("nothing was changed");
         return Ok(Exit::Done);
@@ -74,13 +76,22 @@ pub async fn transfer(args: TransferArgs) -> anyhow::Result<Exit> {
 }
 
 /// Returns once `to` leads.
-async fn wait(client: &Client, topic: &str, partition: u32, to: &str, timeout: Duration) -> anyhow::Result<()> {
+async fn wait(
+    client: &Client,
+    topic: &str,
+    partition: u32,
+    to: &str,
+    timeout: Duration,
+) -> anyhow::Result<()> {
     let began = Instant::now();
     let mut last_report = began;
     loop {
         let leader = leader(client, topic, partition).await;
         if leader.as_deref() == Ok(to) {
-            out::note(format!("{to} leads {topic}/{partition} after {:.1} s", began.elapsed().as_secs_f64()));
+            out::note(format!(
+                "{to} leads {topic}/{partition} after {:.1} s",
+                began.elapsed().as_secs_f64()
+            ));
             return Ok(());
         }
         let state = match leader {
@@ -104,9 +115,11 @@ async fn wait(client: &Client, topic: &str, partition: u32, to: &str, timeout: D
 
 /// The name of the present leader, or why it isn't known.
 async fn leader(client: &Client, topic: &str, partition: u32) -> Result<String, String> {
-    let topics = client.admin().list_partitions(Some(topic)).await.map_err(|error| error.to_string())?;
+    let topics =
+        client.admin().list_partitions(Some(topic)).await.map_err(|error| error.to_string())?;
     let mut partitions = topics.into_iter().flat_map(|topic| topic.partitions);
-    let found = partitions.find(|entry| entry.partition == partition).and_then(|entry| entry.leader);
+    let found =
+        partitions.find(|entry| entry.partition == partition).and_then(|entry| entry.leader);
     found.ok_or_else(|| "there is no leader".to_owned())
 }
 

@@ -35,7 +35,12 @@ impl Invocation<'_> {
         if !unknown.is_empty() {
             let back = tally.unknown_count().min(LOOK_BACK_MAX);
             let program = self.args.first().map_or("dlog", String::as_str);
-            let mut look = vec![program.to_owned(), "consume".into(), self.topic.to_owned(), format!("--from=-{back}")];
+            let mut look = vec![
+                program.to_owned(),
+                "consume".into(),
+                self.topic.to_owned(),
+                format!("--from=-{back}"),
+            ];
             look.extend(self.servers.iter().flat_map(|servers| ["-s".to_owned(), servers.clone()]));
             let lines = shown(unknown);
             text.push_str(&format!(
@@ -47,7 +52,9 @@ impl Invocation<'_> {
         }
         if tally.is_partial() {
             let again = shell_line(&self.with_lines(&as_argument(tally.missing())));
-            let corrected = self.bad_line.map_or(String::new(), |line| format!(", once line {line} is corrected"));
+            let corrected = self
+                .bad_line
+                .map_or(String::new(), |line| format!(", once line {line} is corrected"));
             let piped = if self.piped { ", with the same input again" } else { "" };
             text.push_str(&format!("\nlines that are missing: {}", shown(tally.missing())));
             text.push_str(&format!("\nnext{corrected}{piped}:\n  {again}"));
@@ -139,7 +146,11 @@ mod tests {
         let mut tally = Tally::default();
         assert_eq!(call("dlog produce t", true).advice(&tally), "");
         tally.rejected(7);
-        assert_eq!(call("dlog produce t", true).advice(&tally), "", "nothing was sent: the same again does it");
+        assert_eq!(
+            call("dlog produce t", true).advice(&tally),
+            "",
+            "nothing was sent: the same again does it"
+        );
         tally.acked(0, 0, 1);
         tally.unsent(&Ranges::all_from(1), 9, Some(12));
         assert_eq!(
@@ -147,8 +158,12 @@ mod tests {
             "\nlines that are missing: 7,9-12\nnext, with the same input again:\n  \
              dlog produce t -H 'a='\\''b' --lines 7,9-12"
         );
-        let text = Invocation { bad_line: Some(9), ..call("dlog produce -- t f", false) }.advice(&tally);
-        assert!(text.ends_with("next, once line 9 is corrected:\n  dlog produce --lines 7,9-12 -- t f"), "{text}");
+        let text =
+            Invocation { bad_line: Some(9), ..call("dlog produce -- t f", false) }.advice(&tally);
+        assert!(
+            text.ends_with("next, once line 9 is corrected:\n  dlog produce --lines 7,9-12 -- t f"),
+            "{text}"
+        );
     }
 
     #[test]
@@ -162,8 +177,12 @@ mod tests {
         let mut tally = Tally::default();
         tally.unknown(3);
         tally.unknown(4);
-        let text = Invocation { servers: Some("h:1".into()), ..call("./dlog produce t", true) }.advice(&tally);
-        assert!(text.contains("topic: 3-4;") && text.ends_with("\n  ./dlog consume t --from=-2 -s h:1"), "{text}");
+        let text = Invocation { servers: Some("h:1".into()), ..call("./dlog produce t", true) }
+            .advice(&tally);
+        assert!(
+            text.contains("topic: 3-4;") && text.ends_with("\n  ./dlog consume t --from=-2 -s h:1"),
+            "{text}"
+        );
     }
 
     #[test]

@@ -34,7 +34,11 @@ impl DelayArgs {
     }
 }
 
-async fn warn_of_queues(admin: &Admin, topic: &str, delay: Duration) -> Result<(), dlog_client::Error> {
+async fn warn_of_queues(
+    admin: &Admin,
+    topic: &str,
+    delay: Duration,
+) -> Result<(), dlog_client::Error> {
     for group in admin.list_groups_of(topic).await?.into_iter().filter(|group| group.kind == KIND) {
         let mut own = admin.queue_definition(&group.group).await?.settings;
         own.retain(|name, _| settings::SCHEDULING.contains(&name.as_str()));
@@ -46,7 +50,9 @@ async fn warn_of_queues(admin: &Admin, topic: &str, delay: Duration) -> Result<(
         } else if delay_max.is_zero() {
             out::note(format!("warning: queue {name} ignores the delay; `{alter}` changes that"));
         } else if delay > delay_max {
-            out::note(format!("warning: queue {name} allows less, so these jobs may die; `{alter}` changes that"));
+            out::note(format!(
+                "warning: queue {name} allows less, so these jobs may die; `{alter}` changes that"
+            ));
         }
     }
     Ok(())

@@ -51,7 +51,11 @@ impl EncodeArgs {
     ///
     /// # Errors
     /// A usage error.
-    pub fn registry(&self, has_records: bool, client: &ClientArgs) -> anyhow::Result<Option<Arc<Registry>>> {
+    pub fn registry(
+        &self,
+        has_records: bool,
+        client: &ClientArgs,
+    ) -> anyhow::Result<Option<Arc<Registry>>> {
         let is_needed = has_records || self.schema.is_some() || self.key_schema.is_some();
         is_needed.then(|| self.registry.read(client.timeout()).map(Registry::new)).transpose()
     }
@@ -73,7 +77,10 @@ impl EncodeArgs {
             };
             let compiled = schemas.compile(name).await;
             if let Name::Subject(file, None) = name
-                && matches!(compiled, Ok(Err(_)) | Err(RegistryError { cause: Cause::MissingTopic, .. }))
+                && matches!(
+                    compiled,
+                    Ok(Err(_)) | Err(RegistryError { cause: Cause::MissingTopic, .. })
+                )
                 && std::path::Path::new(file).is_file()
             {
                 let subject = part.subject(topic);
@@ -82,8 +89,12 @@ impl EncodeArgs {
                     "{flag} takes a subject, and {file} is a file\nnext: run `{add}`, and give {flag} {subject}"
                 );
             }
-            let encoder = compiled?.and_then(|compiled| encoder(&compiled, message.as_deref(), self.avro_json));
-            encoder.map(Some).map_err(anyhow::Error::msg).with_context(|| format!("can't use {flag}"))
+            let encoder = compiled?
+                .and_then(|compiled| encoder(&compiled, message.as_deref(), self.avro_json));
+            encoder
+                .map(Some)
+                .map_err(anyhow::Error::msg)
+                .with_context(|| format!("can't use {flag}"))
         };
         let key = find("--key-schema", Part::Key, &self.key_schema, &self.key_message).await?;
         let value = find("--schema", Part::Value, &self.schema, &self.message).await?;
@@ -98,7 +109,11 @@ impl EncodeArgs {
     }
 }
 
-fn encoder(compiled: &Compiled, message: Option<&str>, takes_avro_json: bool) -> Result<Arc<Encoder>, String> {
+fn encoder(
+    compiled: &Compiled,
+    message: Option<&str>,
+    takes_avro_json: bool,
+) -> Result<Arc<Encoder>, String> {
     let id = compiled.id.ok_or("the registry tells no id of the schema")?;
     for rule in &compiled.rules {
         let name = dlog_core::text::escape(rule.name.as_deref().unwrap_or_default());
@@ -148,15 +163,20 @@ impl Encoding {
 
     /// Encodes the parts that have a schema: that of their flag, or else the one that the record
     /// names. It may block, so it must not run on a thread of the runtime.
-    pub fn encode(&self, record: &mut Record, mut used: UsedSchemas, has_quoted_key: bool) -> Result<(), String> {
+    pub fn encode(
+        &self,
+        record: &mut Record,
+        mut used: UsedSchemas,
+        has_quoted_key: bool,
+    ) -> Result<(), String> {
         for (part, of_flag) in Part::BOTH.into_iter().zip([&self.key, &self.value]) {
             let Some(text) = part.of_mut(record).clone() else { continue };
             let named = used.of_mut(part).take();
             let encoder = match (of_flag, &named) {
                 (Some(encoder), _) => Arc::clone(encoder),
-                (None, Some(named)) => {
-                    self.named(part, named).map_err(|why| format!("{}_schema: {why}", part.name()))?
-                }
+                (None, Some(named)) => self
+                    .named(part, named)
+                    .map_err(|why| format!("{}_schema: {why}", part.name()))?,
                 (None, None) => continue,
             };
             let encoded = match part {
@@ -171,14 +191,19 @@ impl Encoding {
         Ok(())
     }
 
-    fn named(&self, part: Part, SchemaJson { id, kind, message }: &SchemaJson) -> Result<Arc<Encoder>, String> {
+    fn named(
+        &self,
+        part: Part,
+        SchemaJson { id, kind, message }: &SchemaJson,
+    ) -> Result<Arc<Encoder>, String> {
         let id = id.ok_or("it has no id; name a schema with --schema or --key-schema")?;
         let naming = (part, id, kind.map(|kind| kind.name()), message.clone());
         let mut named = self.named.lock().expect("no holder panics");
         if let Some(known) = named.get(&naming) {
             return Ok(Arc::clone(known));
         }
-        let compiled = self.runtime.block_on(self.schemas.codec(&self.topic, part, SchemaId::Number(id)));
+        let compiled =
+            self.runtime.block_on(self.schemas.codec(&self.topic, part, SchemaId::Number(id)));
         let compiled = compiled.map_err(|error| error.message.replace("\nnext:", ";"))??;
         let found = compiled.codec.kind();
         if kind.is_some_and(|kind| kind != found) {
@@ -190,13 +215,19 @@ impl Encoding {
         if named.len() >= ENCODERS_MAX {
             named.clear();
         }
-        Ok(Arc::clone(named.entry(naming).or_insert(encoder(&compiled, message.as_deref(), false)?)))
+        Ok(Arc::clone(named.entry(naming).or_insert(encoder(
+            &compiled,
+            message.as_deref(),
+            false,
+        )?)))
     }
 }
 
 fn encode(encoder: &Encoder, json: &[u8]) -> Result<Vec<u8>, String> {
     let value = serde_json::from_slice(json).map_err(|error| malformed::explain(&error, json))?;
-    encoder.encode(&value, json).map_err(|error| dlog_core::text::escape(&error.to_string()).into_owned())
+    encoder
+        .encode(&value, json)
+        .map_err(|error| dlog_core::text::escape(&error.to_string()).into_owned())
 }
 
 /// A string is the key's own text, unless that `may_be_json`, as `--decode-key` prints it.

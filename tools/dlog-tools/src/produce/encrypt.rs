@@ -32,7 +32,9 @@ impl EncryptArgs {
         for value in more.chunks(1) {
             let keys = public_keys("--encrypt-to", value).map_err(|error| {
                 if Path::new(&value[0]).exists() {
-                    ExitError::usage(format!("{error}; if it is an input file, name it before --encrypt-to"))
+                    ExitError::usage(format!(
+                        "{error}; if it is an input file, name it before --encrypt-to"
+                    ))
                 } else {
                     error
                 }
@@ -41,8 +43,13 @@ impl EncryptArgs {
         }
         let mut encryption = Encryption::to(readers).map_err(refused("--encrypt-to"))?;
         if let Some(file) = &self.sign_with {
-            encryption = encryption.signed_with(PrivateKey::read(file).map_err(refused("--sign-with"))?);
+            encryption =
+                encryption.signed_with(PrivateKey::read(file).map_err(refused("--sign-with"))?);
         }
-        Ok(Some(if compression == Some(Codec::None) { encryption.uncompressed() } else { encryption }))
+        Ok(Some(if compression == Some(Codec::None) {
+            encryption.uncompressed()
+        } else {
+            encryption
+        }))
     }
 }

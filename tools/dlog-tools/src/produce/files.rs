@@ -35,7 +35,11 @@ impl Files {
         let mut size = Some(0);
         for path in paths {
             let (file, bytes) = open(path).map_err(|error| {
-                let hint = if paths.iter().any(|path| path.exists()) { String::new() } else { as_text(paths, piped) };
+                let hint = if paths.iter().any(|path| path.exists()) {
+                    String::new()
+                } else {
+                    as_text(paths, piped)
+                };
                 anyhow!("{error:#}{hint}").context(format!("can't open {}", path.display()))
             })?;
             files.push_back(file);
@@ -58,7 +62,10 @@ fn open(path: &Path) -> anyhow::Result<(Box<dyn Read + Send>, Option<u64>)> {
         return Err(anyhow!("it is a directory, not a file"));
     }
     if metadata.is_file() {
-        return Ok((Box::new(LazyFile { path: path.to_owned(), file: None }), Some(metadata.len())));
+        return Ok((
+            Box::new(LazyFile { path: path.to_owned(), file: None }),
+            Some(metadata.len()),
+        ));
     }
     Ok((Box::new(file), None))
 }
@@ -125,7 +132,10 @@ mod tests {
         let told = error(&["my".into(), "text".into()]);
         assert!(told.starts_with("can't open my: No such file"), "{told}");
         assert!(told.ends_with("`echo 'my text' | dlog produce t`"), "{told}");
-        assert!(!error(&["no/such/file".into(), folder]).contains("echo"), "one is there, so files were meant");
+        assert!(
+            !error(&["no/such/file".into(), folder]).contains("echo"),
+            "one is there, so files were meant"
+        );
     }
 
     #[test]
@@ -135,9 +145,11 @@ mod tests {
         std::fs::write(&path, "line").expect("it can be written");
         let handles = || {
             let all = std::fs::read_dir("/proc/self/fd").expect("Linux has it").flatten();
-            all.filter(|handle| std::fs::read_link(handle.path()).is_ok_and(|file| file == *path)).count()
+            all.filter(|handle| std::fs::read_link(handle.path()).is_ok_and(|file| file == *path))
+                .count()
         };
-        let (mut files, size) = Files::open(&[path.to_path_buf(), path.to_path_buf()], "").expect("they are there");
+        let (mut files, size) =
+            Files::open(&[path.to_path_buf(), path.to_path_buf()], "").expect("they are there");
         assert_eq!((size, handles()), (Some(8), 0));
         for _ in 0..2 {
             let mut buffer = [0; 9];

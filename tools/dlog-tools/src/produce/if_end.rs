@@ -25,7 +25,10 @@ pub async fn produce(
 ) -> anyhow::Result<Exit> {
     let prepare = async {
         let client = args.client.connect().await?;
-        let encoding = args.encode.open(registry.as_ref(), (&client, args.topic.as_str()), &args.client).await?;
+        let encoding = args
+            .encode
+            .open(registry.as_ref(), (&client, args.topic.as_str()), &args.client)
+            .await?;
         Ok((read(args.plan(FileStarts::default(), encoding), input).await?, client))
     };
     let (lines, client) = match prepare.await {
@@ -35,7 +38,8 @@ pub async fn produce(
     let records = lines.iter().map(|(_, line)| line.record.clone()).collect();
     let began = Instant::now();
     let mut ended = RunResult::default();
-    match client.admin().append_if(args.topic.as_str(), partition, Offset(expected), records).await {
+    match client.admin().append_if(args.topic.as_str(), partition, Offset(expected), records).await
+    {
         Ok(Ok(first)) => {
             for (offset, (number, line)) in (first.0..).zip(&lines) {
                 ended.tally.acked(partition, offset, payload_bytes(&line.record));
@@ -43,10 +47,19 @@ pub async fn produce(
             }
         }
         Ok(Err(conflict)) => {
-            let _ = args.output.is_json().then(|| out::json(&json!({"conflict": true, "end": conflict.end.0})));
-            return Err(ExitError { exit: Exit::ConditionFailed, message: end_conflict_text(conflict.end) }.into());
+            let _ = args
+                .output
+                .is_json()
+                .then(|| out::json(&json!({"conflict": true, "end": conflict.end.0})));
+            return Err(ExitError {
+                exit: Exit::ConditionFailed,
+                message: end_conflict_text(conflict.end),
+            }
+            .into());
         }
-        Err(error) if error.outcome() == Outcome::Rejected => return args.nothing_sent(Some(error.into())),
+        Err(error) if error.outcome() == Outcome::Rejected => {
+            return args.nothing_sent(Some(error.into()));
+        }
         Err(error) => {
             lines.iter().for_each(|(number, _)| ended.tally.unknown(*number));
             ended.error = Some((0, error.into()));
@@ -65,7 +78,11 @@ async fn read(plan: Plan, input: impl Read + Send + 'static) -> anyhow::Result<R
         let chunk = chunk.map_err(|bad| bad.error)?;
         // An empty record takes seven bytes of a batch.
         bytes += chunk.iter().map(|(_, line)| payload_bytes(&line.record) + 7).sum::<u64>();
-        ensure!(bytes <= max, "--if-end sends one batch, and the input has more than {}", units::show_bytes(max));
+        ensure!(
+            bytes <= max,
+            "--if-end sends one batch, and the input has more than {}",
+            units::show_bytes(max)
+        );
         lines.extend(chunk);
     }
     ensure!(!lines.is_empty(), ExitError::usage("--if-end needs at least one record"));

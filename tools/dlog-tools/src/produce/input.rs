@@ -151,7 +151,10 @@ impl<R: Read> Lines<R> {
         let count = loop {
             match self.input.read(&mut self.part) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                result => break result.map_err(|source| InputError::Io { line: self.next_line, source })?,
+                result => {
+                    break result
+                        .map_err(|source| InputError::Io { line: self.next_line, source })?;
+                }
             }
         };
         let decoded = match count {
@@ -183,7 +186,9 @@ impl<R: Read> Lines<R> {
                 self.skipped = block[start..].iter().filter(|byte| **byte == b'\n').count() as u64;
                 break;
             }
-            let cr = !self.reading.any_bytes && !self.reading.keep_cr && block[start..at].last() == Some(&b'\r');
+            let cr = !self.reading.any_bytes
+                && !self.reading.keep_cr
+                && block[start..at].last() == Some(&b'\r');
             lines.push(block.slice(start..at - usize::from(cr)));
             start = at + 1;
         }
@@ -261,12 +266,20 @@ mod tests {
         for step in [1, 99] {
             let clean = all_as(text, step, InputOptions::default());
             assert_eq!(clean, [&b"a"[..], b"", b"b\rc", b"\xef\xbb\xbf\r"]);
-            let kept = all_as(text, step, InputOptions { keep_cr: true, ..InputOptions::default() });
+            let kept =
+                all_as(text, step, InputOptions { keep_cr: true, ..InputOptions::default() });
             assert_eq!(kept[..2], [&b"a\r"[..], b"\r"]);
             assert_eq!(all(text, step)[0], b"\xef\xbb\xbfa\r");
-            assert_eq!(all_as(b"PK", step, InputOptions::default()), [b"PK"], "only the beginning of a beginning");
+            assert_eq!(
+                all_as(b"PK", step, InputOptions::default()),
+                [b"PK"],
+                "only the beginning of a beginning"
+            );
             assert_eq!(all_as(b"a\rb\r", step, InputOptions::default()), [b"a", b"b"]);
-            assert_eq!(all_as(b"a\rb", step, InputOptions { keep_cr: true, ..InputOptions::default() }), [b"a\rb"]);
+            assert_eq!(
+                all_as(b"a\rb", step, InputOptions { keep_cr: true, ..InputOptions::default() }),
+                [b"a\rb"]
+            );
         }
         for (bytes, expected) in [
             (&b"\xff\xfe{\0"[..], Encoded::Utf16),
@@ -277,7 +290,9 @@ mod tests {
             (b"\x04\x22\x4d\x18", Encoded::Lz4),
             (b"PK\x03\x04", Encoded::Zip),
         ] {
-            let error = Lines::new(Drip(bytes, 1), InputOptions::default(), 1).next_chunk().expect_err("no text");
+            let error = Lines::new(Drip(bytes, 1), InputOptions::default(), 1)
+                .next_chunk()
+                .expect_err("no text");
             assert!(matches!(error, InputError::Encoded { what } if what == expected), "{error}");
             assert_eq!(all(bytes, 1).len(), 1);
         }
@@ -286,7 +301,10 @@ mod tests {
     #[test]
     fn a_first_line_with_carriage_returns_does_not_wait_for_the_next() {
         let mut input = Drip(b"10%\r20%\ndone\n", 1);
-        let chunk = Lines::new(&mut input, InputOptions::default(), 1).next_chunk().expect("text").expect("a line");
+        let chunk = Lines::new(&mut input, InputOptions::default(), 1)
+            .next_chunk()
+            .expect("text")
+            .expect("a line");
         assert_eq!(chunk.lines, [Bytes::from_static(b"10%\r20%")]);
         assert_eq!(input.0, &b"done\n"[..]);
     }

@@ -19,7 +19,8 @@ pub struct Limit {
 impl Limit {
     /// Asks the cluster for the limit. If that fails, only the node enforces it.
     pub async fn find(client: &Client, topic: &str, is_encoded: bool) -> Limit {
-        let mut limit = Limit { admin: client.admin(), topic: topic.to_owned(), is_encoded, bytes: None };
+        let mut limit =
+            Limit { admin: client.admin(), topic: topic.to_owned(), is_encoded, bytes: None };
         limit.ask().await;
         limit
     }
@@ -35,7 +36,10 @@ impl Limit {
 
     /// Adds the name of the topic that may have been meant to an `unknown_topic`.
     pub async fn explain(&self, error: Error) -> Error {
-        similar::explain::<()>(&self.admin, &self.topic, Err(error.clone())).await.err().unwrap_or(error)
+        similar::explain::<()>(&self.admin, &self.topic, Err(error.clone()))
+            .await
+            .err()
+            .unwrap_or(error)
     }
 
     /// Whether a batch can hold the record.
@@ -65,14 +69,19 @@ impl Limit {
 /// An estimate of a record's size. The rest of a batch takes less than half of the smallest limit.
 fn rough_bytes(record: &Record) -> usize {
     let bytes = |field: &Option<bytes::Bytes>| field.as_ref().map_or(0, bytes::Bytes::len);
-    let headers: usize = record.headers.iter().map(|header| header.key.len() + bytes(&header.value) + 16).sum();
+    let headers: usize =
+        record.headers.iter().map(|header| header.key.len() + bytes(&header.value) + 16).sum();
     bytes(&record.key) + bytes(&record.value) + headers
 }
 
 fn too_large(topic: &str, bytes: usize, limit: usize) -> Error {
     let shown = [bytes, limit].map(|bytes| units::show_bytes(bytes as u64));
     // Two different sizes may look the same when they are rounded.
-    let [size, limit] = if shown[0] == shown[1] { [bytes, limit].map(|bytes| format!("{bytes} bytes")) } else { shown };
+    let [size, limit] = if shown[0] == shown[1] {
+        [bytes, limit].map(|bytes| format!("{bytes} bytes"))
+    } else {
+        shown
+    };
     let text = format!(
         "its record is {size}, but topic {topic} accepts batches of at most {limit} (max.batch.bytes); \
          raise the limit with `dlog topic alter`, or use --compression"
@@ -87,10 +96,15 @@ mod tests {
     #[test]
     fn the_error_has_both_sizes_and_the_way_out() {
         let error = too_large("t", 1_500_070, 1 << 20).to_string();
-        for part in ["1.4 MiB", "1.0 MiB", "max.batch.bytes", "topic t", "--compression", "not applied"] {
+        for part in
+            ["1.4 MiB", "1.0 MiB", "max.batch.bytes", "topic t", "--compression", "not applied"]
+        {
             assert!(error.contains(part), "{part}: {error}");
         }
         let error = too_large("t", (1 << 20) + 71, 1 << 20).to_string();
-        assert!(error.contains("is 1048647 bytes") && error.contains("at most 1048576 bytes"), "{error}");
+        assert!(
+            error.contains("is 1048647 bytes") && error.contains("at most 1048576 bytes"),
+            "{error}"
+        );
     }
 }

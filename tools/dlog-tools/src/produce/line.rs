@@ -69,14 +69,18 @@ impl LineFormat {
 
     /// Whether the line is left out wherever it stands: it is blank, and each line is JSON.
     pub fn skips(&self, line: &[u8]) -> bool {
-        self.needs_content() && !matches!(self.key, KeySource::Separator(_)) && line.trim_ascii().is_empty()
+        self.needs_content()
+            && !matches!(self.key, KeySource::Separator(_))
+            && line.trim_ascii().is_empty()
     }
 
     /// The number of trailing blank lines, which are not records if they turn out to end the file.
     pub fn blank_end(&self, lines: &[Bytes]) -> usize {
         match &self.key {
             KeySource::None if !self.needs_content() => 0,
-            KeySource::Fixed(_) if !self.needs_content() => usize::from(lines.last().is_some_and(Bytes::is_empty)),
+            KeySource::Fixed(_) if !self.needs_content() => {
+                usize::from(lines.last().is_some_and(Bytes::is_empty))
+            }
             key => {
                 let is_blank = |line: &&Bytes| {
                     let separates = matches!(key, KeySource::Separator(by) if find(line, by.as_bytes()).is_some());
@@ -92,18 +96,25 @@ impl LineFormat {
     /// # Errors
     /// What is wrong with the line; the caller adds its number.
     pub fn parse(&self, line: Bytes) -> Result<Line, String> {
-        let (mut line, used) =
-            if self.is_record { self.parse_record(&line)? } else { (self.parse_value(line)?, UsedSchemas::default()) };
+        let (mut line, used) = if self.is_record {
+            self.parse_record(&line)?
+        } else {
+            (self.parse_value(line)?, UsedSchemas::default())
+        };
         if let Some(schedule) = self.schedule {
             if is_sealed(&line.record) {
-                return Err("the record is encrypted already, and readers would refuse it with a delay".into());
+                return Err(
+                    "the record is encrypted already, and readers would refuse it with a delay"
+                        .into(),
+                );
             }
             schedule.apply(&mut line.record);
         }
         if let Some(encoding) = &self.encoding {
             // A key from JSON has lost its quotes already.
             let is_typed = matches!(self.key, KeySource::Fixed(_) | KeySource::Separator(_));
-            let is_quoted = is_typed && line.record.key.as_ref().is_some_and(|key| key.starts_with(b"\""));
+            let is_quoted =
+                is_typed && line.record.key.as_ref().is_some_and(|key| key.starts_with(b"\""));
             encoding.encode(&mut line.record, used, is_quoted)?;
         }
         Ok(line)
@@ -132,7 +143,9 @@ impl LineFormat {
             }
             if let Some(pointer) = key_at {
                 key = if self.encoding.as_ref().is_some_and(|encoding| encoding.has_json_keys()) {
-                    found[0].filter(|json| *json != "null").map(|json| value.slice_ref(json.as_bytes()))
+                    found[0]
+                        .filter(|json| *json != "null")
+                        .map(|json| value.slice_ref(json.as_bytes()))
                 } else {
                     json_key(&value, found[0], pointer)?
                 };
@@ -146,10 +159,15 @@ impl LineFormat {
     }
 
     fn parse_record(&self, line: &[u8]) -> Result<(Line, UsedSchemas), String> {
-        let (partition, mut record, used) = envelope::parse(line, self.keeps_partition, self.record_unit)?;
+        let (partition, mut record, used) =
+            envelope::parse(line, self.keeps_partition, self.record_unit)?;
         if !self.headers.is_empty() && is_sealed(&record) {
             static WARNED: Once = Once::new();
-            WARNED.call_once(|| out::note("warning: --header changes encrypted records, so readers will refuse them"));
+            WARNED.call_once(|| {
+                out::note(
+                    "warning: --header changes encrypted records, so readers will refuse them",
+                )
+            });
         }
         record.headers.extend(self.headers.iter().cloned());
         Ok((Line { partition, record }, used))
@@ -164,7 +182,8 @@ fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {
 /// any other value.
 fn json_key(line: &Bytes, found: Option<&str>, pointer: &Pointer) -> Result<Option<Bytes>, String> {
     let Some(json) = found.filter(|json| *json != "null") else { return Ok(None) };
-    let wrong = |what| Err(format!("{pointer} is {what}; a key must be a string, a number or a boolean"));
+    let wrong =
+        |what| Err(format!("{pointer} is {what}; a key must be a string, a number or a boolean"));
     match json.as_bytes()[0] {
         b'"' => Ok(Some(match unquote(json)? {
             Cow::Borrowed(text) => line.slice_ref(text.as_bytes()),
@@ -206,8 +225,12 @@ mod tests {
     fn a_number_keeps_its_text() {
         for number in ["1.50", "1e6", "1E6", "-0", "1000001", "12345678901234567890123"] {
             let line = Bytes::from(format!("{{\"n\": {number} }}"));
-            let format = LineFormat { key: KeySource::Json(pointer("/n")), ..LineFormat::default() };
-            assert_eq!(format.parse(line).expect("good").record.key.as_deref(), Some(number.as_bytes()));
+            let format =
+                LineFormat { key: KeySource::Json(pointer("/n")), ..LineFormat::default() };
+            assert_eq!(
+                format.parse(line).expect("good").record.key.as_deref(),
+                Some(number.as_bytes())
+            );
         }
     }
 
@@ -218,20 +241,32 @@ mod tests {
             stamp: Some(Stamp { pointer: pointer("/t"), unit: Some(Unit::Ms) }),
             ..LineFormat::default()
         };
-        let line = format.parse(Bytes::from_static(br#"{"t":5,"k":"a","rest":{"t":1}}"#)).expect("good");
-        assert_eq!((line.record.key.as_deref(), line.record.timestamp), (Some(&b"a"[..]), TimestampMs(5)));
+        let line =
+            format.parse(Bytes::from_static(br#"{"t":5,"k":"a","rest":{"t":1}}"#)).expect("good");
+        assert_eq!(
+            (line.record.key.as_deref(), line.record.timestamp),
+            (Some(&b"a"[..]), TimestampMs(5))
+        );
     }
 
     #[test]
     fn keys_before_a_separator() {
         let format = LineFormat { key: KeySource::Separator("::".into()), ..LineFormat::default() };
         let line = format.parse(Bytes::from_static(b"k::v::w")).expect("good");
-        assert_eq!((line.record.key.as_deref(), line.record.value.as_deref()), (Some(&b"k"[..]), Some(&b"v::w"[..])));
+        assert_eq!(
+            (line.record.key.as_deref(), line.record.value.as_deref()),
+            (Some(&b"k"[..]), Some(&b"v::w"[..]))
+        );
         assert!(format.parse(Bytes::from_static(b"nothing")).is_err());
         let stamp = Stamp { pointer: pointer("/t"), unit: Some(Unit::Ms) };
         let timed = LineFormat { stamp: Some(stamp), ..format };
-        let line = timed.parse(Bytes::from_static(br#"k::{"t":5}"#)).expect("the time stands in the value");
-        assert_eq!((line.record.key.as_deref(), line.record.timestamp), (Some(&b"k"[..]), TimestampMs(5)));
+        let line = timed
+            .parse(Bytes::from_static(br#"k::{"t":5}"#))
+            .expect("the time stands in the value");
+        assert_eq!(
+            (line.record.key.as_deref(), line.record.timestamp),
+            (Some(&b"k"[..]), TimestampMs(5))
+        );
     }
 
     #[test]
@@ -255,14 +290,25 @@ mod tests {
 
     #[test]
     fn whole_records() {
-        let line = Bytes::from_static(br#"{"partition":3,"key":null,"value":"v","headers":[{"key":"a","value":"1"}]}"#);
-        let header = |key: &str, value| Header { key: key.into(), value: Some(Bytes::from_static(value)) };
-        let mut format = LineFormat { is_record: true, headers: vec![header("b", b"2")], ..LineFormat::default() };
+        let line = Bytes::from_static(
+            br#"{"partition":3,"key":null,"value":"v","headers":[{"key":"a","value":"1"}]}"#,
+        );
+        let header =
+            |key: &str, value| Header { key: key.into(), value: Some(Bytes::from_static(value)) };
+        let mut format = LineFormat {
+            is_record: true,
+            headers: vec![header("b", b"2")],
+            ..LineFormat::default()
+        };
         let found = format.parse(line.clone()).expect("a record");
-        assert_eq!((found.partition, found.record.headers), (None, vec![header("a", b"1"), header("b", b"2")]));
+        assert_eq!(
+            (found.partition, found.record.headers),
+            (None, vec![header("a", b"1"), header("b", b"2")])
+        );
         format.keeps_partition = true;
         assert_eq!(format.parse(line).expect("a record").partition, Some(3));
-        let error = format.parse(Bytes::from_static(br#"{"value":"v"}"#)).expect_err("no partition");
+        let error =
+            format.parse(Bytes::from_static(br#"{"value":"v"}"#)).expect_err("no partition");
         assert!(error.contains("--keep-partitions"), "{error}");
     }
 }

@@ -20,7 +20,11 @@ pub struct Pointer {
 impl Pointer {
     pub fn new(text: &str) -> Result<Pointer, String> {
         let invalid = |why| format!("{text:?} is not like /tailnum or /plane/tailnum: {why}");
-        let tokens = if text.is_empty() { Vec::new() } else { filter::Pointer::new(text).map_err(invalid)?.names() };
+        let tokens = if text.is_empty() {
+            Vec::new()
+        } else {
+            filter::Pointer::new(text).map_err(invalid)?.names()
+        };
         Ok(Pointer { text: text.to_string(), tokens })
     }
 }
@@ -43,7 +47,9 @@ pub fn pick<'l, const N: usize>(
     let wanted: Vec<Wanted<'_>> = pointers
         .iter()
         .enumerate()
-        .filter_map(|(slot, pointer)| pointer.map(|pointer| Wanted { tokens: &pointer.tokens, slot }))
+        .filter_map(|(slot, pointer)| {
+            pointer.map(|pointer| Wanted { tokens: &pointer.tokens, slot })
+        })
         .collect();
     let mut deserializer = serde_json::Deserializer::from_slice(line);
     let result = Node { wanted: &wanted, found: &mut found }.deserialize(&mut deserializer);
@@ -56,7 +62,9 @@ pub fn pick<'l, const N: usize>(
 /// # Errors
 /// If it is not a valid string.
 pub fn unquote(json: &str) -> Result<Cow<'_, str>, String> {
-    serde_json::from_str(json).map(|Text(text)| text).map_err(|error| malformed::explain(&error, json.as_bytes()))
+    serde_json::from_str(json)
+        .map(|Text(text)| text)
+        .map_err(|error| malformed::explain(&error, json.as_bytes()))
 }
 
 /// The rest of a pointer's path, and the slot for the value at its end.
@@ -94,7 +102,11 @@ impl<'de> DeserializeSeed<'de> for Node<'_, '_, 'de> {
 
 /// An array index by RFC 6901: digits without a leading zero.
 fn array_index(token: &str) -> Option<usize> {
-    if token.starts_with('+') || (token.starts_with('0') && token.len() > 1) { None } else { token.parse().ok() }
+    if token.starts_with('+') || (token.starts_with('0') && token.len() > 1) {
+        None
+    } else {
+        token.parse().ok()
+    }
 }
 
 impl<'w> Node<'w, '_, '_> {
@@ -209,9 +221,14 @@ mod tests {
     #[test]
     fn finds_what_pointers_name() {
         let line = r#"{"a":"x","o":{"i":[1,{"d": 2.50 }]},"a/b":1E6,"":7,"e\u0041":3}"#;
-        for (pointer, json) in
-            [("/a", "\"x\""), ("/o/i/1/d", "2.50"), ("/a~1b", "1E6"), ("/", "7"), ("/eA", "3"), ("", line)]
-        {
+        for (pointer, json) in [
+            ("/a", "\"x\""),
+            ("/o/i/1/d", "2.50"),
+            ("/a~1b", "1E6"),
+            ("/", "7"),
+            ("/eA", "3"),
+            ("", line),
+        ] {
             assert_eq!(one(pointer, line), Ok(Some(json)), "{pointer}");
         }
         for absent in ["/b", "/a/b", "/o/i/01/d", "/o/i/2", "/o/x"] {
@@ -226,9 +243,16 @@ mod tests {
 
     #[test]
     fn the_whole_line_is_checked() {
-        for bad in
-            ["", "{", r#"{"a":1"#, r#"{"a":1}x"#, r#"{"z":[1,],"a":1}"#, "nonsense", r#"{"z":01}"#, "{\"a\":1}\n2"]
-        {
+        for bad in [
+            "",
+            "{",
+            r#"{"a":1"#,
+            r#"{"a":1}x"#,
+            r#"{"z":[1,],"a":1}"#,
+            "nonsense",
+            r#"{"z":01}"#,
+            "{\"a\":1}\n2",
+        ] {
             assert!(one("/a", bad).is_err_and(|e| e.starts_with("malformed JSON")), "{bad}");
         }
     }

@@ -177,7 +177,11 @@ impl RunResult {
 
 impl Pipeline {
     /// Starts to read. The caller runs both results at the same time.
-    pub fn start(to: Target, plan: Plan, input: impl Read + Send + 'static) -> (Pipeline, SendTask) {
+    pub fn start(
+        to: Target,
+        plan: Plan,
+        input: impl Read + Send + 'static,
+    ) -> (Pipeline, SendTask) {
         let (chunks, parsed) = mpsc::channel(CHUNKS_AHEAD);
         let (last_line_to, last_line) = oneshot::channel();
         let asked = plan.asked.clone();
@@ -186,7 +190,13 @@ impl Pipeline {
         let (events_to, events) = mpsc::unbounded_channel();
         let stop = CancellationToken::new();
         let give_up = CancellationToken::new();
-        let task = SendTask { to, parsed, events: events_to, stop: stop.clone(), give_up: give_up.clone() };
+        let task = SendTask {
+            to,
+            parsed,
+            events: events_to,
+            stop: stop.clone(),
+            give_up: give_up.clone(),
+        };
         (Pipeline { events, stop, give_up, last_line, asked }, task)
     }
 
@@ -228,7 +238,9 @@ impl Pipeline {
         }
         // A user who interrupts an endless input misses no lines, and one who closed standard
         // output wants no report.
-        if let Some((first, _)) = unsent.filter(|(_, more)| (*more || !ended.interrupted) && !ended.is_unread()) {
+        if let Some((first, _)) =
+            unsent.filter(|(_, more)| (*more || !ended.interrupted) && !ended.is_unread())
+        {
             let last = tokio::select! {
                 last = end_of_input(&mut self.last_line, &reading.read, !ended.interrupted) => last,
                 () = &mut interrupt => None,
@@ -240,7 +252,12 @@ impl Pipeline {
     }
 
     /// Counts what an event says; `true` if something went wrong.
-    fn take(&self, ended: &mut RunResult, mut sink: Option<&mut Sink<std::io::Stdout>>, event: Event) -> bool {
+    fn take(
+        &self,
+        ended: &mut RunResult,
+        mut sink: Option<&mut Sink<std::io::Stdout>>,
+        event: Event,
+    ) -> bool {
         match event {
             Event::Completed(settled) => {
                 let mut wrong = false;
@@ -259,7 +276,10 @@ impl Pipeline {
             }
             Event::Rejected { line, error } => {
                 ended.tally.rejected(line);
-                ended.note(line, anyhow::Error::new(error).context(format!("line {line} was not sent")));
+                ended.note(
+                    line,
+                    anyhow::Error::new(error).context(format!("line {line} was not sent")),
+                );
             }
             Event::BadInput(BadInput { line, error }) => {
                 ended.bad_line = Some(line);
@@ -284,7 +304,8 @@ fn count(
         Ok(Delivered { partition, offset }) => {
             tally.acked(partition, offset.0, bytes);
             let Some(sink) = sink else { return Ok(()) };
-            let printed = writeln!(sink.buffer(), "{partition} {offset} {line}").and_then(|()| sink.settle());
+            let printed =
+                writeln!(sink.buffer(), "{partition} {offset} {line}").and_then(|()| sink.settle());
             return out::check(printed).map_err(|error| (0, error));
         }
         Err(error) => error,
@@ -304,7 +325,11 @@ fn count(
 
 /// The number of the input's last line. Waits only while input arrives, and not for long unless the
 /// caller is `patient`.
-async fn end_of_input(last: &mut oneshot::Receiver<u64>, read: &AtomicU64, patient: bool) -> Option<u64> {
+async fn end_of_input(
+    last: &mut oneshot::Receiver<u64>,
+    read: &AtomicU64,
+    patient: bool,
+) -> Option<u64> {
     let mut before = read.load(Ordering::Relaxed);
     for _ in 0..if patient { COUNT_SECONDS } else { 1 } {
         if let Ok(last) = tokio::time::timeout(Duration::from_secs(1), &mut *last).await {
@@ -380,7 +405,8 @@ impl SendTask {
             let to = &mut self.to;
             let sending = async {
                 to.limit.check(&record).await?;
-                let partition = to.partition.or(partition).or_else(|| to.partition_by_crc32(&record));
+                let partition =
+                    to.partition.or(partition).or_else(|| to.partition_by_crc32(&record));
                 outlet.send(&to.topic, partition, record).await
             };
             let sent = tokio::select! {
@@ -408,7 +434,11 @@ impl SendTask {
 }
 
 /// Waits for the acks of one chunk, and passes them on as they arrive, in any order of partitions.
-async fn settle(mut waiting: Vec<InFlight>, events: mpsc::UnboundedSender<Event>, give_up: CancellationToken) {
+async fn settle(
+    mut waiting: Vec<InFlight>,
+    events: mpsc::UnboundedSender<Event>,
+    give_up: CancellationToken,
+) {
     while !waiting.is_empty() {
         let settled = tokio::select! {
             biased;

@@ -63,7 +63,10 @@ impl Plan {
             next_line = last + 1;
         }
         if let Some((to, asked)) = chunks.zip(self.asked.last()) {
-            let error = anyhow::anyhow!("line {asked} was requested, but the input has {} lines", next_line - 1);
+            let error = anyhow::anyhow!(
+                "line {asked} was requested, but the input has {} lines",
+                next_line - 1
+            );
             to.blocking_send(Err(BadInput { line: next_line, error })).unwrap_or(());
         }
         end.send(next_line - 1).unwrap_or(());
@@ -81,7 +84,9 @@ impl Plan {
         // A blank line, which is a record only if a non-blank line follows.
         let mut held = None;
         while held.is_some() || self.asked.last().is_none_or(|last| last >= lines.next_line()) {
-            let next = lines.next_chunk().map_err(|error| BadInput { line: lines.next_line(), error: error.into() })?;
+            let next = lines
+                .next_chunk()
+                .map_err(|error| BadInput { line: lines.next_line(), error: error.into() })?;
             let Some(chunk) = next else { break };
             let Chunk { first_line, lines: mut texts } = chunk;
             let end = texts.split_off(texts.len() - self.format.blank_end(&texts));
@@ -94,12 +99,17 @@ impl Plan {
             let mut parsed = Vec::with_capacity(texts.len() + 1);
             let mut bad = None;
             let numbered = before.into_iter().chain((first_line..).zip(texts));
-            for (line, text) in numbered.filter(|(line, text)| self.asked.contains(*line) && !self.format.skips(text)) {
+            for (line, text) in numbered
+                .filter(|(line, text)| self.asked.contains(*line) && !self.format.skips(text))
+            {
                 match self.format.parse(text) {
                     Ok(record) => parsed.push((line, record)),
                     Err(why) => {
-                        let sent =
-                            if line == 1 { "nothing was sent" } else { "the lines before it were sent, none after it" };
+                        let sent = if line == 1 {
+                            "nothing was sent"
+                        } else {
+                            "the lines before it were sent, none after it"
+                        };
                         let error = anyhow::anyhow!("line {line}: {why}; {sent}");
                         bad = Some(BadInput { line, error });
                         break;
@@ -125,12 +135,17 @@ mod tests {
     use bytes::Bytes;
 
     /// Lines that were handed over, the line of the error with its text, and the end.
-    fn read(key: KeySource, asked: &str, input: &'static [u8]) -> (Vec<u64>, Option<(u64, String)>, Option<u64>) {
+    fn read(
+        key: KeySource,
+        asked: &str,
+        input: &'static [u8],
+    ) -> (Vec<u64>, Option<(u64, String)>, Option<u64>) {
         let (chunks, mut parsed) = mpsc::channel(8);
         let (told, mut end) = oneshot::channel();
         let format = LineFormat { key, ..LineFormat::default() };
         let (asked, starts) = (Ranges::parse(asked).expect("ranges"), FileStarts::default());
-        Plan { format, reading: InputOptions::default(), asked, files: 1, starts }.read(input, chunks, told);
+        Plan { format, reading: InputOptions::default(), asked, files: 1, starts }
+            .read(input, chunks, told);
         let (mut good, mut bad) = (Vec::new(), None);
         while let Some(chunk) = parsed.blocking_recv() {
             match chunk {
@@ -143,13 +158,18 @@ mod tests {
 
     #[test]
     fn a_bad_line_is_named_and_those_before_it_are_kept() {
-        let (good, bad, end) = read(KeySource::Separator(":".into()), "1-", b"a:1\nb:2\nnothing\nc:3\nd");
+        let (good, bad, end) =
+            read(KeySource::Separator(":".into()), "1-", b"a:1\nb:2\nnothing\nc:3\nd");
         assert_eq!((good, end), (vec![1, 2], Some(5)));
         let (line, text) = bad.expect("a bad line");
         assert!(line == 3 && text.starts_with("line 3: no key separator"), "{text}");
         assert_eq!(read(KeySource::None, "1-", b"x\n\n"), (vec![1, 2], None, Some(2)));
         let (good, bad, end) = read(KeySource::None, "1-", b"\x1f\x8b\n\n");
-        assert_eq!((good, bad.map(|(line, _)| line), end), (vec![], Some(1), None), "packed lines can't be counted");
+        assert_eq!(
+            (good, bad.map(|(line, _)| line), end),
+            (vec![], Some(1), None),
+            "packed lines can't be counted"
+        );
     }
 
     #[test]
@@ -157,17 +177,31 @@ mod tests {
         let colon = || KeySource::Separator(":".into());
         for asked in ["1-", "1-2"] {
             assert_eq!(read(colon(), asked, b"a:1\n\n"), (vec![1], None, Some(2)));
-            assert_eq!(read(KeySource::Fixed(Bytes::new()), asked, b"a\n\n"), (vec![1], None, Some(2)));
+            assert_eq!(
+                read(KeySource::Fixed(Bytes::new()), asked, b"a\n\n"),
+                (vec![1], None, Some(2))
+            );
             let (good, bad, _) = read(colon(), asked, b"a:1\n\nb:2\n");
-            assert_eq!((good, bad.map(|(line, _)| line)), (vec![1], Some(2)), "an empty line in between is an error");
+            assert_eq!(
+                (good, bad.map(|(line, _)| line)),
+                (vec![1], Some(2)),
+                "an empty line in between is an error"
+            );
         }
-        assert_eq!(read(colon(), "1-", b"a:1\n\n  \n\n"), (vec![1], None, Some(4)), "nor have several");
+        assert_eq!(
+            read(colon(), "1-", b"a:1\n\n  \n\n"),
+            (vec![1], None, Some(4)),
+            "nor have several"
+        );
     }
 
     #[test]
     fn blank_lines_between_json_are_left_out() {
         let by_id = KeySource::Json(Pointer::new("/id").expect("a pointer"));
-        assert_eq!(read(by_id, "1-", b"\n{\"id\":1}\n  \n\n{\"id\":2}\n"), (vec![2, 5], None, Some(5)));
+        assert_eq!(
+            read(by_id, "1-", b"\n{\"id\":1}\n  \n\n{\"id\":2}\n"),
+            (vec![2, 5], None, Some(5))
+        );
     }
 
     #[test]
@@ -175,9 +209,15 @@ mod tests {
         let input = b"1\n2\n3\n4\n5\n6\n";
         assert_eq!(read(KeySource::None, "2,4-5", input), (vec![2, 4, 5], None, Some(5)));
         // A bad line that nobody asked for.
-        assert_eq!(read(KeySource::Separator(":".into()), "2-", b"a\nb:1\n"), (vec![2], None, Some(2)));
+        assert_eq!(
+            read(KeySource::Separator(":".into()), "2-", b"a\nb:1\n"),
+            (vec![2], None, Some(2))
+        );
         let (good, bad, end) = read(KeySource::None, "6,9", input);
         assert_eq!((good, end), (vec![6], Some(6)));
-        assert_eq!(bad.expect("there is no line 9"), (7, "line 9 was requested, but the input has 6 lines".to_owned()));
+        assert_eq!(
+            bad.expect("there is no line 9"),
+            (7, "line 9 was requested, but the input has 6 lines".to_owned())
+        );
     }
 }

@@ -17,7 +17,8 @@ impl Stamp {
     /// Converts the JSON value at the pointer to milliseconds since the epoch.
     pub fn ms(&self, found: Option<&str>) -> Result<i64, String> {
         let pointer = &self.pointer;
-        let json = found.ok_or_else(|| format!("{pointer} is absent; each line needs a time there"))?;
+        let json =
+            found.ok_or_else(|| format!("{pointer} is absent; each line needs a time there"))?;
         match json.as_bytes()[0] {
             b'"' => {
                 let text = unquote(json)?;
@@ -27,7 +28,9 @@ impl Stamp {
                 units::timestamp_ms(&text).map_err(|error| format!("{pointer}: {error}"))
             }
             b'-' | b'0'..=b'9' => self.number(json),
-            _ => Err(format!("{pointer} is {json}; a timestamp must be an RFC 3339 string or a number since 1970")),
+            _ => Err(format!(
+                "{pointer} is {json}; a timestamp must be an RFC 3339 string or a number since 1970"
+            )),
         }
     }
 
@@ -37,11 +40,15 @@ impl Stamp {
         if let Some(unit) = self.unit {
             return unit.ms(number).ok_or_else(bad);
         }
-        let not_ms = format!("{pointer} is {number}, which is not a time in milliseconds between 1990 and 2100");
+        let not_ms = format!(
+            "{pointer} is {number}, which is not a time in milliseconds between 1990 and 2100"
+        );
         match Unit::guess(number) {
             Some(Unit::Ms) => Unit::Ms.ms(number).ok_or_else(bad),
             Some(unit) => Err(format!("{not_ms}; {}", unit.advice(number, UNIT_FLAG))),
-            None => Err(format!("{not_ms}; if the value is correct, specify its unit with --timestamp-unit")),
+            None => Err(format!(
+                "{not_ms}; if the value is correct, specify its unit with --timestamp-unit"
+            )),
         }
     }
 }
@@ -67,7 +74,10 @@ mod tests {
             ("77", "not a time in milliseconds between 1990 and 2100", "--timestamp-unit"),
         ] {
             let error = ms(None, number).expect_err(number);
-            assert!(error.contains(words) && error.contains(flag) && error.contains(number), "{error}");
+            assert!(
+                error.contains(words) && error.contains(flag) && error.contains(number),
+                "{error}"
+            );
         }
     }
 

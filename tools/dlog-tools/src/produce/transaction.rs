@@ -32,7 +32,8 @@ pub struct TransactionArgs {
 }
 
 fn timeout(text: &str) -> Result<Duration, String> {
-    let timeout = Some(units::duration(text)?).filter(|it| (Duration::from_millis(1)..=TIMEOUT_MAX).contains(it));
+    let timeout = Some(units::duration(text)?)
+        .filter(|it| (Duration::from_millis(1)..=TIMEOUT_MAX).contains(it));
     timeout.ok_or_else(|| format!("{text} is out of range: 1ms to 7d are allowed"))
 }
 
@@ -66,7 +67,12 @@ impl TransactionArgs {
 }
 
 impl Outlet for Transaction<'_> {
-    async fn send(&mut self, topic: &str, partition: Option<u32>, record: Record) -> Result<Delivery, Error> {
+    async fn send(
+        &mut self,
+        topic: &str,
+        partition: Option<u32>,
+        record: Record,
+    ) -> Result<Delivery, Error> {
         Transaction::send(self, topic, partition, record).await.map(Delivery::from)
     }
 
@@ -131,7 +137,11 @@ pub async fn end(
     Ended { id: Some(id), state }
 }
 
-async fn commit(transaction: Transaction<'_>, mut interrupts: Interrupts, run: &mut RunResult) -> State {
+async fn commit(
+    transaction: Transaction<'_>,
+    mut interrupts: Interrupts,
+    run: &mut RunResult,
+) -> State {
     let error = tokio::select! {
         biased;
         result = transaction.commit() => match result {
@@ -185,7 +195,11 @@ impl Ended {
     /// The lines that follow the report.
     pub fn text(&self) -> String {
         let id = self.id.as_deref().unwrap_or_default();
-        let name = if id.is_empty() { "the transaction".to_owned() } else { format!("transaction {}", escape(id)) };
+        let name = if id.is_empty() {
+            "the transaction".to_owned()
+        } else {
+            format!("transaction {}", escape(id))
+        };
         match self.state {
             State::Committed => format!("\n{name} is committed"),
             State::Aborted => format!("\n{name} is aborted: readers get none of the lines"),

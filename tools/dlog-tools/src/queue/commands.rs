@@ -67,7 +67,9 @@ impl Commands {
         let input = File::from(memfd_create("job", MemfdFlags::CLOEXEC)?);
         input.write_all_at(job.record.value.as_deref().unwrap_or_default(), 0)?;
         let mut command = Command::new(&words[0]);
-        for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_bytes().starts_with(PREFIX.as_bytes())) {
+        for (name, _) in
+            std::env::vars_os().filter(|(name, _)| name.as_bytes().starts_with(PREFIX.as_bytes()))
+        {
             command.env_remove(name);
         }
         command
@@ -100,7 +102,8 @@ fn identity(job: &Job) -> [(&'static str, String); 4] {
 fn variables(record: &Record) -> BTreeMap<String, OsString> {
     let key = record.key.as_deref().map(|key| (format!("{PREFIX}KEY"), key));
     let headers = record.headers.iter().map(|header| {
-        let name = header.key.to_ascii_uppercase().replace(|it: char| !it.is_ascii_alphanumeric(), "_");
+        let name =
+            header.key.to_ascii_uppercase().replace(|it: char| !it.is_ascii_alphanumeric(), "_");
         (format!("{PREFIX}HEADER_{name}"), header.value.as_deref().unwrap_or_default())
     });
     let mut variables = BTreeMap::new();
@@ -117,7 +120,8 @@ fn variables(record: &Record) -> BTreeMap<String, OsString> {
             variables.remove(&name);
         }
     }
-    variables.extend((omitted > 0).then(|| (format!("{PREFIX}OMITTED"), omitted.to_string().into())));
+    variables
+        .extend((omitted > 0).then(|| (format!("{PREFIX}OMITTED"), omitted.to_string().into())));
     variables
 }
 
@@ -137,7 +141,10 @@ impl Running {
             () = until(|| job.is_lost()) => Stop::LockLost,
         };
         let group = self.group;
-        let mut all = Descendants::new(group, identity(job).map(|(name, value)| format!("{name}={value}")).into());
+        let mut all = Descendants::new(
+            group,
+            identity(job).map(|(name, value)| format!("{name}={value}")).into(),
+        );
         all.signal(Signal::TERM);
         let has_ended = tokio::select! {
             biased;
@@ -165,11 +172,23 @@ mod tests {
 
     #[test]
     fn what_no_environment_can_hold_is_counted() {
-        let header = |key: &str, value: &[u8]| Header { key: key.into(), value: Some(value.to_vec().into()) };
+        let header = |key: &str, value: &[u8]| Header {
+            key: key.into(),
+            value: Some(value.to_vec().into()),
+        };
         let large = vec![b'x'; VARIABLE_BYTES_MAX];
-        let headers = vec![header("a", b"old"), header("a", b"\0"), header("b", &large), header("trace-id=", b"7")];
+        let headers = vec![
+            header("a", b"old"),
+            header("a", b"\0"),
+            header("b", &large),
+            header("trace-id=", b"7"),
+        ];
         let record = Record { key: Some(b"k".to_vec().into()), headers, ..Record::default() };
-        let wanted = [("DLOG_JOB_HEADER_TRACE_ID_", "7"), ("DLOG_JOB_KEY", "k"), ("DLOG_JOB_OMITTED", "2")];
-        assert_eq!(variables(&record), wanted.map(|(name, value)| (name.to_owned(), value.into())).into());
+        let wanted =
+            [("DLOG_JOB_HEADER_TRACE_ID_", "7"), ("DLOG_JOB_KEY", "k"), ("DLOG_JOB_OMITTED", "2")];
+        assert_eq!(
+            variables(&record),
+            wanted.map(|(name, value)| (name.to_owned(), value.into())).into()
+        );
     }
 }

@@ -70,7 +70,9 @@ pub struct DeadArgs {
 
 pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
     if args.reason.is_some() && args.state != State::Dead {
-        return Err(ExitError::usage("only dead jobs have reasons: give --state dead, or remove --reason"));
+        return Err(ExitError::usage(
+            "only dead jobs have reasons: give --state dead, or remove --reason",
+        ));
     }
     let client = args.client.connect().await?;
     let queue = args.queue.as_str();
@@ -81,7 +83,8 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
         State::Locked => JobState::Locked,
         State::Dying => JobState::Dying,
     };
-    let mut known = Known::find(&client.admin(), queue, state, u64::MAX).await.with_context(cannot)?;
+    let mut known =
+        Known::find(&client.admin(), queue, state, u64::MAX).await.with_context(cannot)?;
     let mut left_out = args.reason.as_deref().and_then(|reason| known.keep_reason(reason));
     if args.state == State::Delayed {
         left_out = known.add_unexamined(&client, None).await.with_context(cannot)?;
@@ -89,7 +92,9 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
     let hidden = known.hidden;
     let mut jobs = Jobs::open(&client, known).await;
     let mut rows = Vec::new();
-    while let Some(page) = Some(jobs.page(JOBS_AT_ONCE, None).await.with_context(cannot)?).filter(|it| !it.is_empty()) {
+    while let Some(page) =
+        Some(jobs.page(JOBS_AT_ONCE, None).await.with_context(cannot)?).filter(|it| !it.is_empty())
+    {
         if args.output.is_json() {
             page.iter().try_for_each(|job| out::json(&ListedJobJson::new(job)))?;
         } else {
@@ -104,16 +109,29 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
         out::note(format!("{hidden} jobs are left out, since this login may not see their topics"));
     }
     if let Some(error) = &jobs.failure {
-        out::note(format!("jobs may be missing, since the dead-letter topic can't be read: {error}"));
+        out::note(format!(
+            "jobs may be missing, since the dead-letter topic can't be read: {error}"
+        ));
     }
     left_out.iter().for_each(out::note);
-    Ok(if hidden > 0 || jobs.failure.is_some() || left_out.is_some() { Exit::Failed } else { Exit::Done })
+    Ok(if hidden > 0 || jobs.failure.is_some() || left_out.is_some() {
+        Exit::Failed
+    } else {
+        Exit::Done
+    })
 }
 
 /// Neighbours with the same history share a row.
 fn add_row(rows: &mut Vec<Job>, job: Job) {
     let history = |Job { place, reason, died_ms, .. }: &Job| {
-        (place.topic.clone(), place.partition, place.deliveries, place.left_ms, reason.clone(), *died_ms)
+        (
+            place.topic.clone(),
+            place.partition,
+            place.deliveries,
+            place.left_ms,
+            reason.clone(),
+            *died_ms,
+        )
     };
     match rows.last_mut() {
         Some(last) if last.place.end == job.place.first && history(last) == history(&job) => {
@@ -133,8 +151,12 @@ fn cells(Job { place, reason, died_ms, .. }: &Job) -> Vec<String> {
         died_ms.map(units::show_time),
         reason.as_deref().map(|it| escape(it).into_owned()),
     ];
-    let topic = if place.topic.is_empty() { "(deleted)".into() } else { escape(&place.topic).into_owned() };
-    [topic, place.partition.to_string(), offsets].into_iter().chain(others.map(|it| it.unwrap_or("-".into()))).collect()
+    let topic =
+        if place.topic.is_empty() { "(deleted)".into() } else { escape(&place.topic).into_owned() };
+    [topic, place.partition.to_string(), offsets]
+        .into_iter()
+        .chain(others.map(|it| it.unwrap_or("-".into())))
+        .collect()
 }
 
 pub fn retry(args: &DeadArgs, overwrites: bool) -> anyhow::Result<Exit> {
@@ -150,12 +172,22 @@ pub fn discard(args: &DeadArgs, is_delayed: bool, confirmed: Confirm) -> anyhow:
         } else if args.jobs.is_empty() {
             flags.push("--dead".to_owned());
         }
-        flags.extend(args.jobs.iter().map(|(topic, partition, offset)| format!("--job {topic}:{partition}:{offset}")));
+        flags.extend(
+            args.jobs
+                .iter()
+                .map(|(topic, partition, offset)| format!("--job {topic}:{partition}:{offset}")),
+        );
         flags.extend(args.reason.as_deref().map(|reason| flag("--reason", reason)));
-        let confirmed = command("dlog queue discard", &[&args.queue], &(flags.join(" ") + " --yes"));
+        let confirmed =
+            command("dlog queue discard", &[&args.queue], &(flags.join(" ") + " --yes"));
         confirm::check_terminal("queue discard", &confirmed)?;
     }
-    runtime::run(change(args, if is_delayed { Goal::DiscardDelayed } else { Goal::Discard }, false, asks))
+    runtime::run(change(
+        args,
+        if is_delayed { Goal::DiscardDelayed } else { Goal::Discard },
+        false,
+        asks,
+    ))
 }
 
 /// The verb, its past tense, and the state of the jobs.
@@ -178,13 +210,26 @@ async fn change(args: &DeadArgs, goal: Goal, overwrites: bool, asks: bool) -> an
     let stopped = || is_stopped.load(Ordering::Relaxed);
     let is_dry_run = args.dry_run;
     let reason = args.reason.as_deref();
-    let change = Change { client, queue, jobs, reason, plan: None, goal, is_dry_run, overwrites, is_stopped: &stopped };
+    let change = Change {
+        client,
+        queue,
+        jobs,
+        reason,
+        plan: None,
+        goal,
+        is_dry_run,
+        overwrites,
+        is_stopped: &stopped,
+    };
     let mut plan = None;
     if asks {
         let mut counted = Report::default();
-        plan = Some(Change { is_dry_run: true, ..change }.run(&mut counted).await.with_context(cannot)?);
+        plan = Some(
+            Change { is_dry_run: true, ..change }.run(&mut counted).await.with_context(cannot)?,
+        );
         if counted.count() > 0 {
-            confirm::agreed(&format!("Give up {} {state} jobs of queue {shown}?", counted.count())).await?;
+            confirm::agreed(&format!("Give up {} {state} jobs of queue {shown}?", counted.count()))
+                .await?;
         }
     }
     let change = Change { plan: plan.as_ref(), ..change };
@@ -217,11 +262,16 @@ fn print_report(args: &DeadArgs, report: Report, goal: Goal) -> anyhow::Result<(
     let done = if args.dry_run { format!("would {verb}") } else { past.to_owned() };
     out::note(format!("{done} {} {state} jobs of queue {}", report.count(), escape(&args.queue)));
     if report.from_letters > 0 {
-        out::note(format!("{} of them go from their letters to their topics, as new records", report.from_letters));
+        out::note(format!(
+            "{} of them go from their letters to their topics, as new records",
+            report.from_letters
+        ));
     }
     if !report.other_readers.is_empty() {
         let names = Vec::from_iter(report.other_readers.iter().map(|name| escape(name))).join(", ");
-        out::note(format!("warning: these read the same topics, and get those records again: {names}"));
+        out::note(format!(
+            "warning: these read the same topics, and get those records again: {names}"
+        ));
     }
     report.problems.iter().for_each(|problem| out::note(escape(problem)));
     if args.output.is_json() { out::json(&ReportJson::new(report)) } else { Ok(()) }

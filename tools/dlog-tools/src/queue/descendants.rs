@@ -13,7 +13,8 @@ pub struct Descendants {
 
 /// The parent and the group of a process that hasn't ended.
 fn family_of(id: i32) -> Option<(i32, i32)> {
-    let stat = String::from_utf8_lossy(&std::fs::read(format!("/proc/{id}/stat")).ok()?).into_owned();
+    let stat =
+        String::from_utf8_lossy(&std::fs::read(format!("/proc/{id}/stat")).ok()?).into_owned();
     let mut fields = stat.rsplit_once(") ")?.1.split(' ');
     fields.next().filter(|state| *state != "Z")?;
     fields.next()?.parse().ok().zip(fields.next()?.parse().ok())
@@ -54,14 +55,17 @@ impl Descendants {
 
     fn is_marked(&self, id: i32) -> bool {
         let environment = std::fs::read(format!("/proc/{id}/environ")).unwrap_or_default();
-        self.marks.iter().all(|mark| environment.split(|byte| *byte == 0).any(|entry| entry == mark.as_bytes()))
+        self.marks
+            .iter()
+            .all(|mark| environment.split(|byte| *byte == 0).any(|entry| entry == mark.as_bytes()))
     }
 
     /// Each process gets the signal once.
     pub fn signal(&mut self, signal: Signal) {
         self.are_left();
         let _ = kill_process_group(self.group, signal);
-        let is_outside = |id: &i32| family_of(*id).is_some_and(|(_, group)| group != self.group.as_raw_pid());
+        let is_outside =
+            |id: &i32| family_of(*id).is_some_and(|(_, group)| group != self.group.as_raw_pid());
         for id in self.known.iter().copied().filter(is_outside).filter_map(Pid::from_raw) {
             let _ = kill_process(id, signal);
         }

@@ -47,8 +47,9 @@ pub struct Taker {
 impl TakerArgs {
     pub async fn connect(&self) -> anyhow::Result<Taker> {
         let unverified = Arc::default();
-        let decryption =
-            (!self.decrypt_with.is_empty()).then(|| self.decryption(Arc::clone(&unverified))).transpose()?;
+        let decryption = (!self.decrypt_with.is_empty())
+            .then(|| self.decryption(Arc::clone(&unverified)))
+            .transpose()?;
         let client = self.client.connect().await?;
         let mut queue = client.queue(&self.queue);
         if let Some(decryption) = decryption {
@@ -58,7 +59,8 @@ impl TakerArgs {
     }
 
     fn decryption(&self, unverified: Arc<AtomicU64>) -> anyhow::Result<Decryption> {
-        let decryption = keys::decryption(&self.decrypt_with, &self.trust, self.from_topic.as_ref())?;
+        let decryption =
+            keys::decryption(&self.decrypt_with, &self.trust, self.from_topic.as_ref())?;
         Ok(decryption.skip_unverified(move |record| {
             unverified.fetch_add(1, Ordering::Relaxed);
             out::note(format!("a job was released: {record}"));
@@ -93,11 +95,17 @@ pub struct TakeArgs {
 pub async fn take(args: TakeArgs) -> anyhow::Result<Exit> {
     let taker = args.taker.connect().await?;
     let jobs = taker.queue.take(args.count, args.max_wait).await;
-    let jobs = jobs.with_context(|| format!("can't take jobs of queue {}", escape(&args.taker.queue)))?;
+    let jobs =
+        jobs.with_context(|| format!("can't take jobs of queue {}", escape(&args.taker.queue)))?;
     for (printed, job) in jobs.iter().enumerate() {
         if let Err(error) = out::json(&JobJson::new(job)) {
             // If this fails too, their locks run out.
-            drop(taker.queue.settle(jobs[printed..].iter().map(|job| (&job.receipt, Verdict::GiveBack))).await);
+            drop(
+                taker
+                    .queue
+                    .settle(jobs[printed..].iter().map(|job| (&job.receipt, Verdict::GiveBack)))
+                    .await,
+            );
             return Err(error);
         }
     }
@@ -131,11 +139,18 @@ impl Receipts {
         }
         runtime::run_change("the same command, which can be repeated", async {
             let queue = self.client.connect().await?.queue(&self.queue);
-            let results = queue.settle(self.receipts.iter().map(|receipt| (receipt, verdict.clone()))).await;
-            let results = results.with_context(|| format!("can't settle the jobs of queue {}", escape(&self.queue)))?;
-            let lost = Vec::from_iter(self.receipts.iter().zip(&results).filter(|(_, result)| **result != Settled::Ok));
+            let results =
+                queue.settle(self.receipts.iter().map(|receipt| (receipt, verdict.clone()))).await;
+            let results = results.with_context(|| {
+                format!("can't settle the jobs of queue {}", escape(&self.queue))
+            })?;
+            let lost = Vec::from_iter(
+                self.receipts.iter().zip(&results).filter(|(_, result)| **result != Settled::Ok),
+            );
             for (receipt, _) in &lost {
-                out::note(format!("lock_lost: the lock of {receipt} had ended, so its job was left as it is"));
+                out::note(format!(
+                    "lock_lost: the lock of {receipt} had ended, so its job was left as it is"
+                ));
             }
             if self.output.is_json() {
                 out::json(&ResultsJson::new(&self.receipts, &results))?;

@@ -57,7 +57,9 @@ impl Lines {
         for byte in bytes {
             if matches!(byte, b'\n' | b'\r') {
                 self.end_line();
-            } else if self.open.len() < REASON_BYTES_MAX && !(self.open.is_empty() && byte.is_ascii_whitespace()) {
+            } else if self.open.len() < REASON_BYTES_MAX
+                && !(self.open.is_empty() && byte.is_ascii_whitespace())
+            {
                 self.open.push(*byte);
             }
         }
@@ -89,10 +91,16 @@ mod tests {
 
     #[test]
     fn it_is_the_last_that_is_not_blank_and_fits_a_reason() {
-        assert_eq!(last(b"one\n  mailbox unavailable \r\n \n\n").as_deref(), Some("mailbox unavailable"));
+        assert_eq!(
+            last(b"one\n  mailbox unavailable \r\n \n\n").as_deref(),
+            Some("mailbox unavailable")
+        );
         assert_eq!(last(b"10%\r20%\rno end").as_deref(), Some("no end"));
         assert_eq!(last(b" \n"), None);
-        assert_eq!(last(format!("a{}", "é".repeat(999)).as_bytes()), Some(format!("a{}", "é".repeat(127))));
+        assert_eq!(
+            last(format!("a{}", "é".repeat(999)).as_bytes()),
+            Some(format!("a{}", "é".repeat(127)))
+        );
         assert_eq!(last(&[0xff; 999]), Some("\u{fffd}".repeat(85)));
     }
 }

@@ -30,10 +30,12 @@ const LOOK_AFTER_MAX: Duration = Duration::from_secs(1);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(1);
 
 #[derive(clap::Args, Debug)]
-#[command(after_help = "COMMAND gets the job's value on standard input, and DLOG_JOB_TOPIC, DLOG_JOB_PARTITION, \
+#[command(
+    after_help = "COMMAND gets the job's value on standard input, and DLOG_JOB_TOPIC, DLOG_JOB_PARTITION, \
 DLOG_JOB_OFFSET, DLOG_JOB_DELIVERY, DLOG_JOB_KEY and DLOG_JOB_HEADER_NAME in its environment. Exit code 0 accepts the \
 job, 65 rejects it, and any other releases it for a retry. The lock is renewed while it runs. Ctrl-C and SIGTERM wait \
-for running commands; a second one ends them, and gives their jobs back.")]
+for running commands; a second one ends them, and gives their jobs back."
+)]
 pub struct WorkArgs {
     #[command(flatten)]
     taker: TakerArgs,
@@ -57,7 +59,11 @@ pub struct WorkArgs {
 
 fn job_timeout(text: &str) -> Result<Duration, String> {
     let timeout = units::duration(text)?;
-    if timeout.is_zero() { Err("no job could finish; leave the flag out for no limit".into()) } else { Ok(timeout) }
+    if timeout.is_zero() {
+        Err("no job could finish; leave the flag out for no limit".into())
+    } else {
+        Ok(timeout)
+    }
 }
 
 /// The running commands, and what has become of the others.
@@ -86,7 +92,8 @@ pub async fn work(args: WorkArgs) -> anyhow::Result<Exit> {
         _ = signals.stop() => return Ok(Exit::Interrupted),
     };
     // A command that crashes takes no other job along.
-    let mut worker = taker.queue.worker(WorkerOptions::default().with_jobs(args.jobs).without_isolation())?;
+    let mut worker =
+        taker.queue.worker(WorkerOptions::default().with_jobs(args.jobs).without_isolation())?;
     let mut crew = Crew::default();
     let ended = tokio::select! {
         ended = crew.keep_working(&args, &taker, &mut worker) => ended.map(|()| taker.exit()),
@@ -117,7 +124,10 @@ pub async fn work(args: WorkArgs) -> anyhow::Result<Exit> {
         (unsettled, "with an unknown result"),
     ];
     let others = String::from_iter(
-        others.iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!(", {count} {what}")),
+        others
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, what)| format!(", {count} {what}")),
     );
     out::note(format!("{accepted} accepted, {released} released, {rejected} rejected{others}"));
     if rejected + used_up + taker.unverified() > 0 {
@@ -131,7 +141,12 @@ pub async fn work(args: WorkArgs) -> anyhow::Result<Exit> {
 }
 
 impl Crew {
-    async fn keep_working(&mut self, args: &WorkArgs, taker: &Taker, worker: &mut Worker) -> anyhow::Result<()> {
+    async fn keep_working(
+        &mut self,
+        args: &WorkArgs,
+        taker: &Taker,
+        worker: &mut Worker,
+    ) -> anyhow::Result<()> {
         let admin = taker.client.admin();
         let commands = Commands::new().context("can't listen for signals")?;
         let cannot = || format!("can't take jobs of queue {}", escape(&args.taker.queue));
@@ -154,14 +169,21 @@ impl Crew {
         }
     }
 
-    async fn start(&mut self, args: &WorkArgs, queue: &Queue, commands: &Commands, job: Job) -> anyhow::Result<()> {
+    async fn start(
+        &mut self,
+        args: &WorkArgs,
+        queue: &Queue,
+        commands: &Commands,
+        job: Job,
+    ) -> anyhow::Result<()> {
         let started = if is_reader_gone() {
             // Each command would die of its output, until all jobs are dead.
             Err(anyhow!("the output was closed, so the remaining jobs stay in the queue"))
         } else if args.taker.decrypt_with.is_empty() && is_sealed(&job.record) {
             Err(anyhow!("{} is encrypted, and was given back; pass --decrypt-with", name_of(&job)))
         } else {
-            let cannot = || format!("can't start {}; its job was given back", args.command[0].display());
+            let cannot =
+                || format!("can't start {}; its job was given back", args.command[0].display());
             start_command(args, commands, &job).with_context(cannot)
         };
         match started {
@@ -169,8 +191,10 @@ impl Crew {
                 let timeout = args.job_timeout;
                 let follows = args.follow;
                 let ending = self.ending.subscribe();
-                self.running
-                    .spawn(Task { queue: queue.clone(), timeout, follows, ending }.finish(job, running, last_line));
+                self.running.spawn(
+                    Task { queue: queue.clone(), timeout, follows, ending }
+                        .finish(job, running, last_line),
+                );
                 Ok(())
             }
             Err(error) => {
@@ -193,7 +217,11 @@ impl Crew {
     }
 }
 
-fn start_command(args: &WorkArgs, commands: &Commands, job: &Job) -> std::io::Result<(Running, Option<LastLine>)> {
+fn start_command(
+    args: &WorkArgs,
+    commands: &Commands,
+    job: &Job,
+) -> std::io::Result<(Running, Option<LastLine>)> {
     if !args.reason_from_stderr {
         return Ok((commands.start(&args.command, job, Stdio::inherit())?, None));
     }
@@ -215,10 +243,17 @@ struct Task {
 
 impl Task {
     /// Waits for a job's command, and settles the job.
-    async fn finish(mut self, job: Job, running: Running, last_line: Option<LastLine>) -> Result<Finished, Error> {
+    async fn finish(
+        mut self,
+        job: Job,
+        running: Running,
+        last_line: Option<LastLine>,
+    ) -> Result<Finished, Error> {
         let (status, stop) = running.wait(&job, self.timeout, &mut self.ending).await;
         let how = match status.map(|status| (status.code(), status.signal())) {
-            _ if stop == Some(Stop::Timeout) => "its command ran longer than --job-timeout".to_owned(),
+            _ if stop == Some(Stop::Timeout) => {
+                "its command ran longer than --job-timeout".to_owned()
+            }
             Some((Some(code), _)) => format!("its command exited with code {code}"),
             Some((_, Some(signal))) => format!("its command was ended by signal {signal}"),
             _ => "its command ended in an unknown way".to_owned(),
@@ -234,8 +269,13 @@ impl Task {
         let (verdict, fate) = match code {
             Some(0) => (Verdict::Accept, None),
             Some(REJECTS) => (Verdict::Reject(reason), Some("is dead")),
-            _ if stop == Some(Stop::Interrupt) || is_reader_gone() => (Verdict::GiveBack, Some("was given back")),
-            _ => (Verdict::Fail(reason), Some(if job.is_last { "is dead" } else { "will come again" })),
+            _ if stop == Some(Stop::Interrupt) || is_reader_gone() => {
+                (Verdict::GiveBack, Some("was given back"))
+            }
+            _ => (
+                Verdict::Fail(reason),
+                Some(if job.is_last { "is dead" } else { "will come again" }),
+            ),
         };
         let name = name_of(&job);
         let delivery = job.delivery;
@@ -243,20 +283,33 @@ impl Task {
         let settled = self.settle(job, &verdict, stop).await;
         match (&settled, fate) {
             (Ok(Settled::Ok), None) => {}
-            (Ok(Settled::Ok), Some(fate)) => out::note(format!("{name} {fate}: {how} in delivery {delivery}")),
-            (Ok(_), _) => out::note(format!("warning: the lock of {name} had ended when {how}; it may run again")),
-            (Err(error), _) => out::note(format!("warning: {name} may run again, although {how}: {error}")),
+            (Ok(Settled::Ok), Some(fate)) => {
+                out::note(format!("{name} {fate}: {how} in delivery {delivery}"))
+            }
+            (Ok(_), _) => out::note(format!(
+                "warning: the lock of {name} had ended when {how}; it may run again"
+            )),
+            (Err(error), _) => {
+                out::note(format!("warning: {name} may run again, although {how}: {error}"))
+            }
         }
         settled.map(|settled| (verdict, settled, is_last))
     }
 
     /// A lock outlasts an outage of the cluster, so the verdict is repeated: with `--follow` until an interrupt, and
     /// otherwise for the time of a lock.
-    async fn settle(&mut self, job: Job, verdict: &Verdict, stop: Option<Stop>) -> Result<Settled, Error> {
+    async fn settle(
+        &mut self,
+        job: Job,
+        verdict: &Verdict,
+        stop: Option<Stop>,
+    ) -> Result<Settled, Error> {
         let receipt = job.receipt.clone();
         let until = Instant::now() + job.lock;
         let mut settled = job.settle(verdict.clone()).await;
-        while settled.as_ref().is_err_and(|error| error.is_retryable() || error.outcome() == Outcome::Unknown)
+        while settled
+            .as_ref()
+            .is_err_and(|error| error.is_retryable() || error.outcome() == Outcome::Unknown)
             && (self.follows || Instant::now() < until)
             && stop != Some(Stop::Interrupt)
         {
@@ -280,9 +333,14 @@ async fn until_drained(admin: &Admin, queue: &str) -> Result<(), Error> {
         sleep(pause).await;
         pause = LOOK_AFTER_MAX.min(2 * pause);
         let found = admin.describe_queue(queue).await?;
-        let is_copying = found.partitions.iter().any(|one| one.jobs.dying > 0 && one.trouble.is_none());
-        if (found.jobs.ready, found.jobs.locked, found.jobs.delayed) == (Some(0), 0, 0) && !is_copying {
-            warnings(&found).into_iter().for_each(|warning| out::note(format!("warning: {warning}")));
+        let is_copying =
+            found.partitions.iter().any(|one| one.jobs.dying > 0 && one.trouble.is_none());
+        if (found.jobs.ready, found.jobs.locked, found.jobs.delayed) == (Some(0), 0, 0)
+            && !is_copying
+        {
+            warnings(&found)
+                .into_iter()
+                .for_each(|warning| out::note(format!("warning: {warning}")));
             return Ok(());
         }
     }

@@ -46,12 +46,15 @@ fn subject(text: &str) -> Result<String, String> {
 
 fn kind(text: &str) -> Result<Kind, String> {
     let mut all = [Kind::Avro, Kind::Protobuf, Kind::Json].into_iter();
-    all.find(|kind| kind.name().eq_ignore_ascii_case(text)).ok_or_else(|| "write avro, protobuf or json".to_owned())
+    all.find(|kind| kind.name().eq_ignore_ascii_case(text))
+        .ok_or_else(|| "write avro, protobuf or json".to_owned())
 }
 
 fn reference(text: &str) -> Result<(String, Name), String> {
     match text.split_once('=').map(|(name, target)| (name, target.parse())) {
-        Some((name, Ok(target @ Name::Subject(..)))) if !name.is_empty() => Ok((name.to_owned(), target)),
+        Some((name, Ok(target @ Name::Subject(..)))) if !name.is_empty() => {
+            Ok((name.to_owned(), target))
+        }
         _ => Err("write NAME=SUBJECT, or NAME=SUBJECT@VERSION".to_owned()),
     }
 }
@@ -71,17 +74,29 @@ struct Adding<'a> {
     is_dry_run: bool,
 }
 
-pub fn run(AddArgs { subject, file, kind, references, dry_run, common }: AddArgs) -> anyhow::Result<Exit> {
+pub fn run(
+    AddArgs { subject, file, kind, references, dry_run, common }: AddArgs,
+) -> anyhow::Result<Exit> {
     let schema = file::read(&file, kind)?;
     let kind = schema.kind;
     runtime::run_change("`dlog schema show SUBJECT`", async {
         let session = Session::open(&common).await?;
         let adding = Adding { session: &session, is_dry_run: dry_run };
-        let added = async { adding.add(&subject, schema, &adding.pin(&references).await?, &[]).await }.await;
-        let Added { id, version, is_new } = added.with_context(|| format!("can't add {}", file.display()))?;
+        let added =
+            async { adding.add(&subject, schema, &adding.pin(&references).await?, &[]).await }
+                .await;
+        let Added { id, version, is_new } =
+            added.with_context(|| format!("can't add {}", file.display()))?;
         session.schemas.check_topic().await;
-        if let Some(own) = session.own.as_ref().filter(|own| own.topic().known().state().topic().is_none() && dry_run) {
-            out::note(format!("warning: there is no topic {}, so no version was compared", own.topic().name()));
+        if let Some(own) = session
+            .own
+            .as_ref()
+            .filter(|own| own.topic().known().state().topic().is_none() && dry_run)
+        {
+            out::note(format!(
+                "warning: there is no topic {}, so no version was compared",
+                own.topic().name()
+            ));
         }
         if common.output.is_json() {
             let mut json = json!({"id": id, "subject": subject, "version": version, "type": kind, "added": is_new});
@@ -107,8 +122,11 @@ impl Adding<'_> {
         for (name, target) in references {
             let found = self.session.schemas.find(target).await?;
             let found = found.map_err(|why| anyhow!("{why}; add the reference {name} first"))?;
-            let (subject, version) =
-                found.subject.clone().zip(found.version).context("the registry tells no version")?;
+            let (subject, version) = found
+                .subject
+                .clone()
+                .zip(found.version)
+                .context("the registry tells no version")?;
             pinned.push(Reference { name: name.clone(), subject, version: version.into() });
         }
         Ok(pinned)
@@ -129,7 +147,9 @@ impl Adding<'_> {
         for name in schema.missing_imports() {
             if let Some(known) = given.iter().find(|reference| reference.name == name) {
                 references.extend((!importers.is_empty()).then(|| known.clone()));
-            } else if let Some(text) = self.session.proto_path().and_then(|folder| schemas::import(folder, &name)) {
+            } else if let Some(text) =
+                self.session.proto_path().and_then(|folder| schemas::import(folder, &name))
+            {
                 let import = Schema { text, ..schema.clone() };
                 let importers = [importers, &[subject]].concat();
                 let added = Box::pin(self.add(&name, import, given, &importers)).await;
@@ -142,7 +162,10 @@ impl Adding<'_> {
                 }
                 // It stays, even if the importing file is refused.
                 if added.is_new {
-                    out::note(format!("added the import {}", Name::Subject(escape(&name).into(), added.version)));
+                    out::note(format!(
+                        "added the import {}",
+                        Name::Subject(escape(&name).into(), added.version)
+                    ));
                 }
                 let version = added.version.context("the registry tells no version")?.into();
                 references.push(Reference { subject: name.clone(), name, version });
@@ -153,7 +176,9 @@ impl Adding<'_> {
 
     async fn register(&self, subject: &str, new: Registered) -> anyhow::Result<Added> {
         let Some(own) = &self.session.own else { return self.register_at_url(subject, &new).await };
-        let added = own.register(&self.session.client, subject, new, Options::of_command(self.is_dry_run)).await;
+        let added = own
+            .register(&self.session.client, subject, new, Options::of_command(self.is_dry_run))
+            .await;
         let dlog_registry::Added { version, is_new, warnings } = added.map_err(|mut refusal| {
             if refusal.code == Code::InvalidSchema {
                 refusal.message +=
@@ -163,7 +188,11 @@ impl Adding<'_> {
         })?;
         warnings.iter().for_each(|warning| out::note(format!("warning: {}", escape(warning))));
         // Another schema may take this id first.
-        Ok(Added { id: if is_new && self.is_dry_run { None } else { version.id }, version: version.version, is_new })
+        Ok(Added {
+            id: if is_new && self.is_dry_run { None } else { version.id },
+            version: version.version,
+            is_new,
+        })
     }
 
     async fn register_at_url(&self, subject: &str, new: &Registered) -> anyhow::Result<Added> {
@@ -171,15 +200,22 @@ impl Adding<'_> {
         let mut body = json!({});
         new.write_members(&mut body);
         // Whatever makes this fail, the next request says it better.
-        let look_up =
-            async || anyhow::Ok(self.session.ask(Method::POST, &path, Some(&body)).await?.ok().and_then(placed));
+        let look_up = async || {
+            anyhow::Ok(
+                self.session.ask(Method::POST, &path, Some(&body)).await?.ok().and_then(placed),
+            )
+        };
         if let Some(known) = look_up().await? {
             return Ok(known);
         }
         if self.is_dry_run {
-            return self.check_at_url(&path, &body).await.map(|()| Added { is_new: true, ..Added::default() });
+            return self
+                .check_at_url(&path, &body)
+                .await
+                .map(|()| Added { is_new: true, ..Added::default() });
         }
-        let answer = self.session.call(Method::POST, &format!("{path}/versions"), Some(&body)).await?;
+        let answer =
+            self.session.call(Method::POST, &format!("{path}/versions"), Some(&body)).await?;
         let Added { id, mut version, .. } = placed(answer).context("the registry tells no id")?;
         if version.is_none() {
             version = look_up().await.ok().flatten().and_then(|found| found.version);
@@ -194,7 +230,11 @@ impl Adding<'_> {
             match self.session.ask(Method::POST, &target, Some(body)).await? {
                 Ok(verdict) if verdict["is_compatible"] == true => return Ok(()),
                 Ok(verdict) => {
-                    let messages = verdict["messages"].as_array().into_iter().flatten().filter_map(Value::as_str);
+                    let messages = verdict["messages"]
+                        .as_array()
+                        .into_iter()
+                        .flatten()
+                        .filter_map(Value::as_str);
                     bail!(
                         "the schema is invalid or incompatible: {:.2000}",
                         escape(&Vec::from_iter(messages).join("; "))
@@ -205,7 +245,8 @@ impl Adding<'_> {
             }
         }
         let subjects = self.session.schemas.subjects().await?;
-        let is_new = subjects.iter().all(|subject| format!("subjects/{}", escaped(subject)) != path);
+        let is_new =
+            subjects.iter().all(|subject| format!("subjects/{}", escaped(subject)) != path);
         ensure!(is_new, "the registry doesn't check compatibility on request");
         Ok(())
     }

@@ -61,9 +61,15 @@ pub struct AdoptArgs {
 
 pub fn delete(DeleteArgs { schema, permanent, yes, common }: DeleteArgs) -> anyhow::Result<Exit> {
     let (subject, version) = match schema.parse() {
-        Ok(Name::Subject(subject, None)) if subject != schema => (subject, Some("latest".to_owned())),
+        Ok(Name::Subject(subject, None)) if subject != schema => {
+            (subject, Some("latest".to_owned()))
+        }
         Ok(Name::Subject(subject, version)) => (subject, version.map(|number| number.to_string())),
-        _ => return Err(ExitError::usage("write SUBJECT or SUBJECT@VERSION; an id can't be deleted")),
+        _ => {
+            return Err(ExitError::usage(
+                "write SUBJECT or SUBJECT@VERSION; an id can't be deleted",
+            ));
+        }
     };
     let path = version.map(|version| format!("/versions/{version}")).unwrap_or_default();
     let target = format!("subjects/{}{path}?permanent={permanent}", escaped(&subject));
@@ -78,7 +84,10 @@ pub fn delete(DeleteArgs { schema, permanent, yes, common }: DeleteArgs) -> anyh
         if permanent && !yes {
             let listing = format!("subjects/{}/versions?deleted=true", escaped(&subject));
             let versions = async || {
-                session.call(Method::GET, &listing, None).await.with_context(|| format!("can't delete {schema}"))
+                session
+                    .call(Method::GET, &listing, None)
+                    .await
+                    .with_context(|| format!("can't delete {schema}"))
             };
             let before = versions().await?;
             out::note(format!(
@@ -86,38 +95,56 @@ pub fn delete(DeleteArgs { schema, permanent, yes, common }: DeleteArgs) -> anyh
             ));
             confirm::typed(&schema, &schema).await?;
             if versions().await? != before {
-                return Err(confirm::outdated(&format!("the versions of subject {} have changed", escape(&subject))));
+                return Err(confirm::outdated(&format!(
+                    "the versions of subject {} have changed",
+                    escape(&subject)
+                )));
             }
         }
-        let deleted =
-            session.call(Method::DELETE, &target, None).await.with_context(|| format!("can't delete {schema}"))?;
+        let deleted = session
+            .call(Method::DELETE, &target, None)
+            .await
+            .with_context(|| format!("can't delete {schema}"))?;
         let versions = deleted.as_array().cloned().unwrap_or_else(|| vec![deleted]);
         if common.output.is_json() {
-            return out::json(&json!({"subject": subject, "versions": versions, "permanent": permanent}))
-                .map(|()| Exit::Done);
+            return out::json(
+                &json!({"subject": subject, "versions": versions, "permanent": permanent}),
+            )
+            .map(|()| Exit::Done);
         }
         let noun = if versions.len() == 1 { "version" } else { "versions" };
         let numbers = Vec::from_iter(versions.iter().map(Value::to_string)).join(", ");
         let how = if permanent { "permanently" } else { "softly; records still decode" };
-        out::line(&format!("deleted {noun} {numbers} of subject {} {how}", escape(&subject))).map(|()| Exit::Done)
+        out::line(&format!("deleted {noun} {numbers} of subject {} {how}", escape(&subject)))
+            .map(|()| Exit::Done)
     })
 }
 
 pub fn config(args: ConfigArgs) -> anyhow::Result<Exit> {
     runtime::run_change("`dlog schema config`", async {
         let session = Session::open(&args.common).await?;
-        let scope = args.subject.as_deref().map(|subject| format!("/{}", escaped(subject))).unwrap_or_default();
+        let scope = args
+            .subject
+            .as_deref()
+            .map(|subject| format!("/{}", escaped(subject)))
+            .unwrap_or_default();
         change_config(&session, &scope, &args).await?;
-        let config = session.call(Method::GET, &format!("config{scope}?defaultToGlobal=true"), None).await?;
+        let config =
+            session.call(Method::GET, &format!("config{scope}?defaultToGlobal=true"), None).await?;
         // Some registries have no modes.
-        let mode = match session.ask(Method::GET, &format!("mode{scope}?defaultToGlobal=true"), None).await? {
+        let mode = match session
+            .ask(Method::GET, &format!("mode{scope}?defaultToGlobal=true"), None)
+            .await?
+        {
             Err(refused) if refused.status == 404 => Value::Null,
             answer => answer.map_err(|refused| refused.error)?["mode"].take(),
         };
         let level = &config["compatibilityLevel"];
         if args.common.output.is_json() {
-            return out::json(&json!({"subject": args.subject, "compatibility": level, "mode": mode}))
-                .map(|()| Exit::Done);
+            return out::json(
+                &json!({"subject": args.subject, "compatibility": level, "mode": mode}),
+            )
+            .map(|()| Exit::Done);
         }
         for (name, value) in [("compatibility", level), ("mode", &mode)] {
             out::line(&format!("{name}: {}", escape(value.as_str().unwrap_or("unknown"))))?;
@@ -129,15 +156,24 @@ pub fn config(args: ConfigArgs) -> anyhow::Result<Exit> {
 async fn change_config(session: &Session, scope: &str, args: &ConfigArgs) -> anyhow::Result<()> {
     let mut calls = Vec::new();
     if args.reset {
-        calls.extend(["mode", "config"].map(|setting| (Method::DELETE, format!("{setting}{scope}"), None)));
+        calls.extend(
+            ["mode", "config"].map(|setting| (Method::DELETE, format!("{setting}{scope}"), None)),
+        );
     }
     if let Some(level) = args.compatibility {
-        calls.push((Method::PUT, format!("config{scope}"), Some(json!({"compatibility": level.to_string()}))));
+        calls.push((
+            Method::PUT,
+            format!("config{scope}"),
+            Some(json!({"compatibility": level.to_string()})),
+        ));
     }
     if let Some(mode) = args.mode.as_deref().map(str::to_ascii_uppercase) {
         // A config changes only while the mode allows it.
         let place = if mode == "READONLY" { calls.len() } else { 0 };
-        calls.insert(place, (Method::PUT, format!("mode{scope}?force={}", args.force), Some(json!({"mode": mode}))));
+        calls.insert(
+            place,
+            (Method::PUT, format!("mode{scope}?force={}", args.force), Some(json!({"mode": mode}))),
+        );
     }
     for (method, target, body) in calls {
         match session.ask(method, &target, body.as_ref()).await? {
@@ -151,7 +187,9 @@ async fn change_config(session: &Session, scope: &str, args: &ConfigArgs) -> any
 pub fn adopt(AdoptArgs { next_id, common }: AdoptArgs) -> anyhow::Result<Exit> {
     runtime::run_change("the same command", async {
         let session = Session::open(&common).await?;
-        let wrong = || ExitError::usage("`schema adopt` works on a topic, and --schema-registry names a URL");
+        let wrong = || {
+            ExitError::usage("`schema adopt` works on a topic, and --schema-registry names a URL")
+        };
         let registry = session.own.as_ref().ok_or_else(wrong)?;
         let Adopted { is_new, subjects, next_id, mode, frozen, conflicts } =
             registry.adopt(&session.client, next_id).await.map_err(error_of)?;
@@ -181,7 +219,9 @@ pub fn adopt(AdoptArgs { next_id, common }: AdoptArgs) -> anyhow::Result<Exit> {
                 "conflicts": conflicts,
             }))?;
         } else {
-            out::line(&format!("topic {topic} is dlog's registry; subjects: {subjects}, next id: {next_id}"))?;
+            out::line(&format!(
+                "topic {topic} is dlog's registry; subjects: {subjects}, next id: {next_id}"
+            ))?;
         }
         Ok(Exit::Done)
     })

@@ -32,8 +32,12 @@ pub struct Refused {
 impl Session {
     pub async fn open(args: &SchemaArgs) -> anyhow::Result<Session> {
         let timeout = args.client.timeout();
-        let (reader, own) =
-            SchemaRegistry::new(args.registry.read(timeout)?, Arc::new(InProcess), Host::Command, timeout);
+        let (reader, own) = SchemaRegistry::new(
+            args.registry.read(timeout)?,
+            Arc::new(InProcess),
+            Host::Command,
+            timeout,
+        );
         // A URL needs no cluster.
         let client = match own {
             Some(_) => args.client.connect().await?,
@@ -47,7 +51,12 @@ impl Session {
     }
 
     /// Makes a call of the REST API.
-    pub async fn ask(&self, method: Method, target: &str, body: Option<&Value>) -> anyhow::Result<Answer> {
+    pub async fn ask(
+        &self,
+        method: Method,
+        target: &str,
+        body: Option<&Value>,
+    ) -> anyhow::Result<Answer> {
         if let Some(own) = &self.own {
             let body = body.map(Value::to_string).unwrap_or_default();
             let request = Request { method: method.as_str(), target, body: body.as_bytes() };
@@ -57,8 +66,11 @@ impl Session {
                 Err(refusal) => Err(Refused { status: refusal.status(), error: error_of(refusal) }),
             });
         }
-        let Source::Url(api) = self.reader.source() else { unreachable!("a topic has its own registry") };
-        let (status, json) = self.schemas.retrying(|| api.call(method.clone(), target, body)).await?;
+        let Source::Url(api) = self.reader.source() else {
+            unreachable!("a topic has its own registry")
+        };
+        let (status, json) =
+            self.schemas.retrying(|| api.call(method.clone(), target, body)).await?;
         let why = match json["message"].as_str() {
             _ if status == 200 => return Ok(Ok(json)),
             Some(message) => format!("refuses it: {:.2000}", escape(message)),
@@ -68,7 +80,12 @@ impl Session {
     }
 
     /// The same for a call that has to succeed.
-    pub async fn call(&self, method: Method, target: &str, body: Option<&Value>) -> anyhow::Result<Value> {
+    pub async fn call(
+        &self,
+        method: Method,
+        target: &str,
+        body: Option<&Value>,
+    ) -> anyhow::Result<Value> {
         self.ask(method, target, body).await?.map_err(|refused| refused.error)
     }
 }

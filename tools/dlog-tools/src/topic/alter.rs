@@ -79,19 +79,31 @@ pub async fn alter(args: AlterArgs) -> anyhow::Result<Exit> {
     Ok(exit)
 }
 
-async fn add_partitions(client: &Client, name: &str, partitions: u32, dry_run: bool) -> anyhow::Result<()> {
+async fn add_partitions(
+    client: &Client,
+    name: &str,
+    partitions: u32,
+    dry_run: bool,
+) -> anyhow::Result<()> {
     let added = client.admin().add_partitions(name, partitions, dry_run).await;
     let added = similar::explain(&client.admin(), name, added).await;
-    let added = added.with_context(|| format!("can't give topic {name} {partitions} partitions"))?;
+    let added =
+        added.with_context(|| format!("can't give topic {name} {partitions} partitions"))?;
     let before = added.before;
     if before != partitions {
-        queue_losses::Queues::find(client).await.of_added_partitions(name).into_iter().for_each(out::note);
+        queue_losses::Queues::find(client)
+            .await
+            .of_added_partitions(name)
+            .into_iter()
+            .for_each(out::note);
     }
     if before == partitions {
         out::note(format!("topic {name} has {partitions} partitions already"));
     } else if dry_run {
         out::print(&show::topic::placement_text(&added.placements))?;
-        out::note(format!("nothing was changed; without --dry-run topic {name} would have these partitions too"));
+        out::note(format!(
+            "nothing was changed; without --dry-run topic {name} would have these partitions too"
+        ));
     } else {
         out::note(format!("altered topic {name}: {partitions} partitions (it had {before})"));
     }
@@ -125,7 +137,10 @@ async fn alter_one(
     if let Some(deletion) = DeletionJson::of(&admin, name, &config).await {
         // A change that the cluster refuses deletes nothing.
         let after = match args.replicas {
-            Some(count) => admin.change_replicas(name, count, config.clone(), true).await.map(|plan| plan.config),
+            Some(count) => admin
+                .change_replicas(name, count, config.clone(), true)
+                .await
+                .map(|plan| plan.config),
             None => admin.alter_topic(name, config.clone(), true).await,
         };
         let after = after.with_context(cannot)?;
@@ -133,12 +148,14 @@ async fn alter_one(
         queues().await.of_retention(name).into_iter().for_each(out::note);
         // Scripts that were written for earlier versions have no --yes.
         if !dry_run && !args.yes && confirm::has_terminal() {
-            confirm::agreed(&format!("Set {}?", changes(&before.config, &after).join(", "))).await?;
+            confirm::agreed(&format!("Set {}?", changes(&before.config, &after).join(", ")))
+                .await?;
         }
     }
     let after = match args.replicas {
         Some(count) => {
-            let plan = admin.change_replicas(name, count, config, dry_run).await.with_context(cannot)?;
+            let plan =
+                admin.change_replicas(name, count, config, dry_run).await.with_context(cannot)?;
             replicas::report(name, count, &plan, dry_run)?;
             plan.config
         }
@@ -156,7 +173,10 @@ async fn alter_one(
         for change in &changes {
             out::line(change)?;
         }
-        out::note(format!("nothing was changed; without --dry-run {} of topic {name} would change", count(&changes)));
+        out::note(format!(
+            "nothing was changed; without --dry-run {} of topic {name} would change",
+            count(&changes)
+        ));
     } else {
         for change in &changes {
             out::note(change);
@@ -167,13 +187,19 @@ async fn alter_one(
 }
 
 /// Describes each changed setting in a line.
-pub(crate) fn changes(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<String> {
+pub(crate) fn changes(
+    before: &BTreeMap<String, String>,
+    after: &BTreeMap<String, String>,
+) -> Vec<String> {
     // A setting without effect is listed only while it is set.
-    let value =
-        |settings: &BTreeMap<String, String>, key| settings.get(key).cloned().unwrap_or_else(|| "default".into());
+    let value = |settings: &BTreeMap<String, String>, key| {
+        settings.get(key).cloned().unwrap_or_else(|| "default".into())
+    };
     let keys = BTreeSet::from_iter(before.keys().chain(after.keys()));
     let changed = keys.into_iter().filter(|key| before.get(*key) != after.get(*key));
-    changed.map(|key| format!("{key} = {} (it was {})", value(after, key), value(before, key))).collect()
+    changed
+        .map(|key| format!("{key} = {} (it was {})", value(after, key), value(before, key)))
+        .collect()
 }
 
 fn count(changes: &[String]) -> String {
@@ -189,12 +215,17 @@ mod tests {
 
     #[test]
     fn only_what_differs_is_told() {
-        let map = |pairs: &[(&str, &str)]| pairs.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
+        let map = |pairs: &[(&str, &str)]| {
+            pairs.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect()
+        };
         let before = map(&[("retention.ms", "unlimited"), ("segment.bytes", "1")]);
         let after = map(&[("retention.ms", "5"), ("segment.bytes", "1")]);
         let told = changes(&before, &after);
         assert_eq!(told, ["retention.ms = 5 (it was unlimited)"]);
-        assert_eq!((count(&told), count(&changes(&after, &after))), ("1 setting".to_owned(), "0 settings".to_owned()));
+        assert_eq!(
+            (count(&told), count(&changes(&after, &after))),
+            ("1 setting".to_owned(), "0 settings".to_owned())
+        );
         let told = changes(&map(&[("flush.ms", "5")]), &map(&[("preallocate", "true")]));
         assert_eq!(told, ["flush.ms = default (it was 5)", "preallocate = true (it was default)"]);
     }

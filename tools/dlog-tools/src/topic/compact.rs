@@ -40,25 +40,37 @@ pub fn compact(args: CompactArgs) -> anyhow::Result<Exit> {
         let cannot = || format!("can't compact topic {name}");
         let asked = admin.compact(name, &args.partition, args.dry_run).await;
         let asked = similar::explain(&admin, name, asked).await.with_context(cannot)?;
-        let states = asked.iter().map(|(number, answer)| (*number, answer.compaction.clone().unwrap_or_default()));
+        let states = asked
+            .iter()
+            .map(|(number, answer)| (*number, answer.compaction.clone().unwrap_or_default()));
         let mut passes = Passes { states: states.collect(), pending: asked };
         let note = match (args.dry_run, args.wait) {
             (true, _) => "nothing was changed".to_owned(),
-            (false, false) => format!("requested compaction of topic {name}; {look} shows its progress"),
+            (false, false) => {
+                format!("requested compaction of topic {name}; {look} shows its progress")
+            }
             (false, true) => {
                 let mut failure = None;
-                let took = waiting::wait(&args.client, async || match passes.check(&admin, name).await {
-                    Err(error) if error.code() == ErrorCode::Timeout || error.is_retryable() => Err(error.to_string()),
-                    Err(error) => {
-                        passes.pending.clear();
-                        failure = Some(error);
-                        Ok(None)
-                    }
-                    Ok(remaining) => Ok(remaining),
-                });
+                let took =
+                    waiting::wait(&args.client, async || match passes.check(&admin, name).await {
+                        Err(error)
+                            if error.code() == ErrorCode::Timeout || error.is_retryable() =>
+                        {
+                            Err(error.to_string())
+                        }
+                        Err(error) => {
+                            passes.pending.clear();
+                            failure = Some(error);
+                            Ok(None)
+                        }
+                        Ok(remaining) => Ok(remaining),
+                    });
                 let took = took.await?;
                 failure.map_or(Ok(()), Err).with_context(cannot)?;
-                format!("compacted topic {name} in {}; disk space is released within 20s", units::show_duration(took))
+                format!(
+                    "compacted topic {name} in {}; disk space is released within 20s",
+                    units::show_duration(took)
+                )
             }
         };
         if args.output.is_json() {
@@ -126,8 +138,11 @@ impl Passes {
 
     fn remaining(&self) -> Option<Remaining> {
         let pending = || self.states.iter().filter(|(number, _)| self.pending.contains_key(number));
-        let mut summary = format!("{} of {} partitions are left", self.pending.len(), self.states.len());
-        if let Some((number, reason)) = pending().find_map(|(number, state)| Some((number, state.stalled.as_ref()?))) {
+        let mut summary =
+            format!("{} of {} partitions are left", self.pending.len(), self.states.len());
+        if let Some((number, reason)) =
+            pending().find_map(|(number, state)| Some((number, state.stalled.as_ref()?)))
+        {
             summary += &format!("; partition {number} is stalled: {reason}");
         }
         let bytes = pending().map(|(_, state)| state.dirty_bytes).sum();
@@ -142,9 +157,16 @@ mod tests {
     /// Whether a pass that was requested in term 5 up to offset 100 is pending, and whether it is lost.
     fn seen(leader: Option<&str>, term: u64, compaction: Option<(u64, bool)>) -> (bool, bool) {
         let asked = CompactPartitionResponse { compaction: None, term: 5, high_watermark: 100 };
-        let mut passes = Passes { pending: [(0, asked)].into(), states: [(0, Compaction::default())].into() };
-        let compaction = compaction.map(|(to, running)| Compaction { to, running, ..Compaction::default() });
-        let now = PartitionDescription { leader: leader.map(str::to_owned), term, compaction, ..Default::default() };
+        let mut passes =
+            Passes { pending: [(0, asked)].into(), states: [(0, Compaction::default())].into() };
+        let compaction =
+            compaction.map(|(to, running)| Compaction { to, running, ..Compaction::default() });
+        let now = PartitionDescription {
+            leader: leader.map(str::to_owned),
+            term,
+            compaction,
+            ..Default::default()
+        };
         let lost = passes.note(vec![now]);
         (passes.remaining().is_some(), lost == [0])
     }
@@ -152,7 +174,11 @@ mod tests {
     #[test]
     fn only_the_leader_that_was_asked_can_say_that_a_pass_has_ended() {
         assert_eq!(seen(Some("n1"), 5, Some((100, true))), (true, false));
-        assert_eq!(seen(Some("n1"), 5, Some((40, false))), (false, false), "the minimum lag held the rest back");
+        assert_eq!(
+            seen(Some("n1"), 5, Some((40, false))),
+            (false, false),
+            "the minimum lag held the rest back"
+        );
         assert_eq!(seen(Some("n1"), 5, Some((101, true))), (false, false), "that is a later pass");
         assert_eq!(seen(None, 5, Some((0, false))), (true, false));
         assert_eq!(seen(Some("n2"), 6, Some((0, false))), (true, true));

@@ -31,12 +31,16 @@ impl Readers {
             let name = format!("queue {}", escape(&queue.queue));
             if queue.topics.iter().any(|own| own == topic) {
                 let starts = of_queue(&admin, &queue.queue, topic).await;
-                readers.insert(name.clone(), starts.with_context(|| format!("can't tell what {name} has finished"))?);
+                readers.insert(
+                    name.clone(),
+                    starts.with_context(|| format!("can't tell what {name} has finished"))?,
+                );
             }
             // Dead letters are needed until they are settled.
             if has_letters_in(queue, topic) {
                 let starts = of_letters(client, queue, topic).await;
-                let starts = starts.with_context(|| format!("can't tell which letters {name} needs"))?;
+                let starts =
+                    starts.with_context(|| format!("can't tell which letters {name} needs"))?;
                 readers.extend(starts.map(|starts| (format!("the dead jobs of {name}"), starts)));
             }
         }
@@ -45,21 +49,29 @@ impl Readers {
         for group in groups.iter().filter(|group| group.kind != dlog_core::queue::KIND) {
             let name = format!("group {}", escape(&group.group));
             let described = admin.describe_group(&group.group).await;
-            let positions = described.with_context(|| format!("can't tell what {name} has finished"))?.positions;
-            let own = positions.into_iter().filter_map(|it| it.position).filter(|it| it.topic == topic);
+            let positions = described
+                .with_context(|| format!("can't tell what {name} has finished"))?
+                .positions;
+            let own =
+                positions.into_iter().filter_map(|it| it.position).filter(|it| it.topic == topic);
             if group.members == 0 && group.lag_records != Some(0) {
                 paused.push(name.clone());
             }
             readers.insert(name, own.map(|it| (it.partition, it.offset)).collect());
         }
-        ensure!(!readers.is_empty(), "it has no queue and no group, so nothing counts as finished; use --to");
+        ensure!(
+            !readers.is_empty(),
+            "it has no queue and no group, so nothing counts as finished; use --to"
+        );
         Ok(Readers { starts: readers, paused })
     }
 
     /// The first offset of a partition that any reader needs, and that reader.
     pub fn first_needed(&self, partition: u32) -> (u64, &str) {
-        let each =
-            self.starts.iter().map(|(name, starts)| (starts.get(&partition).copied().unwrap_or(0), name.as_str()));
+        let each = self
+            .starts
+            .iter()
+            .map(|(name, starts)| (starts.get(&partition).copied().unwrap_or(0), name.as_str()));
         each.min().unwrap_or_default()
     }
 }
@@ -67,16 +79,23 @@ impl Readers {
 async fn of_queue(admin: &Admin, queue: &str, topic: &str) -> Result<Starts, Error> {
     // A job that is retried or dies while the starts are read is in one of the two lists.
     let before = dead_jobs(admin, queue).await?;
-    let partitions = admin.describe_queue(queue).await?.partitions.into_iter().filter(|it| it.topic == topic);
+    let partitions =
+        admin.describe_queue(queue).await?.partitions.into_iter().filter(|it| it.topic == topic);
     let mut starts = Starts::from_iter(partitions.map(|it| (it.partition, it.start.0)));
-    for dead in before.into_iter().chain(dead_jobs(admin, queue).await?).filter(|dead| dead.topic == topic) {
+    for dead in
+        before.into_iter().chain(dead_jobs(admin, queue).await?).filter(|dead| dead.topic == topic)
+    {
         starts.entry(dead.partition).and_modify(|start| *start = dead.first.min(*start));
     }
     Ok(starts)
 }
 
 /// A queue is no reader of a former dead-letter topic in which nothing waits.
-async fn of_letters(client: &Client, queue: &QueueDescription, topic: &str) -> Result<Option<Starts>, Error> {
+async fn of_letters(
+    client: &Client,
+    queue: &QueueDescription,
+    topic: &str,
+) -> Result<Option<Starts>, Error> {
     // A letter that is written meanwhile is beyond these ends.
     let ends = client.admin().offsets(topic, &[], Default::default()).await?;
     let mut starts = Starts::from_iter(ends.iter().map(|it| (it.partition, it.high_watermark)));

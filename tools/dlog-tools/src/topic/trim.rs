@@ -74,7 +74,10 @@ pub fn trim(args: TrimArgs) -> anyhow::Result<Exit> {
         return runtime::run_change(&look, trim_now(args));
     }
     let flags = if args.finished { "--finished --yes" } else { "--to START --yes" };
-    confirm::check_terminal("topic trim", &text::command("dlog topic trim", &[args.name.as_str()], flags))?;
+    confirm::check_terminal(
+        "topic trim",
+        &text::command("dlog topic trim", &[args.name.as_str()], flags),
+    )?;
     runtime::run_until_interrupted(trim_now(args))
 }
 
@@ -82,7 +85,9 @@ async fn trim_now(args: TrimArgs) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
     let name = args.name.as_str();
     let cannot = || format!("can't trim topic {name}");
-    let id = similar::explain(&client.admin(), name, client.admin().topic_id(name).await).await.with_context(cannot)?;
+    let id = similar::explain(&client.admin(), name, client.admin().topic_id(name).await)
+        .await
+        .with_context(cannot)?;
     let cuts = cuts(&client, &args).await.with_context(cannot)?;
     let records: u64 = cuts.iter().map(|cut| cut.records).sum();
     if cuts.is_empty() {
@@ -90,16 +95,22 @@ async fn trim_now(args: TrimArgs) -> anyhow::Result<Exit> {
         return Ok(Exit::Done);
     }
     if !args.finished {
-        let offsets =
-            std::collections::BTreeMap::from_iter(cuts.iter().map(|cut| (cut.partition, cut.log_start..cut.to)));
+        let offsets = std::collections::BTreeMap::from_iter(
+            cuts.iter().map(|cut| (cut.partition, cut.log_start..cut.to)),
+        );
         let queues = Queues::find(&client).await;
-        let of_letters = queues.of_letters(&client, name, |it| offsets.get(&it).cloned().unwrap_or_default()).await;
+        let of_letters = queues
+            .of_letters(&client, name, |it| offsets.get(&it).cloned().unwrap_or_default())
+            .await;
         queues.of_trim(name, &offsets).into_iter().chain(of_letters).for_each(out::note);
     }
     if args.dry_run {
         for Cut { partition, log_start, to, records, has_transactions } in cuts {
             let records = show_count(records, has_transactions);
-            out::line(&format!("{name}/{partition}: {records} records would go, {log_start} to {}", to - 1))?;
+            out::line(&format!(
+                "{name}/{partition}: {records} records would go, {log_start} to {}",
+                to - 1
+            ))?;
         }
         out::note("nothing was changed");
         return Ok(Exit::Done);
@@ -108,7 +119,9 @@ async fn trim_now(args: TrimArgs) -> anyhow::Result<Exit> {
     let records = show_count(records, cuts.iter().any(|cut| cut.has_transactions));
     let what = format!("{records} records of {} {partitions}", cuts.len());
     if !args.confirm.yes {
-        out::note(format!("{what} of topic {name} will be permanently deleted. Type its name to confirm:"));
+        out::note(format!(
+            "{what} of topic {name} will be permanently deleted. Type its name to confirm:"
+        ));
         confirm::typed(name, &format!("{what} of topic {name}")).await?;
     }
     let places = cuts.iter().map(|cut| (cut.partition, Offset(cut.to))).collect();
@@ -138,17 +151,22 @@ async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
     if !open.is_empty() && until.is_none() {
         out::note(format!("warning: {}", open.warning(args.name.as_str())));
     }
-    let readers = if args.finished { Some(Readers::find(client, args.name.as_str()).await?) } else { None };
+    let readers =
+        if args.finished { Some(Readers::find(client, args.name.as_str()).await?) } else { None };
     let mut cuts = Vec::new();
     let mut slowest = BTreeSet::new();
     for marks in &marks {
         let needed = readers.as_ref().map(|readers| readers.first_needed(marks.partition));
-        let needed = needed.filter(|(offset, _)| marks.log_start.max(*offset) < marks.high_watermark);
+        let needed =
+            needed.filter(|(offset, _)| marks.log_start.max(*offset) < marks.high_watermark);
         slowest.extend(needed.map(|(_, reader)| reader));
-        let mut cut = cut(args.name.as_str(), marks, needed.map_or(to, |(offset, _)| From::Offset(offset)))?;
-        let may_have_gaps = cut.log_start < marks.compacted_to || RecoveryGaps::may_end_in(&(cut.log_start..cut.to));
+        let mut cut =
+            cut(args.name.as_str(), marks, needed.map_or(to, |(offset, _)| From::Offset(offset)))?;
+        let may_have_gaps = cut.log_start < marks.compacted_to
+            || RecoveryGaps::may_end_in(&(cut.log_start..cut.to));
         if cut.records > 0 && may_have_gaps {
-            let existing = admin.records_below(args.name.as_str(), cut.partition, Offset(cut.to)).await?;
+            let existing =
+                admin.records_below(args.name.as_str(), cut.partition, Offset(cut.to)).await?;
             cut.records = existing.unwrap_or(cut.records);
         }
         cuts.extend((cut.to > cut.log_start).then_some(cut));
@@ -208,10 +226,16 @@ mod tests {
             ..PartitionOffsets::default()
         };
         let to = |place| cut("t", &marks, place).map(|cut| cut.to);
-        assert_eq!([to(From::Latest), to(From::At(7)), to(From::Last(5))], [Ok(50), Ok(20), Ok(45)]);
+        assert_eq!(
+            [to(From::Latest), to(From::At(7)), to(From::Last(5))],
+            [Ok(50), Ok(20), Ok(45)]
+        );
         assert_eq!([to(From::Offset(50)), to(From::Offset(3))], [Ok(50), Ok(3)]);
         let error = to(From::Offset(51)).expect_err("there is no such place");
-        assert!(error.code == ErrorCode::OffsetOutOfRange && error.message.contains("t/3 ends at 50"), "{error}");
+        assert!(
+            error.code == ErrorCode::OffsetOutOfRange && error.message.contains("t/3 ends at 50"),
+            "{error}"
+        );
         let late = PartitionOffsets { at_offset: None, ..marks.clone() };
         assert_eq!(cut("t", &late, From::At(7)).expect("all is older").to, 50);
     }

@@ -38,13 +38,19 @@ fn read_line() -> io::Result<Vec<u8>> {
         return terminal.read_secure_line().map(String::into_bytes);
     }
     let mut line = Vec::new();
-    io::stdin().lock().take(2 * PASSWORD_BYTES_MAX as u64).read_until(b'\n', &mut line).map(|_| line)
+    io::stdin()
+        .lock()
+        .take(2 * PASSWORD_BYTES_MAX as u64)
+        .read_until(b'\n', &mut line)
+        .map(|_| line)
 }
 
 /// The password in a line as an editor saves it. Spaces belong to it.
 pub fn check(line: &[u8]) -> Result<&str, &'static str> {
-    let line =
-        str::from_utf8(line).ok().filter(|line| !line.contains('\0')).ok_or("the password must be text in UTF-8")?;
+    let line = str::from_utf8(line)
+        .ok()
+        .filter(|line| !line.contains('\0'))
+        .ok_or("the password must be text in UTF-8")?;
     match line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']) {
         "" => Err("the password is empty; give it as a line on standard input"),
         long if long.len() > PASSWORD_BYTES_MAX => Err("a password has at most 1 KiB"),
@@ -55,15 +61,23 @@ pub fn check(line: &[u8]) -> Result<&str, &'static str> {
 
 /// What a cluster stores of a password, for each mechanism.
 pub fn hashed(user: &str, password: &str) -> Vec<NewPassword> {
-    Mechanism::ALL.map(|mechanism| Credential::new(mechanism, password.as_bytes()).for_user(user)).into()
+    Mechanism::ALL
+        .map(|mechanism| Credential::new(mechanism, password.as_bytes()).for_user(user))
+        .into()
 }
 
 async fn set(args: &PasswordArgs, password: &str) -> anyhow::Result<Exit> {
-    let change = ChangeAccessRequest { set_passwords: hashed(&args.user, password), ..ChangeAccessRequest::default() };
+    let change = ChangeAccessRequest {
+        set_passwords: hashed(&args.user, password),
+        ..ChangeAccessRequest::default()
+    };
     // An older node would ignore the passwords, and report success.
     let trial = ChangeAccessRequest { dry_run: true, ..change.clone() };
     let planned = args.change.client.connect().await?.security().change(trial).await?.what;
-    ensure!(!planned.is_empty(), "passwords need version 0.4 on all nodes; then run `dlog cluster finish-upgrade`");
+    ensure!(
+        !planned.is_empty(),
+        "passwords need version 0.4 on all nodes; then run `dlog cluster finish-upgrade`"
+    );
     args.change.apply(change).await
 }
 
@@ -72,5 +86,10 @@ async fn delete(args: &PasswordArgs) -> anyhow::Result<Exit> {
     super::check_known(&all, &args.user)?;
     all.passwords.retain(|password| password.user == args.user);
     ensure!(!all.passwords.is_empty(), "{} has no password", args.user);
-    args.change.apply(ChangeAccessRequest { delete_passwords: all.passwords, ..ChangeAccessRequest::default() }).await
+    args.change
+        .apply(ChangeAccessRequest {
+            delete_passwords: all.passwords,
+            ..ChangeAccessRequest::default()
+        })
+        .await
 }

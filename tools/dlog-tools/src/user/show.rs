@@ -28,10 +28,19 @@ impl User {
 
     /// The users by name. `*` is among them if it has a grant or a quota.
     pub fn all(access: &DescribeAccessResponse) -> Vec<User> {
-        let mut users: BTreeMap<&String, User> = access.users.iter().map(|name| (name, User::default())).collect();
-        access.grants.iter().for_each(|grant| users.entry(&grant.user).or_default().grants.push(Grant::from(grant)));
-        access.tokens.iter().for_each(|token| users.entry(&token.user).or_default().tokens.push(token.clone()));
-        access.passwords.iter().for_each(|one| users.entry(&one.user).or_default().passwords.push(one.clone()));
+        let mut users: BTreeMap<&String, User> =
+            access.users.iter().map(|name| (name, User::default())).collect();
+        access.grants.iter().for_each(|grant| {
+            users.entry(&grant.user).or_default().grants.push(Grant::from(grant))
+        });
+        access
+            .tokens
+            .iter()
+            .for_each(|token| users.entry(&token.user).or_default().tokens.push(token.clone()));
+        access
+            .passwords
+            .iter()
+            .for_each(|one| users.entry(&one.user).or_default().passwords.push(one.clone()));
         for quota in &access.quotas {
             let user = users.entry(&quota.user).or_default();
             (user.produce, user.consume) = (quota.produce, quota.consume);
@@ -46,7 +55,8 @@ impl User {
                 "role": grant.role(),
             })
         };
-        let password = |one: &Password| json!({ "mechanism": one.mechanism, "iterations": one.iterations });
+        let password =
+            |one: &Password| json!({ "mechanism": one.mechanism, "iterations": one.iterations });
         json!({
             "name": self.name,
             "grants": Value::from_iter(self.grants.iter().map(grant)),
@@ -62,20 +72,26 @@ impl User {
         let mut lines = vec![format!("user   {}", self.name)];
         lines.extend(self.grants.iter().map(|grant| format!("grant  {grant}")));
         if self.name != EVERY_USER {
-            lines.extend(everybody.grants.iter().map(|grant| format!("grant  {grant} (every user)")));
+            lines.extend(
+                everybody.grants.iter().map(|grant| format!("grant  {grant} (every user)")),
+            );
         }
-        for (direction, rate) in
-            [("produce", self.produce.or(everybody.produce)), ("consume", self.consume.or(everybody.consume))]
-        {
-            lines.extend(rate.map(|rate| format!("quota  {direction} {}/s on each node", units::show_bytes(rate))));
+        for (direction, rate) in [
+            ("produce", self.produce.or(everybody.produce)),
+            ("consume", self.consume.or(everybody.consume)),
+        ] {
+            lines.extend(rate.map(|rate| {
+                format!("quota  {direction} {}/s on each node", units::show_bytes(rate))
+            }));
         }
-        lines.extend(
-            self.passwords
-                .iter()
-                .map(|one| format!("login  password, {} with {} iterations", one.mechanism, one.iterations)),
-        );
-        let tokens =
-            if self.tokens.is_empty() { String::new() } else { format!("\n{}", token::tokens_text(&self.tokens)) };
+        lines.extend(self.passwords.iter().map(|one| {
+            format!("login  password, {} with {} iterations", one.mechanism, one.iterations)
+        }));
+        let tokens = if self.tokens.is_empty() {
+            String::new()
+        } else {
+            format!("\n{}", token::tokens_text(&self.tokens))
+        };
         format!("{}\n{tokens}", lines.join("\n"))
     }
 }

@@ -37,7 +37,8 @@ pub async fn copy(log: &StoredLog, file: BatchWriter, meter: &Meter) -> anyhow::
     while copier.next < end {
         let next = copier.next;
         let filling = log.fillings.iter().rfind(|it| it.gap.contains(&next));
-        let objects = filling.map_or_else(|| Vec::from_iter(log.objects()), |it| it.objects.iter().collect());
+        let objects =
+            filling.map_or_else(|| Vec::from_iter(log.objects()), |it| it.objects.iter().collect());
         // The rest of a gap never had records, as far as the store knows.
         if let Some(filling) = filling
             && objects.iter().all(|object| object.offsets().end <= next)
@@ -63,9 +64,12 @@ impl Copier<'_> {
     async fn step(&mut self, objects: &[&Object]) -> anyhow::Result<Option<Range<Offset>>> {
         let log = self.log;
         let from = self.next;
-        let later = objects.iter().map(|object| object.offsets().start).filter(|start| *start > from);
+        let later =
+            objects.iter().map(|object| object.offsets().start).filter(|start| *start > from);
         let mut resume = later.fold(self.end, Ord::min);
-        for object in Vec::from_iter(objects.iter().filter(|object| object.offsets().contains(&from))) {
+        for object in
+            Vec::from_iter(objects.iter().filter(|object| object.offsets().contains(&from)))
+        {
             let mut damage_end = object.offsets().end;
             let mut copied = self.copy_object(object, &mut damage_end).await;
             if self.next == from && copied.as_ref().is_err_and(|error| error.is::<Unusable>()) {
@@ -73,7 +77,9 @@ impl Copier<'_> {
                 copied = self.copy_object(object, &mut damage_end).await;
             }
             match copied {
-                Err(error) if self.next == from || !error.is::<Unusable>() => log.pass_over(object, error)?,
+                Err(error) if self.next == from || !error.is::<Unusable>() => {
+                    log.pass_over(object, error)?
+                }
                 _ if self.next > from => return Ok(None),
                 _ => {}
             }
@@ -85,7 +91,11 @@ impl Copier<'_> {
 
     /// Copies an object's blocks from the next offset on. If one is damaged, it sets `damage_end`
     /// to the end of that block.
-    async fn copy_object(&mut self, object: &Object, damage_end: &mut Offset) -> anyhow::Result<()> {
+    async fn copy_object(
+        &mut self,
+        object: &Object,
+        damage_end: &mut Offset,
+    ) -> anyhow::Result<()> {
         let summary = self.log.summary(object).await?;
         for blocks in summary.blocks[summary.block_at(self.next)..].chunks(BLOCKS_AT_ONCE) {
             let range = blocks[0].bytes.start..blocks[blocks.len() - 1].bytes.end;
@@ -95,7 +105,8 @@ impl Copier<'_> {
                 // An object that was cut short has fewer bytes.
                 let bytes = rest.split_to(rest.len().min(size as usize));
                 if block.last.next_offset > self.next {
-                    self.copy_block(&summary, block, &bytes).inspect_err(|_| *damage_end = block.last.next_offset)?;
+                    self.copy_block(&summary, block, &bytes)
+                        .inspect_err(|_| *damage_end = block.last.next_offset)?;
                 }
                 self.meter.add(size);
                 if self.next == self.end {
@@ -106,12 +117,19 @@ impl Copier<'_> {
         Ok(())
     }
 
-    fn copy_block(&mut self, summary: &Summary, block: &Block, bytes: &Bytes) -> anyhow::Result<()> {
+    fn copy_block(
+        &mut self,
+        summary: &Summary,
+        block: &Block,
+        bytes: &Bytes,
+    ) -> anyhow::Result<()> {
         let frames = block.frames(self.log.id, bytes).map_err(Unusable::from)?.into_iter();
-        let wanted = frames
-            .filter(|frame| frame.kind == FrameKind::Records && (self.next..self.end).contains(&frame.base_offset));
+        let wanted = frames.filter(|frame| {
+            frame.kind == FrameKind::Records && (self.next..self.end).contains(&frame.base_offset)
+        });
         let batches = wanted.map(|frame| frame.payload).collect();
-        let mut read = BatchRead { batches, aborts: summary.aborts.clone(), ..BatchRead::none(self.next) };
+        let mut read =
+            BatchRead { batches, aborts: summary.aborts.clone(), ..BatchRead::none(self.next) };
         drop_hidden(&mut read);
         let with_header = |batch: Bytes| BatchHeader::decode(&batch).map(|header| (header, batch));
         let batches = read.batches.into_iter().map(with_header).collect::<Result<Vec<_>, _>>();

@@ -37,7 +37,9 @@ pub async fn fill_gaps(
         let earlier = split_off_abandoned(log, &mut abandoned, &[]).await?.objects;
         let objects = std::mem::replace(&mut abandoned, earlier);
         let (Some(offsets), Some(last)) = (span(&objects), objects.last()) else { continue };
-        let Some(at) = free.iter().position(|gap| gap.offsets.start < offsets.end && offsets.end <= gap.offsets.end)
+        let Some(at) = free
+            .iter()
+            .position(|gap| gap.offsets.start < offsets.end && offsets.end <= gap.offsets.end)
         else {
             left_out.push(offsets);
             continue;
@@ -47,9 +49,15 @@ pub async fn fill_gaps(
             || is_on_the_way(log, &objects, gap.after, last.name.last).await? == Some(true);
         left_out.extend((!is_continued).then_some(offsets.start..gap.offsets.start));
         // It may have been recovered itself, and so have a gap for a still earlier history.
-        free.extend(gaps(log, &objects).await?.into_iter().filter(|inner| inner.offsets.start >= gap.offsets.start));
+        free.extend(
+            gaps(log, &objects)
+                .await?
+                .into_iter()
+                .filter(|inner| inner.offsets.start >= gap.offsets.start),
+        );
         // The first records of an emptied partition may have expired, and are then not missing.
-        let start = if gap.offsets.start == Offset::ZERO { offsets.start } else { gap.offsets.start };
+        let start =
+            if gap.offsets.start == Offset::ZERO { offsets.start } else { gap.offsets.start };
         fillings.push(Filling { gap: start..gap.offsets.end, objects });
     }
     fillings.sort_by_key(|it| (it.gap.start, std::cmp::Reverse(it.gap.end)));
@@ -58,23 +66,41 @@ pub async fn fill_gaps(
 
 /// The gaps in a history. Only blocks with that many offsets are read.
 async fn gaps(log: &StoredLog, objects: &[Object]) -> anyhow::Result<Vec<Gap>> {
-    let is_wide = |before: Point, last: Point| last.next_offset.since(before.next_offset) >= GAP_MIN / 2;
+    let is_wide =
+        |before: Point, last: Point| last.next_offset.since(before.next_offset) >= GAP_MIN / 2;
     let mut gaps = Vec::<Gap>::new();
     for object in objects.iter().filter(|object| is_wide(object.name.before, object.name.last)) {
         let read = async {
             let mut frames = Vec::new();
-            for block in log.summary(object).await?.blocks.iter().filter(|block| is_wide(block.before, block.last)) {
+            for block in log
+                .summary(object)
+                .await?
+                .blocks
+                .iter()
+                .filter(|block| is_wide(block.before, block.last))
+            {
                 frames.extend(
-                    block.frames(log.id, &log.get(object, block.bytes.clone()).await?).map_err(Unusable::from)?,
+                    block
+                        .frames(log.id, &log.get(object, block.bytes.clone()).await?)
+                        .map_err(Unusable::from)?,
                 );
             }
             Ok(frames)
         };
-        let frames = read.await.or_else(|error| log.pass_over(object, error).map(|()| Vec::new()))?;
-        let is_closer = |payload| BatchHeader::decode(payload).is_ok_and(|header| header.producer_id == copy::CLOSER.0);
-        for frame in frames.iter().filter(|frame| frame.kind == FrameKind::Records && is_closer(&frame.payload)) {
-            let after =
-                Point { index: frame.index.previous(), next_offset: frame.base_offset, crc: frame.previous_crc };
+        let frames =
+            read.await.or_else(|error| log.pass_over(object, error).map(|()| Vec::new()))?;
+        let is_closer = |payload| {
+            BatchHeader::decode(payload).is_ok_and(|header| header.producer_id == copy::CLOSER.0)
+        };
+        for frame in frames
+            .iter()
+            .filter(|frame| frame.kind == FrameKind::Records && is_closer(&frame.payload))
+        {
+            let after = Point {
+                index: frame.index.previous(),
+                next_offset: frame.base_offset,
+                crc: frame.previous_crc,
+            };
             match gaps.last_mut().filter(|gap| gap.offsets.end >= frame.base_offset) {
                 Some(gap) => gap.offsets.end = gap.offsets.end.max(frame.next_offset()),
                 None => gaps.push(Gap { offsets: frame.base_offset..frame.next_offset(), after }),
@@ -100,7 +126,8 @@ pub async fn split_off_abandoned(
 ) -> anyhow::Result<Abandoned> {
     let continued = BTreeSet::from_iter(objects.iter().map(|object| object.name.before));
     let tips = &BTreeSet::from_iter(objects.iter().map(|object| object.name.last)) - &continued;
-    let arrival = |tip: Point| ancestors(objects, [tip]).iter().map(|object| object.name.arrival).max();
+    let arrival =
+        |tip: Point| ancestors(objects, [tip]).iter().map(|object| object.name.arrival).max();
     // Most tips are no history of their own, but the upload of a deposed leader. This one is none of those.
     let Some(first) = tips.iter().copied().max_by_key(|tip| (arrival(*tip), *tip)) else {
         return Ok(Abandoned::default());
@@ -121,8 +148,13 @@ pub async fn split_off_abandoned(
     if !undecided.is_empty() {
         undecided.push(history(latest));
     }
-    let kept = BTreeSet::from_iter(ancestors(objects, &tips - &foreign).into_iter().map(|object| object.name));
-    Ok(Abandoned { objects: objects.extract_if(.., |object| !kept.contains(&object.name)).collect(), undecided })
+    let kept = BTreeSet::from_iter(
+        ancestors(objects, &tips - &foreign).into_iter().map(|object| object.name),
+    );
+    Ok(Abandoned {
+        objects: objects.extract_if(.., |object| !kept.contains(&object.name)).collect(),
+        undecided,
+    })
 }
 
 /// The tips that belong to another history than `own`.
@@ -162,14 +194,25 @@ fn ancestors(objects: &[Object], tips: impl IntoIterator<Item = Point>) -> Vec<O
 }
 
 /// Whether the history that ends at `tip` has this point; `None` if no intact object tells.
-async fn is_on_the_way(log: &StoredLog, objects: &[Object], point: Point, tip: Point) -> anyhow::Result<Option<bool>> {
-    let has_index = |before: Point, last: Point| before.index < point.index && point.index <= last.index;
-    for object in ancestors(objects, [tip]).iter().filter(|object| has_index(object.name.before, object.name.last)) {
+async fn is_on_the_way(
+    log: &StoredLog,
+    objects: &[Object],
+    point: Point,
+    tip: Point,
+) -> anyhow::Result<Option<bool>> {
+    let has_index =
+        |before: Point, last: Point| before.index < point.index && point.index <= last.index;
+    for object in ancestors(objects, [tip])
+        .iter()
+        .filter(|object| has_index(object.name.before, object.name.last))
+    {
         let compare = async {
             let summary = log.summary(object).await?;
             let block = summary.blocks.iter().find(|block| has_index(block.before, block.last));
             let block = block.expect("the blocks cover their object");
-            let frames = block.frames(log.id, &log.get(object, block.bytes.clone()).await?).map_err(Unusable::from)?;
+            let frames = block
+                .frames(log.id, &log.get(object, block.bytes.clone()).await?)
+                .map_err(Unusable::from)?;
             Ok(frames.iter().any(|frame| Point::after(frame) == point))
         };
         match compare.await {

@@ -73,36 +73,50 @@ where
 
 /// The id of the wanted cluster, or of the only one.
 pub async fn choose_cluster(store: &ObjectStore, wanted: Option<&str>) -> anyhow::Result<String> {
-    let mut clusters = patiently(false, || store.folders("")).await.context("can't list the store")?;
+    let mut clusters =
+        patiently(false, || store.folders("")).await.context("can't list the store")?;
     clusters.retain(|name| name.len() == 32 && name.bytes().all(|byte| byte.is_ascii_hexdigit()));
     clusters.sort();
     match (wanted, clusters.as_slice()) {
-        (_, []) => bail!("no cluster has used this store; give the URL that the nodes had in --tier"),
+        (_, []) => {
+            bail!("no cluster has used this store; give the URL that the nodes had in --tier")
+        }
         (None, [only]) => return Ok(only.clone()),
-        (Some(wanted), all) if all.iter().any(|cluster| cluster == wanted) => return Ok(wanted.to_owned()),
+        (Some(wanted), all) if all.iter().any(|cluster| cluster == wanted) => {
+            return Ok(wanted.to_owned());
+        }
         _ => {}
     }
     let mut message = match wanted {
-        Some(wanted) => format!("the store has no cluster {wanted}; choose one of these with --cluster:"),
+        Some(wanted) => {
+            format!("the store has no cluster {wanted}; choose one of these with --cluster:")
+        }
         None => "several clusters have used this store; choose one with --cluster:".to_owned(),
     };
     for cluster in clusters {
-        message += &format!("\n  {cluster}  tiered partitions: {}", log_ids(store, &cluster).await?.len());
+        message +=
+            &format!("\n  {cluster}  tiered partitions: {}", log_ids(store, &cluster).await?.len());
     }
     Err(ExitError::usage(message))
 }
 
 async fn log_ids(store: &ObjectStore, cluster: &str) -> anyhow::Result<Vec<LogId>> {
     let folder = format!("{cluster}/{}", keys::LOGS);
-    let folders = patiently(true, || store.folders(&folder)).await.context("can't list the store")?;
+    let folders =
+        patiently(true, || store.folders(&folder)).await.context("can't list the store")?;
     Ok(folders.iter().filter_map(|name| name.parse().ok().map(LogId)).collect())
 }
 
 /// The logs of a cluster, in the order of their ids.
-pub async fn of_cluster(store: &ObjectStore, cluster: &str, chosen: &[HistoryId]) -> anyhow::Result<Vec<StoredLog>> {
+pub async fn of_cluster(
+    store: &ObjectStore,
+    cluster: &str,
+    chosen: &[HistoryId],
+) -> anyhow::Result<Vec<StoredLog>> {
     let ids = log_ids(store, cluster).await?;
     let listed = concurrent::run(
-        ids.into_iter().map(|id| StoredLog::list(store.clone(), cluster.to_owned(), id, chosen.to_vec())),
+        ids.into_iter()
+            .map(|id| StoredLog::list(store.clone(), cluster.to_owned(), id, chosen.to_vec())),
     );
     let mut logs = Vec::from_iter(listed.await?.into_iter().flatten());
     logs.sort_by_key(|log| log.id);
@@ -117,7 +131,8 @@ impl StoredLog {
         chosen: Vec<HistoryId>,
     ) -> anyhow::Result<Option<StoredLog>> {
         let folder = format!("{cluster}/{}", keys::log(id));
-        let listed = patiently(true, || store.list(&folder, "")).await.context("can't list the store")?;
+        let listed =
+            patiently(true, || store.list(&folder, "")).await.context("can't list the store")?;
         let mut objects = Vec::from_iter(listed.iter().filter_map(Object::of));
         objects.sort_by_key(|object| object.name);
         let mut log = StoredLog {
@@ -133,10 +148,13 @@ impl StoredLog {
         };
         let abandoned = history::split_off_abandoned(&log, &mut objects, &chosen).await?;
         log.undecided = abandoned.undecided;
-        (log.fillings, log.abandoned) = history::fill_gaps(&log, &objects, abandoned.objects).await?;
+        (log.fillings, log.abandoned) =
+            history::fill_gaps(&log, &objects, abandoned.objects).await?;
         let Some(end) = objects.last().map(|object| object.name.last) else { return Ok(None) };
         log.chain = Chain::back_from(end, Offset::ZERO, objects.iter().copied()).objects;
-        objects.retain(|spare| log.chain.binary_search_by_key(&spare.name, |object| object.name).is_err());
+        objects.retain(|spare| {
+            log.chain.binary_search_by_key(&spare.name, |object| object.name).is_err()
+        });
         Ok(Some(StoredLog { spares: objects, ..log }))
     }
 
@@ -153,8 +171,10 @@ impl StoredLog {
     /// # Errors
     /// As [`StoredLog::get`], and [`Unusable`] if it is damaged or another log's.
     pub async fn summary(&self, object: &Object) -> anyhow::Result<Summary> {
-        let end = Summary::end(&self.get(object, 0..Summary::PREFIX_BYTES).await?).map_err(Unusable::from)?;
-        let summary = Summary::decode(&self.get(object, 0..end).await?, object).map_err(Unusable::from)?;
+        let end = Summary::end(&self.get(object, 0..Summary::PREFIX_BYTES).await?)
+            .map_err(Unusable::from)?;
+        let summary =
+            Summary::decode(&self.get(object, 0..end).await?, object).map_err(Unusable::from)?;
         if summary.origin.log != self.id || summary.origin.cluster.to_string() != self.cluster {
             bail!(Unusable("it belongs to another log".to_owned()));
         }
@@ -171,9 +191,13 @@ impl StoredLog {
         };
         // A missing mount and expired credentials give these answers too.
         let is_of_object = matches!(error, StoreError::NotFound(_) | StoreError::Refused(_))
-            && patiently(true, || self.store.folders("")).await.is_ok_and(|all| all.contains(&self.cluster));
+            && patiently(true, || self.store.folders(""))
+                .await
+                .is_ok_and(|all| all.contains(&self.cluster));
         if !is_of_object {
-            bail!("the store has failed: {error}\nnext: when it works again, recover into an empty directory");
+            bail!(
+                "the store has failed: {error}\nnext: when it works again, recover into an empty directory"
+            );
         }
         if matches!(error, StoreError::Refused(_)) {
             self.refused.lock().expect("no holder panics").insert(key);
@@ -183,7 +207,11 @@ impl StoredLog {
 
     /// Warns of an object that is [`Unusable`], and returns any other error.
     pub fn pass_over(&self, object: &Object, error: anyhow::Error) -> anyhow::Result<()> {
-        out::note(format!("warning: can't use {}: {}", self.key(object), error.downcast::<Unusable>()?));
+        out::note(format!(
+            "warning: can't use {}: {}",
+            self.key(object),
+            error.downcast::<Unusable>()?
+        ));
         Ok(())
     }
 

@@ -63,7 +63,9 @@ impl History {
         }
         let first_own = self.uploads_beside(other).min();
         let last_other = other.uploads_beside(self).max();
-        first_own.zip(last_other).is_some_and(|(own, others)| own.0 - others.0 > UPLOAD_PRECISION_MS)
+        first_own
+            .zip(last_other)
+            .is_some_and(|(own, others)| own.0 - others.0 > UPLOAD_PRECISION_MS)
     }
 
     fn tip(&self) -> Point {
@@ -78,7 +80,10 @@ impl History {
     /// When the store got the objects that the other history lacks.
     fn uploads_beside(&self, other: &History) -> impl Iterator<Item = TimestampMs> {
         let shared = BTreeSet::from_iter(other.0.iter().map(|object| object.name));
-        self.0.iter().filter(move |object| !shared.contains(&object.name)).map(|object| object.modified)
+        self.0
+            .iter()
+            .filter(move |object| !shared.contains(&object.name))
+            .map(|object| object.modified)
     }
 }
 
@@ -88,6 +93,9 @@ impl fmt::Display for History {
         let id = HistoryId::of(self.tip());
         let end = self.tip().next_offset;
         let newest = units::show_time(self.0[0].name.greatest_time.0);
-        write!(f, "--history {id}: ends at offset {end}; the greatest timestamp of its last object is {newest}")
+        write!(
+            f,
+            "--history {id}: ends at offset {end}; the greatest timestamp of its last object is {newest}"
+        )
     }
 }

@@ -38,7 +38,9 @@ impl Survey {
         let mut logs = concurrent::run(jobs).await?;
         // A topic that is created again gets a greater id.
         let rank = |origin: &Origin| (wanted.contains(&origin.topic), origin.topic);
-        logs.sort_by_key(|(origin, log)| (Reverse(origin.as_ref().map(|(_, origin)| rank(origin))), log.id));
+        logs.sort_by_key(|(origin, log)| {
+            (Reverse(origin.as_ref().map(|(_, origin)| rank(origin))), log.id)
+        });
         let mut survey = Survey::default();
         let mut replaced = BTreeSet::new();
         for (origin, log) in logs {
@@ -76,7 +78,8 @@ async fn origin(log: &StoredLog) -> anyhow::Result<Option<(TopicName, Origin)>> 
 
 /// The name becomes a path, and the numbers an index and a size.
 fn checked(origin: Origin) -> Result<(TopicName, Origin), Unusable> {
-    let is_in_range = origin.partition < origin.partitions && origin.partitions <= PARTITIONS_PER_TOPIC_MAX;
+    let is_in_range =
+        origin.partition < origin.partitions && origin.partitions <= PARTITIONS_PER_TOPIC_MAX;
     match TopicName::new(&origin.topic_name) {
         Ok(name) if is_in_range => Ok((name, origin)),
         _ => Err(Unusable("its topic or partition is invalid".to_owned())),

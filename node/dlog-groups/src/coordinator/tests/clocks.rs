@@ -18,7 +18,9 @@ fn keys_left_at(world: &mut World, wall_ms: i64) -> usize {
 
 #[test]
 fn an_offset_counts_from_the_next_agreement() {
-    for (wrong_by_ms, is_wall_trusted) in [(-5 * KEPT_MS, false), (5 * KEPT_MS, false), (5 * KEPT_MS, true)] {
+    for (wrong_by_ms, is_wall_trusted) in
+        [(-5 * KEPT_MS, false), (5 * KEPT_MS, false), (5 * KEPT_MS, true)]
+    {
         let mut world = World::new();
         world.now = Now { wall_ms: RIGHT_MS + wrong_by_ms, is_wall_trusted, ..world.now };
         let mut outcome = step_with_commit(&mut world);
@@ -26,7 +28,11 @@ fn an_offset_counts_from_the_next_agreement() {
         world.keep(outcome);
         for (later_ms, keys) in [(0, 2), (KEPT_MS - 1, 2), (KEPT_MS, 0)] {
             world.fail_over();
-            assert_eq!(keys_left_at(&mut world, RIGHT_MS + later_ms), keys, "{wrong_by_ms} off, after {later_ms}");
+            assert_eq!(
+                keys_left_at(&mut world, RIGHT_MS + later_ms),
+                keys,
+                "{wrong_by_ms} off, after {later_ms}"
+            );
         }
     }
 }
@@ -36,7 +42,10 @@ fn with_offsets(retentions_ms: [Option<u64>; 2]) -> World {
     let mut world = World::new();
     world.now.wall_ms = RIGHT_MS;
     let offset = |(topic, retention_ms)| {
-        ((TopicId(topic), PartitionIndex(0)), CommittedOffset { retention_ms, ..Default::default() })
+        (
+            (TopicId(topic), PartitionIndex(0)),
+            CommittedOffset { retention_ms, ..Default::default() },
+        )
     };
     world.send(Request::Commit(Commit {
         from: outside("g"),
@@ -65,7 +74,11 @@ fn offsets_and_their_group_stay_until_the_node_allows_their_expiry() {
     let mut world = with_offsets([None, None]);
     for (later_ms, asked) in [(KEPT_MS - 1, None), (KEPT_MS + 1, Some(RIGHT_MS + KEPT_MS))] {
         let (node, mut outcome) = (Doubting(&world.state, Cell::default()), Outcome::default());
-        world.coordinator.expire(Now { wall_ms: RIGHT_MS + later_ms, ..world.now }, &node, &mut outcome);
+        world.coordinator.expire(
+            Now { wall_ms: RIGHT_MS + later_ms, ..world.now },
+            &node,
+            &mut outcome,
+        );
         assert_eq!((node.1.get(), outcome.changes), (asked, Vec::new()));
     }
     assert_eq!(keys_left_at(&mut world, RIGHT_MS + KEPT_MS + 1), 0);
@@ -88,12 +101,16 @@ fn the_retention_of_a_commit_counts() {
 fn a_topic_that_the_members_have_left_expires_from_then_on() {
     let mut world = with_offsets([None, None]);
     let mut join = joins("m0", "");
-    join.protocols.iter_mut().for_each(|(_, metadata)| *metadata = Bytes::from_static(b"\0\0\0\0\0\x01\0\x011"));
+    join.protocols
+        .iter_mut()
+        .for_each(|(_, metadata)| *metadata = Bytes::from_static(b"\0\0\0\0\0\x01\0\x011"));
     let request = world.send(Request::Join(join));
     world.pass(300);
     let member = world.joined(request);
     world.share(std::slice::from_ref(&member));
-    for (later_ms, keys) in [(2 * KEPT_MS, 3), (3 * KEPT_MS - 1, 3), (3 * KEPT_MS, 2), (9 * KEPT_MS, 2)] {
+    for (later_ms, keys) in
+        [(2 * KEPT_MS, 3), (3 * KEPT_MS - 1, 3), (3 * KEPT_MS, 2), (9 * KEPT_MS, 2)]
+    {
         world.fail_over();
         assert_eq!(keys_left_at(&mut world, RIGHT_MS + later_ms), keys, "after {later_ms}");
     }

@@ -8,7 +8,8 @@ const OTHER: Partition = (TopicId(4), PartitionIndex(0));
 /// `t`. Returns the answer, and the partitions that still have one.
 fn delete_beside(kind: &str) -> (Result<Answer, GroupError>, Vec<Partition>) {
     let mut world = World::new();
-    let positions = [PARTITION, OTHER].map(|partition| (partition, CommittedOffset::default())).into();
+    let positions =
+        [PARTITION, OTHER].map(|partition| (partition, CommittedOffset::default())).into();
     world.send(Request::Commit(Commit { from: outside("g"), positions }));
     world.send(Request::Join(Join { kind: kind.to_owned(), ..joins("m", "") }));
     world.pass(300);

@@ -24,7 +24,8 @@ fn a_member_cannot_claim_an_instance_id_later() {
 fn the_only_member_cannot_change_the_protocol_type() {
     let mut world = World::new();
     let member = world.group_of(1).remove(0);
-    let request = world.send(Request::Join(Join { kind: "connect".to_owned(), ..joins("new", &member.member) }));
+    let request = world
+        .send(Request::Join(Join { kind: "connect".to_owned(), ..joins("new", &member.member) }));
     assert_eq!(world.answer(request), Err(GroupError::Protocol));
 }
 

@@ -21,7 +21,10 @@ fn span(offsets: Range<u64>) -> Span {
 }
 
 fn configure(exists: bool, settings: &[(&str, &str)]) -> Configure {
-    let settings = settings.iter().map(|(name, value)| ((*name).to_owned(), Some((*value).to_owned()))).collect();
+    let settings = settings
+        .iter()
+        .map(|(name, value)| ((*name).to_owned(), Some((*value).to_owned())))
+        .collect();
     Configure {
         queue: "q".into(),
         exists,
@@ -79,7 +82,9 @@ impl World {
 
     fn progress(&mut self) -> Progress {
         match self.tell(Asked::Status { queue: "q".into() }) {
-            Ok(Told::Status(mut status)) => status.partitions.remove(&PARTITION).unwrap_or_default(),
+            Ok(Told::Status(mut status)) => {
+                status.partitions.remove(&PARTITION).unwrap_or_default()
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -90,9 +95,15 @@ impl World {
         while let Some(message) = self.messages.pop() {
             let Message::Bury(burial) = message else { continue };
             let copied = Vec::from_iter(burial.runs.iter().flat_map(|run| run.span.offsets()));
-            let result = Ok(Buried { below: u64::MAX, copied: copied.len() as u64, ..Buried::default() });
-            self.tell(Asked::Buried { queue: "q".into(), partition: PARTITION, id: burial.id, result })
-                .expect("it exists");
+            let result =
+                Ok(Buried { below: u64::MAX, copied: copied.len() as u64, ..Buried::default() });
+            self.tell(Asked::Buried {
+                queue: "q".into(),
+                partition: PARTITION,
+                id: burial.id,
+                result,
+            })
+            .expect("it exists");
             offsets.extend(copied);
         }
         offsets
@@ -150,7 +161,10 @@ fn waiting_for_its_time_costs_a_job_no_delivery() {
         world.exchange(back);
         world.fail_over();
         world.pass(4_000);
-        assert_eq!((locks(&world.exchange(take(1, 1, 0..1))), world.progress().delayed), (vec![], 1));
+        assert_eq!(
+            (locks(&world.exchange(take(1, 1, 0..1))), world.progress().delayed),
+            (vec![], 1)
+        );
         world.pass(1_001);
     }
 }
@@ -160,8 +174,12 @@ fn a_new_job_is_discarded_only_on_request_and_takes_no_other_along() {
     let mut world = World::with_queue(&[]);
     world.exchange(take(1, 1, 0..9));
     for (topic, count) in [("other", 0), ("t", 2), ("t", 0)] {
-        let (spans, new_in) = (vec![span(5..6), span(0..1), span(3..4)], [(PARTITION.0, topic.to_owned())].into());
-        assert_eq!(world.tell(Asked::DiscardDelayed { queue: "q".into(), spans, new_in }), Ok(Told::Changed(count)));
+        let (spans, new_in) =
+            (vec![span(5..6), span(0..1), span(3..4)], [(PARTITION.0, topic.to_owned())].into());
+        assert_eq!(
+            world.tell(Asked::DiscardDelayed { queue: "q".into(), spans, new_in }),
+            Ok(Told::Changed(count))
+        );
     }
     world.fail_over();
     assert_eq!(locks(&world.exchange(take(2, 9, 0..9))), [(1..3, 1), (4..5, 1), (6..9, 1)]);
@@ -191,7 +209,8 @@ fn kafkas_acknowledgements_of_a_partition_apply_whole_or_not_at_all() {
     let mut world = World::with_queue(&[]);
     world.exchange(take(1, 2, 0..9));
     world.exchange(take(2, 2, 0..9));
-    let refused = world.exchange(Exchange { is_kafka: true, ..settle(1, 0..3, Verdict::Accept) }).refused;
+    let refused =
+        world.exchange(Exchange { is_kafka: true, ..settle(1, 0..3, Verdict::Accept) }).refused;
     assert_eq!((refused.len(), world.progress().locked), (1, 4));
     let refused = world.exchange(settle(1, 0..u64::MAX, Verdict::Accept)).refused;
     assert_eq!(Vec::from_iter(refused.iter().map(|it| it.span.offsets())), [2..4, 4..u64::MAX]);
@@ -205,8 +224,13 @@ fn a_failed_burial_is_repeated_until_its_topic_is_taken_away() {
     world.exchange(settle(1, 0..3, Verdict::Reject));
     let Some(Message::Bury(burial)) = world.messages.pop() else { panic!("no burial") };
     let result = Err("it is full".to_owned());
-    world.tell(Asked::Buried { queue: "q".into(), partition: PARTITION, id: burial.id, result }).expect("it exists");
-    assert_eq!((world.progress().trouble.as_deref(), world.messages.len()), (Some("it is full"), 0));
+    world
+        .tell(Asked::Buried { queue: "q".into(), partition: PARTITION, id: burial.id, result })
+        .expect("it exists");
+    assert_eq!(
+        (world.progress().trouble.as_deref(), world.messages.len()),
+        (Some("it is full"), 0)
+    );
     world.pass(1_001);
     assert_eq!((world.messages.len(), world.progress().dying), (1, 3));
     world.tell(Asked::Configure(configure(true, &[(DEAD_LETTER, "")]))).expect("it is altered");
@@ -218,22 +242,35 @@ fn a_failed_burial_is_repeated_until_its_topic_is_taken_away() {
 fn a_queue_adopts_a_group_keeps_consumers_out_and_leaves_nothing() {
     let mut world = World::new();
     let position = CommittedOffset { offset: 5, ..CommittedOffset::default() };
-    let commit = || Request::Commit(Commit { from: outside("q"), positions: vec![(PARTITION, position.clone())] });
+    let commit = || {
+        Request::Commit(Commit {
+            from: outside("q"),
+            positions: vec![(PARTITION, position.clone())],
+        })
+    };
     world.answer_to(commit()).expect("a group");
     assert_eq!(world.tell(Asked::Define { queue: "q".into() }), Err(GroupError::NotAQueue));
     assert_eq!(
         world.tell(Asked::Configure(Configure { adopts: false, ..configure(false, &[]) })),
         Err(GroupError::NotAQueue)
     );
-    world.tell(Asked::Configure(Configure { starts: vec![(PARTITION, 0)], ..configure(false, &[]) })).expect("a queue");
+    world
+        .tell(Asked::Configure(Configure { starts: vec![(PARTITION, 0)], ..configure(false, &[]) }))
+        .expect("a queue");
     world.fail_over();
     assert_eq!(world.answer_to(commit()), Err(GroupError::Queue));
     assert_eq!(locks(&world.exchange(take(1, 2, 0..9))), [(5..7, 1)]);
 
     let delete = || Request::Delete { group: "q".into(), keeps_settings: false };
-    let seek =
-        || Asked::Seek { queue: "q".into(), topics: BTreeSet::new(), positions: vec![(PARTITION, position.clone())] };
-    assert_eq!([world.answer_to(delete()), world.tell(seek())], [const { Err(GroupError::HasLocks(2)) }; 2]);
+    let seek = || Asked::Seek {
+        queue: "q".into(),
+        topics: BTreeSet::new(),
+        positions: vec![(PARTITION, position.clone())],
+    };
+    assert_eq!(
+        [world.answer_to(delete()), world.tell(seek())],
+        [const { Err(GroupError::HasLocks(2)) }; 2]
+    );
     world.exchange(settle(1, 5..7, Verdict::Release));
     world.tell(seek()).expect("nothing is locked");
     assert_eq!(locks(&world.exchange(take(1, 1, 0..9))), [(5..6, 1)]);
@@ -246,14 +283,20 @@ fn a_queue_adopts_a_group_keeps_consumers_out_and_leaves_nothing() {
 fn a_start_that_moves_forward_keeps_what_is_finished_or_delayed() {
     let mut world = World::with_queue(&[(RETRY_DELAY, "60000")]);
     world.exchange(take(1, 9, 0..12));
-    for (offsets, verdict) in [(0..2, Verdict::Release), (2..5, Verdict::Accept), (5..6, Verdict::Release)] {
+    for (offsets, verdict) in
+        [(0..2, Verdict::Release), (2..5, Verdict::Accept), (5..6, Verdict::Release)]
+    {
         world.exchange(settle(1, offsets, verdict));
     }
     world.exchange(settle(1, 6..9, Verdict::Accept));
     // Each seek, and then the start, the next new job and the number of delayed ones.
-    for (offset, wanted) in [(1, (1, 9, 2)), (2, (5, 9, 1)), (7, (9, 9, 0)), (11, (11, 11, 0)), (3, (3, 3, 0))] {
+    for (offset, wanted) in
+        [(1, (1, 9, 2)), (2, (5, 9, 1)), (7, (9, 9, 0)), (11, (11, 11, 0)), (3, (3, 3, 0))]
+    {
         let positions = vec![(PARTITION, CommittedOffset { offset, ..CommittedOffset::default() })];
-        world.tell(Asked::Seek { queue: "q".into(), topics: BTreeSet::new(), positions }).expect("nothing is locked");
+        world
+            .tell(Asked::Seek { queue: "q".into(), topics: BTreeSet::new(), positions })
+            .expect("nothing is locked");
         world.fail_over();
         let progress = world.progress();
         assert_eq!((progress.start, progress.next, progress.delayed), wanted, "after {offset}");
@@ -267,13 +310,26 @@ fn every_member_gets_a_partition_and_every_partition_a_member() {
         for member in 0..members {
             let topics = Some(["t".to_owned()].into());
             world
-                .tell(Asked::Beat(Beat { queue: "q".into(), member: member.to_string(), topics, ..Beat::default() }))
+                .tell(Asked::Beat(Beat {
+                    queue: "q".into(),
+                    member: member.to_string(),
+                    topics,
+                    ..Beat::default()
+                }))
                 .expect("it joins");
         }
         let given = (0..members).map(|member: u32| {
             let topics = [("t".to_owned(), (PARTITION.0, partitions))].into();
-            match world.tell(Asked::Assign { queue: "q".into(), member: member.to_string(), topics }) {
-                Ok(Told::Assigned { partitions: Some(partitions), .. }) if !partitions.is_empty() => partitions,
+            match world.tell(Asked::Assign {
+                queue: "q".into(),
+                member: member.to_string(),
+                topics,
+            }) {
+                Ok(Told::Assigned { partitions: Some(partitions), .. })
+                    if !partitions.is_empty() =>
+                {
+                    partitions
+                }
                 other => panic!("{other:?}"),
             }
         });
@@ -287,7 +343,10 @@ fn every_member_gets_a_partition_and_every_partition_a_member() {
             Err(GroupError::HasMembers)
         );
         world.pass(45_001);
-        assert_eq!(world.answer_to(Request::Delete { group: "q".into(), keeps_settings: false }), Ok(Told::Done));
+        assert_eq!(
+            world.answer_to(Request::Delete { group: "q".into(), keeps_settings: false }),
+            Ok(Told::Done)
+        );
     }
 }
 

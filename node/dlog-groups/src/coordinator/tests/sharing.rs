@@ -42,12 +42,19 @@ impl World {
     /// Sends a heartbeat, and obeys the answer. Returns the member's partitions.
     fn beat(&mut self, member: &mut Beat) -> Vec<u32> {
         let answer = self.call(next(member));
-        let Ok(Answer::Shared(Assignment { epoch, partitions, .. })) = answer else { panic!("{answer:?}") };
+        let Ok(Answer::Shared(Assignment { epoch, partitions, .. })) = answer else {
+            panic!("{answer:?}")
+        };
         (member.epoch, member.owned) = (epoch, Some(partitions.iter().copied().collect()));
         partitions.iter().map(|(_, index)| index.0).collect()
     }
 
-    fn commit_as(&mut self, member: &Beat, generation: i32, partition: u32) -> Result<(), GroupError> {
+    fn commit_as(
+        &mut self,
+        member: &Beat,
+        generation: i32,
+        partition: u32,
+    ) -> Result<(), GroupError> {
         let from = Membership { generation, member: member.member.clone(), ..outside("g") };
         let positions = vec![((TOPIC, PartitionIndex(partition)), CommittedOffset::default())];
         self.call(Request::Commit(Commit { from, positions })).map(drop)
@@ -109,17 +116,28 @@ fn topics_follow_the_newest_catalogue() {
 #[test]
 fn a_group_has_one_protocol_at_a_time_and_keeps_its_offsets() {
     let (mut world, mut a) = (World::new(), member("a", 1));
-    let classic = || Request::Join(Join { group: "g".into(), names_id_first: false, ..joins("c", "") });
+    let classic =
+        || Request::Join(Join { group: "g".into(), names_id_first: false, ..joins("c", "") });
     world.beat(&mut a);
     assert_eq!(world.commit_as(&a, a.epoch, 0), Ok(()));
     assert_eq!(world.call(classic()), Err(GroupError::Shared));
     assert_eq!(world.commit_as(&member("", 1), -1, 0), Err(GroupError::UnknownMember));
-    assert_eq!(world.call(Request::Delete { group: "g".into(), keeps_settings: false }), Err(GroupError::HasMembers));
-    let delete = Request::DeleteOffsets { group: "g".into(), partitions: Vec::new(), topics: vec!["t".into()] };
+    assert_eq!(
+        world.call(Request::Delete { group: "g".into(), keeps_settings: false }),
+        Err(GroupError::HasMembers)
+    );
+    let delete = Request::DeleteOffsets {
+        group: "g".into(),
+        partitions: Vec::new(),
+        topics: vec!["t".into()],
+    };
     assert_eq!(world.call(delete), Err(GroupError::Subscribed));
     world.pass(10_000);
     world.fail_over();
-    assert!(world.coordinator.groups["g"].empty_since_ms() > Some(1_009_000), "offsets expire from the last leave");
+    assert!(
+        world.coordinator.groups["g"].empty_since_ms() > Some(1_009_000),
+        "offsets expire from the last leave"
+    );
     world.send(classic());
     assert_eq!(world.call(next(&mut member("b", 1))), Err(GroupError::NotShared));
     let offsets = world.call(Request::Offsets { group: "g".into(), partitions: None });
@@ -130,7 +148,9 @@ fn a_group_has_one_protocol_at_a_time_and_keeps_its_offsets() {
 fn members_and_groups_have_a_size_limit() {
     let mut world = World::new();
     let mut join = |id: usize, bytes| {
-        world.call(next(&mut Beat { client: "c".repeat(bytes), ..member(&id.to_string(), 1) })).err()
+        world
+            .call(next(&mut Beat { client: "c".repeat(bytes), ..member(&id.to_string(), 1) }))
+            .err()
     };
     assert_eq!(join(0, 600_000), Some(GroupError::Full));
     assert_eq!((0..20).position(|id| join(id, 500_000).is_some()), Some(16));
@@ -142,7 +162,8 @@ fn of_kafka(id: &str, instance: &str) -> Beat {
 
 #[test]
 fn a_static_member_gets_its_partitions_back_from_another_coordinator() {
-    let (mut world, mut a, mut b, mut c) = (World::new(), of_kafka("a", "1"), of_kafka("b", "2"), of_kafka("c", "1"));
+    let (mut world, mut a, mut b, mut c) =
+        (World::new(), of_kafka("a", "1"), of_kafka("b", "2"), of_kafka("c", "1"));
     for _ in 0..3 {
         world.beat(&mut a);
         world.beat(&mut b);
@@ -150,7 +171,10 @@ fn a_static_member_gets_its_partitions_back_from_another_coordinator() {
     assert_eq!(world.call(next(&mut c)), Err(GroupError::InstanceInUse));
     assert_eq!(world.call(next(&mut Beat { epoch: PAUSES, ..a.clone() })), Ok(Answer::Done));
     world.fail_over();
-    assert_eq!([world.beat(&mut b), world.beat(&mut c), world.beat(&mut b)], [[2, 3], [0, 1], [2, 3]]);
+    assert_eq!(
+        [world.beat(&mut b), world.beat(&mut c), world.beat(&mut b)],
+        [[2, 3], [0, 1], [2, 3]]
+    );
     assert_eq!(world.call(next(&mut a)), Err(GroupError::Fenced));
 }
 
@@ -199,11 +223,14 @@ impl Storm {
         let (world, mut outcome, mut taken) = (&mut self.world, Outcome::default(), Vec::new());
         for number in 0..self.random.u64(1..4) {
             let age = if self.random.u8(..4) == 0 { 30 } else { 2 };
-            let call = self.calls[self.random.usize(self.calls.len().saturating_sub(age)..self.calls.len())].clone();
+            let call = self.calls
+                [self.random.usize(self.calls.len().saturating_sub(age)..self.calls.len())]
+            .clone();
             // Time stands still here, so a member that a late call brings back would stay for ever.
             let is_ghost = self.members.iter().all(|member| member.member != call.member);
             let call = if is_ghost { Beat { epoch: LEAVES, ..call } } else { call };
-            let (request, caller) = (Request::Beat(Box::new(call.clone())), Waiting(number, Rc::default()));
+            let (request, caller) =
+                (Request::Beat(Box::new(call.clone())), Waiting(number, Rc::default()));
             world.coordinator.take(world.now, &world.state, request, caller, &mut outcome);
             taken.push(call);
         }
@@ -217,8 +244,12 @@ impl Storm {
         world.keep(outcome);
         for (Waiting(number, _), answer) in answers {
             let call = &taken[number as usize];
-            let awaits = |member: &&mut Beat| (&member.member, member.sequence) == (&call.member, call.sequence);
-            let Some(member) = self.members.iter_mut().find(awaits).filter(|_| self.random.u8(..4) > 0) else {
+            let awaits = |member: &&mut Beat| {
+                (&member.member, member.sequence) == (&call.member, call.sequence)
+            };
+            let Some(member) =
+                self.members.iter_mut().find(awaits).filter(|_| self.random.u8(..4) > 0)
+            else {
                 continue;
             };
             let Ok(Answer::Shared(given)) = answer else { panic!("{call:?} gets {answer:?}") };
@@ -232,9 +263,13 @@ impl Storm {
     }
 
     fn assert_single_owners(&self, seed: u64) {
-        let stored = self.world.coordinator.shared.values().flat_map(|group| group.describe().members);
+        let stored =
+            self.world.coordinator.shared.values().flat_map(|group| group.describe().members);
         let stored = stored.flat_map(|member| member.shared.expect("it is shared").owned).collect();
-        for owned in [stored, Vec::from_iter(self.members.iter().flat_map(|member| member.owned.clone()).flatten())] {
+        for owned in [
+            stored,
+            Vec::from_iter(self.members.iter().flat_map(|member| member.owned.clone()).flatten()),
+        ] {
             assert_eq!(BTreeSet::from_iter(&owned).len(), owned.len(), "seed {seed}: {owned:?}");
         }
     }
@@ -243,7 +278,8 @@ impl Storm {
 #[test]
 fn no_partition_ever_has_two_owners_and_each_has_one_in_the_end() {
     for seed in 0..150 {
-        let (members, random) = (["a", "b", "c", "d"].map(|id| member(id, 6)).into(), fastrand::Rng::with_seed(seed));
+        let (members, random) =
+            (["a", "b", "c", "d"].map(|id| member(id, 6)).into(), fastrand::Rng::with_seed(seed));
         let mut storm = Storm { world: World::new(), random, members, calls: Vec::new() };
         for _ in 0..300 {
             storm.send();
@@ -253,7 +289,8 @@ fn no_partition_ever_has_two_owners_and_each_has_one_in_the_end() {
         let mut counts = Vec::new();
         subscribe(&mut storm.members[0], 12);
         for _ in 0..16 {
-            counts = storm.members.iter_mut().map(|member| storm.world.beat(member).len()).collect();
+            counts =
+                storm.members.iter_mut().map(|member| storm.world.beat(member).len()).collect();
             storm.world.pass(1000);
         }
         assert_eq!(counts, [3; 4], "seed {seed}");

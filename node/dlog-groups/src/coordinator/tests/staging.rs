@@ -23,7 +23,10 @@ fn stage(id: i64, offset: i64, connected: Option<MonotonicTime>) -> Request {
 }
 
 fn marker(id: i64, number: u64, commits: bool) -> Request {
-    Request::Marker { group: "g".into(), marker: Marker { producer: producer(id), number, commits } }
+    Request::Marker {
+        group: "g".into(),
+        marker: Marker { producer: producer(id), number, commits },
+    }
 }
 
 const READ: fn() -> Request = || Request::StableOffsets { group: "g".into(), partitions: None };
@@ -49,7 +52,9 @@ impl World {
     /// The committed offset; `None` while it is unstable, and -1 if there is none.
     fn stable(&mut self) -> Option<i64> {
         let request = self.send(READ());
-        let Ok(Answer::StableOffsets { offsets, unstable }) = self.answer(request) else { panic!("no offsets") };
+        let Ok(Answer::StableOffsets { offsets, unstable }) = self.answer(request) else {
+            panic!("no offsets")
+        };
         unstable.is_empty().then(|| offsets.first().map_or(-1, |(_, committed)| committed.offset))
     }
 }
@@ -76,9 +81,18 @@ fn a_read_in_the_step_of_the_marker_does_not_get_the_old_offset() {
     world.staged(7, 1, 10);
     let mut outcome = Outcome::default();
     for request in [marker(7, 1, true), READ()] {
-        world.coordinator.take(world.now, &world.state, request, Waiting(0, Rc::default()), &mut outcome);
+        world.coordinator.take(
+            world.now,
+            &world.state,
+            request,
+            Waiting(0, Rc::default()),
+            &mut outcome,
+        );
     }
-    assert_eq!(outcome.answers[1].1, Ok(Answer::StableOffsets { offsets: Vec::new(), unstable: vec![PARTITION] }));
+    assert_eq!(
+        outcome.answers[1].1,
+        Ok(Answer::StableOffsets { offsets: Vec::new(), unstable: vec![PARTITION] })
+    );
 }
 
 #[test]
@@ -94,7 +108,11 @@ fn the_later_request_wins() {
     world.send(marker(7, 2, true));
     assert_eq!(world.stable(), Some(30));
     world.staged(7, 3, 40);
-    world.send(Request::DeleteOffsets { group: "g".into(), partitions: vec![PARTITION], topics: Vec::new() });
+    world.send(Request::DeleteOffsets {
+        group: "g".into(),
+        partitions: vec![PARTITION],
+        topics: Vec::new(),
+    });
     world.send(marker(7, 3, true));
     assert_eq!(world.stable(), Some(-1));
 }

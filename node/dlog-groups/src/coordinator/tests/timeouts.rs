@@ -22,7 +22,8 @@ fn a_session_starts_again_with_the_answer_to_a_sync() {
 #[test]
 fn a_rebalance_waits_for_a_busy_member_as_long_as_it_has_asked() {
     let mut world = World::new();
-    let patient = |name| Request::Join(Join { rebalance: Duration::from_secs(3600), ..joins(name, "") });
+    let patient =
+        |name| Request::Join(Join { rebalance: Duration::from_secs(3600), ..joins(name, "") });
     let request = world.send(patient("m0"));
     world.pass(300);
     let busy = world.joined(request);

@@ -2,8 +2,12 @@
 
 use super::*;
 use crate::message::Message;
-use crate::transactions::TransactionError::{self, Ending, Fenced, InvalidState, Late, NotRegistered};
-use crate::transactions::{self, Answer as Said, PARTITIONS_MAX, Protocol, Request as Ask, State, Target};
+use crate::transactions::TransactionError::{
+    self, Ending, Fenced, InvalidState, Late, NotRegistered,
+};
+use crate::transactions::{
+    self, Answer as Said, PARTITIONS_MAX, Protocol, Request as Ask, State, Target,
+};
 use dlog_core::ProducerId;
 use dlog_core::transaction::{Check, Marker, ProducerEpoch};
 
@@ -72,11 +76,14 @@ impl World {
 
     /// The epoch that follows an end.
     fn ended(&mut self, request: Ask) -> Result<ProducerEpoch, TransactionError> {
-        self.ask(request).map(|said| if let Said::Ended { next, .. } = said { next } else { panic!("{said:?}") })
+        self.ask(request)
+            .map(|said| if let Said::Ended { next, .. } = said { next } else { panic!("{said:?}") })
     }
 
     fn state(&mut self) -> State {
-        let Ok(Said::Described(id)) = self.ask(Ask::Describe { id: "t".into() }) else { panic!("not described") };
+        let Ok(Said::Described(id)) = self.ask(Ask::Describe { id: "t".into() }) else {
+            panic!("not described")
+        };
         id.state
     }
 
@@ -86,7 +93,12 @@ impl World {
         for message in std::mem::take(&mut self.messages) {
             if let Message::Marker { id, marker, target } = message {
                 sent.push((marker, target.clone()));
-                self.send(Request::Transaction(Ask::Marked { id, marker, target, is_acknowledged }));
+                self.send(Request::Transaction(Ask::Marked {
+                    id,
+                    marker,
+                    target,
+                    is_acknowledged,
+                }));
             }
         }
         sent
@@ -117,7 +129,8 @@ fn markers_are_repeated_also_by_a_new_coordinator_and_callers_wait_a_second() {
     let sent = world.mark(false);
     world.pass(10);
     assert_eq!(world.mark(false), sent);
-    let waiting = [check(1, 0, true), end(1, false, NEW)].map(|ask| world.send(Request::Transaction(ask)));
+    let waiting =
+        [check(1, 0, true), end(1, false, NEW)].map(|ask| world.send(Request::Transaction(ask)));
     world.pass(1000);
     assert_eq!(waiting.map(|request| world.said(request)), [Err(Ending), Err(Ending)]);
     world.messages.clear();
@@ -138,8 +151,14 @@ fn an_end_can_be_repeated_in_either_protocol_but_not_reversed() {
         world.fail_over();
         assert!(transactions::busy(&world.state).is_empty());
         let connected = world.now.monotonic.0;
-        assert_eq!((world.ended(end(0, true, NEW)), world.ended(end(0, true, old(connected)))), (next, Ok(at(0))));
-        assert_eq!((world.ended(end(0, false, old(connected))), world.state()), (Err(InvalidState), State::Committed));
+        assert_eq!(
+            (world.ended(end(0, true, NEW)), world.ended(end(0, true, old(connected)))),
+            (next, Ok(at(0)))
+        );
+        assert_eq!(
+            (world.ended(end(0, false, old(connected))), world.state()),
+            (Err(InvalidState), State::Committed)
+        );
     }
 }
 
@@ -153,9 +172,14 @@ fn a_new_instance_aborts_and_fences_the_old_one() {
         [Ok(Said::Open(1)), Err(NotRegistered)]
     );
     let second = world.send(Request::Transaction(init(None, 9)));
-    assert_eq!(world.mark(true), [(Marker { producer: at(1), number: 1, commits: false }, target(0))]);
+    assert_eq!(
+        world.mark(true),
+        [(Marker { producer: at(1), number: 1, commits: false }, target(0))]
+    );
     assert_eq!(world.said(second), Ok(Said::Producer(at(1))));
-    for zombie in [end(0, true, old(1)), end(0, false, NEW), register(0, 0, old(1)), init(Some(at(0)), 9)] {
+    for zombie in
+        [end(0, true, old(1)), end(0, false, NEW), register(0, 0, old(1)), init(Some(at(0)), 9)]
+    {
         assert_eq!(world.ask(zombie), Err(Fenced));
     }
 }
@@ -185,7 +209,10 @@ fn after_a_timeout_the_producer_can_go_on_but_not_commit() {
     assert_eq!(world.state(), State::Open, "the producer gets time to find the new coordinator");
     world.pass(2);
     assert_eq!((world.mark(true).len(), world.state()), (1, State::Aborted));
-    assert_eq!((world.ended(end(0, true, NEW)), world.ended(end(0, false, NEW))), (Err(Fenced), Ok(at(1))));
+    assert_eq!(
+        (world.ended(end(0, true, NEW)), world.ended(end(0, false, NEW))),
+        (Err(Fenced), Ok(at(1)))
+    );
     assert_eq!(
         [0, 0, 1, 1].map(|epoch| world.ask(init(Some(at(epoch)), 9))),
         [1, 1, 2, 2].map(|e| Ok(Said::Producer(at(e))))
@@ -197,13 +224,22 @@ fn after_the_greatest_epoch_comes_a_new_producer_id() {
     let mut world = World::with_producer();
     (0..5).for_each(|epoch| assert_eq!(world.ended(end(epoch, false, NEW)), Ok(at(epoch + 1))));
     assert_eq!(world.ask(check(5, 0, true)), Ok(Said::Open(1)));
-    let without =
-        Ask::End { id: "t".into(), producer: at(5), commits: true, protocol: NEW, awaits_markers: false, spare: None };
+    let without = Ask::End {
+        id: "t".into(),
+        producer: at(5),
+        commits: true,
+        protocol: NEW,
+        awaits_markers: false,
+        spare: None,
+    };
     assert_eq!(world.ask(without.clone()), Err(TransactionError::NeedsProducerId));
     assert_eq!(world.ask(check(6, 0, true)), Err(Fenced), "no producer has this epoch");
     let next = Ok(ProducerEpoch { id: ProducerId(8), epoch: 0 });
     assert_eq!((world.ended(end(5, true, NEW)), world.ended(without)), (next.clone(), next));
-    assert_eq!(world.mark(true), [(Marker { producer: at(6), number: 1, commits: true }, target(0))]);
+    assert_eq!(
+        world.mark(true),
+        [(Marker { producer: at(6), number: 1, commits: true }, target(0))]
+    );
 }
 
 #[test]
@@ -216,18 +252,27 @@ fn a_request_on_an_older_connection_is_late() {
     assert_eq!((world.ended(end(0, true, old(1))), world.state()), (Err(Late), State::Open));
     world.pass(5);
     world.fail_over();
-    assert_eq!(world.ended(end(0, true, old(2))), Err(Late), "the producer may have left it for another coordinator");
+    assert_eq!(
+        world.ended(end(0, true, old(2))),
+        Err(Late),
+        "the producer may have left it for another coordinator"
+    );
     assert_eq!(world.ended(end(0, true, old(world.now.monotonic.0))), Ok(at(0)));
 }
 
 #[test]
 fn a_transaction_is_limited_and_the_largest_fits_into_an_entry() {
     let mut world = World::with_producer();
-    let groups = (0..transactions::GROUPS_MAX).map(|number| Target::Group(format!("{number:01024}")));
+    let groups =
+        (0..transactions::GROUPS_MAX).map(|number| Target::Group(format!("{number:01024}")));
     let targets = (0..PARTITIONS_MAX as u32).map(target).chain(groups).collect();
-    assert_eq!(world.ask(Ask::Register { id: "t".into(), producer: at(0), targets, protocol: NEW }), Ok(Said::Open(1)));
+    assert_eq!(
+        world.ask(Ask::Register { id: "t".into(), producer: at(0), targets, protocol: NEW }),
+        Ok(Said::Open(1))
+    );
     for target in [target(u32::MAX), Target::Group("g".into())] {
-        let more = Ask::Register { id: "t".into(), producer: at(0), targets: vec![target], protocol: NEW };
+        let more =
+            Ask::Register { id: "t".into(), producer: at(0), targets: vec![target], protocol: NEW };
         assert_eq!(world.ask(more), Err(TransactionError::TooLarge));
     }
 }
@@ -237,13 +282,20 @@ fn an_idle_id_expires_unless_it_is_used_meanwhile() {
     let mut world = World::with_producer();
     let week_later = world.now.wall_ms + transactions::IDLE_KEPT.as_millis() as i64;
     assert_eq!(transactions::expired(&world.state, week_later - 1), []);
-    assert_eq!(transactions::expired(&world.state, world.now.wall_ms - 1), [], "it was used during the search");
+    assert_eq!(
+        transactions::expired(&world.state, world.now.wall_ms - 1),
+        [],
+        "it was used during the search"
+    );
     let expired = transactions::expired(&world.state, week_later);
     world.pass(1);
     assert_eq!(world.ask(init(None, 9)), Ok(Said::Producer(at(1))));
     world.send(Request::Transaction(Ask::Forget(expired)));
     assert_eq!(transactions::idle(&world.state).len(), 1);
-    world.send(Request::Transaction(Ask::Forget(transactions::expired(&world.state, week_later + 1))));
+    world.send(Request::Transaction(Ask::Forget(transactions::expired(
+        &world.state,
+        week_later + 1,
+    ))));
     assert_eq!(world.ask(check(1, 0, true)), Err(TransactionError::UnknownId));
     assert!(world.state.0.is_empty());
 }

@@ -81,8 +81,15 @@ impl Ledger {
     }
 
     /// Takes the result of a burial.
-    pub(in crate::queue) fn buried(&mut self, step: &mut Step<'_>, id: u64, result: Result<Buried, String>) {
-        let Some((_, sent)) = self.undertaker.sent.take_if(|(awaited, _)| *awaited == id) else { return };
+    pub(in crate::queue) fn buried(
+        &mut self,
+        step: &mut Step<'_>,
+        id: u64,
+        result: Result<Buried, String>,
+    ) {
+        let Some((_, sent)) = self.undertaker.sent.take_if(|(awaited, _)| *awaited == id) else {
+            return;
+        };
         self.undertaker.trouble = result.as_ref().err().cloned();
         let Ok(Buried { below, copied, log_start, .. }) = result else {
             self.undertaker.next_at = step.now.monotonic.plus(PAUSE_AFTER_FAILURE);
@@ -90,7 +97,9 @@ impl Ledger {
         };
         self.undertaker.next_at = step.now.monotonic;
         self.marks.dead += copied;
-        let parts = sent.into_iter().flat_map(|offsets| self.runs.within(offsets.start..offsets.end.min(below)));
+        let parts = sent
+            .into_iter()
+            .flat_map(|offsets| self.runs.within(offsets.start..offsets.end.min(below)));
         for part in Vec::from_iter(parts.map(|(part, _)| part)) {
             self.runs.replace(step, part.clone(), None);
             self.lose(step, part.start..part.end.min(log_start));

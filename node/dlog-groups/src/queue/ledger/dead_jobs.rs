@@ -13,7 +13,11 @@ use std::time::Duration;
 
 impl Ledger {
     /// Follows the loading of the runs. A job that a half-written step has left in both is not dead.
-    pub(in crate::queue) fn load_dead(&mut self, step: &mut Step<'_>, stored: BTreeMap<u64, DeadValue>) {
+    pub(in crate::queue) fn load_dead(
+        &mut self,
+        step: &mut Step<'_>,
+        stored: BTreeMap<u64, DeadValue>,
+    ) {
         self.dead.load(step, stored);
         for (part, _) in self.runs.within(0..u64::MAX) {
             self.dead.remove(step, part);
@@ -43,8 +47,13 @@ impl Ledger {
 
     /// The parts of these offsets that are unfinished, or are dead without a letter.
     pub(in crate::queue) fn known(&self, offsets: Range<u64>) -> impl Iterator<Item = Range<u64>> {
-        let new = Some(offsets.start.max(self.marks.next)..offsets.end).filter(|new| !new.is_empty());
-        self.runs.within(offsets.clone()).map(|(part, _)| part).chain(self.dead.within(offsets)).chain(new)
+        let new =
+            Some(offsets.start.max(self.marks.next)..offsets.end).filter(|new| !new.is_empty());
+        self.runs
+            .within(offsets.clone())
+            .map(|(part, _)| part)
+            .chain(self.dead.within(offsets))
+            .chain(new)
     }
 
     /// The parts of these offsets that are finished.
@@ -76,7 +85,8 @@ impl Ledger {
 
     pub(super) fn count_revived(&mut self, count: u64) {
         let count = count.min(self.marks.dead);
-        (self.marks.dead, self.marks.revived) = (self.marks.dead - count, self.marks.revived + count);
+        (self.marks.dead, self.marks.revived) =
+            (self.marks.dead - count, self.marks.revived + count);
     }
 
     fn count_dropped(&mut self, step: &Step<'_>, count: u64) {
@@ -126,12 +136,18 @@ impl Ledger {
         let span = move |offsets| Span::new(self.runs.partition, offsets);
         let range_if = |is_wanted| if is_wanted { from..u64::MAX } else { 0..0 };
         let dead = self.dead.within(range_if(wanted == JobState::Dead));
-        let dead = dead.map(move |offsets| Listed { span: span(offsets), deliveries: None, left: None });
-        let runs = self.runs.within(range_if(wanted != JobState::Dead)).filter(move |(_, jobs)| match jobs.state {
-            State::Locked(_) => wanted == JobState::Locked,
-            State::Waiting(_) => wanted == if jobs.due > now { JobState::Delayed } else { JobState::Ready },
-            State::Dying(_) => wanted == JobState::Dying,
-        });
+        let dead =
+            dead.map(move |offsets| Listed { span: span(offsets), deliveries: None, left: None });
+        let runs =
+            self.runs.within(range_if(wanted != JobState::Dead)).filter(
+                move |(_, jobs)| match jobs.state {
+                    State::Locked(_) => wanted == JobState::Locked,
+                    State::Waiting(_) => {
+                        wanted == if jobs.due > now { JobState::Delayed } else { JobState::Ready }
+                    }
+                    State::Dying(_) => wanted == JobState::Dying,
+                },
+            );
         dead.chain(runs.map(move |(offsets, jobs)| Listed {
             span: span(offsets),
             deliveries: Some(jobs.deliveries),

@@ -22,7 +22,12 @@ impl Member {
             session_ms: self.session.as_millis() as u64,
             rebalance_ms: self.rebalance.as_millis() as u64,
             names: self.subscription.names.iter().cloned().collect(),
-            topics: self.subscription.topics.iter().map(|(topic, count)| (topic.0, *count)).collect(),
+            topics: self
+                .subscription
+                .topics
+                .iter()
+                .map(|(topic, count)| (topic.0, *count))
+                .collect(),
             as_of: self.as_of.0,
             epoch: self.epoch,
             sent_epoch: self.sent_epoch,
@@ -38,9 +43,13 @@ impl Member {
     }
 
     /// Its timeouts start again, and its target is to keep what it has.
-    pub(in crate::shared) fn decode(now: MonotonicTime, bytes: &[u8]) -> Result<Member, prost::DecodeError> {
+    pub(in crate::shared) fn decode(
+        now: MonotonicTime,
+        bytes: &[u8],
+    ) -> Result<Member, prost::DecodeError> {
         let value = MemberValue::decode(bytes)?;
-        let [session, rebalance] = [value.session_ms, value.rebalance_ms].map(Duration::from_millis);
+        let [session, rebalance] =
+            [value.session_ms, value.rebalance_ms].map(Duration::from_millis);
         let mut member = Member {
             client: value.client,
             host: value.host,
@@ -48,7 +57,11 @@ impl Member {
             rebalance,
             subscription: Subscription {
                 names: value.names.into_iter().collect(),
-                topics: value.topics.into_iter().map(|(topic, count)| (TopicId(topic), count)).collect(),
+                topics: value
+                    .topics
+                    .into_iter()
+                    .map(|(topic, count)| (TopicId(topic), count))
+                    .collect(),
                 pattern: value.pattern,
                 matches: value.matches.into_iter().collect(),
             },

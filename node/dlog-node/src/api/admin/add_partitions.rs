@@ -34,7 +34,15 @@ pub async fn add_partitions(
     request: AddPartitionsRequest,
 ) -> Result<AddPartitionsResponse, ErrorDetail> {
     let is_dry_run = request.dry_run;
-    batch::only(add_to_all(context, caller, vec![NewPartitions { request, assignment: Vec::new() }], is_dry_run).await)
+    batch::only(
+        add_to_all(
+            context,
+            caller,
+            vec![NewPartitions { request, assignment: Vec::new() }],
+            is_dry_run,
+        )
+        .await,
+    )
 }
 
 /// Adds partitions to several topics at the same time, as [`add_partitions`] does.
@@ -45,22 +53,40 @@ pub async fn add_to_all(
     is_dry_run: bool,
 ) -> Vec<Result<AddPartitionsResponse, ErrorDetail>> {
     let catalogue = context.catalogue();
-    let mut commands = Vec::from_iter(wanted.into_iter().map(|new| prepare(&catalogue, caller, new)));
+    let mut commands =
+        Vec::from_iter(wanted.into_iter().map(|new| prepare(&catalogue, caller, new)));
     avoid_silent_nodes(context, &mut commands).await;
     let (outcomes, after) = batch::run(context, caller, commands, is_dry_run).await;
     let outcomes = Vec::from_iter(outcomes.into_iter().map(|done| added(done?)));
     if !is_dry_run {
-        let has_grown = |(topic, before): &&(TopicId, u32)| after.topic(*topic).is_some_and(|t| t.partitions > *before);
-        wait_for_leaders(context, outcomes.iter().flatten().filter(has_grown).map(|(topic, _)| *topic).collect()).await;
+        let has_grown = |(topic, before): &&(TopicId, u32)| {
+            after.topic(*topic).is_some_and(|t| t.partitions > *before)
+        };
+        wait_for_leaders(
+            context,
+            outcomes.iter().flatten().filter(has_grown).map(|(topic, _)| *topic).collect(),
+        )
+        .await;
     }
-    outcomes.into_iter().map(|outcome| outcome.map(|(topic, before)| response(&after, topic, before))).collect()
+    outcomes
+        .into_iter()
+        .map(|outcome| outcome.map(|(topic, before)| response(&after, topic, before)))
+        .collect()
 }
 
-fn prepare(catalogue: &Catalogue, caller: &Caller, NewPartitions { request, assignment }: NewPartitions) -> Prepared {
+fn prepare(
+    catalogue: &Catalogue,
+    caller: &Caller,
+    NewPartitions { request, assignment }: NewPartitions,
+) -> Prepared {
     let id = request_id(request.request_id.as_deref())?;
     let topic = TopicRef::try_from(request.topic)?;
     lookup::check_permission(caller, Operation::Alter, catalogue, &topic)?;
-    let add = AddPartitions { partitions: request.partitions, assignment, ..of_topic(catalogue, &topic)? };
+    let add = AddPartitions {
+        partitions: request.partitions,
+        assignment,
+        ..of_topic(catalogue, &topic)?
+    };
     Ok((id, CommandBody::AddPartitions(add)))
 }
 
@@ -68,7 +94,9 @@ fn of_topic(catalogue: &Catalogue, topic: &TopicRef) -> Result<AddPartitions, Er
     match topic {
         // If the topic is selected by name, the leader of group 0 finds it, even if this node
         // doesn't know it yet.
-        TopicRef::Name(name) => Ok(AddPartitions { name: name.to_string(), ..AddPartitions::default() }),
+        TopicRef::Name(name) => {
+            Ok(AddPartitions { name: name.to_string(), ..AddPartitions::default() })
+        }
         TopicRef::Id(id) => {
             let name = lookup::topic(catalogue, topic)?.name.to_string();
             Ok(AddPartitions { name, topic: id.0, ..AddPartitions::default() })
@@ -101,12 +129,18 @@ mod tests {
         let plan = |name: &str, partitions| {
             let add = of_topic(&catalogue, &TopicRef::Name(name.parse().expect("a name")))?;
             let mut plan = catalogue.clone();
-            let outcome = batch::try_out(&mut plan, CommandBody::AddPartitions(AddPartitions { partitions, ..add }))?;
+            let outcome = batch::try_out(
+                &mut plan,
+                CommandBody::AddPartitions(AddPartitions { partitions, ..add }),
+            )?;
             added(outcome).map(|(topic, before)| response(&plan, topic, before))
         };
         let more = plan("a", 4).expect("possible");
         assert_eq!(more.before, 2);
-        assert_eq!(more.placements.iter().map(|placement| placement.partition).collect::<Vec<_>>(), [2, 3]);
+        assert_eq!(
+            more.placements.iter().map(|placement| placement.partition).collect::<Vec<_>>(),
+            [2, 3]
+        );
         assert_eq!(plan("a", 2).expect("as many as there are").placements, []);
         assert_eq!(plan("a", 1).expect_err("fewer").code, ErrorCode::InvalidArgument);
         assert_eq!(plan("b", 4).expect_err("unknown").code, ErrorCode::UnknownTopic);

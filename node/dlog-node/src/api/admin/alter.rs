@@ -26,24 +26,36 @@ pub async fn alter(
     let wanted = TopicRef::try_from(request.topic.clone())?;
     lookup::check_permission(caller, Operation::AlterConfigs, &context.catalogue(), &wanted)?;
     let is_unknown = lookup::topic(&context.catalogue(), &wanted).is_err();
-    if !request.dry_run && (is_unknown || request.config.contains_key(dlog_core::table::PARTITIONER)) {
+    if !request.dry_run
+        && (is_unknown || request.config.contains_key(dlog_core::table::PARTITIONER))
+    {
         // A node that lags may not know the topic or its settings yet, which decide the values it can have.
         barrier(context, COMMAND_TIMEOUT).await?;
     }
     let catalogue = context.catalogue();
     let info = lookup::topic(&catalogue, &wanted)?;
-    let Some(alter) = to_command(info, catalogue.level(), &request)? else { return response(&catalogue, info.topic) };
+    let Some(alter) = to_command(info, catalogue.level(), &request)? else {
+        return response(&catalogue, info.topic);
+    };
     super::partitioner::check_change(context, &catalogue, info, &request.config).await?;
     // A name also means a newer topic of that name, which this node may not know yet.
-    let body =
-        CommandBody::AlterTopic(AlterTopic { topic: if let TopicRef::Id(id) = wanted { id.0 } else { 0 }, ..alter });
-    let (outcomes, after) = batch::run(context, caller, vec![Ok((id, body))], request.dry_run).await;
+    let body = CommandBody::AlterTopic(AlterTopic {
+        topic: if let TopicRef::Id(id) = wanted { id.0 } else { 0 },
+        ..alter
+    });
+    let (outcomes, after) =
+        batch::run(context, caller, vec![Ok((id, body))], request.dry_run).await;
     response(&after, altered(batch::only(outcomes)?)?)
 }
 
 /// Returns `None` if the request names only settings that this level has no need to store.
-fn to_command(info: &TopicInfo, level: u32, request: &AlterTopicRequest) -> Result<Option<AlterTopic>, ErrorDetail> {
-    let changes = info.settings.changes(&request.config, info.replicas, level).map_err(refuse_setting)?;
+fn to_command(
+    info: &TopicInfo,
+    level: u32,
+    request: &AlterTopicRequest,
+) -> Result<Option<AlterTopic>, ErrorDetail> {
+    let changes =
+        info.settings.changes(&request.config, info.replicas, level).map_err(refuse_setting)?;
     if changes.is_empty() && !request.config.is_empty() {
         return Ok(None);
     }
@@ -81,7 +93,8 @@ mod tests {
     use dlog_protocol::v1::topic_selector::By;
 
     fn plan(by: By, config: &[(&str, &str)]) -> Result<AlterTopicResponse, ErrorDetail> {
-        let config = config.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+        let config =
+            config.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         let topic = Some(TopicSelector { by: Some(by) });
         let request = AlterTopicRequest { topic, config, ..AlterTopicRequest::default() };
         let mut catalogue = catalogue();
@@ -97,7 +110,8 @@ mod tests {
 
     #[test]
     fn the_answer_has_every_setting() {
-        let config = plan(a(), &[("retention.ms", "7d"), ("segment.bytes", "")]).expect("possible").config;
+        let config =
+            plan(a(), &[("retention.ms", "7d"), ("segment.bytes", "")]).expect("possible").config;
         assert_eq!(config["retention.ms"], "604800000");
         assert_eq!((config["segment.bytes"].as_str(), config.len()), ("67108864", 15));
         assert_eq!(
@@ -115,7 +129,10 @@ mod tests {
         };
         assert_eq!(at_level_3("min.insync.replicas", "2"), Ok(None));
         assert_eq!(at_level_3("segment.ms", ""), Ok(None));
-        assert_eq!(at_level_3("segment.ms", "5").expect_err("refused").code, ErrorCode::Unsupported);
+        assert_eq!(
+            at_level_3("segment.ms", "5").expect_err("refused").code,
+            ErrorCode::Unsupported
+        );
     }
 
     #[test]
@@ -123,10 +140,20 @@ mod tests {
         let refused = |by: By, config: &[(&str, &str)]| plan(by, config).expect_err("refused");
         let error = refused(a(), &[("retention.ms", "soon")]);
         assert_eq!(error.code, ErrorCode::InvalidArgument);
-        assert!(error.message.contains("retention.ms") && error.message.contains("36500d"), "{error}");
+        assert!(
+            error.message.contains("retention.ms") && error.message.contains("36500d"),
+            "{error}"
+        );
         assert_eq!(refused(a(), &[]).code, ErrorCode::InvalidArgument, "nothing to change");
         assert_eq!(refused(a(), &[("x", "")]).code, ErrorCode::InvalidArgument);
-        assert_eq!(refused(By::Name("b".into()), &[("retention.ms", "7d")]).code, ErrorCode::UnknownTopic);
-        assert_eq!(refused(By::Id(1), &[("retention.ms", "7d")]).code, ErrorCode::UnknownTopic, "deleted");
+        assert_eq!(
+            refused(By::Name("b".into()), &[("retention.ms", "7d")]).code,
+            ErrorCode::UnknownTopic
+        );
+        assert_eq!(
+            refused(By::Id(1), &[("retention.ms", "7d")]).code,
+            ErrorCode::UnknownTopic,
+            "deleted"
+        );
     }
 }

@@ -57,7 +57,11 @@ fn accepted(outcome: CommandOutcome) -> Done {
     }
 }
 
-async fn execute_all(context: &Arc<NodeContext>, caller: &Caller, commands: Vec<Prepared>) -> Vec<Done> {
+async fn execute_all(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    commands: Vec<Prepared>,
+) -> Vec<Done> {
     let mut outcomes = Vec::with_capacity(commands.len());
     let mut waiting = commands.into_iter().enumerate();
     let mut running = JoinSet::new();
@@ -71,12 +75,17 @@ async fn execute_all(context: &Arc<NodeContext>, caller: &Caller, commands: Vec<
                 Err(error) => outcomes.push((at, Err(error))),
                 Ok(_) if has_timed_out => {
                     let text = "the metadata group does not answer; `dlog cluster health` shows what is wrong";
-                    outcomes.push((at, Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Service, text))));
+                    outcomes.push((
+                        at,
+                        Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Service, text)),
+                    ));
                 }
                 Ok((id, body)) => {
                     let context = Arc::clone(context);
                     let caller = caller.clone();
-                    running.spawn(async move { (at, execute(&context, &caller, id, body).await.and_then(accepted)) });
+                    running.spawn(async move {
+                        (at, execute(&context, &caller, id, body).await.and_then(accepted))
+                    });
                 }
             }
         }

@@ -11,7 +11,9 @@ use crate::state::group_zero::check_level;
 use crate::state::view::ClusterView;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{ReplicaId, text};
-use dlog_protocol::v1::{ChangeNodeRequest, ChangeNodeResponse, NodeChange, NodeChangeStep, NodeReportRequest};
+use dlog_protocol::v1::{
+    ChangeNodeRequest, ChangeNodeResponse, NodeChange, NodeChangeStep, NodeReportRequest,
+};
 use dlog_replication::catalogue::{NodeInfo, PartitionInfo};
 use dlog_replication::leadership::wanted;
 use dlog_replication::planner::{Forecast, forecast};
@@ -31,7 +33,9 @@ pub async fn change(
 ) -> Result<ChangeNodeResponse, ErrorDetail> {
     let id = request_id(request.request_id.as_deref())?;
     let catalogue = context.catalogue();
-    if let Some(CommandOutcome::NodeStateSet { state, .. }) = id.and_then(|id| catalogue.outcome(id)) {
+    if let Some(CommandOutcome::NodeStateSet { state, .. }) =
+        id.and_then(|id| catalogue.outcome(id))
+    {
         // The request was sent again. The node may be removed by now, so it can't be looked up by
         // its name.
         let state = state.name().to_owned();
@@ -40,7 +44,8 @@ pub async fn change(
     let node = lookup::node(&catalogue, &request.node)?;
     let change = request.change();
     let state = target(node, change)?;
-    let view = ClusterView::new(report::gather(context, &NodeReportRequest::default()).await, &catalogue);
+    let view =
+        ClusterView::new(report::gather(context, &NodeReportRequest::default()).await, &catalogue);
     match (change, node.state == state) {
         (NodeChange::Drain, false) => check_stop(&catalogue, &view, node)?,
         (NodeChange::Remove, _) => check_dead(&catalogue, &view, node)?,
@@ -70,9 +75,17 @@ pub async fn change(
     }
     let mut steps = replicas(&catalogue, &to_come, node);
     if matches!(change, NodeChange::Drain | NodeChange::Undrain) {
-        steps.extend(catalogue.partitions().filter_map(|info| leadership(&catalogue, &after, &view, info, node)));
+        steps.extend(
+            catalogue
+                .partitions()
+                .filter_map(|info| leadership(&catalogue, &after, &view, info, node)),
+        );
     }
-    Ok(ChangeNodeResponse { before: node.state.name().to_owned(), state: state.name().to_owned(), steps })
+    Ok(ChangeNodeResponse {
+        before: node.state.name().to_owned(),
+        state: state.name().to_owned(),
+        steps,
+    })
 }
 
 /// The node's new state.
@@ -80,7 +93,9 @@ fn target(node: &NodeInfo, change: NodeChange) -> Result<NodeState, ErrorDetail>
     let name = &node.name;
     let now = node.state;
     match (change, now) {
-        (NodeChange::Unspecified, _) => Err(invalid_argument("the request does not specify a change for the node")),
+        (NodeChange::Unspecified, _) => {
+            Err(invalid_argument("the request does not specify a change for the node"))
+        }
         (NodeChange::Drain, _) => Ok(NodeState::Draining),
         (NodeChange::Undrain, NodeState::Decommissioning) => Err(invalid_argument(format!(
             "node {name} is not drained but being decommissioned; `{}` cancels that",
@@ -99,7 +114,10 @@ fn target(node: &NodeInfo, change: NodeChange) -> Result<NodeState, ErrorDetail>
 /// The moves of a node's replicas.
 fn replicas(catalogue: &Catalogue, to_come: &Forecast, node: &NodeInfo) -> Vec<NodeChangeStep> {
     let step = |planned: &dlog_replication::planner::Move| NodeChangeStep {
-        topic: catalogue.topic(planned.topic).map(|topic| topic.name.to_string()).unwrap_or_default(),
+        topic: catalogue
+            .topic(planned.topic)
+            .map(|topic| topic.name.to_string())
+            .unwrap_or_default(),
         partition: planned.partition.0,
         from: node.name.clone(),
         to: planned.to.map(|to| catalogue.node_name(to)).unwrap_or_default(),

@@ -26,7 +26,9 @@ pub async fn compact_partition(
 ) -> Result<CompactPartitionResponse, ErrorDetail> {
     let wanted = TopicRef::try_from(request.topic)?;
     let mut catalogue = context.catalogue();
-    if check(catalogue.level(), lookup::topic_for(caller, Operation::Delete, &catalogue, &wanted)?).is_err() {
+    if check(catalogue.level(), lookup::topic_for(caller, Operation::Delete, &catalogue, &wanted)?)
+        .is_err()
+    {
         // Another node may have changed the policy or finished the upgrade a moment ago.
         barrier(context, COMMAND_TIMEOUT).await?;
         catalogue = context.catalogue();
@@ -42,7 +44,10 @@ pub async fn compact_partition(
         // A pass is planned from the segments, and an ack doesn't wait for them.
         replica.in_segments(progress.high_watermark, deadline).await?;
         context.replicas.request_compaction(&replica);
-        let what = format!("compact {}/{} to offset {}", topic.name, partition.index, progress.high_watermark);
+        let what = format!(
+            "compact {}/{} to offset {}",
+            topic.name, partition.index, progress.high_watermark
+        );
         audit::Line::begin(caller, what).answered(true);
     }
     Ok(CompactPartitionResponse {
@@ -55,7 +60,11 @@ pub async fn compact_partition(
 fn check(level: u32, topic: &TopicInfo) -> Result<(), ErrorDetail> {
     let policy = topic.settings.cleanup_policy();
     if !policy.compacts() {
-        let alter = text::command("dlog topic alter", &[topic.name.as_str()], "--config cleanup.policy=compact");
+        let alter = text::command(
+            "dlog topic alter",
+            &[topic.name.as_str()],
+            "--config cleanup.policy=compact",
+        );
         return Err(invalid_argument(format!(
             "topic {} has cleanup.policy={policy}, which doesn't compact; to keep only the newest record of each \
              key, run `{alter}`",
@@ -85,16 +94,30 @@ mod tests {
         let dir = tempfile::tempdir().expect("a folder");
         let (node, mut known) = (PlayedNode::start(dir.path()), catalogue());
         let settings = dlog_replication::TopicSettings::parse(["cleanup.policy=compact"]).ok();
-        apply(&mut known, CommandBody::AlterTopic(AlterTopic { name: "a".into(), settings, ..AlterTopic::default() }));
+        apply(
+            &mut known,
+            CommandBody::AlterTopic(AlterTopic {
+                name: "a".into(),
+                settings,
+                ..AlterTopic::default()
+            }),
+        );
         node.catalogue.send_replace(Arc::new(known));
         node.change(|progress| progress.high_watermark = Offset(10));
 
-        let (caller, topic) = (Caller::anonymous(node.context.auth()), Some((&TopicRef::Id(TopicId(2))).into()));
+        let (caller, topic) =
+            (Caller::anonymous(node.context.auth()), Some((&TopicRef::Id(TopicId(2))).into()));
         let request = CompactPartitionRequest { topic, ..CompactPartitionRequest::default() };
         let mut answer = std::pin::pin!(compact_partition(&node.context, &caller, request));
         assert!(answer.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
         assert!(!node.context.replicas.all().last().expect("the partition").cleaning().requested);
         node.change(|progress| progress.read_bound = Offset(10));
-        assert!(answer.await.expect("requested").compaction.is_some_and(|compaction| compaction.running));
+        assert!(
+            answer
+                .await
+                .expect("requested")
+                .compaction
+                .is_some_and(|compaction| compaction.running)
+        );
     }
 }

@@ -58,7 +58,8 @@ pub async fn create(
 ) -> Result<CreateTopicResponse, ErrorDetail> {
     let is_dry_run = request.dry_run;
     let topic = NewTopic { request, assignment: Vec::new() };
-    batch::only(create_all(context, caller, vec![topic], is_dry_run).await).map(|created| created.response)
+    batch::only(create_all(context, caller, vec![topic], is_dry_run).await)
+        .map(|created| created.response)
 }
 
 /// Creates topics at the same time, each as [`create`] does.
@@ -69,7 +70,8 @@ pub async fn create_all(
     is_dry_run: bool,
 ) -> Vec<Result<Created, ErrorDetail>> {
     let before = context.catalogue();
-    let mut commands = Vec::from_iter(topics.into_iter().map(|topic| prepare(&before, caller, topic)));
+    let mut commands =
+        Vec::from_iter(topics.into_iter().map(|topic| prepare(&before, caller, topic)));
     avoid_silent_nodes(context, &mut commands).await;
     let (outcomes, after) = batch::run(context, caller, commands, is_dry_run).await;
     let outcomes = Vec::from_iter(outcomes.into_iter().map(|done| made(done?)));
@@ -87,20 +89,33 @@ pub async fn create_all(
     outcomes.into_iter().map(|outcome| outcome.map(created)).collect()
 }
 
-fn prepare(catalogue: &Catalogue, caller: &Caller, NewTopic { request, assignment }: NewTopic) -> Prepared {
+fn prepare(
+    catalogue: &Catalogue,
+    caller: &Caller,
+    NewTopic { request, assignment }: NewTopic,
+) -> Prepared {
     caller.may(Permission::topic(Operation::Create, &request.name))?;
     let id = request_id(request.request_id.as_deref())?;
-    let parse =
-        |replicas| TopicSettings::requested(&request.config, replicas, catalogue.level()).map_err(refuse_setting);
+    let parse = |replicas| {
+        TopicSettings::requested(&request.config, replicas, catalogue.level())
+            .map_err(refuse_setting)
+    };
     // The catalogue adds the defaults itself. Two checks here need to know them beforehand.
     let name = request.name.clone();
     let replicas = request.replicas;
-    let whole =
-        catalogue.with_defaults(&CreateTopic { name, replicas, settings: Some(parse(1)?), ..Default::default() });
-    let mut settings = parse(if whole.replicas == 0 { catalogue.replicas_default() } else { whole.replicas })?;
+    let whole = catalogue.with_defaults(&CreateTopic {
+        name,
+        replicas,
+        settings: Some(parse(1)?),
+        ..Default::default()
+    });
+    let mut settings =
+        parse(if whole.replicas == 0 { catalogue.replicas_default() } else { whole.replicas })?;
     if whole.settings.is_some_and(|whole| whole.remote_storage()) && !settings.remote_storage() {
         settings.set(REMOTE_STORAGE, "true").map_err(refuse_setting)?;
-        if catalogue.level() >= LEVEL_OF_INHERITANCE && !request.config.contains_key(inherited::KEYS) {
+        if catalogue.level() >= LEVEL_OF_INHERITANCE
+            && !request.config.contains_key(inherited::KEYS)
+        {
             settings.set(inherited::KEYS, REMOTE_STORAGE).map_err(refuse_setting)?;
         }
     }
@@ -112,7 +127,11 @@ fn prepare(catalogue: &Catalogue, caller: &Caller, NewTopic { request, assignmen
         if_not_exists: request.if_not_exists,
         requested_at_ms: wall_clock().0,
         assignment,
-        id_seed: if catalogue.level() >= LEVEL_OF_RANDOM_TOPICS { crate::base::random::random().u64(1..) } else { 0 },
+        id_seed: if catalogue.level() >= LEVEL_OF_RANDOM_TOPICS {
+            crate::base::random::random().u64(1..)
+        } else {
+            0
+        },
         ..CreateTopic::default()
     };
     Ok((id, CommandBody::CreateTopic(create)))
@@ -126,10 +145,15 @@ pub(super) async fn avoid_silent_nodes(context: &Arc<NodeContext>, commands: &mu
         return;
     }
     let answers = report::gather(context, &report::of_logs(vec![LogId::GROUP_ZERO.0])).await;
-    let room = answers.iter().filter_map(|(node, report)| Some((*node, report.as_ref()?.room_replicas?))).collect();
+    let room = answers
+        .iter()
+        .filter_map(|(node, report)| Some((*node, report.as_ref()?.room_replicas?)))
+        .collect();
     // A node that is behind would not learn of its new replicas.
     let connectivity = context.connectivity();
-    let avoided = answers.into_iter().filter(|(node, report)| report.is_none() || connectivity.is_behind(*node));
+    let avoided = answers
+        .into_iter()
+        .filter(|(node, report)| report.is_none() || connectivity.is_behind(*node));
     let silent = Vec::from_iter(avoided.map(|(node, _)| node.0));
     for (_, body) in commands.iter_mut().flatten() {
         match body {
@@ -183,9 +207,11 @@ pub(super) async fn wait_for_leaders(context: &Arc<NodeContext>, mut topics: Vec
 /// Whether a new partition has a leader, and every replica is in sync whose node answers and can follow.
 fn is_settled(partition: &PartitionInfo, view: &ClusterView, connectivity: &Connectivity) -> bool {
     let Some(leader) = view.leader(partition.log) else { return false };
-    let is_awaited =
-        |node| view.node(node).is_some() && connectivity.can_follow(node, ReplicaId(leader.replica).node());
-    leader.in_sync.len() >= partition.intended.iter().filter(|replica| is_awaited(replica.node())).count()
+    let is_awaited = |node| {
+        view.node(node).is_some() && connectivity.can_follow(node, ReplicaId(leader.replica).node())
+    };
+    leader.in_sync.len()
+        >= partition.intended.iter().filter(|replica| is_awaited(replica.node())).count()
 }
 
 /// Creates missing topics on first use, with the number of partitions from this node's
@@ -211,10 +237,12 @@ async fn create_unless_there(
 ) -> Vec<Result<Created, ErrorDetail>> {
     let topic = |name: &TopicName| {
         // A client may ask for a declared topic before the node has created it.
-        let partitions = context.config.create_topics.get(name).copied().or(context.config.auto_create_topics);
+        let partitions =
+            context.config.create_topics.get(name).copied().or(context.config.auto_create_topics);
         let name = name.to_string();
         let partitions = partitions.unwrap_or_default();
-        let request = CreateTopicRequest { name, partitions, if_not_exists: true, ..Default::default() };
+        let request =
+            CreateTopicRequest { name, partitions, if_not_exists: true, ..Default::default() };
         NewTopic { request, assignment: Vec::new() }
     };
     create_all(context, caller, names.iter().map(topic).collect(), false).await
@@ -229,10 +257,15 @@ pub async fn create_declared(context: &Arc<NodeContext>) {
             return;
         }
         let results = create_unless_there(context, &Caller::node(&context.auth), &missing).await;
-        let Some((name, error)) = missing.iter().zip(results).find_map(|(name, done)| Some((name, done.err()?))) else {
+        let Some((name, error)) =
+            missing.iter().zip(results).find_map(|(name, done)| Some((name, done.err()?)))
+        else {
             return;
         };
-        tracing::warn!("the node is not ready: it can't create the topic {name} of --create-topics: {}", error.message);
+        tracing::warn!(
+            "the node is not ready: it can't create the topic {name} of --create-topics: {}",
+            error.message
+        );
         tokio::time::sleep(DECLARED_BACKOFF).await;
     }
 }
@@ -248,14 +281,22 @@ mod tests {
     #[test]
     fn a_plan_names_the_nodes_leaders_first() {
         let mut plan = catalogue();
-        let create = CreateTopic { name: "new".into(), partitions: 3, replicas: 2, ..CreateTopic::default() };
-        let outcome = batch::try_out(&mut plan, CommandBody::CreateTopic(create)).expect("possible");
+        let create = CreateTopic {
+            name: "new".into(),
+            partitions: 3,
+            replicas: 2,
+            ..CreateTopic::default()
+        };
+        let outcome =
+            batch::try_out(&mut plan, CommandBody::CreateTopic(create)).expect("possible");
         let (topic, created) = made(outcome).expect("possible");
         assert!(created);
         let placements = placements(&plan, topic);
         assert_eq!(placements.iter().map(|p| p.partition).collect::<Vec<_>>(), [0, 1, 2]);
         for placement in &placements {
-            let partition = plan.partition(topic, dlog_core::PartitionIndex(placement.partition)).expect("planned");
+            let partition = plan
+                .partition(topic, dlog_core::PartitionIndex(placement.partition))
+                .expect("planned");
             assert_eq!(placement.nodes.len(), 2);
             assert_eq!(placement.nodes[0], plan.node_name(partition.preferred.node()));
         }
@@ -278,7 +319,8 @@ mod tests {
                     in_sync: partition.intended.iter().take(in_sync).map(|r| r.0).collect(),
                     ..ReplicaReport::default()
                 };
-                let report = NodeReportResponse { replicas: vec![report], ..NodeReportResponse::default() };
+                let report =
+                    NodeReportResponse { replicas: vec![report], ..NodeReportResponse::default() };
                 nodes.insert(replica.node(), (number < 3 - down).then_some(report));
             }
             is_settled(partition, &ClusterView::new(nodes, &catalogue), &Connectivity::default())
@@ -290,7 +332,9 @@ mod tests {
 
     #[test]
     fn what_the_catalogue_refuses_is_the_clients_error() {
-        let plan = |create| batch::try_out(&mut catalogue(), CommandBody::CreateTopic(create)).and_then(made);
+        let plan = |create| {
+            batch::try_out(&mut catalogue(), CommandBody::CreateTopic(create)).and_then(made)
+        };
         let code = |create| plan(create).expect_err("refused").code;
         let named = |name: &str| CreateTopic { name: name.into(), ..CreateTopic::default() };
         assert_eq!(code(named("a")), ErrorCode::TopicExists);

@@ -40,12 +40,15 @@ pub async fn alter(
     // This node may not know yet of a new node, or of the end of an upgrade.
     barrier(context, COMMAND_TIMEOUT).await?;
     let nodes = context.catalogue().nodes().filter(|info| info.takes_replicas()).count();
-    let refused = |text: String| Err(invalid_argument(text).with_reason(ErrorReason::InvalidSetting));
+    let refused =
+        |text: String| Err(invalid_argument(text).with_reason(ErrorReason::InvalidSetting));
     if let Some(replicas) = set.replicas.filter(|replicas| *replicas as usize > nodes) {
         return refused(format!("replicas can't be {replicas}: only {nodes} nodes take replicas"));
     }
     if set.settings.remote_storage() && context.config.tier.is_none() {
-        return refused("remote.storage.enable can't be true: start the nodes with --tier first".to_owned());
+        return refused(
+            "remote.storage.enable can't be true: start the nodes with --tier first".to_owned(),
+        );
     }
     let commands = vec![Ok((id, CommandBody::SetTopicDefaults(set)))];
     let (outcomes, after) = batch::run(context, caller, commands, request.dry_run).await;
@@ -56,6 +59,8 @@ pub async fn alter(
 fn message(catalogue: &Catalogue) -> v1::TopicDefaults {
     let defaults = catalogue.topic_defaults().cloned().unwrap_or_default();
     let mut notes = defaults.settings.notes();
-    notes.extend(LeaderRacks::of_cluster(catalogue).note().map(|note| (LEADER_RACKS.to_owned(), note)));
+    notes.extend(
+        LeaderRacks::of_cluster(catalogue).note().map(|note| (LEADER_RACKS.to_owned(), note)),
+    );
     v1::TopicDefaults { config: defaults.listed(), notes }
 }

@@ -60,11 +60,17 @@ async fn run(
     let catalogue = context.catalogue();
     let known = Vec::from_iter(wanted.iter().map(|(_, topic)| find(&catalogue, topic)));
     let view = view_of(context, &catalogue, known.iter().flatten().copied()).await;
-    let prepare = |((id, topic), known): (&(Option<CommandId>, TopicRef), Result<TopicId, ErrorDetail>)| -> Prepared {
+    let prepare = |((id, topic), known): (
+        &(Option<CommandId>, TopicRef),
+        Result<TopicId, ErrorDetail>,
+    )|
+     -> Prepared {
         let mut delete = match (topic, &known) {
             (_, Err(error)) if error.code != ErrorCode::UnknownTopic => return Err(error.clone()),
             // Group 0 decides, since a repeated request gets the outcome of the first time.
-            (TopicRef::Name(name), _) => DeleteTopic { name: name.to_string(), ..DeleteTopic::default() },
+            (TopicRef::Name(name), _) => {
+                DeleteTopic { name: name.to_string(), ..DeleteTopic::default() }
+            }
             (TopicRef::Id(_), Err(error)) => return Err(error.clone()),
             (TopicRef::Id(id), Ok(_)) => DeleteTopic {
                 name: lookup::topic(&catalogue, topic)?.name.to_string(),
@@ -73,7 +79,8 @@ async fn run(
             },
         };
         let partitions = known.iter().flat_map(|topic| catalogue.partitions_of(*topic));
-        delete.greatest_term = partitions.map(|partition| view.term(partition.log)).max().unwrap_or_default();
+        delete.greatest_term =
+            partitions.map(|partition| view.term(partition.log)).max().unwrap_or_default();
         if CommandBody::DeleteTopic(delete.clone()).level() > catalogue.level() {
             // During an upgrade, nodes of the older version would ignore this field and get another
             // catalogue.
@@ -90,7 +97,11 @@ async fn run(
                 TopicRef::Name(name) => name.to_string(),
                 TopicRef::Id(_) => info.map(|info| info.name.to_string()).unwrap_or_default(),
             };
-            Ok(DeleteTopicResponse { topic_id: topic.0, name, partitions: info.map_or(0, |info| info.partitions) })
+            Ok(DeleteTopicResponse {
+                topic_id: topic.0,
+                name,
+                partitions: info.map_or(0, |info| info.partitions),
+            })
         }
         other => Err(unexpected(&other)),
     };
@@ -103,7 +114,9 @@ pub(super) async fn view_of(
     catalogue: &Catalogue,
     topics: impl Iterator<Item = TopicId>,
 ) -> ClusterView {
-    let logs = Vec::from_iter(topics.flat_map(|topic| catalogue.partitions_of(topic)).map(|partition| partition.log.0));
+    let logs = Vec::from_iter(
+        topics.flat_map(|topic| catalogue.partitions_of(topic)).map(|partition| partition.log.0),
+    );
     if logs.is_empty() {
         // An empty list would ask for all logs.
         return ClusterView::default();

@@ -28,9 +28,17 @@ pub async fn describe(
     request: DescribeDeletionRequest,
 ) -> Result<Deletion, ErrorDetail> {
     let catalogue = context.catalogue();
-    let topic = lookup::topic_for(caller, Operation::Describe, &catalogue, &TopicRef::try_from(request.topic)?)?;
+    let topic = lookup::topic_for(
+        caller,
+        Operation::Describe,
+        &catalogue,
+        &TopicRef::try_from(request.topic)?,
+    )?;
     let log = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?.log;
-    let changes = topic.settings.changes(&request.config, topic.replicas, catalogue.level()).map_err(refuse_setting)?;
+    let changes = topic
+        .settings
+        .changes(&request.config, topic.replicas, catalogue.level())
+        .map_err(refuse_setting)?;
     let after = topic.settings.altered(&changes).map_err(refuse_setting)?;
     let compacts = after.compacts_more_than(&topic.settings);
     if !compacts && !after.expires_more_than(&topic.settings) {
@@ -46,17 +54,29 @@ pub async fn describe(
     let to = local.unwrap_or(end).max(handle.local_start()).min(end);
     let records = PartitionReader::committed(&handle).count_records(start..to.max(start)).await?;
     let records = records.saturating_sub(context.skipped_in(&handle, start..to));
-    Ok(Deletion { records, is_upper_bound: records > 0 && (local < Some(to) || progress.has_transactions) })
+    Ok(Deletion {
+        records,
+        is_upper_bound: records > 0 && (local < Some(to) || progress.has_transactions),
+    })
 }
 
-fn expired_below(context: &NodeContext, handle: &ReplicaHandle, settings: &TopicSettings) -> Option<Offset> {
+fn expired_below(
+    context: &NodeContext,
+    handle: &ReplicaHandle,
+    settings: &TopicSettings,
+) -> Option<Offset> {
     let mut segments = handle.reader()?.segments()?;
     let ages = handle.ages();
     let wall = wall_clock();
     for segment in &mut segments {
         // The replicas agree on ages only while the topic has a limit.
-        segment.written = segment.written.min(ages.dated(*segment, context.clock.now(), Some(wall)).written);
+        segment.written =
+            segment.written.min(ages.dated(*segment, context.clock.now(), Some(wall)).written);
     }
-    let limits = RetentionLimits { bytes: settings.retention_bytes(), ms: settings.retention_ms(), segment_ms: None };
+    let limits = RetentionLimits {
+        bytes: settings.retention_bytes(),
+        ms: settings.retention_ms(),
+        segment_ms: None,
+    };
     Some(forecast(&segments, limits, TimestampMs(wall.0 + HORIZON_MS)))
 }

@@ -10,8 +10,9 @@ use dlog_core::ReplicaId;
 use dlog_core::error::ErrorDetail;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{
-    DescribeTopicResponse, ListPartitionsRequest, ListPartitionsResponse, ListTopicsRequest, ListTopicsResponse,
-    PartitionDescription, PartitionMove, TopicDescription, TopicSelector, TopicSummary,
+    DescribeTopicResponse, ListPartitionsRequest, ListPartitionsResponse, ListTopicsRequest,
+    ListTopicsResponse, PartitionDescription, PartitionMove, TopicDescription, TopicSelector,
+    TopicSummary,
 };
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
@@ -48,16 +49,22 @@ pub async fn list_topics(
     request: ListTopicsRequest,
 ) -> Result<ListTopicsResponse, ErrorDetail> {
     let snapshot = snapshots::for_list(context, request.max_age_ms).await?;
-    let shown = snapshot.topics().iter().filter(|(name, _)| request.internal || !name.is_reserved());
-    let mut topics: Vec<&TopicSummary> =
-        shown.map(|(_, topic)| topic).filter(|topic| topic.name.starts_with(&request.prefix)).collect();
+    let shown =
+        snapshot.topics().iter().filter(|(name, _)| request.internal || !name.is_reserved());
+    let mut topics: Vec<&TopicSummary> = shown
+        .map(|(_, topic)| topic)
+        .filter(|topic| topic.name.starts_with(&request.prefix))
+        .collect();
     topics.retain(|topic| caller.sees_topic(&topic.name));
     let total = topics.len() as u32;
     topics.retain(|topic| topic.name > request.after);
     if request.by_size {
         topics.sort_by_key(|topic| Reverse(topic.bytes));
     }
-    Ok(ListTopicsResponse { topics: topics.into_iter().take(at_most(request.limit)).cloned().collect(), total })
+    Ok(ListTopicsResponse {
+        topics: topics.into_iter().take(at_most(request.limit)).cloned().collect(),
+        total,
+    })
 }
 
 fn at_most(limit: u32) -> usize {
@@ -73,11 +80,13 @@ pub async fn list_partitions(
     caller: &Caller,
     mut request: ListPartitionsRequest,
 ) -> Result<ListPartitionsResponse, ErrorDetail> {
-    let wanted = request.topic.take().map(|selector| TopicRef::try_from(Some(selector))).transpose()?;
+    let wanted =
+        request.topic.take().map(|selector| TopicRef::try_from(Some(selector))).transpose()?;
     let snapshot = match &wanted {
         Some(wanted) if request.max_age_ms == 0 => {
             lookup::check_can_know(context, caller, wanted).await?;
-            let topic = lookup::topic_for(caller, Operation::Describe, &context.catalogue(), wanted)?.topic;
+            let topic =
+                lookup::topic_for(caller, Operation::Describe, &context.catalogue(), wanted)?.topic;
             Arc::new(snapshots::at_topic(context, topic).await)
         }
         _ => snapshots::for_list(context, request.max_age_ms).await?,
@@ -97,7 +106,11 @@ pub async fn list_partitions(
         found.retain(|info| !request.moving || !info.is_confirmed());
         let replicas = catalogue.replicas_wanted(topic) as usize;
         found.retain(|info| !request.troubled || view.in_sync(info.log) < replicas);
-        let page = found.iter().copied().skip(request.skip.saturating_sub(answer.total) as usize).take(room);
+        let page = found
+            .iter()
+            .copied()
+            .skip(request.skip.saturating_sub(answer.total) as usize)
+            .take(room);
         answer.total += found.len() as u32;
         if page.len() > 0 {
             room -= page.len();
@@ -114,7 +127,9 @@ fn description<'a>(
     view: &ClusterView,
 ) -> TopicDescription {
     let config = topic.settings.listed(catalogue.level());
-    let is_own = |key: &&String| Setting::named(key).is_ok_and(|setting| topic.settings.own(setting).is_some());
+    let is_own = |key: &&String| {
+        Setting::named(key).is_ok_and(|setting| topic.settings.own(setting).is_some())
+    };
     let mut config_notes = topic.settings.notes();
     let racks = LeaderRacks::new(catalogue, topic.settings.leader_racks());
     config_notes.extend(racks.note().map(|note| (LEADER_RACKS.to_owned(), note)));
@@ -128,7 +143,11 @@ fn description<'a>(
     }
 }
 
-fn partition(catalogue: &Catalogue, info: &PartitionInfo, view: &ClusterView) -> PartitionDescription {
+fn partition(
+    catalogue: &Catalogue,
+    info: &PartitionInfo,
+    view: &ClusterView,
+) -> PartitionDescription {
     let name = |replica: ReplicaId| catalogue.node_name(replica.node());
     let leader = view.leader(info.log);
     let best = view.best(info.log);
@@ -137,13 +156,16 @@ fn partition(catalogue: &Catalogue, info: &PartitionInfo, view: &ClusterView) ->
         partition: info.index.0,
         leader: leader.map(|replica| name(ReplicaId(replica.replica))),
         replicas: info.intended.iter().map(|replica| name(*replica)).collect(),
-        in_sync: leader.map_or(Vec::new(), |l| l.in_sync.iter().map(|replica| name(ReplicaId(*replica))).collect()),
+        in_sync: leader.map_or(Vec::new(), |l| {
+            l.in_sync.iter().map(|replica| name(ReplicaId(*replica))).collect()
+        }),
         log_start: best.map_or(0, |replica| replica.log_start),
         high_watermark: best.map_or(0, |replica| replica.high_watermark),
         term: leader.map_or_else(|| view.term(info.log), |replica| replica.term),
         bytes: best.map_or(0, |replica| replica.bytes),
         held_bytes,
-        held_percent: Fullness::of(catalogue, info.log, held_bytes).map(|fullness| fullness.percent()),
+        held_percent: Fullness::of(catalogue, info.log, held_bytes)
+            .map(|fullness| fullness.percent()),
         compaction: report::compacts(catalogue, info.log)
             .then(|| best.and_then(|replica| replica.compaction.clone()).unwrap_or_default()),
         moving: (!info.is_confirmed()).then(|| moving(catalogue, info, view)),
@@ -152,11 +174,14 @@ fn partition(catalogue: &Catalogue, info: &PartitionInfo, view: &ClusterView) ->
 
 /// The progress of a partition's move to other nodes.
 fn moving(catalogue: &Catalogue, info: &PartitionInfo, view: &ClusterView) -> PartitionMove {
-    let names = |ids: &[u64]| ids.iter().map(|id| catalogue.node_name(ReplicaId(*id).node())).collect();
+    let names =
+        |ids: &[u64]| ids.iter().map(|id| catalogue.node_name(ReplicaId(*id).node())).collect();
     let leader = view.leader(info.log);
     let whole = leader.map_or(0, |leader| leader.bytes);
     let pending_max = info.intended.iter().filter(|replica| !info.confirmed.contains(replica));
-    let there = |replica: &ReplicaId| view.replica(info.log, *replica).map_or(0, |report| report.bytes.min(whole));
+    let there = |replica: &ReplicaId| {
+        view.replica(info.log, *replica).map_or(0, |report| report.bytes.min(whole))
+    };
     PartitionMove {
         voters: leader.map_or_else(Vec::new, |leader| names(&leader.voters)),
         waits_for: leader.map_or_else(Vec::new, |leader| names(&leader.waits_for)),
@@ -191,23 +216,32 @@ mod tests {
                 bytes: 7,
                 ..ReplicaReport::default()
             };
-            let report = NodeReportResponse { replicas: vec![report], ..NodeReportResponse::default() };
+            let report =
+                NodeReportResponse { replicas: vec![report], ..NodeReportResponse::default() };
             nodes.insert(replica.node(), Some(report));
         }
         let leader = catalogue.node_name(info.preferred.node());
-        let led = info.intended.iter().position(|r| *r == info.preferred).expect("a replica") as u64 + 40;
+        let led =
+            info.intended.iter().position(|r| *r == info.preferred).expect("a replica") as u64 + 40;
         let view = ClusterView::new(nodes.clone(), &catalogue);
         let described = description(&catalogue, topic, catalogue.partitions_of(topic.topic), &view);
         assert_eq!(described.config["timestamp.type"], "create");
         let first = &described.partitions[0];
-        assert_eq!((first.leader.as_deref(), &first.in_sync), (Some(leader.as_str()), &vec![leader.clone()]));
+        assert_eq!(
+            (first.leader.as_deref(), &first.in_sync),
+            (Some(leader.as_str()), &vec![leader.clone()])
+        );
         assert_eq!((first.high_watermark, first.term, first.bytes), (led, 6, 7));
         assert_eq!(first.replicas.len(), 3);
         assert_eq!(described.partitions[1].leader, None, "nobody reports it");
 
         nodes.insert(info.preferred.node(), None);
         let first = partition(&catalogue, info, &ClusterView::new(nodes, &catalogue));
-        assert_eq!((first.leader, first.in_sync.len(), first.term), (None, 0, 6), "the leader doesn't answer");
+        assert_eq!(
+            (first.leader, first.in_sync.len(), first.term),
+            (None, 0, 6),
+            "the leader doesn't answer"
+        );
         assert!(first.high_watermark >= 41, "the best that a replica knows");
     }
 }

@@ -34,8 +34,15 @@ pub async fn finish(
     }
     let versions: BTreeSet<String> = catalogue.nodes().map(|info| info.version.clone()).collect();
     let compaction_begins = before < LEVEL_OF_COMPACTION && level >= LEVEL_OF_COMPACTION;
-    let compacted = catalogue.topics().filter(|info| compaction_begins && info.settings.cleanup_policy().compacts());
+    let compacted = catalogue
+        .topics()
+        .filter(|info| compaction_begins && info.settings.cleanup_policy().compacts());
     let mut compacted_topics = Vec::from_iter(compacted.map(|info| info.name.to_string()));
     compacted_topics.sort_unstable();
-    Ok(FinishUpgradeResponse { before, level, versions: Vec::from_iter(versions), compacted_topics })
+    Ok(FinishUpgradeResponse {
+        before,
+        level,
+        versions: Vec::from_iter(versions),
+        compacted_topics,
+    })
 }

@@ -46,9 +46,13 @@ pub async fn set(
         return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
     }
     let session_ms = timeout.map_or(0, |timeout| timeout.as_millis() as u32);
-    let body = CommandBody::SetGroupSession(SetGroupSession { group: group.to_owned(), session_ms });
-    let outcome =
-        if is_dry { dry_run(&context.catalogue(), body).0 } else { execute(context, caller, None, body).await? };
+    let body =
+        CommandBody::SetGroupSession(SetGroupSession { group: group.to_owned(), session_ms });
+    let outcome = if is_dry {
+        dry_run(&context.catalogue(), body).0
+    } else {
+        execute(context, caller, None, body).await?
+    };
     match outcome {
         CommandOutcome::Rejected(why) => Err(rejection(&why)),
         _ => Ok(()),

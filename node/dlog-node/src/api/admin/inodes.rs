@@ -8,9 +8,15 @@ use std::collections::BTreeMap;
 
 /// Replaces the commands that don't fit with errors. `room` has the number of further replicas that
 /// each node can hold.
-pub(super) fn refuse_unfit(catalogue: &Catalogue, mut room: BTreeMap<NodeId, u64>, commands: &mut [Prepared]) {
+pub(super) fn refuse_unfit(
+    catalogue: &Catalogue,
+    mut room: BTreeMap<NodeId, u64>,
+    commands: &mut [Prepared],
+) {
     let partitions = commands.iter().flatten().map(|(_, body)| match body {
-        CommandBody::CreateTopic(create) => u64::from(create.partitions).max(create.assignment.len() as u64).max(1),
+        CommandBody::CreateTopic(create) => {
+            u64::from(create.partitions).max(create.assignment.len() as u64).max(1)
+        }
         CommandBody::AddPartitions(add) => add.partitions.into(),
         _ => 0,
     });

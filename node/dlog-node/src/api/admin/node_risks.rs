@@ -24,13 +24,19 @@ fn listed(mut names: Vec<String>) -> String {
 }
 
 fn partition_name(catalogue: &Catalogue, partition: &PartitionInfo) -> String {
-    let topic = catalogue.topic(partition.topic).map_or_else(|| "?".to_owned(), |topic| topic.name.to_string());
+    let topic = catalogue
+        .topic(partition.topic)
+        .map_or_else(|| "?".to_owned(), |topic| topic.name.to_string());
     format!("{topic}/{}", partition.index)
 }
 
 /// Checks before a drain that every partition with replicas on other nodes keeps its quorum without
 /// this node.
-pub(super) fn check_stop(catalogue: &Catalogue, view: &ClusterView, node: &NodeInfo) -> Result<(), ErrorDetail> {
+pub(super) fn check_stop(
+    catalogue: &Catalogue,
+    view: &ClusterView,
+    node: &NodeInfo,
+) -> Result<(), ErrorDetail> {
     let subject = |name: String, log: LogId| {
         let leader = view.leader(log)?;
         let replicas = |ids: &[u64]| ids.iter().copied().map(ReplicaId).collect::<Vec<_>>();
@@ -38,7 +44,9 @@ pub(super) fn check_stop(catalogue: &Catalogue, view: &ClusterView, node: &NodeI
         let in_sync = replicas(&leader.in_sync).into_iter().collect();
         (quorum.voters.len() > 1).then_some(Subject { name, quorum, in_sync })
     };
-    let partitions = catalogue.partitions().filter_map(|info| subject(partition_name(catalogue, info), info.log));
+    let partitions = catalogue
+        .partitions()
+        .filter_map(|info| subject(partition_name(catalogue, info), info.log));
     let metadata = subject("the cluster's metadata".to_owned(), LogId::GROUP_ZERO);
     let subjects: Vec<Subject> = metadata.into_iter().chain(partitions).collect();
     let stopped = may_lose(&[node.node], &subjects).remove(0).stopped;
@@ -60,8 +68,11 @@ pub(super) fn check_destinations(
     forecast: &Forecast,
     node: &NodeInfo,
 ) -> Result<(), ErrorDetail> {
-    let stays = forecast.moves.iter().filter(|planned| planned.from == node.node && planned.to.is_none());
-    let name = |planned: &Move| Some(partition_name(catalogue, catalogue.partition(planned.topic, planned.partition)?));
+    let stays =
+        forecast.moves.iter().filter(|planned| planned.from == node.node && planned.to.is_none());
+    let name = |planned: &Move| {
+        Some(partition_name(catalogue, catalogue.partition(planned.topic, planned.partition)?))
+    };
     let stuck: Vec<String> = stays.filter_map(name).collect();
     if stuck.is_empty() {
         Ok(())
@@ -76,11 +87,17 @@ pub(super) fn check_destinations(
 }
 
 /// Checks that a node is dead, and that no partition needs it to return.
-pub(super) fn check_dead(catalogue: &Catalogue, view: &ClusterView, node: &NodeInfo) -> Result<(), ErrorDetail> {
+pub(super) fn check_dead(
+    catalogue: &Catalogue,
+    view: &ClusterView,
+    node: &NodeInfo,
+) -> Result<(), ErrorDetail> {
     let name = &node.name;
     let is_heard = |partition: &PartitionInfo| {
         let leader = view.leader(partition.log);
-        leader.is_some_and(|leader| leader.in_sync.iter().any(|replica| ReplicaId(*replica).node() == node.node))
+        leader.is_some_and(|leader| {
+            leader.in_sync.iter().any(|replica| ReplicaId(*replica).node() == node.node)
+        })
     };
     let mut held = catalogue.replicas_on(node.node).map(|(_, partition)| partition);
     if view.node(node.node).is_some() || held.any(is_heard) {
@@ -90,8 +107,10 @@ pub(super) fn check_dead(catalogue: &Catalogue, view: &ClusterView, node: &NodeI
         )));
     }
     let held = catalogue.replicas_on(node.node).map(|(_, partition)| partition);
-    let without: Vec<String> =
-        held.filter(|info| view.leader(info.log).is_none()).map(|info| partition_name(catalogue, info)).collect();
+    let without: Vec<String> = held
+        .filter(|info| view.leader(info.log).is_none())
+        .map(|info| partition_name(catalogue, info))
+        .collect();
     if without.is_empty() {
         Ok(())
     } else {

@@ -19,7 +19,8 @@ pub(super) async fn check_change(
     config: &BTreeMap<String, String>,
 ) -> Result<(), ErrorDetail> {
     let wanted = config.get(PARTITIONER).and_then(|name| Partitioner::named(name.trim()));
-    let is_other = table.settings.partitioner().zip(wanted).is_some_and(|(now, wanted)| now != wanted);
+    let is_other =
+        table.settings.partitioner().zip(wanted).is_some_and(|(now, wanted)| now != wanted);
     // A mirror follows a change that its source has allowed.
     let is_of_mirror = table.settings.mirrors().is_some() && config.contains_key(SOURCE);
     if !is_other || table.partitions == 1 || is_of_mirror {

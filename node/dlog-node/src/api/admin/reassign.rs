@@ -40,13 +40,18 @@ pub async fn reassign(
         return Vec::new();
     }
     let logs = wanted.iter().map(|one| one.partition.log.0).collect();
-    let reports = report::gather(context, &NodeReportRequest { logs, ..NodeReportRequest::default() }).await;
+    let reports =
+        report::gather(context, &NodeReportRequest { logs, ..NodeReportRequest::default() }).await;
     let view = ClusterView::new(reports, catalogue);
     let mut results = Vec::with_capacity(wanted.len());
     for some in wanted.chunks(IN_FLIGHT_MAX) {
         let mut running = JoinSet::new();
         for (place, one) in some.iter().enumerate() {
-            let planned = if Instant::now() < deadline { commands(catalogue, &view, one) } else { Err(too_late()) };
+            let planned = if Instant::now() < deadline {
+                commands(catalogue, &view, one)
+            } else {
+                Err(too_late())
+            };
             let context = Arc::clone(context);
             let caller = caller.clone();
             running.spawn(async move { (place, execute_all(&context, &caller, planned).await) });
@@ -71,16 +76,23 @@ fn commands(
     // Going back to the confirmed replicas must work when a move is stuck, so nothing is asked of
     // them.
     if !info.confirmed.iter().all(|replica| nodes.contains(&replica.node())) {
-        let name = catalogue.topic(info.topic).map(|topic| format!("{}/{}", topic.name, info.index));
+        let name =
+            catalogue.topic(info.topic).map(|topic| format!("{}/{}", topic.name, info.index));
         check_alive(catalogue, info, view, &name.unwrap_or_default(), nodes)?;
     }
     let topic = info.topic.0;
     let partition = info.index.0;
     let preferred = info.preferred.node();
-    let set = SetReplicas { topic, partition, nodes: nodes.iter().map(|node| node.0).collect(), intent: info.intent.0 };
+    let set = SetReplicas {
+        topic,
+        partition,
+        nodes: nodes.iter().map(|node| node.0).collect(),
+        intent: info.intent.0,
+    };
     // If the preferred node leaves, the catalogue prefers the first one by itself.
     let first = nodes.first().filter(|first| **first != preferred && nodes.contains(&preferred));
-    let prefer = first.map(|node| CommandBody::PreferLeader(PreferLeader { topic, partition, node: node.0 }));
+    let prefer = first
+        .map(|node| CommandBody::PreferLeader(PreferLeader { topic, partition, node: node.0 }));
     Ok([CommandBody::SetReplicas(set)].into_iter().chain(prefer).collect())
 }
 
@@ -106,12 +118,16 @@ mod tests {
     fn only_a_move_to_other_nodes_needs_a_leader() {
         let catalogue = catalogue();
         let partition = catalogue.partitions().next().expect("two partitions");
-        let plan = |nodes| commands(&catalogue, &ClusterView::default(), &Reassignment { partition, nodes });
+        let plan = |nodes| {
+            commands(&catalogue, &ClusterView::default(), &Reassignment { partition, nodes })
+        };
         let mut nodes = crate::api::cluster::in_sync::replica_nodes(&catalogue, partition);
         assert!(matches!(plan(nodes.clone()).expect("allowed")[..], [CommandBody::SetReplicas(_)]));
         nodes.reverse();
         let planned = plan(nodes.clone()).expect("allowed");
-        assert!(matches!(&planned[..], [_, CommandBody::PreferLeader(prefer)] if prefer.node == nodes[0].0));
+        assert!(
+            matches!(&planned[..], [_, CommandBody::PreferLeader(prefer)] if prefer.node == nodes[0].0)
+        );
         nodes[0] = NodeId(4);
         assert_eq!(plan(nodes).expect_err("nobody leads").code, ErrorCode::NoLeader);
     }

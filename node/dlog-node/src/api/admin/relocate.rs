@@ -33,7 +33,8 @@ pub async fn relocate(
     let nodes = nodes(&catalogue, topic, &request.nodes)?;
     let asked = NodeReportRequest { logs: vec![info.log.0], ..NodeReportRequest::default() };
     let view = ClusterView::new(report::gather(context, &asked).await, &catalogue);
-    let bytes = check_alive(&catalogue, info, &view, &format!("{}/{}", topic.name, info.index), &nodes)?;
+    let bytes =
+        check_alive(&catalogue, info, &view, &format!("{}/{}", topic.name, info.index), &nodes)?;
     let set = SetReplicas {
         topic: topic.topic.0,
         partition: info.index.0,
@@ -41,11 +42,15 @@ pub async fn relocate(
         intent: info.intent.0,
     };
     let body = CommandBody::SetReplicas(set);
-    let outcome =
-        if request.dry_run { dry_run(&catalogue, body).0 } else { execute(context, caller, id, body).await? };
+    let outcome = if request.dry_run {
+        dry_run(&catalogue, body).0
+    } else {
+        execute(context, caller, id, body).await?
+    };
     match outcome {
         CommandOutcome::ReplicasIntended { .. } => {
-            let from = info.intended.iter().map(|replica| catalogue.node_name(replica.node())).collect();
+            let from =
+                info.intended.iter().map(|replica| catalogue.node_name(replica.node())).collect();
             Ok(MovePartitionResponse { from, to: request.nodes, bytes })
         }
         CommandOutcome::Rejected(why) => Err(rejection(&why)),
@@ -54,9 +59,15 @@ pub async fn relocate(
 }
 
 /// The nodes with these names. There must be as many as the topic has replicas, each once.
-fn nodes(catalogue: &Catalogue, topic: &TopicInfo, names: &[String]) -> Result<Vec<NodeId>, ErrorDetail> {
-    let nodes: Vec<NodeId> =
-        names.iter().map(|name| Ok(lookup::node(catalogue, name)?.node)).collect::<Result<_, ErrorDetail>>()?;
+fn nodes(
+    catalogue: &Catalogue,
+    topic: &TopicInfo,
+    names: &[String],
+) -> Result<Vec<NodeId>, ErrorDetail> {
+    let nodes: Vec<NodeId> = names
+        .iter()
+        .map(|name| Ok(lookup::node(catalogue, name)?.node))
+        .collect::<Result<_, ErrorDetail>>()?;
     let replicas = catalogue.replicas_wanted(topic);
     if nodes.len() != replicas as usize {
         return Err(invalid_argument(format!(
@@ -80,10 +91,12 @@ pub(super) fn check_alive(
 ) -> Result<u64, ErrorDetail> {
     let Some(leader) = view.leader(info.log) else {
         let text = format!("{partition_name} has no leader at the moment, so it can't be moved");
-        return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text).with_retry_after_ms(200));
+        return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text)
+            .with_retry_after_ms(200));
     };
     let alive = view.alive();
-    let refuse = |text: String| Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
+    let refuse =
+        |text: String| Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
     let mut pending_max = nodes.iter().filter(|node| info.replica_on(**node).is_none());
     if let Some(dead) = pending_max.find(|node| !alive.contains(node)) {
         let name = catalogue.node_name(*dead);
@@ -123,8 +136,9 @@ mod tests {
             replicas: if node == 1 { vec![replica.clone()] } else { Vec::new() },
             ..NodeReportResponse::default()
         };
-        let reports: BTreeMap<NodeId, Option<NodeReportResponse>> =
-            (1..=3).map(|node| (NodeId(node), alive.contains(&node).then(|| report(node)))).collect();
+        let reports: BTreeMap<NodeId, Option<NodeReportResponse>> = (1..=3)
+            .map(|node| (NodeId(node), alive.contains(&node).then(|| report(node))))
+            .collect();
         ClusterView::new(reports, catalogue)
     }
 
@@ -132,10 +146,12 @@ mod tests {
     fn as_many_nodes_as_replicas_and_all_known() {
         let catalogue = catalogue();
         let topic = catalogue.topic_by_name("a").expect("made");
-        let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
+        let names =
+            |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         let ids = nodes(&catalogue, topic, &names(&["n3", "n1", "n2"])).expect("all three");
         assert_eq!(ids, [3, 1, 2].map(NodeId));
-        let code = |given: &[&str]| nodes(&catalogue, topic, &names(given)).expect_err("refused").code;
+        let code =
+            |given: &[&str]| nodes(&catalogue, topic, &names(given)).expect_err("refused").code;
         assert_eq!(code(&["n1", "n2"]), ErrorCode::InvalidArgument);
         assert_eq!(code(&["n1", "n2", "n9"]), ErrorCode::UnknownNode);
     }
@@ -154,6 +170,9 @@ mod tests {
         assert_eq!(check(&info, &[2, 3]).expect_err("no leader").code, ErrorCode::NoLeader);
         info.intended.retain(|replica| replica.node() != NodeId(3));
         let error = check(&info, &[1, 2]).expect_err("n3 is to come");
-        assert!(error.code == ErrorCode::UnsafeRefused && error.message.contains("n3 does not answer"), "{error}");
+        assert!(
+            error.code == ErrorCode::UnsafeRefused && error.message.contains("n3 does not answer"),
+            "{error}"
+        );
     }
 }

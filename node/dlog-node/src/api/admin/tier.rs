@@ -24,13 +24,23 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// # Errors
 /// `unsafe_refused` for a reset, if this node can't use its store.
-pub async fn check(context: &Arc<NodeContext>, request: CheckTierRequest) -> Result<CheckTierResponse, ErrorDetail> {
+pub async fn check(
+    context: &Arc<NodeContext>,
+    request: CheckTierRequest,
+) -> Result<CheckTierResponse, ErrorDetail> {
     let _ = barrier(context, CATCH_UP_TIMEOUT).await;
     let catalogue = context.catalogue();
-    let mark =
-        if request.reset && catalogue.has_tiered_topics() { catalogue.tier_store().map(keys::store) } else { None };
+    let mark = if request.reset && catalogue.has_tiered_topics() {
+        catalogue.tier_store().map(keys::store)
+    } else {
+        None
+    };
     let refused = |error: String| {
-        ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, format!("node {} {error}", context.config.name))
+        ErrorDetail::rejected(
+            ErrorCode::UnsafeRefused,
+            Stage::Service,
+            format!("node {} {error}", context.config.name),
+        )
     };
     let missing_mark = match mark {
         Some(mark) if is_missing(context, &mark).await.map_err(refused)? => Some(mark),
@@ -43,8 +53,12 @@ pub async fn check(context: &Arc<NodeContext>, request: CheckTierRequest) -> Res
         && !request.dry_run
         && nodes.iter().all(|node| node.error.is_none())
     {
-        in_time(remote(context).map_err(refused)?.put(&mark, Bytes::new())).await.map_err(refused)?;
-        tracing::warn!("an operator has replaced the object store; records that only the old one had are lost");
+        in_time(remote(context).map_err(refused)?.put(&mark, Bytes::new()))
+            .await
+            .map_err(refused)?;
+        tracing::warn!(
+            "an operator has replaced the object store; records that only the old one had are lost"
+        );
     }
     Ok(CheckTierResponse { nodes, is_new_store })
 }

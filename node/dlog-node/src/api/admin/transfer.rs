@@ -41,14 +41,19 @@ pub async fn transfer(
     let asked = NodeReportRequest { logs: vec![info.log.0], ..NodeReportRequest::default() };
     let view = ClusterView::new(report::gather(context, &asked).await, &catalogue);
     let from = check_in_sync(&catalogue, info, &view, &partition_name, target)?;
-    let prefer = PreferLeader { topic: topic.topic.0, partition: info.index.0, node: target.node().0 };
+    let prefer =
+        PreferLeader { topic: topic.topic.0, partition: info.index.0, node: target.node().0 };
     let body = CommandBody::PreferLeader(prefer);
-    let outcome =
-        if request.dry_run { dry_run(&catalogue, body).0 } else { execute(context, caller, id, body).await? };
+    let outcome = if request.dry_run {
+        dry_run(&catalogue, body).0
+    } else {
+        execute(context, caller, id, body).await?
+    };
     match outcome {
-        CommandOutcome::LeaderPreferred { .. } => {
-            Ok(TransferLeadershipResponse { from: catalogue.node_name(from.node()), to: request.to })
-        }
+        CommandOutcome::LeaderPreferred { .. } => Ok(TransferLeadershipResponse {
+            from: catalogue.node_name(from.node()),
+            to: request.to,
+        }),
         CommandOutcome::Rejected(why) => Err(rejection(&why)),
         other => Err(unexpected(&other)),
     }
@@ -67,7 +72,9 @@ fn target(
             info.intended.iter().map(|replica| catalogue.node_name(replica.node())).collect();
         holders.sort_unstable();
         let holders = holders.join(", ");
-        invalid_argument(format!("node {name} holds no replica of {partition_name}; its replicas are on {holders}"))
+        invalid_argument(format!(
+            "node {name} holds no replica of {partition_name}; its replicas are on {holders}"
+        ))
     })?;
     if node.may_lead() {
         Ok(target)
@@ -107,12 +114,18 @@ fn check_in_sync(
     target: ReplicaId,
 ) -> Result<ReplicaId, ErrorDetail> {
     let Some(leader) = view.leader(info.log) else {
-        let text = format!("{partition_name} has no leader at the moment, so its leadership can't be transferred");
-        return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text).with_retry_after_ms(200));
+        let text = format!(
+            "{partition_name} has no leader at the moment, so its leadership can't be transferred"
+        );
+        return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text)
+            .with_retry_after_ms(200));
     };
     if !leader.in_sync.contains(&target.0) {
-        let in_sync: Vec<String> =
-            leader.in_sync.iter().map(|replica| catalogue.node_name(ReplicaId(*replica).node())).collect();
+        let in_sync: Vec<String> = leader
+            .in_sync
+            .iter()
+            .map(|replica| catalogue.node_name(ReplicaId(*replica).node()))
+            .collect();
         let text = format!(
             "the replica of {partition_name} on node {} is not in sync: as the leader it would block writes until it has \
              caught up; the in-sync replicas are on {}",
@@ -122,11 +135,13 @@ fn check_in_sync(
         return Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
     }
     let troubles = view.node(target.node()).map_or(&[][..], |report| report.troubles.as_slice());
-    if let Some(issue) =
-        troubles.iter().find(|issue| crate::shard::disk_health::ISSUE_CODES.contains(&issue.code.as_str()))
+    if let Some(issue) = troubles
+        .iter()
+        .find(|issue| crate::shard::disk_health::ISSUE_CODES.contains(&issue.code.as_str()))
     {
         let node = catalogue.node_name(target.node());
-        let text = format!("node {node} can't lead {partition_name}: {}; {}", issue.detail, issue.next);
+        let text =
+            format!("node {node} can't lead {partition_name}: {}; {}", issue.detail, issue.next);
         return Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
     }
     Ok(ReplicaId(leader.replica))
@@ -173,7 +188,8 @@ mod tests {
                 in_sync: in_sync.iter().map(|replica| replica.0).collect(),
                 ..ReplicaReport::default()
             };
-            let report = NodeReportResponse { replicas: vec![report], ..NodeReportResponse::default() };
+            let report =
+                NodeReportResponse { replicas: vec![report], ..NodeReportResponse::default() };
             ClusterView::new(BTreeMap::from([(NodeId(1), Some(report))]), &catalogue)
         };
         let check = |view: ClusterView| check_in_sync(&catalogue, &info, &view, "a/0", on(2));
@@ -181,6 +197,9 @@ mod tests {
         let error = check(view(&[on(1), on(3)])).expect_err("not in sync");
         assert_eq!(error.code, ErrorCode::UnsafeRefused);
         assert!(error.message.contains("n1, n3"), "{error}");
-        assert_eq!(check(ClusterView::default()).expect_err("nobody leads").code, ErrorCode::NoLeader);
+        assert_eq!(
+            check(ClusterView::default()).expect_err("nobody leads").code,
+            ErrorCode::NoLeader
+        );
     }
 }

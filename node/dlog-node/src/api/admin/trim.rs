@@ -40,7 +40,12 @@ pub async fn trim_partition(
 ) -> Result<TrimPartitionResponse, ErrorDetail> {
     let (replica, _) = {
         let catalogue = context.catalogue();
-        let topic = lookup::topic_for(caller, Operation::Delete, &catalogue, &TopicRef::try_from(request.topic)?)?;
+        let topic = lookup::topic_for(
+            caller,
+            Operation::Delete,
+            &catalogue,
+            &TopicRef::try_from(request.topic)?,
+        )?;
         let partition = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
         context.leading_replica(partition.log)?
     };
@@ -70,29 +75,51 @@ pub fn begin(
 ) -> Result<Trimming, ErrorDetail> {
     check(&context.catalogue(), replica.log)?;
     let to = to.unwrap_or_else(|| replica.progress().last_stable());
-    let line =
-        audit::Line::begin(caller, format!("trim {} to offset {to}", context.replicas.names.of_log(replica.log)));
+    let line = audit::Line::begin(
+        caller,
+        format!("trim {} to offset {to}", context.replicas.names.of_log(replica.log)),
+    );
     let (reply, answer) = oneshot::channel();
     let handle = Arc::clone(replica);
     let replicas = Arc::clone(&context.replicas);
     tokio::spawn(async move {
         let to = PartitionReader::committed(&handle).measure_log_start(to, SEARCH_TIMEOUT).await;
         match replicas.confirm(to, |catalogue| check(catalogue, handle.log)).await {
-            Ok(to) => _ = handle.inbox.send(ShardMessage::MoveLogStart { replica: handle.replica, to, reply }),
-            Err(Unconfirmed::NoAnswer(error) | Unconfirmed::Refused(error)) => drop(reply.send(Err(error))),
+            Ok(to) => {
+                _ = handle.inbox.send(ShardMessage::MoveLogStart {
+                    replica: handle.replica,
+                    to,
+                    reply,
+                })
+            }
+            Err(Unconfirmed::NoAnswer(error) | Unconfirmed::Refused(error)) => {
+                drop(reply.send(Err(error)))
+            }
         }
     });
-    Ok(Trimming { replica: Arc::clone(replica), answer, deadline: Instant::now() + ROUND_TIMEOUT + TIMEOUT, line })
+    Ok(Trimming {
+        replica: Arc::clone(replica),
+        answer,
+        deadline: Instant::now() + ROUND_TIMEOUT + TIMEOUT,
+        line,
+    })
 }
 
 fn check(catalogue: &Catalogue, log: LogId) -> Result<(), ErrorDetail> {
     if let Some(table) = lookup::table_of(catalogue, log) {
-        let text =
-            format!("{} is a table, and its watchers would not notice a trim; delete its keys instead", table.name);
+        let text = format!(
+            "{} is a table, and its watchers would not notice a trim; delete its keys instead",
+            table.name
+        );
         return Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
     }
-    let Some(topic) = catalogue.partition_of_log(log).and_then(|it| catalogue.topic(it.topic)) else {
-        return Err(ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, "the topic was deleted"));
+    let Some(topic) = catalogue.partition_of_log(log).and_then(|it| catalogue.topic(it.topic))
+    else {
+        return Err(ErrorDetail::rejected(
+            ErrorCode::UnknownTopic,
+            Stage::Service,
+            "the topic was deleted",
+        ));
     };
     topic.check_unprotected("it can't be trimmed").map_err(|why| super::rejection(&why))
 }
@@ -115,7 +142,9 @@ impl Trimming {
                 Ok(log_start)
             }
             Ok(Ok(Ok(other))) => {
-                let text = format!("unexpected reply from the shard to a trim: {other:?}; this is a bug in dlog");
+                let text = format!(
+                    "unexpected reply from the shard to a trim: {other:?}; this is a bug in dlog"
+                );
                 Err(ErrorDetail::rejected(ErrorCode::Internal, Stage::Replication, text))
             }
             Ok(Ok(Err(error))) => {

@@ -7,7 +7,9 @@
 use super::NotAdmitted;
 use crate::base::errors::shutting_down;
 use bytes::Bytes;
-use dlog_core::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, check_compressed, check_records, compress};
+use dlog_core::batch::{
+    BATCH_HEADER_BYTES, BatchError, BatchHeader, check_compressed, check_records, compress,
+};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::{DECOMPRESSED_BYTES_MAX, DECOMPRESSION_FREE_BYTES, KIB, MIB};
 use dlog_core::{Codec, CodecError, SizeClass, TimestampMs};
@@ -36,9 +38,15 @@ pub static LANES: LazyLock<Lanes> =
 pub struct Lanes([Lane; 3]);
 
 /// A function like [`check_records`].
-pub trait Check<T>: Fn(&BatchHeader, &[u8], usize) -> Result<T, BatchError> + Copy + Send + 'static {}
+pub trait Check<T>:
+    Fn(&BatchHeader, &[u8], usize) -> Result<T, BatchError> + Copy + Send + 'static
+{
+}
 
-impl<T, F: Fn(&BatchHeader, &[u8], usize) -> Result<T, BatchError> + Copy + Send + 'static> Check<T> for F {}
+impl<T, F: Fn(&BatchHeader, &[u8], usize) -> Result<T, BatchError> + Copy + Send + 'static> Check<T>
+    for F
+{
+}
 
 struct Lane {
     bytes_max: usize,
@@ -47,7 +55,8 @@ struct Lane {
 
 impl Lanes {
     fn new(cores: usize) -> Lanes {
-        let lane = |bytes_max, at_once| Lane { bytes_max, running: Arc::new(Semaphore::new(at_once)) };
+        let lane =
+            |bytes_max, at_once| Lane { bytes_max, running: Arc::new(Semaphore::new(at_once)) };
         Lanes([
             lane(SMALL_BYTES, cores.clamp(2, 8)),
             lane(DECOMPRESSION_FREE_BYTES, (cores / 2).clamp(1, 4)),
@@ -63,8 +72,9 @@ impl Lanes {
         class: SizeClass,
         deadline: Instant,
     ) -> Result<TimestampMs, NotAdmitted> {
-        let check =
-            move |header: &BatchHeader, batch: &[u8], memory_max| check_records(header, batch, class, memory_max);
+        let check = move |header: &BatchHeader, batch: &[u8], memory_max| {
+            check_records(header, batch, class, memory_max)
+        };
         self.check_with(check, header, batch, class, deadline).await
     }
 
@@ -77,14 +87,18 @@ impl Lanes {
         class: SizeClass,
         deadline: Instant,
     ) -> Result<T, NotAdmitted> {
-        let expected = match (header.codec(), check_compressed(&header, batch, class).map_err(NotAdmitted::Invalid)?) {
+        let expected = match (
+            header.codec(),
+            check_compressed(&header, batch, class).map_err(NotAdmitted::Invalid)?,
+        ) {
             (Codec::None, bytes) if bytes <= SMALL_BYTES => {
                 return check(&header, batch, bytes).map_err(NotAdmitted::Invalid);
             }
             (_, 0) => batch.len() * USUAL_RATIO,
             (_, declared) => declared,
         };
-        let in_place = if header.codec() == Codec::Gzip { IN_PLACE_GZIP_BYTES } else { IN_PLACE_BYTES };
+        let in_place =
+            if header.codec() == Codec::Gzip { IN_PLACE_GZIP_BYTES } else { IN_PLACE_BYTES };
         if expected.max(batch.len()) <= in_place {
             // A request with thousands of batches must not hold up the replicas on this thread.
             tokio::task::coop::consume_budget().await;
@@ -97,7 +111,9 @@ impl Lanes {
         let allowed = class.decompressed_bytes_max(batch.len() - BATCH_HEADER_BYTES);
         for lane in smaller.iter().filter(|lane| lane.bytes_max >= expected) {
             match lane.check(check, header, batch.clone(), deadline).await {
-                Err(NotAdmitted::Invalid(BatchError::Codec(CodecError::TooLarge { max, .. }))) if max < allowed => {}
+                Err(NotAdmitted::Invalid(BatchError::Codec(CodecError::TooLarge {
+                    max, ..
+                }))) if max < allowed => {}
                 done => return done,
             }
         }
@@ -113,7 +129,10 @@ impl Lanes {
         deadline: Instant,
     ) -> Result<Option<Bytes>, NotAdmitted> {
         let [smaller @ .., largest] = &self.0;
-        let lane = smaller.iter().find(|lane| lane.bytes_max >= batch.len() - BATCH_HEADER_BYTES).unwrap_or(largest);
+        let lane = smaller
+            .iter()
+            .find(|lane| lane.bytes_max >= batch.len() - BATCH_HEADER_BYTES)
+            .unwrap_or(largest);
         let work = move |header: &BatchHeader, batch: &[u8], _| Ok(compress(header, batch, codec));
         lane.check(work, header, batch.clone(), deadline).await
     }
@@ -127,10 +146,15 @@ impl Lane {
         batch: Bytes,
         deadline: Instant,
     ) -> Result<T, NotAdmitted> {
-        let Ok(permit) = tokio::time::timeout_at(deadline, Arc::clone(&self.running).acquire_owned()).await else {
-            let text =
-                "the node was busy with other compressed batches until the deadline; retry, or send smaller batches";
-            return Err(NotAdmitted::Unchecked(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Admission, text)));
+        let Ok(permit) =
+            tokio::time::timeout_at(deadline, Arc::clone(&self.running).acquire_owned()).await
+        else {
+            let text = "the node was busy with other compressed batches until the deadline; retry, or send smaller batches";
+            return Err(NotAdmitted::Unchecked(ErrorDetail::rejected(
+                ErrorCode::Timeout,
+                Stage::Admission,
+                text,
+            )));
         };
         let bytes_max = self.bytes_max;
         let checked = tokio::task::spawn_blocking(move || {
@@ -138,7 +162,10 @@ impl Lane {
             let _permit = permit;
             check(&header, &batch, bytes_max)
         });
-        checked.await.map_err(|_| NotAdmitted::Unchecked(shutting_down()))?.map_err(NotAdmitted::Invalid)
+        checked
+            .await
+            .map_err(|_| NotAdmitted::Unchecked(shutting_down()))?
+            .map_err(NotAdmitted::Invalid)
     }
 }
 
@@ -171,11 +198,18 @@ mod tests {
         let (lanes, long) = (Lanes::new(2), Duration::from_secs(60));
         let batches = [1000, 100 * KIB, 2 * MIB, 9 * MIB].map(batch_of);
         for (busy, lane) in lanes.0.iter().enumerate() {
-            let _running = lane.running.acquire_many(lane.running.available_permits() as u32).await.expect("open");
+            let _running = lane
+                .running
+                .acquire_many(lane.running.available_permits() as u32)
+                .await
+                .expect("open");
             for smaller in &batches[..=busy] {
                 assert_eq!(check(&lanes, smaller, long).await, Ok(TimestampMs(5)));
             }
-            assert_eq!(check(&lanes, &batches[busy + 1], Duration::ZERO).await, Err(ErrorCode::Timeout));
+            assert_eq!(
+                check(&lanes, &batches[busy + 1], Duration::ZERO).await,
+                Err(ErrorCode::Timeout)
+            );
         }
         assert_eq!(check(&lanes, &batches[3], long).await, Ok(TimestampMs(5)));
     }

@@ -44,7 +44,8 @@ impl Answer {
         let is_within = |age| self.at.is_some_and(|at| now.duration_since(at) <= age);
         let is_due = self.awaited_until.is_none() && !is_within(AGE_MAX);
         if is_due {
-            self.awaited_until = Some(if self.has_failed && is_within(SILENCE) { now } else { now + WAIT_MAX });
+            self.awaited_until =
+                Some(if self.has_failed && is_within(SILENCE) { now } else { now + WAIT_MAX });
         }
         is_due
     }
@@ -56,13 +57,20 @@ pub(super) struct Answers(Mutex<BTreeMap<NodeId, watch::Sender<Answer>>>);
 
 impl Answers {
     /// Asks these nodes in parallel, unless their answers are recent.
-    async fn of(&self, context: &Arc<NodeContext>, nodes: BTreeSet<NodeId>) -> BTreeMap<NodeId, Arc<Lagging>> {
-        let asked: Vec<_> = nodes.into_iter().map(|node| (node, self.refresh(context, node))).collect();
+    async fn of(
+        &self,
+        context: &Arc<NodeContext>,
+        nodes: BTreeSet<NodeId>,
+    ) -> BTreeMap<NodeId, Arc<Lagging>> {
+        let asked: Vec<_> =
+            nodes.into_iter().map(|node| (node, self.refresh(context, node))).collect();
         let mut found = BTreeMap::new();
         for (node, mut answer) in asked {
             let awaited_until = answer.borrow().awaited_until;
             if let Some(deadline) = awaited_until.filter(|deadline| *deadline > Instant::now()) {
-                let _ = timeout_at(deadline, answer.wait_for(|answer| answer.awaited_until.is_none())).await;
+                let _ =
+                    timeout_at(deadline, answer.wait_for(|answer| answer.awaited_until.is_none()))
+                        .await;
             }
             found.insert(node, Arc::clone(&answer.borrow().lagging));
         }
@@ -78,7 +86,12 @@ impl Answers {
                 let replicas = ask(&context, node).await;
                 let has_failed = replicas.is_none();
                 let lagging = Arc::new(lagging(replicas.unwrap_or_default()));
-                answer.send_replace(Answer { lagging, at: Some(Instant::now()), has_failed, awaited_until: None });
+                answer.send_replace(Answer {
+                    lagging,
+                    at: Some(Instant::now()),
+                    has_failed,
+                    awaited_until: None,
+                });
             });
         }
         changes
@@ -99,7 +112,10 @@ fn lagging(replicas: Vec<ReplicaReport>) -> Lagging {
     // Only a leader lists replicas in sync.
     let lags = |report: &ReplicaReport| (1..report.voters.len()).contains(&report.in_sync.len());
     let entry = |report: ReplicaReport| {
-        (LogId(report.log), (Term(report.term), report.in_sync.into_iter().map(ReplicaId).collect()))
+        (
+            LogId(report.log),
+            (Term(report.term), report.in_sync.into_iter().map(ReplicaId).collect()),
+        )
     };
     replicas.into_iter().filter(lags).map(entry).collect()
 }
@@ -131,8 +147,11 @@ impl<'a> Replication<'a> {
         leading: BTreeSet<NodeId>,
     ) -> Replication<'a> {
         let others: Vec<NodeId> = context.catalogue().nodes().map(|info| info.node).collect();
-        let heard: BTreeSet<NodeId> =
-            others.into_iter().filter(|node| context.may_be_up(*node)).chain([context.node_id()]).collect();
+        let heard: BTreeSet<NodeId> = others
+            .into_iter()
+            .filter(|node| context.may_be_up(*node))
+            .chain([context.node_id()])
+            .collect();
         let lagging = answers.of(context, &leading & &heard).await;
         Replication { leaders, heard, lagging }
     }
@@ -159,10 +178,13 @@ fn state(
     let leads = |node: NodeId| leader.is_some_and(|(leader, _)| leader == node);
     let keeps_up = |node: NodeId| {
         let in_sync = reported.unwrap_or(&partition.confirmed);
-        leader.is_some() && heard.contains(&node) && in_sync.iter().any(|replica| replica.node() == node)
+        leader.is_some()
+            && heard.contains(&node)
+            && in_sync.iter().any(|replica| replica.node() == node)
     };
     let in_sync = replicas.iter().copied().filter(|node| leads(*node) || keeps_up(*node)).collect();
-    let offline = replicas.iter().copied().filter(|node| !leads(*node) && !heard.contains(node)).collect();
+    let offline =
+        replicas.iter().copied().filter(|node| !leads(*node) && !heard.contains(node)).collect();
     PartitionState { leader, replicas, in_sync, offline }
 }
 
@@ -171,7 +193,9 @@ fn state(
 pub fn replica_nodes(catalogue: &Catalogue, partition: &PartitionInfo) -> Vec<NodeId> {
     let preferred = leadership::preferred(catalogue, partition);
     let mut nodes: Vec<NodeId> = partition.intended.iter().map(|replica| replica.node()).collect();
-    nodes.rotate_left(partition.intended.iter().position(|replica| *replica == preferred).unwrap_or(0));
+    nodes.rotate_left(
+        partition.intended.iter().position(|replica| *replica == preferred).unwrap_or(0),
+    );
     let confirmed = partition.confirmed.iter().map(|replica| replica.node());
     nodes.extend(confirmed.filter(|node| partition.replica_on(*node).is_none()));
     nodes
@@ -188,14 +212,28 @@ mod tests {
 
     fn partition(intended: &[u32], confirmed: &[u32], preferred: u32) -> PartitionInfo {
         let any = catalogue().partitions().next().expect("two partitions").clone();
-        PartitionInfo { intended: on(intended), confirmed: on(confirmed), preferred: on(&[preferred])[0], ..any }
+        PartitionInfo {
+            intended: on(intended),
+            confirmed: on(confirmed),
+            preferred: on(&[preferred])[0],
+            ..any
+        }
     }
 
     /// The replicas, those in sync, and those that are offline.
-    fn lists(partition: &PartitionInfo, leader: Option<u32>, reported: Option<&[u32]>, heard: &[u32]) -> [Vec<u32>; 3] {
-        let (leader, heard) = (leader.map(|node| (NodeId(node), Term(1))), heard.iter().copied().map(NodeId).collect());
+    fn lists(
+        partition: &PartitionInfo,
+        leader: Option<u32>,
+        reported: Option<&[u32]>,
+        heard: &[u32],
+    ) -> [Vec<u32>; 3] {
+        let (leader, heard) = (
+            leader.map(|node| (NodeId(node), Term(1))),
+            heard.iter().copied().map(NodeId).collect(),
+        );
         let found = state(&catalogue(), partition, leader, reported.map(on).as_deref(), &heard);
-        [found.replicas, found.in_sync, found.offline].map(|nodes| nodes.into_iter().map(|node| node.0).collect())
+        [found.replicas, found.in_sync, found.offline]
+            .map(|nodes| nodes.into_iter().map(|node| node.0).collect())
     }
 
     #[test]
@@ -204,14 +242,21 @@ mod tests {
         assert_eq!(lists(&partition, Some(1), None, &all), [vec![2, 3, 1], vec![2, 3, 1], vec![]]);
         assert_eq!(lists(&partition, Some(1), Some(&[1, 3]), &all)[1..], [vec![3, 1], vec![]]);
         assert_eq!(lists(&partition, Some(1), None, &[1, 2])[1..], [vec![2, 1], vec![3]]);
-        assert_eq!(lists(&partition, Some(1), Some(&[2]), &[2, 3])[1..], [vec![2, 1], vec![]], "the leader always is");
+        assert_eq!(
+            lists(&partition, Some(1), Some(&[2]), &[2, 3])[1..],
+            [vec![2, 1], vec![]],
+            "the leader always is"
+        );
         assert_eq!(lists(&partition, None, None, &[2])[1..], [vec![], vec![3, 1]]);
     }
 
     #[test]
     fn a_move_lists_old_and_new_replicas_and_only_the_old_ones_in_sync() {
         let moving = partition(&[4, 1, 2], &[1, 2, 3], 4);
-        assert_eq!(lists(&moving, Some(3), None, &[1, 2, 3, 4]), [vec![4, 1, 2, 3], vec![1, 2, 3], vec![]]);
+        assert_eq!(
+            lists(&moving, Some(3), None, &[1, 2, 3, 4]),
+            [vec![4, 1, 2, 3], vec![1, 2, 3], vec![]]
+        );
     }
 
     #[test]
@@ -224,7 +269,10 @@ mod tests {
             ..ReplicaReport::default()
         };
         let reports = [(7, &[1, 2, 3][..]), (8, &[1, 3]), (9, &[])].map(report);
-        assert_eq!(lagging(reports.into()), Lagging::from([(LogId(8), (Term(4), vec![ReplicaId(1), ReplicaId(3)]))]));
+        assert_eq!(
+            lagging(reports.into()),
+            Lagging::from([(LogId(8), (Term(4), vec![ReplicaId(1), ReplicaId(3)]))])
+        );
     }
 
     #[test]

@@ -9,7 +9,9 @@ use crate::state::groups::log_of;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::{COORDINATORS, MIB};
 use dlog_groups::committed_offsets;
-use dlog_protocol::v1::{self, LocalPartition, LocalPosition, LocalReplica, LocalTopic, OpenTransaction};
+use dlog_protocol::v1::{
+    self, LocalPartition, LocalPosition, LocalReplica, LocalTopic, OpenTransaction,
+};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use dlog_replication::settings::Setting;
@@ -41,7 +43,10 @@ pub async fn topics(
     let mut topics = Vec::new();
     let mut bytes = 0;
     for info in catalogue.topics() {
-        if info.topic.0 <= request.after || info.name.is_reserved() || !caller.sees_topic(info.name.as_str()) {
+        if info.topic.0 <= request.after
+            || info.name.is_reserved()
+            || !caller.sees_topic(info.name.as_str())
+        {
             continue;
         }
         let mut topic = without_partitions(&catalogue, info);
@@ -50,7 +55,9 @@ pub async fn topics(
                 Some(handle) => Some(replica(&handle, deadline).await),
                 None => None,
             };
-            topic.partitions.push(LocalPartition { nodes: nodes_of(&catalogue, partition), replica });
+            topic
+                .partitions
+                .push(LocalPartition { nodes: nodes_of(&catalogue, partition), replica });
         }
         bytes += (topic.config.len() + topic.partitions.len()) * ITEM_BYTES;
         topics.push(topic);
@@ -63,7 +70,9 @@ pub async fn topics(
 
 fn without_partitions(catalogue: &Catalogue, info: &TopicInfo) -> LocalTopic {
     let config = info.settings.listed(catalogue.level());
-    let is_own = |key: &&String| Setting::named(key).is_ok_and(|setting| info.settings.own(setting).is_some());
+    let is_own = |key: &&String| {
+        Setting::named(key).is_ok_and(|setting| info.settings.own(setting).is_some())
+    };
     LocalTopic {
         name: info.name.to_string(),
         id: info.topic.0,
@@ -86,7 +95,14 @@ async fn replica(handle: &ReplicaHandle, deadline: Instant) -> LocalReplica {
         let local_start = handle.local_start().0;
         let log_end = handle.progress().log_end.0;
         let bytes = handle.stored_bytes();
-        return LocalReplica { log_start, local_start, end: log_start, log_end, bytes, ..LocalReplica::default() };
+        return LocalReplica {
+            log_start,
+            local_start,
+            end: log_start,
+            log_end,
+            bytes,
+            ..LocalReplica::default()
+        };
     }
     let (progress, end, open_transactions) = loop {
         let _ = handle.in_segments(handle.progress().high_watermark, deadline).await;
@@ -97,7 +113,10 @@ async fn replica(handle: &ReplicaHandle, deadline: Instant) -> LocalReplica {
         }
         // The list is as of the end only if nothing has happened meanwhile.
         let open = open_transactions(handle).await;
-        if !open.is_empty() && progress.read_bound == progress.high_watermark && progress == handle.progress() {
+        if !open.is_empty()
+            && progress.read_bound == progress.high_watermark
+            && progress == handle.progress()
+        {
             break (progress, progress.read_bound, open);
         }
         if Instant::now() >= deadline {
@@ -126,7 +145,10 @@ async fn replica(handle: &ReplicaHandle, deadline: Instant) -> LocalReplica {
 
 async fn open_transactions(handle: &ReplicaHandle) -> Vec<OpenTransaction> {
     let open = handle.producers().await.into_iter().filter_map(|status| {
-        Some(OpenTransaction { producer_id: status.producer.id.0, first_offset: status.open_from?.0 })
+        Some(OpenTransaction {
+            producer_id: status.producer.id.0,
+            first_offset: status.open_from?.0,
+        })
     });
     open.collect()
 }
@@ -141,29 +163,47 @@ pub async fn positions(
     v1::LocalPositionsRequest { coordinator, after }: v1::LocalPositionsRequest,
 ) -> Result<v1::LocalPositionsResponse, ErrorDetail> {
     if coordinator >= COORDINATORS {
-        return Err(invalid_argument(format!("coordinator is {coordinator}, 0 to {} are allowed", COORDINATORS - 1)));
+        return Err(invalid_argument(format!(
+            "coordinator is {coordinator}, 0 to {} are allowed",
+            COORDINATORS - 1
+        )));
     }
     let catalogue = context.catalogue();
     let log = log_of(coordinator);
     let handle = context.find_replica(log);
     // The state of a replica that can't start may be old. The log doesn't exist before the first group does.
-    let lacked =
-        if handle.as_ref().is_none_or(|it| it.progress().is_stopped) { catalogue.partition_of_log(log) } else { None };
+    let lacked = if handle.as_ref().is_none_or(|it| it.progress().is_stopped) {
+        catalogue.partition_of_log(log)
+    } else {
+        None
+    };
     let only_on = lacked.map(|info| nodes_of(&catalogue, info)).unwrap_or_default();
-    let Some(handle) = handle else { return Ok(v1::LocalPositionsResponse { positions: Vec::new(), only_on }) };
+    let Some(handle) = handle else {
+        return Ok(v1::LocalPositionsResponse { positions: Vec::new(), only_on });
+    };
     let state = context.groups.states.of(handle.replica);
     let caller = caller.clone();
     let read = move || {
-        let seen = committed_offsets::of_all_groups(&*state).into_iter().filter_map(|(group, (topic, index), at)| {
-            let is_seen = caller.sees_group(&group) && caller.sees_topic(catalogue.topic(topic)?.name.as_str());
-            if !is_seen {
-                return None;
-            }
-            let offset = at.next_offset()?.0;
-            let topic_id = topic.0;
-            let partition = index.0;
-            Some(LocalPosition { group, topic_id, partition, offset, metadata: at.metadata, committed_ms: at.at_ms })
-        });
+        let seen = committed_offsets::of_all_groups(&*state).into_iter().filter_map(
+            |(group, (topic, index), at)| {
+                let is_seen = caller.sees_group(&group)
+                    && caller.sees_topic(catalogue.topic(topic)?.name.as_str());
+                if !is_seen {
+                    return None;
+                }
+                let offset = at.next_offset()?.0;
+                let topic_id = topic.0;
+                let partition = index.0;
+                Some(LocalPosition {
+                    group,
+                    topic_id,
+                    partition,
+                    offset,
+                    metadata: at.metadata,
+                    committed_ms: at.at_ms,
+                })
+            },
+        );
         page(seen.collect(), after.as_ref())
     };
     let positions = tokio::task::spawn_blocking(read).await.map_err(|_| shutting_down())?;

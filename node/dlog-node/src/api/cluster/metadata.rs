@@ -13,7 +13,8 @@ use dlog_core::error::ErrorDetail;
 use dlog_core::{LogId, NodeId, ReplicaId, Term};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{
-    MetadataRequest, MetadataResponse, Node, NodeReportRequest, PartitionMetadata, TopicMetadata, TopicSelector,
+    MetadataRequest, MetadataResponse, Node, NodeReportRequest, PartitionMetadata, TopicMetadata,
+    TopicSelector,
 };
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{NodeInfo, PartitionInfo, TopicInfo};
@@ -58,9 +59,16 @@ impl Metadata {
     /// # Errors
     /// An invalid topic; `unavailable` from a node that is behind; with `fresh`, the errors of
     /// group 0; with `create_missing`, the rejection of a topic.
-    pub async fn answer(&self, caller: &Caller, request: MetadataRequest) -> Result<MetadataResponse, ErrorDetail> {
-        let wanted: Vec<TopicRef> =
-            request.topics.into_iter().map(|selector| TopicRef::try_from(Some(selector))).collect::<Result<_, _>>()?;
+    pub async fn answer(
+        &self,
+        caller: &Caller,
+        request: MetadataRequest,
+    ) -> Result<MetadataResponse, ErrorDetail> {
+        let wanted: Vec<TopicRef> = request
+            .topics
+            .into_iter()
+            .map(|selector| TopicRef::try_from(Some(selector)))
+            .collect::<Result<_, _>>()?;
         for topic in &wanted {
             if let TopicRef::Name(name) = topic {
                 caller.may(Permission::topic(Operation::Describe, name.as_str()))?;
@@ -86,7 +94,8 @@ impl Metadata {
             }
         }
         if request.all_topics && wanted.is_empty() {
-            found = catalogue.topics().filter(|info| caller.sees_topic(info.name.as_str())).collect();
+            found =
+                catalogue.topics().filter(|info| caller.sees_topic(info.name.as_str())).collect();
         }
         let mut seen = BTreeSet::new();
         found.retain(|info| seen.insert(info.topic));
@@ -121,19 +130,29 @@ impl Metadata {
 
     /// As [`Metadata::leaders`], but waits for the elections after a node was just lost. A Kafka client
     /// that is told the dead leader, or none, asks again only up to a second later.
-    async fn leaders_after_failover(&self, catalogue: &Catalogue, topics: &[&TopicInfo]) -> Leaders<'_> {
-        let was_just_lost =
-            |node: &NodeId| self.context.presence.absent_for(*node).is_some_and(|time| time < FAILOVER_WAIT);
-        let lost: Vec<NodeId> = catalogue.nodes().map(|info| info.node).filter(was_just_lost).collect();
+    async fn leaders_after_failover(
+        &self,
+        catalogue: &Catalogue,
+        topics: &[&TopicInfo],
+    ) -> Leaders<'_> {
+        let was_just_lost = |node: &NodeId| {
+            self.context.presence.absent_for(*node).is_some_and(|time| time < FAILOVER_WAIT)
+        };
+        let lost: Vec<NodeId> =
+            catalogue.nodes().map(|info| info.node).filter(was_just_lost).collect();
         let deadline = Instant::now() + FAILOVER_WAIT;
         loop {
             let leaders = self.leaders(catalogue, topics).await;
             let has_led = |node: &NodeId| {
                 let partitions = topics.iter().flat_map(|info| catalogue.partitions_of(info.topic));
                 let mut held = partitions.filter(|partition| partition.replica_on(*node).is_some());
-                held.any(|partition| leaders.of(partition.log).is_none_or(|(leader, _)| leader == *node))
+                held.any(|partition| {
+                    leaders.of(partition.log).is_none_or(|(leader, _)| leader == *node)
+                })
             };
-            if Instant::now() >= deadline || !lost.iter().any(|node| was_just_lost(node) && has_led(node)) {
+            if Instant::now() >= deadline
+                || !lost.iter().any(|node| was_just_lost(node) && has_led(node))
+            {
                 return leaders;
             }
             tokio::time::sleep(FAILOVER_CHECK_EVERY).await;
@@ -141,10 +160,15 @@ impl Metadata {
     }
 
     /// The leaders for a Kafka client, with the replicas that are in sync.
-    pub async fn replication(&self, catalogue: &Catalogue, topics: &[&TopicInfo]) -> Replication<'_> {
+    pub async fn replication(
+        &self,
+        catalogue: &Catalogue,
+        topics: &[&TopicInfo],
+    ) -> Replication<'_> {
         let leaders = self.leaders_after_failover(catalogue, topics).await;
         let partitions = topics.iter().flat_map(|info| catalogue.partitions_of(info.topic));
-        let leading = partitions.filter_map(|partition| Some(leaders.of(partition.log)?.0)).collect();
+        let leading =
+            partitions.filter_map(|partition| Some(leaders.of(partition.log)?.0)).collect();
         Replication::gather(&self.context, &self.in_sync, leaders, leading).await
     }
 
@@ -209,10 +233,16 @@ impl Metadata {
     ///
     /// # Errors
     /// The first rejection.
-    pub async fn create_missing(&self, caller: &Caller, wanted: &[TopicRef]) -> Result<(), ErrorDetail> {
+    pub async fn create_missing(
+        &self,
+        caller: &Caller,
+        wanted: &[TopicRef],
+    ) -> Result<(), ErrorDetail> {
         let catalogue = self.context.catalogue();
         let missing = wanted.iter().filter_map(|topic| match topic {
-            TopicRef::Name(name) if catalogue.topic_by_name(name.as_str()).is_none() => Some(name.clone()),
+            TopicRef::Name(name) if catalogue.topic_by_name(name.as_str()).is_none() => {
+                Some(name.clone())
+            }
             _ => None,
         });
         let missing = Vec::from_iter(BTreeSet::from_iter(missing));
@@ -248,7 +278,11 @@ fn topic_message(catalogue: &Catalogue, info: &TopicInfo, leaders: &Leaders<'_>)
         id: info.topic.0,
         partitions: catalogue.partitions_of(info.topic).map(partition).collect(),
         max_batch_bytes: u32::try_from(info.settings.max_batch_bytes()).unwrap_or(u32::MAX),
-        partitioner: info.settings.partitioner().map_or("", |partitioner| partitioner.name()).to_owned(),
+        partitioner: info
+            .settings
+            .partitioner()
+            .map_or("", |partitioner| partitioner.name())
+            .to_owned(),
     }
 }
 

@@ -13,7 +13,10 @@ pub fn placement(catalogue: &Catalogue) -> PlacementResponse {
         nodes: number(risk.nodes),
         replicas: number(risk.replicas),
         scatter: scatter
-            .map(|(node, width)| NodeScatter { node: catalogue.node_name(*node), width: number(*width) })
+            .map(|(node, width)| NodeScatter {
+                node: catalogue.node_name(*node),
+                width: number(*width),
+            })
             .collect(),
         distinct_copysets: number(risk.copysets),
         chance_of_loss: risk.loss,
@@ -29,7 +32,10 @@ mod tests {
     fn three_nodes_with_three_replicas_share_everything() {
         let answer = placement(&catalogue());
         assert_eq!((answer.nodes, answer.replicas, answer.distinct_copysets), (3, 3, 1));
-        assert!(answer.scatter.iter().all(|scatter| scatter.width == 2) && answer.scatter[0].node == "n1");
+        assert!(
+            answer.scatter.iter().all(|scatter| scatter.width == 2)
+                && answer.scatter[0].node == "n1"
+        );
         assert_eq!(answer.chance_of_loss, [0.0, 0.0, 1.0]);
     }
 }

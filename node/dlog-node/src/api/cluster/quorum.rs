@@ -27,12 +27,15 @@ pub struct Member {
 
 /// Asks all nodes. Returns `None` if the group has no leader.
 pub async fn quorum(context: &Arc<NodeContext>) -> Option<Quorum> {
-    let asked = NodeReportRequest { logs: vec![LogId::GROUP_ZERO.0], ..NodeReportRequest::default() };
+    let asked =
+        NodeReportRequest { logs: vec![LogId::GROUP_ZERO.0], ..NodeReportRequest::default() };
     let reports = report::gather(context, &asked).await;
     let view = ClusterView::new(reports, &context.catalogue());
     let leader = view.leader(LogId::GROUP_ZERO)?;
     let member = |id: &u64| {
-        let commit = view.replica(LogId::GROUP_ZERO, ReplicaId(*id)).map(|report| report.commit.min(leader.commit));
+        let commit = view
+            .replica(LogId::GROUP_ZERO, ReplicaId(*id))
+            .map(|report| report.commit.min(leader.commit));
         // The leader lists only voters as in sync.
         let is_in_sync = leader.in_sync.contains(id) || commit == Some(leader.commit);
         Member { node: ReplicaId(*id).node(), commit: commit.map(LogIndex), is_in_sync }

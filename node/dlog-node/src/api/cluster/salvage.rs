@@ -25,11 +25,17 @@ pub async fn read(
     request: SalvageRequest,
 ) -> Result<SalvageResponse, ErrorDetail> {
     let catalogue = context.catalogue();
-    let topic = lookup::topic_for(caller, Operation::Read, &catalogue, &TopicRef::try_from(request.topic.clone())?)?;
+    let topic = lookup::topic_for(
+        caller,
+        Operation::Read,
+        &catalogue,
+        &TopicRef::try_from(request.topic.clone())?,
+    )?;
     let log = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?.log;
     let handle = context.find_replica(log).map_or_else(|| context.replica(log), Ok)?;
     caller.check_quota(Direction::Consume)?;
-    let unavailable = |text: String| ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Storage, text);
+    let unavailable =
+        |text: String| ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Storage, text);
     if !handle.progress().is_stopped {
         if !request.with_unconfirmed {
             return Ok(SalvageResponse { next: request.from, ..SalvageResponse::default() });
@@ -46,7 +52,8 @@ pub async fn read(
     let read = move || -> anyhow::Result<SalvageResponse> {
         let disk = OsDisk::new(data_dir)?;
         let continues = |first: &SalvageRequest| {
-            first.from <= request.from && SalvageRequest { from: first.from, ..request.clone() } == *first
+            first.from <= request.from
+                && SalvageRequest { from: first.from, ..request.clone() } == *first
         };
         let (first, salvage) = match begun.take().filter(|(first, _)| continues(first)) {
             Some(known) => known,
@@ -84,6 +91,11 @@ fn first_pass(
     let progress = handle.progress();
     let ends = LogEnds { log_end: progress.log_end, commit: progress.commit, ..LogEnds::default() };
     let mut salvage = Salvage::new(handle.log, ends, request.with_unconfirmed);
-    inspect::segments(disk, (shard, handle.log, handle.replica), Offset(request.from), &mut |at| salvage.take(at))?;
+    inspect::segments(
+        disk,
+        (shard, handle.log, handle.replica),
+        Offset(request.from),
+        &mut |at| salvage.take(at),
+    )?;
     Ok(salvage)
 }

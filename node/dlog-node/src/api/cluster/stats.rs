@@ -15,8 +15,10 @@ const LONGEST_US: f64 = 60_000_000.0;
 
 pub fn node_stats(context: &NodeContext, request: &v1::NodeStatsRequest) -> NodeStatsResponse {
     let sizes = context.shards.iter().map(|shard| shard.sync_times.sizes());
-    let (data_bytes, journal_bytes) = sizes.fold((0, 0), |(d, j), s| (d + s.segments.data_bytes, j + s.journal_bytes));
-    let syncs: Vec<Histogram<u64>> = context.shards.iter().map(|shard| shard.sync_times.histogram()).collect();
+    let (data_bytes, journal_bytes) =
+        sizes.fold((0, 0), |(d, j), s| (d + s.segments.data_bytes, j + s.journal_bytes));
+    let syncs: Vec<Histogram<u64>> =
+        context.shards.iter().map(|shard| shard.sync_times.histogram()).collect();
     let (disk_free_bytes, disk_size_bytes) = process::disk(&context.config.data_dir).unzip();
     NodeStatsResponse {
         node_id: context.node_id().0,
@@ -63,7 +65,9 @@ fn buckets(histograms: &[Histogram<u64>]) -> v1::Histogram {
     let mut counts = vec![0; bounds.len()];
     for histogram in histograms {
         for value in histogram.iter_recorded() {
-            let bucket = bounds.partition_point(|bound| *bound < value.value_iterated_to()).min(bounds.len() - 1);
+            let bucket = bounds
+                .partition_point(|bound| *bound < value.value_iterated_to())
+                .min(bounds.len() - 1);
             counts[bucket] += value.count_at_value();
         }
     }
@@ -92,11 +96,20 @@ mod tests {
     #[test]
     fn nothing_is_lost_and_quantiles_are_close() {
         let before = buckets(&[histogram(1..=100)]);
-        let after = buckets(&[histogram((1..=100).chain(200..=1200)), histogram([59_999_999, 5_000])]);
+        let after =
+            buckets(&[histogram((1..=100).chain(200..=1200)), histogram([59_999_999, 5_000])]);
         assert_eq!(before.counts.iter().sum::<u64>(), 100);
-        let added = after.counts.iter().zip(&before.counts).map(|(after, before)| (after - before) as usize);
-        let bounds: Vec<u64> =
-            after.bounds_us.iter().zip(added).flat_map(|(bound, count)| vec![*bound; count]).collect();
+        let added = after
+            .counts
+            .iter()
+            .zip(&before.counts)
+            .map(|(after, before)| (after - before) as usize);
+        let bounds: Vec<u64> = after
+            .bounds_us
+            .iter()
+            .zip(added)
+            .flat_map(|(bound, count)| vec![*bound; count])
+            .collect();
         assert_eq!(bounds.len(), 1003);
         let median = bounds[bounds.len() / 2] as f64;
         assert!((median / 700.0 - 1.0).abs() < 0.06, "{median}");

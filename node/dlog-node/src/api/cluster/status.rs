@@ -107,8 +107,13 @@ pub(super) fn nodes(
         } else {
             catalogue.replicas_on(info.node).map(|(_, partition)| partition.log).collect()
         };
-        let role = health.nodes.iter().find(|node| node.node == info.node).map_or(NodeRole::Unknown, |node| node.role);
-        let intended = || u32::try_from(catalogue.replicas_on(info.node).count()).unwrap_or(u32::MAX);
+        let role = health
+            .nodes
+            .iter()
+            .find(|node| node.node == info.node)
+            .map_or(NodeRole::Unknown, |node| node.role);
+        let intended =
+            || u32::try_from(catalogue.replicas_on(info.node).count()).unwrap_or(u32::MAX);
         let down_for = if report.is_none() { presence.absent_for(info.node) } else { None };
         v1::NodeStatus {
             node: Some(node_message(info, listener)),
@@ -120,7 +125,11 @@ pub(super) fn nodes(
             boot_number: report.map_or(info.boot, |report| report.boot_number),
             state: info.state.name().to_string(),
             replicas_to_move: u32::try_from(leaves.len()).unwrap_or(u32::MAX),
-            bytes_to_move: leaves.iter().filter_map(|log| view.best(*log)).map(|replica| replica.bytes).sum(),
+            bytes_to_move: leaves
+                .iter()
+                .filter_map(|log| view.best(*log))
+                .map(|replica| replica.bytes)
+                .sum(),
             leaders_to_move: to_lead.to_move.get(&info.node).copied().unwrap_or_default(),
             leaders_to_come: to_lead.to_come.get(&info.node).copied().unwrap_or_default(),
             down_ms: down_for.map(|time| time.as_millis() as u64),
@@ -165,10 +174,14 @@ mod tests {
             boot_number: 5,
             ..Default::default()
         };
-        let reports = BTreeMap::from([(NodeId(1), Some(report)), (NodeId(2), None), (NodeId(3), None)]);
+        let reports =
+            BTreeMap::from([(NodeId(1), Some(report)), (NodeId(2), None), (NodeId(3), None)]);
         let view = ClusterView::new(reports, &catalogue);
         let nodes = nodes(&catalogue, &view.health(&catalogue), &view, &Presence::default(), 0);
-        let told: Vec<_> = nodes.iter().map(|n| (n.alive, n.replicas, n.leaders, n.bytes, n.boot_number)).collect();
+        let told: Vec<_> = nodes
+            .iter()
+            .map(|n| (n.alive, n.replicas, n.leaders, n.bytes, n.boot_number))
+            .collect();
         // Silent ones: what the catalogue knows.
         assert_eq!(told, [(true, 9, 4, 77, 5), (false, 2, 0, 0, 1), (false, 2, 0, 0, 1)]);
     }
@@ -176,15 +189,20 @@ mod tests {
     #[test]
     fn warnings_come_after_the_causes() {
         let warning = Reason::new("insecure", "n1", "detail", "next");
-        let mut found =
-            Health { reasons: vec![], warnings: vec![warning], nodes: vec![], partitions: PartitionCounts::default() };
+        let mut found = Health {
+            reasons: vec![],
+            warnings: vec![warning],
+            nodes: vec![],
+            partitions: PartitionCounts::default(),
+        };
         let healthy = health(&found);
         assert!(healthy.healthy);
         assert_eq!(healthy.reasons[0].code, "insecure");
         found.reasons.push(Reason::new("node_down", "n2", "detail", "next"));
         let sick = health(&found);
         assert!(!sick.healthy);
-        let told: Vec<(&str, bool)> = sick.reasons.iter().map(|r| (r.code.as_str(), r.warning)).collect();
+        let told: Vec<(&str, bool)> =
+            sick.reasons.iter().map(|r| (r.code.as_str(), r.warning)).collect();
         assert_eq!(told, [("node_down", false), ("insecure", true)]);
     }
 }

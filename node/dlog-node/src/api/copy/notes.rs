@@ -22,7 +22,8 @@ pub(crate) async fn check_level(context: &Arc<NodeContext>) -> Result<(), ErrorD
     if Metadata::new(Arc::clone(context)).has_level(LEVEL_OF_COPY_NOTES).await? {
         return Ok(());
     }
-    let text = "notes on copies need version 0.5 on all nodes; then run `dlog cluster finish-upgrade`";
+    let text =
+        "notes on copies need version 0.5 on all nodes; then run `dlog cluster finish-upgrade`";
     Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text))
 }
 
@@ -38,14 +39,17 @@ pub async fn note(
     // An age counts back from the request's arrival, not from the end of the waits below.
     let now_ms = wall_clock().0;
     check_level(context).await?;
-    if request.notes.iter().any(|note| context.catalogue().topic(TopicId(note.topic_id)).is_none()) {
+    if request.notes.iter().any(|note| context.catalogue().topic(TopicId(note.topic_id)).is_none())
+    {
         Metadata::new(Arc::clone(context)).catch_up(Instant::now()).await?;
     }
     let catalogue = context.catalogue();
     let mut notes = Vec::new();
     let mut result = Ok(v1::NoteCopiesResponse {});
     for note in request.notes {
-        let is_there = catalogue.topic(TopicId(note.topic_id)).is_some_and(|topic| topic.name.as_str() == note.topic);
+        let is_there = catalogue
+            .topic(TopicId(note.topic_id))
+            .is_some_and(|topic| topic.name.as_str() == note.topic);
         match caller.may(Permission::topic(Operation::AlterConfigs, &note.topic)) {
             Ok(()) => notes.extend(is_there.then(|| stored(note, now_ms))),
             Err(error) => result = Err(error),
@@ -65,7 +69,10 @@ pub async fn note(
 ///
 /// # Errors
 /// `unsupported` below level 6.
-pub async fn describe(context: &Arc<NodeContext>, caller: &Caller) -> Result<v1::DescribeCopiesResponse, ErrorDetail> {
+pub async fn describe(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+) -> Result<v1::DescribeCopiesResponse, ErrorDetail> {
     check_level(context).await?;
     Metadata::new(Arc::clone(context)).catch_up(Instant::now()).await?;
     let catalogue = context.catalogue();
@@ -77,7 +84,12 @@ pub async fn describe(context: &Arc<NodeContext>, caller: &Caller) -> Result<v1:
 }
 
 fn stored(note: v1::CopyNote, now_ms: i64) -> CopyNote {
-    let loss = |v1::CopyLoss { partition, from, to, is_skipped }| CopyLoss { partition, from, to, is_skipped };
+    let loss = |v1::CopyLoss { partition, from, to, is_skipped }| CopyLoss {
+        partition,
+        from,
+        to,
+        is_skipped,
+    };
     CopyNote {
         topic: note.topic_id,
         current_ms: note.age_ms.map_or(0, |age| now_ms.saturating_sub_unsigned(age).max(1)),
@@ -89,7 +101,12 @@ fn stored(note: v1::CopyNote, now_ms: i64) -> CopyNote {
 }
 
 fn described(catalogue: &Catalogue, name: &str, info: &CopyInfo) -> v1::CopyDescription {
-    let loss = |&CopyLoss { partition, from, to, is_skipped }| v1::CopyLoss { partition, from, to, is_skipped };
+    let loss = |&CopyLoss { partition, from, to, is_skipped }| v1::CopyLoss {
+        partition,
+        from,
+        to,
+        is_skipped,
+    };
     v1::CopyDescription {
         topic: name.to_owned(),
         topic_id: info.topic,

@@ -26,12 +26,16 @@ pub(super) fn subscription(topics: &[String]) -> Bytes {
 
 /// The encoded assignment of these partitions.
 pub(super) fn assignment(assignments: &[GroupAssignment]) -> Bytes {
-    let partitions = |of: &GroupAssignment| of.partitions.iter().map(|partition| *partition as i32).collect();
+    let partitions =
+        |of: &GroupAssignment| of.partitions.iter().map(|partition| *partition as i32).collect();
     let topic = |of: &GroupAssignment| {
         let name = StrBytes::from_string(of.topic.clone());
         TopicPartition::default().with_topic(name.into()).with_partitions(partitions(of))
     };
-    encode(&ConsumerProtocolAssignment::default().with_assigned_partitions(assignments.iter().map(topic).collect()))
+    encode(
+        &ConsumerProtocolAssignment::default()
+            .with_assigned_partitions(assignments.iter().map(topic).collect()),
+    )
 }
 
 /// Groups sorted partitions by topic. Those of deleted topics are left out.
@@ -54,7 +58,8 @@ pub(super) fn by_name(catalogue: &Catalogue, partitions: &[Partition]) -> Vec<Gr
 pub fn add_classic_format(catalogue: &Catalogue, group: &mut Described) {
     for member in &mut group.members {
         if let Some(shared) = &member.shared {
-            member.metadata = subscription(&Vec::from_iter(shared.subscription.all_names().cloned()));
+            member.metadata =
+                subscription(&Vec::from_iter(shared.subscription.all_names().cloned()));
             member.assignment = assignment(&by_name(catalogue, &shared.owned));
         }
     }
@@ -90,8 +95,10 @@ mod tests {
 
     #[test]
     fn what_is_written_is_read_and_nothing_else_panics() {
-        let of =
-            |topic: &str, partitions: &[u32]| GroupAssignment { topic: topic.into(), partitions: partitions.into() };
+        let of = |topic: &str, partitions: &[u32]| GroupAssignment {
+            topic: topic.into(),
+            partitions: partitions.into(),
+        };
         let some = [of("a", &[0, 2]), of("b", &[])];
         let bytes = assignment(&some);
         assert_eq!(assigned(bytes.clone()), some);

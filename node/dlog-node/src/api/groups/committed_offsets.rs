@@ -28,20 +28,29 @@ pub(in crate::api) fn topic_name(topic: &str) -> Result<TopicName, ErrorDetail> 
 /// The partition of a topic by name.
 fn partition_of(catalogue: &Catalogue, topic: &str, index: u32) -> Result<Partition, ErrorDetail> {
     let info = lookup::topic(catalogue, &TopicRef::Name(topic_name(topic)?))?;
-    lookup::partition(catalogue, info, PartitionIndex(index)).map(|found| (found.topic, found.index))
+    lookup::partition(catalogue, info, PartitionIndex(index))
+        .map(|found| (found.topic, found.index))
 }
 
 /// Checks that the names still mean the topics that the client has read.
 fn check_ids(catalogue: &Catalogue, ids: &TopicIds) -> Result<(), ErrorDetail> {
-    let is_gone = |(name, id): &(&String, &u64)| catalogue.topic_by_name(name).is_none_or(|info| info.topic.0 != **id);
+    let is_gone = |(name, id): &(&String, &u64)| {
+        catalogue.topic_by_name(name).is_none_or(|info| info.topic.0 != **id)
+    };
     let Some((name, _)) = ids.iter().find(is_gone) else { return Ok(()) };
-    let text =
-        format!("topic {} was deleted since it was opened, together with its committed offsets", topic_name(name)?);
+    let text = format!(
+        "topic {} was deleted since it was opened, together with its committed offsets",
+        topic_name(name)?
+    );
     Err(ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, text))
 }
 
 /// Makes sure that the coordinator knows the topics by the same ids as the client.
-pub(super) async fn confirm_ids(service: &GroupApi, group: &str, ids: &TopicIds) -> Result<(), ErrorDetail> {
+pub(super) async fn confirm_ids(
+    service: &GroupApi,
+    group: &str,
+    ids: &TopicIds,
+) -> Result<(), ErrorDetail> {
     let agrees = |catalogue: &Catalogue| check_ids(catalogue, ids).is_ok();
     let catalogue = catalogue_for(&service.context, &service.metadata, group, agrees).await?;
     check_ids(&catalogue, ids)
@@ -49,17 +58,26 @@ pub(super) async fn confirm_ids(service: &GroupApi, group: &str, ids: &TopicIds)
 
 /// Converts a committed offset to the coordinator's form.
 fn position(requested: &GroupPosition) -> Result<CommittedOffset, ErrorDetail> {
-    let offset = i64::try_from(requested.offset).map_err(|_| errors::invalid_argument("an offset is too large"))?;
+    let offset = i64::try_from(requested.offset)
+        .map_err(|_| errors::invalid_argument("an offset is too large"))?;
     // The coordinator would refuse only this offset, and store the others.
     if requested.metadata.len() > METADATA_BYTES_MAX {
         return Err(refusal(&GroupError::Metadata));
     }
-    Ok(CommittedOffset { offset, epoch: -1, metadata: requested.metadata.clone(), ..CommittedOffset::default() })
+    Ok(CommittedOffset {
+        offset,
+        epoch: -1,
+        metadata: requested.metadata.clone(),
+        ..CommittedOffset::default()
+    })
 }
 
 /// Converts committed offsets to the form for clients, by topic and partition. Empty ones and those
 /// of deleted topics are left out.
-fn named(catalogue: &Catalogue, known: Vec<(Partition, CommittedOffset)>) -> Vec<(GroupPosition, Partition, i64)> {
+fn named(
+    catalogue: &Catalogue,
+    known: Vec<(Partition, CommittedOffset)>,
+) -> Vec<(GroupPosition, Partition, i64)> {
     let mut named: Vec<_> = known
         .into_iter()
         .filter_map(|(partition, position)| {
@@ -103,23 +121,36 @@ pub(super) async fn describe_copied(
     service: &GroupApi,
     group: &str,
 ) -> Result<v1::DescribeCopiedResponse, ErrorDetail> {
-    let Answer::Described(described) = service.ask(group, Request::Describe { group: group.to_owned() }).await? else {
+    let Answer::Described(described) =
+        service.ask(group, Request::Describe { group: group.to_owned() }).await?
+    else {
         return Err(unexpected());
     };
     let (catalogue, known) = stored(service, group).await?;
     // Offsets and marks are read at one time, so that no commit of a mirror comes between them.
-    let partitions = Some(known.iter().flat_map(|(partition, _)| [*partition, mark_of(*partition)]).collect());
-    let Answer::Offsets(both) = service.ask(group, Request::Offsets { group: group.to_owned(), partitions }).await?
+    let partitions =
+        Some(known.iter().flat_map(|(partition, _)| [*partition, mark_of(*partition)]).collect());
+    let Answer::Offsets(both) =
+        service.ask(group, Request::Offsets { group: group.to_owned(), partitions }).await?
     else {
         return Err(unexpected());
     };
     let both = BTreeMap::from_iter(both);
-    let known = known.iter().filter_map(|(partition, _)| Some((*partition, both.get(partition)?.clone()))).collect();
-    let positions = named(&catalogue, known).into_iter().map(|(position, partition, _)| v1::CopiedPosition {
-        position: Some(position),
-        copied_offset: both.get(&mark_of(partition)).and_then(|mark| Some(mark.next_offset()?.0)),
-    });
-    Ok(v1::DescribeCopiedResponse { has_members: !described.members.is_empty(), positions: positions.collect() })
+    let known = known
+        .iter()
+        .filter_map(|(partition, _)| Some((*partition, both.get(partition)?.clone())))
+        .collect();
+    let positions =
+        named(&catalogue, known).into_iter().map(|(position, partition, _)| v1::CopiedPosition {
+            position: Some(position),
+            copied_offset: both
+                .get(&mark_of(partition))
+                .and_then(|mark| Some(mark.next_offset()?.0)),
+        });
+    Ok(v1::DescribeCopiedResponse {
+        has_members: !described.members.is_empty(),
+        positions: positions.collect(),
+    })
 }
 
 /// Stores offsets that are committed if their transaction is.
@@ -128,10 +159,18 @@ pub(super) async fn stage(
     producer: ProducerEpoch,
     request: v1::AddPositionsRequest,
 ) -> Result<(), ErrorDetail> {
-    let v1::AddPositionsRequest { transactional_id, group, membership, positions, topic_ids, .. } = request;
+    let v1::AddPositionsRequest {
+        transactional_id, group, membership, positions, topic_ids, ..
+    } = request;
     let transaction = InTransaction { id: transactional_id.into(), registers: true };
     let request = v1::CommitPositionsRequest { group, membership, positions, topic_ids };
-    store(service, request, |commit| Request::Stage { commit, transaction, producer, connected: None }).await
+    store(service, request, |commit| Request::Stage {
+        commit,
+        transaction,
+        producer,
+        connected: None,
+    })
+    .await
 }
 
 async fn store(
@@ -139,17 +178,24 @@ async fn store(
     request: v1::CommitPositionsRequest,
     as_request: impl FnOnce(Commit) -> Request,
 ) -> Result<(), ErrorDetail> {
-    let resolve = |catalogue: &Catalogue| -> Result<Vec<(Partition, CommittedOffset)>, ErrorDetail> {
-        check_ids(catalogue, &request.topic_ids)?;
-        let one = |requested: &GroupPosition| {
-            Ok((partition_of(catalogue, &requested.topic, requested.partition)?, position(requested)?))
+    let resolve =
+        |catalogue: &Catalogue| -> Result<Vec<(Partition, CommittedOffset)>, ErrorDetail> {
+            check_ids(catalogue, &request.topic_ids)?;
+            let one = |requested: &GroupPosition| {
+                Ok((
+                    partition_of(catalogue, &requested.topic, requested.partition)?,
+                    position(requested)?,
+                ))
+            };
+            request.positions.iter().map(one).collect()
         };
-        request.positions.iter().map(one).collect()
-    };
     // A topic may have just been created through another node.
-    let is_unknown = |error: ErrorDetail| matches!(error.code, ErrorCode::UnknownTopic | ErrorCode::UnknownPartition);
+    let is_unknown = |error: ErrorDetail| {
+        matches!(error.code, ErrorCode::UnknownTopic | ErrorCode::UnknownPartition)
+    };
     let knows_all = |catalogue: &Catalogue| !resolve(catalogue).is_err_and(is_unknown);
-    let catalogue = catalogue_for(&service.context, &service.metadata, &request.group, knows_all).await?;
+    let catalogue =
+        catalogue_for(&service.context, &service.metadata, &request.group, knows_all).await?;
     let positions = resolve(&catalogue)?;
     let from = match request.membership {
         Some(v1::GroupMembership { member, generation }) => {
@@ -215,8 +261,9 @@ pub(super) async fn stable(
     let Answer::StableOffsets { offsets, unstable } = service.ask(group, request).await? else {
         return Err(unexpected());
     };
-    let is_read =
-        |(topic, _): &Partition| catalogue.topic(*topic).is_some_and(|it| topics.contains(&it.name.to_string()));
+    let is_read = |(topic, _): &Partition| {
+        catalogue.topic(*topic).is_some_and(|it| topics.contains(&it.name.to_string()))
+    };
     if unstable.iter().any(is_read) {
         let text = "the group has offsets in a transaction that hasn't ended; `dlog transaction list` shows it";
         return Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text));
@@ -236,10 +283,15 @@ pub(super) async fn fetch(
     let catalogue = service.context.catalogue();
     // A repeated partition would repeat its metadata in the answer.
     let indexes = BTreeSet::from_iter(wanted.partitions).into_iter();
-    let partitions = Some(indexes.map(|index| (TopicId(wanted.topic_id), PartitionIndex(index))).collect());
-    match service.ask(group, Request::StableOffsets { group: group.to_owned(), partitions }).await? {
+    let partitions =
+        Some(indexes.map(|index| (TopicId(wanted.topic_id), PartitionIndex(index))).collect());
+    match service.ask(group, Request::StableOffsets { group: group.to_owned(), partitions }).await?
+    {
         Answer::StableOffsets { offsets, unstable } => Ok(v1::FetchPositionsResponse {
-            positions: named(&catalogue, offsets).into_iter().map(|(position, ..)| position).collect(),
+            positions: named(&catalogue, offsets)
+                .into_iter()
+                .map(|(position, ..)| position)
+                .collect(),
             unstable: unstable.into_iter().map(|(_, index)| index.0).collect(),
         }),
         _ => Err(unexpected()),
@@ -254,9 +306,12 @@ pub(super) async fn delete(
     let v1::DeleteGroupRequest { group, topics } = request;
     let (catalogue, known) = stored(service, &group).await?;
     let is_chosen = |(topic, _): &Partition| {
-        catalogue.topic(*topic).is_some_and(|info| topics.is_empty() || topics.contains(&info.name.to_string()))
+        catalogue
+            .topic(*topic)
+            .is_some_and(|info| topics.is_empty() || topics.contains(&info.name.to_string()))
     };
-    let partitions: Vec<Partition> = known.into_iter().map(|(partition, _)| partition).filter(is_chosen).collect();
+    let partitions: Vec<Partition> =
+        known.into_iter().map(|(partition, _)| partition).filter(is_chosen).collect();
     let positions = partitions.len() as u32;
     let wish = if topics.is_empty() {
         Request::Delete { group: group.clone(), keeps_settings: false }

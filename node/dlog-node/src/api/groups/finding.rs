@@ -34,7 +34,11 @@ const LIST_AGAIN_AFTER: Duration = Duration::from_millis(100);
 ///
 /// # Errors
 /// `no_leader` if no leader is found in time, and the errors of [`prepare`].
-pub async fn node_of(context: &Arc<NodeContext>, metadata: &Metadata, coordinator: u32) -> Result<NodeId, ErrorDetail> {
+pub async fn node_of(
+    context: &Arc<NodeContext>,
+    metadata: &Metadata,
+    coordinator: u32,
+) -> Result<NodeId, ErrorDetail> {
     prepare(context).await?;
     let log = log_of(coordinator);
     let deadline = Instant::now() + WAIT;
@@ -45,8 +49,7 @@ pub async fn node_of(context: &Arc<NodeContext>, metadata: &Metadata, coordinato
             return Ok(node);
         }
         if Instant::now() >= deadline || context.is_cut_off() {
-            let text =
-                "the group has no coordinator at the moment; `dlog cluster health` shows which nodes are missing";
+            let text = "the group has no coordinator at the moment; `dlog cluster health` shows which nodes are missing";
             return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text));
         }
         tokio::time::sleep(LOOK_EVERY).await;
@@ -70,7 +73,9 @@ pub async fn catalogue_for(
 ) -> Result<Arc<Catalogue>, ErrorDetail> {
     let log = log_of(coordinator_of(group));
     let caught_up = || context.groups.caught_up.lock().expect("no holder panics");
-    let no_leader = |error: ErrorDetail| ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, error.message);
+    let no_leader = |error: ErrorDetail| {
+        ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, error.message)
+    };
     context.leading_replica(log)?;
     context.until_current().await.map_err(no_leader)?;
     let mut is_enough = is_enough(&context.catalogue());
@@ -107,11 +112,15 @@ pub async fn own_groups(context: &Arc<NodeContext>) -> (Vec<Listed>, bool) {
 /// Joins what `list_here` gets from the coordinators on this node, and says whether all others are
 /// on other nodes. A client joins the lists of all nodes, and can't tell by itself that some are
 /// missing. `list_here` gets the time of the request.
-pub async fn own_lists<T, F>(context: &Arc<NodeContext>, list_here: impl Fn(MonotonicTime) -> F) -> (Vec<T>, bool)
+pub async fn own_lists<T, F>(
+    context: &Arc<NodeContext>,
+    list_here: impl Fn(MonotonicTime) -> F,
+) -> (Vec<T>, bool)
 where
     F: Future<Output = BTreeMap<u32, Vec<T>>>,
 {
-    let Some(topic) = context.catalogue().topic_by_name(COORDINATOR_TOPIC).map(|info| info.topic) else {
+    let Some(topic) = context.catalogue().topic_by_name(COORDINATOR_TOPIC).map(|info| info.topic)
+    else {
         return (Vec::new(), true);
     };
     let asked = context.clock.now();
@@ -120,7 +129,8 @@ where
         // Only a leader's own report counts: followers name a dead leader for a while.
         let view = snapshots::at_topic(context, topic).await.view;
         let is_elsewhere = |number| {
-            view.leader(log_of(number)).is_some_and(|leader| ReplicaId(leader.replica).node() != context.node_id())
+            view.leader(log_of(number))
+                .is_some_and(|leader| ReplicaId(leader.replica).node() != context.node_id())
         };
         let mut lists = list_here(asked).await;
         let lately_led = context.groups.lately_led(asked);

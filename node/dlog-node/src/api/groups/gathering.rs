@@ -29,7 +29,10 @@ impl GroupApi {
     ///
     /// # Errors
     /// `no_leader` if a coordinator has no leader.
-    pub(crate) async fn gather<T, F>(&self, list: impl Fn(Arc<NodeContext>, NodeId) -> F) -> Result<Vec<T>, ErrorDetail>
+    pub(crate) async fn gather<T, F>(
+        &self,
+        list: impl Fn(Arc<NodeContext>, NodeId) -> F,
+    ) -> Result<Vec<T>, ErrorDetail>
     where
         T: Send + 'static,
         F: Future<Output = Option<Part<T>>> + Send + 'static,
@@ -41,7 +44,11 @@ impl GroupApi {
                 let is_own = node == self.context.node_id();
                 let part = list(Arc::clone(&self.context), node);
                 asked.spawn(async move {
-                    if is_own { part.await } else { tokio::time::timeout(REPORT_TIMEOUT, part).await.ok()? }
+                    if is_own {
+                        part.await
+                    } else {
+                        tokio::time::timeout(REPORT_TIMEOUT, part).await.ok()?
+                    }
                 });
             }
             let mut items = Vec::new();
@@ -55,7 +62,9 @@ impl GroupApi {
                 return Ok(items);
             }
             if Instant::now() >= deadline {
-                let text = format!("{missing} of the {COORDINATORS} coordinators have no leader at the moment");
+                let text = format!(
+                    "{missing} of the {COORDINATORS} coordinators have no leader at the moment"
+                );
                 return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text));
             }
             tokio::time::sleep(ASK_EVERY).await;

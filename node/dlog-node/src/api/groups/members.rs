@@ -48,8 +48,13 @@ impl GroupApi {
         let group = request.group.clone();
         let epoch = request.epoch;
         // A newcomer that doesn't follow would miss the partitions that this node doesn't know yet.
-        let catalogue = catalogue_for(&self.context, &self.metadata, &group, |_| epoch != JOINS).await?;
-        match self.context.ask_group(&group, Request::Beat(Box::new(beat(&catalogue, request)))).await? {
+        let catalogue =
+            catalogue_for(&self.context, &self.metadata, &group, |_| epoch != JOINS).await?;
+        match self
+            .context
+            .ask_group(&group, Request::Beat(Box::new(beat(&catalogue, request))))
+            .await?
+        {
             Ok(Answer::Shared(given)) => Ok(v1::HeartbeatResponse {
                 epoch: given.epoch,
                 assigned: assignment::by_topic(&self.context.catalogue(), &given.partitions),
@@ -57,7 +62,9 @@ impl GroupApi {
                 interval_ms: if given.is_complete { INTERVAL_MS } else { MOVING_INTERVAL_MS },
                 session_ms: SESSION.as_millis() as u32,
             }),
-            Ok(Answer::Done) | Err(GroupError::UnknownMember) if epoch == LEAVES => Ok(Default::default()),
+            Ok(Answer::Done) | Err(GroupError::UnknownMember) if epoch == LEAVES => {
+                Ok(Default::default())
+            }
             Ok(_) => Err(unexpected()),
             Err(error) => Err(refusal(&error)),
         }
@@ -72,17 +79,25 @@ impl GroupApi {
         caller: &Caller,
         request: v1::FetchPositionsRequest,
     ) -> Result<v1::FetchPositionsResponse, ErrorDetail> {
-        let wanted = request.partitions.as_ref().ok_or_else(|| invalid_argument("`partitions` is missing"))?;
+        let wanted = request
+            .partitions
+            .as_ref()
+            .ok_or_else(|| invalid_argument("`partitions` is missing"))?;
         self.check(caller, Operation::Read, &request.group, [&wanted.topic])?;
         check_count(std::slice::from_ref(wanted))?;
         match self.members_coordinator(&request.group).await? {
-            Some(mut node) => forwarded(node.fetch_positions(self.context.peers.request(request)).await),
+            Some(mut node) => {
+                forwarded(node.fetch_positions(self.context.peers.request(request)).await)
+            }
             None => committed_offsets::fetch(self, &request.group, wanted.clone()).await,
         }
     }
 
     /// A client of the node that coordinates a shared group; `None` if that is this node.
-    async fn members_coordinator(&self, group: &str) -> Result<Option<MembersClient<Channel>>, ErrorDetail> {
+    async fn members_coordinator(
+        &self,
+        group: &str,
+    ) -> Result<Option<MembersClient<Channel>>, ErrorDetail> {
         check_level(&self.metadata).await?;
         self.other_node(group).await?.map(|node| self.context.peers.members(node)).transpose()
     }
@@ -94,7 +109,8 @@ impl GroupApi {
 /// `unsupported` until the upgrade is finished, and those of group 0.
 pub async fn check_level(metadata: &Metadata) -> Result<(), ErrorDetail> {
     if !metadata.has_level(LEVEL_OF_SHARED_GROUPS).await? {
-        let text = "shared groups need version 0.4 on all nodes; then run `dlog cluster finish-upgrade`";
+        let text =
+            "shared groups need version 0.4 on all nodes; then run `dlog cluster finish-upgrade`";
         return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
     }
     Ok(())
@@ -103,13 +119,18 @@ pub async fn check_level(metadata: &Metadata) -> Result<(), ErrorDetail> {
 /// Fills in the ids and partition counts of a subscription's topics.
 pub fn look_up(catalogue: &Catalogue, subscription: Subscription) -> Subscription {
     let names = subscription.all_names().filter(|name| *name != COORDINATOR_TOPIC);
-    let topics = names.filter_map(|name| catalogue.topic_by_name(name)).map(|info| (info.topic, info.partitions));
+    let topics = names
+        .filter_map(|name| catalogue.topic_by_name(name))
+        .map(|info| (info.topic, info.partitions));
     Subscription { topics: topics.collect(), ..subscription }
 }
 
 fn check(request: &v1::HeartbeatRequest) -> Result<(), ErrorDetail> {
-    if request.member.is_empty() || request.member.len().max(request.client.len()) > TEXT_BYTES_MAX {
-        return Err(invalid_argument(format!("`member` needs 1 to {TEXT_BYTES_MAX} bytes, and `client` at most that")));
+    if request.member.is_empty() || request.member.len().max(request.client.len()) > TEXT_BYTES_MAX
+    {
+        return Err(invalid_argument(format!(
+            "`member` needs 1 to {TEXT_BYTES_MAX} bytes, and `client` at most that"
+        )));
     }
     if request.sequence == 0 || request.epoch < LEAVES {
         return Err(invalid_argument("`sequence` must be at least 1, and `epoch` at least -1"));
@@ -127,9 +148,13 @@ fn check_count(topics: &[v1::TopicPartitions]) -> Result<(), ErrorDetail> {
 }
 
 fn beat(catalogue: &Catalogue, request: v1::HeartbeatRequest) -> Beat {
-    let v1::HeartbeatRequest { group, member, epoch, sequence, client, host, topics, owned } = request;
-    let subscription = Subscription { names: topics.into_iter().collect(), ..Subscription::default() };
-    let owned = owned.iter().flat_map(|of| of.partitions.iter().map(|it| (TopicId(of.topic_id), PartitionIndex(*it))));
+    let v1::HeartbeatRequest { group, member, epoch, sequence, client, host, topics, owned } =
+        request;
+    let subscription =
+        Subscription { names: topics.into_iter().collect(), ..Subscription::default() };
+    let owned = owned
+        .iter()
+        .flat_map(|of| of.partitions.iter().map(|it| (TopicId(of.topic_id), PartitionIndex(*it))));
     Beat {
         group,
         member,

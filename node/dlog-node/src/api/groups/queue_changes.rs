@@ -40,7 +40,9 @@ impl GroupApi {
         match self.queue_definition(name).await {
             Ok(known) => Ok(Named::Queue(known)),
             Err(error) if error.reason == Some(ErrorReason::NotAQueue) => Ok(Named::Group),
-            Err(error) if matches!(error.code, ErrorCode::UnknownGroup | ErrorCode::InvalidArgument) => {
+            Err(error)
+                if matches!(error.code, ErrorCode::UnknownGroup | ErrorCode::InvalidArgument) =>
+            {
                 Ok(Named::Nothing)
             }
             Err(error) => Err(error),
@@ -49,13 +51,16 @@ impl GroupApi {
 
     async fn queue_definition(&self, name: &str) -> Result<QueueDefinition, ErrorDetail> {
         if let Some(node) = self.other_node(name).await? {
-            let request =
-                self.context.peers.request(DescribeQueueRequest { queue: name.into(), definition_only: true });
+            let request = self
+                .context
+                .peers
+                .request(DescribeQueueRequest { queue: name.into(), definition_only: true });
             let described = forwarded(self.context.peers.queues(node)?.describe(request).await)?;
             return described.definition.ok_or_else(unexpected);
         }
         let request = Request::Queue(Box::new(queue::Request::Define { queue: name.to_owned() }));
-        let answer = self.context.ask_group(name, request).await?.map_err(|error| refusal(&error))?;
+        let answer =
+            self.context.ask_group(name, request).await?.map_err(|error| refusal(&error))?;
         let Answer::Queue(answer) = answer else { return Err(unexpected()) };
         let queue::Answer::Defined(known) = *answer else { return Err(unexpected()) };
         Ok(definition(name, known))
@@ -85,7 +90,12 @@ impl GroupApi {
         if is_copied {
             return Ok(added.map(|added| format!("alter queue {}{added}", quote(name))));
         }
-        Ok(Some(format!("seek queue {} in {}{}", quote(name), list(&topics), added.unwrap_or_default())))
+        Ok(Some(format!(
+            "seek queue {} in {}{}",
+            quote(name),
+            list(&topics),
+            added.unwrap_or_default()
+        )))
     }
 
     /// The audit entry for deleting a queue, or for taking these topics out of it.
@@ -121,8 +131,13 @@ impl GroupApi {
             may_write(caller, value(&wanted, DEAD_LETTER))?;
         }
         let keeps_group = request.keeps_group || !self.permits(caller, alters);
-        let topics = if request.topics.is_empty() { String::new() } else { format!(" of {}", list(&request.topics)) };
-        let what = format!("create queue {}{topics}{}", quote(&request.queue), shown(&request.settings));
+        let topics = if request.topics.is_empty() {
+            String::new()
+        } else {
+            format!(" of {}", list(&request.topics))
+        };
+        let what =
+            format!("create queue {}{topics}{}", quote(&request.queue), shown(&request.settings));
         request.set_mode(QueueMode::Create);
         Ok((ConfigureQueueRequest { keeps_group, ..request }, Some(what)))
     }
@@ -148,12 +163,17 @@ impl GroupApi {
         if !self.permits(caller, alters) {
             request.settings.retain(|name, _| name == FROM && added.is_some());
             request.defaults.clear();
-        } else if !dead_letter.is_empty() && !self.permits(caller, Permission::topic(Operation::Write, dead_letter)) {
+        } else if !dead_letter.is_empty()
+            && !self.permits(caller, Permission::topic(Operation::Write, dead_letter))
+        {
             request.settings.remove(DEAD_LETTER);
         }
         request.set_mode(QueueMode::Alter);
         let what = added.unwrap_or_default() + &shown(&changed);
-        Ok((request, (!what.is_empty()).then(|| format!("alter queue {}{what}", quote(&known.queue)))))
+        Ok((
+            request,
+            (!what.is_empty()).then(|| format!("alter queue {}{what}", quote(&known.queue))),
+        ))
     }
 
     /// Whether [`Caller::may`] would agree. No denial is recorded.
@@ -196,12 +216,14 @@ fn allow_topics(
     topics: &[String],
     dead_letter: &str,
 ) -> Result<Option<String>, ErrorDetail> {
-    let added = Vec::from_iter(topics.iter().filter(|topic| !known.topics.contains(topic)).cloned());
+    let added =
+        Vec::from_iter(topics.iter().filter(|topic| !known.topics.contains(topic)).cloned());
     if added.is_empty() {
         return Ok(None);
     }
     // A share group has the topics to which its consumers subscribe. Only dlog's own clients set all of these.
-    let has_own_defaults = settings::SAFE.iter().all(|(name, _)| known.settings.contains_key(*name));
+    let has_own_defaults =
+        settings::SAFE.iter().all(|(name, _)| known.settings.contains_key(*name));
     if has_own_defaults && !known.topics.is_empty() {
         caller.may(Permission::group(Operation::AlterConfigs, &known.queue))?;
     }
@@ -211,12 +233,18 @@ fn allow_topics(
 }
 
 fn may_write(caller: &Caller, dead_letter: &str) -> Result<(), ErrorDetail> {
-    if dead_letter.is_empty() { Ok(()) } else { caller.may(Permission::topic(Operation::Write, dead_letter)) }
+    if dead_letter.is_empty() {
+        Ok(())
+    } else {
+        caller.may(Permission::topic(Operation::Write, dead_letter))
+    }
 }
 
 /// The value in effect of a setting.
 fn value<'a>(own: &'a BTreeMap<String, String>, name: &str) -> &'a str {
-    let default = || settings::ALL.iter().find(|(known, _)| *known == name).map_or("", |(_, default)| *default);
+    let default = || {
+        settings::ALL.iter().find(|(known, _)| *known == name).map_or("", |(_, default)| *default)
+    };
     own.get(name).map_or_else(default, |value| value.trim())
 }
 

@@ -53,7 +53,10 @@ pub(super) async fn join(
     let membership = enter(service, first).await?;
     let positions = committed_offsets::stable(service, &group, &topics).await?;
     let answer = v1::JoinGroupResponse {
-        membership: Some(v1::GroupMembership { member: membership.member.clone(), generation: membership.generation }),
+        membership: Some(v1::GroupMembership {
+            member: membership.member.clone(),
+            generation: membership.generation,
+        }),
         positions,
     };
     let (answers, receiver) = mpsc::channel(1);
@@ -84,12 +87,18 @@ async fn enter(service: &GroupApi, first: v1::JoinGroupRequest) -> Result<Member
         match service.context.ask_group(&group, Request::Join(join)).await? {
             Ok(Answer::Joined(joined)) => break joined,
             Ok(_) => return Err(unexpected()),
-            Err(GroupError::InUse(_)) if Instant::now() < deadline => tokio::time::sleep(ASK_AGAIN_AFTER).await,
+            Err(GroupError::InUse(_)) if Instant::now() < deadline => {
+                tokio::time::sleep(ASK_AGAIN_AFTER).await
+            }
             Err(error) => return Err(refusal(&error)),
         }
     };
-    let from =
-        Membership { group: group.clone(), generation: joined.generation, member: joined.member, instance: None };
+    let from = Membership {
+        group: group.clone(),
+        generation: joined.generation,
+        member: joined.member,
+        instance: None,
+    };
     let catalogue = service.context.catalogue();
     let all = |topic: &String| {
         let partitions = catalogue.topic_by_name(topic).map_or(0, |info| info.partitions);
@@ -97,7 +106,12 @@ async fn enter(service: &GroupApi, first: v1::JoinGroupRequest) -> Result<Member
     };
     let assignments = assignment::assignment(&topics.iter().map(all).collect::<Vec<_>>());
     let assignments = vec![(from.member.clone(), assignments)];
-    service.ask(&group, Request::Sync(Sync { from: from.clone(), protocol: (None, None), assignments })).await?;
+    service
+        .ask(
+            &group,
+            Request::Sync(Sync { from: from.clone(), protocol: (None, None), assignments }),
+        )
+        .await?;
     Ok(from)
 }
 
@@ -130,7 +144,9 @@ async fn hold(
         }
         None => {
             let leaver = Leaver { member: membership.member, instance: None };
-            let _ = service.ask(&group, Request::Leave { group: group.clone(), members: vec![leaver] }).await;
+            let _ = service
+                .ask(&group, Request::Leave { group: group.clone(), members: vec![leaver] })
+                .await;
         }
     }
 }

@@ -35,7 +35,8 @@ pub(super) async fn list_here(service: &GroupApi, topic: &str) -> v1::ListGroups
         return v1::ListGroupsResponse { groups: Vec::new(), coordinators };
     }
     let (measured, unknown) = lag::measure(&service.context).await;
-    let mut lags: BTreeMap<String, Option<u64>> = unknown.into_iter().map(|group| (group, None)).collect();
+    let mut lags: BTreeMap<String, Option<u64>> =
+        unknown.into_iter().map(|group| (group, None)).collect();
     for lag in measured.iter().filter(|lag| topic.is_empty() || lag.topic == topic) {
         let sum = lags.entry(lag.group.clone()).or_insert(Some(0));
         *sum = if lag.is_partial { None } else { sum.map(|sum| sum + lag.records) };
@@ -57,7 +58,10 @@ pub(super) async fn list_here(service: &GroupApi, topic: &str) -> v1::ListGroups
 ///
 /// # Errors
 /// `no_leader` if a coordinator has no leader.
-pub(super) async fn list_all(service: &GroupApi, topic: &str) -> Result<v1::ListGroupsResponse, ErrorDetail> {
+pub(super) async fn list_all(
+    service: &GroupApi,
+    topic: &str,
+) -> Result<v1::ListGroupsResponse, ErrorDetail> {
     let list = |context: Arc<NodeContext>, node| {
         let service = service.clone();
         let topic = topic.to_owned();
@@ -71,13 +75,19 @@ pub(super) async fn list_all(service: &GroupApi, topic: &str) -> Result<v1::List
             Some(Part { items: listed.groups, coordinators: listed.coordinators })
         }
     };
-    let by_name = BTreeMap::from_iter(service.gather(list).await?.into_iter().map(|it| (it.group.clone(), it)));
-    Ok(v1::ListGroupsResponse { groups: by_name.into_values().collect(), coordinators: (0..COORDINATORS).collect() })
+    let by_name = BTreeMap::from_iter(
+        service.gather(list).await?.into_iter().map(|it| (it.group.clone(), it)),
+    );
+    Ok(v1::ListGroupsResponse {
+        groups: by_name.into_values().collect(),
+        coordinators: (0..COORDINATORS).collect(),
+    })
 }
 
 fn member(catalogue: &Catalogue, member: DescribedMember) -> GroupMember {
     let [assignments, target] = match member.shared {
-        Some(shared) => [shared.owned, shared.target].map(|partitions| assignment::by_name(catalogue, &partitions)),
+        Some(shared) => [shared.owned, shared.target]
+            .map(|partitions| assignment::by_name(catalogue, &partitions)),
         None => [assignment::assigned(member.assignment), Vec::new()],
     };
     GroupMember {
@@ -100,11 +110,17 @@ pub(super) async fn describe(
     request: v1::DescribeGroupRequest,
 ) -> Result<v1::DescribeGroupResponse, ErrorDetail> {
     let group = request.group;
-    let Answer::Described(described) = service.ask(&group, Request::Describe { group: group.clone() }).await? else {
+    let Answer::Described(described) =
+        service.ask(&group, Request::Describe { group: group.clone() }).await?
+    else {
         return Err(unexpected());
     };
     let known = committed_offsets::of_group(service, &group).await?;
-    let status = if described.queue_topics.is_some() { queues::status(&service.context, &group).await } else { None };
+    let status = if described.queue_topics.is_some() {
+        queues::status(&service.context, &group).await
+    } else {
+        None
+    };
     let jobs = status.map(|status| status.partitions).unwrap_or_default();
     let (positions, unstarted) = lags(service, known, &described.topics(), &jobs).await;
     let lag = |of: &GroupLag| {
@@ -135,27 +151,40 @@ async fn lags(
 ) -> (Vec<GroupLag>, Vec<GroupLag>) {
     let catalogue = service.context.catalogue();
     let started: BTreeSet<Partition> = known.iter().map(|(_, partition, _)| *partition).collect();
-    let mut topics: BTreeMap<&String, TopicId> =
-        known.iter().map(|(committed_offset, (topic, _), _)| (&committed_offset.topic, *topic)).collect();
-    topics.extend(subscribed.iter().filter_map(|name| Some((name, catalogue.topic_by_name(name)?.topic))));
+    let mut topics: BTreeMap<&String, TopicId> = known
+        .iter()
+        .map(|(committed_offset, (topic, _), _)| (&committed_offset.topic, *topic))
+        .collect();
+    topics.extend(
+        subscribed.iter().filter_map(|name| Some((name, catalogue.topic_by_name(name)?.topic))),
+    );
     let mut unstarted = Vec::new();
     for (name, topic) in topics {
-        for info in catalogue.partitions_of(topic).filter(|info| !started.contains(&(topic, info.index))) {
-            let committed_offset =
-                GroupPosition { topic: name.clone(), partition: info.index.0, ..GroupPosition::default() };
+        for info in
+            catalogue.partitions_of(topic).filter(|info| !started.contains(&(topic, info.index)))
+        {
+            let committed_offset = GroupPosition {
+                topic: name.clone(),
+                partition: info.index.0,
+                ..GroupPosition::default()
+            };
             unstarted.push((committed_offset, (topic, info.index), 0));
         }
     }
     let place = |(committed_offset, (topic, index), _): &(GroupPosition, Partition, i64)| {
-        let next = jobs.get(&(*topic, *index)).map_or(committed_offset.offset, |progress| progress.next);
+        let next =
+            jobs.get(&(*topic, *index)).map_or(committed_offset.offset, |progress| progress.next);
         Some((catalogue.partition(*topic, *index)?.log, Offset(next)))
     };
-    let found = unread::find(&service.context, known.iter().chain(&unstarted).filter_map(place).collect()).await;
+    let found =
+        unread::find(&service.context, known.iter().chain(&unstarted).filter_map(place).collect())
+            .await;
     let lag = |known: (GroupPosition, Partition, i64)| {
         let unread = place(&known).and_then(|place| found.get(&place));
         let progress = jobs.get(&known.1);
         let first = known.0.offset.max(unread.map_or(0, |unread| unread.log_start));
-        let finished = progress.map_or(0, |it| it.next.saturating_sub(first).saturating_sub(it.unfinished()));
+        let finished =
+            progress.map_or(0, |it| it.next.saturating_sub(first).saturating_sub(it.unfinished()));
         GroupLag {
             position: Some(known.0),
             committed_ms: known.2,
@@ -171,5 +200,8 @@ async fn lags(
         lag.position.get_or_insert_default().offset = lag.log_start.unwrap_or(0);
         lag
     };
-    (known.into_iter().map(lag).collect(), unstarted.into_iter().map(lag).map(at_log_start).collect())
+    (
+        known.into_iter().map(lag).collect(),
+        unstarted.into_iter().map(lag).map(at_log_start).collect(),
+    )
 }

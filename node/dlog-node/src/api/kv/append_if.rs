@@ -27,7 +27,9 @@ pub async fn append_if(
     (condition, is_retry): (Condition, bool),
     decide_by: Instant,
 ) -> Result<Result<Acked, Seen>, ErrorDetail> {
-    let what = matches!(condition, Condition::End(_)).then(|| registry_audit::describe(&submission.batch)).flatten();
+    let what = matches!(condition, Condition::End(_))
+        .then(|| registry_audit::describe(&submission.batch))
+        .flatten();
     let append = check_and_append(context, caller, submission, (condition, is_retry), decide_by);
     audit::record(context, caller, what, append, Result::is_ok).await
 }
@@ -43,7 +45,8 @@ async fn check_and_append(
     if is_on_key {
         find(context, caller, &submission.topic, |_| submission.partition.0).await?;
     }
-    let (mut checked, header) = check(context, caller, &submission).map_err(|refusal| refusal.error)?;
+    let (mut checked, header) =
+        check(context, caller, &submission).map_err(|refusal| refusal.error)?;
     checked.origin = Origin::Producer;
     let admitted = checked.admit(context, header, submission.batch.clone(), decide_by).await?;
     let key = is_on_key.then(|| only_key(&submission.batch)).transpose()?;
@@ -69,7 +72,8 @@ async fn check_and_append(
             continue;
         };
         checked.guard = Some(guard);
-        match hand_over(context, submission.clone(), checked.clone(), None, None)?.decided().await? {
+        match hand_over(context, submission.clone(), checked.clone(), None, None)?.decided().await?
+        {
             Ok(acked) => return Ok(Ok(acked)),
             Err(_) if !guard.holds => return write.conflict(seen).map(Err),
             Err(_) if Instant::now() >= decide_by => return Err(undecided()),
@@ -79,9 +83,14 @@ async fn check_and_append(
 }
 
 fn only_key(batch: &Bytes) -> Result<Bytes, ErrorDetail> {
-    let is_single = BatchHeader::decode(batch).is_ok_and(|it| it.record_count == 1 && it.codec() == Codec::None);
+    let is_single = BatchHeader::decode(batch)
+        .is_ok_and(|it| it.record_count == 1 && it.codec() == Codec::None);
     let change = is_single.then(|| changes(batch, Offset::ZERO).next()).flatten();
-    Ok(change.ok_or_else(|| invalid_argument("a condition on a key needs one record, without compression"))?.0)
+    Ok(change
+        .ok_or_else(|| {
+            invalid_argument("a condition on a key needs one record, without compression")
+        })?
+        .0)
 }
 
 /// Looks at a key, or at the log's end, once the records below `end` are committed.
@@ -93,7 +102,8 @@ async fn see(
     deadline: Instant,
 ) -> Result<Seen, ErrorDetail> {
     if let Some(key) = key {
-        let (entry, end) = look(context, replica, end, deadline, move |view| entry_of(view, &key)).await?;
+        let (entry, end) =
+            look(context, replica, end, deadline, move |view| entry_of(view, &key)).await?;
         return Ok(Seen { revision: entry.map(|entry| Offset(entry.revision)), end });
     }
     match timeout_at(deadline, replica.watch().wait_for(|now| now.high_watermark >= end)).await {

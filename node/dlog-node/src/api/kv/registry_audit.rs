@@ -16,7 +16,8 @@ pub fn describe(batch: &Bytes) -> Option<String> {
         return None;
     }
     let records = decode_records(batch).ok()?.map_while(Result::ok).map(|found| found.record);
-    let own = records.take_while(|record| record.headers.iter().any(|header| header.key == PLACE_HEADER));
+    let own =
+        records.take_while(|record| record.headers.iter().any(|header| header.key == PLACE_HEADER));
     let mut changes = Vec::from_iter(own.filter_map(|record| change_of(&record)));
     changes.dedup();
     (!changes.is_empty()).then(|| changes.join("; "))
@@ -35,16 +36,24 @@ struct Members {
 }
 
 fn change_of(record: &Record) -> Option<String> {
-    let Members { keytype, subject, version, .. } = serde_json::from_slice(record.key.as_ref()?).ok()?;
-    let scope = subject.as_ref().map_or("the registry".to_owned(), |subject| format!("subject {subject}"));
+    let Members { keytype, subject, version, .. } =
+        serde_json::from_slice(record.key.as_ref()?).ok()?;
+    let scope =
+        subject.as_ref().map_or("the registry".to_owned(), |subject| format!("subject {subject}"));
     let text = record.value.as_ref();
     let value = text.map(|text| serde_json::from_slice::<Members>(text).unwrap_or_default());
     Some(match (keytype.as_str(), value) {
         _ if subject.as_deref() == Some(FLOOR) => return None,
         ("SCHEMA", None) => format!("permanently delete version {version} of {scope}"),
-        ("SCHEMA", Some(Members { deleted: true, .. })) => format!("delete version {version} of {scope}"),
-        ("SCHEMA", Some(Members { id, .. })) => format!("add version {version} of {scope} with schema {id}"),
-        ("CONFIG", Some(_)) => format!("set the config of {scope} to {:.300}", String::from_utf8_lossy(text?)),
+        ("SCHEMA", Some(Members { deleted: true, .. })) => {
+            format!("delete version {version} of {scope}")
+        }
+        ("SCHEMA", Some(Members { id, .. })) => {
+            format!("add version {version} of {scope} with schema {id}")
+        }
+        ("CONFIG", Some(_)) => {
+            format!("set the config of {scope} to {:.300}", String::from_utf8_lossy(text?))
+        }
         ("MODE", Some(Members { mode, .. })) => format!("set the mode of {scope} to {mode}"),
         ("CONFIG" | "MODE", None) => format!("reset the {} of {scope}", keytype.to_lowercase()),
         ("DELETE_SUBJECT", Some(_)) => format!("delete {scope}"),

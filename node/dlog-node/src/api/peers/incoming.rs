@@ -15,7 +15,9 @@ use dlog_consensus::PeerMessage;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogId, NodeId};
 use dlog_memory::{Pool, Reservation};
-use dlog_protocol::peer_stream::{self, BEAT_INTERVAL, Halves, MessageReader, READ_AHEAD_BYTES, ReadHalf};
+use dlog_protocol::peer_stream::{
+    self, BEAT_INTERVAL, Halves, MessageReader, READ_AHEAD_BYTES, ReadHalf,
+};
 use dlog_protocol::status::to_message;
 use dlog_protocol::v1::{self, PeerBundle, PeerNotice};
 use dlog_protocol::wire::Wire;
@@ -39,14 +41,23 @@ pub struct PeerConnection {
 }
 
 /// Serves a connection that has sent the preface, until either side ends it.
-pub(crate) async fn serve(formed: &OnceLock<Formed>, stream: Wire, connection: PeerConnection, settle: impl FnOnce()) {
+pub(crate) async fn serve(
+    formed: &OnceLock<Formed>,
+    stream: Wire,
+    connection: PeerConnection,
+    settle: impl FnOnce(),
+) {
     let (mut bundles, mut notices) = peer_stream::halves(stream);
     // An unauthenticated peer is refused before any of its bytes are buffered.
     let (first, admitted) = match certified(formed, &connection, None) {
         Err(refused) => (PeerBundle::default(), Err(refused)),
         Ok(_) => {
             settle();
-            let Ok(Ok(Some(first))) = timeout(FIRST_BUNDLE_TIMEOUT, bundles.next::<PeerBundle>()).await else { return };
+            let Ok(Ok(Some(first))) =
+                timeout(FIRST_BUNDLE_TIMEOUT, bundles.next::<PeerBundle>()).await
+            else {
+                return;
+            };
             let admitted = admitted(formed, &connection, &first).await;
             (first, admitted)
         }
@@ -62,7 +73,11 @@ pub(crate) async fn serve(formed: &OnceLock<Formed>, stream: Wire, connection: P
             let HelloRefusal { error, start } = refused;
             // Tell the peer which of its starts is refused, if any, so that it doesn't assume a
             // network error.
-            let notice = PeerNotice { error: Some(to_message(&error)), refused: start, ..PeerNotice::default() };
+            let notice = PeerNotice {
+                error: Some(to_message(&error)),
+                refused: start,
+                ..PeerNotice::default()
+            };
             if notices.send(&notice).await.is_ok() {
                 notices.finish(bundles).await;
             }
@@ -72,7 +87,12 @@ pub(crate) async fn serve(formed: &OnceLock<Formed>, stream: Wire, connection: P
 
 /// A refused node retries continuously. In normal operation only a node that joins, or one that was
 /// removed, is refused.
-fn log_refused(formed: Option<&Formed>, connection: &PeerConnection, first: &PeerBundle, refused: &HelloRefusal) {
+fn log_refused(
+    formed: Option<&Formed>,
+    connection: &PeerConnection,
+    first: &PeerBundle,
+    refused: &HelloRefusal,
+) {
     let node = first.hello.as_ref().map(|hello| hello.name.as_str());
     let error = &refused.error.message;
     let is_passing = refused.error.code == ErrorCode::Unavailable && first.hello.is_some();
@@ -112,7 +132,8 @@ async fn admitted<'a>(
     connection: &PeerConnection,
     first: &PeerBundle,
 ) -> Result<(&'a Formed, Admitted), HelloRefusal> {
-    let formed = certified(formed, connection, first.hello.as_ref().map(|hello| hello.name.as_str()))?;
+    let formed =
+        certified(formed, connection, first.hello.as_ref().map(|hello| hello.name.as_str()))?;
     if let Some(hello) = &first.hello
         && let Some(known) = formed.context.catalogue().node(NodeId(hello.node_id))
     {
@@ -127,7 +148,12 @@ async fn admitted<'a>(
     Ok((formed, removed::refuse(&formed.context.catalogue(), peer)?))
 }
 
-async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles, mut notices): Halves) {
+async fn carry(
+    formed: &Formed,
+    peer: Admitted,
+    first: PeerBundle,
+    (mut bundles, mut notices): Halves,
+) {
     let _present = formed.context.presence.enter(peer.node);
     formed.hello.note_synced(peer, &first.synced);
     let hello = first.hello.unwrap_or_default();
@@ -142,10 +168,13 @@ async fn carry(formed: &Formed, peer: Admitted, first: PeerBundle, (mut bundles,
     let hear = async {
         let mut unpacker = Unpacker::new(peer.node, formed.context.node_id());
         // Votes and heartbeats never wait for the memory that appends hold.
-        let pool = (hello.priority() != v1::StreamPriority::Consensus).then(|| &formed.context.memory().peers);
+        let pool = (hello.priority() != v1::StreamPriority::Consensus)
+            .then(|| &formed.context.memory().peers);
         while let Some((bundle, _memory)) = next_bundle(&mut bundles, pool).await {
             bytes.received.fetch_add(bundles.take_count(), Ordering::Relaxed);
-            let Some(by_shard) = route(formed, peer, &bundle, &mut unpacker, &refusals) else { return };
+            let Some(by_shard) = route(formed, peer, &bundle, &mut unpacker, &refusals) else {
+                return;
+            };
             for (inbox, messages) in inboxes.iter().zip(by_shard) {
                 if messages.bytes > 0 && !inbox.send_peers(messages).await {
                     return;
@@ -206,7 +235,10 @@ impl Told {
         let mut notice = v1::StateNotice::default();
         let generation = book.generation();
         if self.addresses.replace(generation) != Some(generation) {
-            let known = |(node, peer_address): (NodeId, String)| v1::NodeAddress { node_id: node.0, peer_address };
+            let known = |(node, peer_address): (NodeId, String)| v1::NodeAddress {
+                node_id: node.0,
+                peer_address,
+            };
             notice.addresses = book.connections().into_iter().map(known).collect();
         }
         let own = context.own_state();
@@ -259,7 +291,13 @@ fn route(
 }
 
 /// Tells a peer why one of its messages was dropped.
-fn refuse(context: &NodeContext, peer: NodeId, log: Option<LogId>, text: String, refusals: &mpsc::Sender<PeerNotice>) {
+fn refuse(
+    context: &NodeContext,
+    peer: NodeId,
+    log: Option<LogId>,
+    text: String,
+    refusals: &mpsc::Sender<PeerNotice>,
+) {
     if let Some(times) = context.grouped_log.warns(&text) {
         let names = &context.replicas.names;
         let node = names.of_node(peer);
@@ -267,7 +305,11 @@ fn refuse(context: &NodeContext, peer: NodeId, log: Option<LogId>, text: String,
         tracing::warn!(node, partition, error = text, times, "rejected a message from a node");
     }
     let error = ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Connection, text);
-    let notice = PeerNotice { error: Some(to_message(&error)), log: log.map(|log| log.0), ..PeerNotice::default() };
+    let notice = PeerNotice {
+        error: Some(to_message(&error)),
+        log: log.map(|log| log.0),
+        ..PeerNotice::default()
+    };
     // A peer that doesn't read its notices doesn't get them.
     let _ = refusals.try_send(notice);
 }
@@ -289,8 +331,11 @@ mod tests {
     use futures_util::FutureExt;
 
     fn stream_of(lengths: &[usize]) -> MessageReader<ReadHalf> {
-        let framed = |length: &usize| [(*length as u32).to_be_bytes().to_vec(), vec![0; *length]].concat();
-        MessageReader::new(Box::new(std::io::Cursor::new(Vec::from_iter(lengths.iter().flat_map(framed)))))
+        let framed =
+            |length: &usize| [(*length as u32).to_be_bytes().to_vec(), vec![0; *length]].concat();
+        MessageReader::new(Box::new(std::io::Cursor::new(Vec::from_iter(
+            lengths.iter().flat_map(framed),
+        ))))
     }
 
     #[tokio::test]
@@ -299,7 +344,9 @@ mod tests {
         let (mut first, mut second) = (stream_of(&[long]), stream_of(&[READ_AHEAD_BYTES, long]));
         let held = next_bundle(&mut first, Some(&pool)).await.expect("one may exceed the limit");
         assert_eq!((held.0.len(), pool.used()), (long, long));
-        assert!(next_bundle(&mut second, Some(&pool)).await.is_some_and(|(_, memory)| memory.is_none()));
+        assert!(
+            next_bundle(&mut second, Some(&pool)).await.is_some_and(|(_, memory)| memory.is_none())
+        );
         let mut waiting = std::pin::pin!(next_bundle(&mut second, Some(&pool)));
         assert!(waiting.as_mut().now_or_never().is_none());
         drop(held);

@@ -27,7 +27,9 @@ struct Joined {
 impl Joined {
     fn lock_lost(&self, refused: &[Refused]) -> Vec<bool> {
         let is_lost = |(number, offset): &(u32, u64)| {
-            refused.iter().any(|refused| refused.number == *number && refused.span.offsets().contains(offset))
+            refused
+                .iter()
+                .any(|refused| refused.number == *number && refused.span.offsets().contains(offset))
         };
         self.places.iter().map(is_lost).collect()
     }
@@ -38,16 +40,31 @@ impl QueueApi {
     ///
     /// # Errors
     /// `permission_denied`, `invalid_argument`, and those of [`QueueApi::exchange`].
-    pub async fn settle(&self, caller: &Caller, request: v1::SettleRequest) -> Result<v1::SettleResponse, ErrorDetail> {
+    pub async fn settle(
+        &self,
+        caller: &Caller,
+        request: v1::SettleRequest,
+    ) -> Result<v1::SettleResponse, ErrorDetail> {
         self.groups.check(caller, Operation::Read, &request.queue, [])?;
         let joined = self.join(caller, &request.queue, request.settlements)?;
-        let exchange =
-            Exchange { queue: request.queue, settlements: joined.settlements.clone(), ..Exchange::default() };
+        let exchange = Exchange {
+            queue: request.queue,
+            settlements: joined.settlements.clone(),
+            ..Exchange::default()
+        };
         let answer = self.exchange(exchange).await?;
-        Ok(v1::SettleResponse { lock_lost: joined.lock_lost(&answer.refused), lock_ms: answer.lock_ms })
+        Ok(v1::SettleResponse {
+            lock_lost: joined.lock_lost(&answer.refused),
+            lock_ms: answer.lock_ms,
+        })
     }
 
-    fn join(&self, caller: &Caller, queue: &str, all: Vec<v1::Settlement>) -> Result<Joined, ErrorDetail> {
+    fn join(
+        &self,
+        caller: &Caller,
+        queue: &str,
+        all: Vec<v1::Settlement>,
+    ) -> Result<Joined, ErrorDetail> {
         check_settling(all.len(), None, "").map_err(invalid_argument)?;
         let mut single = all
             .into_iter()
@@ -59,7 +76,12 @@ impl QueueApi {
         for topic in BTreeSet::from_iter(single.iter().map(|(one, _)| one.span.partition().0)) {
             // The jobs of a deleted topic are nobody's secret.
             if !catalogue.was_topic_deleted(topic) {
-                lookup::check_permission(caller, Operation::Read, &catalogue, &TopicRef::Id(topic))?;
+                lookup::check_permission(
+                    caller,
+                    Operation::Read,
+                    &catalogue,
+                    &TopicRef::Id(topic),
+                )?;
             }
         }
         single.sort_by_key(|(one, _)| one.span);
@@ -94,7 +116,9 @@ impl QueueApi {
         self.groups.check(caller, Operation::Read, &queue, &topics)?;
         check_topics(topics.len()).map_err(invalid_argument)?;
         if count > JOBS_MAX || wait > WAIT_MAX {
-            return Err(invalid_argument(format!("a take gets {JOBS_MAX} jobs, and waits {WAIT_MAX:?}, at most")));
+            return Err(invalid_argument(format!(
+                "a take gets {JOBS_MAX} jobs, and waits {WAIT_MAX:?}, at most"
+            )));
         }
         let joined = self.join(caller, &queue, settlements)?;
         caller.check_quota(Direction::Consume)?;
@@ -116,10 +140,13 @@ impl QueueApi {
             taken = self.take(take) => taken?,
         };
         caller.charge(Direction::Consume, memory.bytes());
-        let (topics, hidden): (Vec<_>, Vec<_>) = answer.topics.into_iter().partition(|topic| caller.sees_topic(topic));
+        let (topics, hidden): (Vec<_>, Vec<_>) =
+            answer.topics.into_iter().partition(|topic| caller.sees_topic(topic));
         let error = error.or_else(|| {
-            let text = format!("{} may not read {} of the queue's topics", caller.name(), hidden.len());
-            (!hidden.is_empty()).then(|| ErrorDetail::rejected(ErrorCode::PermissionDenied, Stage::Service, text))
+            let text =
+                format!("{} may not read {} of the queue's topics", caller.name(), hidden.len());
+            (!hidden.is_empty())
+                .then(|| ErrorDetail::rejected(ErrorCode::PermissionDenied, Stage::Service, text))
         });
         let response = v1::TakeResponse {
             jobs: jobs.iter().flat_map(|jobs| messages(&queue, holder, &sources, jobs)).collect(),
@@ -146,7 +173,11 @@ impl QueueApi {
             partitions += topic.partitions;
             sources.extend(catalogue.partitions_of(topic.topic).filter_map(|info| {
                 let (replica, _) = self.context().leading_replica(info.log).ok()?;
-                Some(Source { name: topic.name.to_string(), partition: (topic.topic, info.index), replica })
+                Some(Source {
+                    name: topic.name.to_string(),
+                    partition: (topic.topic, info.index),
+                    replica,
+                })
             }));
         }
         (sources, partitions)
@@ -154,37 +185,60 @@ impl QueueApi {
 }
 
 /// Waits until a caller may no longer take these jobs.
-pub async fn loses(caller: &Caller, queue: &str, topics: impl IntoIterator<Item = &String>) -> ErrorDetail {
+pub async fn loses(
+    caller: &Caller,
+    queue: &str,
+    topics: impl IntoIterator<Item = &String>,
+) -> ErrorDetail {
     let of_topics = topics.into_iter().map(|topic| Permission::topic(Operation::Read, topic));
     let all = of_topics.chain([Permission::group(Operation::Read, queue)]);
-    futures_util::future::select_all(all.map(|permission| Box::pin(caller.loses(Some(permission))))).await.0
+    futures_util::future::select_all(all.map(|permission| Box::pin(caller.loses(Some(permission)))))
+        .await
+        .0
 }
 
 fn settlement(queue: &str, one: v1::Settlement) -> Result<Settlement, ErrorDetail> {
-    let Receipt { topic, partition, offset, holder } = Receipt::parse(&one.receipt, queue).map_err(invalid_argument)?;
-    check_settling(1, one.delay_ms.map(Duration::from_millis), &one.reason).map_err(invalid_argument)?;
+    let Receipt { topic, partition, offset, holder } =
+        Receipt::parse(&one.receipt, queue).map_err(invalid_argument)?;
+    check_settling(1, one.delay_ms.map(Duration::from_millis), &one.reason)
+        .map_err(invalid_argument)?;
     let verdict = match one.verdict() {
         v1::Verdict::Unspecified => return Err(invalid_argument("a settlement needs a verdict")),
         v1::Verdict::Release => Verdict::Release,
         _ if one.delay_ms.is_some() => return Err(invalid_argument("only a release has a delay")),
         v1::Verdict::Reject => Verdict::Reject,
-        _ if !one.reason.is_empty() => return Err(invalid_argument("only a release or a reject has a reason")),
+        _ if !one.reason.is_empty() => {
+            return Err(invalid_argument("only a release or a reject has a reason"));
+        }
         v1::Verdict::Accept => Verdict::Accept,
         v1::Verdict::Renew => Verdict::Renew,
         v1::Verdict::GiveBack => Verdict::GiveBack,
     };
     let span = Span::new((topic, partition), offset.0..offset.0 + 1);
-    Ok(Settlement { delay_ms: one.delay_ms, reason: one.reason, ..Settlement::new(span, holder, verdict) })
+    Ok(Settlement {
+        delay_ms: one.delay_ms,
+        reason: one.reason,
+        ..Settlement::new(span, holder, verdict)
+    })
 }
 
-fn messages(queue: &str, holder: u64, sources: &[Source], Jobs { lock, batch }: &Jobs) -> Vec<v1::Job> {
+fn messages(
+    queue: &str,
+    holder: u64,
+    sources: &[Source],
+    Jobs { lock, batch }: &Jobs,
+) -> Vec<v1::Job> {
     let (topic, partition) = lock.span.partition();
-    let name = sources.iter().find(|source| source.partition.0 == topic).map_or("", |source| &source.name);
+    let name =
+        sources.iter().find(|source| source.partition.0 == topic).map_or("", |source| &source.name);
     // A record that can't be decoded stays locked, and dies like one that kills its workers.
     let records = decode_records(batch).into_iter().flatten().flatten();
     let jobs = records.map(|found| {
         let dlog_core::Record { timestamp, key, value, headers } = found.record;
-        let headers = headers.into_iter().map(|header| v1::Header { key: header.key, value: header.value }).collect();
+        let headers = headers
+            .into_iter()
+            .map(|header| v1::Header { key: header.key, value: header.value })
+            .collect();
         v1::Job {
             topic: name.to_owned(),
             partition: partition.0,

@@ -62,7 +62,8 @@ impl QueueApi {
         mut request: ConfigureQueueRequest,
     ) -> Result<QueueDefinition, ErrorDetail> {
         check_topics(request.topics.len()).map_err(invalid_argument)?;
-        let mode = QueueMode::try_from(request.mode).map_err(|_| invalid_argument("the mode is unknown"))?;
+        let mode = QueueMode::try_from(request.mode)
+            .map_err(|_| invalid_argument("the mode is unknown"))?;
         self.check_usable(&request.queue).await?;
         if !self.groups.passes_on() {
             return self.carry_out(request).await;
@@ -71,18 +72,39 @@ impl QueueApi {
         let mut named = self.groups.named(&request.queue).await?;
         loop {
             let (allowed, what) = match (&named, mode) {
-                (Named::Queue(_), QueueMode::Create) => return Err(refusal(&GroupError::QueueExists)),
-                (Named::Queue(known), _) => self.groups.allow_change(caller, request.clone(), known)?,
+                (Named::Queue(_), QueueMode::Create) => {
+                    return Err(refusal(&GroupError::QueueExists));
+                }
+                (Named::Queue(known), _) => {
+                    self.groups.allow_change(caller, request.clone(), known)?
+                }
                 (Named::Nothing, QueueMode::Alter) => return Err(unknown_queue(&request.queue)),
                 (Named::Group, QueueMode::Alter) => return Err(refusal(&GroupError::NotAQueue)),
                 (named, _) => {
                     let preset = self.preset_of(&request.queue).await?.unwrap_or_default();
-                    self.groups.allow_creation(caller, request.clone(), &preset, matches!(named, Named::Group))?
+                    self.groups.allow_creation(
+                        caller,
+                        request.clone(),
+                        &preset,
+                        matches!(named, Named::Group),
+                    )?
                 }
             };
             let what = if request.dry_run { None } else { what };
-            let error = match audit::record(self.context(), caller, what, self.carry_out(allowed), |_| true).await {
-                Err(error) if matches!(error.code, ErrorCode::UnknownGroup | ErrorCode::GroupInUse) => error,
+            let error = match audit::record(
+                self.context(),
+                caller,
+                what,
+                self.carry_out(allowed),
+                |_| true,
+            )
+            .await
+            {
+                Err(error)
+                    if matches!(error.code, ErrorCode::UnknownGroup | ErrorCode::GroupInUse) =>
+                {
+                    error
+                }
                 result => return result,
             };
             // Somebody may have created or deleted it meanwhile.
@@ -94,7 +116,10 @@ impl QueueApi {
     }
 
     /// Makes a change that its caller may make.
-    async fn carry_out(&self, request: ConfigureQueueRequest) -> Result<QueueDefinition, ErrorDetail> {
+    async fn carry_out(
+        &self,
+        request: ConfigureQueueRequest,
+    ) -> Result<QueueDefinition, ErrorDetail> {
         let mode = request.mode();
         if let Some(node) = self.groups.other_node(&request.queue).await? {
             let peers = &self.context().peers;
@@ -113,7 +138,11 @@ impl QueueApi {
     }
 
     /// Checks a change against the catalogue, and finds the starts in its new topics.
-    async fn plan(&self, request: &ConfigureQueueRequest, mode: QueueMode) -> Result<Configure, ErrorDetail> {
+    async fn plan(
+        &self,
+        request: &ConfigureQueueRequest,
+        mode: QueueMode,
+    ) -> Result<Configure, ErrorDetail> {
         let queue = &request.queue;
         let known = match (self.ask_here(Request::Define { queue: queue.clone() }).await?, mode) {
             (Ok(_), QueueMode::Create) => return Err(refusal(&GroupError::QueueExists)),
@@ -129,34 +158,57 @@ impl QueueApi {
             None => self.preset_here(queue).await?,
         };
         // A topic may have just been created, or altered, through another node.
-        let catalogue = catalogue_for(self.context(), self.groups.metadata(), queue, |_| false).await?;
+        let catalogue =
+            catalogue_for(self.context(), self.groups.metadata(), queue, |_| false).await?;
         let mut change = Configure {
             exists,
             adopts: !request.keeps_group,
             topics: request.topics.iter().cloned().collect(),
-            deleted: known.topics.iter().filter(|name| catalogue.topic_by_name(name).is_none()).cloned().collect(),
+            deleted: known
+                .topics
+                .iter()
+                .filter(|name| catalogue.topic_by_name(name).is_none())
+                .cloned()
+                .collect(),
             ..settings_change(&catalogue, request)?
         };
         if !exists && !request.kafka_defaults {
-            for (name, value) in settings::SAFE.into_iter().filter(|(name, _)| !known.own.contains_key(*name)) {
+            for (name, value) in
+                settings::SAFE.into_iter().filter(|(name, _)| !known.own.contains_key(*name))
+            {
                 change.settings.entry(name.to_owned()).or_insert_with(|| Some(value.to_owned()));
             }
         }
         let settings = known.changed(&change).map_err(|error| refusal(&error))?.settings;
-        if catalogue.level() >= LEVEL_OF_LETTERS && exists && settings.dead_letter != known.settings.dead_letter {
-            let former = known.settings.dead_letter.as_ref().and_then(|name| catalogue.topic_by_name(name.as_str()));
+        if catalogue.level() >= LEVEL_OF_LETTERS
+            && exists
+            && settings.dead_letter != known.settings.dead_letter
+        {
+            let former = known
+                .settings
+                .dead_letter
+                .as_ref()
+                .and_then(|name| catalogue.topic_by_name(name.as_str()));
             change.former_dead_letter = former.map(|topic| topic.topic);
         }
         // A copy must work, and a consumer's subscription can't choose the limit. Health warns of both.
-        if !request.copied && (!request.kafka_defaults || request.settings.contains_key(settings::DELAY_MAX)) {
+        if !request.copied
+            && (!request.kafka_defaults || request.settings.contains_key(settings::DELAY_MAX))
+        {
             let is_raised = settings.delay_max > known.settings.delay_max;
-            let all = change.topics.union(&known.topics).filter(|name| is_raised || !known.topics.contains(*name));
-            all.filter_map(|name| catalogue.topic_by_name(name)).try_for_each(|it| check_retention(it, &settings))?;
+            let all = change
+                .topics
+                .union(&known.topics)
+                .filter(|name| is_raised || !known.topics.contains(*name));
+            all.filter_map(|name| catalogue.topic_by_name(name))
+                .try_for_each(|it| check_retention(it, &settings))?;
         }
         let added = change.topics.difference(&known.topics).map(|name| id_of(&catalogue, name));
         // dlog's clients repeat the call, whereas Kafka's next heartbeat is seconds away.
         let patience = if request.kafka_defaults { ELECTIONS } else { Duration::ZERO };
-        change.starts = self.starts(&catalogue, &added.collect::<Result<Vec<_>, _>>()?, &settings, patience).await?;
+        change.starts = self
+            .starts(&catalogue, &added.collect::<Result<Vec<_>, _>>()?, &settings, patience)
+            .await?;
         Ok(change)
     }
 
@@ -175,7 +227,8 @@ impl QueueApi {
         };
         let catalogue = self.context().catalogue();
         let added = topics.difference(&known.topics).map(|name| id_of(&catalogue, name));
-        self.starts(&catalogue, &added.collect::<Result<Vec<_>, _>>()?, &known.settings, ELECTIONS).await
+        self.starts(&catalogue, &added.collect::<Result<Vec<_>, _>>()?, &known.settings, ELECTIONS)
+            .await
     }
 
     /// Describes a queue, without the topics that the caller may not see.
@@ -213,13 +266,18 @@ impl QueueApi {
             Request::Status { queue: queue.clone() }
         };
         match self.ask(asked).await? {
-            Answer::Defined(defined) => {
-                Ok(v1::DescribeQueueResponse { definition: Some(definition(&queue, defined)), ..Default::default() })
-            }
+            Answer::Defined(defined) => Ok(v1::DescribeQueueResponse {
+                definition: Some(definition(&queue, defined)),
+                ..Default::default()
+            }),
             Answer::Status(status) => {
                 // Added partitions and topics that were made again have jobs too.
                 catalogue_for(self.context(), self.groups.metadata(), &queue, |_| true).await?;
-                survey(self.context(), vec![(queue, status)]).await.pop().map(|it| it.described).ok_or_else(unexpected)
+                survey(self.context(), vec![(queue, status)])
+                    .await
+                    .pop()
+                    .map(|it| it.described)
+                    .ok_or_else(unexpected)
             }
             _ => Err(unexpected()),
         }
@@ -240,13 +298,20 @@ impl QueueApi {
                 COORDINATORS - 1
             )));
         }
-        let Some(replica) = self.context().find_replica(log_of(coordinator)) else { return Ok(Default::default()) };
+        let Some(replica) = self.context().find_replica(log_of(coordinator)) else {
+            return Ok(Default::default());
+        };
         let state = self.context().groups.states.of(replica.replica);
-        let all = tokio::task::spawn_blocking(move || definitions(&*state)).await.map_err(|_| shutting_down())?;
-        let all = all.map_err(|why| ErrorDetail::rejected(ErrorCode::Internal, Stage::Storage, why))?;
+        let all = tokio::task::spawn_blocking(move || definitions(&*state))
+            .await
+            .map_err(|_| shutting_down())?;
+        let all =
+            all.map_err(|why| ErrorDetail::rejected(ErrorCode::Internal, Stage::Storage, why))?;
         let mut queues = Vec::new();
         let mut bytes = 0;
-        for (queue, defined) in all.into_iter().filter(|(queue, _)| *queue > after && caller.sees_group(queue)) {
+        for (queue, defined) in
+            all.into_iter().filter(|(queue, _)| *queue > after && caller.sees_group(queue))
+        {
             let mut definition = definition(&queue, defined);
             definition.topics.retain(|topic| caller.sees_topic(topic));
             bytes += definition.encoded_len();
@@ -270,7 +335,8 @@ impl QueueApi {
         settings::Settings::parse(&request.settings).map_err(invalid_argument)?;
         // Version 0.7 refuses these names, and can't load a queue that has one of them.
         for name in settings::SCHEDULING {
-            let is_named = request.settings.contains_key(name) || request.defaults.iter().any(|it| it == name);
+            let is_named =
+                request.settings.contains_key(name) || request.defaults.iter().any(|it| it == name);
             if request.settings.get(name).is_some_and(|value| !settings::is_off(value)) {
                 self.check_schedules(name).await?;
             } else if is_named && !self.groups.metadata().has_level(LEVEL_OF_SCHEDULING).await? {
@@ -307,21 +373,27 @@ pub(super) fn settings_change(
     request: &ConfigureQueueRequest,
 ) -> Result<Configure, ErrorDetail> {
     // Version 0.6 can't load a queue that has this setting, so its default is never stored.
-    let is_left_out =
-        |name: &str, value: &str| name == settings::REMEMBERS && value.trim().eq_ignore_ascii_case("true");
-    let forgets =
-        request.settings.get(settings::REMEMBERS).is_some_and(|value| !is_left_out(settings::REMEMBERS, value));
+    let is_left_out = |name: &str, value: &str| {
+        name == settings::REMEMBERS && value.trim().eq_ignore_ascii_case("true")
+    };
+    let forgets = request
+        .settings
+        .get(settings::REMEMBERS)
+        .is_some_and(|value| !is_left_out(settings::REMEMBERS, value));
     if forgets && catalogue.level() < LEVEL_OF_LETTERS {
         return Err(super::letters::before_upgrade());
     }
-    if let Some(topic) = settings::Settings::parse(&request.settings).map_err(invalid_argument)?.dead_letter
+    if let Some(topic) =
+        settings::Settings::parse(&request.settings).map_err(invalid_argument)?.dead_letter
         && !request.copied
     {
         dead_letters::check_topic(lookup::topic(catalogue, &TopicRef::Name(topic))?)?;
     }
     let defaults = request.defaults.iter().map(|name| (name.clone(), None));
-    let own =
-        request.settings.iter().map(|(name, value)| (name.clone(), (!is_left_out(name, value)).then(|| value.clone())));
+    let own = request
+        .settings
+        .iter()
+        .map(|(name, value)| (name.clone(), (!is_left_out(name, value)).then(|| value.clone())));
     Ok(Configure {
         queue: request.queue.clone(),
         settings: defaults.chain(own).collect(),
@@ -333,12 +405,17 @@ pub(super) fn settings_change(
 
 fn id_of(catalogue: &Catalogue, name: &str) -> Result<dlog_core::TopicId, ErrorDetail> {
     let topic = lookup::topic(catalogue, &TopicRef::Name(crate::api::groups::topic_name(name)?))?;
-    if topic.name.is_reserved() { Err(invalid_argument(format!("{name} holds no jobs"))) } else { Ok(topic.topic) }
+    if topic.name.is_reserved() {
+        Err(invalid_argument(format!("{name} holds no jobs")))
+    } else {
+        Ok(topic.topic)
+    }
 }
 
 /// Leaves out the topics that the caller may not see.
 pub(super) fn hide_topics(caller: &Caller, described: &mut v1::DescribeQueueResponse) {
     let topics = &mut described.definition.get_or_insert_default().topics;
-    described.hidden_topics = topics.extract_if(.., |topic| !caller.sees_topic(topic)).count() as u32;
+    described.hidden_topics =
+        topics.extract_if(.., |topic| !caller.sees_topic(topic)).count() as u32;
     described.partitions.retain(|partition| caller.sees_topic(&partition.topic));
 }

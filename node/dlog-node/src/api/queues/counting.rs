@@ -32,7 +32,11 @@ const TURN: Duration = Duration::from_secs(5);
 
 impl QueueApi {
     /// Counts the letters of a queue that is coordinated here. Returns whether it has finished.
-    pub(super) async fn count_letters(&self, queue: &str, measured: &MeasuredQueue) -> Result<bool, ErrorDetail> {
+    pub(super) async fn count_letters(
+        &self,
+        queue: &str,
+        measured: &MeasuredQueue,
+    ) -> Result<bool, ErrorDetail> {
         in_time(self.settle_old_progress(queue, &measured.letter_topics)).await?;
         let deadline = Instant::now() + TURN;
         let mut results = Vec::new();
@@ -43,7 +47,12 @@ impl QueueApi {
     }
 
     /// It searches at least once, so that a slow partition stops no other.
-    async fn count_in(&self, queue: &str, span: Span, deadline: Instant) -> Result<bool, ErrorDetail> {
+    async fn count_in(
+        &self,
+        queue: &str,
+        span: Span,
+        deadline: Instant,
+    ) -> Result<bool, ErrorDetail> {
         let rest = |next: Range<u64>| Span::new(span.partition(), next);
         // What was written after the measurement can wait for the next one.
         let is_due = |next: Span| next.first < next.end.min(span.end);
@@ -51,10 +60,14 @@ impl QueueApi {
         let nothing = LettersFound { read: rest(0..0), ..LettersFound::default() };
         let mut next = rest(self.store_found(queue, nothing).await?);
         while is_due(next) {
-            let found =
-                timeout(SEARCH_TIMEOUT, self.search_at_leader(&LetterSearch { queue: queue.to_owned(), span: next }))
-                    .await;
-            let found = found.map_err(|_| late("the dead-letter topic's leader, its disk or the object store"))??;
+            let found = timeout(
+                SEARCH_TIMEOUT,
+                self.search_at_leader(&LetterSearch { queue: queue.to_owned(), span: next }),
+            )
+            .await;
+            let found = found.map_err(|_| {
+                late("the dead-letter topic's leader, its disk or the object store")
+            })??;
             if found.read.offsets().is_empty() {
                 break;
             }
@@ -67,11 +80,19 @@ impl QueueApi {
     }
 
     /// Returns the next offsets to search.
-    async fn store_found(&self, queue: &str, found: LettersFound) -> Result<Range<u64>, ErrorDetail> {
-        match in_time(self.ask_here(Request::CountLetters { queue: queue.to_owned(), found })).await? {
+    async fn store_found(
+        &self,
+        queue: &str,
+        found: LettersFound,
+    ) -> Result<Range<u64>, ErrorDetail> {
+        match in_time(self.ask_here(Request::CountLetters { queue: queue.to_owned(), found }))
+            .await?
+        {
             Ok(Answer::Uncounted(next)) => Ok(next),
             Ok(_) => Err(unexpected()),
-            Err(GroupError::Full) => Err(invalid_argument("it has no room until dead jobs are retried or discarded")),
+            Err(GroupError::Full) => {
+                Err(invalid_argument("it has no room until dead jobs are retried or discarded"))
+            }
             Err(error) => Err(refusal(&error)),
         }
     }
@@ -92,16 +113,22 @@ impl QueueApi {
         self.search_here(&decode(message)?).await.map(|found| encode(&found))
     }
 
-    async fn search_here(&self, LetterSearch { queue, span }: &LetterSearch) -> Result<LettersFound, ErrorDetail> {
+    async fn search_here(
+        &self,
+        LetterSearch { queue, span }: &LetterSearch,
+    ) -> Result<LettersFound, ErrorDetail> {
         let catalogue = self.context().catalogue();
         let (topic, index) = span.partition();
         let topic = lookup::topic(&catalogue, &TopicRef::Id(topic))?;
         let log = lookup::partition(&catalogue, topic, index)?.log;
-        let reader = PartitionReader::new(&self.context().leading_replica(log)?.0, Isolation::Uncommitted);
-        let end = reader.replica.leader_progress(Instant::now() + CALL_TIMEOUT).await?.high_watermark;
+        let reader =
+            PartitionReader::new(&self.context().leading_replica(log)?.0, Isolation::Uncommitted);
+        let end =
+            reader.replica.leader_progress(Instant::now() + CALL_TIMEOUT).await?.high_watermark;
         let offsets = Offset(span.first)..end.min(Offset(span.end));
         let read = Span { end: span.first, ..*span };
-        let mut found = LettersFound { read, topic: topic.name.to_string(), ..LettersFound::default() };
+        let mut found =
+            LettersFound { read, topic: topic.name.to_string(), ..LettersFound::default() };
         if offsets.is_empty() {
             return Ok(found);
         }

@@ -30,7 +30,9 @@ const BURY_WITHIN: Duration = Duration::from_secs(10);
 /// Checks that a topic can take dead letters.
 pub(super) fn check_topic(topic: &TopicInfo) -> Result<(), ErrorDetail> {
     let why = match () {
-        () if topic.settings.cleanup_policy().compacts() => "it is compacted, and would keep one for each key",
+        () if topic.settings.cleanup_policy().compacts() => {
+            "it is compacted, and would keep one for each key"
+        }
         () if topic.settings.mirrors().is_some() => "it is a mirror",
         () if topic.name.is_reserved() => "it belongs to dlog",
         () => return Ok(()),
@@ -41,17 +43,41 @@ pub(super) fn check_topic(topic: &TopicInfo) -> Result<(), ErrorDetail> {
 /// Logs jobs that are finished without an accept or a copy.
 pub(in crate::api) fn log_given_up(context: &NodeContext, queue: &str, span: Span, fate: &Fate) {
     let catalogue = context.catalogue();
-    let topic = catalogue.topic(TopicId(span.topic)).map_or("(deleted)", |topic| topic.name.as_str());
+    let topic =
+        catalogue.topic(TopicId(span.topic)).map_or("(deleted)", |topic| topic.name.as_str());
     let queue = &*dlog_core::text::escape(queue);
     let Span { index: partition, first, .. } = span;
     let last = span.end - 1;
     match fate {
-        Fate::Lost => tracing::warn!(queue, topic, partition, first, last, "jobs are lost: their records were deleted"),
+        Fate::Lost => tracing::warn!(
+            queue,
+            topic,
+            partition,
+            first,
+            last,
+            "jobs are lost: their records were deleted"
+        ),
         Fate::Dead { reason, is_kept: true } => {
-            tracing::warn!(queue, topic, partition, first, last, reason, "jobs are dead, and can be retried");
+            tracing::warn!(
+                queue,
+                topic,
+                partition,
+                first,
+                last,
+                reason,
+                "jobs are dead, and can be retried"
+            );
         }
         Fate::Dead { reason, is_kept: false } => {
-            tracing::warn!(queue, topic, partition, first, last, reason, "jobs are dead, and no topic keeps them");
+            tracing::warn!(
+                queue,
+                topic,
+                partition,
+                first,
+                last,
+                reason,
+                "jobs are dead, and no topic keeps them"
+            );
         }
     }
 }
@@ -63,9 +89,12 @@ impl QueueApi {
         if self.context().catalogue().was_topic_deleted(TopicId(span.topic)) {
             return Ok(Buried { below: u64::MAX, log_start: u64::MAX, ..Buried::default() });
         }
-        let Some(node) = self.other_leader(span.partition()).await? else { return self.bury_here(burial).await };
+        let Some(node) = self.other_leader(span.partition()).await? else {
+            return self.bury_here(burial).await;
+        };
         let peers = &self.context().peers;
-        let answer = timeout(BURY_WITHIN, peers.queue_peer(node)?.bury(peers.request(encode(burial)))).await;
+        let answer =
+            timeout(BURY_WITHIN, peers.queue_peer(node)?.bury(peers.request(encode(burial)))).await;
         decode(&forwarded(answer.map_err(|_| late(&format!("node {node}")))?)?)
     }
 
@@ -78,11 +107,18 @@ impl QueueApi {
     }
 
     async fn bury_here(&self, burial: &Burial) -> Result<Buried, ErrorDetail> {
-        let (topic, index) =
-            burial.runs.first().ok_or_else(|| invalid_argument("a burial needs jobs"))?.span.partition();
+        let (topic, index) = burial
+            .runs
+            .first()
+            .ok_or_else(|| invalid_argument("a burial needs jobs"))?
+            .span
+            .partition();
         let catalogue = self.context().catalogue();
         let source = lookup::topic(&catalogue, &TopicRef::Id(topic))?;
-        let target = lookup::topic(&catalogue, &TopicRef::Name(crate::api::groups::topic_name(&burial.dead_letter)?))?;
+        let target = lookup::topic(
+            &catalogue,
+            &TopicRef::Name(crate::api::groups::topic_name(&burial.dead_letter)?),
+        )?;
         check_topic(target)?;
         self.check_setter(burial, source.name.as_str())?;
 
@@ -93,7 +129,11 @@ impl QueueApi {
             batch: BatchBuilder::new(Codec::None),
             bytes: 0,
             // A large job keeps its record, whatever the dead-letter topic allows its producers.
-            bytes_max: source.settings.size_class().max(target.settings.size_class()).batch_bytes_max(),
+            bytes_max: source
+                .settings
+                .size_class()
+                .max(target.settings.size_class())
+                .batch_bytes_max(),
             buried: Buried::default(),
         };
         let read = timeout_at(Instant::now() + READ_WITHIN, self.collect(log, &mut letters)).await;
@@ -102,18 +142,32 @@ impl QueueApi {
             read.unwrap_or_else(|_| Err(late("the disk or the object store")))?;
         }
         if !letters.batch.is_empty() {
-            let batch = letters.batch.build().map_err(|error| invalid_argument(error.to_string()))?;
+            let batch =
+                letters.batch.build().map_err(|error| invalid_argument(error.to_string()))?;
             let partition = index.0 % target.partitions;
-            let first = in_time(self.send(AppendLettersRequest { topic_id: target.topic.0, partition, batch })).await?;
+            let first = in_time(self.send(AppendLettersRequest {
+                topic_id: target.topic.0,
+                partition,
+                batch,
+            }))
+            .await?;
             let copied = letters.buried.copied;
-            letters.buried.letters =
-                first.map(|first| Span { topic: target.topic.0, index: partition, first, end: first + copied });
+            letters.buried.letters = first.map(|first| Span {
+                topic: target.topic.0,
+                index: partition,
+                first,
+                end: first + copied,
+            });
         }
         Ok(letters.buried)
     }
 
     /// Without this check, a user could drain any topic of the queue into one of its own.
-    fn check_setter(&self, Burial { setter, dead_letter, .. }: &Burial, source: &str) -> Result<(), ErrorDetail> {
+    fn check_setter(
+        &self,
+        Burial { setter, dead_letter, .. }: &Burial,
+        source: &str,
+    ) -> Result<(), ErrorDetail> {
         let auth = self.context().auth();
         if setter.is_admin || auth.is_open() {
             return Ok(());
@@ -128,11 +182,13 @@ impl QueueApi {
 
     /// Reads the jobs of a burial, until they fill a batch.
     async fn collect(&self, log: LogId, letters: &mut Letters<'_>) -> Result<(), ErrorDetail> {
-        let isolation = if letters.burial.is_committed { Isolation::Committed } else { Isolation::Uncommitted };
+        let isolation =
+            if letters.burial.is_committed { Isolation::Committed } else { Isolation::Uncommitted };
         let reader = PartitionReader::new(&self.context().leading_replica(log)?.0, isolation);
         for run in &letters.burial.runs {
             while letters.buried.below < run.span.end {
-                let offsets = Offset(run.span.first.max(letters.buried.below))..Offset(run.span.end);
+                let offsets =
+                    Offset(run.span.first.max(letters.buried.below))..Offset(run.span.end);
                 let wanted = Wanted { offsets, bytes_max: MIB, is_plain: true };
                 for piece in reader.pieces(&self.splits, self.context().memory(), &wanted).await? {
                     let mut records = match &piece.content {
@@ -161,11 +217,19 @@ impl QueueApi {
     /// Returns the offset of the first letter, unless the leader is older than version 0.7.
     async fn send(&self, request: AppendLettersRequest) -> Result<Option<u64>, ErrorDetail> {
         let peers = &self.context().peers;
-        match self.other_leader((TopicId(request.topic_id), PartitionIndex(request.partition))).await? {
-            Some(node) => forwarded(peers.queue_peer(node)?.append(peers.request(request)).await.map(|answer| {
-                let first = answer.metadata().get(BASE_OFFSET_HEADER).and_then(|it| it.to_str().ok()?.parse().ok());
-                answer.map(|_| first)
-            })),
+        match self
+            .other_leader((TopicId(request.topic_id), PartitionIndex(request.partition)))
+            .await?
+        {
+            Some(node) => forwarded(
+                peers.queue_peer(node)?.append(peers.request(request)).await.map(|answer| {
+                    let first = answer
+                        .metadata()
+                        .get(BASE_OFFSET_HEADER)
+                        .and_then(|it| it.to_str().ok()?.parse().ok());
+                    answer.map(|_| first)
+                }),
+            ),
             None => self.append(request).await.map(|first| Some(first.0)),
         }
     }
@@ -179,8 +243,13 @@ impl QueueApi {
         let topic = lookup::topic(&catalogue, &TopicRef::Id(TopicId(request.topic_id)))?;
         check_topic(topic)?;
         let deadline = Instant::now() + super::CALL_TIMEOUT;
-        let submitted =
-            append::submit_own(self.context(), topic, PartitionIndex(request.partition), request.batch, deadline);
+        let submitted = append::submit_own(
+            self.context(),
+            topic,
+            PartitionIndex(request.partition),
+            request.batch,
+            deadline,
+        );
         submitted.await?.acked().await.map(|acked| acked.base_offset)
     }
 
@@ -192,14 +261,23 @@ impl QueueApi {
         let catalogue = self.context().catalogue();
         let info = lookup::topic(&catalogue, &TopicRef::Id(topic))?;
         let log = lookup::partition(&catalogue, info, index)?.log;
-        let (node, _) =
-            self.groups.metadata().leaders(&catalogue, &[info]).await.of(log).ok_or_else(|| no_leader(info, index))?;
+        let (node, _) = self
+            .groups
+            .metadata()
+            .leaders(&catalogue, &[info])
+            .await
+            .of(log)
+            .ok_or_else(|| no_leader(info, index))?;
         Ok(Some(node).filter(|node| *node != self.context().node_id()))
     }
 }
 
 pub(super) fn no_leader(topic: &TopicInfo, index: PartitionIndex) -> ErrorDetail {
-    ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, format!("{}/{index} has no leader", topic.name))
+    ErrorDetail::rejected(
+        ErrorCode::NoLeader,
+        Stage::Service,
+        format!("{}/{index} has no leader", topic.name),
+    )
 }
 
 pub(super) fn late(who: &str) -> ErrorDetail {
@@ -221,7 +299,8 @@ impl Letters<'_> {
     /// added headers, or can't be decoded, goes without its key, value and own headers.
     fn add(&mut self, run: &Dying, offset: u64, record: Option<Record>) -> bool {
         let whole = record.map(|record| self.letter(run, offset, Some(record)));
-        let fits = |letter: &Record| letter.check().is_ok() && bytes_alone(letter) <= self.bytes_max;
+        let fits =
+            |letter: &Record| letter.check().is_ok() && bytes_alone(letter) <= self.bytes_max;
         let letter = whole.filter(fits).unwrap_or_else(|| self.letter(run, offset, None));
         let bytes = self.batch.estimated_bytes_with(&letter);
         if self.bytes >= MIB || bytes > self.bytes_max || self.batch.push(&letter).is_err() {
@@ -239,17 +318,23 @@ impl Letters<'_> {
         let queue = self.burial.queue.clone();
         let has_record = record.is_some();
         // The commands of version 0.7 know a letter without its record only by its message.
-        let message = if has_record { run.reason.clone() } else { format!("{}{NOT_COPIED}", run.reason) };
+        let message =
+            if has_record { run.reason.clone() } else { format!("{}{NOT_COPIED}", run.reason) };
         let partition = run.span.index;
         let deliveries = run.deliveries;
         let mut letter = Record { timestamp: wall_clock(), ..record.unwrap_or_default() };
-        Origin { topic, partition, offset, queue, deliveries, message, has_record }.add_to(&mut letter);
+        Origin { topic, partition, offset, queue, deliveries, message, has_record }
+            .add_to(&mut letter);
         letter
     }
 }
 
 /// Adds an offset to the rising spans of one partition.
-pub(super) fn push_offset(spans: &mut Vec<Span>, partition: (TopicId, PartitionIndex), offset: u64) {
+pub(super) fn push_offset(
+    spans: &mut Vec<Span>,
+    partition: (TopicId, PartitionIndex),
+    offset: u64,
+) {
     match spans.last_mut() {
         Some(last) if last.end == offset => last.end += 1,
         _ => spans.push(Span::new(partition, offset..offset + 1)),

@@ -29,11 +29,24 @@ impl Part {
 }
 
 /// The consecutive parts of an uncompressed batch. They end before the first due job beyond `wanted`.
-pub(super) fn examine(examiner: &Examiner, holder: u64, span: Span, batch: Bytes, wanted: u64) -> Vec<Part> {
-    try_examine(examiner, holder, span, batch, wanted).unwrap_or_else(|| vec![Part::undecodable(span, holder)])
+pub(super) fn examine(
+    examiner: &Examiner,
+    holder: u64,
+    span: Span,
+    batch: Bytes,
+    wanted: u64,
+) -> Vec<Part> {
+    try_examine(examiner, holder, span, batch, wanted)
+        .unwrap_or_else(|| vec![Part::undecodable(span, holder)])
 }
 
-fn try_examine(examiner: &Examiner, holder: u64, span: Span, batch: Bytes, mut wanted: u64) -> Option<Vec<Part>> {
+fn try_examine(
+    examiner: &Examiner,
+    holder: u64,
+    span: Span,
+    batch: Bytes,
+    mut wanted: u64,
+) -> Option<Vec<Part>> {
     let mut withheld = Vec::<Settlement>::new();
     let mut end = span.first;
     for found in decode_records(&batch).ok()? {
@@ -70,7 +83,10 @@ fn try_examine(examiner: &Examiner, holder: u64, span: Span, batch: Bytes, mut w
 /// Neighbours with the same time cost the coordinator one run.
 fn push_joined(all: &mut Vec<Settlement>, next: Settlement) {
     match all.last_mut() {
-        Some(last) if last.span.end == next.span.first && *last == (Settlement { span: last.span, ..next.clone() }) => {
+        Some(last)
+            if last.span.end == next.span.first
+                && *last == (Settlement { span: last.span, ..next.clone() }) =>
+        {
             last.span.end = next.span.end;
         }
         _ => all.push(next),
@@ -86,19 +102,38 @@ mod tests {
     /// Each part's offsets, with the values of its records or else its delay.
     fn parts(wanted: u64) -> String {
         let mut batch = BatchBuilder::new(Codec::None);
-        for (value, due_ms) in ["a", "b", "c", "d", "e", "f", "g"].into_iter().zip([0, 0, 15, 15, 17, 0, 0]) {
-            batch.push(&Record::new(TimestampMs(1), value).with_deliver_at(TimestampMs(due_ms))).expect("it fits");
+        for (value, due_ms) in
+            ["a", "b", "c", "d", "e", "f", "g"].into_iter().zip([0, 0, 15, 15, 17, 0, 0])
+        {
+            batch
+                .push(&Record::new(TimestampMs(1), value).with_deliver_at(TimestampMs(due_ms)))
+                .expect("it fits");
         }
-        let examiner = Examiner { delay_max: Duration::from_secs(1), now: TimestampMs(10), is_clock_confirmed: true };
-        let value = |found: dlog_core::batch::OffsetRecord| char::from(found.record.value.expect("a value")[0]);
+        let examiner = Examiner {
+            delay_max: Duration::from_secs(1),
+            now: TimestampMs(10),
+            is_clock_confirmed: true,
+        };
+        let value = |found: dlog_core::batch::OffsetRecord| {
+            char::from(found.record.value.expect("a value")[0])
+        };
         let text = |part: &Part| match part {
             Part::Due(span, batch) => {
-                let values = String::from_iter(decode_records(batch).expect("a batch").flatten().map(value));
+                let values =
+                    String::from_iter(decode_records(batch).expect("a batch").flatten().map(value));
                 format!("{:?} {values}", span.offsets())
             }
-            Part::Withheld(it) => format!("{:?} {}ms", it.span.offsets(), it.delay_ms.expect("it waits")),
+            Part::Withheld(it) => {
+                format!("{:?} {}ms", it.span.offsets(), it.delay_ms.expect("it waits"))
+            }
         };
-        let parts = examine(&examiner, 1, Span { end: 7, ..Span::default() }, batch.build().expect("a batch"), wanted);
+        let parts = examine(
+            &examiner,
+            1,
+            Span { end: 7, ..Span::default() },
+            batch.build().expect("a batch"),
+            wanted,
+        );
         Vec::from_iter(parts.iter().map(text)).join(", ")
     }
 

@@ -68,16 +68,29 @@ impl QueueApi {
         request: v1::ListJobsRequest,
     ) -> Result<v1::ListJobsResponse, ErrorDetail> {
         let from = span(&request.from.unwrap_or_default());
-        let catalogue = catalogue_for(self.context(), self.groups.metadata(), &request.queue, |_| false).await?;
-        let asked = Request::Jobs { queue: request.queue, state, from: (from.partition(), from.first) };
+        let catalogue =
+            catalogue_for(self.context(), self.groups.metadata(), &request.queue, |_| false)
+                .await?;
+        let asked =
+            Request::Jobs { queue: request.queue, state, from: (from.partition(), from.first) };
         let Answer::Jobs(page) = self.ask(asked).await? else { return Err(unexpected()) };
         // The jobs of a deleted topic go soon.
         let named = |Listed { span, deliveries, left }: Listed| {
             let topic = catalogue.topic(TopicId(span.topic))?.name.to_string();
-            Some(JobRange { topic, deliveries, left_ms: left.map(|left| left.as_millis() as u64), ..range(span) })
+            Some(JobRange {
+                topic,
+                deliveries,
+                left_ms: left.map(|left| left.as_millis() as u64),
+                ..range(span)
+            })
         };
         let jobs = page.jobs.into_iter().filter_map(named).collect();
-        Ok(v1::ListJobsResponse { jobs, next: page.next.map(range), hidden: 0, keeps_dead: page.keeps_dead })
+        Ok(v1::ListJobsResponse {
+            jobs,
+            next: page.next.map(range),
+            hidden: 0,
+            keeps_dead: page.keeps_dead,
+        })
     }
 
     /// Retries, discards or restores dead jobs. A worker may retry them, since it could also seek back.
@@ -90,7 +103,9 @@ impl QueueApi {
         request: v1::ChangeDeadJobsRequest,
     ) -> Result<v1::ChangeDeadJobsResponse, ErrorDetail> {
         let (change, operation, verb) = match request.change() {
-            DeadJobsChange::Unspecified => return Err(invalid_argument("the change is missing or unknown")),
+            DeadJobsChange::Unspecified => {
+                return Err(invalid_argument("the change is missing or unknown"));
+            }
             DeadJobsChange::Retry => (DeadChange::Retry, Operation::Read, "retry"),
             DeadJobsChange::Discard => (DeadChange::Discard, Operation::AlterConfigs, "discard"),
             DeadJobsChange::Restore => (DeadChange::Restore, Operation::AlterConfigs, "restore"),
@@ -134,7 +149,11 @@ impl QueueApi {
                 return forwarded(peers.delayed_jobs(node)?.discard(peers.request(request)).await);
             }
             let spans = Vec::from_iter(request.jobs.iter().map(span));
-            let new_in = if request.includes_new { self.check_written(&spans).await? } else { BTreeMap::new() };
+            let new_in = if request.includes_new {
+                self.check_written(&spans).await?
+            } else {
+                BTreeMap::new()
+            };
             match self.ask(Request::DiscardDelayed { queue: request.queue, spans, new_in }).await? {
                 Answer::Changed(count) => Ok(message!(DiscardDelayedResponse { discarded: count })),
                 _ => Err(unexpected()),
@@ -146,23 +165,34 @@ impl QueueApi {
 
     /// Checks that offsets exist, since a queue that passes others would skip the jobs that get them
     /// later. Returns their topics.
-    async fn check_written(&self, spans: &[Span]) -> Result<BTreeMap<TopicId, String>, ErrorDetail> {
+    async fn check_written(
+        &self,
+        spans: &[Span],
+    ) -> Result<BTreeMap<TopicId, String>, ErrorDetail> {
         let catalogue = self.context().catalogue();
         let mut topics = BTreeMap::new();
         let mut ends = BTreeMap::new();
         for span in spans {
             let (id, index) = span.partition();
             let topic = lookup::topic(&catalogue, &TopicRef::Id(id))?;
-            let (_, _, end) = ends.entry(lookup::partition(&catalogue, topic, index)?.log).or_insert((topic, index, 0));
+            let (_, _, end) = ends
+                .entry(lookup::partition(&catalogue, topic, index)?.log)
+                .or_insert((topic, index, 0));
             *end = span.end.max(*end);
             topics.entry(id).or_insert_with(|| topic.name.to_string());
         }
-        let found =
-            unread::find(self.context(), ends.iter().map(|(log, (.., end))| (*log, Offset(*end))).collect()).await;
+        let found = unread::find(
+            self.context(),
+            ends.iter().map(|(log, (.., end))| (*log, Offset(*end))).collect(),
+        )
+        .await;
         for (log, (topic, index, end)) in ends {
             let known = found.get(&(log, Offset(end))).ok_or_else(|| no_leader(topic, index))?;
             if known.high_watermark < end {
-                return Err(invalid_argument(format!("{}/{index} ends before offset {end}", topic.name)));
+                return Err(invalid_argument(format!(
+                    "{}/{index} ends before offset {end}",
+                    topic.name
+                )));
             }
         }
         Ok(topics)

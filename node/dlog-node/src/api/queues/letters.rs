@@ -16,7 +16,9 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::text::quote;
 use dlog_core::{Offset, TopicId};
 use dlog_groups::queue::exchange::Span;
-use dlog_groups::queue::{Answer, Death, LetterChange, LetterRange, PAGE_RANGES_MAX, Request, Status};
+use dlog_groups::queue::{
+    Answer, Death, LetterChange, LetterRange, PAGE_RANGES_MAX, Request, Status,
+};
 use dlog_protocol::v1::{self, JobRange};
 use dlog_protocol::{TopicRef, message};
 use dlog_replication::level::LEVEL_OF_LETTERS;
@@ -93,7 +95,9 @@ impl QueueApi {
             dead_incomplete: !measured.uncounted.is_empty(),
             letter_topics: measured.letter_topics,
             died: measured.died,
-            oldest_ready_ms: measured.ready_since_ms.map(|since| wall_clock().0.saturating_sub(since).max(0) as u64),
+            oldest_ready_ms: measured
+                .ready_since_ms
+                .map(|since| wall_clock().0.saturating_sub(since).max(0) as u64),
             described: Some(measured.described),
         }))
     }
@@ -119,22 +123,31 @@ impl QueueApi {
         let is_hidden = |jobs: &Option<JobRange>| {
             jobs.as_ref().is_some_and(|it| !it.topic.is_empty() && !caller.sees_topic(&it.topic))
         };
-        let hidden = page.ranges.extract_if(.., |range| is_hidden(&range.jobs)).filter_map(|range| range.jobs);
+        let hidden = page
+            .ranges
+            .extract_if(.., |range| is_hidden(&range.jobs))
+            .filter_map(|range| range.jobs);
         page.hidden += hidden.map(|jobs| jobs.end - jobs.first).sum::<u64>();
         page.deaths.retain(|death| !is_hidden(&death.jobs));
         Ok(page)
     }
 
-    async fn letters_here(&self, request: v1::ListLettersRequest) -> Result<v1::ListLettersResponse, ErrorDetail> {
+    async fn letters_here(
+        &self,
+        request: v1::ListLettersRequest,
+    ) -> Result<v1::ListLettersResponse, ErrorDetail> {
         let queue = request.queue;
         let from = request.from.map(|from| (span(&from).partition(), from.first));
-        let catalogue = catalogue_for(self.context(), self.groups.metadata(), &queue, |_| false).await?;
+        let catalogue =
+            catalogue_for(self.context(), self.groups.metadata(), &queue, |_| false).await?;
         let status = self.status_here(&queue).await?;
         let names = if from.is_none() { letter_topics(&catalogue, &status) } else { Vec::new() };
         let topics = Vec::from_iter(names.iter().filter_map(|name| catalogue.topic_by_name(name)));
         self.settle_old_progress(&queue, &names).await?;
-        let counts = status.definition.settings.remembers && topics.iter().all(|it| it.settings.mirrors().is_none());
-        let tails_are_empty = !names.is_empty() && self.measure_here(&queue).await?.uncounted.is_empty() && counts;
+        let counts = status.definition.settings.remembers
+            && topics.iter().all(|it| it.settings.mirrors().is_none());
+        let tails_are_empty =
+            !names.is_empty() && self.measure_here(&queue).await?.uncounted.is_empty() && counts;
         let Answer::Letters(mut page) = self.ask(Request::Letters { queue, from }).await? else {
             return Err(unexpected());
         };
@@ -148,7 +161,11 @@ impl QueueApi {
             JobRange { topic: topic.unwrap_or_default(), ..range(span) }
         };
         let letters = |LetterRange { letters, jobs, is_counted }| {
-            message!(LetterRange { letters: Some(named(letters)), jobs: jobs.map(named), counted: is_counted })
+            message!(LetterRange {
+                letters: Some(named(letters)),
+                jobs: jobs.map(named),
+                counted: is_counted
+            })
         };
         let death = |Death { jobs, deliveries, reason, at_ms }| {
             message!(Death {
@@ -160,10 +177,17 @@ impl QueueApi {
         Ok(message!(ListLettersResponse {
             ranges: page.ranges.into_iter().map(letters).collect(),
             next: page.next.map(range),
-            tails: page.tails.into_iter().map(|(at, first)| named(Span::new(at, first..Offset::MAX.0))).collect(),
+            tails: page
+                .tails
+                .into_iter()
+                .map(|(at, first)| named(Span::new(at, first..Offset::MAX.0)))
+                .collect(),
             deaths: page.deaths.into_iter().map(death).collect(),
             tails_are_empty: tails_are_empty,
-            has_history: page.topics_with_history.iter().any(|topic| catalogue.topic(*topic).is_some()),
+            has_history: page
+                .topics_with_history
+                .iter()
+                .any(|topic| catalogue.topic(*topic).is_some()),
         }))
     }
 
@@ -178,15 +202,21 @@ impl QueueApi {
     ) -> Result<v1::ChangeLettersResponse, ErrorDetail> {
         let (change, operation, verb) = match request.change() {
             v1::LetterChange::Retry => (LetterChange::Retry, Operation::Read, Some("retry")),
-            v1::LetterChange::Discard => (LetterChange::Settle, Operation::AlterConfigs, Some("discard")),
-            v1::LetterChange::Restore => (LetterChange::Restore, Operation::AlterConfigs, Some("restore")),
+            v1::LetterChange::Discard => {
+                (LetterChange::Settle, Operation::AlterConfigs, Some("discard"))
+            }
+            v1::LetterChange::Restore => {
+                (LetterChange::Restore, Operation::AlterConfigs, Some("restore"))
+            }
             v1::LetterChange::Claim => (LetterChange::Claim, Operation::Read, None),
             v1::LetterChange::Sent => (LetterChange::Settle, Operation::Read, None),
             v1::LetterChange::Release => (LetterChange::Release, Operation::Read, None),
             _ => return Err(invalid_argument("the change is missing or unknown")),
         };
         self.groups.check(caller, operation, &request.queue, [])?;
-        if request.ranges.len() > PAGE_RANGES_MAX || !request.ranges.iter().all(|range| is_valid(range, change)) {
+        if request.ranges.len() > PAGE_RANGES_MAX
+            || !request.ranges.iter().all(|range| is_valid(range, change))
+        {
             return Err(invalid_argument(format!(
                 "give {PAGE_RANGES_MAX} ranges of letters at most, each with as many jobs or none"
             )));
@@ -203,20 +233,30 @@ impl QueueApi {
         };
         let carry_out = self.carry_out_letters(request, change);
         // Only remembered jobs are counted.
-        let is_applied: fn(&v1::ChangeLettersResponse) -> bool = if count > 0 { |it| it.changed > 0 } else { |_| true };
+        let is_applied: fn(&v1::ChangeLettersResponse) -> bool =
+            if count > 0 { |it| it.changed > 0 } else { |_| true };
         audit::record(self.context(), caller, what, carry_out, is_applied).await
     }
 
     /// The caller must be allowed to read the jobs, or else their letters. A queue's admin may
     /// discard the letters that it can't read.
-    fn check_topics_of(&self, caller: &Caller, request: &v1::ChangeLettersRequest) -> Result<(), ErrorDetail> {
+    fn check_topics_of(
+        &self,
+        caller: &Caller,
+        request: &v1::ChangeLettersRequest,
+    ) -> Result<(), ErrorDetail> {
         let catalogue = self.context().catalogue();
         let exists = |range: &&JobRange| !catalogue.was_topic_deleted(TopicId(range.topic_id));
-        let ranges =
-            request.ranges.iter().filter(|it| it.jobs.is_some() || request.change() != v1::LetterChange::Discard);
+        let ranges = request
+            .ranges
+            .iter()
+            .filter(|it| it.jobs.is_some() || request.change() != v1::LetterChange::Discard);
         let named = ranges.filter_map(|it| it.jobs.iter().chain(&it.letters).find(exists));
-        let mut topics = BTreeSet::from_iter(named.map(|range| TopicId(range.topic_id))).into_iter();
-        topics.try_for_each(|topic| lookup::check_permission(caller, Operation::Read, &catalogue, &TopicRef::Id(topic)))
+        let mut topics =
+            BTreeSet::from_iter(named.map(|range| TopicId(range.topic_id))).into_iter();
+        topics.try_for_each(|topic| {
+            lookup::check_permission(caller, Operation::Read, &catalogue, &TopicRef::Id(topic))
+        })
     }
 
     async fn carry_out_letters(
@@ -228,8 +268,9 @@ impl QueueApi {
             let peers = &self.context().peers;
             return forwarded(peers.dead_jobs(node)?.change_letters(peers.request(request)).await);
         }
-        let given =
-            |it: &v1::LetterRange| Some(LetterRange::new(span(it.letters.as_ref()?), it.jobs.as_ref().map(span)));
+        let given = |it: &v1::LetterRange| {
+            Some(LetterRange::new(span(it.letters.as_ref()?), it.jobs.as_ref().map(span)))
+        };
         let ranges = request.ranges.iter().filter_map(given).collect();
         let Answer::ChangedLetters(parts) =
             self.ask(Request::ChangeLetters { queue: request.queue, change, ranges }).await?
@@ -247,7 +288,9 @@ impl QueueApi {
 }
 
 fn is_valid(range: &v1::LetterRange, change: LetterChange) -> bool {
-    let length = |it: &JobRange| it.end.checked_sub(it.first).filter(|length| *length > 0 && it.end <= Offset::MAX.0);
+    let length = |it: &JobRange| {
+        it.end.checked_sub(it.first).filter(|length| *length > 0 && it.end <= Offset::MAX.0)
+    };
     let Some(letters) = range.letters.as_ref().and_then(length) else { return false };
     let has_jobs = range.jobs.as_ref().is_none_or(|jobs| length(jobs) == Some(letters));
     has_jobs && (change != LetterChange::Claim || letters == 1)

@@ -37,8 +37,12 @@ impl Monitor {
                 if let Some(definition) = queue.described.definition.as_ref()
                     && !queue.uncounted.is_empty()
                 {
-                    queue.counting_trouble =
-                        self.troubles.lock().expect("no holder panics").get(&definition.queue).cloned();
+                    queue.counting_trouble = self
+                        .troubles
+                        .lock()
+                        .expect("no holder panics")
+                        .get(&definition.queue)
+                        .cloned();
                 }
                 queues.push(queue);
             }
@@ -55,7 +59,8 @@ impl Monitor {
             let queues = self.api.context().groups.queues();
             let mut troubles = BTreeMap::new();
             // The command of version 0.6 may have sent letters that are counted or remembered.
-            for queue in queues.iter().filter(|queue| queue.kept > 0 || !queue.uncounted.is_empty()) {
+            for queue in queues.iter().filter(|queue| queue.kept > 0 || !queue.uncounted.is_empty())
+            {
                 let Some(definition) = &queue.described.definition else { continue };
                 let trouble = match self.api.count_letters(&definition.queue, queue).await {
                     Ok(true) => continue,

@@ -16,7 +16,11 @@ use dlog_replication::level::LEVEL_OF_LETTERS;
 
 impl QueueApi {
     /// Tells a queue that is coordinated here which of its letters that command has sent.
-    pub(super) async fn settle_old_progress(&self, queue: &str, letter_topics: &[String]) -> Result<(), ErrorDetail> {
+    pub(super) async fn settle_old_progress(
+        &self,
+        queue: &str,
+        letter_topics: &[String],
+    ) -> Result<(), ErrorDetail> {
         if letter_topics.is_empty() {
             return Ok(());
         }
@@ -29,12 +33,19 @@ impl QueueApi {
             return Ok(());
         }
         let ranges = self.sent_letters(&progress.partitions).await?;
-        let request = Request::ChangeLetters { queue: queue.to_owned(), change: LetterChange::Settle, ranges };
+        let request = Request::ChangeLetters {
+            queue: queue.to_owned(),
+            change: LetterChange::Settle,
+            ranges,
+        };
         self.ask(request).await.map(drop)
     }
 
     /// The letters before the starts. Retention moves a start too, and what it has deleted was never sent.
-    async fn sent_letters(&self, partitions: &[QueuePartition]) -> Result<Vec<LetterRange>, ErrorDetail> {
+    async fn sent_letters(
+        &self,
+        partitions: &[QueuePartition],
+    ) -> Result<Vec<LetterRange>, ErrorDetail> {
         let catalogue = self.context().catalogue();
         let mut existing = Vec::new();
         for one in partitions {
@@ -43,15 +54,24 @@ impl QueueApi {
             let has_lost = one.jobs.is_some_and(|jobs| jobs.lost > 0);
             existing.push((one, topic, info, has_lost.then_some((info.log, Offset(one.start)))));
         }
-        let found = unread::find(self.context(), existing.iter().filter_map(|(.., place)| *place).collect()).await;
+        let found = unread::find(
+            self.context(),
+            existing.iter().filter_map(|(.., place)| *place).collect(),
+        )
+        .await;
         let mut sent = Vec::new();
         for (one, topic, info, place) in existing {
             let first = match place {
-                Some(place) => found.get(&place).ok_or_else(|| no_leader(topic, info.index))?.log_start,
+                Some(place) => {
+                    found.get(&place).ok_or_else(|| no_leader(topic, info.index))?.log_start
+                }
                 None => 0,
             };
             if first < one.start {
-                sent.push(LetterRange::new(Span::new((info.topic, info.index), first..one.start), None));
+                sent.push(LetterRange::new(
+                    Span::new((info.topic, info.index), first..one.start),
+                    None,
+                ));
             }
         }
         Ok(sent)
@@ -59,26 +79,37 @@ impl QueueApi {
 
     /// Whether a queue is such a second one. If that is unknown, it passes for a user's.
     pub(super) async fn is_old_progress(&self, described: &DescribeQueueResponse) -> bool {
-        let (Some(definition), Some(jobs)) = (&described.definition, described.jobs) else { return false };
+        let (Some(definition), Some(jobs)) = (&described.definition, described.jobs) else {
+            return false;
+        };
         let is_unused = jobs.locked + jobs.delayed + jobs.dying + jobs.dead == 0;
         let Some(owner) = progress_for(&definition.queue) else { return false };
         if !is_unused {
             return false;
         }
-        in_time(self.letter_topics_of(owner)).await.is_ok_and(|topics| reads_letters(&definition.topics, &topics))
+        in_time(self.letter_topics_of(owner))
+            .await
+            .is_ok_and(|topics| reads_letters(&definition.topics, &topics))
     }
 
     async fn letter_topics_of(&self, queue: &str) -> Result<Vec<String>, ErrorDetail> {
         let request = DescribeQueueRequest { queue: queue.to_owned(), definition_only: true };
         if self.context().catalogue().level() >= LEVEL_OF_LETTERS {
-            return Ok(self.describe_details(&Caller::node(&self.context().auth), request).await?.letter_topics);
+            return Ok(self
+                .describe_details(&Caller::node(&self.context().auth), request)
+                .await?
+                .letter_topics);
         }
-        let mut settings = self.describe_all(request).await?.definition.unwrap_or_default().settings;
+        let mut settings =
+            self.describe_all(request).await?.definition.unwrap_or_default().settings;
         Ok(Vec::from_iter(settings.remove(DEAD_LETTER)))
     }
 }
 
 /// The name may also belong to a group, or be too long.
 fn is_missing(error: &ErrorDetail) -> bool {
-    matches!(error.code, ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::InvalidArgument)
+    matches!(
+        error.code,
+        ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::InvalidArgument
+    )
 }

@@ -42,7 +42,8 @@ impl QueueApi {
     ) -> Result<QueueDefinition, ErrorDetail> {
         if !matches!(self.groups.named(&request.queue).await?, Named::Queue(_)) {
             match self.preset(caller, request.clone()).await {
-                Err(error) if matches!(error.code, ErrorCode::GroupInUse | ErrorCode::Unsupported) => {}
+                Err(error)
+                    if matches!(error.code, ErrorCode::GroupInUse | ErrorCode::Unsupported) => {}
                 result => return result,
             }
         }
@@ -79,12 +80,19 @@ impl QueueApi {
     }
 
     /// `None` if the name has a queue.
-    pub(super) async fn preset_of(&self, name: &str) -> Result<Option<BTreeMap<String, String>>, ErrorDetail> {
-        let is_possible = self.context().catalogue().level() >= LEVEL_OF_PRESETS && name.len() <= NAME_BYTES_MAX;
+    pub(super) async fn preset_of(
+        &self,
+        name: &str,
+    ) -> Result<Option<BTreeMap<String, String>>, ErrorDetail> {
+        let is_possible =
+            self.context().catalogue().level() >= LEVEL_OF_PRESETS && name.len() <= NAME_BYTES_MAX;
         if !is_possible || name.is_empty() || self.groups.is_unused().await? {
             return Ok(Some(BTreeMap::new()));
         }
-        match self.ask_preset(ConfigureQueueRequest { queue: name.to_owned(), ..Default::default() }).await {
+        match self
+            .ask_preset(ConfigureQueueRequest { queue: name.to_owned(), ..Default::default() })
+            .await
+        {
             Err(error) if error.code == ErrorCode::GroupInUse => Ok(None),
             preset => Ok(Some(preset?.settings)),
         }
@@ -92,21 +100,29 @@ impl QueueApi {
 
     /// What a new queue begins with, if its coordinator is on this node.
     pub(super) async fn preset_here(&self, name: &str) -> Result<Definition, ErrorDetail> {
-        match self.ask_here(Request::Preset(Configure { queue: name.to_owned(), ..Configure::default() })).await? {
+        match self
+            .ask_here(Request::Preset(Configure { queue: name.to_owned(), ..Configure::default() }))
+            .await?
+        {
             Ok(Answer::Defined(preset)) => Ok(preset),
             // The queue was created meanwhile, so the coordinator will refuse to create it again.
             _ => Ok(Definition::blank()),
         }
     }
 
-    async fn ask_preset(&self, request: ConfigureQueueRequest) -> Result<QueueDefinition, ErrorDetail> {
+    async fn ask_preset(
+        &self,
+        request: ConfigureQueueRequest,
+    ) -> Result<QueueDefinition, ErrorDetail> {
         if let Some(node) = self.groups.other_node(&request.queue).await? {
             let peers = &self.context().peers;
             return forwarded(peers.jobs(node)?.preset(peers.request(request)).await);
         }
         // The dead-letter topic may have just been created through another node.
         let is_current = |_: &_| request.settings.is_empty();
-        let catalogue = catalogue_for(self.context(), self.groups.metadata(), &request.queue, is_current).await?;
+        let catalogue =
+            catalogue_for(self.context(), self.groups.metadata(), &request.queue, is_current)
+                .await?;
         match self.ask(Request::Preset(settings_change(&catalogue, &request)?)).await? {
             Answer::Defined(preset) => Ok(definition(&request.queue, preset)),
             _ => Err(unexpected()),

@@ -32,7 +32,9 @@ impl QueueApi {
     ) -> Result<Vec<(Partition, u64)>, ErrorDetail> {
         let at_ms = match settings.from {
             Begin::At(time) => Some(time.0),
-            Begin::Before(age) => Some(wall_clock().0.saturating_sub(age.as_millis().try_into().unwrap_or(i64::MAX))),
+            Begin::Before(age) => {
+                Some(wall_clock().0.saturating_sub(age.as_millis().try_into().unwrap_or(i64::MAX)))
+            }
             Begin::Earliest | Begin::Latest => None,
         };
         let topic_ids = topics.iter().map(|topic| topic.0).collect();
@@ -42,7 +44,8 @@ impl QueueApi {
             at_end: settings.from == Begin::Latest,
             committed: settings.is_committed,
         };
-        let partitions = Vec::from_iter(topics.iter().flat_map(|topic| catalogue.partitions_of(*topic)));
+        let partitions =
+            Vec::from_iter(topics.iter().flat_map(|topic| catalogue.partitions_of(*topic)));
         let mut found = BTreeMap::new();
         let deadline = Instant::now() + patience;
         let missing = |found: &BTreeMap<u64, u64>| {
@@ -57,8 +60,12 @@ impl QueueApi {
                 if node == self.context().node_id() {
                     Ok(self.locate(&request).await)
                 } else {
-                    in_time(async { forwarded(peers.queue_peer(node)?.locate(peers.request(request.clone())).await) })
-                        .await
+                    in_time(async {
+                        forwarded(
+                            peers.queue_peer(node)?.locate(peers.request(request.clone())).await,
+                        )
+                    })
+                    .await
                 }
             };
             let mut answers = FuturesUnordered::new();
@@ -74,8 +81,9 @@ impl QueueApi {
             let Some(info) = missing(&found).pop() else { break };
             if Instant::now() >= deadline {
                 let name = self.context().name_of_log(info.log);
-                let text =
-                    format!("the leader of {name} didn't say where the queue begins there, so nothing was changed");
+                let text = format!(
+                    "the leader of {name} didn't say where the queue begins there, so nothing was changed"
+                );
                 return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text));
             }
             tokio::time::sleep(ASK_AGAIN_AFTER).await;
@@ -88,14 +96,23 @@ impl QueueApi {
         let catalogue = self.context().catalogue();
         let deadline = Instant::now() + CALL_TIMEOUT / 2;
         let mut visits = Vec::new();
-        for info in request.topic_ids.iter().flat_map(|topic| catalogue.partitions_of(TopicId(*topic))) {
+        for info in
+            request.topic_ids.iter().flat_map(|topic| catalogue.partitions_of(TopicId(*topic)))
+        {
             let log = info.log;
-            visits.push(async move { Some((log.0, self.start_in(log, request, deadline).await.ok()?.0)) });
+            visits.push(async move {
+                Some((log.0, self.start_in(log, request, deadline).await.ok()?.0))
+            });
         }
         LocateResponse { offsets: each_partition(visits).await.into_iter().flatten().collect() }
     }
 
-    async fn start_in(&self, log: LogId, request: &LocateRequest, deadline: Instant) -> Result<Offset, ErrorDetail> {
+    async fn start_in(
+        &self,
+        log: LogId,
+        request: &LocateRequest,
+        deadline: Instant,
+    ) -> Result<Offset, ErrorDetail> {
         let (replica, _) = self.context().leading_replica(log)?;
         if request.at_ms.is_none() && !request.at_end {
             return Ok(replica.log_start());
@@ -106,6 +123,9 @@ impl QueueApi {
         }
         let Some(at_ms) = request.at_ms else { return Ok(end) };
         let reader = PartitionReader::new(&replica, Isolation::Uncommitted);
-        Ok(reader.find_time(TimeQuery::AtOrAfter(TimestampMs(at_ms)), end, deadline).await?.unwrap_or(end))
+        Ok(reader
+            .find_time(TimeQuery::AtOrAfter(TimestampMs(at_ms)), end, deadline)
+            .await?
+            .unwrap_or(end))
     }
 }

@@ -97,14 +97,18 @@ impl Source {
     }
 
     fn unreadable(&self, error: ErrorDetail) -> ErrorDetail {
-        ErrorDetail { message: format!("{}/{} can't be read: {}", self.name, self.partition.1, error.message), ..error }
+        ErrorDetail {
+            message: format!("{}/{} can't be read: {}", self.name, self.partition.1, error.message),
+            ..error
+        }
     }
 
     /// Completes when it can offer more.
     async fn grows(&self, offered: Offer) {
         let mut progress = self.replica.watch();
-        let grown = progress
-            .wait_for(|now| now.durable_bound.0 > offered.span.end || now.committed_bound().0 > offered.stable_end);
+        let grown = progress.wait_for(|now| {
+            now.durable_bound.0 > offered.span.end || now.committed_bound().0 > offered.stable_end
+        });
         if grown.await.is_err() {
             std::future::pending().await
         }
@@ -133,26 +137,35 @@ impl QueueApi {
         tokio::spawn(async move {
             let taken = api.run(&take, &mut reply).await;
             if let Err(Ok(taken)) = reply.send(taken) {
-                let back =
-                    taken.jobs.iter().map(|jobs| Settlement::new(jobs.lock.span, take.holder, Verdict::GiveBack));
+                let back = taken
+                    .jobs
+                    .iter()
+                    .map(|jobs| Settlement::new(jobs.lock.span, take.holder, Verdict::GiveBack));
                 api.report(&take, back.collect()).await;
             }
         });
         answer.await.unwrap_or_else(|_| Err(shutting_down()))
     }
 
-    async fn run<T>(&self, take: &Take, reply: &mut oneshot::Sender<T>) -> Result<Taken, ErrorDetail> {
+    async fn run<T>(
+        &self,
+        take: &Take,
+        reply: &mut oneshot::Sender<T>,
+    ) -> Result<Taken, ErrorDetail> {
         if take.wait.is_zero() {
             return self.search_acknowledged(take).await;
         }
         let deadline = Instant::now() + take.wait;
         let mut offered = Vec::from_iter(take.sources.iter().map(Source::offer));
         let mut taken = self.search(take, take.settlements.clone()).await?;
-        let is_over = |taken: &Taken| !taken.jobs.is_empty() || take.count == 0 && taken.answer.has_jobs;
+        let is_over =
+            |taken: &Taken| !taken.jobs.is_empty() || take.count == 0 && taken.answer.has_jobs;
         if is_over(&taken) {
             return Ok(taken);
         }
-        let line = self.lines.line(&take.queue, take.sources.iter().map(|source| source.replica.log).collect());
+        let line = self
+            .lines
+            .line(&take.queue, take.sources.iter().map(|source| source.replica.log).collect());
         let mut first = line.try_lock().ok();
         while !is_over(&taken) {
             let turn = async {
@@ -160,7 +173,11 @@ impl QueueApi {
                     // The one before may have left jobs.
                     return first = Some(line.lock().await);
                 }
-                let grown = take.sources.iter().zip(offered).map(|(source, offer)| Box::pin(source.grows(offer)));
+                let grown = take
+                    .sources
+                    .iter()
+                    .zip(offered)
+                    .map(|(source, offer)| Box::pin(source.grows(offer)));
                 tokio::select! {
                     () = sleep(ASK_EVERY) => {}
                     () = async { drop(select_all(grown).await) }, if !take.sources.is_empty() => {}
@@ -209,13 +226,21 @@ impl QueueApi {
     }
 
     /// Takes until it has a job, or the coordinator has none.
-    async fn search(&self, take: &Take, settlements: Vec<Settlement>) -> Result<Taken, ErrorDetail> {
+    async fn search(
+        &self,
+        take: &Take,
+        settlements: Vec<Settlement>,
+    ) -> Result<Taken, ErrorDetail> {
         let deadline = Instant::now() + SEARCH_FOR;
         let mut count = take.count;
         let mut taken = self.round(take, settlements, count).await?;
         while taken.jobs.is_empty() && !taken.answer.locks.is_empty() {
             // Otherwise each job that isn't due would cost two synced steps.
-            let more = if taken.answer.delay_max_ms > 0 { count.saturating_mul(2).min(JOBS_MAX) } else { 0 };
+            let more = if taken.answer.delay_max_ms > 0 {
+                count.saturating_mul(2).min(JOBS_MAX)
+            } else {
+                0
+            };
             count = take.count.max(more);
             let text = "it takes long to pass offsets that have no jobs that are due; try again";
             let later = if Instant::now() < deadline {
@@ -235,7 +260,12 @@ impl QueueApi {
     }
 
     /// Locks up to `count` offsets, which may be more than the take wants.
-    async fn round(&self, take: &Take, settlements: Vec<Settlement>, count: u32) -> Result<Taken, ErrorDetail> {
+    async fn round(
+        &self,
+        take: &Take,
+        settlements: Vec<Settlement>,
+        count: u32,
+    ) -> Result<Taken, ErrorDetail> {
         let mut error = None;
         let mut offers = Vec::new();
         for source in &take.sources {
@@ -245,26 +275,42 @@ impl QueueApi {
             }
         }
         let Take { holder, is_kafka, .. } = *take;
-        let exchange =
-            Exchange { queue: take.queue.clone(), settlements, is_kafka, holder, count, offers, ..Exchange::default() };
+        let exchange = Exchange {
+            queue: take.queue.clone(),
+            settlements,
+            is_kafka,
+            holder,
+            count,
+            offers,
+            ..Exchange::default()
+        };
         let mut answer = self.exchange(exchange).await?;
         answer.locks.sort_unstable_by_key(|lock| lock.span);
 
         // If the queue has just stopped delaying jobs, nothing would cut the locks to the wanted count.
         let mut has_room = count == take.count || answer.delay_max_ms > 0;
-        let mut taken =
-            Taken { answer, jobs: Vec::new(), memory: self.context().memory().answers.reservation(), error };
+        let mut taken = Taken {
+            answer,
+            jobs: Vec::new(),
+            memory: self.context().memory().answers.reservation(),
+            error,
+        };
         let mut reports = Vec::new();
         let deadline = Instant::now() + READS_BEGIN_WITHIN;
         for mut lock in taken.answer.locks.clone() {
-            let source = take.sources.iter().find(|source| source.partition == lock.span.partition());
-            let source = source.filter(|source| self.lines.failure(&take.queue, source.replica.log).is_none());
+            let source =
+                take.sources.iter().find(|source| source.partition == lock.span.partition());
+            let source = source
+                .filter(|source| self.lines.failure(&take.queue, source.replica.log).is_none());
             if let Some(source) = source
                 && has_room
                 && Instant::now() < deadline
             {
-                let read =
-                    timeout(READ_WITHIN, self.read(take, source, &mut lock, &mut taken, &mut reports, deadline)).await;
+                let read = timeout(
+                    READ_WITHIN,
+                    self.read(take, source, &mut lock, &mut taken, &mut reports, deadline),
+                )
+                .await;
                 let read = read.unwrap_or_else(|_| Err(too_slow()));
                 has_room = read != Ok(false);
                 if let Err(error) = read.map_err(|error| source.unreadable(error)) {
@@ -291,12 +337,16 @@ impl QueueApi {
         reports: &mut Vec<Settlement>,
         deadline: Instant,
     ) -> Result<bool, ErrorDetail> {
-        let isolation = if taken.answer.is_committed { Isolation::Committed } else { Isolation::Uncommitted };
+        let isolation =
+            if taken.answer.is_committed { Isolation::Committed } else { Isolation::Uncommitted };
         let reader = PartitionReader::new(&source.replica, isolation);
-        while !lock.span.offsets().is_empty() && (taken.jobs.is_empty() || taken.memory.bytes() < take.bytes_max) {
+        while !lock.span.offsets().is_empty()
+            && (taken.jobs.is_empty() || taken.memory.bytes() < take.bytes_max)
+        {
             let catalogue = self.context().catalogue();
-            if let Some(end) =
-                catalogue.partition_of_log(source.replica.log).and_then(|it| it.gaps.end_of(lock.span.first))
+            if let Some(end) = catalogue
+                .partition_of_log(source.replica.log)
+                .and_then(|it| it.gaps.end_of(lock.span.first))
             {
                 reports.push(Settlement::new(
                     Span::new(source.partition, lock.span.first..end),
@@ -308,12 +358,18 @@ impl QueueApi {
             }
             let offsets = Offset(lock.span.first)..Offset(lock.span.end);
             let bytes_max = take.bytes_max.saturating_sub(taken.memory.bytes());
-            let wanted = Wanted { offsets, bytes_max, is_plain: !take.is_kafka || taken.answer.delay_max_ms > 0 };
+            let wanted = Wanted {
+                offsets,
+                bytes_max,
+                is_plain: !take.is_kafka || taken.answer.delay_max_ms > 0,
+            };
             for piece in reader.pieces(&self.splits, self.context().memory(), &wanted).await? {
                 let span = Span::new(source.partition, piece.offsets.start.0..piece.offsets.end.0);
                 let parts = match piece.content {
                     Content::Batch(batch) => self.parts_of(take, taken, span, batch),
-                    Content::Nothing => vec![Part::Withheld(Settlement::new(span, take.holder, Verdict::Skip))],
+                    Content::Nothing => {
+                        vec![Part::Withheld(Settlement::new(span, take.holder, Verdict::Skip))]
+                    }
                     // The next offer has the new log start, and so they are counted as lost.
                     Content::Deleted => return Ok(true),
                     Content::Undecodable => vec![Part::undecodable(span, take.holder)],
@@ -329,7 +385,11 @@ impl QueueApi {
                             }
                             taken.memory.resize(bytes).await.map_err(|_| no_memory())?;
                             let consumed = &self.context().metrics().consumed;
-                            reader.count_sent(std::slice::from_ref(&batch), Offset(span.first), consumed);
+                            reader.count_sent(
+                                std::slice::from_ref(&batch),
+                                Offset(span.first),
+                                consumed,
+                            );
                             taken.jobs.push(Jobs { lock: Lock { span, ..*lock }, batch });
                         }
                     }
@@ -358,7 +418,13 @@ impl QueueApi {
             now: confirmed.unwrap_or_else(wall_clock),
             is_clock_confirmed: confirmed.is_some(),
         };
-        examine(&examiner, take.holder, span, batch, u64::from(take.count).saturating_sub(taken.count()))
+        examine(
+            &examiner,
+            take.holder,
+            span,
+            batch,
+            u64::from(take.count).saturating_sub(taken.count()),
+        )
     }
 
     /// Settles jobs that reach no worker. If that fails, their locks run out.
@@ -374,5 +440,9 @@ impl QueueApi {
 }
 
 fn too_slow() -> ErrorDetail {
-    ErrorDetail::rejected(ErrorCode::Timeout, Stage::Storage, "the disk or the object store didn't answer in time")
+    ErrorDetail::rejected(
+        ErrorCode::Timeout,
+        Stage::Storage,
+        "the disk or the object store didn't answer in time",
+    )
 }

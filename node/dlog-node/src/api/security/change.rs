@@ -43,8 +43,11 @@ pub async fn change(
     check_level(&context.catalogue(), &body)?;
     let shut_out = check_nodes(context, caller, &change).await?;
     let what = audit::describe(&context.catalogue(), &body);
-    let outcome =
-        if is_dry { dry_run(&context.catalogue(), body).0 } else { execute(context, caller, id, body).await? };
+    let outcome = if is_dry {
+        dry_run(&context.catalogue(), body).0
+    } else {
+        execute(context, caller, id, body).await?
+    };
     let behind = match outcome {
         CommandOutcome::AccessChanged { .. } if is_dry => BTreeSet::new(),
         CommandOutcome::AccessChanged { version } if takes_away(&change) => {
@@ -52,7 +55,13 @@ pub async fn change(
         }
         CommandOutcome::AccessChanged { version } => {
             // Wait until a new login works on every node that is up. The others can catch up later.
-            behind(context, version, deadline.min(Instant::now() + REPORT_TIMEOUT), |_, answers| answers).await;
+            behind(
+                context,
+                version,
+                deadline.min(Instant::now() + REPORT_TIMEOUT),
+                |_, answers| answers,
+            )
+            .await;
             BTreeSet::new()
         }
         CommandOutcome::Rejected(mut why)
@@ -65,14 +74,20 @@ pub async fn change(
         other => return Err(unexpected(&other)),
     };
     let catalogue = context.catalogue();
-    Ok(ChangeAccessResponse { what, nodes_behind: behind.into_iter().map(|node| catalogue.node_name(node)).collect() })
+    Ok(ChangeAccessResponse {
+        what,
+        nodes_behind: behind.into_iter().map(|node| catalogue.node_name(node)).collect(),
+    })
 }
 
 /// Makes the users of `--dev-users`, and tries until that succeeds. Only then are logins judged.
 pub(crate) async fn create_declared(context: &Arc<NodeContext>) {
     let Some(request) = &context.config.create_users else { return };
     while let Err(error) = change(context, &Caller::node(&context.auth), request.clone()).await {
-        tracing::warn!("the node is not ready: it can't create the users of --dev-users: {}", error.message);
+        tracing::warn!(
+            "the node is not ready: it can't create the users of --dev-users: {}",
+            error.message
+        );
         tokio::time::sleep(DECLARED_BACKOFF).await;
     }
     context.auth.set_awaits_users(false);
@@ -80,10 +95,13 @@ pub(crate) async fn create_declared(context: &Arc<NodeContext>) {
 }
 
 fn takes_away(change: &ChangeAccess) -> bool {
-    let ChangeAccess { delete_users, revoke_grants, end_tokens, revoke_certificates, closed, .. } = change;
+    let ChangeAccess {
+        delete_users, revoke_grants, end_tokens, revoke_certificates, closed, ..
+    } = change;
     *closed == Some(true)
         || !change.delete_passwords.is_empty()
-        || delete_users.len() + revoke_grants.len() + end_tokens.len() + revoke_certificates.len() > 0
+        || delete_users.len() + revoke_grants.len() + end_tokens.len() + revoke_certificates.len()
+            > 0
 }
 
 /// Checks what the catalogue can't know. Returns the nodes whose certificates the change revokes.
@@ -96,7 +114,9 @@ async fn check_nodes(
     if !closes && change.revoke_certificates.is_empty() {
         return Ok(BTreeSet::new());
     }
-    let revokes = |fingerprint: &[u8]| change.revoke_certificates.iter().any(|revoked| revoked == fingerprint);
+    let revokes = |fingerprint: &[u8]| {
+        change.revoke_certificates.iter().any(|revoked| revoked == fingerprint)
+    };
     match caller.fingerprint() {
         None if closes => {
             return Err(refused(
@@ -129,8 +149,12 @@ async fn check_nodes(
 fn check_all_can_close(context: &NodeContext, reports: &Reports) -> Result<(), ErrorDetail> {
     for (node, report) in reports {
         let why = match report {
-            None => "doesn't answer, and would keep accepting anonymous clients: start it, or remove it",
-            Some(report) if report.fingerprint.is_empty() => "has no certificates: restart it with --certs",
+            None => {
+                "doesn't answer, and would keep accepting anonymous clients: start it, or remove it"
+            }
+            Some(report) if report.fingerprint.is_empty() => {
+                "has no certificates: restart it with --certs"
+            }
             Some(_) => continue,
         };
         return Err(refused(&format!("node {} {why}", context.catalogue().node_name(*node))));

@@ -14,11 +14,16 @@ pub(super) fn quota_message(user: &str, quota: Quota) -> Option<v1::Quota> {
 }
 
 pub(super) fn password_message(Password { name, iterations, .. }: &Password) -> v1::Password {
-    v1::Password { user: name.user.clone(), mechanism: name.mechanism.clone(), iterations: *iterations }
+    v1::Password {
+        user: name.user.clone(),
+        mechanism: name.mechanism.clone(),
+        iterations: *iterations,
+    }
 }
 
 fn password(new: v1::NewPassword) -> Password {
-    let [salt, stored_key, server_key] = [new.salt, new.stored_key, new.server_key].map(|bytes| Secret(bytes.into()));
+    let [salt, stored_key, server_key] =
+        [new.salt, new.stored_key, new.server_key].map(|bytes| Secret(bytes.into()));
     let name = PasswordName { user: new.user, mechanism: new.mechanism };
     Password { name, iterations: new.iterations, salt, stored_key, server_key, since: 0 }
 }
@@ -42,7 +47,10 @@ pub(super) fn command(request: v1::ChangeAccessRequest, now_ms: i64) -> ChangeAc
         note: new.note,
         is_revoked: false,
     };
-    let end = |v1::TokenRevocation { id, after_ms }| EndToken { id, at_ms: (after_ms > 0).then(|| after(after_ms)) };
+    let end = |v1::TokenRevocation { id, after_ms }| EndToken {
+        id,
+        at_ms: (after_ms > 0).then(|| after(after_ms)),
+    };
     let quota = |v1::Quota { user, produce, consume }| SetQuota { user, produce, consume };
     let name = |v1::Password { user, mechanism, .. }| PasswordName { user, mechanism };
     ChangeAccess {
@@ -50,7 +58,8 @@ pub(super) fn command(request: v1::ChangeAccessRequest, now_ms: i64) -> ChangeAc
         create_users: request.create_users,
         ensure_users: request.ensure_users,
         delete_passwords: request.delete_passwords.into_iter().map(name).collect(),
-        decoy_key: (!request.set_passwords.is_empty()).then(|| Secret(scram::random::<32>().into())),
+        decoy_key: (!request.set_passwords.is_empty())
+            .then(|| Secret(scram::random::<32>().into())),
         set_passwords: request.set_passwords.into_iter().map(password).collect(),
         set_quotas: request.set_quotas.into_iter().map(quota).collect(),
         revoke_grants: request.revoke_grants.iter().map(Grant::from).collect(),

@@ -36,14 +36,20 @@ struct Courier {
 pub async fn run(context: Arc<NodeContext>) {
     let Some(mut queue) = context.replicas.errands.take_queue() else { return };
     let queues = QueueApi::new(GroupApi::for_peers(Arc::clone(&context)));
-    let courier =
-        Arc::new(Courier { metadata: Metadata::new(Arc::clone(&context)), context, queues, leaders: Mutex::default() });
+    let courier = Arc::new(Courier {
+        metadata: Metadata::new(Arc::clone(&context)),
+        context,
+        queues,
+        leaders: Mutex::default(),
+    });
     let mut calls = JoinSet::new();
     while let Some(errand) = queue.recv().await {
         while calls.try_join_next().is_some() {}
         match errand {
             Errand::Leads(log) => courier.context.groups.start(&courier.context, log),
-            Errand::Check { log, id, check } => drop(calls.spawn(Arc::clone(&courier).check_partition(log, id, check))),
+            Errand::Check { log, id, check } => {
+                drop(calls.spawn(Arc::clone(&courier).check_partition(log, id, check)))
+            }
             Errand::Messages(log, messages) => {
                 for message in messages {
                     calls.spawn(Arc::clone(&courier).deliver(log, message));
@@ -55,30 +61,45 @@ pub async fn run(context: Arc<NodeContext>) {
 
 impl Courier {
     async fn check_partition(self: Arc<Self>, log: LogId, id: CheckId, check: Check) {
-        let partition = self.context.catalogue().partition_of_log(log).map(|info| (info.topic, info.index));
+        let partition =
+            self.context.catalogue().partition_of_log(log).map(|info| (info.topic, info.index));
         let checked = match partition {
             Some(partition) => self.check(check, Target::Partition(partition)).await,
             None => Err(unknown_leader()),
         };
         let result = checked.map_err(|error| {
-            retry_transactional(&format!("the transaction's coordinator can't be asked ({})", error.message))
+            retry_transactional(&format!(
+                "the transaction's coordinator can't be asked ({})",
+                error.message
+            ))
         });
         if let Some(replica) = self.context.find_replica(log) {
-            replica.checked(id, result.and_then(|checked| checked.map_err(|error| batch_error(&error))));
+            replica.checked(
+                id,
+                result.and_then(|checked| checked.map_err(|error| batch_error(&error))),
+            );
         }
     }
 
     async fn deliver(self: Arc<Self>, from: LogId, message: Message) {
         let result = match message {
-            Message::Decided(decision) => return self.context.metrics.transactions[decision as usize].add(1),
+            Message::Decided(decision) => {
+                return self.context.metrics.transactions[decision as usize].add(1);
+            }
             Message::Expired { group, topics } => {
-                return tracing::warn!(?group, ?topics, "offsets of a group have expired (offsets.retention.minutes)");
+                return tracing::warn!(
+                    ?group,
+                    ?topics,
+                    "offsets of a group have expired (offsets.retention.minutes)"
+                );
             }
             Message::GivenUp { queue, span, fate } => {
                 return dead_letters::log_given_up(&self.context, &queue, span, &fate);
             }
             Message::Bury(burial) => {
-                let Some(partition) = burial.runs.first().map(|run| run.span.partition()) else { return };
+                let Some(partition) = burial.runs.first().map(|run| run.span.partition()) else {
+                    return;
+                };
                 let result = self.queues.bury(&burial).await.map_err(|error| error.message);
                 Request::Queue(Box::new(queue::Request::Buried {
                     queue: burial.queue,
@@ -88,7 +109,10 @@ impl Courier {
                 }))
             }
             Message::Check { id, check, group } => {
-                let result = self.check(check, Target::Group(group)).await.unwrap_or(Err(TransactionError::Ending));
+                let result = self
+                    .check(check, Target::Group(group))
+                    .await
+                    .unwrap_or(Err(TransactionError::Ending));
                 Request::Checked { id, result }
             }
             Message::Marker { id, marker, target } => {
@@ -114,7 +138,11 @@ impl Courier {
             None => in_time(targets::check_here(context, check, target)).await,
             Some(node) => {
                 let request = targets::check_request(&check, target);
-                context.peers.check_transaction(node, request, CALL_TIMEOUT).await.map(targets::checked)
+                context
+                    .peers
+                    .check_transaction(node, request, CALL_TIMEOUT)
+                    .await
+                    .map(targets::checked)
             }
         };
         result.inspect_err(|_| self.forget_leader(log))
@@ -125,12 +153,19 @@ impl Courier {
         let catalogue = self.context.catalogue();
         let log = match &target {
             Target::Partition((topic, _)) if catalogue.was_topic_deleted(*topic) => return Ok(()),
-            Target::Partition((topic, index)) => catalogue.partition(*topic, *index).ok_or_else(unknown_leader)?.log,
+            Target::Partition((topic, index)) => {
+                catalogue.partition(*topic, *index).ok_or_else(unknown_leader)?.log
+            }
             Target::Group(group) => log_of(coordinator_of(group)),
         };
         let result = match self.other_leader(log).await? {
             None => in_time(targets::mark_here(context, marker, target)).await,
-            Some(node) => context.peers.write_marker(node, targets::marker_request(marker, target), CALL_TIMEOUT).await,
+            Some(node) => {
+                context
+                    .peers
+                    .write_marker(node, targets::marker_request(marker, target), CALL_TIMEOUT)
+                    .await
+            }
         };
         result.inspect_err(|_| self.forget_leader(log))
     }
@@ -142,9 +177,15 @@ impl Courier {
             Some(leader) => leader,
             None => {
                 let catalogue = self.context.catalogue();
-                let topic = catalogue.partition_of_log(log).and_then(|partition| catalogue.topic(partition.topic));
-                let (leader, _) =
-                    self.metadata.leaders(&catalogue, topic.as_slice()).await.of(log).ok_or_else(unknown_leader)?;
+                let topic = catalogue
+                    .partition_of_log(log)
+                    .and_then(|partition| catalogue.topic(partition.topic));
+                let (leader, _) = self
+                    .metadata
+                    .leaders(&catalogue, topic.as_slice())
+                    .await
+                    .of(log)
+                    .ok_or_else(unknown_leader)?;
                 let mut leaders = self.leaders.lock().expect("no holder panics");
                 leaders.retain(|log, _| catalogue.partition_of_log(*log).is_some());
                 leaders.insert(log, leader);
@@ -160,7 +201,9 @@ impl Courier {
 }
 
 async fn in_time<T>(call: impl Future<Output = Result<T, ErrorDetail>>) -> Result<T, ErrorDetail> {
-    let late = |_| ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, "no majority answered in time");
+    let late = |_| {
+        ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, "no majority answered in time")
+    };
     tokio::time::timeout(CALL_TIMEOUT, call).await.map_err(late)?
 }
 
@@ -174,7 +217,11 @@ fn batch_error(error: &TransactionError) -> ErrorDetail {
         TransactionError::Fenced => ErrorCode::InvalidProducerEpoch,
         TransactionError::WrongProducerId => ErrorCode::UnknownProducerId,
         TransactionError::NotRegistered | TransactionError::TooLarge => ErrorCode::InvalidArgument,
-        _ => return retry_transactional("the producer's previous transaction hasn't ended in all of its partitions"),
+        _ => {
+            return retry_transactional(
+                "the producer's previous transaction hasn't ended in all of its partitions",
+            );
+        }
     };
     ErrorDetail::rejected(code, Stage::Apply, error.to_string())
 }

@@ -54,7 +54,10 @@ impl TransactionApi {
         let timeout = Duration::from_millis(request.timeout_ms.into());
         let producer = request.producer;
         let producer = producer.map(ProducerEpoch::try_from).transpose()?;
-        match self.ask(Request::Init { id: id.clone(), timeout, producer, connected: None, spare: None }).await? {
+        match self
+            .ask(Request::Init { id: id.clone(), timeout, producer, connected: None, spare: None })
+            .await?
+        {
             Answer::Producer(producer) => Ok(v1::InitTransactionsResponse {
                 transactional_id: id,
                 producer: Some(producer.into()),
@@ -71,11 +74,21 @@ impl TransactionApi {
         request: v1::AddPositionsRequest,
     ) -> Result<v1::AddPositionsResponse, ErrorDetail> {
         self.check(caller, Operation::Write, &request.transactional_id).await?;
-        let topics = request.positions.iter().map(|position| &position.topic).chain(request.topic_ids.keys());
+        let topics = request
+            .positions
+            .iter()
+            .map(|position| &position.topic)
+            .chain(request.topic_ids.keys());
         self.groups.check(caller, Operation::Read, &request.group, topics)?;
         match self.coordinator(&request.group).await? {
-            Some(mut node) => forwarded(node.add_positions(self.context().peers.request(request)).await),
-            None => self.groups.stage(required(request.producer)?, request).await.map(|()| v1::AddPositionsResponse {}),
+            Some(mut node) => {
+                forwarded(node.add_positions(self.context().peers.request(request)).await)
+            }
+            None => self
+                .groups
+                .stage(required(request.producer)?, request)
+                .await
+                .map(|()| v1::AddPositionsResponse {}),
         }
     }
 
@@ -127,10 +140,13 @@ impl TransactionApi {
             Some(Part { items: listed.transactions, coordinators: listed.coordinators })
         };
         let sees = |id: &str| {
-            self.context().auth.is_open() || caller.has(Permission::transactional_id(Operation::Describe, id))
+            self.context().auth.is_open()
+                || caller.has(Permission::transactional_id(Operation::Describe, id))
         };
-        let seen = self.groups.gather(list).await?.into_iter().filter(|it| sees(&it.transactional_id));
-        let by_id = BTreeMap::from_iter(seen.map(|it| (it.transactional_id.clone(), visible(caller, it))));
+        let seen =
+            self.groups.gather(list).await?.into_iter().filter(|it| sees(&it.transactional_id));
+        let by_id =
+            BTreeMap::from_iter(seen.map(|it| (it.transactional_id.clone(), visible(caller, it))));
         let transactions = by_id.into_values().collect();
         let coordinators = (0..COORDINATORS).collect();
         Ok(v1::ListTransactionsResponse { transactions, coordinators })
@@ -145,7 +161,9 @@ impl TransactionApi {
         let id = request.transactional_id.clone();
         self.check(caller, Operation::Describe, &id).await?;
         let described = match self.coordinator_of_known(&id).await? {
-            Some(mut node) => forwarded(node.describe(self.context().peers.request(request)).await)?.transaction,
+            Some(mut node) => {
+                forwarded(node.describe(self.context().peers.request(request)).await)?.transaction
+            }
             None => Some(self.ask_for_description(Request::Describe { id }).await?),
         };
         Ok(v1::DescribeTransactionResponse { transaction: described.map(|it| visible(caller, it)) })
@@ -161,10 +179,13 @@ impl TransactionApi {
         request: v1::AbortTransactionRequest,
     ) -> Result<v1::AbortTransactionResponse, ErrorDetail> {
         let id = request.transactional_id.clone();
-        let needed = if caller.has(Permission::OPERATOR) { Operation::Describe } else { Operation::Write };
+        let needed =
+            if caller.has(Permission::OPERATOR) { Operation::Describe } else { Operation::Write };
         self.check(caller, needed, &id).await?;
         let described = match self.coordinator_of_known(&id).await? {
-            Some(mut node) => forwarded(node.abort(self.context().peers.request(request)).await)?.transaction,
+            Some(mut node) => {
+                forwarded(node.abort(self.context().peers.request(request)).await)?.transaction
+            }
             None => Some(self.ask_for_description(Request::Abort { id }).await?),
         };
         if let Some(TransactionState::Committing | TransactionState::Committed) =
@@ -177,7 +198,12 @@ impl TransactionApi {
     }
 
     /// Checks what every call about one id needs, before it is forwarded.
-    async fn check(&self, caller: &Caller, operation: Operation, id: &str) -> Result<(), ErrorDetail> {
+    async fn check(
+        &self,
+        caller: &Caller,
+        operation: Operation,
+        id: &str,
+    ) -> Result<(), ErrorDetail> {
         if !(1..=TRANSACTIONAL_ID_BYTES_MAX).contains(&id.len()) {
             return Err(refusal(&TransactionError::InvalidId));
         }
@@ -186,13 +212,19 @@ impl TransactionApi {
     }
 
     /// A client of the node that coordinates an id or a group; `None` if that is this node.
-    async fn coordinator(&self, name: &str) -> Result<Option<TransactionsClient<Channel>>, ErrorDetail> {
+    async fn coordinator(
+        &self,
+        name: &str,
+    ) -> Result<Option<TransactionsClient<Channel>>, ErrorDetail> {
         let node = self.groups.other_node(name).await?;
         node.map(|node| self.context().peers.transactions(node)).transpose()
     }
 
     /// As [`TransactionApi::coordinator`], without creating the coordinators for an unknown id.
-    async fn coordinator_of_known(&self, id: &str) -> Result<Option<TransactionsClient<Channel>>, ErrorDetail> {
+    async fn coordinator_of_known(
+        &self,
+        id: &str,
+    ) -> Result<Option<TransactionsClient<Channel>>, ErrorDetail> {
         if self.groups.is_unused().await? {
             return Err(refusal(&TransactionError::UnknownId));
         }
@@ -205,7 +237,10 @@ impl TransactionApi {
         ask(context, &Caller::node(&context.auth), request).await?.map_err(|error| refusal(&error))
     }
 
-    async fn ask_for_description(&self, request: Request) -> Result<TransactionDescription, ErrorDetail> {
+    async fn ask_for_description(
+        &self,
+        request: Request,
+    ) -> Result<TransactionDescription, ErrorDetail> {
         match self.ask(request).await? {
             Answer::Described(described) => Ok(description(&self.context().catalogue(), described)),
             _ => Err(unexpected()),
@@ -228,7 +263,8 @@ async fn own_list(context: &Arc<NodeContext>, all: bool) -> v1::ListTransactions
     let lists = list_here(context, &Caller::node(&context.auth), all, None).await;
     let coordinators = lists.keys().copied().collect();
     let catalogue = context.catalogue();
-    let transactions = lists.into_values().flatten().map(|described| description(&catalogue, described)).collect();
+    let transactions =
+        lists.into_values().flatten().map(|described| description(&catalogue, described)).collect();
     v1::ListTransactionsResponse { transactions, coordinators }
 }
 
@@ -242,7 +278,10 @@ fn description(catalogue: &Catalogue, described: Described) -> TransactionDescri
         State::Aborted => TransactionState::Aborted,
     };
     let named = described.partitions.iter().filter_map(|(topic, index)| {
-        Some(v1::TransactionPartition { topic: catalogue.topic(*topic)?.name.to_string(), partition: index.0 })
+        Some(v1::TransactionPartition {
+            topic: catalogue.topic(*topic)?.name.to_string(),
+            partition: index.0,
+        })
     });
     let mut partitions = Vec::from_iter(named);
     partitions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
@@ -250,7 +289,9 @@ fn description(catalogue: &Catalogue, described: Described) -> TransactionDescri
         transactional_id: described.id,
         producer: Some(described.producer.into()),
         state: state.into(),
-        age_ms: described.began_ms.map(|began| wall_clock().0.saturating_sub(began).max(0).unsigned_abs()),
+        age_ms: described
+            .began_ms
+            .map(|began| wall_clock().0.saturating_sub(began).max(0).unsigned_abs()),
         timeout_ms: u32::try_from(described.timeout.as_millis()).unwrap_or(u32::MAX),
         partitions,
         groups: described.groups,
@@ -272,7 +313,9 @@ pub(crate) fn refusal(error: &TransactionError) -> ErrorDetail {
         | TransactionError::InvalidState
         | TransactionError::NotRegistered
         | TransactionError::TooLarge => ErrorCode::InvalidArgument,
-        TransactionError::UnknownId | TransactionError::WrongProducerId => ErrorCode::UnknownProducerId,
+        TransactionError::UnknownId | TransactionError::WrongProducerId => {
+            ErrorCode::UnknownProducerId
+        }
         TransactionError::Fenced => ErrorCode::InvalidProducerEpoch,
         TransactionError::Ending => ErrorCode::NotYetAvailable,
         TransactionError::Late | TransactionError::NeedsProducerId => ErrorCode::Internal,

@@ -15,14 +15,23 @@ pub(super) type Checked = Result<u64, TransactionError>;
 
 /// # Errors
 /// If the id's coordinator isn't on this node.
-pub(super) async fn check_here(context: &NodeContext, check: Check, target: Target) -> Result<Checked, ErrorDetail> {
+pub(super) async fn check_here(
+    context: &NodeContext,
+    check: Check,
+    target: Target,
+) -> Result<Checked, ErrorDetail> {
     let coordinator = coordinator_of(&check.transactional_id);
     let ask = |replaces| {
-        ask_coordinator(context, coordinator, Request::Check { check: check.clone(), target: target.clone(), replaces })
+        ask_coordinator(
+            context,
+            coordinator,
+            Request::Check { check: check.clone(), target: target.clone(), replaces },
+        )
     };
     let mut answer = ask(None).await?;
     if answer == Err(TransactionError::NotRegistered)
-        && let Some(deleted) = deleted_predecessor(context, &check.transactional_id, &target).await?
+        && let Some(deleted) =
+            deleted_predecessor(context, &check.transactional_id, &target).await?
     {
         answer = ask(Some(deleted)).await?;
     }
@@ -36,22 +45,38 @@ pub(super) async fn check_here(context: &NodeContext, check: Check, target: Targ
 
 /// Finds a registered partition with the target's number whose topic is deleted. A client of the old
 /// protocol registers each name only once, even if the topic is created again.
-async fn deleted_predecessor(context: &NodeContext, id: &str, target: &Target) -> Result<Option<Target>, ErrorDetail> {
+async fn deleted_predecessor(
+    context: &NodeContext,
+    id: &str,
+    target: &Target,
+) -> Result<Option<Target>, ErrorDetail> {
     let Target::Partition((_, number)) = target else { return Ok(None) };
-    let described = ask_coordinator(context, coordinator_of(id), Request::Describe { id: id.to_owned() }).await?;
-    let (Ok(Answer::Described(described)), catalogue) = (described, context.catalogue()) else { return Ok(None) };
+    let described =
+        ask_coordinator(context, coordinator_of(id), Request::Describe { id: id.to_owned() })
+            .await?;
+    let (Ok(Answer::Described(described)), catalogue) = (described, context.catalogue()) else {
+        return Ok(None);
+    };
     let mut partitions = described.partitions.into_iter();
-    Ok(partitions.find(|(topic, index)| index == number && catalogue.was_topic_deleted(*topic)).map(Target::Partition))
+    Ok(partitions
+        .find(|(topic, index)| index == number && catalogue.was_topic_deleted(*topic))
+        .map(Target::Partition))
 }
 
 /// # Errors
 /// If this node doesn't lead the target's log, or the marker isn't committed.
-pub(super) async fn mark_here(context: &NodeContext, marker: Marker, target: Target) -> Result<(), ErrorDetail> {
+pub(super) async fn mark_here(
+    context: &NodeContext,
+    marker: Marker,
+    target: Target,
+) -> Result<(), ErrorDetail> {
     match target {
         Target::Partition((topic, index)) => {
             let log = context.catalogue().partition(topic, index).map(|partition| partition.log);
             let text = "this node doesn't know the marker's partition";
-            let log = log.ok_or_else(|| ErrorDetail::rejected(ErrorCode::UnknownPartition, Stage::Service, text))?;
+            let log = log.ok_or_else(|| {
+                ErrorDetail::rejected(ErrorCode::UnknownPartition, Stage::Service, text)
+            })?;
             context.leading_replica(log)?.0.write_marker(marker).await
         }
         Target::Group(group) => {
@@ -77,10 +102,16 @@ pub async fn answer_check(
     request: v1::CheckTransactionRequest,
 ) -> Result<v1::CheckTransactionResponse, ErrorDetail> {
     let (producer, target) = parties(request.producer_id, request.producer_epoch, request.target)?;
-    let check = Check { transactional_id: request.transactional_id.into(), producer, registers: request.registers };
+    let check = Check {
+        transactional_id: request.transactional_id.into(),
+        producer,
+        registers: request.registers,
+    };
     Ok(match check_here(context, check, target).await? {
         Ok(number) => v1::CheckTransactionResponse { number, refusal: None },
-        Err(error) => v1::CheckTransactionResponse { number: 0, refusal: Some(refusal_of(&error).into()) },
+        Err(error) => {
+            v1::CheckTransactionResponse { number: 0, refusal: Some(refusal_of(&error).into()) }
+        }
     })
 }
 
@@ -104,18 +135,29 @@ pub async fn answer_marker(
     request: v1::WriteMarkerRequest,
 ) -> Result<v1::WriteMarkerResponse, ErrorDetail> {
     let (producer, target) = parties(request.producer_id, request.producer_epoch, request.target)?;
-    mark_here(context, Marker { producer, number: request.number, commits: request.commits }, target).await?;
+    mark_here(
+        context,
+        Marker { producer, number: request.number, commits: request.commits },
+        target,
+    )
+    .await?;
     Ok(v1::WriteMarkerResponse {})
 }
 
 fn target_message(target: Target) -> v1::TransactionTarget {
     match target {
-        Target::Partition((topic, index)) => v1::TransactionTarget { topic: topic.0, partition: index.0, group: None },
+        Target::Partition((topic, index)) => {
+            v1::TransactionTarget { topic: topic.0, partition: index.0, group: None }
+        }
         Target::Group(group) => v1::TransactionTarget { group: Some(group), ..Default::default() },
     }
 }
 
-fn parties(id: i64, epoch: i32, target: Option<v1::TransactionTarget>) -> Result<(ProducerEpoch, Target), ErrorDetail> {
+fn parties(
+    id: i64,
+    epoch: i32,
+    target: Option<v1::TransactionTarget>,
+) -> Result<(ProducerEpoch, Target), ErrorDetail> {
     let target = target.map(|target| {
         let partition = (TopicId(target.topic), PartitionIndex(target.partition));
         target.group.map_or(Target::Partition(partition), Target::Group)
@@ -128,9 +170,9 @@ fn parties(id: i64, epoch: i32, target: Option<v1::TransactionTarget>) -> Result
 fn refusal_of(error: &TransactionError) -> CheckRefusal {
     match error {
         TransactionError::Fenced => CheckRefusal::Fenced,
-        TransactionError::InvalidId | TransactionError::UnknownId | TransactionError::WrongProducerId => {
-            CheckRefusal::WrongProducerId
-        }
+        TransactionError::InvalidId
+        | TransactionError::UnknownId
+        | TransactionError::WrongProducerId => CheckRefusal::WrongProducerId,
         TransactionError::NotRegistered => CheckRefusal::NotRegistered,
         TransactionError::TooLarge => CheckRefusal::TooLarge,
         _ => CheckRefusal::Unspecified,

@@ -85,7 +85,8 @@ impl ClockAgreement {
                 "the wall clock jumped: retention by age is suspended until it is stable again; check the clock"
             );
         }
-        (verdict == ClockVerdict::Steady).then(|| TimestampMs(wall.0.saturating_add(state.correction_ms)))
+        (verdict == ClockVerdict::Steady)
+            .then(|| TimestampMs(wall.0.saturating_add(state.correction_ms)))
     }
 
     /// The result of the last comparison.
@@ -131,6 +132,10 @@ mod tests {
         let ahead = TimestampMs(wall_clock().0 + 30 * 86_400_000);
         assert_eq!(agreement.judge(|| (ahead, 1_000)), None);
         assert_eq!((agreement.confirm(ahead), agreement.confirmed_clock().is_some()), (None, true));
-        assert_eq!(agreement.judge(|| (TimestampMs(ahead.0 + 1_000), 2_000)), None, "it has to settle");
+        assert_eq!(
+            agreement.judge(|| (TimestampMs(ahead.0 + 1_000), 2_000)),
+            None,
+            "it has to settle"
+        );
     }
 }

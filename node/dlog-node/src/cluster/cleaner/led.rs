@@ -17,7 +17,9 @@ use dlog_protocol::v1::NodeReportRequest;
 use dlog_replication::Catalogue;
 use dlog_replication::level::LEVEL_OF_COMPACTION;
 use dlog_storage::OsDisk;
-use dlog_storage::compaction::{Cleaner, CleanerOptions, CompactionSettings, Leader, Resources, Step};
+use dlog_storage::compaction::{
+    Cleaner, CleanerOptions, CompactionSettings, Leader, Resources, Step,
+};
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -59,25 +61,37 @@ pub struct Led {
 
 impl Led {
     /// The cleaner for a log's present term and settings; `None` if it isn't compacted here.
-    pub fn renewed(before: Option<Led>, context: &NodeContext, handle: &ReplicaHandle) -> Option<Led> {
+    pub fn renewed(
+        before: Option<Led>,
+        context: &NodeContext,
+        handle: &ReplicaHandle,
+    ) -> Option<Led> {
         let progress = handle.progress();
         let reader = if progress.role == Role::Leader { handle.reader() } else { None };
-        let Some((reader, settings)) =
-            reader.and_then(|reader| Some((reader, settings_of(&context.catalogue(), handle.log)?)))
+        let Some((reader, settings)) = reader
+            .and_then(|reader| Some((reader, settings_of(&context.catalogue(), handle.log)?)))
         else {
             *handle.cleaning() = Cleaning::default();
             // Retention needs the clean part, also after the policy has changed.
-            let _ = reader.map(|reader| reader.load_clean_part().inspect_err(|error| handle.report(error)));
+            let _ = reader
+                .map(|reader| reader.load_clean_part().inspect_err(|error| handle.report(error)));
             return None;
         };
         let before = before.filter(|led| led.term == progress.term);
         let was_running = before.as_ref().is_some_and(|led| led.cleaner.is_running());
         before.filter(|led| led.cleaner.settings() == settings).or_else(|| {
-            let mut cleaner = Cleaner::new(reader.clone(), settings, CleanerOptions::default(), random().u64(..));
+            let mut cleaner =
+                Cleaner::new(reader.clone(), settings, CleanerOptions::default(), random().u64(..));
             if was_running {
                 cleaner.request();
             }
-            Some(Led { cleaner, term: progress.term, answers: VecDeque::new(), finishing: None, own_bytes: 0 })
+            Some(Led {
+                cleaner,
+                term: progress.term,
+                answers: VecDeque::new(),
+                finishing: None,
+                own_bytes: 0,
+            })
         })
     }
 
@@ -89,7 +103,9 @@ impl Led {
     /// quarter since the pass began.
     pub fn may_yield(&self, handle: &ReplicaHandle) -> bool {
         let is_large = |bytes: u64| bytes > CleanerOptions::default().large_log_bytes;
-        self.pass_bytes().is_some_and(|bytes| is_large(bytes) && handle.stored_bytes() < self.own_bytes + bytes / 4)
+        self.pass_bytes().is_some_and(|bytes| {
+            is_large(bytes) && handle.stored_bytes() < self.own_bytes + bytes / 4
+        })
     }
 
     pub fn waits_since(&self) -> Option<MonotonicTime> {
@@ -111,7 +127,9 @@ impl Led {
         let Some(peers) = context.peers_of(handle, self.term) else { return Step::Waits };
         let progress = handle.progress();
         let was_idle = self.pass_bytes().is_none();
-        let is_lagging = |peer: &&PeerStatus| !peer.in_sync && is_reachable(peer) && peer.replica != handle.replica;
+        let is_lagging = |peer: &&PeerStatus| {
+            !peer.in_sync && is_reachable(peer) && peer.replica != handle.replica
+        };
         let leader = Leader {
             now,
             wall: turn.wall,
@@ -165,8 +183,11 @@ impl Led {
         let used = self.cleaner.settings();
         let (sender, confirmation) = oneshot::channel();
         turn.runtime.spawn(async move {
-            let _ =
-                sender.send(replicas.confirm_unchanged(finish, used, |catalogue| settings_of(catalogue, log)).await);
+            let _ = sender.send(
+                replicas
+                    .confirm_unchanged(finish, used, |catalogue| settings_of(catalogue, log))
+                    .await,
+            );
         });
         self.finishing = Some(confirmation);
     }
@@ -177,7 +198,11 @@ impl Led {
         if !self.answers.is_empty() {
             return;
         }
-        let Poll::Ready(confirmation) = Pin::new(finishing).poll(&mut Context::from_waker(turn.waker)) else { return };
+        let Poll::Ready(confirmation) =
+            Pin::new(finishing).poll(&mut Context::from_waker(turn.waker))
+        else {
+            return;
+        };
         self.finishing = None;
         match confirmation {
             Ok(Ok(finish)) => self.propose(handle, finish),
@@ -191,7 +216,12 @@ impl Led {
         let bytes = entry.bound().len();
         self.own_bytes += bytes as u64;
         self.answers.push_back((answer, if is_chunk(entry.bound()) { bytes } else { 0 }));
-        handle.inbox.send(ShardMessage::Compaction { replica: handle.replica, entry, term: self.term, reply });
+        handle.inbox.send(ShardMessage::Compaction {
+            replica: handle.replica,
+            entry,
+            term: self.term,
+            reply,
+        });
     }
 
     fn take_answers(&mut self, now: MonotonicTime, turn: &Turn<'_>) {
@@ -203,7 +233,11 @@ impl Led {
                 Ok(Err(error)) => Err(error.message),
                 Ok(Ok(_)) | Err(_) => Err("the replica has stopped".to_owned()),
             };
-            turn.context.metrics.compaction_copied_bytes.add(if result.is_ok() { *bytes as u64 } else { 0 });
+            turn.context.metrics.compaction_copied_bytes.add(if result.is_ok() {
+                *bytes as u64
+            } else {
+                0
+            });
             self.cleaner.answered(now, result);
             self.answers.pop_front();
         }
@@ -243,8 +277,12 @@ impl Resources for Spare<'_> {
         if bytes < ROOM_ASKED_FROM_BYTES {
             return true;
         }
-        let nodes: Vec<NodeId> =
-            self.peers.iter().filter(|peer| is_reachable(peer)).map(|peer| peer.replica.node()).collect();
+        let nodes: Vec<NodeId> = self
+            .peers
+            .iter()
+            .filter(|peer| is_reachable(peer))
+            .map(|peer| peer.replica.node())
+            .collect();
         let context = Arc::clone(self.turn.context);
         let (sender, reports) = oneshot::channel();
         self.turn.runtime.spawn(async move {

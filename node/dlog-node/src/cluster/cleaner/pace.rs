@@ -30,7 +30,13 @@ pub struct Pace {
 
 impl Pace {
     pub fn new(now: MonotonicTime) -> Pace {
-        Pace { pacer: Pacer::new(now), share: 1.0, unpaid: None, window: (now, 0), has_producers: false }
+        Pace {
+            pacer: Pacer::new(now),
+            share: 1.0,
+            unpaid: None,
+            window: (now, 0),
+            has_producers: false,
+        }
     }
 
     /// How long the next step has to wait.
@@ -47,7 +53,8 @@ impl Pace {
         let (began, before) = self.window;
         let passed = now.since(began);
         if passed >= WINDOW {
-            self.has_producers = (records - before) as f64 >= ACTIVE_RECORDS_PER_SECOND * passed.as_secs_f64();
+            self.has_producers =
+                (records - before) as f64 >= ACTIVE_RECORDS_PER_SECOND * passed.as_secs_f64();
             self.window = (now, records);
         }
     }
@@ -56,7 +63,9 @@ impl Pace {
     pub fn pay(&mut self, began: MonotonicTime, step: &Step, may_yield: bool) -> bool {
         let bytes = match step {
             Step::Read(bytes) => *bytes,
-            Step::Propose(entry) => entry.len() * (READ_BYTES_PER_SECOND / PROPOSED_BYTES_PER_SECOND),
+            Step::Propose(entry) => {
+                entry.len() * (READ_BYTES_PER_SECOND / PROPOSED_BYTES_PER_SECOND)
+            }
             Step::Idle | Step::Waits => return false,
         };
         let factor = if may_yield && self.has_producers { YIELDING_DIVISOR } else { 1 };

@@ -13,8 +13,13 @@ use std::net::IpAddr;
 pub fn issues(context: &NodeContext) -> impl Iterator<Item = NodeTrouble> {
     let config = &context.config;
     let catalogue = context.catalogue();
-    let uncertified = context.auth.certificates().and_then(|certificates| uncertified(config, &certificates));
-    let all = [alone(config, &catalogue), different_listeners(config, &catalogue), ambiguous(config, &catalogue)];
+    let uncertified =
+        context.auth.certificates().and_then(|certificates| uncertified(config, &certificates));
+    let all = [
+        alone(config, &catalogue),
+        different_listeners(config, &catalogue),
+        ambiguous(config, &catalogue),
+    ];
     all.into_iter().chain([uncertified, missing_topics(context)]).flatten()
 }
 
@@ -22,7 +27,10 @@ fn missing_topics(context: &NodeContext) -> Option<NodeTrouble> {
     Some(NodeTrouble {
         code: "topics_not_created".into(),
         subject: context.config.name.clone(),
-        detail: format!("the topic {} of its --create-topics doesn't exist yet", context.missing_topics().first()?),
+        detail: format!(
+            "the topic {} of its --create-topics doesn't exist yet",
+            context.missing_topics().first()?
+        ),
         next: "wait; if it persists, the node's log has the cause".into(),
         warning: false,
     })
@@ -32,7 +40,8 @@ fn alone(config: &NodeConfig, catalogue: &Catalogue) -> Option<NodeTrouble> {
     (catalogue.nodes_ever() == 1 && config.single_node_rule(1).is_err()).then(|| NodeTrouble {
         code: "single_not_allowed".into(),
         subject: config.name.clone(),
-        detail: "it is the only node and refuses all records, since each would have one copy".into(),
+        detail: "it is the only node and refuses all records, since each would have one copy"
+            .into(),
         next: "restart it with --single if one copy is enough, or let other nodes --join it".into(),
         warning: false,
     })
@@ -40,7 +49,8 @@ fn alone(config: &NodeConfig, catalogue: &Catalogue) -> Option<NodeTrouble> {
 
 /// This is only a warning, because dlog's own clients don't check the host.
 pub fn uncertified(config: &NodeConfig, certificates: &Certificates) -> Option<NodeTrouble> {
-    let needing_tls = config.clients.iter().filter(|client| client.without_tls == WithoutTls::Refused);
+    let needing_tls =
+        config.clients.iter().filter(|client| client.without_tls == WithoutTls::Refused);
     let hosts = needing_tls.map(|client| host_of(&client.advertise));
     let lacking = Vec::from_iter(hosts.filter(|host| !certificates.covers(host)));
     let flags = Vec::from_iter(lacking.iter().map(|host| text::flag("--host", host))).join(" ");
@@ -61,7 +71,8 @@ pub fn uncertified(config: &NodeConfig, certificates: &Certificates) -> Option<N
 
 fn different_listeners(config: &NodeConfig, catalogue: &Catalogue) -> Option<NodeTrouble> {
     let own = Vec::from_iter(config.clients.iter().map(|client| client.advertise.as_str()));
-    let mut others = catalogue.nodes().filter(|info| info.name != config.name && info.is_registered());
+    let mut others =
+        catalogue.nodes().filter(|info| info.name != config.name && info.is_registered());
     let (other, listener) = others.find_map(|other| Some((other, first_mismatch(&own, other)?)))?;
     Some(NodeTrouble {
         code: "listeners_differ".into(),
@@ -72,7 +83,8 @@ fn different_listeners(config: &NodeConfig, catalogue: &Catalogue) -> Option<Nod
             text::escape(other.client_address_at(listener)),
             text::escape(own.get(listener).unwrap_or(&own[0]))
         ),
-        next: "give every node a --listen and an --advertise for each network, in the same order".into(),
+        next: "give every node a --listen and an --advertise for each network, in the same order"
+            .into(),
         warning: true,
     })
 }
@@ -108,7 +120,10 @@ fn ambiguous(config: &NodeConfig, catalogue: &Catalogue) -> Option<NodeTrouble> 
         let mut others = catalogue.nodes().filter(|info| info.name != config.name);
         let what = match others.find(|info| info.client_address_at(listener) == client.advertise) {
             Some(other) => format!("as {} does, so clients reach only one of them", other.name),
-            None if host_of(&client.advertise).parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) => {
+            None if host_of(&client.advertise)
+                .parse::<IpAddr>()
+                .is_ok_and(|ip| ip.is_unspecified()) =>
+            {
                 "which clients on other machines can't connect to".to_owned()
             }
             None if is_not_for_clients(config, &client.advertise) => {
@@ -120,7 +135,8 @@ fn ambiguous(config: &NodeConfig, catalogue: &Catalogue) -> Option<NodeTrouble> 
             code: "address_ambiguous".into(),
             subject: config.name.clone(),
             detail: format!("it advertises {}, {what}", text::escape(&client.advertise)),
-            next: "restart it with an --advertise HOST:PORT that leads to this node's --listen".into(),
+            next: "restart it with an --advertise HOST:PORT that leads to this node's --listen"
+                .into(),
             warning: true,
         })
     })

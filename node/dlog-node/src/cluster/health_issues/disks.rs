@@ -15,15 +15,22 @@ const RESERVES_NEARLY_FULL: u64 = 3;
 const SLOW_SYNC: Duration = Duration::from_millis(200);
 
 pub(super) fn issues(context: &NodeContext) -> impl Iterator<Item = NodeTrouble> {
-    [disk(context).or_else(|| nearly_full(context)), journal_disk(context), slow_disk(context), saturated(context)]
-        .into_iter()
-        .flatten()
+    [
+        disk(context).or_else(|| nearly_full(context)),
+        journal_disk(context),
+        slow_disk(context),
+        saturated(context),
+    ]
+    .into_iter()
+    .flatten()
 }
 
 /// The worst disk problem of all shards, which use the same disk.
 fn disk(context: &NodeContext) -> Option<NodeTrouble> {
-    let health_issues =
-        context.shards.iter().filter_map(|shard| Some((shard.disk_health.state(), shard.disk_health.issue()?)));
+    let health_issues = context
+        .shards
+        .iter()
+        .filter_map(|shard| Some((shard.disk_health.state(), shard.disk_health.issue()?)));
     let (_, worst) = health_issues.max_by_key(|(state, _)| (state.stuck, state.space.level))?;
     Some(NodeTrouble {
         code: worst.code.into(),
@@ -49,13 +56,15 @@ fn nearly_full(context: &NodeContext) -> Option<NodeTrouble> {
         code: "disk_nearly_full".into(),
         subject: context.config.name.clone(),
         detail: format!("its disk is nearly full: {space}; a full disk accepts no more records"),
-        next: "free some space on that disk, shorten retention or delete topics before it is full".into(),
+        next: "free some space on that disk, shorten retention or delete topics before it is full"
+            .into(),
         warning: true,
     })
 }
 
 fn is_nearly_full(space: Space) -> bool {
-    space.free_bytes < space.reserve_bytes.saturating_mul(RESERVES_NEARLY_FULL) || space.inodes.is_some()
+    space.free_bytes < space.reserve_bytes.saturating_mul(RESERVES_NEARLY_FULL)
+        || space.inodes.is_some()
 }
 
 /// The warning for a journal disk on which the journals can't grow to their bound.
@@ -64,8 +73,9 @@ fn journal_disk(context: &NodeContext) -> Option<NodeTrouble> {
     let (free, _) = process::disk(dir)?;
     let files = context.shards.iter().map(|shard| shard.sync_times.sizes().journal_files);
     // A start needs one more.
-    let wanted =
-        files.map(|files| (JOURNAL_FILES_MAX + 1).saturating_sub(files) as u64 * JOURNAL_FILE_BYTES).sum::<u64>();
+    let wanted = files
+        .map(|files| (JOURNAL_FILES_MAX + 1).saturating_sub(files) as u64 * JOURNAL_FILE_BYTES)
+        .sum::<u64>();
     (free < wanted).then(|| NodeTrouble {
         code: "journal_disk_full".into(),
         subject: context.config.name.clone(),
@@ -86,7 +96,10 @@ fn slow_disk(context: &NodeContext) -> Option<NodeTrouble> {
     (usual >= SLOW_SYNC).then(|| NodeTrouble {
         code: "disk_slow".into(),
         subject: context.config.name.clone(),
-        detail: format!("recent syncs of its journal typically take {} ms, which may delay acks", usual.as_millis()),
+        detail: format!(
+            "recent syncs of its journal typically take {} ms, which may delay acks",
+            usual.as_millis()
+        ),
         next: "check what else uses that disk; dlog bench disk --dir DIR measures its speed".into(),
         warning: true,
     })
@@ -95,8 +108,11 @@ fn slow_disk(context: &NodeContext) -> Option<NodeTrouble> {
 fn saturated(context: &NodeContext) -> Option<NodeTrouble> {
     let mut loads = context.shards.iter().map(|shard| shard.disk_health.load());
     let mb_per_second = loads.clone().map(|load| load.bytes_per_second).sum::<f64>() / 1e6;
-    let journal =
-        if context.config.journal_dir.is_none() { ", give the journal its own disk (--journal-dir)" } else { "" };
+    let journal = if context.config.journal_dir.is_none() {
+        ", give the journal its own disk (--journal-dir)"
+    } else {
+        ""
+    };
     loads.any(|load| load.is_the_limit()).then(|| NodeTrouble {
         code: "disk_saturated".into(),
         subject: context.config.name.clone(),
@@ -116,7 +132,8 @@ mod tests {
 
     #[test]
     fn a_disk_is_nearly_full_by_its_reserve() {
-        let of = |free_bytes, reserve_bytes| Space { free_bytes, reserve_bytes, ..Space::default() };
+        let of =
+            |free_bytes, reserve_bytes| Space { free_bytes, reserve_bytes, ..Space::default() };
         assert!(is_nearly_full(of(299, 100)) && !is_nearly_full(of(300, 100)));
         assert!(!is_nearly_full(of(0, 0)), "nothing is kept in reserve: it may be used up");
     }

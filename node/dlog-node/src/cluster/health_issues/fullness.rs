@@ -37,7 +37,8 @@ impl Fullness {
 pub fn bounded_here(context: &NodeContext) -> Vec<Fullness> {
     let catalogue = context.catalogue();
     let of = |status: &Status| Fullness::of(&catalogue, status.log, status.held_bytes);
-    let statuses = context.shards.iter().map(|shard| shard.status.lock().expect("no holder panics"));
+    let statuses =
+        context.shards.iter().map(|shard| shard.status.lock().expect("no holder panics"));
     statuses.flat_map(|statuses| Vec::from_iter(statuses.values().filter_map(of))).collect()
 }
 
@@ -45,7 +46,9 @@ pub fn bounded_here(context: &NodeContext) -> Vec<Fullness> {
 pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let mut all = bounded_here(context);
     all.sort_by_key(|partition| Reverse(partition.percent()));
-    let warnings = all.iter().filter_map(|partition| warning(partition, || context.name_of_log(partition.log)));
+    let warnings = all
+        .iter()
+        .filter_map(|partition| warning(partition, || context.name_of_log(partition.log)));
     warnings.take(REASONS_PER_CODE_MAX).collect()
 }
 
@@ -57,12 +60,18 @@ fn warning(partition: &Fullness, subject: impl Fn() -> String) -> Option<NodeTro
         code: "topic_nearly_full".into(),
         subject: subject(),
         detail: format!("{holds}, and will refuse records when it is full"),
-        next: "make room with `dlog topic trim`, a larger retention.bytes or a shorter retention.ms".into(),
+        next:
+            "make room with `dlog topic trim`, a larger retention.bytes or a shorter retention.ms"
+                .into(),
         warning: true,
     })?;
     Some(match percent {
         ..100 => nearly_full,
-        _ => NodeTrouble { code: "topic_full".into(), detail: format!("{holds}, and refuses records"), ..nearly_full },
+        _ => NodeTrouble {
+            code: "topic_full".into(),
+            detail: format!("{holds}, and refuses records"),
+            ..nearly_full
+        },
     })
 }
 
@@ -72,7 +81,10 @@ mod tests {
 
     #[test]
     fn the_warning_begins_at_90_percent() {
-        let code = |held| warning(&Fullness { log: LogId(1), held, bound: 1000 }, String::new).map(|found| found.code);
+        let code = |held| {
+            warning(&Fullness { log: LogId(1), held, bound: 1000 }, String::new)
+                .map(|found| found.code)
+        };
         assert_eq!(code(899), None);
         assert_eq!(
             [900, 999, 1000].map(code).map(Option::unwrap_or_default),

@@ -10,8 +10,9 @@ use dlog_replication::health::REASONS_PER_CODE_MAX;
 pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let lags = context.groups.lags();
     let lost = Vec::from_iter(lags.iter().filter(|lag| lag.lost > 0));
-    let mut expiring =
-        Vec::from_iter(lags.iter().filter(|lag| lag.expires_ms.is_some() && (lag.records > 0 || lag.is_partial)));
+    let mut expiring = Vec::from_iter(
+        lags.iter().filter(|lag| lag.expires_ms.is_some() && (lag.records > 0 || lag.is_partial)),
+    );
     // So each is named before its time.
     expiring.sort_by_key(|lag| lag.expires_ms);
     // The nodes share the limit, so that the abandoned groups of one don't hide the running ones of another.
@@ -20,7 +21,11 @@ pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
 }
 
 /// The last warning counts those that are left out.
-fn first(lags: &[&TopicLag], most: usize, warning: fn(&TopicLag) -> NodeTrouble) -> Vec<NodeTrouble> {
+fn first(
+    lags: &[&TopicLag],
+    most: usize,
+    warning: fn(&TopicLag) -> NodeTrouble,
+) -> Vec<NodeTrouble> {
     let mut warnings = Vec::from_iter(lags.iter().take(most).map(|lag| warning(lag)));
     if let Some(last) = warnings.last_mut()
         && lags.len() > most
@@ -32,11 +37,17 @@ fn first(lags: &[&TopicLag], most: usize, warning: fn(&TopicLag) -> NodeTrouble)
 
 fn lost_records(lag: &TopicLag) -> NodeTrouble {
     let TopicLag { group, topic, lost, .. } = lag;
-    let seek = text::command("dlog group seek", &[group], &format!("{} --to earliest", text::flag("--topic", topic)));
+    let seek = text::command(
+        "dlog group seek",
+        &[group],
+        &format!("{} --to earliest", text::flag("--topic", topic)),
+    );
     NodeTrouble {
         code: "group_lost_records".into(),
         subject: format!("group {}", text::escape(group)),
-        detail: format!("retention deleted {lost} records of topic {topic} before the group read them"),
+        detail: format!(
+            "retention deleted {lost} records of topic {topic} before the group read them"
+        ),
         next: format!(
             "start its consumers, add more of them, or increase the retention; while it has no consumers, `{seek}` \
              skips to the oldest remaining record; {}",
@@ -47,13 +58,16 @@ fn lost_records(lag: &TopicLag) -> NodeTrouble {
 }
 
 fn expires(lag: &TopicLag) -> NodeTrouble {
-    let unread = if lag.is_partial { "may have".to_owned() } else { format!("has {}", lag.records) };
+    let unread =
+        if lag.is_partial { "may have".to_owned() } else { format!("has {}", lag.records) };
     let topic = &lag.topic;
     let at = lag.expires_ms.map(show_time).unwrap_or_default();
     NodeTrouble {
         code: "group_expires".into(),
         subject: format!("group {}", text::escape(&lag.group)),
-        detail: format!("it {unread} unread records in topic {topic} and no consumer, so its offsets expire at {at}"),
+        detail: format!(
+            "it {unread} unread records in topic {topic} and no consumer, so its offsets expire at {at}"
+        ),
         next: format!(
             "start a consumer, or raise the time with `dlog cluster defaults --config \
              offsets.retention.minutes=TIME`; {}",

@@ -14,12 +14,18 @@ fn cut_link(context: &NodeContext, peer: NodeId) -> NodeTrouble {
     let own = context.node_id();
     let catalogue = context.catalogue();
     let ends = [own.min(peer), own.max(peer)];
-    let addresses = ends.map(|node| catalogue.node(node).map(|info| info.peer_address.clone()).unwrap_or_default());
+    let addresses = ends
+        .map(|node| catalogue.node(node).map(|info| info.peer_address.clone()).unwrap_or_default());
     NodeTrouble {
         code: "link_down".into(),
         subject: ends.map(|node| catalogue.node_name(node)).join(" and "),
-        detail: "both nodes run, but they are not connected; leaderships go to nodes that reach both".into(),
-        next: format!("check the routes and firewalls between {}, in both directions", addresses.join(" and ")),
+        detail:
+            "both nodes run, but they are not connected; leaderships go to nodes that reach both"
+                .into(),
+        next: format!(
+            "check the routes and firewalls between {}, in both directions",
+            addresses.join(" and ")
+        ),
         warning: false,
     }
 }

@@ -9,8 +9,11 @@ use dlog_replication::access::{ANONYMOUS, Access};
 pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let config = &context.config;
     let catalogue = context.catalogue();
-    let takes_scram = |it: &&ClientListener| matches!(it.without_tls, WithoutTls::Scram | WithoutTls::ScramOrPlain);
-    let mut issues = Vec::from_iter(config.clients.iter().find(takes_scram).map(|it| scram(&config.name, it)));
+    let takes_scram = |it: &&ClientListener| {
+        matches!(it.without_tls, WithoutTls::Scram | WithoutTls::ScramOrPlain)
+    };
+    let mut issues =
+        Vec::from_iter(config.clients.iter().find(takes_scram).map(|it| scram(&config.name, it)));
     for (position, listener) in config.clients.iter().enumerate() {
         let subject = subject(position, &config.name);
         match listener.without_tls {
@@ -51,7 +54,9 @@ fn plain(subject: String, listener: &ClientListener) -> NodeTrouble {
 
 fn anonymous(subject: String, listener: &ClientListener, access: &Access) -> NodeTrouble {
     let address = &listener.advertise;
-    let mut detail = format!("whoever reaches {address} by Kafka's protocol has the grants of the user {ANONYMOUS}");
+    let mut detail = format!(
+        "whoever reaches {address} by Kafka's protocol has the grants of the user {ANONYMOUS}"
+    );
     let mut next = "give its clients a login, then remove --anonymous-listener".to_owned();
     if !access.has_user(ANONYMOUS) {
         detail = format!("the clients of {address} are the user {ANONYMOUS}, who doesn't exist");

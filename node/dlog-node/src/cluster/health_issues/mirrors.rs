@@ -29,8 +29,8 @@ pub fn led_here(context: &NodeContext) -> Vec<Mirrored> {
     }
     let now_ms = wall_clock().0;
     let mirrors = catalogue.topics().filter(|topic| topic.settings.mirrors().is_some());
-    let mut all =
-        Vec::from_iter(mirrors.filter(|topic| context.leading_replica(topic.first_log).is_ok()).map(|topic| {
+    let mut all = Vec::from_iter(
+        mirrors.filter(|topic| context.leading_replica(topic.first_log).is_ok()).map(|topic| {
             let info = catalogue.copy_of(topic);
             let current_ms = info.map(|info| info.current_ms).filter(|ms| *ms != 0);
             let losses = info.iter().flat_map(|info| &info.losses);
@@ -39,9 +39,11 @@ pub fn led_here(context: &NodeContext) -> Vec<Mirrored> {
                 // A time in the future comes from a wrong clock, and must not pass for a young copy.
                 age_ms: now_ms.abs_diff(current_ms.unwrap_or(topic.requested_at.0)),
                 has_caught_up: current_ms.is_some(),
-                lost_offsets: losses.fold(0, |sum, loss| u64::saturating_add(sum, loss.to - loss.from)),
+                lost_offsets: losses
+                    .fold(0, |sum, loss| u64::saturating_add(sum, loss.to - loss.from)),
             }
-        }));
+        }),
+    );
     all.sort_by_key(|mirror| Reverse(mirror.age_ms));
     all
 }
@@ -60,9 +62,12 @@ fn stale(mirror: &Mirrored) -> Option<NodeTrouble> {
         detail: if mirror.has_caught_up {
             format!("the copy is {age} old; a failover would lose what its source has taken since")
         } else {
-            format!("no mirror has reported a complete copy in the {age} since the topic was created")
+            format!(
+                "no mirror has reported a complete copy in the {age} since the topic was created"
+            )
         },
-        next: "check that `dlog mirror run` is running; `dlog mirror status` shows the cause".into(),
+        next: "check that `dlog mirror run` is running; `dlog mirror status` shows the cause"
+            .into(),
         warning: true,
     })
 }
@@ -84,11 +89,20 @@ mod tests {
     #[test]
     fn a_copy_is_stale_after_a_minute() {
         let says = |age_ms, has_caught_up| {
-            let mirror = Mirrored { topic: "t".parse().expect("a name"), age_ms, has_caught_up, lost_offsets: 0 };
+            let mirror = Mirrored {
+                topic: "t".parse().expect("a name"),
+                age_ms,
+                has_caught_up,
+                lost_offsets: 0,
+            };
             stale(&mirror).map(|warning| warning.detail)
         };
         assert_eq!(says(59_999, true), None);
-        assert!(says(120_500, true).is_some_and(|detail| detail.starts_with("the copy is 2m 0s old")));
-        assert!(says(60_000, false).is_some_and(|detail| detail.starts_with("no mirror has reported")));
+        assert!(
+            says(120_500, true).is_some_and(|detail| detail.starts_with("the copy is 2m 0s old"))
+        );
+        assert!(
+            says(60_000, false).is_some_and(|detail| detail.starts_with("no mirror has reported"))
+        );
     }
 }

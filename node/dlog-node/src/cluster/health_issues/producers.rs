@@ -14,7 +14,8 @@ pub fn issue(context: &NodeContext) -> Option<NodeTrouble> {
         logs.extend(led.filter(|status| !status.knows_who_retries).map(|status| status.log));
     }
     let first = context.name_of_log(*logs.iter().min()?);
-    let subject = if logs.len() > 1 { format!("{first} and {} more", logs.len() - 1) } else { first };
+    let subject =
+        if logs.len() > 1 { format!("{first} and {} more", logs.len() - 1) } else { first };
     let detail = format!(
         "more than {PRODUCERS_PER_PARTITION_MAX} producers have written within {} minutes, so the oldest are \
          forgotten early: their batches may be refused, or stored twice",

@@ -10,12 +10,17 @@ use std::time::Duration;
 
 /// A write that has waited for this long has stalled.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
-const CHECK_LINK: &str = "check the MTU of every tunnel and interface between the two: ping -M do -s 1472 HOST";
+const CHECK_LINK: &str =
+    "check the MTU of every tunnel and interface between the two: ping -M do -s 1472 HOST";
 
 pub(super) fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let blocked = context.links.links().blocked(context.clock.now());
     let stalled = stalled_here(context).into_iter().take(REASONS_PER_CODE_MAX + 1);
-    blocked.into_iter().map(|peer| link(context, peer)).chain(stalled.map(|status| stall(context, &status))).collect()
+    blocked
+        .into_iter()
+        .map(|peer| link(context, peer))
+        .chain(stalled.map(|status| stall(context, &status)))
+        .collect()
 }
 
 /// The logs that are led here, and in which a write has stalled.
@@ -36,7 +41,9 @@ fn link(context: &NodeContext, peer: NodeId) -> NodeTrouble {
     NodeTrouble {
         code: "link_blocked".into(),
         subject: format!("{} to {}", context.config.name, context.replicas.names.of_node(peer)),
-        detail: "small messages pass between them, but large ones don't, so records can't be copied".into(),
+        detail:
+            "small messages pass between them, but large ones don't, so records can't be copied"
+                .into(),
         next: CHECK_LINK.into(),
         warning: false,
     }
@@ -45,23 +52,34 @@ fn link(context: &NodeContext, peer: NodeId) -> NodeTrouble {
 fn stall(context: &NodeContext, status: &Status) -> NodeTrouble {
     let own = &context.config.name;
     let behind = |is_named: fn(&PeerStatus) -> bool| {
-        let others = status.peers.iter().filter(|peer| peer.voter && peer.replica != status.replica);
+        let others =
+            status.peers.iter().filter(|peer| peer.voter && peer.replica != status.replica);
         let named = others.filter(|peer| peer.matched <= status.progress.commit && is_named(peer));
-        Vec::from_iter(named.map(|peer| context.replicas.names.of_node(peer.replica.node()))).join(" and ")
+        Vec::from_iter(named.map(|peer| context.replicas.names.of_node(peer.replica.node())))
+            .join(" and ")
     };
-    let is_own_disk =
-        status.unpersisted_since.is_some_and(|since| context.clock.now().since(since) >= STALLED_AFTER / 2);
-    let (cause, next) = match (behind(|peer| peer.is_blocked), behind(|peer| !peer.has_room), behind(|_| true)) {
-        (blocked, ..) if !blocked.is_empty() => {
-            (format!("large messages from {own} don't reach {blocked}"), CHECK_LINK)
-        }
-        _ if is_own_disk => (format!("the disk of {own} hasn't synced it"), "check what else uses that disk"),
-        (_, full, _) if !full.is_empty() => (format!("the disk of {full} is full"), "free some space there"),
-        (.., late) if late.is_empty() => (format!("{own} is behind with its work"), "check the load on that node"),
-        (.., late) => {
-            (format!("{late} hasn't confirmed it to {own}"), "check the disks, the load and the network there")
-        }
-    };
+    let is_own_disk = status
+        .unpersisted_since
+        .is_some_and(|since| context.clock.now().since(since) >= STALLED_AFTER / 2);
+    let (cause, next) =
+        match (behind(|peer| peer.is_blocked), behind(|peer| !peer.has_room), behind(|_| true)) {
+            (blocked, ..) if !blocked.is_empty() => {
+                (format!("large messages from {own} don't reach {blocked}"), CHECK_LINK)
+            }
+            _ if is_own_disk => {
+                (format!("the disk of {own} hasn't synced it"), "check what else uses that disk")
+            }
+            (_, full, _) if !full.is_empty() => {
+                (format!("the disk of {full} is full"), "free some space there")
+            }
+            (.., late) if late.is_empty() => {
+                (format!("{own} is behind with its work"), "check the load on that node")
+            }
+            (.., late) => (
+                format!("{late} hasn't confirmed it to {own}"),
+                "check the disks, the load and the network there",
+            ),
+        };
     let waited = units::show_duration(Duration::from_secs(waited(status).as_secs()));
     NodeTrouble {
         code: "writes_stalled".into(),

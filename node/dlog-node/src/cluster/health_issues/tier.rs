@@ -22,11 +22,17 @@ pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
     };
     let of_store = unusable(node, remote.trouble()).into_iter().chain(shared(node, remote));
     let of_store = of_store.chain(if is_needed { outsider(node, remote) } else { None });
-    let mut issues = Vec::from_iter(of_store.map(|issue| NodeTrouble { warning: !is_needed, ..issue }));
-    let tiered = catalogue.topics().filter(|info| info.was_tiered).flat_map(|info| catalogue.partitions_of(info.topic));
+    let mut issues =
+        Vec::from_iter(of_store.map(|issue| NodeTrouble { warning: !is_needed, ..issue }));
+    let tiered = catalogue
+        .topics()
+        .filter(|info| info.was_tiered)
+        .flat_map(|info| catalogue.partitions_of(info.topic));
     let replicas = tiered.filter_map(|partition| context.replicas.get(partition.log));
     let statuses = Vec::from_iter(replicas.map(|replica| (replica.log, replica.tier_status())));
-    let damages = statuses.iter().filter_map(|(log, status)| Some(damaged(context, *log, status.damage.as_ref()?)));
+    let damages = statuses
+        .iter()
+        .filter_map(|(log, status)| Some(damaged(context, *log, status.damage.as_ref()?)));
     issues.extend(damages.take(REASONS_PER_CODE_MAX));
     if let Some((log, slowest)) = statuses.iter().max_by_key(|(_, status)| status.waited) {
         issues.extend(behind(node, &context.name_of_log(*log), slowest.waited));
@@ -61,7 +67,8 @@ fn outsider(node: &str, remote: &Remote) -> Option<NodeTrouble> {
         code: "tier_unusable".into(),
         subject: check.node,
         detail: format!("{} (found by {node})", check.error?),
-        next: "run `dlog tier check`; until all nodes have one store, the disks keep all records".into(),
+        next: "run `dlog tier check`; until all nodes have one store, the disks keep all records"
+            .into(),
         warning: false,
     })
 }
@@ -103,9 +110,15 @@ mod tests {
 
     #[test]
     fn short_failures_and_short_waits_are_no_issue() {
-        let failed = |seconds| unusable("n1", Some((Duration::from_secs(seconds), "503".to_owned())));
+        let failed =
+            |seconds| unusable("n1", Some((Duration::from_secs(seconds), "503".to_owned())));
         assert_eq!((failed(9), behind("n1", "t/0", Duration::from_secs(599))), (None, None));
-        assert!(failed(10).is_some_and(|issue| !issue.warning && issue.detail.ends_with("10 s: 503")));
-        assert!(behind("n1", "t/0", BEHIND_AFTER).is_some_and(|issue| issue.warning && issue.detail.contains("t/0")));
+        assert!(
+            failed(10).is_some_and(|issue| !issue.warning && issue.detail.ends_with("10 s: 503"))
+        );
+        assert!(
+            behind("n1", "t/0", BEHIND_AFTER)
+                .is_some_and(|issue| issue.warning && issue.detail.contains("t/0"))
+        );
     }
 }

@@ -44,7 +44,13 @@ impl Indexer {
         stop: CancellationToken,
     ) -> Indexer {
         let reader = PartitionReader::committed(replica);
-        Indexer { context: Arc::clone(context), reader, turns: Arc::clone(turns), stop, is_cached: false }
+        Indexer {
+            context: Arc::clone(context),
+            reader,
+            turns: Arc::clone(turns),
+            stop,
+            is_cached: false,
+        }
     }
 
     /// Runs until it is stopped, the replica is gone, or the index fails.
@@ -60,15 +66,17 @@ impl Indexer {
             let _turn = self.turns.acquire().await;
             self.context.tables.with(move |index| index.view(replica).coverage()).await?
         };
-        let mut coverage = match stored.and_then(|stored| stored.after_read(stored.indexed_to, self.marks())) {
-            Some(coverage) => coverage,
-            None => self.begin().await?,
-        };
+        let mut coverage =
+            match stored.and_then(|stored| stored.after_read(stored.indexed_to, self.marks())) {
+                Some(coverage) => coverage,
+                None => self.begin().await?,
+            };
         loop {
             self.reader.replica.indexed.send_replace(Some(coverage));
             self.reader.replica.note_reader(&self.reader.replica.progress());
-            let news = progress
-                .wait_for(|now| now.committed_bound() > coverage.indexed_to || now.log_start > coverage.log_start);
+            let news = progress.wait_for(|now| {
+                now.committed_bound() > coverage.indexed_to || now.log_start > coverage.log_start
+            });
             let bound = self.stop.run_until_cancelled(news).await?.ok()?.committed_bound();
             coverage = self.step(coverage, bound).await?;
         }
@@ -130,7 +138,11 @@ impl Indexer {
         let replica = &self.reader.replica;
         let compacted = self.reader.replica.compacted();
         let log_start = replica.committed_log_start();
-        LogMarks { log_start, compacted_to: compacted.to, tombstones_below: compacted.tombstones_below }
+        LogMarks {
+            log_start,
+            compacted_to: compacted.to,
+            tombstones_below: compacted.tombstones_below,
+        }
     }
 }
 
@@ -147,12 +159,19 @@ fn write(
     let mut bytes = 0;
     for (key, record) in read.batches.iter().flat_map(|batch| changes(batch, from)) {
         if batch.bytes() >= WRITE_BYTES {
-            let so_far =
-                Coverage { indexed_to: record.offset, complete_at: after.complete_at.max(after.indexed_to), ..after };
+            let so_far = Coverage {
+                indexed_to: record.offset,
+                complete_at: after.complete_at.max(after.indexed_to),
+                ..after
+            };
             bytes += batch.bytes();
             index.write(std::mem::replace(&mut batch, IndexChanges::new(replica)), so_far)?;
         }
-        let entry = record.record.value.is_some().then(|| KeyEntry::of_record(Bytes::new(), record).encode_to_vec());
+        let entry = record
+            .record
+            .value
+            .is_some()
+            .then(|| KeyEntry::of_record(Bytes::new(), record).encode_to_vec());
         batch.set(&key, entry.as_deref());
     }
     bytes += batch.bytes();

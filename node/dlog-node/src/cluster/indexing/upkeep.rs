@@ -34,7 +34,8 @@ pub async fn run(context: Arc<NodeContext>) {
         for handle in replicas.into_values().flatten() {
             let replica = handle.replica;
             let compacted_to = handle.compacted().to;
-            let is_indexed = handle.indexed.borrow().is_some_and(|coverage| coverage.indexed_to >= compacted_to);
+            let is_indexed =
+                handle.indexed.borrow().is_some_and(|coverage| coverage.indexed_to >= compacted_to);
             let is_due = match erased.get(&replica) {
                 Some((to, at)) => compacted_to > *to && at.elapsed() >= ERASE_EVERY,
                 None => compacted_to > Offset::ZERO,

@@ -40,12 +40,19 @@ impl Activity {
             .get(&lag.group)
             .is_some_and(|topics| topics.as_ref().is_none_or(|topics| topics.contains(&lag.topic)));
         let topic = catalogue.topic_by_name(&lag.topic);
-        let Some(offsets) = topic.and_then(|info| self.offsets.get(&(lag.group.clone(), info.topic))) else { return };
+        let Some(offsets) =
+            topic.and_then(|info| self.offsets.get(&(lag.group.clone(), info.topic)))
+        else {
+            return;
+        };
         let empty_since_ms = self.empty_since_ms.get(&lag.group).copied();
         let retention = catalogue.expirations().of_offsets();
         let if_soon = |offset: &CommittedOffset| {
-            let warned_ms = WARNED_MS_MAX.min(offset.retention_ms.unwrap_or(retention.as_millis() as u64) / 2);
-            offset.expires_ms(empty_since_ms, retention).filter(|at| at.saturating_sub_unsigned(warned_ms) <= now_ms)
+            let warned_ms =
+                WARNED_MS_MAX.min(offset.retention_ms.unwrap_or(retention.as_millis() as u64) / 2);
+            offset
+                .expires_ms(empty_since_ms, retention)
+                .filter(|at| at.saturating_sub_unsigned(warned_ms) <= now_ms)
         };
         lag.committed_ms = offsets.iter().map(|offset| offset.at_ms).max().unwrap_or_default();
         lag.expires_ms = if lag.is_read { None } else { offsets.iter().filter_map(if_soon).min() };

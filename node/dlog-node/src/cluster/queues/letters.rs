@@ -15,7 +15,8 @@ type Found = BTreeMap<Place, UnreadRecords>;
 
 /// The names of a queue's dead-letter topic, and of the former ones that it knows.
 pub fn letter_topics(catalogue: &Catalogue, status: &Status) -> Vec<String> {
-    let known = status.uncounted.keys().filter_map(|(topic, _)| Some(&catalogue.topic(*topic)?.name));
+    let known =
+        status.uncounted.keys().filter_map(|(topic, _)| Some(&catalogue.topic(*topic)?.name));
     let names = BTreeSet::from_iter(known.chain(&status.definition.settings.dead_letter));
     names.into_iter().map(ToString::to_string).collect()
 }
@@ -31,7 +32,9 @@ fn first_uncounted(catalogue: &Catalogue, status: &Status) -> Vec<(Partition, Pl
     }
     // Until a mirror is promoted, the queue at its source answers for the letters.
     let is_own = |topic: &&TopicInfo| topic.settings.mirrors().is_none();
-    let topics = letter_topics(catalogue, status).into_iter().filter_map(|name| catalogue.topic_by_name(&name));
+    let topics = letter_topics(catalogue, status)
+        .into_iter()
+        .filter_map(|name| catalogue.topic_by_name(&name));
     let mut firsts = Vec::new();
     for info in topics.filter(is_own).flat_map(|topic| catalogue.partitions_of(topic.topic)) {
         let partition = (info.topic, info.index);
@@ -46,7 +49,9 @@ fn first_uncounted(catalogue: &Catalogue, status: &Status) -> Vec<(Partition, Pl
 /// The places that [`deleted`] and [`uncounted`] need.
 pub fn places(catalogue: &Catalogue, status: &Status) -> Vec<Place> {
     let first_letters = status.first_letters.iter().filter_map(|first| place_of(catalogue, *first));
-    first_letters.chain(first_uncounted(catalogue, status).into_iter().map(|(_, place)| place)).collect()
+    first_letters
+        .chain(first_uncounted(catalogue, status).into_iter().map(|(_, place)| place))
+        .collect()
 }
 
 /// The deleted parts of partitions in which the queue has letters.
@@ -65,7 +70,14 @@ pub fn deleted(catalogue: &Catalogue, status: &Status, found: &Found) -> Vec<Let
 /// The offsets that may have uncounted letters. They have no end if the leader didn't answer.
 pub fn uncounted(catalogue: &Catalogue, status: &Status, found: &Found) -> Vec<Span> {
     let span = |(partition, place): (Partition, Place)| {
-        Span::new(partition, place.1.0..found.get(&place).map_or(Offset::MAX.0, |found| found.high_watermark))
+        Span::new(
+            partition,
+            place.1.0..found.get(&place).map_or(Offset::MAX.0, |found| found.high_watermark),
+        )
     };
-    first_uncounted(catalogue, status).into_iter().map(span).filter(|span| span.first < span.end).collect()
+    first_uncounted(catalogue, status)
+        .into_iter()
+        .map(span)
+        .filter(|span| span.first < span.end)
+        .collect()
 }

@@ -26,7 +26,11 @@ pub async fn probe(context: &NodeContext, request: &ProbeTierRequest) -> ProbeTi
 }
 
 /// Returns the nodes whose probes were listed.
-async fn run(context: &NodeContext, remote: &Remote, request: &ProbeTierRequest) -> Result<Vec<u32>, StoreError> {
+async fn run(
+    context: &NodeContext,
+    remote: &Remote,
+    request: &ProbeTierRequest,
+) -> Result<Vec<u32>, StoreError> {
     let own = context.node_id().0;
     let prefix = format!("{:016x}-", request.check);
     let key = |node: u32| format!("{FOLDER}/{prefix}{node}");
@@ -41,13 +45,19 @@ async fn run(context: &NodeContext, remote: &Remote, request: &ProbeTierRequest)
         }
         ProbeStep::List => {
             let listed = remote.list(FOLDER, "").await?;
-            seen.extend(listed.iter().filter_map(|probe| probe.name.strip_prefix(&prefix)?.parse::<u32>().ok()));
+            seen.extend(
+                listed
+                    .iter()
+                    .filter_map(|probe| probe.name.strip_prefix(&prefix)?.parse::<u32>().ok()),
+            );
             if let Some(other) = seen.iter().find(|node| **node != own) {
                 read(remote, &key(*other)).await?;
             }
         }
         ProbeStep::Delete => remote.delete(&key(own)).await?,
-        ProbeStep::Unspecified => return Err(StoreError::Failed("the step of the check is unknown".to_owned())),
+        ProbeStep::Unspecified => {
+            return Err(StoreError::Failed("the step of the check is unknown".to_owned()));
+        }
     }
     Ok(seen)
 }

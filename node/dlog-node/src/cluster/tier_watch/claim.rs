@@ -59,7 +59,10 @@ mod tests {
     fn after(events: &[(u64, Event)]) -> (bool, bool) {
         let (mut claim, start) = (Claim::new(Duration::from_secs(60)), Instant::now());
         for (second, event) in events {
-            assert!(matches!(event, Failed) || claim.must_write() == matches!(event, Wrote), "{event:?} at {second}");
+            assert!(
+                matches!(event, Failed) || claim.must_write() == matches!(event, Wrote),
+                "{event:?} at {second}"
+            );
             claim.note(*event, start + Duration::from_secs(*second));
         }
         (claim.is_shared, claim.may_delete)
@@ -73,8 +76,18 @@ mod tests {
 
     #[test]
     fn a_copy_stops_deletion_until_it_has_been_gone_for_a_delay() {
-        let events = [(0, Wrote), (60, ReadOwn), (70, ReadOther), (71, Wrote), (130, ReadOwn), (131, ReadOwn)];
-        assert_eq!([3, 5, 6].map(|count| after(&events[..count])), [(true, false), (true, false), (false, true)]);
+        let events = [
+            (0, Wrote),
+            (60, ReadOwn),
+            (70, ReadOther),
+            (71, Wrote),
+            (130, ReadOwn),
+            (131, ReadOwn),
+        ];
+        assert_eq!(
+            [3, 5, 6].map(|count| after(&events[..count])),
+            [(true, false), (true, false), (false, true)]
+        );
     }
 
     #[test]
@@ -85,6 +98,9 @@ mod tests {
 
     #[test]
     fn a_missing_value_is_no_copy_but_restarts_the_wait() {
-        assert_eq!(after(&[(0, Wrote), (60, ReadNothing), (60, Wrote), (70, ReadOwn)]), (false, false));
+        assert_eq!(
+            after(&[(0, Wrote), (60, ReadNothing), (60, Wrote), (70, ReadOwn)]),
+            (false, false)
+        );
     }
 }

@@ -40,7 +40,9 @@ impl History {
         let mut new = Vec::new();
         let mut expected = None;
         for heartbeat in list {
-            let Some(last) = self.last.get(&heartbeat.log).filter(|last| last.heartbeat == heartbeat) else {
+            let Some(last) =
+                self.last.get(&heartbeat.log).filter(|last| last.heartbeat == heartbeat)
+            else {
                 new.push(heartbeat);
                 continue;
             };
@@ -62,7 +64,11 @@ impl History {
     ///
     /// # Errors
     /// A text, if the runs don't fit this history. The connection must end then.
-    pub(super) fn expand(&mut self, runs: &HeartbeatRuns, new: Vec<Heartbeat>) -> Result<Vec<Heartbeat>, String> {
+    pub(super) fn expand(
+        &mut self,
+        runs: &HeartbeatRuns,
+        new: Vec<Heartbeat>,
+    ) -> Result<Vec<Heartbeat>, String> {
         let count: u64 = runs.lengths.iter().copied().map(u64::from).sum();
         if runs.logs.len() != runs.lengths.len() || count > REPEATED_MAX as u64 {
             return Err(format!("a bundle has invalid runs of {count} heartbeats"));
@@ -91,7 +97,10 @@ impl History {
         if runs.logs.len() > 1 || !new.is_empty() {
             let mut list = repeated.iter().chain(new).peekable();
             while let Some(&heartbeat) = list.next() {
-                self.last.insert(heartbeat.log, Last { heartbeat, next: list.peek().map(|next| next.log) });
+                self.last.insert(
+                    heartbeat.log,
+                    Last { heartbeat, next: list.peek().map(|next| next.log) },
+                );
             }
         }
         self.lists += 1;
@@ -110,7 +119,14 @@ mod tests {
 
     fn heartbeat(log: u64, commit: u64) -> Heartbeat {
         let (from, to) = (ReplicaId::new(NodeId(1), 1), ReplicaId::new(NodeId(2), 1));
-        Heartbeat { log: LogId(log), from, to, term: Term(1), commit: LogIndex(commit), is_response: false }
+        Heartbeat {
+            log: LogId(log),
+            from,
+            to,
+            term: Term(1),
+            commit: LogIndex(commit),
+            is_response: false,
+        }
     }
 
     fn idle(logs: impl Iterator<Item = u64>) -> Vec<Heartbeat> {
@@ -147,9 +163,14 @@ mod tests {
         for expected in [(0, 250), (1, 0)] {
             assert_eq!([0, 1, 2, 3].map(|tick| cost(&mut history, of_tick(tick))), [expected; 4]);
         }
-        let with_busy_log =
-            |commit| Vec::from_iter((0..1000).map(|log| heartbeat(log, commit * u64::from(log == 500))));
-        assert_eq!(cost(&mut history, with_busy_log(1)), (999, 1), "all logs have moved to one tick");
+        let with_busy_log = |commit| {
+            Vec::from_iter((0..1000).map(|log| heartbeat(log, commit * u64::from(log == 500))))
+        };
+        assert_eq!(
+            cost(&mut history, with_busy_log(1)),
+            (999, 1),
+            "all logs have moved to one tick"
+        );
         assert_eq!(cost(&mut history, with_busy_log(2)), (1, 1));
     }
 
@@ -171,9 +192,12 @@ mod tests {
         history.shorten(idle(7..9));
         // A run along a cycle could have any length.
         history.last.get_mut(&LogId(8)).expect("it was sent").next = Some(LogId(7));
-        for (logs, lengths) in
-            [(vec![3], vec![1]), (vec![1], vec![3]), (vec![1, 2], vec![1]), (vec![7], vec![u32::MAX])]
-        {
+        for (logs, lengths) in [
+            (vec![3], vec![1]),
+            (vec![1], vec![3]),
+            (vec![1, 2], vec![1]),
+            (vec![7], vec![u32::MAX]),
+        ] {
             assert!(history.expand(&HeartbeatRuns { logs, lengths }, Vec::new()).is_err());
         }
     }

@@ -20,7 +20,13 @@ pub struct Answer<'a> {
 
 impl<'a> Answer<'a> {
     pub fn new(memory: &'a Memory, is_cached: bool) -> Answer<'a> {
-        Answer { memory, reservation: memory.answers.reservation(), bytes: 0, is_cached, memory_timeout: Duration::MAX }
+        Answer {
+            memory,
+            reservation: memory.answers.reservation(),
+            bytes: 0,
+            is_cached,
+            memory_timeout: Duration::MAX,
+        }
     }
 
     /// The bytes of the batches so far.
@@ -40,7 +46,8 @@ impl<'a> Answer<'a> {
         bytes_max: usize,
     ) -> Result<Option<Read>, ErrorDetail> {
         loop {
-            let permit = if self.is_cached { None } else { Some(self.memory.reads.acquire().await) };
+            let permit =
+                if self.is_cached { None } else { Some(self.memory.reads.acquire().await) };
             self.reservation.grow_if_spare(self.bytes + bytes_max);
             let room = bytes_max.min(self.reservation.bytes() - self.bytes);
             let read = reader.read(range.clone(), room, self.is_cached).await;

@@ -35,7 +35,9 @@ impl PartitionReader {
         deadline: Instant,
     ) -> Result<Option<Offset>, ErrorDetail> {
         self.replica.in_segments(end, deadline).await?;
-        let TimeQuery::AtOrAfter(at) = query else { return self.offset_of_greatest_time(end, deadline).await };
+        let TimeQuery::AtOrAfter(at) = query else {
+            return self.offset_of_greatest_time(end, deadline).await;
+        };
         let mut from = Offset::ZERO;
         while from < end {
             let found = self.offset_for_time(at, from..end, deadline).await?;
@@ -58,7 +60,11 @@ impl PartitionReader {
     ///
     /// # Errors
     /// If the log can't be read.
-    pub async fn stamps_of(&self, offset: Offset, end: Offset) -> Result<Option<(TimestampMs, Term)>, ErrorDetail> {
+    pub async fn stamps_of(
+        &self,
+        offset: Offset,
+        end: Offset,
+    ) -> Result<Option<(TimestampMs, Term)>, ErrorDetail> {
         let Read::Batches(read) = self.fetch(offset..end, 1).await? else { return Ok(None) };
         Ok(read.batches.first().and_then(|first: &Bytes| {
             let header = BatchHeader::decode(first).ok()?;
@@ -79,7 +85,8 @@ impl PartitionReader {
         while from < local.min(end) && at <= self.greatest_tiered_time() {
             let (batches, next) = self.block_with_time(from, at, deadline).await?;
             let search = move |batches: Arc<Batches>| {
-                with_headers(&batches, from).find_map(|(header, batch)| first_at(&header, &batch, at, from))
+                with_headers(&batches, from)
+                    .find_map(|(header, batch)| first_at(&header, &batch, at, from))
             };
             if let Some(found) = in_block(batches, search).await? {
                 return Ok(Some(found).filter(|found| *found < end));
@@ -87,15 +94,23 @@ impl PartitionReader {
             from = next;
         }
         Ok(self
-            .with_segments(false, move |reader| reader.offset_for_time_in(at, start.max(local)..end))
+            .with_segments(false, move |reader| {
+                reader.offset_for_time_in(at, start.max(local)..end)
+            })
             .await?
             .flatten())
     }
 
-    async fn offset_of_greatest_time(&self, end: Offset, deadline: Instant) -> Result<Option<Offset>, ErrorDetail> {
+    async fn offset_of_greatest_time(
+        &self,
+        end: Offset,
+        deadline: Instant,
+    ) -> Result<Option<Offset>, ErrorDetail> {
         let local = self.first_to_search();
-        let found =
-            self.with_segments(false, move |reader| reader.offset_of_greatest_time(local..end)).await?.flatten();
+        let found = self
+            .with_segments(false, move |reader| reader.offset_of_greatest_time(local..end))
+            .await?
+            .flatten();
         let tiered = self.replica.log_start()..local.min(end);
         if tiered.is_empty() {
             return Ok(found);
@@ -106,11 +121,16 @@ impl PartitionReader {
         };
         let mut greatest = stamps.map_or(TimestampMs::NONE, |(time, _)| time);
         if greatest < self.greatest_tiered_time() {
-            let chain = timeout_at(deadline, self.replica.tiering.objects.fresh_chain(self.replica.tiered())).await;
+            let chain = timeout_at(
+                deadline,
+                self.replica.tiering.objects.fresh_chain(self.replica.tiered()),
+            )
+            .await;
             let mut objects = chain.map_err(|_| too_slow())??.objects.clone();
             objects.sort_by_key(|object| Reverse(object.name.greatest_time));
             for object in objects {
-                let offsets = object.offsets().start.max(tiered.start)..object.offsets().end.min(tiered.end);
+                let offsets =
+                    object.offsets().start.max(tiered.start)..object.offsets().end.min(tiered.end);
                 greatest = self.greatest_tiered_above(greatest, offsets, deadline).await?;
             }
         }
@@ -133,7 +153,8 @@ impl PartitionReader {
                 let all = with_headers(&batches, range.start);
                 all.filter_map(|(header, batch)| greatest_in(&header, &batch, &range, false)).max()
             };
-            (greatest, offsets.start) = (in_block(batches, search).await?.unwrap_or(greatest).max(greatest), next);
+            (greatest, offsets.start) =
+                (in_block(batches, search).await?.unwrap_or(greatest).max(greatest), next);
         }
         Ok(greatest)
     }
@@ -157,10 +178,15 @@ impl PartitionReader {
         time: TimestampMs,
         deadline: Instant,
     ) -> Result<(Option<Arc<Batches>>, Offset), ErrorDetail> {
-        Ok(match timeout_at(deadline, self.find_tiered(offset, time)).await.map_err(|_| too_slow())?? {
-            Found::Block(place, batches) => (Some(batches), place.block().last.next_offset),
-            Found::Nothing(next) => (None, next),
-        })
+        Ok(
+            match timeout_at(deadline, self.find_tiered(offset, time))
+                .await
+                .map_err(|_| too_slow())??
+            {
+                Found::Block(place, batches) => (Some(batches), place.block().last.next_offset),
+                Found::Nothing(next) => (None, next),
+            },
+        )
     }
 }
 
@@ -174,7 +200,9 @@ async fn in_block<T: Send + 'static>(
 }
 
 fn with_headers(batches: &Batches, from: Offset) -> impl Iterator<Item = (BatchHeader, Bytes)> {
-    batches.ending_after(from).filter_map(|(batch, _)| Some((BatchHeader::decode(&batch).ok()?, batch)))
+    batches
+        .ending_after(from)
+        .filter_map(|(batch, _)| Some((BatchHeader::decode(&batch).ok()?, batch)))
 }
 
 fn too_slow() -> ErrorDetail {

@@ -9,7 +9,12 @@ use dlog_storage::BatchRead;
 /// Makes a read that began at `from` cover each of its offsets. With the fillers it has at most
 /// `bytes_max` bytes, and no more than `memory` can grow to, so it may end earlier than before. Its
 /// first batch or filler always stays.
-pub fn fill(read: BatchRead, from: Offset, bytes_max: usize, memory: &mut Reservation) -> BatchRead {
+pub fn fill(
+    read: BatchRead,
+    from: Offset,
+    bytes_max: usize,
+    memory: &mut Reservation,
+) -> BatchRead {
     let held = memory.bytes();
     memory.grow_if_spare(bytes_max);
     let room = bytes_max.min(memory.bytes());
@@ -30,8 +35,10 @@ pub fn fill(read: BatchRead, from: Offset, bytes_max: usize, memory: &mut Reserv
 
 /// The batches of a read and the fillers around them, each with the offset after it.
 fn covered(read: &BatchRead, from: Offset) -> impl Iterator<Item = (Bytes, Offset)> {
-    let places = read.batches.iter().map_while(|batch| Some((BatchHeader::decode(batch).ok()?, batch)));
-    let places = places.map(|(header, batch)| (header.base_offset..header.next_offset(), Some(batch)));
+    let places =
+        read.batches.iter().map_while(|batch| Some((BatchHeader::decode(batch).ok()?, batch)));
+    let places =
+        places.map(|(header, batch)| (header.base_offset..header.next_offset(), Some(batch)));
     // A read may end inside a gap: at a stream's `until`, or after hidden batches.
     let mut next = from;
     places.chain([(read.next..read.next, None)]).flat_map(move |(offsets, batch)| {

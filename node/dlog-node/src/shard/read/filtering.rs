@@ -9,7 +9,9 @@ use bytes::Bytes;
 use dlog_core::error::ErrorDetail;
 use dlog_core::filter::Selection;
 use dlog_core::filter::scan::{Scan, Scanned, Unscannable};
-use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, DECOMPRESSED_BYTES_MAX, DECOMPRESSION_FREE_BYTES};
+use dlog_core::limits::{
+    CONSUME_ANSWER_BYTES_MAX, DECOMPRESSED_BYTES_MAX, DECOMPRESSION_FREE_BYTES,
+};
 use dlog_core::{BatchHeader, Offset, TimestampMs};
 use dlog_protocol::ConsumeInput;
 use dlog_replication::level::LEVEL_OF_FRAMED_JSON;
@@ -20,8 +22,12 @@ use tokio::task::JoinSet;
 /// Limits on the decompressed size of a batch, each with its permits. They are global, because all
 /// nodes of a process share its cores and memory.
 static LANES: LazyLock<[(usize, Semaphore); 2]> = LazyLock::new(|| {
-    let threads = std::thread::available_parallelism().map_or(1, |cores| (cores.get() / 2).clamp(1, 8));
-    [(DECOMPRESSION_FREE_BYTES, Semaphore::new(threads)), (DECOMPRESSED_BYTES_MAX, Semaphore::new(1))]
+    let threads =
+        std::thread::available_parallelism().map_or(1, |cores| (cores.get() / 2).clamp(1, 8));
+    [
+        (DECOMPRESSION_FREE_BYTES, Semaphore::new(threads)),
+        (DECOMPRESSED_BYTES_MAX, Semaphore::new(1)),
+    ]
 });
 
 /// A request's `max_bytes` bounds only what is read. A result that ends inside a batch makes the next
@@ -38,7 +44,8 @@ pub struct Filtering {
 impl Filtering {
     /// `None` if the request asks for all records, whole.
     pub fn of(input: &ConsumeInput, level: u32) -> Option<Filtering> {
-        let mut selection = Some(&input.selection).filter(|selection| !selection.is_everything())?.clone();
+        let mut selection =
+            Some(&input.selection).filter(|selection| !selection.is_everything())?.clone();
         // A reader must get the same records from every replica.
         if level < LEVEL_OF_FRAMED_JSON {
             selection.filter = selection.filter.ignoring_framed();
@@ -63,7 +70,11 @@ impl Filtering {
         task.join_next().await.and_then(Result::ok).unwrap_or_else(|| Err(shutting_down()))
     }
 
-    async fn select(self, Chunk { mut read, mut memory, .. }: Chunk, from: Offset) -> Result<Chunk, ErrorDetail> {
+    async fn select(
+        self,
+        Chunk { mut read, mut memory, .. }: Chunk,
+        from: Offset,
+    ) -> Result<Chunk, ErrorDetail> {
         let batches = Arc::new(std::mem::take(&mut read.batches));
         while let Some(scanned) = self.scan(&batches, from).await? {
             let bytes = scanned.bytes;
@@ -72,7 +83,13 @@ impl Filtering {
                 read.batches = scanned.batches;
                 let scanned_bytes = scanned.scanned_bytes;
                 let scanned_timestamp = scanned.timestamp;
-                return Ok(Chunk { read, memory, is_filtered: true, scanned_bytes, scanned_timestamp });
+                return Ok(Chunk {
+                    read,
+                    memory,
+                    is_filtered: true,
+                    scanned_bytes,
+                    scanned_timestamp,
+                });
             }
             // Short runs aren't compressed, so the result may be larger than what was read.
             drop(scanned);
@@ -87,11 +104,16 @@ impl Filtering {
     }
 
     /// Scans the batches. `None` if the first batch can't be split.
-    async fn scan(&self, batches: &Arc<Vec<Bytes>>, from: Offset) -> Result<Option<Scanned>, ErrorDetail> {
+    async fn scan(
+        &self,
+        batches: &Arc<Vec<Bytes>>,
+        from: Offset,
+    ) -> Result<Option<Scanned>, ErrorDetail> {
         let Filtering { selection, stop_at } = self.clone();
         let batches = Arc::clone(batches);
         in_lane(move |decompressed_max| {
-            Scan { selection: &selection, stop_at, bytes_max: RESULT_BYTES_MAX, decompressed_max }.run(&batches, from)
+            Scan { selection: &selection, stop_at, bytes_max: RESULT_BYTES_MAX, decompressed_max }
+                .run(&batches, from)
         })
         .await
     }
@@ -132,7 +154,9 @@ mod tests {
     fn batch(base: u64, value_bytes: usize) -> Bytes {
         let mut builder = BatchBuilder::for_stored(Codec::Zstd);
         for key in ["no", "yes", "no", "no"] {
-            builder.push(&Record::new(TimestampMs(1), vec![7; value_bytes]).with_key(key)).expect("no limits");
+            builder
+                .push(&Record::new(TimestampMs(1), vec![7; value_bytes]).with_key(key))
+                .expect("no limits");
         }
         stamp(&builder.build().expect("small when compressed"), Offset(base), Term(1), None)
     }
@@ -150,15 +174,24 @@ mod tests {
     async fn the_result_is_counted_and_keeps_a_gap_at_the_end() {
         let stored = batch(0, 900);
         let chunk = apply(vec![stored.clone()], 9).await;
-        assert_eq!((chunk.is_filtered, chunk.scanned_bytes, chunk.read.next), (true, stored.len(), Offset(9)));
-        assert_eq!(Vec::from_iter(chunk.read.batches.iter().map(Bytes::len)), [chunk.memory.bytes()]);
+        assert_eq!(
+            (chunk.is_filtered, chunk.scanned_bytes, chunk.read.next),
+            (true, stored.len(), Offset(9))
+        );
+        assert_eq!(
+            Vec::from_iter(chunk.read.batches.iter().map(Bytes::len)),
+            [chunk.memory.bytes()]
+        );
         assert!(chunk.memory.bytes() > stored.len(), "the reservation has grown");
     }
 
     #[tokio::test]
     async fn a_large_batch_is_scanned_alone_in_the_large_lane() {
         let chunk = apply(vec![batch(0, 3 * MIB), batch(4, 1)], 8).await;
-        assert_eq!((chunk.is_filtered, chunk.read.batches.len(), chunk.read.next), (true, 1, Offset(4)));
+        assert_eq!(
+            (chunk.is_filtered, chunk.read.batches.len(), chunk.read.next),
+            (true, 1, Offset(4))
+        );
     }
 
     #[tokio::test]
@@ -167,6 +200,9 @@ mod tests {
         malformed[61] ^= 1;
         let malformed = stamp_max_timestamp(&malformed, TimestampMs(1));
         let chunk = apply(vec![malformed.clone(), batch(4, 1)], 8).await;
-        assert_eq!((chunk.is_filtered, chunk.read.batches, chunk.read.next), (false, vec![malformed], Offset(4)));
+        assert_eq!(
+            (chunk.is_filtered, chunk.read.batches, chunk.read.next),
+            (false, vec![malformed], Offset(4))
+        );
     }
 }

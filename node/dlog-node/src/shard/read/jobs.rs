@@ -107,8 +107,14 @@ impl PartitionReader {
     ///
     /// # Errors
     /// If the log can't be read, or memory is short.
-    pub async fn pieces(&self, splits: &Splits, memory: &Memory, wanted: &Wanted) -> Result<Vec<Piece>, ErrorDetail> {
-        let slot = splits.slot((self.replica.log, self.isolation == dlog_protocol::Isolation::Committed));
+    pub async fn pieces(
+        &self,
+        splits: &Splits,
+        memory: &Memory,
+        wanted: &Wanted,
+    ) -> Result<Vec<Piece>, ErrorDetail> {
+        let slot =
+            splits.slot((self.replica.log, self.isolation == dlog_protocol::Isolation::Committed));
         let Range { start, end } = wanted.offsets;
         let mut at = start;
         let mut least_bytes = 1;
@@ -118,23 +124,30 @@ impl PartitionReader {
             recent.is_used = true;
             if at == start
                 && start >= self.replica.log_start()
-                && let Some(run) =
-                    recent.split.iter().find_map(|(split, _)| split.plain_run(start..end, wanted.bytes_max))
+                && let Some(run) = recent
+                    .split
+                    .iter()
+                    .find_map(|(split, _)| split.plain_run(start..end, wanted.bytes_max))
             {
                 return Ok(vec![Piece::batch(run)]);
             }
             let bound = self.bound(&self.replica.progress());
-            let expected = (end.0.saturating_sub(at.0) as usize).saturating_mul(recent.bytes_per_offset);
+            let expected =
+                (end.0.saturating_sub(at.0) as usize).saturating_mul(recent.bytes_per_offset);
             let mut answer = Answer::new(memory, recent.is_cached);
             let read = if at < bound {
-                answer.read(self, at..bound, expected.min(wanted.bytes_max).max(least_bytes)).await?
+                answer
+                    .read(self, at..bound, expected.min(wanted.bytes_max).max(least_bytes))
+                    .await?
             } else {
                 Some(Read::Wait(Wait::Segment))
             };
             recent.is_cached = answer.is_cached;
             let mut read = match read.ok_or_else(no_memory)? {
                 Read::Batches(read) => read,
-                _ if at > start => return Ok(vec![Piece { offsets: start..at, content: Content::Nothing }]),
+                _ if at > start => {
+                    return Ok(vec![Piece { offsets: start..at, content: Content::Nothing }]);
+                }
                 Read::BeforeStart(first) => {
                     return Ok(vec![Piece { offsets: start..first, content: Content::Deleted }]);
                 }
@@ -144,8 +157,10 @@ impl PartitionReader {
                     continue;
                 }
             };
-            let first = BatchHeader::decode(&read.batches[0]).map_or(at, |header| header.base_offset);
-            recent.bytes_per_offset = read.bytes().div_ceil(read.next.0.saturating_sub(first.0).max(1) as usize);
+            let first =
+                BatchHeader::decode(&read.batches[0]).map_or(at, |header| header.base_offset);
+            recent.bytes_per_offset =
+                read.bytes().div_ceil(read.next.0.saturating_sub(first.0).max(1) as usize);
             least_bytes = (2 * read.bytes()).min(MIB);
             drop_hidden(&mut read);
             if !read.batches.is_empty() || began.elapsed() >= GAP_FOLLOWED_FOR {
@@ -157,7 +172,12 @@ impl PartitionReader {
 }
 
 impl Recent {
-    async fn cut(&mut self, read: BatchRead, memory: &Memory, wanted: &Wanted) -> Result<Vec<Piece>, ErrorDetail> {
+    async fn cut(
+        &mut self,
+        read: BatchRead,
+        memory: &Memory,
+        wanted: &Wanted,
+    ) -> Result<Vec<Piece>, ErrorDetail> {
         let Range { start: mut at, end } = wanted.offsets;
         let mut pieces = Vec::new();
         let mut room = wanted.bytes_max;
@@ -170,7 +190,8 @@ impl Recent {
             if at >= end {
                 return Ok(pieces);
             }
-            let is_whole = at == header.base_offset && header.next_offset() <= end && batch.len() <= room;
+            let is_whole =
+                at == header.base_offset && header.next_offset() <= end && batch.len() <= room;
             let piece = if is_whole && (header.codec() == Codec::None || !wanted.is_plain) {
                 Piece::batch((header, batch))
             } else {
@@ -183,7 +204,9 @@ impl Recent {
                 return Ok(pieces);
             }
         }
-        pieces.extend((at < read.next).then_some(Piece { offsets: at..read.next, content: Content::Nothing }));
+        pieces.extend(
+            (at < read.next).then_some(Piece { offsets: at..read.next, content: Content::Nothing }),
+        );
         Ok(pieces)
     }
 
@@ -198,9 +221,11 @@ impl Recent {
         let split = if header.codec() == Codec::None && batch.len() <= SPLIT_HERE_BYTES_MAX {
             SplitBatch::parse_within(&batch, 0).ok()
         } else {
-            in_lane(move |max| SplitBatch::parse_within(&batch, max).map_err(Unscannable::from)).await?
+            in_lane(move |max| SplitBatch::parse_within(&batch, max).map_err(Unscannable::from))
+                .await?
         };
-        let Some((run, split)) = split.and_then(|split| Some((split.plain_run(offsets.clone(), bytes_max)?, split)))
+        let Some((run, split)) =
+            split.and_then(|split| Some((split.plain_run(offsets.clone(), bytes_max)?, split)))
         else {
             let offsets = offsets.start..offsets.end.min(header.next_offset());
             return Ok(Piece { offsets, content: Content::Undecodable });

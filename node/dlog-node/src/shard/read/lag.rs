@@ -33,14 +33,20 @@ pub(crate) struct Search {
 impl Search {
     /// Whether it has failed, or has found no record and the store has more batches by now.
     fn is_outdated(&self, local_start: Offset) -> bool {
-        self.flight.result().is_some_and(|found| found.is_none_or(|next| (self.end..local_start).contains(&next)))
+        self.flight
+            .result()
+            .is_some_and(|found| found.is_none_or(|next| (self.end..local_start).contains(&next)))
     }
 }
 
 impl PartitionReader {
     /// Starts to pass the hidden offsets from `offset` on, if that one is only in the store. The
     /// future gives the offset after them, or `offset` if the store hasn't answered by the deadline.
-    pub(crate) fn pass_hidden_tiered(&self, offset: Offset, deadline: Instant) -> impl Future<Output = Offset> + use<> {
+    pub(crate) fn pass_hidden_tiered(
+        &self,
+        offset: Offset,
+        deadline: Instant,
+    ) -> impl Future<Output = Offset> + use<> {
         let is_needed = self.replica.progress().has_transactions && self.is_only_in_store(offset);
         let flight = is_needed.then(|| self.search_from(offset));
         let found = async move { tokio::time::timeout_at(deadline, flight?.wait()).await.ok()?? };
@@ -51,7 +57,9 @@ impl PartitionReader {
         let local_start = self.replica.local_start();
         let end = self.bound(&self.replica.progress());
         let mut searches = self.replica.tiering.searches.lock().expect("no holder panics");
-        if let Some(search) = searches.get_mut(&offset).filter(|search| !search.is_outdated(local_start)) {
+        if let Some(search) =
+            searches.get_mut(&offset).filter(|search| !search.is_outdated(local_start))
+        {
             search.used_at = Instant::now();
             return search.flight.clone();
         }
@@ -79,13 +87,20 @@ impl PartitionReader {
     /// offset, and the greatest timestamp of the batch there. It blocks, so that the lag in
     /// thousands of partitions can be measured with one change of thread. It doesn't read the
     /// object store: [`PartitionReader::pass_hidden_tiered`] does.
-    pub(crate) fn blocking_first_visible(&self, range: Range<Offset>) -> (Offset, Option<TimestampMs>) {
+    pub(crate) fn blocking_first_visible(
+        &self,
+        range: Range<Offset>,
+    ) -> (Offset, Option<TimestampMs>) {
         if self.is_only_in_store(range.start) {
-            return (range.start, self.replica.tiering.objects.time_near(self.replica.tiered(), range.start));
+            return (
+                range.start,
+                self.replica.tiering.objects.time_near(self.replica.tiered(), range.start),
+            );
         }
         let runs = || self.replica.tiering.hidden_runs.lock().expect("no holder panics");
         let known = runs().iter().filter(|run| run.contains(&range.start)).map(|run| run.end).max();
-        let (next, time, passed) = self.pass_hidden(known.unwrap_or(range.start).min(range.end)..range.end);
+        let (next, time, passed) =
+            self.pass_hidden(known.unwrap_or(range.start).min(range.end)..range.end);
         if passed > STEP_BYTES {
             let mut runs = runs();
             runs.push_front(range.start..next);
@@ -104,8 +119,12 @@ impl PartitionReader {
         while next < range.end
             && passed < LAG_BYTES_MAX
             && let Some(reader) = self.replica.reader()
-            && let Ok(Local::Batches(mut read)) =
-                from_replica((reader, &self.replica.tail), next..range.end, bytes_max, aborts.as_deref())
+            && let Ok(Local::Batches(mut read)) = from_replica(
+                (reader, &self.replica.tail),
+                next..range.end,
+                bytes_max,
+                aborts.as_deref(),
+            )
             && read.next > next
         {
             let bytes = read.bytes();
@@ -113,7 +132,8 @@ impl PartitionReader {
             if let Some(first) = read.batches.first()
                 && let Ok(header) = BatchHeader::decode(first)
             {
-                let time = Some(batch::greatest_timestamp(&header, first)).filter(|at| *at != TimestampMs::NONE);
+                let time = Some(batch::greatest_timestamp(&header, first))
+                    .filter(|at| *at != TimestampMs::NONE);
                 return (next.max(header.base_offset), time, passed);
             }
             passed += bytes;

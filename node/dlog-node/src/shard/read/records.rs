@@ -63,16 +63,19 @@ impl PartitionReader {
         until: Option<Offset>,
         RecordOptions { bytes_max, needs_fillers, filtering }: &'a RecordOptions,
     ) -> Result<impl Future<Output = Result<Chunk, ErrorDetail>> + use<'a>, ErrorDetail> {
-        let (read, wait) = if filtering.as_ref().is_some_and(|filtering| filtering.selection.is_offsets_only) {
-            (BatchRead::none(bound), None)
-        } else {
-            match answer.read(self, from..bound, *bytes_max).await?.ok_or_else(no_memory)? {
-                Read::Batches(read) => (read, None),
-                Read::Wait(wait) => (BatchRead::none(from), Some(wait)),
-                Read::BeforeStart(start) if !self.replica.has_lost(from, start) => (BatchRead::none(start), None),
-                Read::BeforeStart(start) => return Err(out_of_range(from, start, bound)),
-            }
-        };
+        let (read, wait) =
+            if filtering.as_ref().is_some_and(|filtering| filtering.selection.is_offsets_only) {
+                (BatchRead::none(bound), None)
+            } else {
+                match answer.read(self, from..bound, *bytes_max).await?.ok_or_else(no_memory)? {
+                    Read::Batches(read) => (read, None),
+                    Read::Wait(wait) => (BatchRead::none(from), Some(wait)),
+                    Read::BeforeStart(start) if !self.replica.has_lost(from, start) => {
+                        (BatchRead::none(start), None)
+                    }
+                    Read::BeforeStart(start) => return Err(out_of_range(from, start, bound)),
+                }
+            };
         let mut read = trim(read, until);
         let mut memory = answer.finish();
         let has_transactions = self.replica.progress().has_transactions;
@@ -96,7 +99,9 @@ impl PartitionReader {
     pub fn count_sent(&self, batches: &[Bytes], from: Offset, total: &Traffic) {
         let (count, bytes) = stored(batches);
         let records = gaps::records_from(batches, from);
-        [total, &self.replica.reads].iter().for_each(|traffic| traffic.add(count, records, bytes as u64));
+        [total, &self.replica.reads]
+            .iter()
+            .for_each(|traffic| traffic.add(count, records, bytes as u64));
     }
 }
 

@@ -27,12 +27,21 @@ pub type Fetches = BTreeMap<Offset, Fetch>;
 
 impl PartitionReader {
     /// As `LogObjects::find`. A record that is deleted meanwhile gives the new log start.
-    pub(super) async fn find_tiered(&self, offset: Offset, time: TimestampMs) -> Result<Found, ErrorDetail> {
+    pub(super) async fn find_tiered(
+        &self,
+        offset: Offset,
+        time: TimestampMs,
+    ) -> Result<Found, ErrorDetail> {
         let found = self.replica.tiering.objects.find(self.replica.tiered(), offset, time).await;
-        if let Some(damage) = found.as_ref().err().filter(|error| error.code == ErrorCode::CorruptData) {
+        if let Some(damage) =
+            found.as_ref().err().filter(|error| error.code == ErrorCode::CorruptData)
+        {
             // This replica may be cut off, and not know that the log start has passed the object.
             self.replica.catch_up(Instant::now() + CONFIRM_TIMEOUT).await.map_err(|error| {
-                let text = format!("{}; they may also have expired, which only a leader knows", damage.message);
+                let text = format!(
+                    "{}; they may also have expired, which only a leader knows",
+                    damage.message
+                );
                 ErrorDetail::rejected(error.code, damage.stage, text)
             })?;
         }
@@ -42,11 +51,17 @@ impl PartitionReader {
 
     /// Reads from one block of the store, if that is in the cache. Otherwise a fetch goes on without the
     /// reader, and its error waits for the next read of the offset.
-    pub(super) fn read_tiered(&self, range: Range<Offset>, bytes_max: usize) -> Result<Read, ErrorDetail> {
+    pub(super) fn read_tiered(
+        &self,
+        range: Range<Offset>,
+        bytes_max: usize,
+    ) -> Result<Read, ErrorDetail> {
         let offset = range.start;
         let mut fetches = self.replica.tiering.fetches.lock().expect("no holder panics");
         fetches.retain(|_, fetch| {
-            fetch.result().is_none_or(|error| error.is_some_and(|(_, at)| at.elapsed() < ERROR_KEPT))
+            fetch
+                .result()
+                .is_none_or(|error| error.is_some_and(|(_, at)| at.elapsed() < ERROR_KEPT))
         });
         if let Some(fetch) = fetches.get(&offset).cloned() {
             let Some(ended) = fetch.result() else { return Ok(Read::Wait(Wait::Store(fetch))) };
@@ -58,8 +73,9 @@ impl PartitionReader {
             return Ok(self.take(found?, range, bytes_max));
         }
         let reader = self.clone();
-        let (fetch, task) =
-            Flight::of(async move { Some((reader.find_tiered(offset, ANY_TIME).await.err()?, Instant::now())) });
+        let (fetch, task) = Flight::of(async move {
+            Some((reader.find_tiered(offset, ANY_TIME).await.err()?, Instant::now()))
+        });
         tokio::spawn(task);
         Ok(Read::Wait(Wait::Store(fetches.entry(offset).or_insert(fetch).clone())))
     }
@@ -69,13 +85,19 @@ impl PartitionReader {
             Found::Block(place, batches) => (place, batches),
             Found::Nothing(log_start) => return Read::BeforeStart(log_start),
         };
-        let aborts = if self.isolation == Isolation::Committed { &place.summary.aborts[..] } else { &[] };
-        let mut read = from_object(batches.ending_after(range.start), range.clone(), bytes_max, aborts);
+        let aborts =
+            if self.isolation == Isolation::Committed { &place.summary.aborts[..] } else { &[] };
+        let mut read =
+            from_object(batches.ending_after(range.start), range.clone(), bytes_max, aborts);
         if 2 * read.bytes() < batches.bytes() {
             // Slices would keep the whole block in memory, outside every limit.
             read.batches.iter_mut().for_each(|batch| *batch = Bytes::copy_from_slice(batch));
         }
-        self.replica.tiering.objects.note_read(&place, read.next, range.end.min(self.replica.local_start()));
+        self.replica.tiering.objects.note_read(
+            &place,
+            read.next,
+            range.end.min(self.replica.local_start()),
+        );
         Read::of(read)
     }
 }

@@ -24,14 +24,19 @@ impl PartitionReader {
     pub async fn count_records(&self, range: Range<Offset>) -> Result<u64, ErrorDetail> {
         let is_dense = self.is_dense_from(range.start);
         let offsets = range.end.0.saturating_sub(range.start.0);
-        Ok(self.with_segments(is_dense, |reader| reader.count_records(range)).await?.unwrap_or(offsets))
+        Ok(self
+            .with_segments(is_dense, |reader| reader.count_records(range))
+            .await?
+            .unwrap_or(offsets))
     }
 
     /// The offset at which the last `count` records below `end` begin; the log start if there are
     /// fewer.
     async fn last_records(&self, count: u64, end: Offset) -> Result<Offset, ErrorDetail> {
         let if_dense = Offset(end.0.saturating_sub(count));
-        let found = self.with_segments(self.is_dense_from(if_dense), move |reader| reader.last_records(count, end));
+        let found = self.with_segments(self.is_dense_from(if_dense), move |reader| {
+            reader.last_records(count, end)
+        });
         Ok(found.await?.unwrap_or(if_dense))
     }
 
@@ -52,7 +57,10 @@ impl PartitionReader {
         deadline: Instant,
     ) -> Result<Offset, ErrorDetail> {
         let at_most = self.last_records(count, end).await?;
-        if !self.replica.progress().has_transactions || count == 0 || at_most <= self.replica.log_start() {
+        if !self.replica.progress().has_transactions
+            || count == 0
+            || at_most <= self.replica.log_start()
+        {
             return Ok(at_most);
         }
         let mut missing = count;
@@ -91,7 +99,10 @@ impl PartitionReader {
     pub(crate) async fn measure_log_start(&self, offset: Offset, within: Duration) -> LogStart {
         let progress = self.replica.progress();
         let deadline = Instant::now() + within;
-        if !progress.has_transactions || offset <= self.replica.log_start() || offset > progress.last_stable() {
+        if !progress.has_transactions
+            || offset <= self.replica.log_start()
+            || offset > progress.last_stable()
+        {
             return offset.into();
         }
         let search = async {
@@ -100,7 +111,8 @@ impl PartitionReader {
             let (visible, _) = self.read_visible(last..offset, deadline).await.ok()?;
             Some(visible.last().map_or(last, |offsets| offsets.end).max(self.replica.log_start()))
         };
-        let hidden_from = tokio::time::timeout_at(deadline, search).await.ok().flatten().unwrap_or(offset);
+        let hidden_from =
+            tokio::time::timeout_at(deadline, search).await.ok().flatten().unwrap_or(offset);
         LogStart { offset, hidden: offset.0.saturating_sub(hidden_from.0) }
     }
 
@@ -115,12 +127,20 @@ impl PartitionReader {
             // The range may end inside a batch or a gap, so it can't be the bound.
             match self.fetch(range.start..self.bound(&self.replica.progress()), STEP_BYTES).await? {
                 Read::BeforeStart(log_start) => return Ok((Vec::new(), log_start)),
-                Read::Batches(read @ BatchRead { next, .. }) => return Ok((visible_offsets(read, &range), next)),
+                Read::Batches(read @ BatchRead { next, .. }) => {
+                    return Ok((visible_offsets(read, &range), next));
+                }
                 Read::Wait(wait) if Instant::now() < deadline => wait.over().await,
                 Read::Wait(_) => {
-                    let text =
-                        format!("offset {} is not readable at this replica yet; try again in a moment", range.start);
-                    return Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Storage, text));
+                    let text = format!(
+                        "offset {} is not readable at this replica yet; try again in a moment",
+                        range.start
+                    );
+                    return Err(ErrorDetail::rejected(
+                        ErrorCode::NotYetAvailable,
+                        Stage::Storage,
+                        text,
+                    ));
                 }
             }
         }

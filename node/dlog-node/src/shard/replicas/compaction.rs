@@ -45,7 +45,9 @@ pub struct Compacted {
 impl ReplicaHandle {
     /// How far the log is compacted. Unlike the whole status, this is cheap enough for every read.
     pub fn compacted(&self) -> Compacted {
-        let Some(state) = self.reader().map(|reader| reader.compaction()) else { return Compacted::default() };
+        let Some(state) = self.reader().map(|reader| reader.compaction()) else {
+            return Compacted::default();
+        };
         Compacted { to: state.to(), tombstones_below: state.outcome().tombstones_below }
     }
 
@@ -53,11 +55,15 @@ impl ReplicaHandle {
     pub fn compaction(&self) -> CompactionStatus {
         // First, so that a pass that isn't running any more has its result in the status.
         let (running, stalled) = match self.progress().role {
-            Role::Leader => Some(self.cleaning()).map(|now| (now.requested || now.running, now.stalled.clone())),
+            Role::Leader => {
+                Some(self.cleaning()).map(|now| (now.requested || now.running, now.stalled.clone()))
+            }
             _ => None,
         }
         .unwrap_or_default();
-        let Some(reader) = self.reader() else { return CompactionStatus { running, ..CompactionStatus::default() } };
+        let Some(reader) = self.reader() else {
+            return CompactionStatus { running, ..CompactionStatus::default() };
+        };
         let state = reader.compaction();
         let outcome = state.outcome();
         let if_readable = |count: u64| if reader.log_start() < state.to() { count } else { 0 };

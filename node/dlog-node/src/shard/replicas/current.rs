@@ -37,7 +37,10 @@ enum Round {
 }
 
 impl CatalogueReads {
-    pub fn new(catalogue: watch::Receiver<Arc<Catalogue>>, applied: watch::Receiver<LogIndex>) -> CatalogueReads {
+    pub fn new(
+        catalogue: watch::Receiver<Arc<Catalogue>>,
+        applied: watch::Receiver<LogIndex>,
+    ) -> CatalogueReads {
         CatalogueReads { catalogue, applied, last: Mutex::default(), needs_command: Notify::new() }
     }
 }

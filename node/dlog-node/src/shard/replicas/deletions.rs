@@ -42,7 +42,11 @@ impl<K, T> Confirmed<Vec<(K, T)>> {
 impl Confirmed<Bytes> {
     /// An entry of compaction that deletes nothing needs no confirmation. Any other comes back.
     pub fn unless_it_deletes(entry: Bytes) -> Result<Confirmed<Bytes>, Bytes> {
-        if is_chunk(&entry) || entry == Entry::Roll.encode() { Ok(Confirmed(entry)) } else { Err(entry) }
+        if is_chunk(&entry) || entry == Entry::Roll.encode() {
+            Ok(Confirmed(entry))
+        } else {
+            Err(entry)
+        }
     }
 }
 
@@ -75,7 +79,8 @@ impl Replicas {
         let catalogue = self.current_catalogue(Instant::now()).await;
         let now = Instant::now();
         let mut failures = self.unconfirmed.lock().expect("no holder panics");
-        let first = failures.filter(|it| now < it.last + FORGOTTEN_AFTER).map_or(now, |it| it.first);
+        let first =
+            failures.filter(|it| now < it.last + FORGOTTEN_AFTER).map_or(now, |it| it.first);
         *failures = catalogue.is_err().then_some(Failures { first, last: now });
         drop(failures);
         check(&*catalogue.map_err(Unconfirmed::NoAnswer)?).map_err(Unconfirmed::Refused)?;
@@ -92,13 +97,19 @@ impl Replicas {
         used: S,
         read: impl FnOnce(&Catalogue) -> Option<S>,
     ) -> Result<Confirmed<T>, Unconfirmed<()>> {
-        self.confirm(bound, |catalogue| if read(catalogue) == Some(used) { Ok(()) } else { Err(()) }).await
+        self.confirm(
+            bound,
+            |catalogue| if read(catalogue) == Some(used) { Ok(()) } else { Err(()) },
+        )
+        .await
     }
 
     /// Whether this node has wanted to delete for a while, and gets no answer from group 0.
     pub fn deletions_wait(&self) -> bool {
         let failures = *self.unconfirmed.lock().expect("no holder panics");
-        failures.is_some_and(|it| it.last >= it.first + WAITING_FROM && it.last.elapsed() < FORGOTTEN_AFTER)
+        failures.is_some_and(|it| {
+            it.last >= it.first + WAITING_FROM && it.last.elapsed() < FORGOTTEN_AFTER
+        })
     }
 }
 
@@ -123,8 +134,15 @@ mod tests {
     fn node() -> (Arc<Replicas>, mpsc::UnboundedReceiver<ShardMessage>, watch::Sender<LogIndex>) {
         let ((inbox, questions), (applied, seen)) = (Inbox::new(), watch::channel(LogIndex::ZERO));
         let catalogue_reads = CatalogueReads::new(watch::channel(Arc::default()).1, seen);
-        let (replicas, progress) = (Replicas { catalogue_reads, ..Replicas::default() }, ReplicaProgress::default());
-        let handle = ReplicaHandle::new(LogId::GROUP_ZERO, ReplicaId(1), inbox, watch::channel(progress).1, None);
+        let (replicas, progress) =
+            (Replicas { catalogue_reads, ..Replicas::default() }, ReplicaProgress::default());
+        let handle = ReplicaHandle::new(
+            LogId::GROUP_ZERO,
+            ReplicaId(1),
+            inbox,
+            watch::channel(progress).1,
+            None,
+        );
         replicas.insert(Arc::new(handle));
         (Arc::new(replicas), questions, applied)
     }
@@ -132,27 +150,39 @@ mod tests {
     /// Begins a deletion, and lets a moment pass.
     async fn delete(replicas: &Arc<Replicas>) -> JoinHandle<bool> {
         let replicas = Arc::clone(replicas);
-        let task = tokio::spawn(async move { replicas.confirm_unchanged((), (), |_| Some(())).await.is_ok() });
+        let task =
+            tokio::spawn(
+                async move { replicas.confirm_unchanged((), (), |_| Some(())).await.is_ok() },
+            );
         tokio::time::sleep(Duration::from_millis(1)).await;
         task
     }
 
     async fn answer(questions: &mut mpsc::UnboundedReceiver<ShardMessage>, index: u64) {
-        let Some(ShardMessage::ReadIndex { reply, .. }) = questions.recv().await else { panic!("no question") };
-        reply.send(Ok(Reply::ReadIndex { high_watermark: Offset::ZERO, index: LogIndex(index) })).expect("it waits");
+        let Some(ShardMessage::ReadIndex { reply, .. }) = questions.recv().await else {
+            panic!("no question")
+        };
+        reply
+            .send(Ok(Reply::ReadIndex { high_watermark: Offset::ZERO, index: LogIndex(index) }))
+            .expect("it waits");
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
 
     #[tokio::test]
     async fn deletions_share_only_a_question_that_follows_their_bounds() {
         let (replicas, mut questions, applied) = node();
-        let (first, second, third) = (delete(&replicas).await, delete(&replicas).await, delete(&replicas).await);
+        let (first, second, third) =
+            (delete(&replicas).await, delete(&replicas).await, delete(&replicas).await);
         answer(&mut questions, 7).await;
         assert!(!first.is_finished(), "the node lacks the entries up to the read index");
         applied.send_replace(LogIndex(7));
         assert!(first.await.expect("no panic") && !second.is_finished());
         answer(&mut questions, 7).await;
-        assert!(second.await.expect("no panic") && third.await.expect("no panic") && questions.is_empty());
+        assert!(
+            second.await.expect("no panic")
+                && third.await.expect("no panic")
+                && questions.is_empty()
+        );
     }
 
     #[tokio::test]

@@ -37,7 +37,9 @@ impl EndAsked {
         match tokio::time::timeout_at(deadline, self.0).await {
             Ok(Ok(Ok(Reply::ReadIndex { high_watermark, .. }))) => Ok(high_watermark),
             Ok(Ok(Ok(other))) => {
-                let text = format!("unexpected reply from the shard to a read index: {other:?}; this is a bug in dlog");
+                let text = format!(
+                    "unexpected reply from the shard to a read index: {other:?}; this is a bug in dlog"
+                );
                 Err(ErrorDetail::rejected(ErrorCode::Internal, Stage::Replication, text))
             }
             Ok(Ok(Err(error))) => Err(error),
@@ -81,7 +83,11 @@ impl ReplicaHandle {
     ///
     /// # Errors
     /// As [`Self::read_index`].
-    pub async fn end_once_known(&self, mut asked: EndAsked, deadline: Instant) -> Result<Offset, ErrorDetail> {
+    pub async fn end_once_known(
+        &self,
+        mut asked: EndAsked,
+        deadline: Instant,
+    ) -> Result<Offset, ErrorDetail> {
         loop {
             match asked.answer(deadline).await {
                 Err(error) if error.code == ErrorCode::NotYetAvailable => {
@@ -103,10 +109,15 @@ impl ReplicaHandle {
     /// `not_leader` or `no_leader`; `not_yet_available` at the deadline.
     pub async fn leader_progress(&self, deadline: Instant) -> Result<ReplicaProgress, ErrorDetail> {
         let mut watch = self.watch();
-        let Ok(Ok(progress)) = tokio::time::timeout_at(deadline, watch.wait_for(|now| !now.is_end_unknown)).await
+        let Ok(Ok(progress)) =
+            tokio::time::timeout_at(deadline, watch.wait_for(|now| !now.is_end_unknown)).await
         else {
             let text = "the new leader does not know the end of the log yet; ask again in a moment";
-            return Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Replication, text));
+            return Err(ErrorDetail::rejected(
+                ErrorCode::NotYetAvailable,
+                Stage::Replication,
+                text,
+            ));
         };
         match progress.role {
             Role::Leader => Ok(*progress),
@@ -124,7 +135,12 @@ impl ReplicaHandle {
     ///
     /// # Errors
     /// As [`Self::read_index`].
-    pub async fn end_as_leader(&self, asked: EndAsked, term: Term, deadline: Instant) -> Result<Offset, ErrorDetail> {
+    pub async fn end_as_leader(
+        &self,
+        asked: EndAsked,
+        term: Term,
+        deadline: Instant,
+    ) -> Result<Offset, ErrorDetail> {
         let end = self.end_once_known(asked, deadline).await?;
         self.check_leads_in(term).map(|()| end)
     }
@@ -142,7 +158,8 @@ impl ReplicaHandle {
     /// The time since this was first called with `term`.
     pub(crate) fn time_in_term(&self, term: Term) -> Duration {
         let mut first = self.first_in_term.lock().expect("no holder panics");
-        let (_, since) = first.filter(|(known, _)| *known == term).unwrap_or_else(|| (term, Instant::now()));
+        let (_, since) =
+            first.filter(|(known, _)| *known == term).unwrap_or_else(|| (term, Instant::now()));
         *first = Some((term, since));
         since.elapsed()
     }
@@ -150,7 +167,9 @@ impl ReplicaHandle {
     /// As [`Self::read_index`], but calls that wait together share one round of heartbeats.
     pub(crate) async fn shared_read_index(&self, deadline: Instant) -> Result<Offset, ErrorDetail> {
         let began = Instant::now();
-        let mut last = tokio::time::timeout_at(deadline, self.shared_end.lock()).await.map_err(|_| unconfirmed())?;
+        let mut last = tokio::time::timeout_at(deadline, self.shared_end.lock())
+            .await
+            .map_err(|_| unconfirmed())?;
         match *last {
             // An earlier question may miss a write that was acknowledged before this call.
             Some((asked, end)) if asked > began => Ok(end),
@@ -178,9 +197,17 @@ impl ReplicaHandle {
         self.reach(|progress| progress.read_bound, end, deadline).await
     }
 
-    async fn reach(&self, bound: fn(&ReplicaProgress) -> Offset, end: Offset, by: Instant) -> Result<(), ErrorDetail> {
+    async fn reach(
+        &self,
+        bound: fn(&ReplicaProgress) -> Offset,
+        end: Offset,
+        by: Instant,
+    ) -> Result<(), ErrorDetail> {
         let mut watch = self.watch();
-        if matches!(tokio::time::timeout_at(by, watch.wait_for(|now| bound(now) >= end)).await, Ok(Ok(_))) {
+        if matches!(
+            tokio::time::timeout_at(by, watch.wait_for(|now| bound(now) >= end)).await,
+            Ok(Ok(_))
+        ) {
             return Ok(());
         }
         let has = bound(&self.progress());
@@ -208,8 +235,11 @@ impl ReplicaHandle {
             tokio::spawn(async move {
                 let deadline = now + LAG_MAX;
                 let has_failed =
-                    async { replica.readable(replica.read_index(deadline).await?, deadline).await }.await.is_err();
-                replica.lag_check.lock().expect("no holder panics").failed_at = has_failed.then(Instant::now);
+                    async { replica.readable(replica.read_index(deadline).await?, deadline).await }
+                        .await
+                        .is_err();
+                replica.lag_check.lock().expect("no holder panics").failed_at =
+                    has_failed.then(Instant::now);
             });
         }
         check.failed_at.is_none_or(|at| now >= at + 2 * LAG_MAX)
@@ -220,8 +250,13 @@ impl ReplicaHandle {
     ///
     /// # Errors
     /// Those of [`ReplicaHandle::readable`].
-    pub async fn stable_end(&self, high_watermark: Offset, deadline: Instant) -> Result<Offset, ErrorDetail> {
-        let open_from = || self.progress().open_from.filter(|open_from| *open_from < high_watermark);
+    pub async fn stable_end(
+        &self,
+        high_watermark: Offset,
+        deadline: Instant,
+    ) -> Result<Offset, ErrorDetail> {
+        let open_from =
+            || self.progress().open_from.filter(|open_from| *open_from < high_watermark);
         if open_from().is_some() {
             // A committed marker counts only once it is readable.
             self.readable(high_watermark, deadline).await?;
@@ -234,9 +269,14 @@ impl ReplicaHandle {
     ///
     /// # Errors
     /// Those of [`ReplicaHandle::readable`].
-    pub async fn term_of(&self, offset: Offset, deadline: Instant) -> Result<Option<Term>, ErrorDetail> {
+    pub async fn term_of(
+        &self,
+        offset: Offset,
+        deadline: Instant,
+    ) -> Result<Option<Term>, ErrorDetail> {
         // Only the segments know the terms, and a record is acked before they have it.
-        self.in_segments(self.progress().high_watermark.min(Offset(offset.0 + 1)), deadline).await?;
+        self.in_segments(self.progress().high_watermark.min(Offset(offset.0 + 1)), deadline)
+            .await?;
         Ok(self.reader().and_then(|reader| reader.term_of(offset)))
     }
 

@@ -63,7 +63,10 @@ impl Tiering {
 
 impl ReplicaHandle {
     pub(crate) fn tiered(&self) -> Tiered {
-        Tiered { log_start: self.log_start(), end: self.reader().map(|reader| reader.tier().end).unwrap_or_default() }
+        Tiered {
+            log_start: self.log_start(),
+            end: self.reader().map(|reader| reader.tier().end).unwrap_or_default(),
+        }
     }
 
     /// The offsets that the store has. It is empty for a log that was never tiered.
@@ -74,7 +77,8 @@ impl ReplicaHandle {
 
     /// The first offset that is read from the disk.
     pub fn local_start(&self) -> Offset {
-        let dropped = self.reader().map(|reader| reader.local_start().next_offset).unwrap_or_default();
+        let dropped =
+            self.reader().map(|reader| reader.local_start().next_offset).unwrap_or_default();
         let tiered = self.tiered_offsets();
         // A compacted log has dropped its first frames too, but not their records.
         dropped.clamp(tiered.start, tiered.end)
@@ -86,14 +90,20 @@ impl ReplicaHandle {
         let leads = self.progress().role == Role::Leader;
         let tiered_end = self.tiered_offsets().end;
         let mut keeping = self.tiering.keeping();
-        let segments =
-            if leads && keeping.uploads { self.reader().map(|reader| reader.local_segments()) } else { None };
-        let mut waiting = dlog_tier::waiting_segments(segments.as_deref().unwrap_or_default(), tiered_end);
+        let segments = if leads && keeping.uploads {
+            self.reader().map(|reader| reader.local_segments())
+        } else {
+            None
+        };
+        let mut waiting =
+            dlog_tier::waiting_segments(segments.as_deref().unwrap_or_default(), tiered_end);
         let behind_bytes = waiting.clone().map(|segment| segment.facts.bytes).sum();
         let earlier = keeping.waiting.filter(|(end, _)| *end > tiered_end);
-        keeping.waiting = waiting.next_back().map(|newest| earlier.unwrap_or((newest.facts.end, Instant::now())));
+        keeping.waiting =
+            waiting.next_back().map(|newest| earlier.unwrap_or((newest.facts.end, Instant::now())));
         let gap = keeping.gap.clone().filter(|gap| leads && gap.end > tiered.log_start);
-        let damage = self.tiering.objects.damage().or(gap.map(|offsets| Damage { offsets, cause: None }));
+        let damage =
+            self.tiering.objects.damage().or(gap.map(|offsets| Damage { offsets, cause: None }));
         TierStatus {
             local_start: self.local_start(),
             tiered_end,

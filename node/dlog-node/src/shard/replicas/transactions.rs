@@ -42,7 +42,12 @@ impl ReplicaHandle {
     /// Returns once the log has the marker, or is known to need none.
     pub(crate) async fn write_marker(&self, marker: Marker) -> Result<(), ErrorDetail> {
         let (reply, answer) = oneshot::channel();
-        self.inbox.send(ShardMessage::Marker { replica: self.replica, marker, at: wall_clock(), reply });
+        self.inbox.send(ShardMessage::Marker {
+            replica: self.replica,
+            marker,
+            at: wall_clock(),
+            reply,
+        });
         answer.await.map_err(|_| shutting_down())?.map(drop)
     }
 

@@ -41,7 +41,8 @@ impl CatchUp {
     /// Lets the next [`CatchUp::take_due`] ask of every read whether it can still wait.
     pub fn check_again(&mut self) {
         let new = std::mem::take(&mut self.unchecked);
-        self.unchecked = self.waiting.values_mut().flat_map(|link| link.reads.drain(..)).chain(new).collect();
+        self.unchecked =
+            self.waiting.values_mut().flat_map(|link| link.reads.drain(..)).chain(new).collect();
     }
 
     /// The reads that begin now. `queued` has the bytes of appends that wait for a node.
@@ -64,9 +65,15 @@ impl CatchUp {
             let has_room = |node: NodeId, link: &Link| {
                 now.since(link.last_read) >= FULL_LINK_INTERVAL || queued(node) <= QUEUED_BYTES_MAX
             };
-            let ready = self.waiting.iter_mut().filter(|(node, link)| !link.reads.is_empty() && has_room(**node, link));
+            let ready = self
+                .waiting
+                .iter_mut()
+                .filter(|(node, link)| !link.reads.is_empty() && has_room(**node, link));
             let Some((_, link)) = ready.min_by_key(|(_, link)| link.last_read) else { break };
-            let Some(request) = link.reads.pop_front_if(|next| throttle.take(now, next.max_bytes)) else { break };
+            let Some(request) = link.reads.pop_front_if(|next| throttle.take(now, next.max_bytes))
+            else {
+                break;
+            };
             link.last_read = now;
             self.reading.insert((request.replica, request.fetch), request.max_bytes);
             due.push(request);
@@ -91,9 +98,18 @@ mod tests {
     fn six_reads() -> CatchUp {
         let mut catch_up = CatchUp::default();
         for number in 0..6 {
-            let (replica, peer) = (ReplicaId::new(NodeId(1), number), ReplicaId::new(NodeId(2 + number / 3), number));
+            let (replica, peer) =
+                (ReplicaId::new(NodeId(1), number), ReplicaId::new(NodeId(2 + number / 3), number));
             let (log, fetch, from) = (LogId(1), FetchId(number.into()), LogIndex(1));
-            catch_up.add(FetchRequest { replica, peer, log, fetch, from, to: from.next(), max_bytes: 1000 });
+            catch_up.add(FetchRequest {
+                replica,
+                peer,
+                log,
+                fetch,
+                from,
+                to: from.next(),
+                max_bytes: 1000,
+            });
         }
         catch_up
     }
@@ -110,10 +126,14 @@ mod tests {
     fn nodes_take_turns_and_a_held_read_begins_once_acknowledgements_wait_for_it() {
         let (mut catch_up, throttle) = (six_reads(), Throttle::default());
         throttle.set_rate(Some(1000));
-        let due = [1000, 1500, 2000].map(|ms| ids(catch_up.take_due(at(ms), &throttle, |_| true, |_| 0)));
+        let due =
+            [1000, 1500, 2000].map(|ms| ids(catch_up.take_due(at(ms), &throttle, |_| true, |_| 0)));
         assert_eq!(due, [vec![0], vec![], vec![3]]);
         catch_up.check_again();
-        assert_eq!(ids(catch_up.take_due(at(2000), &throttle, |read| read.fetch.0 != 5, |_| 0)), [5]);
+        assert_eq!(
+            ids(catch_up.take_due(at(2000), &throttle, |read| read.fetch.0 != 5, |_| 0)),
+            [5]
+        );
         throttle.set_rate(None);
         assert_eq!(ids(catch_up.take_due(at(2001), &throttle, |_| true, |_| 0)).len(), 3);
     }
@@ -122,7 +142,8 @@ mod tests {
     fn a_full_link_gets_few_reads_and_delays_no_other() {
         let (mut catch_up, throttle) = (six_reads(), Throttle::default());
         let queued = |node| if node == NodeId(2) { 2 * MIB } else { 0 };
-        let due = [1000, 1100, 1250].map(|ms| ids(catch_up.take_due(at(ms), &throttle, |_| true, queued)));
+        let due = [1000, 1100, 1250]
+            .map(|ms| ids(catch_up.take_due(at(ms), &throttle, |_| true, queued)));
         assert_eq!(due, [vec![0, 3, 4, 5], vec![], vec![1]]);
     }
 }

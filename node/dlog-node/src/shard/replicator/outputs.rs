@@ -61,7 +61,9 @@ impl Port {
 
     /// Passes the reads for lagging peers that are due to the read thread.
     pub fn begin_reads(&mut self, now: MonotonicTime, host: &Host) {
-        let can_wait = |read: &FetchRequest| host.get(read.replica).is_some_and(|it| it.can_throttle(read.peer));
+        let can_wait = |read: &FetchRequest| {
+            host.get(read.replica).is_some_and(|it| it.can_throttle(read.peer))
+        };
         let queued = |node| self.channels.outboxes.appends_queued(node, self.channels.shard);
         for request in self.catch_up.take_due(now, &self.replicas.throttle, can_wait, queued) {
             let _ = self.channels.reads.send(ReadRequest::Fetch(request));
@@ -106,20 +108,33 @@ impl Port {
             Output::Send { message } => self.messages.push(message),
             Output::ReadEntries { fetch, from, to, max_bytes, peer } => {
                 if let Some(&log) = self.logs.get(&replica) {
-                    let max_bytes =
-                        usize::try_from(max_bytes).unwrap_or(usize::MAX).min(limits::CATCH_UP_READ_BYTES_MAX);
-                    self.catch_up.add(FetchRequest { replica, peer, log, fetch, from, to, max_bytes });
+                    let max_bytes = usize::try_from(max_bytes)
+                        .unwrap_or(usize::MAX)
+                        .min(limits::CATCH_UP_READ_BYTES_MAX);
+                    self.catch_up.add(FetchRequest {
+                        replica,
+                        peer,
+                        log,
+                        fetch,
+                        from,
+                        to,
+                        max_bytes,
+                    });
                 }
             }
             Output::Measure { span } => self.measure(replica, span),
-            Output::Unwritten(frames) => _ = self.published.get(&replica).map(|to| to.tail.add(frames)),
+            Output::Unwritten(frames) => {
+                _ = self.published.get(&replica).map(|to| to.tail.add(frames))
+            }
             Output::Progress(now) => self.publish(replica, now),
             Output::Role(now) => {
                 tracing::debug!(partition = self.name(replica), term = %now.term, role = ?now.role, leader = ?now.leader, "role");
                 self.count_role(replica, now);
                 self.publish(replica, now);
-                if let Some(log) =
-                    self.logs.get(&replica).filter(|log| now.role == Role::Leader && is_coordinator(**log))
+                if let Some(log) = self
+                    .logs
+                    .get(&replica)
+                    .filter(|log| now.role == Role::Leader && is_coordinator(**log))
                 {
                     self.replicas.errands.send(Errand::Leads(*log));
                 }
@@ -136,7 +151,8 @@ impl Port {
             Output::Confirmed { intent, membership_index, membership } => {
                 if let Some(&log) = self.logs.get(&replica) {
                     // If the channel is full, the replica confirms again later.
-                    let messages = Confirmation { log, intent, membership_index, membership: *membership };
+                    let messages =
+                        Confirmation { log, intent, membership_index, membership: *membership };
                     let _ = self.channels.confirmations.try_send(messages);
                 }
             }
@@ -163,13 +179,17 @@ impl Port {
                 let peer = self.replicas.names.of_node(from.node());
                 tracing::debug!(partition, peer, %refusal, "a peer's message came too early or too late");
             }
-            Output::Refused { from, refusal: Refusal::Committed(index) } => self.note_fork(replica, from, index),
+            Output::Refused { from, refusal: Refusal::Committed(index) } => {
+                self.note_fork(replica, from, index)
+            }
             Output::Refused { from, refusal } => {
                 let partition = self.name(replica);
                 let peer = self.replicas.names.of_node(from.node());
                 tracing::warn!(partition, peer, %refusal, "rejected a message from a peer");
             }
-            Output::Fatal { reason } => crate::base::fatal::fatal(&format!("{}: {reason}", self.name(replica))),
+            Output::Fatal { reason } => {
+                crate::base::fatal::fatal(&format!("{}: {reason}", self.name(replica)))
+            }
         }
     }
 
@@ -197,27 +217,40 @@ impl Port {
 
     /// The name of a replica's partition, for log messages.
     pub fn name(&self, replica: ReplicaId) -> String {
-        self.logs.get(&replica).map_or_else(|| format!("replica {replica}"), |log| self.replicas.names.of_log(*log))
+        self.logs
+            .get(&replica)
+            .map_or_else(|| format!("replica {replica}"), |log| self.replicas.names.of_log(*log))
     }
 
     fn count_role(&self, replica: ReplicaId, now: ReplicaProgress) {
-        let Some(before) = self.published.get(&replica).map(|it| *it.progress.borrow()) else { return };
+        let Some(before) = self.published.get(&replica).map(|it| *it.progress.borrow()) else {
+            return;
+        };
         let metrics = &self.channels.metrics;
-        metrics.elections_started.add(u64::from(now.role == Role::Candidate && before.role != Role::Candidate));
-        metrics.elections_won.add(u64::from(now.role == Role::Leader && before.role != Role::Leader));
+        metrics
+            .elections_started
+            .add(u64::from(now.role == Role::Candidate && before.role != Role::Candidate));
+        metrics
+            .elections_won
+            .add(u64::from(now.role == Role::Leader && before.role != Role::Leader));
         metrics.leader_changes.add(u64::from(now.leader.is_some() && now.leader != before.leader));
     }
 
     pub fn publish_aborts(&self, replica: ReplicaId, aborts: Arc<AbortIndex>) {
         let handle = self.logs.get(&replica).and_then(|log| self.replicas.get(*log));
-        handle.filter(|handle| handle.replica == replica).inspect(|handle| handle.set_aborts(aborts));
+        handle
+            .filter(|handle| handle.replica == replica)
+            .inspect(|handle| handle.set_aborts(aborts));
     }
 
     pub fn publish(&self, replica: ReplicaId, now: ReplicaProgress) {
         let Some(Published { progress, tail }) = self.published.get(&replica) else { return };
         progress.send_if_modified(|known| {
             let before = std::mem::replace(known, now);
-            self.channels.metrics.appended_records.add(now.log_end.0.saturating_sub(before.log_end.0));
+            self.channels
+                .metrics
+                .appended_records
+                .add(now.log_end.0.saturating_sub(before.log_end.0));
             if now.read_bound > before.read_bound {
                 tail.drop_below(now.read_bound);
             }
@@ -233,5 +266,8 @@ fn is_coordinator(log: LogId) -> bool {
 
 /// Whether a refusal is expected in normal operation.
 fn is_usual(refusal: &Refusal) -> bool {
-    matches!(refusal, Refusal::NotDurable | Refusal::NotAMember(_) | Refusal::DiskFull | Refusal::DiskStuck)
+    matches!(
+        refusal,
+        Refusal::NotDurable | Refusal::NotAMember(_) | Refusal::DiskFull | Refusal::DiskStuck
+    )
 }

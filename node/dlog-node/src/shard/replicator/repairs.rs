@@ -75,7 +75,9 @@ impl ReplicatorShell {
                 self.port.publish(replica, machine.progress());
                 tracing::info!(partition = self.port.name(replica), "starting a repaired replica");
             }
-            Loaded::Waits(damaged) => self.port.channels.metrics.faults_found.add(damaged.faults().len() as u64),
+            Loaded::Waits(damaged) => {
+                self.port.channels.metrics.faults_found.add(damaged.faults().len() as u64)
+            }
         }
         if let Some(ended) = self.replicator.loaded(self.clock.now(), replica, loaded) {
             self.delete(replica, ended);

@@ -56,7 +56,9 @@ impl SharedReplicator {
                     tokio::task::yield_now().await;
                     continue;
                 }
-                NextTurn::Within(wait) => _ = tokio::time::timeout(wait, self.woken.notified()).await,
+                NextTurn::Within(wait) => {
+                    _ = tokio::time::timeout(wait, self.woken.notified()).await
+                }
                 NextTurn::WithMessage => self.woken.notified().await,
             }
             self.gather().await;

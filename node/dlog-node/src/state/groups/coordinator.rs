@@ -109,20 +109,26 @@ impl Task {
             let leads = leading_term(&progress.borrow());
             let agreed = self.clock_agreement.wall_clock();
             let wall_ms = agreed.unwrap_or_else(wall_clock).0;
-            let now = Now { monotonic: self.clock.now(), wall_ms, is_wall_trusted: agreed.is_some() };
+            let now =
+                Now { monotonic: self.clock.now(), wall_ms, is_wall_trusted: agreed.is_some() };
             match (std::mem::replace(&mut led_term, leads), leads) {
                 (None, Some(_)) => self.led.begins(self.handle.log, &self.state),
                 (Some(_), None) => self.led.ends(self.handle.log, now.monotonic, false),
                 _ => {}
             }
-            let action = driver.poll(now, ReplicaStatus { leads, applied: self.state.applied() }, &self);
+            let action =
+                driver.poll(now, ReplicaStatus { leads, applied: self.state.applied() }, &self);
             if let Some(at) = driver.took_over_at().filter(|at| *at > *self.took_over.borrow()) {
                 self.took_over.send_modify(|last| *last = at.max(*last));
             }
             match action {
-                Action::Propose { term, command } => driver.proposed(self.propose(term, command).await),
+                Action::Propose { term, command } => {
+                    driver.proposed(self.propose(term, command).await)
+                }
                 Action::ReadIndex => {
-                    driver.confirmed(self.handle.read_index(Instant::now() + CONFIRM_TIMEOUT).await.map(drop));
+                    driver.confirmed(
+                        self.handle.read_index(Instant::now() + CONFIRM_TIMEOUT).await.map(drop),
+                    );
                 }
                 Action::Answer(answers) => {
                     for (waiting, answer) in answers {
@@ -132,7 +138,9 @@ impl Task {
                     // Heartbeats need no commit, so a stream of them would never let other tasks run.
                     tokio::task::coop::consume_budget().await;
                 }
-                Action::Send(messages) => self.replicas.errands.send(Errand::Messages(self.handle.log, messages)),
+                Action::Send(messages) => {
+                    self.replicas.errands.send(Errand::Messages(self.handle.log, messages))
+                }
                 Action::Redirect { callers, cause } => {
                     self.log_restart(&cause);
                     drop(callers);
@@ -176,9 +184,14 @@ impl Task {
     fn log_restart(&self, cause: &Cause) {
         match cause {
             Cause::NotLeader => {}
-            Cause::Failed(error) => tracing::debug!(log = self.handle.log.0, %error, "a coordinator starts again"),
+            Cause::Failed(error) => {
+                tracing::debug!(log = self.handle.log.0, %error, "a coordinator starts again")
+            }
             Cause::Unreadable(reason) => {
-                tracing::error!(reason, "a consumer group or transaction can't be read; use the version that wrote it");
+                tracing::error!(
+                    reason,
+                    "a consumer group or transaction can't be read; use the version that wrote it"
+                );
             }
         }
     }
@@ -190,7 +203,10 @@ fn leading_term(progress: &ReplicaProgress) -> Option<Term> {
 
 /// Waits until the term in which this node leads differs from `leads`. Returns `false` if the
 /// replica is deleted first.
-async fn leadership_change(leads: Option<Term>, progress: &mut watch::Receiver<ReplicaProgress>) -> bool {
+async fn leadership_change(
+    leads: Option<Term>,
+    progress: &mut watch::Receiver<ReplicaProgress>,
+) -> bool {
     progress.wait_for(|now| leading_term(now) != leads).await.is_ok()
 }
 
@@ -207,7 +223,8 @@ mod tests {
         let dir = tempfile::tempdir().expect("a folder");
         let database = StateDatabase::open(&dir.path().join("state")).expect("a state store");
         let (replica, (inbox, mut shard)) = (ReplicaId::new(NodeId(1), 1), Inbox::new());
-        let leads = ReplicaProgress { role: Role::Leader, term: Term(3), ..ReplicaProgress::default() };
+        let leads =
+            ReplicaProgress { role: Role::Leader, term: Term(3), ..ReplicaProgress::default() };
         let (progress, seen) = watch::channel(leads);
         let task = Task {
             took_over: watch::Sender::default(),
@@ -223,13 +240,17 @@ mod tests {
         };
         let (ask, queue) = mpsc::unbounded_channel();
         tokio::spawn(task.run(queue));
-        let Some(ShardMessage::Command { reply, .. }) = shard.recv().await else { panic!("no first entry") };
+        let Some(ShardMessage::Command { reply, .. }) = shard.recv().await else {
+            panic!("no first entry")
+        };
         reply.send(Ok(Reply::Command { index: LogIndex::ZERO })).expect("it waits");
         for still_leads in [true, false] {
             let (reply, answer) = oneshot::channel();
             let question = Request::Offsets { group: "g".to_owned(), partitions: None };
             assert!(ask.send((question, Waiting(reply))).is_ok());
-            let Some(ShardMessage::ReadIndex { reply, .. }) = shard.recv().await else { panic!("nothing confirmed") };
+            let Some(ShardMessage::ReadIndex { reply, .. }) = shard.recv().await else {
+                panic!("nothing confirmed")
+            };
             if !still_leads {
                 progress.send_modify(|now| now.role = Role::Follower);
             }

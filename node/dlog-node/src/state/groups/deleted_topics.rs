@@ -32,14 +32,21 @@ pub(super) fn read_by(answer: &Answer) -> Vec<TopicId> {
 /// # Errors
 /// `no_leader`, on which the client asks again, if this node is behind, or has lost one of these topics
 /// since `before`.
-pub(super) async fn check(context: &NodeContext, before: &Catalogue, topics: &[TopicId]) -> Result<(), ErrorDetail> {
+pub(super) async fn check(
+    context: &NodeContext,
+    before: &Catalogue,
+    topics: &[TopicId],
+) -> Result<(), ErrorDetail> {
     if topics.is_empty() {
         return Ok(());
     }
     let again = |text: String| ErrorDetail::unknown(ErrorCode::NoLeader, Stage::Service, text);
     context.until_current().await.map_err(|error| again(error.message))?;
     let now = context.catalogue();
-    match topics.iter().find_map(|topic| if now.topic(*topic).is_none() { before.topic(*topic) } else { None }) {
+    match topics
+        .iter()
+        .find_map(|topic| if now.topic(*topic).is_none() { before.topic(*topic) } else { None })
+    {
         Some(deleted) => Err(again(format!("topic {} was deleted meanwhile", deleted.name))),
         None => Ok(()),
     }

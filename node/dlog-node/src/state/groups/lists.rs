@@ -73,7 +73,9 @@ impl Groups {
     /// Whether this node leads a coordinator's log, and none of its recent lists lacks it.
     pub(crate) fn is_in_all_lists(&self, log: LogId, now: MonotonicTime) -> bool {
         let logs = self.led.0.lock().expect("no holder panics");
-        logs.led.get(&log).is_some_and(|led| led.end.is_none() && led.missed.is_none_or(|at| now >= at.plus(OVERLAP)))
+        logs.led.get(&log).is_some_and(|led| {
+            led.end.is_none() && led.missed.is_none_or(|at| now >= at.plus(OVERLAP))
+        })
     }
 
     /// Sends a request for a list to each coordinator on this node. With `asked`, those of
@@ -86,16 +88,23 @@ impl Groups {
         let lately = asked.into_iter().flat_map(|asked| context.groups.lately_led(asked));
         let lately = lately.filter_map(|(number, state)| Some((number, state?)));
         let mut tasks = JoinSet::new();
-        for (number, state) in BTreeMap::from_iter(lately.chain(context.groups.led_states(context))) {
+        for (number, state) in BTreeMap::from_iter(lately.chain(context.groups.led_states(context)))
+        {
             let context = Arc::clone(context);
             let request = request.clone();
             tasks.spawn(async move {
                 match context.groups.ask_number(&context, number, request.clone()).await {
                     Ok(answer) => Some((number, answer.ok()?, state)),
                     Err(_) => {
-                        let now = Now { monotonic: asked?, wall_ms: wall_clock().0, is_wall_trusted: false };
+                        let now = Now {
+                            monotonic: asked?,
+                            wall_ms: wall_clock().0,
+                            is_wall_trusted: false,
+                        };
                         let nobody = Waiting(oneshot::channel().0);
-                        let read = move || Some((number, list_stored(now, &*state, request, nobody)?, state));
+                        let read = move || {
+                            Some((number, list_stored(now, &*state, request, nobody)?, state))
+                        };
                         tokio::task::spawn_blocking(read).await.ok()?
                     }
                 }
@@ -109,7 +118,13 @@ impl Groups {
         context: &Arc<NodeContext>,
         asked: Option<MonotonicTime>,
     ) -> BTreeMap<u32, Vec<Listed>> {
-        let groups = |(number, answer, _)| if let Answer::Groups(all) = answer { Some((number, all)) } else { None };
-        Groups::ask_all(context, &Request::List, asked).await.into_iter().filter_map(groups).collect()
+        let groups = |(number, answer, _)| {
+            if let Answer::Groups(all) = answer { Some((number, all)) } else { None }
+        };
+        Groups::ask_all(context, &Request::List, asked)
+            .await
+            .into_iter()
+            .filter_map(groups)
+            .collect()
     }
 }

@@ -42,7 +42,9 @@ impl OffsetExpiry {
     ) -> bool {
         let mut state = self.state.lock().expect("no holder panics");
         match &*state {
-            State::Confirmed { until_ms, at, .. } if at.elapsed() < VALID_FOR => expires_ms <= *until_ms.bound(),
+            State::Confirmed { until_ms, at, .. } if at.elapsed() < VALID_FOR => {
+                expires_ms <= *until_ms.bound()
+            }
             State::Asking => false,
             State::Idle | State::Confirmed { .. } => {
                 *state = State::Asking;

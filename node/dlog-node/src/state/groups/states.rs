@@ -37,7 +37,9 @@ impl LogState {
 
 /// Ends the process if the state store fails. Nothing could be served without it.
 fn or_end<T>(result: Result<T, StorageError>) -> T {
-    result.unwrap_or_else(|error| crate::base::fatal::fatal(&format!("the state store failed: {error}")))
+    result.unwrap_or_else(|error| {
+        crate::base::fatal::fatal(&format!("the state store failed: {error}"))
+    })
 }
 
 impl StateView for LogState {
@@ -69,7 +71,10 @@ impl States {
     pub fn found(&self) -> Result<StatesFound, StorageError> {
         let find = |replica| {
             let state = self.get(replica)?;
-            Ok((replica, StateFound { applied: state.store.applied(), origin: state.store.origin()? }))
+            Ok((
+                replica,
+                StateFound { applied: state.store.applied(), origin: state.store.origin()? },
+            ))
         };
         self.database.replicas()?.into_iter().map(find).collect()
     }
@@ -80,7 +85,11 @@ impl States {
     /// # Errors
     /// As [`StateMachine::apply`].
     pub fn keep(&self, stands: impl Fn(ReplicaId) -> bool) -> Result<(), StorageError> {
-        self.database.replicas()?.into_iter().filter(|replica| !stands(*replica)).try_for_each(|gone| self.remove(gone))
+        self.database
+            .replicas()?
+            .into_iter()
+            .filter(|replica| !stands(*replica))
+            .try_for_each(|gone| self.remove(gone))
     }
 
     fn remove(&self, replica: ReplicaId) -> Result<(), StorageError> {
@@ -125,7 +134,8 @@ impl StatesMachine {
 
     fn tell_synced(&self, synced: &[(ReplicaId, LogIndex)]) {
         for disk in &self.disks {
-            let _ = disk.send(CommitterMessage::Segments(SegmentCommand::StatesSynced(synced.to_vec())));
+            let _ = disk
+                .send(CommitterMessage::Segments(SegmentCommand::StatesSynced(synced.to_vec())));
         }
     }
 }
@@ -155,7 +165,8 @@ impl StateMachine for StatesMachine {
         origin: Bytes,
     ) -> Result<(), StorageError> {
         let state = self.states.get(replica)?;
-        let Installed { result, synced } = coordinator_state::install(&state.store, index, image, origin)?;
+        let Installed { result, synced } =
+            coordinator_state::install(&state.store, index, image, origin)?;
         self.send(replica, ShardMessage::StateInstalled { replica, index, result });
         self.tell_synced(&[(replica, synced)]);
         state.applied.send_replace(state.store.applied());
@@ -178,7 +189,8 @@ impl StateMachine for StatesMachine {
         if open.iter().any(|(_, state)| state.store.applied() > state.store.synced_applied()) {
             self.states.database.sync(open.iter().map(|(_, state)| &state.store))?;
         }
-        let synced: Vec<_> = open.iter().map(|(replica, state)| (*replica, state.store.synced_applied())).collect();
+        let synced: Vec<_> =
+            open.iter().map(|(replica, state)| (*replica, state.store.synced_applied())).collect();
         if !synced.is_empty() {
             self.tell_synced(&synced);
         }

@@ -50,7 +50,10 @@ impl<D: Disk> Generator<D> {
 
     /// Takes positions without touching the disk. `None` if only [`Generator::take`] can decide.
     pub fn try_take(&mut self, count: u32, now: TimestampMs) -> Option<Range<u64>> {
-        let positions = self.plan(count, now).ok().filter(|it| it.end.div_ceil(PER_SECOND) <= self.ceiling.get())?;
+        let positions = self
+            .plan(count, now)
+            .ok()
+            .filter(|it| it.end.div_ceil(PER_SECOND) <= self.ceiling.get())?;
         self.next = positions.end;
         Some(positions)
     }

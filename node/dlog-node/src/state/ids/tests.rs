@@ -27,7 +27,8 @@ enum Step {
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let losses = prop::sample::select(vec![LoseUnsynced::All, LoseUnsynced::Random, LoseUnsynced::Nothing]);
+    let losses =
+        prop::sample::select(vec![LoseUnsynced::All, LoseUnsynced::Random, LoseUnsynced::Nothing]);
     let step = prop_oneof![
         8 => prop_oneof![1u32..4, 4_090u32..4_100, 1u32..=100_000].prop_map(Step::Take),
         1 => Just(Step::Flood),
@@ -60,7 +61,9 @@ fn play(disk: &SimDisk, steps: &[Step]) -> Result<(), TestCaseError> {
         }
         for count in counts {
             generator = generator.or_else(|| Generator::open(disk).ok());
-            let take = |it: &mut Generator<SimDisk>| it.try_take(count, now).or_else(|| it.take(count, now).ok());
+            let take = |it: &mut Generator<SimDisk>| {
+                it.try_take(count, now).or_else(|| it.take(count, now).ok())
+            };
             let Some(positions) = generator.as_mut().and_then(take) else { break };
             prop_assert!(positions.start >= given, "{positions:?} after {given}");
             prop_assert!(positions.start >= since_epoch_ms(now) * PER_MILLISECOND);
@@ -80,7 +83,8 @@ proptest! {
 
 #[test]
 fn the_property_notices_a_missing_sync() {
-    let config = Config { failure_persistence: None, max_shrink_iters: 0, ..Config::with_cases(256) };
+    let config =
+        Config { failure_persistence: None, max_shrink_iters: 0, ..Config::with_cases(256) };
     let disk = || SimDisk::new(SimDiskOptions { ignore_sync: true, ..SimDiskOptions::default() });
     let failed = TestRunner::new(config).run(&steps(), |steps| play(&disk(), &steps));
     assert!(failed.expect_err("ids are given twice").to_string().contains(" after "));
@@ -97,7 +101,11 @@ fn one_sync_lasts_for_seconds_and_restarts_stay_near_the_clock() {
     assert_eq!(disk.stats().syncs - before, 10);
     for second in 90..190 {
         disk.crash();
-        let first = Generator::open(&disk).expect("opened").take(1, at(second * 1000)).expect("an id").start;
+        let first = Generator::open(&disk)
+            .expect("opened")
+            .take(1, at(second * 1000))
+            .expect("an id")
+            .start;
         assert!(first / PER_MILLISECOND <= (second as u64 + 3) * 1000, "{first} at {second}");
     }
 }
@@ -112,7 +120,10 @@ fn a_wrong_clock_is_refused_in_words_and_leaves_the_ceiling() {
         assert_eq!(error.reason, Some(ErrorReason::ClockWrong));
         error.message
     };
-    assert!(said(&mut generator, at(-1000)).contains("says 2025-12-31T23:59:59Z, but ids begin in 2026"));
+    assert!(
+        said(&mut generator, at(-1000))
+            .contains("says 2025-12-31T23:59:59Z, but ids begin in 2026")
+    );
     assert!(said(&mut generator, at(30 * YEAR_MS)).contains("`truncate -s 946080000 id-ceiling`"));
     let first = generator.take(1, at(5_000)).expect("the clock is right");
     assert!(said(&mut generator, TimestampMs(0)).contains("says 1970-01-01"));
@@ -127,7 +138,9 @@ fn the_last_millisecond_is_the_end() {
     let folder = tempfile::tempdir().expect("a folder");
     let disk = OsDisk::new(folder.path()).expect("a disk");
     let last = at((PER_NODE / PER_MILLISECOND - 1) as i64);
-    disk.create(CEILING_FILE).and_then(|file| file.set_len(since_epoch_ms(last) / 1000)).expect("as `truncate` does");
+    disk.create(CEILING_FILE)
+        .and_then(|file| file.set_len(since_epoch_ms(last) / 1000))
+        .expect("as `truncate` does");
     let mut generator = Generator::open(&disk).expect("opened");
     let behind = explain(generator.take(1, at(YEAR_MS)).expect_err("refused"), at(YEAR_MS));
     assert!(behind.message.contains("decades before its last ids (2095-09-"), "{behind}");
@@ -146,7 +159,11 @@ fn a_caller_that_never_pauses_gets_4096_ids_a_millisecond() {
     assert_eq!(ids / PER_MILLISECOND / 1000, 101, "100 seconds and the burst");
     let rested = now.plus(Duration::from_secs(3600));
     pace.charge(2 * 4_096_000, rested);
-    assert_eq!(pace.wait(rested), Duration::from_secs(1), "a pause saves up no more than one burst");
+    assert_eq!(
+        pace.wait(rested),
+        Duration::from_secs(1),
+        "a pause saves up no more than one burst"
+    );
 }
 
 #[tokio::test]

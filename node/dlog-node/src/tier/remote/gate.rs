@@ -85,7 +85,9 @@ impl Gate {
     /// pauses double.
     pub fn check_back_off(&self, now: Instant) -> Result<(), StoreError> {
         match self.failures.get(&Request::Verify) {
-            Some(failures) if now < failures.last + failures.duration().clamp(BACK_OFF_MIN, BACK_OFF_MAX) => {
+            Some(failures)
+                if now < failures.last + failures.duration().clamp(BACK_OFF_MIN, BACK_OFF_MAX) =>
+            {
                 Err(failures.error.clone())
             }
             _ => Ok(()),

@@ -7,7 +7,8 @@ const ID: u128 = 7;
 
 fn remote() -> (tempfile::TempDir, Arc<Remote>) {
     let root = tempfile::tempdir().expect("a folder");
-    let location = Location::new(&format!("file://{}", root.path().display()), None, Credentials::Env);
+    let location =
+        Location::new(&format!("file://{}", root.path().display()), None, Credentials::Env);
     let config = TierConfig { rate: 1, ..TierConfig::new(location.expect("valid")) };
     (root, Remote::start(&config, ClusterId([1; 16]), Arc::default()).expect("starts"))
 }
@@ -44,7 +45,9 @@ fn only_a_good_upload_ends_the_trouble_of_a_bad_one() {
     remote.expect(Some(ID));
     remote.handle.block_on(remote.put(&keys::store(ID), Bytes::new())).expect("written");
     let (store, bytes) = (remote.blocking(), Bytes::from("frames"));
-    store.put_verified(&format!("{}/a", keys::store(ID)), &bytes).expect_err("the mark is no folder");
+    store
+        .put_verified(&format!("{}/a", keys::store(ID)), &bytes)
+        .expect_err("the mark is no folder");
     remote.handle.block_on(remote.put("probe", Bytes::new())).expect("written");
     assert!(remote.trouble().is_some());
     store.put_verified("logs/1/a", &bytes).expect("the other key does not hold it up");
@@ -56,8 +59,10 @@ async fn a_stop_ends_waiting_and_later_requests() {
     let (_root, remote) = remote();
     remote.put("a", vec![0; 3600].into()).await.expect("this uses up the rate for an hour");
     remote.put("b", Bytes::from("probe")).await.expect("a small one doesn't wait");
-    let (waiting, ()) = tokio::join!(biased; remote.put("c", vec![0; 3600].into()), async { remote.stop() });
-    let later = tokio::task::spawn_blocking(move || remote.blocking().verify()).await.expect("no panic");
+    let (waiting, ()) =
+        tokio::join!(biased; remote.put("c", vec![0; 3600].into()), async { remote.stop() });
+    let later =
+        tokio::task::spawn_blocking(move || remote.blocking().verify()).await.expect("no panic");
     for result in [waiting, later] {
         assert_eq!(result.expect_err("stopped").to_string(), "the node is stopping");
     }

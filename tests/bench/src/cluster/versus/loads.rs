@@ -112,7 +112,13 @@ pub const STEADY: &[Load] = &[
     },
     PRODUCERS,
     IN_FLIGHT,
-    Load { name: "partitions", label: "Bulk, 200 partitions", partitions: 200, goal: AtLeast(1.5), ..BULK },
+    Load {
+        name: "partitions",
+        label: "Bulk, 200 partitions",
+        partitions: 200,
+        goal: AtLeast(1.5),
+        ..BULK
+    },
     BULK,
 ];
 

@@ -20,17 +20,25 @@ impl Devices {
     /// Warns if they are not.
     pub fn are_possible() -> bool {
         let opened = std::fs::File::options().write(true).open(RULES);
-        opened.inspect_err(|_| eprintln!("warning: this part is left out; it needs root and cgroup v1's blkio")).is_ok()
+        opened
+            .inspect_err(|_| {
+                eprintln!("warning: this part is left out; it needs root and cgroup v1's blkio")
+            })
+            .is_ok()
     }
 
     /// The paths must be absolute.
     pub fn mount(images: &Path, folders: Vec<PathBuf>, mb_per_second: u64) -> Result<Devices> {
         let mut command = Command::new("bash");
         command.args(["-c", include_str!("devices.sh"), "devices.sh"]).arg(images);
-        command.args([mb_per_second * 1_000_000, OPERATIONS_PER_SECOND].map(|limit| limit.to_string())).args(&folders);
-        let keeper = command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        command
+            .args([mb_per_second * 1_000_000, OPERATIONS_PER_SECOND].map(|limit| limit.to_string()))
+            .args(&folders);
+        let keeper =
+            command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let mut devices = Devices { keeper, folders };
-        let said = BufReader::new(devices.keeper.stdout.take().expect("it is piped")).lines().next();
+        let said =
+            BufReader::new(devices.keeper.stdout.take().expect("it is piped")).lines().next();
         said.ok_or("the loop devices can't be set up")??;
         Ok(devices)
     }
@@ -41,8 +49,14 @@ impl Devices {
         for folder in &self.folders {
             rustix::fs::syncfs(std::fs::File::open(folder)?)?;
             let device = folder.metadata()?.dev();
-            let path = format!("/sys/dev/block/{}:{}/stat", rustix::fs::major(device), rustix::fs::minor(device));
-            let fields = Vec::from_iter(std::fs::read_to_string(path)?.split_whitespace().flat_map(str::parse::<f64>));
+            let path = format!(
+                "/sys/dev/block/{}:{}/stat",
+                rustix::fs::major(device),
+                rustix::fs::minor(device)
+            );
+            let fields = Vec::from_iter(
+                std::fs::read_to_string(path)?.split_whitespace().flat_map(str::parse::<f64>),
+            );
             let [_, _, _, _, writes, _, sectors, ..] = fields[..] else {
                 return Err("a device has no counters".into());
             };

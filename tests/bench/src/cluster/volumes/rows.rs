@@ -10,25 +10,42 @@ impl Load {
     }
 
     fn label(&self) -> String {
-        let rate = if self.rate == 0 { "Full speed".to_owned() } else { format!("{} MB/s", self.rate / 1000) };
+        let rate = if self.rate == 0 {
+            "Full speed".to_owned()
+        } else {
+            format!("{} MB/s", self.rate / 1000)
+        };
         format!("{rate}, {} partitions", number(self.partitions.into()).trim_end_matches(".0"))
     }
 
     fn row(&self, system: &str, [other, label]: [&str; 2], disk: Disk, goal: Target) -> Row {
         let (figure, unit) = if self.rate == 0 { ("", "records/s") } else { (", p99", "ms") };
-        Row::new(self.label() + figure, unit, self.sample(system, disk), goal).against(label, self.sample(other, disk))
+        Row::new(self.label() + figure, unit, self.sample(system, disk), goal)
+            .against(label, self.sample(other, disk))
     }
 }
 
 pub fn published() -> Vec<Table> {
     let against_kafka = |system: &str, goal: usize| {
-        let memory = Row::new("Peak memory of a node", "MiB", format!("{system}.volumes.memory"), Target::None);
-        let loads = LOADS.iter().map(|load| load.row(system, ["kafka", "Kafka"], SMALL, load.goals[goal]));
+        let memory = Row::new(
+            "Peak memory of a node",
+            "MiB",
+            format!("{system}.volumes.memory"),
+            Target::None,
+        );
+        let loads =
+            LOADS.iter().map(|load| load.row(system, ["kafka", "Kafka"], SMALL, load.goals[goal]));
         loads.chain([memory.against("Kafka", "kafka.volumes.memory")]).collect()
     };
     vec![
-        Table { title: "On volumes of 30 MB/s, against Kafka, which doesn't sync", rows: against_kafka("dlog", 0) },
-        Table { title: "With a journal disk: two such volumes against Kafka's one", rows: against_kafka("apart", 1) },
+        Table {
+            title: "On volumes of 30 MB/s, against Kafka, which doesn't sync",
+            rows: against_kafka("dlog", 0),
+        },
+        Table {
+            title: "With a journal disk: two such volumes against Kafka's one",
+            rows: against_kafka("apart", 1),
+        },
     ]
 }
 
@@ -63,7 +80,10 @@ pub fn tables() -> Vec<Table> {
     let mut tables = published();
     tables.extend([
         Table { title: "One such volume under strain", rows: strain },
-        Table { title: "What the volumes write for a byte of records", rows: counted("bytes", "bytes") },
+        Table {
+            title: "What the volumes write for a byte of records",
+            rows: counted("bytes", "bytes"),
+        },
         Table { title: "Their writes for a MB of records", rows: counted("writes", "writes") },
         Table { title: "Against another binary, on several disks", rows: versions.collect() },
     ]);

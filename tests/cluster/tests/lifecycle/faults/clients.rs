@@ -38,7 +38,8 @@ struct Told {
 impl Told {
     fn take(&mut self, name: &str, line: &str, history: &History) {
         let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
-        let numbers = Vec::from_iter(rest.split(' ').map_while(|number| number.parse::<u64>().ok()));
+        let numbers =
+            Vec::from_iter(rest.split(' ').map_while(|number| number.parse::<u64>().ok()));
         match (word, numbers.as_slice()) {
             ("acked", &[partition, offset, number]) => {
                 history.raise(Mark::End(TOPIC, partition as i32), offset as i64 + 1);
@@ -48,7 +49,9 @@ impl Told {
             ("read", &[partition, offset]) => {
                 let next = self.read.entry(partition as u32).or_default();
                 if offset > *next {
-                    history.violation(format!("{name} has skipped from {next} to {offset} in partition {partition}"));
+                    history.violation(format!(
+                        "{name} has skipped from {next} to {offset} in partition {partition}"
+                    ));
                 }
                 *next = (offset + 1).max(*next);
                 history.progress(&format!("{name} reading {partition}"));
@@ -90,20 +93,38 @@ impl Clients {
         // A cluster's first request for a coordinator creates them all.
         RawClient::new(life).committed("first", TOPIC, 0);
         let start = |(name, mut command): (String, Vec<String>)| {
-            life.cluster().create_topic(&format!("copies-{name}"), partitions as u32, &["--replicas", "3"]);
+            life.cluster().create_topic(
+                &format!("copies-{name}"),
+                partitions as u32,
+                &["--replicas", "3"],
+            );
             let node = life.random.below(partitions);
             let server = life.cluster().nodes[node].options().client_address();
             life.note(format!("{name} knows n{}", node + 1));
             command.extend(["faults", TOPIC, &name, &partitions.to_string()].map(str::to_owned));
-            command.extend(login_settings(life).into_iter().chain([format!("bootstrap.servers={server}")]));
+            command.extend(
+                login_settings(life).into_iter().chain([format!("bootstrap.servers={server}")]),
+            );
             history.progress(&format!("{name} committing"));
             for activity in ["writing", "reading", "copying"] {
-                (0..partitions).for_each(|partition| history.progress(&format!("{name} {activity} {partition}")));
+                (0..partitions).for_each(|partition| {
+                    history.progress(&format!("{name} {activity} {partition}"))
+                });
             }
             let told = Arc::<Mutex<Told>>::default();
             let (shared, own, history) = (Arc::clone(&told), name.clone(), history.clone());
-            let on_line = move |line: &str| shared.lock().expect("no holder panics").take(&own, line, &history);
-            Client { program: Program::start(&command, &life.dir.join(format!("{name}.stderr")), on_line), name, told }
+            let on_line = move |line: &str| {
+                shared.lock().expect("no holder panics").take(&own, line, &history)
+            };
+            Client {
+                program: Program::start(
+                    &command,
+                    &life.dir.join(format!("{name}.stderr")),
+                    on_line,
+                ),
+                name,
+                told,
+            }
         };
         Clients { all: program::commands().into_iter().map(start).collect(), partitions }
     }
@@ -114,14 +135,18 @@ impl Clients {
 
     #[track_caller]
     pub fn assert_running(&mut self) {
-        self.all.iter_mut().for_each(|client| assert!(!client.program.has_ended(), "{} has ended", client.name));
+        self.all
+            .iter_mut()
+            .for_each(|client| assert!(!client.program.has_ended(), "{} has ended", client.name));
     }
 
     /// Stops the producers, and compares the logs with what the clients have told.
     pub fn finish(mut self, life: &Life, history: &History) {
         self.all.iter_mut().for_each(|client| drop(client.program.take_input()));
         let is_flushed = |client: &Client| client.told.lock().expect("no holder panics").is_flushed;
-        wait::until("all producers have their answers", wait::LONG, || self.all.iter().all(is_flushed).then_some(()));
+        wait::until("all producers have their answers", wait::LONG, || {
+            self.all.iter().all(is_flushed).then_some(())
+        });
         history.assert_no_violation();
         let events = rows_of(life.user(&format!("consume {TOPIC}")));
         let ends = BTreeMap::from_iter(events.iter().map(|row| (row.partition, row.offset + 1)));
@@ -132,7 +157,8 @@ impl Clients {
                 (client.told.lock().expect("no holder panics").read == ends).then_some(())
             });
             let copies = wait::until(&format!("{name} has copied all"), wait::LONG, || {
-                Some(rows_of(life.user(&format!("consume copies-{name}")))).filter(|it| it.len() >= events.len())
+                Some(rows_of(life.user(&format!("consume copies-{name}"))))
+                    .filter(|it| it.len() >= events.len())
             });
             let (copied, wanted) = (values(&copies), values(&events));
             let difference = copied.iter().zip(&wanted).find(|(copy, original)| copy != original);
@@ -144,15 +170,26 @@ impl Clients {
     fn assert_written(&self, client: &Client, events: &[Row]) {
         let prefix = format!("{} ", client.name);
         let number = |row: &Row| row.value.as_ref()?.strip_prefix(&prefix)?.parse::<u64>().ok();
-        let stored = BTreeMap::from_iter(events.iter().filter_map(|it| Some(((it.partition, it.offset), number(it)?))));
+        let stored = BTreeMap::from_iter(
+            events.iter().filter_map(|it| Some(((it.partition, it.offset), number(it)?))),
+        );
         let mut next = Vec::from_iter(0..self.partitions as u64);
         for ((partition, offset), number) in &stored {
-            assert_eq!(*number, next[*partition as usize], "{}'s record at {partition}/{offset}", client.name);
+            assert_eq!(
+                *number, next[*partition as usize],
+                "{}'s record at {partition}/{offset}",
+                client.name
+            );
             next[*partition as usize] += self.partitions as u64;
         }
         let acked = client.told.lock().expect("no holder panics").acked.clone();
         let lost = acked.iter().find(|(place, number)| stored.get(place) != Some(number));
-        assert_eq!((lost, acked.len()), (None, stored.len()), "the acknowledged records of {}", client.name);
+        assert_eq!(
+            (lost, acked.len()),
+            (None, stored.len()),
+            "the acknowledged records of {}",
+            client.name
+        );
     }
 }
 

@@ -32,7 +32,8 @@ impl Fault {
         let nodes = life.cluster().nodes.len();
         let status = life.admin("cluster status -o json").ok().json();
         let leader = status["metadata_leader"].as_str().map(|name| life.cluster().index_of(name));
-        let node = leader.filter(|_| life.random.below(3) > 0).unwrap_or_else(|| life.random.below(nodes));
+        let node =
+            leader.filter(|_| life.random.below(3) > 0).unwrap_or_else(|| life.random.below(nodes));
         Fault { kind, node, other: (node + 1 + life.random.below(nodes - 1)) % nodes, nodes }
     }
 
@@ -75,7 +76,10 @@ impl Fault {
 
     /// The nodes that can learn of a change.
     pub fn connected(&self) -> Vec<usize> {
-        self.running().into_iter().filter(|node| *node != self.node || self.kind != Kind::Isolation).collect()
+        self.running()
+            .into_iter()
+            .filter(|node| *node != self.node || self.kind != Kind::Isolation)
+            .collect()
     }
 }
 

@@ -36,7 +36,15 @@ struct State {
 impl History {
     pub fn new() -> History {
         let (events, progress, longest, floors, violations, is_stopped) = Default::default();
-        let state = State { began: Instant::now(), events, progress, longest, floors, violations, is_stopped };
+        let state = State {
+            began: Instant::now(),
+            events,
+            progress,
+            longest,
+            floors,
+            violations,
+            is_stopped,
+        };
         History(Arc::new(Mutex::new(state)))
     }
 
@@ -90,7 +98,11 @@ impl History {
 
     /// No request that begins from now on may get a lower offset.
     pub fn raise(&self, mark: Mark, offset: i64) {
-        self.state().floors.entry(mark).and_modify(|floor| *floor = offset.max(*floor)).or_insert(offset);
+        self.state()
+            .floors
+            .entry(mark)
+            .and_modify(|floor| *floor = offset.max(*floor))
+            .or_insert(offset);
     }
 
     /// Lets the background threads end.
@@ -112,7 +124,9 @@ impl History {
     #[track_caller]
     pub fn assert_well(&self, bound: Duration) {
         self.assert_no_violation();
-        let mut pauses = Vec::from_iter(self.state().progress.iter().map(|(it, last)| (last.elapsed(), it.clone())));
+        let mut pauses = Vec::from_iter(
+            self.state().progress.iter().map(|(it, last)| (last.elapsed(), it.clone())),
+        );
         pauses.push(self.state().longest.clone());
         pauses.retain(|(pause, _)| *pause > bound);
         assert!(pauses.is_empty(), "these stood still for too long: {pauses:.1?}");
@@ -126,8 +140,15 @@ impl Drop for Report {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let state = self.0.state();
-            state.violations.iter().take(VIOLATIONS_SHOWN).for_each(|what| eprintln!("faults: wrong: {what}"));
-            eprintln!("--- the last events ---\n{}", Vec::from_iter(state.events.iter().cloned()).join("\n"));
+            state
+                .violations
+                .iter()
+                .take(VIOLATIONS_SHOWN)
+                .for_each(|what| eprintln!("faults: wrong: {what}"));
+            eprintln!(
+                "--- the last events ---\n{}",
+                Vec::from_iter(state.events.iter().cloned()).join("\n")
+            );
         }
     }
 }

@@ -16,7 +16,8 @@ pub struct Program {
 
 /// The name and the command of each client in `DLOG_FAULT_CLIENTS`.
 pub fn commands() -> Vec<(String, Vec<String>)> {
-    let lines = std::env::var("DLOG_FAULT_CLIENTS").expect("scripts/test/faults.sh sets DLOG_FAULT_CLIENTS");
+    let lines = std::env::var("DLOG_FAULT_CLIENTS")
+        .expect("scripts/test/faults.sh sets DLOG_FAULT_CLIENTS");
     let client = |line: &str| {
         let mut words = line.split('\t').map(str::to_owned);
         Some((words.next().filter(|name| !name.is_empty())?, words.collect()))
@@ -26,7 +27,11 @@ pub fn commands() -> Vec<(String, Vec<String>)> {
 
 impl Program {
     /// `on_line` gets each line of its standard output, on another thread.
-    pub fn start(words: &[String], stderr: &Path, mut on_line: impl FnMut(&str) + Send + 'static) -> Program {
+    pub fn start(
+        words: &[String],
+        stderr: &Path,
+        mut on_line: impl FnMut(&str) + Send + 'static,
+    ) -> Program {
         let mut command = Command::new(&words[0]);
         command.args(&words[1..]).stdin(Stdio::piped()).stdout(Stdio::piped());
         let child = command.stderr(File::create(stderr).expect("a new file")).spawn();

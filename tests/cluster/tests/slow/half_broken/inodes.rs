@@ -8,7 +8,9 @@ use std::process::Command;
 fn take_all(dir: &Path) {
     std::fs::create_dir_all(dir).expect("a folder");
     let first = std::fs::read_dir(dir).expect("just made").count();
-    (first..).take_while(|number| std::fs::File::create(dir.join(number.to_string())).is_ok()).for_each(drop);
+    (first..)
+        .take_while(|number| std::fs::File::create(dir.join(number.to_string())).is_ok())
+        .for_each(drop);
 }
 
 #[test]
@@ -20,8 +22,10 @@ fn are_named_and_the_way_back_works() {
     let _network = Hosts::new(turn.dir(), 0);
     let small = turn.dir().join("small");
     std::fs::create_dir(&small).expect("a folder");
-    let mounted =
-        Command::new("mount").args(["-t", "tmpfs", "-o", "size=1g,nr_inodes=300", "tmpfs"]).arg(&small).status();
+    let mounted = Command::new("mount")
+        .args(["-t", "tmpfs", "-o", "size=1g,nr_inodes=300", "tmpfs"])
+        .arg(&small)
+        .status();
     assert!(mounted.is_ok_and(|status| status.success()), "no tmpfs");
     let mut cluster = Cluster::start_in(&small, 1, &["--shards", "1"]);
     let too_many = cluster.dlog(["topic", "create", "wide", "--partitions", "120"]).run();
@@ -30,7 +34,9 @@ fn are_named_and_the_way_back_works() {
     cluster.create_topic("kept", 1, &[]);
     cluster.dlog(["produce", "kept"]).stdin("before\n").ok();
     let spares = cluster.data_dir(0).join("shard-0/spares");
-    wait::until("inodes are held back", wait::LONG, || std::fs::read_dir(&spares).ok()?.flatten().nth(23));
+    wait::until("inodes are held back", wait::LONG, || {
+        std::fs::read_dir(&spares).ok()?.flatten().nth(23)
+    });
 
     take_all(&small.join("other"));
     let full = cluster.wait_reason("disk_full");
@@ -44,7 +50,9 @@ fn are_named_and_the_way_back_works() {
     cluster.dlog(["topic", "delete", "wide", "--yes"]).ok();
     cluster.dlog(["produce", "kept", "--timeout", "60s"]).stdin("after\n").ok();
     assert_eq!(cluster.dlog(["consume", "kept"]).ok().text(), "before\nafter\n");
-    wait::until("no folder of it is left", wait::LONG, || (cluster.log_dirs().len() == 2).then_some(()));
+    wait::until("no folder of it is left", wait::LONG, || {
+        (cluster.log_dirs().len() == 2).then_some(())
+    });
     cluster.finish();
     assert!(Command::new("umount").arg(&small).status().is_ok_and(|status| status.success()));
 }

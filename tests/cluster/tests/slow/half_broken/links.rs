@@ -7,7 +7,9 @@ const TOPIC: &str = "narrow";
 
 #[test]
 fn a_leader_that_cannot_commit_gives_way_until_large_messages_pass() {
-    if !hosts::enter("slow::half_broken::links::a_leader_that_cannot_commit_gives_way_until_large_messages_pass") {
+    if !hosts::enter(
+        "slow::half_broken::links::a_leader_that_cannot_commit_gives_way_until_large_messages_pass",
+    ) {
         return;
     }
     let turn = Turn::take("narrow-links");
@@ -24,7 +26,11 @@ fn a_leader_that_cannot_commit_gives_way_until_large_messages_pass() {
     }
 
     let well = cluster.nodes[others[0]].options().client_address();
-    let write = || Verb::new(&well, ["produce", TOPIC, "--timeout", "40s"]).stdin("x".repeat(5_000) + "\n").ok();
+    let write = || {
+        Verb::new(&well, ["produce", TOPIC, "--timeout", "40s"])
+            .stdin("x".repeat(5_000) + "\n")
+            .ok()
+    };
     let began = Instant::now();
     std::thread::scope(|scope| {
         scope.spawn(write);
@@ -34,14 +40,17 @@ fn a_leader_that_cannot_commit_gives_way_until_large_messages_pass() {
     let link = cluster.wait_reason("link_blocked");
     assert!(link["subject"].as_str().is_some_and(|link| link.contains(&name)), "{link}");
 
-    let term =
-        || Verb::new(&well, ["topic", "describe", TOPIC, "-o", "json"]).ok().json()["partitions"][0]["term"].clone();
+    let term = || {
+        Verb::new(&well, ["topic", "describe", TOPIC, "-o", "json"]).ok().json()["partitions"][0]["term"].clone()
+    };
     let before = term();
     (0..20).for_each(|_| drop(write()));
     assert_eq!(term(), before);
 
     hosts.heal();
-    wait::until("it leads again", wait::LONG, || (cluster.leader_of(TOPIC, 0) == name).then_some(()));
+    wait::until("it leads again", wait::LONG, || {
+        (cluster.leader_of(TOPIC, 0) == name).then_some(())
+    });
     cluster.wait_healthy();
     assert_eq!(cluster.consume(TOPIC, None).len(), 21);
     cluster.finish();

@@ -13,9 +13,16 @@ fn a_rolling_restart_survives_slow_lookups() {
     let _network = Hosts::new(turn.dir(), 0);
     let _silent = UdpSocket::bind("127.0.0.1:53").expect("the network is our own");
     cover(turn.dir(), "hosts", "127.0.0.1 localhost\n");
-    cover(turn.dir(), "resolv.conf", "nameserver 127.0.0.1\nsearch .\noptions timeout:1 attempts:1\n");
+    cover(
+        turn.dir(),
+        "resolv.conf",
+        "nameserver 127.0.0.1\nsearch .\noptions timeout:1 attempts:1\n",
+    );
     let sources = cover(turn.dir(), "nsswitch.conf", "hosts: files\n");
-    let named = |n| NodeOptions { host: "localhost".to_owned(), ..NodeOptions::new(turn.dir(), &format!("n{n}")) };
+    let named = |n| NodeOptions {
+        host: "localhost".to_owned(),
+        ..NodeOptions::new(turn.dir(), &format!("n{n}"))
+    };
     let mut cluster = Cluster::form((1..=3).map(named).collect());
     cluster.create_topic("named", 1, &[]);
 
@@ -27,7 +34,9 @@ fn a_rolling_restart_survives_slow_lookups() {
     cluster.dlog(["produce", "named"]).stdin("one\n").ok();
     let warning = cluster.wait_reason("name_lookup");
     assert!(
-        warning["detail"].as_str().is_some_and(|detail| detail.contains("localhost: its lookup takes")),
+        warning["detail"]
+            .as_str()
+            .is_some_and(|detail| detail.contains("localhost: its lookup takes")),
         "{warning}"
     );
     cluster.wait_healthy();

@@ -120,16 +120,23 @@ pub async fn run(load: &'static Load) {
 async fn write(load: &'static Load) {
     let options = ClientOptions::new(load.servers.clone()).with_timeout(WRITE_TIMEOUT);
     let client = Client::connect(options).await.expect("the cluster is up");
-    let producer = client.producer(ProducerOptions { timeout: WRITE_TIMEOUT, ..ProducerOptions::default() });
+    let producer =
+        client.producer(ProducerOptions { timeout: WRITE_TIMEOUT, ..ProducerOptions::default() });
     let producer = producer.expect("good options");
     while !load.is_stopped() {
-        let delivered = match producer.send(TOPIC, Some(0), Record::new(TimestampMs::NONE, &b"value"[..])).await {
+        let delivered = match producer
+            .send(TOPIC, Some(0), Record::new(TimestampMs::NONE, &b"value"[..]))
+            .await
+        {
             Ok(delivery) => delivery.await,
             Err(error) => Err(error),
         };
         match delivered {
             Ok(at) => {
-                load.acks.lock().expect("no holder panics").push(AckAt { at: load.now(), offset: at.offset.0 });
+                load.acks
+                    .lock()
+                    .expect("no holder panics")
+                    .push(AckAt { at: load.now(), offset: at.offset.0 });
                 load.acked.fetch_add(1, Ordering::Relaxed);
             }
             Err(error) => load.tell_wrong(format!("a write failed: {error}")),
@@ -140,7 +147,8 @@ async fn write(load: &'static Load) {
 
 /// Asks one node where the log ends, by reading it and by asking for its offsets in turn.
 async fn read(load: &'static Load, node: usize, kind: Kind) {
-    let endpoint = Endpoint::from_shared(format!("http://{}", load.servers[node])).expect("an address");
+    let endpoint =
+        Endpoint::from_shared(format!("http://{}", load.servers[node])).expect("an address");
     let endpoint = endpoint.connect_timeout(Duration::from_secs(1));
     let mut log = services::log_client(endpoint.connect_lazy());
     let mut end = 0;
@@ -150,7 +158,11 @@ async fn read(load: &'static Load, node: usize, kind: Kind) {
         }
         let began = load.now();
         let result = tokio::time::timeout(READ_TIMEOUT, async {
-            if count % 2 == 0 { consume(&mut log, end, kind).await } else { offsets(&mut log, kind).await }
+            if count % 2 == 0 {
+                consume(&mut log, end, kind).await
+            } else {
+                offsets(&mut log, kind).await
+            }
         });
         match result.await {
             Ok(Ok(found)) => {
@@ -170,7 +182,10 @@ fn note_failure(load: &Load, node: usize, kind: Kind, status: &Status) {
     let detail = status::from_status(status);
     let broken = matches!(detail.stage, dlog_client::Stage::Connection);
     if !detail.is_retryable() && !broken && status.code() != tonic::Code::DeadlineExceeded {
-        load.tell_wrong(format!("a {kind:?} read from node {} failed for good: {detail}", node + 1));
+        load.tell_wrong(format!(
+            "a {kind:?} read from node {} failed for good: {detail}",
+            node + 1
+        ));
     }
     let mut failed = load.failed.lock().expect("no holder panics");
     *failed.entry((kind, node)).or_default().entry(detail.code.to_string()).or_default() += 1;
@@ -202,7 +217,8 @@ async fn offsets(log: &mut LogClient<Channel>, kind: Kind) -> Result<u64, Status
         ..ListOffsetsRequest::default()
     };
     let answer = log.list_offsets(request).await?.into_inner();
-    let partition = answer.partitions.into_iter().next().ok_or_else(|| Status::internal("no partition"))?;
+    let partition =
+        answer.partitions.into_iter().next().ok_or_else(|| Status::internal("no partition"))?;
     match partition.error {
         None => Ok(partition.high_watermark),
         Some(error) => Err(status::to_status(&status::from_message(error))),

@@ -5,11 +5,13 @@ use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::kafka::{Kafka, encode, text};
 use dlog_cluster_tests::{Cluster, Turn, wait};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    DescribeGroupsRequest, FetchRequest, FetchResponse, FindCoordinatorRequest, OffsetCommitRequest,
-    OffsetFetchRequest, ProduceRequest,
+    DescribeGroupsRequest, FetchRequest, FetchResponse, FindCoordinatorRequest,
+    OffsetCommitRequest, OffsetFetchRequest, ProduceRequest,
 };
 use std::io::Write;
 
@@ -17,8 +19,13 @@ use std::io::Write;
 pub fn append(kafka: &mut Kafka, topic: &str, partition: i32, bytes: usize) -> i64 {
     let batch = wire::batch(&["x".repeat(bytes)]);
     let partition = PartitionProduceData::default().with_index(partition).with_records(Some(batch));
-    let topic = TopicProduceData::default().with_name(text(topic).into()).with_partition_data(vec![partition]);
-    let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(60_000).with_topic_data(vec![topic]);
+    let topic = TopicProduceData::default()
+        .with_name(text(topic).into())
+        .with_partition_data(vec![partition]);
+    let request = ProduceRequest::default()
+        .with_acks(-1)
+        .with_timeout_ms(60_000)
+        .with_topic_data(vec![topic]);
     let answer = &kafka.ask(9, &request).responses[0].partition_responses[0];
     assert_eq!(answer.error_code, 0, "{:?}", answer.error_message);
     answer.base_offset
@@ -28,10 +35,14 @@ pub fn append(kafka: &mut Kafka, topic: &str, partition: i32, bytes: usize) -> i
 /// longer than the test's client waits for an answer.
 pub fn fetch(topic: &str, partitions: i32, from: i64) -> FetchRequest {
     let partition = |index| {
-        FetchPartition::default().with_partition(index).with_fetch_offset(from).with_partition_max_bytes(1 << 20)
+        FetchPartition::default()
+            .with_partition(index)
+            .with_fetch_offset(from)
+            .with_partition_max_bytes(1 << 20)
     };
-    let topic =
-        FetchTopic::default().with_topic(text(topic).into()).with_partitions((0..partitions).map(partition).collect());
+    let topic = FetchTopic::default()
+        .with_topic(text(topic).into())
+        .with_partitions((0..partitions).map(partition).collect());
     FetchRequest::default()
         .with_max_bytes(50 << 20)
         .with_min_bytes(1)
@@ -43,7 +54,10 @@ pub fn fetch(topic: &str, partitions: i32, from: i64) -> FetchRequest {
 pub fn sizes(answer: &FetchResponse) -> Vec<usize> {
     let partitions = answer.responses.iter().flat_map(|topic| &topic.partitions);
     let partitions = partitions.inspect(|partition| assert_eq!(partition.error_code, 0));
-    partitions.filter_map(|partition| Some(partition.records.as_ref()?.len())).filter(|bytes| *bytes > 0).collect()
+    partitions
+        .filter_map(|partition| Some(partition.records.as_ref()?.len()))
+        .filter(|bytes| *bytes > 0)
+        .collect()
 }
 
 /// A node whose topic `t` has two batches of 600 kB in each of its two partitions.
@@ -55,7 +69,9 @@ fn with_batches(turn: &Turn) -> (Cluster, Kafka) {
         append(&mut kafka, "t", partition, 600_000);
     }
     // Records are readable a moment after their ack.
-    wait::until("all are readable", wait::LONG, || (sizes(&kafka.ask(12, &fetch("t", 2, 1))).len() == 2).then_some(()));
+    wait::until("all are readable", wait::LONG, || {
+        (sizes(&kafka.ask(12, &fetch("t", 2, 1))).len() == 2).then_some(())
+    });
     (cluster, kafka)
 }
 
@@ -84,7 +100,9 @@ fn a_fetch_that_a_limit_has_cut_does_not_wait_for_its_minimum() {
 
 fn commit(group: &str, offset: i64) -> OffsetCommitRequest {
     let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
-    let topic = OffsetCommitRequestTopic::default().with_name(text("t").into()).with_partitions(vec![partition]);
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(text("t").into())
+        .with_partitions(vec![partition]);
     let request = OffsetCommitRequest::default().with_generation_id_or_member_epoch(-1);
     request.with_group_id(text(group).into()).with_topics(vec![topic])
 }
@@ -100,10 +118,12 @@ fn requests_that_arrived_whole_are_handled_after_the_client_has_closed() {
     });
     for last in (1..=20).map(|round| round * 10) {
         // The answers to the first ones find the connection closed.
-        let commits: Vec<u8> = (last - 4..=last).flat_map(|offset| encode(7, &commit("g", offset))).collect();
+        let commits: Vec<u8> =
+            (last - 4..=last).flat_map(|offset| encode(7, &commit("g", offset))).collect();
         Kafka::to(node).socket.write_all(&commits).expect("sent");
         wait::until("the last offset is committed", wait::LONG, || {
-            let all = OffsetFetchRequest::default().with_group_id(text("g").into()).with_topics(None);
+            let all =
+                OffsetFetchRequest::default().with_group_id(text("g").into()).with_topics(None);
             (kafka.ask(7, &all).topics[0].partitions[0].committed_offset == last).then_some(())
         });
     }
@@ -113,8 +133,12 @@ fn requests_that_arrived_whole_are_handled_after_the_client_has_closed() {
     cluster.create_topic("posted", 1, &[]);
     // The node sees each request only when its connection is closed already.
     cluster.nodes[0].pause();
-    (0..20).for_each(|_| Http::to(&cluster.nodes[0]).send("POST /v1/topics/posted/records", "", "value"));
+    (0..20).for_each(|_| {
+        Http::to(&cluster.nodes[0]).send("POST /v1/topics/posted/records", "", "value")
+    });
     cluster.nodes[0].resume();
-    wait::until("all records are stored", wait::LONG, || (cluster.consume("posted", None).len() == 20).then_some(()));
+    wait::until("all records are stored", wait::LONG, || {
+        (cluster.consume("posted", None).len() == 20).then_some(())
+    });
     cluster.finish();
 }

@@ -36,7 +36,11 @@ pub struct Load {
 
 pub const LOADS: &[Load] = &[
     Load { name: "Kafka, announced requests", is_http2: false, bytes: || kafka_beginning(2) },
-    Load { name: "Kafka, half-sent requests", is_http2: false, bytes: || kafka_beginning(12 * MIB) },
+    Load {
+        name: "Kafka, half-sent requests",
+        is_http2: false,
+        bytes: || kafka_beginning(12 * MIB),
+    },
     Load { name: "Kafka, unread answers", is_http2: false, bytes: kafka_fetches },
     Load { name: "Kafka, repeated names", is_http2: false, bytes: kafka_names },
     Load { name: "Kafka, tagged fields", is_http2: false, bytes: kafka_tags },
@@ -77,7 +81,10 @@ fn kafka_beginning(bytes: usize) -> Vec<u8> {
 
 fn kafka_fetches() -> Vec<u8> {
     let mut request = kafka::fetch(BACKLOG, BACKLOG_PARTITIONS, 0);
-    request.topics[0].partitions.iter_mut().for_each(|partition| partition.partition_max_bytes = 16 << 20);
+    request.topics[0]
+        .partitions
+        .iter_mut()
+        .for_each(|partition| partition.partition_max_bytes = 16 << 20);
     encode(12, &request).repeat(8)
 }
 
@@ -92,12 +99,17 @@ fn kafka_tags() -> Vec<u8> {
 }
 
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
+    [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), payload]
+        .concat()
 }
 
 /// Exchanges the settings, after which the node's large flow control windows hold.
 fn begin_http2(socket: &mut TcpStream) {
-    socket.write_all(&[&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(SETTINGS, 0, 0, &[])].concat()).expect("open");
+    socket
+        .write_all(
+            &[&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(SETTINGS, 0, 0, &[])].concat(),
+        )
+        .expect("open");
     let mut header = [0; 9];
     while header[3] != WINDOW_UPDATE {
         socket.read_exact(&mut header).expect("a frame");
@@ -111,7 +123,12 @@ fn begin_http2(socket: &mut TcpStream) {
 /// `message`.
 fn call(number: u32, method: &str, length: usize, message: &[u8]) -> Vec<u8> {
     let (stream, path) = (2 * number + 1, format!("/dlog.v1.{method}"));
-    let headers = [(":method", "POST"), (":scheme", "http"), (":path", &path), ("content-type", "application/grpc")];
+    let headers = [
+        (":method", "POST"),
+        (":scheme", "http"),
+        (":path", &path),
+        ("content-type", "application/grpc"),
+    ];
     let literal = |(name, value): (&str, &str)| {
         [&[0, name.len() as u8], name.as_bytes(), &[value.len() as u8], value.as_bytes()].concat()
     };
@@ -162,11 +179,15 @@ fn grpc_records() -> Vec<u8> {
 }
 
 fn http_beginning() -> Vec<u8> {
-    let head =
-        format!("POST /v1/topics/{TINY}/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n", 16 * MIB);
+    let head = format!(
+        "POST /v1/topics/{TINY}/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n",
+        16 * MIB
+    );
     [head.into_bytes(), vec![b'x'; 12 * MIB]].concat()
 }
 
 fn http_pages() -> Vec<u8> {
-    format!("GET /v1/topics/{BACKLOG}/records?partition=0 HTTP/1.1\r\nHost: localhost\r\n\r\n").repeat(2).into()
+    format!("GET /v1/topics/{BACKLOG}/records?partition=0 HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        .repeat(2)
+        .into()
 }

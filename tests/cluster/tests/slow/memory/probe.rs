@@ -14,7 +14,8 @@ const PAUSE: Duration = Duration::from_millis(5);
 
 /// Goes on until `is_done`, and panics if a request fails. Returns the p99 of each step as text.
 pub fn until(node: &Node, is_done: impl Fn() -> bool) -> String {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let mut log = runtime.block_on(wire::log(&node.options().client_address()));
     let (mut kafka, mut http) = (Kafka::to(node), Http::to(node));
     let mut rounds: Vec<Vec<Duration>> = Vec::new();
@@ -24,11 +25,18 @@ pub fn until(node: &Node, is_done: impl Fn() -> bool) -> String {
         marks.push(Instant::now());
         assert_eq!(kafka::sizes(&kafka.ask(12, &kafka::fetch(TOPIC, 1, offset))).len(), 1);
         marks.push(Instant::now());
-        let appended = runtime.block_on(log.produce_once(wire::once(TOPIC, 0, wire::batch(&["small"]))));
+        let appended =
+            runtime.block_on(log.produce_once(wire::once(TOPIC, 0, wire::batch(&["small"]))));
         let from = appended.expect("appended").into_inner().base_offset;
         marks.push(Instant::now());
-        let request = ConsumeRequest { topic: wire::topic(TOPIC), from, until: Some(from + 1), ..Default::default() };
-        let read = runtime.block_on(async { log.consume(request).await?.into_inner().message().await });
+        let request = ConsumeRequest {
+            topic: wire::topic(TOPIC),
+            from,
+            until: Some(from + 1),
+            ..Default::default()
+        };
+        let read =
+            runtime.block_on(async { log.consume(request).await?.into_inner().message().await });
         assert_eq!(read.expect("a stream").expect("an answer").batches.len(), 1);
         marks.push(Instant::now());
         let posted = http.ask(&format!("POST /v1/topics/{TOPIC}/records"), "", "small").json(200);
@@ -44,5 +52,9 @@ pub fn until(node: &Node, is_done: impl Fn() -> bool) -> String {
         times.sort_unstable();
         format!("{name} {:.0?}", times[times.len() * 99 / 100])
     };
-    format!("p99 of {}: {}", rounds.len(), STEPS.iter().enumerate().map(p99).collect::<Vec<_>>().join(", "))
+    format!(
+        "p99 of {}: {}",
+        rounds.len(),
+        STEPS.iter().enumerate().map(p99).collect::<Vec<_>>().join(", ")
+    )
 }

@@ -47,17 +47,29 @@ impl Machines {
         hosts::cover(turn.dir(), "hosts", &names_on(0));
         hosts::cover(turn.dir(), "nsswitch.conf", "hosts: files\n");
         for machine in 1..=3 {
-            std::fs::write(turn.dir().join(format!("hosts-{machine}")), names_on(machine)).expect("a small file");
+            std::fs::write(turn.dir().join(format!("hosts-{machine}")), names_on(machine))
+                .expect("a small file");
             let outer = published.block_on(TcpListener::bind(format!("127.0.0.1:3277{machine}")));
-            published.spawn(forward(outer.expect("the network is our own"), format!("db{machine}:9092")));
+            published.spawn(forward(
+                outer.expect("the network is our own"),
+                format!("db{machine}:9092"),
+            ));
         }
-        Machines { nodes: BTreeMap::new(), binary: binary::dlog(), hosts, _published: published, turn }
+        Machines {
+            nodes: BTreeMap::new(),
+            binary: binary::dlog(),
+            hosts,
+            _published: published,
+            turn,
+        }
     }
 
     /// Runs `dlog cert new certs`, and returns that folder.
     pub fn certificates(&self, members: &str) -> PathBuf {
         let certs = self.turn.dir().join("certs");
-        Verb::of(&self.binary, "", ["cert", "new", "--initial-cluster", members]).args([&certs]).ok();
+        Verb::of(&self.binary, "", ["cert", "new", "--initial-cluster", members])
+            .args([&certs])
+            .ok();
         certs
     }
 
@@ -66,7 +78,8 @@ impl Machines {
         let enter = format!(
             "cd \"$0\" && mount --bind hosts-{machine} /etc/hosts && exec env DLOG_DATA_DIR=data-{machine} \"$@\""
         );
-        let inner = ["unshare", "--mount", "sh", "-c", &enter, &self.turn.dir().to_string_lossy()].map(str::to_owned);
+        let inner = ["unshare", "--mount", "sh", "-c", &enter, &self.turn.dir().to_string_lossy()]
+            .map(str::to_owned);
         [self.hosts.prefix(machine - 1), inner.into()].concat()
     }
 
@@ -75,13 +88,19 @@ impl Machines {
         self.stop(machine);
         let mut command = verb::command_behind(&self.prefix(machine), &self.binary, "");
         let log = self.turn.dir().join(format!("n{machine}.stderr"));
-        self.nodes.insert(machine, Process::start(command.arg("serve").args(flags.split_whitespace()), &log));
+        self.nodes.insert(
+            machine,
+            Process::start(command.arg("serve").args(flags.split_whitespace()), &log),
+        );
     }
 
     /// Runs another command of `dlog` there.
     pub fn run(&self, machine: usize, line: &str) -> Ran {
         let prefix = self.prefix(machine);
-        Verb::of(prefix[0].as_ref(), "", &prefix[1..]).args([&self.binary]).args(line.split(' ')).run()
+        Verb::of(prefix[0].as_ref(), "", &prefix[1..])
+            .args([&self.binary])
+            .args(line.split(' '))
+            .run()
     }
 
     pub fn wait_ready(&mut self) {
@@ -105,7 +124,9 @@ impl Machines {
 async fn forward(outer: TcpListener, inner: String) {
     while let Ok((mut client, _)) = outer.accept().await {
         if let Ok(mut node) = TcpStream::connect(&inner).await {
-            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut node).await });
+            tokio::spawn(
+                async move { tokio::io::copy_bidirectional(&mut client, &mut node).await },
+            );
         }
     }
 }

@@ -26,10 +26,17 @@ fn a_lone_node_is_ready_only_once_it_takes_records() {
     if !hosts::enter("slow::networks::settings::a_lone_node_is_ready_only_once_it_takes_records") {
         return;
     }
-    let (mut machines, clients) = (Machines::new(Names::Ipv4), Clients { server: "db1:9092", certs: None });
+    let (mut machines, clients) =
+        (Machines::new(Names::Ipv4), Clients { server: "db1:9092", certs: None });
     let alone = "--name n1 --listen :9092 --advertise db1:9092 --peer-listen db1:7412 --ops-listen db1:7413 --insecure";
-    let readyz =
-        || Verb::of("curl".as_ref(), "", ["-s", "--fail-with-body", "--noproxy", "*", "db1:7413/readyz"]).run();
+    let readyz = || {
+        Verb::of(
+            "curl".as_ref(),
+            "",
+            ["-s", "--fail-with-body", "--noproxy", "*", "db1:7413/readyz"],
+        )
+        .run()
+    };
     let second = "--name n2 --listen db2:9092 --peer-listen db2:7412 --join db1:7412 --insecure";
     for (machine, advised) in [(1, &*format!("{alone} --single")), (2, second)] {
         machines.start(1, alone);
@@ -53,13 +60,17 @@ fn listeners_that_do_not_fit_together_are_reported() {
     if !hosts::enter("slow::networks::settings::listeners_that_do_not_fit_together_are_reported") {
         return;
     }
-    let (mut machines, clients) = (Machines::new(Names::Ipv4), Clients { server: "db1:7411", certs: None });
+    let (mut machines, clients) =
+        (Machines::new(Names::Ipv4), Clients { server: "db1:7411", certs: None });
     let flags = |n: usize, more: &str| {
         let own = format!("--name n{n} --peer-listen db{n}:7412 --ops-listen db{n}:7413");
         format!("{own} --insecure --initial-cluster n1=db1:7412,n2=http://db2:7412 {more}")
     };
     machines.start(1, &flags(1, "--listen :7411,:9092 --advertise db1:7411,localhost:9092"));
-    machines.start(3, "--name n3 --peer-listen db3:7412 --insecure --initial-cluster n1=db1:7411,n3=db3:7412");
+    machines.start(
+        3,
+        "--name n3 --peer-listen db3:7412 --insecure --initial-cluster n1=db1:7411,n3=db3:7412",
+    );
     await_log(&machines, 3, "n1: this is a port for clients");
     machines.stop(3);
     for (second, warnings) in [
@@ -78,7 +89,10 @@ fn listeners_that_do_not_fit_together_are_reported() {
     }
     // Only the clients' machine can tell that nothing maps this port.
     let outer = Clients { server: "localhost:32772", certs: None };
-    outer.dlog("cluster health --wait").ok().expect_says(&["can't connect to n1 at localhost:9092"]);
+    outer
+        .dlog("cluster health --wait")
+        .ok()
+        .expect_says(&["can't connect to n1 at localhost:9092"]);
     machines.start(2, "--name n2");
     await_log(&machines, 2, "which n1 at db1:7412 can't reach");
     machines.finish();
@@ -86,13 +100,19 @@ fn listeners_that_do_not_fit_together_are_reported() {
 
 #[test]
 fn files_of_the_last_release_serve_kafkas_clients_after_the_upgrade() {
-    upgrade_from(binary::released(), "files_of_the_last_release_serve_kafkas_clients_after_the_upgrade");
+    upgrade_from(
+        binary::released(),
+        "files_of_the_last_release_serve_kafkas_clients_after_the_upgrade",
+    );
 }
 
 /// That version advertised an address where it listened on a name.
 #[test]
 fn files_of_version_0_5_serve_kafkas_clients_after_the_upgrade() {
-    upgrade_from(binary::older("0.5.0"), "files_of_version_0_5_serve_kafkas_clients_after_the_upgrade");
+    upgrade_from(
+        binary::older("0.5.0"),
+        "files_of_version_0_5_serve_kafkas_clients_after_the_upgrade",
+    );
 }
 
 fn upgrade_from(release: Result<std::path::PathBuf, String>, test: &str) {
@@ -111,7 +131,8 @@ fn upgrade_from(release: Result<std::path::PathBuf, String>, test: &str) {
     let config = |node: usize| format!("--config certs/n{node}/dlog.toml");
     (1..=3).for_each(|node| machines.start(node, &config(node)));
     machines.wait_ready();
-    for (node, binary) in [(1, binary::dlog()), (1, old), (1, binary::dlog()), (2, binary::dlog())] {
+    for (node, binary) in [(1, binary::dlog()), (1, old), (1, binary::dlog()), (2, binary::dlog())]
+    {
         machines.binary = binary;
         machines.start(node, &config(node));
         machines.wait_ready();

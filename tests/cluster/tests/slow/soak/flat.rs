@@ -65,9 +65,11 @@ impl Samples {
     pub fn assert_flat(&self) {
         let third = self.0.len().div_ceil(3);
         let (first, last) = (&self.0[..third], &self.0[self.0.len() - third..]);
-        let both = |of: fn(&Sample) -> &[u64]| (Samples::greatest(first, of), Samples::greatest(last, of));
+        let both =
+            |of: fn(&Sample) -> &[u64]| (Samples::greatest(first, of), Samples::greatest(last, of));
         let (resident, handles) = (both(|s| &s.resident), both(|s| &s.handles));
-        let most = |part: &[Sample], of: fn(&Sample) -> u64| part.iter().map(of).max().unwrap_or_default();
+        let most =
+            |part: &[Sample], of: fn(&Sample) -> u64| part.iter().map(of).max().unwrap_or_default();
         let own = |of: fn(&Sample) -> u64| (most(first, of), most(last, of));
         let (own, own_handles) = (own(|s| s.own), own(|s| s.own_handles));
         eprintln!(
@@ -85,10 +87,16 @@ impl Samples {
             own_handles.1,
         );
         let allowed = |before: u64, slack: u64| before + before / 2 + slack;
-        assert!(resident.1 <= allowed(resident.0, RESIDENT_SLACK), "the nodes' memory grew: {self:#?}");
+        assert!(
+            resident.1 <= allowed(resident.0, RESIDENT_SLACK),
+            "the nodes' memory grew: {self:#?}"
+        );
         assert!(own.1 <= allowed(own.0, OWN_RESIDENT_SLACK), "the clients' memory grew: {self:#?}");
         assert!(handles.1 <= handles.0 + HANDLES_SLACK, "the nodes' file handles grew: {self:#?}");
-        assert!(own_handles.1 <= own_handles.0 + OWN_HANDLES_SLACK, "the clients' file handles grew: {self:#?}");
+        assert!(
+            own_handles.1 <= own_handles.0 + OWN_HANDLES_SLACK,
+            "the clients' file handles grew: {self:#?}"
+        );
     }
 }
 
@@ -108,14 +116,19 @@ pub fn assert_disks(cluster: &Cluster) {
     let logs_max = u64::from(PARTITIONS) * (RETENTION_BYTES + 4 * SEGMENT_BYTES) + LOGS_SLACK;
     let journal_max = JOURNAL_FILES_MAX as u64 * JOURNAL_FILE_BYTES + MIB;
     for (number, node) in cluster.nodes.iter().enumerate() {
-        wait::until_ok(&format!("the disk of {} is within its bounds", node.name()), wait::LONG, || {
-            let disk = Disk::of(cluster.data_dir(number));
-            match disk.logs <= logs_max && disk.journal <= journal_max && disk.rest <= REST_MAX {
-                true => Ok(()),
-                false => {
-                    Err(format!("{disk:?}; at most {logs_max} of logs, {journal_max} of journal, {REST_MAX} of rest"))
+        wait::until_ok(
+            &format!("the disk of {} is within its bounds", node.name()),
+            wait::LONG,
+            || {
+                let disk = Disk::of(cluster.data_dir(number));
+                match disk.logs <= logs_max && disk.journal <= journal_max && disk.rest <= REST_MAX
+                {
+                    true => Ok(()),
+                    false => Err(format!(
+                        "{disk:?}; at most {logs_max} of logs, {journal_max} of journal, {REST_MAX} of rest"
+                    )),
                 }
-            }
-        });
+            },
+        );
     }
 }

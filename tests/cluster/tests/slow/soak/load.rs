@@ -3,8 +3,8 @@
 
 use dlog_client::partitioner::partition_for_key;
 use dlog_client::{
-    Client, ClientOptions, Codec, ConsumedRecord, ConsumerOptions, Delivered, Error, NewTopic, Outcome,
-    ProducerOptions, ReadLevel, Record, Start, TimestampMs,
+    Client, ClientOptions, Codec, ConsumedRecord, ConsumerOptions, Delivered, Error, NewTopic,
+    Outcome, ProducerOptions, ReadLevel, Record, Start, TimestampMs,
 };
 use dlog_cluster_tests::history::{History, Reading, Told, Value, Write};
 use std::collections::BTreeMap;
@@ -84,9 +84,12 @@ impl Load {
 
     /// Bytes that the notes themselves take in this process.
     pub fn notes_bytes(&self) -> u64 {
-        let writes = self.history.lock().expect("no holder panics").writes.capacity() * size_of::<Write>();
-        let tails = self.linearizable.load(Ordering::Relaxed) + self.committed.load(Ordering::Relaxed);
-        let read = self.followed.load(Ordering::Relaxed) + tails * PARTITIONS as usize * TAIL as usize;
+        let writes =
+            self.history.lock().expect("no holder panics").writes.capacity() * size_of::<Write>();
+        let tails =
+            self.linearizable.load(Ordering::Relaxed) + self.committed.load(Ordering::Relaxed);
+        let read =
+            self.followed.load(Ordering::Relaxed) + tails * PARTITIONS as usize * TAIL as usize;
         // A vector that grows by doubling has up to twice the room.
         (writes + read * 2 * size_of::<(u64, Value)>()) as u64
     }
@@ -120,17 +123,37 @@ pub async fn run(load: &'static Load, nodes: Vec<String>, rack: &str) {
         Ok(client) => client,
         Err(error) => return load.fail("connecting", error),
     };
-    let mut writers: Vec<_> = (0..WRITERS).map(|writer| tokio::spawn(write(load, writer, None))).collect();
+    let mut writers: Vec<_> =
+        (0..WRITERS).map(|writer| tokio::spawn(write(load, writer, None))).collect();
     writers.push(tokio::spawn(write(load, WRITERS, Some(shared.clone()))));
 
     let mut readers = vec![tokio::spawn(churn(load)), tokio::spawn(read_tails(load, None, None))];
     let all = || ConsumerOptions { follow: true, timeout: TIMEOUT, ..ConsumerOptions::new(TOPIC) };
-    let near = ConsumerOptions { prefer_rack: Some(rack.to_owned()), rack_recheck: Duration::from_secs(1), ..all() };
-    readers.push(tokio::spawn(follow(load, shared.clone(), "a follower of the leaders".into(), all())));
-    readers.push(tokio::spawn(follow(load, shared.clone(), format!("a follower of rack {rack}"), near)));
+    let near = ConsumerOptions {
+        prefer_rack: Some(rack.to_owned()),
+        rack_recheck: Duration::from_secs(1),
+        ..all()
+    };
+    readers.push(tokio::spawn(follow(
+        load,
+        shared.clone(),
+        "a follower of the leaders".into(),
+        all(),
+    )));
+    readers.push(tokio::spawn(follow(
+        load,
+        shared.clone(),
+        format!("a follower of rack {rack}"),
+        near,
+    )));
     for node in &nodes {
         let options = ConsumerOptions { node: Some(node.clone()), ..all() };
-        readers.push(tokio::spawn(follow(load, shared.clone(), format!("a follower of {node}"), options)));
+        readers.push(tokio::spawn(follow(
+            load,
+            shared.clone(),
+            format!("a follower of {node}"),
+            options,
+        )));
     }
     for node in nodes.iter().cloned().map(Some).chain([None]) {
         readers.push(tokio::spawn(read_tails(load, Some(shared.clone()), node)));
@@ -145,7 +168,8 @@ pub async fn run(load: &'static Load, nodes: Vec<String>, rack: &str) {
     }
     for node in nodes {
         let name = format!("the last read from {node}");
-        let options = ConsumerOptions { node: Some(node), timeout: TIMEOUT, ..ConsumerOptions::new(TOPIC) };
+        let options =
+            ConsumerOptions { node: Some(node), timeout: TIMEOUT, ..ConsumerOptions::new(TOPIC) };
         match read(load, &shared, options).await {
             Ok(notes) => notes.finish(load, &name),
             Err(error) => load.fail(&name, error),
@@ -204,7 +228,10 @@ async fn try_write(load: &'static Load, writer: u32, shared: Option<Client>) -> 
     }
     producer.close().await;
     if producer.bytes_in_flight() != 0 {
-        load.fail("a closed producer", format!("{} bytes are in flight", producer.bytes_in_flight()));
+        load.fail(
+            "a closed producer",
+            format!("{} bytes are in flight", producer.bytes_in_flight()),
+        );
     }
     while under_way.join_next().await.is_some() {}
     Ok(())
@@ -218,7 +245,10 @@ fn note(load: &Load, mut write: Write, told: Result<Delivered, Error>) {
     write.told = match told {
         Ok(at) => {
             if at.partition != write.partition {
-                load.fail("producing", format!("{:?} went to partition {}", write.value, at.partition));
+                load.fail(
+                    "producing",
+                    format!("{:?} went to partition {}", write.value, at.partition),
+                );
             }
             load.learn(at.partition, at.offset.0);
             load.acked.fetch_add(1, Ordering::Relaxed);
@@ -249,13 +279,22 @@ impl Notes {
     /// The first partition that doesn't reach its end, with where it ends here.
     fn short_of(&self, ends: &[u64]) -> Option<(u32, u64)> {
         let end = |partition| self.0.get(&partition)?.last().map(|(offset, _)| offset + 1);
-        let here = (0..).zip(ends).map(|(partition, known)| (partition, end(partition).unwrap_or(0), known));
-        here.into_iter().find(|(_, end, known)| end < known).map(|(partition, end, _)| (partition, end))
+        let here = (0..)
+            .zip(ends)
+            .map(|(partition, known)| (partition, end(partition).unwrap_or(0), known));
+        here.into_iter()
+            .find(|(_, end, known)| end < known)
+            .map(|(partition, end, _)| (partition, end))
     }
 
     fn finish(self, load: &Load, reader: &str) {
-        let reading = |(partition, records)| Reading { reader: reader.to_owned(), partition, records };
-        load.history.lock().expect("no holder panics").readings.extend(self.0.into_iter().map(reading));
+        let reading =
+            |(partition, records)| Reading { reader: reader.to_owned(), partition, records };
+        load.history
+            .lock()
+            .expect("no holder panics")
+            .readings
+            .extend(self.0.into_iter().map(reading));
     }
 }
 
@@ -306,7 +345,13 @@ async fn read_tails(load: &'static Load, shared: Option<Client>, node: Option<St
     while !load.readers_stop.load(Ordering::Relaxed) {
         let known = load.ends();
         let (node, options) = (node.clone(), ConsumerOptions::new(TOPIC));
-        let options = ConsumerOptions { from: Start::Last(TAIL), node, read: level, timeout: TIMEOUT, ..options };
+        let options = ConsumerOptions {
+            from: Start::Last(TAIL),
+            node,
+            read: level,
+            timeout: TIMEOUT,
+            ..options
+        };
         let found = match &shared {
             Some(client) => read(load, client, options).await,
             None => match load.client().await {
@@ -317,7 +362,10 @@ async fn read_tails(load: &'static Load, shared: Option<Client>, node: Option<St
         match found {
             Ok(notes) => {
                 if let Some((partition, end)) = notes.short_of(&known) {
-                    load.fail(&name, format!("partition {partition} ended at {end}; known before: {known:?}"));
+                    load.fail(
+                        &name,
+                        format!("partition {partition} ended at {end}; known before: {known:?}"),
+                    );
                 }
                 notes.finish(load, &name);
             }
@@ -353,9 +401,15 @@ async fn churn(load: &'static Load) {
 }
 async fn come_and_go(load: &Load, name: &str) -> Result<(), Error> {
     let client = load.client().await?;
-    let topic = NewTopic { name: name.to_owned(), partitions: 2, if_not_exists: true, ..NewTopic::default() };
+    let topic = NewTopic {
+        name: name.to_owned(),
+        partitions: 2,
+        if_not_exists: true,
+        ..NewTopic::default()
+    };
     client.admin().create_topic(topic).await?;
-    let producer = client.producer(ProducerOptions { timeout: TIMEOUT, ..ProducerOptions::default() })?;
+    let producer =
+        client.producer(ProducerOptions { timeout: TIMEOUT, ..ProducerOptions::default() })?;
     let mut written = Vec::new();
     for counter in 0..CHURN_RECORDS {
         let value = Value { writer: 0, counter };

@@ -11,21 +11,30 @@ fn cluster_command(cluster: &Cluster, command: &str, dir: &Path) -> Ran {
 }
 
 pub fn end_early(source: &Cluster, dir: &Path) {
-    let saved = cluster_command(source, "backup", dir).expect_says(&["open transaction", "t/0"]).json();
-    assert_eq!((&saved["held_back"], &saved["new_records"]), (&json!(["t/0"]), &json!(STABLE.len())));
+    let saved =
+        cluster_command(source, "backup", dir).expect_says(&["open transaction", "t/0"]).json();
+    assert_eq!(
+        (&saved["held_back"], &saved["new_records"]),
+        (&json!(["t/0"]), &json!(STABLE.len()))
+    );
 }
 
 pub fn continue_and_restore(source: &Cluster, target: &Cluster, dir: &Path, writer: &mut Writer) {
     let backup = |new_records: u64| {
         let ran = cluster_command(source, "backup", dir);
-        assert_eq!((&ran.json()["held_back"], &ran.json()["new_records"]), (&json!([]), &json!(new_records)));
+        assert_eq!(
+            (&ran.json()["held_back"], &ran.json()["new_records"]),
+            (&json!([]), &json!(new_records))
+        );
         ran
     };
     backup(3);
 
     // Only markers are deleted that the backup lacks. The next batch is restored without repacking.
     run(source, "topic trim t --to latest --yes");
-    let large = records(25..26).into_iter().map(|record| record.with_header("h", Some(vec![7; 100_000].into())));
+    let large = records(25..26)
+        .into_iter()
+        .map(|record| record.with_header("h", Some(vec![7; 100_000].into())));
     writer.open_with("t", 0, large.collect()).commit();
     let saved = backup(1);
     assert!(!saved.stderr.contains("retention"), "{saved}");

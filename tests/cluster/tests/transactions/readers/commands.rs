@@ -30,11 +30,15 @@ pub fn consume(cluster: &Cluster) {
         numbers(&ran)
     };
     for (from, to) in [(0, 20), (3, 11), (4, 10), (6, 13), (16, 20)] {
-        let wanted = Vec::from_iter(STABLE.into_iter().filter(|offset| (from..to).contains(offset)));
+        let wanted =
+            Vec::from_iter(STABLE.into_iter().filter(|offset| (from..to).contains(offset)));
         assert_eq!(read(&format!("--from {from} --to {to}")), wanted, "{from}..{to}");
     }
     for count in [1, 5, 9] {
-        assert_eq!(read(&format!("--from -{count} --to 20")), STABLE[STABLE.len().saturating_sub(count)..]);
+        assert_eq!(
+            read(&format!("--from -{count} --to 20")),
+            STABLE[STABLE.len().saturating_sub(count)..]
+        );
     }
     assert_eq!(read(&format!("--from @{} --to @{}", TIME + 4, TIME + 12)), [10, 11]);
 
@@ -54,12 +58,18 @@ pub fn consume(cluster: &Cluster) {
 pub fn seek_and_trim(cluster: &Cluster) {
     let table = run(cluster, "offsets t");
     let cells = Vec::from_iter(table.text().split_whitespace());
-    assert_eq!(cells, ["PARTITION", "LOG_START", "HIGH_WATERMARK", "LAST_STABLE", "0", "0", "24", "20"]);
+    assert_eq!(
+        cells,
+        ["PARTITION", "LOG_START", "HIGH_WATERMARK", "LAST_STABLE", "0", "0", "24", "20"]
+    );
     for (to, wanted) in [("latest", (20, 4)), ("-3", (11, 13))] {
         run(cluster, &format!("group seek moved --topic t --to {to}"));
         assert_eq!(place(cluster, "moved"), wanted, "{to}");
     }
-    assert_eq!(run(cluster, "topic trim t --to latest --dry-run").text(), "t/0: up to 20 records would go, 0 to 19\n");
+    assert_eq!(
+        run(cluster, "topic trim t --to latest --dry-run").text(),
+        "t/0: up to 20 records would go, 0 to 19\n"
+    );
     let beyond = cluster.dlog("topic trim t --to 21 --yes".split(' ')).run();
     beyond.expect_code(1).expect_says(&["open transaction", "offset_out_of_range"]);
 }
@@ -71,7 +81,10 @@ pub fn end_early(servers: &str) {
         for (from, wanted) in [("earliest", &STABLE[..]), ("22", &[])] {
             scope.spawn(move || {
                 let ran = consume(&format!("--from {from}")).expect_code(0);
-                assert_eq!(numbers(&ran.expect_says(&["warning", "open transaction", "t/0"])), wanted);
+                assert_eq!(
+                    numbers(&ran.expect_says(&["warning", "open transaction", "t/0"])),
+                    wanted
+                );
             });
         }
         let failed = consume("--read linearizable --timeout 1500ms").expect_code(1);

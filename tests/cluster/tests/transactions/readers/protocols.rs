@@ -13,22 +13,38 @@ pub fn grpc(cluster: &Cluster) {
     wire::run(async {
         let mut log = wire::log(&address).await;
         for (from, wanted) in [(0, &STABLE[..]), (16, &[])] {
-            let request = ConsumeRequest { topic: wire::topic("t"), from, ..ConsumeRequest::default() };
+            let request =
+                ConsumeRequest { topic: wire::topic("t"), from, ..ConsumeRequest::default() };
             let mut answers = log.consume(request).await.expect("a stream").into_inner();
             let (mut offsets, mut ends) = (Vec::new(), None);
             while let Some(answer) = answers.message().await.expect("it ends well") {
-                let headers = answer.batches.iter().map(|batch| BatchHeader::decode(batch).expect("a batch"));
-                offsets.extend(headers.flat_map(|header| header.base_offset.0..header.next_offset().0));
+                let headers =
+                    answer.batches.iter().map(|batch| BatchHeader::decode(batch).expect("a batch"));
+                offsets.extend(
+                    headers.flat_map(|header| header.base_offset.0..header.next_offset().0),
+                );
                 ends = Some((answer.next_offset, answer.high_watermark, answer.uncommitted_end));
             }
             assert_eq!((&offsets[..], ends), (wanted, Some((20, 20, 24))));
         }
         let (topic, until) = (wire::topic("t"), Some(21));
-        let behind = ConsumeRequest { topic, from: 20, until, max_wait_ms: 1, ..ConsumeRequest::default() };
-        let failed = log.consume(behind).await.expect("a stream").into_inner().message().await.expect_err("held back");
+        let behind =
+            ConsumeRequest { topic, from: 20, until, max_wait_ms: 1, ..ConsumeRequest::default() };
+        let failed = log
+            .consume(behind)
+            .await
+            .expect("a stream")
+            .into_inner()
+            .message()
+            .await
+            .expect_err("held back");
         assert!(failed.message().contains("open transaction"), "{failed}");
         let trim = TrimPartitionRequest { topic: wire::topic("t"), partition: 0, to: Some(21) };
-        let refused = wire::admin(&address).await.trim_partition(trim).await.expect_err("beyond the stable records");
+        let refused = wire::admin(&address)
+            .await
+            .trim_partition(trim)
+            .await
+            .expect_err("beyond the stable records");
         assert_eq!(refused.code(), tonic::Code::OutOfRange, "{refused}");
     });
 }
@@ -38,7 +54,12 @@ fn get(cluster: &Cluster, rest: &str, headers: &str) -> Reply {
 }
 
 fn offsets(records: &Value) -> Vec<u64> {
-    records.as_array().expect("a list").iter().map(|record| record["offset"].as_u64().expect("an offset")).collect()
+    records
+        .as_array()
+        .expect("a list")
+        .iter()
+        .map(|record| record["offset"].as_u64().expect("an offset"))
+        .collect()
 }
 
 #[track_caller]
@@ -54,15 +75,22 @@ pub fn http(cluster: &Cluster) {
     assert_eq!(page(cluster, "?read=linearizable&to=20"), STABLE);
     let first = get(cluster, "?count=4", "").json(200);
     assert_eq!(first["compacted"], true, "`left` is an upper bound");
-    assert_eq!(page(cluster, &format!("?from={}", first["next"].as_str().expect("a cursor"))), STABLE[4..]);
+    assert_eq!(
+        page(cluster, &format!("?from={}", first["next"].as_str().expect("a cursor"))),
+        STABLE[4..]
+    );
 
     assert_eq!(get(cluster, "/0/10/value", "").body, b"10");
     for hidden in [4, 6, 20, 22] {
-        assert_eq!(get(cluster, &format!("/0/{hidden}"), "").json(404)["code"], "offset_out_of_range");
+        assert_eq!(
+            get(cluster, &format!("/0/{hidden}"), "").json(404)["code"],
+            "offset_out_of_range"
+        );
     }
     let export = get(cluster, "", "Accept: application/x-ndjson\r\n");
     let lines = export.body.split_inclusive(|byte| *byte == b'\n');
-    let records = lines.map(|line| serde_json::from_slice::<Value>(line).expect("a record")).collect();
+    let records =
+        lines.map(|line| serde_json::from_slice::<Value>(line).expect("a record")).collect();
     assert_eq!((export.header("dlog-records"), &offsets(&records)[..]), (None, &STABLE[..]));
 }
 

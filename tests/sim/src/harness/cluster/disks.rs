@@ -5,7 +5,9 @@ use crate::harness::DiskReport;
 use dlog_consensus::{FetchError, Input};
 use dlog_core::write::{ReplicaWrite, WriteOp};
 use dlog_core::{LogIndex, ReplicaId};
-use dlog_shard::{Committed, CommitterMessage, CommitterOutput, FlusherOutput, Next, SegmentCommand, Work};
+use dlog_shard::{
+    Committed, CommitterMessage, CommitterOutput, FlusherOutput, Next, SegmentCommand, Work,
+};
 use dlog_storage::LoseUnsynced;
 use std::collections::VecDeque;
 
@@ -44,11 +46,18 @@ impl Cluster {
                 None => break,
                 Some(Job::Write(number, write)) => {
                     taken.push_back(write.clone());
-                    let message = CommitterMessage::Writes { writes: vec![(number, write)], received: 0, since };
+                    let message = CommitterMessage::Writes {
+                        writes: vec![(number, write)],
+                        received: 0,
+                        since,
+                    };
                     node.running().store.to_committer.push_back(message);
                 }
                 Some(Job::Checkpoint(tables)) => {
-                    node.running().store.to_committer.push_back(CommitterMessage::Producers(tables.clone()));
+                    node.running()
+                        .store
+                        .to_committer
+                        .push_back(CommitterMessage::Producers(tables.clone()));
                     self.run_committer(id, &mut taken);
                     for (_, index, table) in tables {
                         self.node_mut(id).durable.keep_producers(index, table);
@@ -70,10 +79,16 @@ impl Cluster {
             let (outputs, next) = shard.store.commit(now, true, 0);
             for output in outputs {
                 match output {
-                    CommitterOutput::Committed(group) => self.note_durable(id, taken.drain(..group.count), group),
-                    CommitterOutput::Flush(message) => self.node_mut(id).running().store.to_flusher.push_back(message),
+                    CommitterOutput::Committed(group) => {
+                        self.note_durable(id, taken.drain(..group.count), group)
+                    }
+                    CommitterOutput::Flush(message) => {
+                        self.node_mut(id).running().store.to_flusher.push_back(message)
+                    }
                     CommitterOutput::Waits(Work::SegmentsBehind) => self.write_out(id),
-                    CommitterOutput::Waits(_) => panic!("the setup's journal is too small for these writes"),
+                    CommitterOutput::Waits(_) => {
+                        panic!("the setup's journal is too small for these writes")
+                    }
                     _ => {}
                 }
             }
@@ -81,14 +96,21 @@ impl Cluster {
                 Ok(next) => more = next == Next::Now,
                 Err(error) => {
                     assert!(self.node(id).tampered, "{error}");
-                    self.transcript.event(|| format!("{} dies in the middle of a group: {error}", id.node().0));
+                    self.transcript.event(|| {
+                        format!("{} dies in the middle of a group: {error}", id.node().0)
+                    });
                     self.kill(id, LoseUnsynced::Random);
                 }
             }
         }
     }
 
-    fn note_durable(&mut self, id: ReplicaId, writes: impl Iterator<Item = ReplicaWrite>, group: Committed) {
+    fn note_durable(
+        &mut self,
+        id: ReplicaId,
+        writes: impl Iterator<Item = ReplicaWrite>,
+        group: Committed,
+    ) {
         if group.synced {
             self.transcript.detail(|| format!("{} syncs group {}", id.node().0, group.group.0));
         }
@@ -135,7 +157,9 @@ impl Cluster {
                 node.said.drop_through(start.index);
                 node.told.push_back(DiskReport::LocalStarts(starts));
                 let (who, place) = (words::replica(replica), words::place(start.term, start.index));
-                self.transcript.detail(|| format!("{who} keeps its log after {place} @{}", start.next_offset.0));
+                self.transcript.detail(|| {
+                    format!("{who} keeps its log after {place} @{}", start.next_offset.0)
+                });
             }
             FlusherOutput::Report(report) => {
                 node.running().store.to_committer.push_back(CommitterMessage::Flusher(report))
@@ -157,7 +181,10 @@ impl Cluster {
     pub fn shorten(&mut self, id: ReplicaId, keep: u64) {
         let node = self.node_mut(id);
         let synced = vec![(id, LogIndex(node.store.synced.applied.0.saturating_sub(keep)))];
-        node.running().store.to_committer.push_back(CommitterMessage::Segments(SegmentCommand::StatesSynced(synced)));
+        node.running()
+            .store
+            .to_committer
+            .push_back(CommitterMessage::Segments(SegmentCommand::StatesSynced(synced)));
         self.checkpoint(id);
     }
 
@@ -189,12 +216,14 @@ impl Cluster {
         self.fetches += 1;
         let fails = self.weather.drop > 0 && self.random.u32(0..10) == 0;
         let read = self.node_mut(id).running().read(&fetch).filter(|_| !fails);
-        let result = read.map_or(Err("no segments".to_owned()), |read| read.map_err(|error| error.to_string()));
+        let result = read
+            .map_or(Err("no segments".to_owned()), |read| read.map_err(|error| error.to_string()));
         let what = match &result {
             Ok(frames) => format!("{} frames from {}", frames.len(), fetch.from),
             Err(error) => format!("nothing: {error}"),
         };
-        self.transcript.detail(|| format!("{} reads {what} for {}", id.node().0, words::replica(fetch.peer)));
+        self.transcript
+            .detail(|| format!("{} reads {what} for {}", id.node().0, words::replica(fetch.peer)));
         let result = result.map_err(|reason| FetchError { reason });
         self.step(fetch.replica, Input::EntriesRead { fetch: fetch.fetch, result });
     }

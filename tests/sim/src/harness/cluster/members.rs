@@ -56,17 +56,25 @@ fn changed(before: &Membership, frame: &Frame) -> Membership {
     for turn in change.changes {
         let id = ReplicaId(turn.replica);
         match (turn.kind, before.voters.contains(&id)) {
-            (0, false) => assert!(after.learners.remove(&id) && after.voters.insert(id), "a learner becomes a voter"),
+            (0, false) => assert!(
+                after.learners.remove(&id) && after.voters.insert(id),
+                "a learner becomes a voter"
+            ),
             (1, true) => assert!(after.voters.remove(&id)),
             (1, false) => assert!(after.learners.remove(&id)),
             (2, true) => assert!(after.voters.remove(&id) && after.learners_next.insert(id)),
             // Nothing but the intent.
-            (2, false) if id.0 == 0 => assert!(change.intent > before.intent.0 && change.transition == 0),
+            (2, false) if id.0 == 0 => {
+                assert!(change.intent > before.intent.0 && change.transition == 0)
+            }
             (2, false) => assert!(after.learners.insert(id)),
             other => panic!("{other:?}"),
         }
     }
-    assert!(joint || after.voters == before.voters || change.transition == 2, "voters change through a joint state");
+    assert!(
+        joint || after.voters == before.voters || change.transition == 2,
+        "voters change through a joint state"
+    );
     after
 }
 
@@ -92,7 +100,10 @@ impl Cluster {
     pub(super) fn note_change(&mut self, frame: &Frame) {
         if frame.kind == FrameKind::NoOp {
             let begins = self.ledger.last().is_none_or(|last| last.term < frame.term);
-            assert!(begins, "the crate puts an empty entry in the place of a change that it refuses");
+            assert!(
+                begins,
+                "the crate puts an empty entry in the place of a change that it refuses"
+            );
         }
         if frame.kind == FrameKind::Configuration {
             let after = changed(self.members(), frame);
@@ -109,13 +120,16 @@ impl Cluster {
             let have = voters.iter().filter(|voter| self.holds(**voter, frame));
             voters.is_empty() || have.count() * 2 > voters.len()
         };
-        counted.into_iter().any(|(_, membership)| majority(&membership.voters) && majority(&membership.voters_outgoing))
+        counted.into_iter().any(|(_, membership)| {
+            majority(&membership.voters) && majority(&membership.voters_outgoing)
+        })
     }
 
     /// A new intent: its replicas are started, and it is told to whoever runs.
     pub fn intend(&mut self, voters: &[ReplicaId], learners: &[ReplicaId]) -> LogIndex {
         let version = LogIndex(self.intents.len() as u64 + 1);
-        let (voters, learners) = (voters.iter().copied().collect(), learners.iter().copied().collect());
+        let (voters, learners) =
+            (voters.iter().copied().collect(), learners.iter().copied().collect());
         let intent = Intent { version, voters, learners, confirmed: false };
         for id in intent.voters.union(&intent.learners) {
             if !self.ids().contains(id) {
@@ -137,10 +151,16 @@ impl Cluster {
     }
 
     /// What was said is true, and the catalogue takes it if it is for the newest intent.
-    pub(super) fn check_confirmed(&mut self, intent: LogIndex, index: LogIndex, membership: &Membership) {
+    pub(super) fn check_confirmed(
+        &mut self,
+        intent: LogIndex,
+        index: LogIndex,
+        membership: &Membership,
+    ) {
         assert!(index.0 <= self.ledger.len() as u64, "as of a committed entry");
         assert_eq!(membership, self.members_as_of(index), "the membership as of {index}");
-        let wanted = self.intents.iter().find(|known| known.version == intent).expect("it was intended");
+        let wanted =
+            self.intents.iter().find(|known| known.version == intent).expect("it was intended");
         assert_eq!((&membership.voters, &membership.learners), (&wanted.voters, &wanted.learners));
         assert!(membership.voters_outgoing.is_empty(), "no joint state is confirmed");
         assert_eq!(membership.intent, intent, "every later leader knows of it");

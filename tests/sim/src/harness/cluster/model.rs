@@ -59,16 +59,22 @@ impl Model {
 
     fn apply_op(&mut self, write: &ReplicaWrite, op: &WriteOp) {
         match op {
-            WriteOp::Create(_) => assert_eq!(self.replica.replace(write.replica), None, "a replica is created once"),
+            WriteOp::Create(_) => {
+                assert_eq!(self.replica.replace(write.replica), None, "a replica is created once")
+            }
             WriteOp::HardState { term, vote } => {
                 assert!(*term >= self.term, "the term never goes back");
-                assert!(*term > self.term || self.vote.is_none() || self.vote == *vote, "a vote is never changed");
+                assert!(
+                    *term > self.term || self.vote.is_none() || self.vote == *vote,
+                    "a vote is never changed"
+                );
                 (self.term, self.vote) = (*term, *vote);
             }
             WriteOp::Truncate { from } => {
                 assert!(*from > self.commit, "nothing committed is cut");
                 assert!(*from <= self.last().index, "a cut takes something away");
-                self.frames.truncate(usize::try_from(from.0 - self.start.index.0 - 1).expect("small"));
+                self.frames
+                    .truncate(usize::try_from(from.0 - self.start.index.0 - 1).expect("small"));
             }
             WriteOp::Append(frames) => {
                 assert!(!frames.is_empty());
@@ -81,14 +87,19 @@ impl Model {
                 assert!(at.index > self.commit, "a log is reset only to go forward");
                 (self.start, self.frames) = (*at, Vec::new());
             }
-            WriteOp::Configuration { index, membership } => self.membership = Some((*index, membership.clone())),
+            WriteOp::Configuration { index, membership } => {
+                self.membership = Some((*index, membership.clone()))
+            }
             WriteOp::Producers { index, table } => self.keep_producers(*index, table.clone()),
             WriteOp::Direct { .. } | WriteOp::Delete { .. } => panic!("nobody asked for it"),
         }
     }
 
     pub fn keep_producers(&mut self, index: LogIndex, table: Bytes) {
-        assert!(self.producers.as_ref().is_none_or(|(known, _)| *known <= index), "tables go forward");
+        assert!(
+            self.producers.as_ref().is_none_or(|(known, _)| *known <= index),
+            "tables go forward"
+        );
         assert!(index >= self.start.index, "a start could not replay from there");
         self.producers = Some((index, table));
     }
@@ -96,7 +107,8 @@ impl Model {
     /// Frames up to and with `index` are dropped, if they are still here.
     pub fn drop_through(&mut self, index: LogIndex) {
         if let Some(frame) = self.frame(index) {
-            let (index, term, next_offset, crc) = (frame.index, frame.term, frame.next_offset(), frame.crc);
+            let (index, term, next_offset, crc) =
+                (frame.index, frame.term, frame.next_offset(), frame.crc);
             self.start = LogPoint { index, term, next_offset, crc };
             self.frames.retain(|frame| frame.index > index);
         }
@@ -105,7 +117,11 @@ impl Model {
     fn append(&mut self, log: LogId, frame: &Frame) {
         let last = self.last();
         assert_eq!(frame.index, last.index.next(), "frames are contiguous");
-        assert_eq!((frame.base_offset, frame.previous_crc), (last.next_offset, last.crc), "frames are chained");
+        assert_eq!(
+            (frame.base_offset, frame.previous_crc),
+            (last.next_offset, last.crc),
+            "frames are chained"
+        );
         assert!(frame.term >= last.term, "terms never go back");
         let mut bytes = Vec::new();
         frame.encode_into(&mut bytes);
@@ -115,7 +131,8 @@ impl Model {
 
     /// What storage has recovered.
     pub fn of(restored: &RestoredReplica, frames: Vec<Frame>) -> Model {
-        let ReplicaState { replica, term, vote, commit, membership_index, membership, .. } = restored.state.clone();
+        let ReplicaState { replica, term, vote, commit, membership_index, membership, .. } =
+            restored.state.clone();
         Model {
             replica: Some(replica),
             term,
@@ -124,7 +141,8 @@ impl Model {
             start: restored.local_start,
             frames,
             log_start: restored.log_start,
-            membership: (membership_index > LogIndex::ZERO).then_some((membership_index, membership)),
+            membership: (membership_index > LogIndex::ZERO)
+                .then_some((membership_index, membership)),
             producers: restored.producers.clone(),
         }
     }

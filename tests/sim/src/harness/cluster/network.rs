@@ -33,7 +33,8 @@ impl Cluster {
         let shard = self.node_mut(to).running();
         shard.peer_check.peers.synced(from.node(), bundle.claim.boot, SHARD.shard, bundle.synced);
         if !shard.replicator.host().contains(to) {
-            self.transcript.event(|| format!("{} has no replica {}", to.node().0, words::replica(to)));
+            self.transcript
+                .event(|| format!("{} has no replica {}", to.node().0, words::replica(to)));
         }
         self.turn(to, |shard, now| shard.replicator.receive(now, bundle.message));
     }
@@ -51,8 +52,14 @@ impl Cluster {
     /// A process judges each start of another node once.
     fn admits(&mut self, id: ReplicaId, claim: &PeerIdentity) -> bool {
         let node = self.node_mut(id);
-        let Some(shard) = node.shard.as_mut().filter(|_| !node.refused.contains(&claim.boot)) else { return false };
-        let Err(why) = shard.peer_check.admit(&node.disk, claim).expect("a start can be noted") else { return true };
+        let Some(shard) = node.shard.as_mut().filter(|_| !node.refused.contains(&claim.boot))
+        else {
+            return false;
+        };
+        let Err(why) = shard.peer_check.admit(&node.disk, claim).expect("a start can be noted")
+        else {
+            return true;
+        };
         node.refused.push(claim.boot);
         self.transcript.event(|| format!("{} refuses {}: {why}", id.node().0, claim.node.0));
         false
@@ -60,7 +67,10 @@ impl Cluster {
 
     /// The other nodes that a node can reach.
     fn reached(&self, id: ReplicaId) -> Vec<ReplicaId> {
-        self.awake().into_iter().filter(|other| other.node() != id.node() && !self.is_blocked(id, *other)).collect()
+        self.awake()
+            .into_iter()
+            .filter(|other| other.node() != id.node() && !self.is_blocked(id, *other))
+            .collect()
     }
 
     /// A process that starts connects to all that it can reach.

@@ -5,7 +5,9 @@ use bytes::Bytes;
 use dlog_consensus::{Acks, Appended, Input, Proposal, Reply, SizeLimit};
 use dlog_core::batch::BATCH_CRC_START;
 use dlog_core::error::{ErrorDetail, Outcome};
-use dlog_core::{BatchBuilder, Codec, FrameKind, Offset, ProducerId, Record, ReplicaId, RequestId, TimestampMs};
+use dlog_core::{
+    BatchBuilder, Codec, FrameKind, Offset, ProducerId, Record, ReplicaId, RequestId, TimestampMs,
+};
 
 /// A request.
 #[derive(Clone, Debug)]
@@ -32,13 +34,20 @@ pub fn named(text: &str, producer: Option<(i64, i16, i32)>) -> Bytes {
 }
 
 /// A batch of these values. A producer is its id, its epoch and the first sequence number.
-pub fn batch_of(producer: Option<(i64, i16, i32)>, values: impl IntoIterator<Item = Vec<u8>>) -> Bytes {
+pub fn batch_of(
+    producer: Option<(i64, i16, i32)>,
+    values: impl IntoIterator<Item = Vec<u8>>,
+) -> Bytes {
     let mut builder = BatchBuilder::new(Codec::None);
     if let Some((id, epoch, sequence)) = producer {
         builder = builder.producer(ProducerId(id), epoch, sequence);
     }
     for value in values {
-        let record = Record { timestamp: TimestampMs(1_000), value: Some(Bytes::from(value)), ..Record::default() };
+        let record = Record {
+            timestamp: TimestampMs(1_000),
+            value: Some(Bytes::from(value)),
+            ..Record::default()
+        };
         builder.push(&record).expect("fits");
     }
     builder.build().expect("has records")
@@ -71,7 +80,12 @@ impl Cluster {
     }
 
     /// A request that isn't a batch arrives at a replica.
-    pub fn ask(&mut self, node: ReplicaId, name: &str, input: impl FnOnce(RequestId) -> Input) -> RequestId {
+    pub fn ask(
+        &mut self,
+        node: ReplicaId,
+        name: &str,
+        input: impl FnOnce(RequestId) -> Input,
+    ) -> RequestId {
         let request = self.begin_request(node, Acks::Quorum, name.to_owned());
         self.turn(node, |shard, now| shard.replicator.ask(now, node, request, input));
         request
@@ -85,7 +99,8 @@ impl Cluster {
     pub fn propose_all(&mut self, node: ReplicaId, proposals: Vec<Proposal>) -> Vec<RequestId> {
         let mut requests = Vec::new();
         for Proposal { batch, acks, .. } in &proposals {
-            let request = self.begin_request(node, *acks, super::words::content(FrameKind::Records, batch));
+            let request =
+                self.begin_request(node, *acks, super::words::content(FrameKind::Records, batch));
             self.proposed.insert(request, batch.clone());
             requests.push(request);
         }
@@ -120,7 +135,11 @@ impl Cluster {
     }
 
     pub fn command(&mut self, node: ReplicaId, command: Bytes) -> RequestId {
-        self.ask(node, "a command", |request| Input::ProposeCommand { request, command, term: None })
+        self.ask(node, "a command", |request| Input::ProposeCommand {
+            request,
+            command,
+            term: None,
+        })
     }
 
     pub fn answer(&self, request: RequestId) -> Option<&Result<Reply, ErrorDetail>> {
@@ -146,7 +165,9 @@ impl Cluster {
     pub fn has_converged(&self) -> bool {
         let length = self.ledger.len() as u64;
         self.member_nodes().all(|node| {
-            node.jobs.is_empty() && node.durable.last().index.0 == length && node.progress.commit.0 == length
+            node.jobs.is_empty()
+                && node.durable.last().index.0 == length
+                && node.progress.commit.0 == length
         })
     }
 
@@ -165,12 +186,18 @@ impl Cluster {
         for (request, batch) in &self.proposed {
             let records = self.ledger.iter().filter(|frame| frame.kind == FrameKind::Records);
             // The leader stamps the bytes before those that the checksum covers.
-            let copies = records.filter(|frame| frame.payload[BATCH_CRC_START..] == batch[BATCH_CRC_START..]);
+            let copies = records
+                .filter(|frame| frame.payload[BATCH_CRC_START..] == batch[BATCH_CRC_START..]);
             let offsets: Vec<Offset> = copies.map(|frame| frame.base_offset).collect();
             let sent_once = self.proposed.values().filter(|other| *other == batch).count() == 1;
-            let may_be_lost = self.answers.iter().any(|one| one.request == *request && one.asked.acks == Acks::Leader);
+            let may_be_lost = self
+                .answers
+                .iter()
+                .any(|one| one.request == *request && one.asked.acks == Acks::Leader);
             match self.answer(*request) {
-                Some(Ok(Reply::Appended(at))) if !may_be_lost => assert_eq!(offsets, [at.base_offset]),
+                Some(Ok(Reply::Appended(at))) if !may_be_lost => {
+                    assert_eq!(offsets, [at.base_offset])
+                }
                 Some(Err(error)) if error.outcome == Outcome::Rejected && sent_once => {
                     assert_eq!(offsets, [], "request {request} was rejected: {error}");
                 }

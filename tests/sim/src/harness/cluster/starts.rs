@@ -32,9 +32,13 @@ impl Cluster {
     pub fn boot(&mut self, id: ReplicaId, change: impl FnOnce(&mut RestoredReplica)) {
         let number = id.node().0;
         let seed = self.setup.seed * 1_000 + u64::from(number);
-        self.nodes.entry(id.node()).or_insert_with(|| Node::new(id, SimDisk::with_seed(seed))).lives += 1;
+        self.nodes
+            .entry(id.node())
+            .or_insert_with(|| Node::new(id, SimDisk::with_seed(seed)))
+            .lives += 1;
         let (disk, random) = (&self.node(id).disk, seed * 1_000 + self.node(id).lives);
-        let peer_check = PeerCheck::open(disk, self.fresh_identity(id), random).expect("a boot can be noted");
+        let peer_check =
+            PeerCheck::open(disk, self.fresh_identity(id), random).expect("a boot can be noted");
         let boot = peer_check.claim.boot.number;
         let recovered = match Recovered::open(disk, peer_check, self.setup.store, 0) {
             Ok(recovered) => recovered,
@@ -45,9 +49,12 @@ impl Cluster {
         };
         let store = &recovered.store;
         let torn = if store.found_torn_group() { ", a torn group dropped" } else { "" };
-        self.transcript.event(|| format!("{number} starts, boot {boot}, last group {}{torn}", store.last_group().0));
+        self.transcript.event(|| {
+            format!("{number} starts, boot {boot}, last group {}{torn}", store.last_group().0)
+        });
         assert!(store.damage().is_empty(), "{:?}", store.damage());
-        let used = store.replicas().chain(store.known_tombstones().map(|(replica, _)| replica)).collect();
+        let used =
+            store.replicas().chain(store.known_tombstones().map(|(replica, _)| replica)).collect();
         let replicator = Replicator::new(Host::new(random), usize::MAX);
         let (shard, mut replicas) = recovered.run(replicator, self.now, self.wall_clock());
         let node = self.node_mut(id);
@@ -68,9 +75,15 @@ impl Cluster {
             bytes[..4].copy_from_slice(&node.0.to_le_bytes());
             BootstrapMember { name: format!("node-{}", node.0), directory: DirectoryId(bytes) }
         };
-        let bootstrap = self.history[0].1.members().iter().map(|first| member(first.node(), 0)).collect();
+        let bootstrap =
+            self.history[0].1.members().iter().map(|first| member(first.node(), 0)).collect();
         let own = member(id.node(), self.node(id).disks);
-        Identity { cluster: SHARD.cluster, node: id.node(), bootstrap, ..Identity::new(&own.name, 1, own.directory) }
+        Identity {
+            cluster: SHARD.cluster,
+            node: id.node(),
+            bootstrap,
+            ..Identity::new(&own.name, 1, own.directory)
+        }
     }
 
     fn load(&mut self, restored: RestoredReplica) {
@@ -83,7 +96,8 @@ impl Cluster {
         let states = StatesFound::from([(id, node.store.found())]);
         let shard = node.running();
         let seed = shard.replicator.host_mut().draw_seed();
-        let (loaded, _) = shard.load(restored, &states, options, seed).expect("the replica can be loaded");
+        let (loaded, _) =
+            shard.load(restored, &states, options, seed).expect("the replica can be loaded");
         shard.add(loaded);
         self.machine(id).assert_invariants();
         let status = self.machine(id).status();
@@ -96,7 +110,11 @@ impl Cluster {
         if self.checks != Checks::Local {
             self.check_progress(id);
             let known = status.as_of.max(status.progress.commit);
-            assert_eq!(&status.membership, self.members_as_of(known), "a start finds the membership as of {known}");
+            assert_eq!(
+                &status.membership,
+                self.members_as_of(known),
+                "a start finds the membership as of {known}"
+            );
         }
     }
 
@@ -105,12 +123,20 @@ impl Cluster {
     pub fn create(&mut self, id: ReplicaId) {
         if !self.node_mut(id).used.insert(id) {
             let (node, who) = (id.node().0, words::replica(id));
-            return self.transcript.event(|| format!("{node} doesn't create {who}: it was started here before"));
+            return self
+                .transcript
+                .event(|| format!("{node} doesn't create {who}: it was started here before"));
         }
         begin(self.node_mut(id), id, LogIndex::ZERO);
-        let create = Create { intent: LogIndex(1), membership: self.history[0].1.encode(), start: LogPoint::default() };
+        let create = Create {
+            intent: LogIndex(1),
+            membership: self.history[0].1.encode(),
+            start: LogPoint::default(),
+        };
         let (options, log) = (self.setup.replica.clone(), self.setup.log);
-        self.turn(id, |shard, now| shard.replicator.start(now, options, (id, log), create, false).expect("it is new"));
+        self.turn(id, |shard, now| {
+            shard.replicator.start(now, options, (id, log), create, false).expect("it is new")
+        });
     }
 
     /// Ends a replica for good, as of the index after the newest intent.
@@ -140,10 +166,15 @@ impl Cluster {
         node.disk.crash();
         node.store.crash();
         let unsynced = node.jobs.drain(..).filter(|job| !job.ops().is_empty()).count();
-        (node.told, node.reads, node.measures, node.apply, node.refused, node.paused) = Default::default();
+        (node.told, node.reads, node.measures, node.apply, node.refused, node.paused) =
+            Default::default();
         self.asked.retain(|_, asked| asked.node.node() != id.node());
         if was_up {
-            let text = if unsynced > 0 { format!(" with {unsynced} unsynced writes") } else { String::new() };
+            let text = if unsynced > 0 {
+                format!(" with {unsynced} unsynced writes")
+            } else {
+                String::new()
+            };
             self.transcript.event(|| format!("{} is down{text}", id.node().0));
         }
     }

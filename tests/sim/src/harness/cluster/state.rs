@@ -40,13 +40,20 @@ impl StateStore {
 
     pub fn image(&self) -> StateImage {
         let key = |index: &LogIndex| Bytes::copy_from_slice(&index.0.to_be_bytes());
-        StateImage::of_entries(self.now.entries.iter().map(|(index, payload)| (key(index), payload.clone())))
+        StateImage::of_entries(
+            self.now.entries.iter().map(|(index, payload)| (key(index), payload.clone())),
+        )
     }
 
     pub fn install(&mut self, index: LogIndex, state: &StateImage, origin: Bytes) {
         if self.now.applied < index {
-            let number = |key: Bytes| LogIndex(u64::from_be_bytes(key[..].try_into().expect("an index")));
-            let entries = state.entries().expect("own state").into_iter().map(|(key, value)| (number(key), value));
+            let number =
+                |key: Bytes| LogIndex(u64::from_be_bytes(key[..].try_into().expect("an index")));
+            let entries = state
+                .entries()
+                .expect("own state")
+                .into_iter()
+                .map(|(key, value)| (number(key), value));
             self.now = State { applied: index, entries: entries.collect(), origin: Some(origin) };
         }
         self.sync();

@@ -46,7 +46,8 @@ impl Cluster {
         for _ in 0..10_000 {
             let mut moved = false;
             while !self.transcript.has_seen()
-                && let Some(at) = self.network.iter().position(|message| !self.is_paused(message.to))
+                && let Some(at) =
+                    self.network.iter().position(|message| !self.is_paused(message.to))
             {
                 let message = self.network.remove(at);
                 if !cut_off.contains(&message.from) && !cut_off.contains(&message.to) {
@@ -85,7 +86,9 @@ impl Cluster {
     /// The disk does as much as the weather allows, and the replica hears of some of it.
     pub fn disk(&mut self, id: ReplicaId) {
         let Weather { slow_disk, late_segments, .. } = self.weather;
-        let some = |cluster: &mut Cluster, all| if slow_disk > 0 { cluster.random.usize(0..=all) } else { all };
+        let some = |cluster: &mut Cluster, all| {
+            if slow_disk > 0 { cluster.random.usize(0..=all) } else { all }
+        };
         if !self.stuck.contains(&id) && !self.chance(slow_disk) {
             let jobs = some(self, self.node(id).jobs.len());
             self.commit(id, jobs);

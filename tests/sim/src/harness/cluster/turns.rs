@@ -21,7 +21,11 @@ impl Cluster {
     }
 
     /// One turn of a node that is up: `act` gives it its input.
-    pub(super) fn turn(&mut self, id: ReplicaId, act: impl FnOnce(&mut Shard<RequestId>, MonotonicTime)) {
+    pub(super) fn turn(
+        &mut self,
+        id: ReplicaId,
+        act: impl FnOnce(&mut Shard<RequestId>, MonotonicTime),
+    ) {
         if !self.is_up(id) {
             return;
         }
@@ -44,14 +48,17 @@ impl Cluster {
                     writes.into_iter().for_each(|(id, write)| self.queue_write(id, write));
                 }
                 ReplicatorOutput::Reply { caller: request, result, .. } => {
-                    let asked = self.asked.remove(&request).expect("every request is answered once");
+                    let asked =
+                        self.asked.remove(&request).expect("every request is answered once");
                     let answer = Answer { request, asked, result };
                     self.transcript.event(|| words::answer(&answer));
                     self.answers.push(answer);
                 }
                 ReplicatorOutput::FromReplica(..) if self.checks == Checks::Local => {}
                 ReplicatorOutput::FromReplica(replica, output) => self.carry_out(replica, output),
-                ReplicatorOutput::Disk(_) | ReplicatorOutput::Load { .. } => panic!("no replica needs a repair here"),
+                ReplicatorOutput::Disk(_) | ReplicatorOutput::Load { .. } => {
+                    panic!("no replica needs a repair here")
+                }
                 ReplicatorOutput::Received(_) | ReplicatorOutput::StateEnded { .. } => {}
             }
         }
@@ -65,7 +72,9 @@ impl Cluster {
         if !write.ops.is_empty() {
             self.transcript.detail(|| words::write(&write));
         }
-        if self.checks != Checks::Local && write.ops.iter().any(|op| matches!(op, WriteOp::Reset(_))) {
+        if self.checks != Checks::Local
+            && write.ops.iter().any(|op| matches!(op, WriteOp::Reset(_)))
+        {
             self.check_reset(write.replica, &write);
             self.installs += 1;
         }
@@ -84,11 +93,21 @@ impl Cluster {
                 self.send(message);
             }
             Output::ReadEntries { fetch, from, to, max_bytes, peer } => {
-                self.transcript.detail(|| format!("{} wants {from}..{to} read for {}", who(), words::replica(peer)));
-                self.node_mut(id).reads.push_back(Fetch { replica: id, fetch, from, to, max_bytes, peer });
+                self.transcript.detail(|| {
+                    format!("{} wants {from}..{to} read for {}", who(), words::replica(peer))
+                });
+                self.node_mut(id).reads.push_back(Fetch {
+                    replica: id,
+                    fetch,
+                    from,
+                    to,
+                    max_bytes,
+                    peer,
+                });
             }
             Output::Progress(progress) => {
-                self.transcript.detail(|| format!("{} is at {}", who(), words::progress(&progress)));
+                self.transcript
+                    .detail(|| format!("{} is at {}", who(), words::progress(&progress)));
                 self.check_told(id, progress);
                 self.node_mut(id).progress = progress;
                 self.check_progress(id);
@@ -97,7 +116,9 @@ impl Cluster {
             Output::Measure { span } => self.node_mut(id).measures.push_back(span),
             Output::Aborts(aborts) => self.node_mut(id).aborts = aborts,
             Output::CheckTransaction { check, ask } => self.transaction_checks.push((check, ask)),
-            Output::Role(change) => self.transcript.event(|| format!("{} {}", who(), words::role(&change))),
+            Output::Role(change) => {
+                self.transcript.event(|| format!("{} {}", who(), words::role(&change)))
+            }
             Output::Apply { frames } => {
                 self.node(id).check_applied(&frames);
                 self.node_mut(id).apply.extend(frames.into_iter().map(ApplyJob::Command));
@@ -108,11 +129,15 @@ impl Cluster {
             }
             Output::Confirmed { intent, membership_index: index, membership } => {
                 let members = words::members(&membership);
-                self.transcript.event(|| format!("{} confirms intent {intent}: {members}, as of {index}", who()));
+                self.transcript.event(|| {
+                    format!("{} confirms intent {intent}: {members}, as of {index}", who())
+                });
                 self.check_confirmed(intent, index, &membership);
             }
             Output::Refused { from, refusal } => {
-                self.transcript.event(|| format!("{} refuses a message of {}: {refusal}", who(), words::replica(from)));
+                self.transcript.event(|| {
+                    format!("{} refuses a message of {}: {refusal}", who(), words::replica(from))
+                });
                 self.refusals.push((id, refusal));
             }
             Output::Fatal { reason } => panic!("{} stops: {reason}", who()),
@@ -139,7 +164,9 @@ impl Cluster {
                     self.transcript.event(|| format!("{} applies {}", words::replica(id), what()));
                     Input::Applied { index: frame.index }
                 }
-                Some(ApplyJob::Take) => Input::StateTaken { index: node.store.now.applied, state: node.store.image() },
+                Some(ApplyJob::Take) => {
+                    Input::StateTaken { index: node.store.now.applied, state: node.store.image() }
+                }
                 Some(ApplyJob::Install(index, state, origin)) => {
                     node.store.install(index, &state, origin);
                     self.check_state(id);

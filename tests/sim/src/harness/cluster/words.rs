@@ -2,7 +2,9 @@
 
 use super::Answer;
 use bytes::Bytes;
-use dlog_consensus::{Membership, MessageKind, PeerMessage, ReplicaProgress, Reply, Role, decode_membership};
+use dlog_consensus::{
+    Membership, MessageKind, PeerMessage, ReplicaProgress, Reply, Role, decode_membership,
+};
 use dlog_core::batch::decode_records;
 use dlog_core::write::{ReplicaState, ReplicaWrite, RestoredReplica, WriteOp};
 use dlog_core::{Frame, FrameKind, LogIndex, ReplicaId, Term};
@@ -48,7 +50,8 @@ fn first_value(batch: &Bytes) -> Option<String> {
 
 /// A frame.
 pub fn frame(frame: &Frame) -> String {
-    let at = if frame.record_count > 0 { format!(" @{}", frame.base_offset.0) } else { String::new() };
+    let at =
+        if frame.record_count > 0 { format!(" @{}", frame.base_offset.0) } else { String::new() };
     format!("[{} {}{at}]", place(frame.term, frame.index), content(frame.kind, &frame.payload))
 }
 
@@ -68,17 +71,27 @@ pub fn message(message: &PeerMessage) -> String {
             }
         }
         MessageKind::AppendResponse if message.reject => {
-            text.push_str(&format!(" no: not after {}, look at {}", index.0, place(*log_term, message.reject_hint)));
+            text.push_str(&format!(
+                " no: not after {}, look at {}",
+                index.0,
+                place(*log_term, message.reject_hint)
+            ));
         }
-        MessageKind::AppendResponse => text.push_str(&format!(" up to {} commit {}", index.0, commit.0)),
+        MessageKind::AppendResponse => {
+            text.push_str(&format!(" up to {} commit {}", index.0, commit.0))
+        }
         MessageKind::RequestVote | MessageKind::RequestPreVote => {
             text.push_str(&format!(" last {} commit {}", place(*log_term, *index), commit.0));
         }
         MessageKind::RequestVoteResponse | MessageKind::RequestPreVoteResponse => {
             text.push_str(if message.reject { " no" } else { " yes" });
         }
-        MessageKind::RepairRequest => text.push_str(&format!(" what is after {} up to {}", index.0, commit.0)),
-        MessageKind::RepairResponse if message.reject => text.push_str(&format!(" no: not after {}", index.0)),
+        MessageKind::RepairRequest => {
+            text.push_str(&format!(" what is after {} up to {}", index.0, commit.0))
+        }
+        MessageKind::RepairResponse if message.reject => {
+            text.push_str(&format!(" no: not after {}", index.0))
+        }
         MessageKind::RepairResponse => {
             text.push_str(&format!(" {} after {}", message.entries.len(), index.0));
         }
@@ -91,7 +104,10 @@ pub fn message(message: &PeerMessage) -> String {
         }
         MessageKind::SnapshotResponse => {
             let no = if message.reject { " no," } else { "" };
-            text.push_str(&format!("{no} has {} bytes of the state as of {}", message.reject_hint.0, index.0));
+            text.push_str(&format!(
+                "{no} has {} bytes of the state as of {}",
+                message.reject_hint.0, index.0
+            ));
         }
         MessageKind::HeartbeatResponse | MessageKind::TimeoutNow | MessageKind::ReadIndex => {}
     }
@@ -118,12 +134,15 @@ fn write_op(op: &WriteOp) -> String {
             format!("term {} vote {vote}", term.0)
         }
         WriteOp::Configuration { index, membership } => {
-            let members = decode_membership(membership).map_or_else(|error| error.to_string(), |known| members(&known));
+            let members = decode_membership(membership)
+                .map_or_else(|error| error.to_string(), |known| members(&known));
             format!("configuration of {}: {members}", index.0)
         }
         WriteOp::Truncate { from } => format!("cut from {}", from.0),
         WriteOp::LogStart(offset) => format!("log start {}", offset.0),
-        WriteOp::Reset(point) => format!("reset to {} @{}", place(point.term, point.index), point.next_offset.0),
+        WriteOp::Reset(point) => {
+            format!("reset to {} @{}", place(point.term, point.index), point.next_offset.0)
+        }
         WriteOp::Producers { index, .. } => format!("producers as of {}", index.0),
         WriteOp::Delete { .. } => "delete".to_owned(),
     }
@@ -138,7 +157,10 @@ pub fn members(membership: &Membership) -> String {
         ("then learners", &membership.learners_next),
     ];
     let some = lists.iter().filter(|(_, list)| !list.is_empty());
-    let lists = some.map(|(name, list)| format!("{name} {}", replicas(*list))).collect::<Vec<_>>().join(" ");
+    let lists = some
+        .map(|(name, list)| format!("{name} {}", replicas(*list)))
+        .collect::<Vec<_>>()
+        .join(" ");
     match membership.intent.0 {
         0 => lists,
         intent => format!("{lists} (intent {intent})"),
@@ -159,7 +181,8 @@ pub fn role(now: &ReplicaProgress) -> String {
 /// How far a replica is.
 pub fn progress(progress: &ReplicaProgress) -> String {
     let ReplicaProgress { high_watermark, commit, read_bound, log_end, log_start, .. } = progress;
-    let start = if log_start.0 > 0 { format!(", starts at {}", log_start.0) } else { String::new() };
+    let start =
+        if log_start.0 > 0 { format!(", starts at {}", log_start.0) } else { String::new() };
     format!(
         "commit {}, high watermark {}, readable to {}, ends at {}{start}",
         commit.0, high_watermark.0, read_bound.0, log_end.0
@@ -176,7 +199,12 @@ pub fn restored(restored: &RestoredReplica) -> String {
         _ => format!(", kept after {}", place(local_start.term, local_start.index)),
     };
     let last = place(last.term, last.index);
-    format!("{} had term {} vote {vote} commit {} last {last}{start}", replica(*id), term.0, commit.0)
+    format!(
+        "{} had term {} vote {vote} commit {} last {last}{start}",
+        replica(*id),
+        term.0,
+        commit.0
+    )
 }
 
 /// An answer to a client.
@@ -187,14 +215,22 @@ pub fn answer(answer: &Answer) -> String {
             let again = if appended.duplicate { ", which was there already" } else { "" };
             format!("{node} acks {name} at {}{again}", appended.base_offset.0)
         }
-        Ok(Reply::Command { index }) => format!("{node} says that {name} is committed as entry {index}"),
+        Ok(Reply::Command { index }) => {
+            format!("{node} says that {name} is committed as entry {index}")
+        }
         Ok(Reply::ReadIndex { high_watermark, index }) => {
-            format!("{node} answers {name}: the log ends at {} (index {})", high_watermark.0, index.0)
+            format!(
+                "{node} answers {name}: the log ends at {} (index {})",
+                high_watermark.0, index.0
+            )
         }
         Ok(Reply::NotAppended { .. }) => format!("{node} keeps {name} out by its guard"),
-        Ok(Reply::LogStart { log_start }) => format!("{node} says that the log starts at {}", log_start.0),
+        Ok(Reply::LogStart { log_start }) => {
+            format!("{node} says that the log starts at {}", log_start.0)
+        }
         Err(error) => {
-            let leader = error.leader.map_or(String::new(), |leader| format!(", {} leads", leader.0));
+            let leader =
+                error.leader.map_or(String::new(), |leader| format!(", {} leads", leader.0));
             format!("{node} refuses {name}: {} ({}{leader})", error.code, error.outcome)
         }
     }

@@ -6,12 +6,14 @@ use dlog_core::write::{Create, LogPoint, ReplicaWrite, WriteOp};
 use dlog_core::{Frame, FrameKind, LogId, LogIndex, NodeId, ReplicaId, ShardId, Term, batch};
 use dlog_storage::journal::GroupWeight;
 use dlog_storage::{
-    ClusterId, JournalOptions, LogOptions, LoseUnsynced, ShardIdentity, ShardStore, SimDisk, StorageError, StoreOptions,
+    ClusterId, JournalOptions, LogOptions, LoseUnsynced, ShardIdentity, ShardStore, SimDisk,
+    StorageError, StoreOptions,
 };
 use std::collections::BTreeMap;
 
 /// Whose it is.
-pub(crate) const SHARD: ShardIdentity = ShardIdentity { cluster: ClusterId([0xd2; 16]), shard: ShardId(0) };
+pub(crate) const SHARD: ShardIdentity =
+    ShardIdentity { cluster: ClusterId([0xd2; 16]), shard: ShardId(0) };
 /// Logs, of each one replica.
 const LOGS: u32 = 2;
 /// Groups that are committed at most: enough for several journal files.
@@ -78,10 +80,15 @@ pub(crate) fn fill(disk: &SimDisk, random: &mut fastrand::Rng) -> Result<Acked, 
     let mut replicas = BTreeMap::new();
     let mut ops = BTreeMap::new();
     for log in 1..=LOGS {
-        let of =
-            OfReplica { log: LogId(u64::from(log)), frames: Vec::new(), times: Vec::new(), tables: BTreeMap::new() };
+        let of = OfReplica {
+            log: LogId(u64::from(log)),
+            frames: Vec::new(),
+            times: Vec::new(),
+            tables: BTreeMap::new(),
+        };
         replicas.insert(ReplicaId::new(NodeId(1), log), of);
-        let create = Create { intent: LogIndex(1), membership: Bytes::new(), start: LogPoint::default() };
+        let create =
+            Create { intent: LogIndex(1), membership: Bytes::new(), start: LogPoint::default() };
         ops.insert(ReplicaId::new(NodeId(1), log), vec![WriteOp::Create(create)]);
     }
     let groups = random.u64(1..=GROUPS_MAX);
@@ -123,7 +130,8 @@ pub(crate) fn fill(disk: &SimDisk, random: &mut fastrand::Rng) -> Result<Acked, 
     } else {
         drop(store);
     }
-    let lose = [LoseUnsynced::Nothing, LoseUnsynced::Nothing, LoseUnsynced::Random, LoseUnsynced::All];
+    let lose =
+        [LoseUnsynced::Nothing, LoseUnsynced::Nothing, LoseUnsynced::Random, LoseUnsynced::All];
     let lose = lose[random.usize(0..lose.len())];
     disk.set_lose_unsynced(lose);
     disk.crash();
@@ -132,13 +140,14 @@ pub(crate) fn fill(disk: &SimDisk, random: &mut fastrand::Rng) -> Result<Acked, 
 
 /// The next frame of a replica.
 fn next_frame(of: &mut OfReplica, number: u64, random: &mut fastrand::Rng) -> Frame {
-    let (index, offset, crc) = of
-        .frames
-        .last()
-        .map_or((LogIndex(1), Default::default(), 0), |last| (last.index.next(), last.next_offset(), last.crc));
+    let (index, offset, crc) =
+        of.frames.last().map_or((LogIndex(1), Default::default(), 0), |last| {
+            (last.index.next(), last.next_offset(), last.crc)
+        });
     let made = batches::make(random, of.log.0 as usize, number, None, VALUE_BYTES_MAX, None);
     let payload = batch::stamp(&made.bytes, offset, Term(1), None);
-    let frame = Frame::new(of.log, FrameKind::Records, Term(1), index, offset, made.records, crc, payload);
+    let frame =
+        Frame::new(of.log, FrameKind::Records, Term(1), index, offset, made.records, crc, payload);
     of.frames.push(frame.clone());
     of.times.push(FIRST_TIME + number as i64);
     frame
@@ -154,7 +163,9 @@ fn tables(
     }
     let table = |(replica, of): (&ReplicaId, &mut OfReplica)| {
         let index = LogIndex(of.frames.len() as u64);
-        let table = Bytes::from(format!("producers of {replica} as of {index}").repeat(random.usize(1..=40)));
+        let table = Bytes::from(
+            format!("producers of {replica} as of {index}").repeat(random.usize(1..=40)),
+        );
         let known = of.tables.entry(index).or_insert(table).clone();
         (*replica, index, known)
     };

@@ -43,13 +43,17 @@ pub struct State {
 /// How the reading advances.
 impl State {
     pub(super) fn new(topic: TopicId, extents: &Extents) -> State {
-        let read = extents.iter().map(|(partition, extent)| (*partition, extent.start..extent.start)).collect();
+        let read = extents
+            .iter()
+            .map(|(partition, extent)| (*partition, extent.start..extent.start))
+            .collect();
         State { topic: Some(topic), read, ..State::default() }
     }
 
     pub(super) fn can_continue(&self, topic: TopicId, extents: &Extents) -> bool {
-        let fits =
-            |(read, extent): (&Range<Offset>, &Range<Offset>)| read.start == extent.start && read.end <= extent.end;
+        let fits = |(read, extent): (&Range<Offset>, &Range<Offset>)| {
+            read.start == extent.start && read.end <= extent.end
+        };
         self.topic == Some(topic)
             && self.read.len() == extents.len()
             && self.read.values().zip(extents.values()).all(fits)
@@ -65,7 +69,10 @@ impl State {
 
     /// Returns false at a gap, where compaction may have removed the tombstone of a known version.
     pub(super) fn advance(&mut self, found: &ConsumedRecord) -> bool {
-        let next = self.read.get_mut(&found.partition).filter(|read| !self.is_complete || read.end == found.offset);
+        let next = self
+            .read
+            .get_mut(&found.partition)
+            .filter(|read| !self.is_complete || read.end == found.offset);
         let Some(read) = next else { return false };
         read.end = found.offset.plus(1);
         self.apply(found);
@@ -77,14 +84,19 @@ impl State {
         if self.is_complete {
             return self.has_reached(extents);
         }
-        self.read.values_mut().zip(extents.values()).for_each(|(read, extent)| read.end = read.end.max(extent.end));
+        self.read
+            .values_mut()
+            .zip(extents.values())
+            .for_each(|(read, extent)| read.end = read.end.max(extent.end));
         self.is_complete = true;
         true
     }
 
     fn apply(&mut self, ConsumedRecord { offset, record, .. }: &ConsumedRecord) {
         self.newest = Some((*offset, record.headers.clone()));
-        let Some(text) = record.key.as_deref().and_then(|key| str::from_utf8(key).ok()) else { return };
+        let Some(text) = record.key.as_deref().and_then(|key| str::from_utf8(key).ok()) else {
+            return;
+        };
         let Some((key, seq)) = Key::parse(text) else { return };
         let value = record.value.as_deref();
         // Redpanda discards a write that another one has overtaken.
@@ -97,26 +109,36 @@ impl State {
         }
         let object = || serde_json::from_slice::<Map<String, Value>>(value?).ok();
         match key {
-            Key::Schema(subject, version) => self.apply_version((subject, version), value, &record.headers),
+            Key::Schema(subject, version) => {
+                self.apply_version((subject, version), value, &record.headers)
+            }
             Key::DeleteSubject(subject) => {
                 // Redpanda names no version.
-                let last = object().map(|it| it.get("version").and_then(Value::as_u64).unwrap_or(u64::MAX));
-                let deleted = self.versions_of(&subject).filter(|it| it.version.map(u64::from) <= last);
-                for key in Vec::from_iter(deleted.filter(|it| !it.is_deleted()).map(|it| it.place())) {
+                let last = object()
+                    .map(|it| it.get("version").and_then(Value::as_u64).unwrap_or(u64::MAX));
+                let deleted =
+                    self.versions_of(&subject).filter(|it| it.version.map(u64::from) <= last);
+                for key in
+                    Vec::from_iter(deleted.filter(|it| !it.is_deleted()).map(|it| it.place()))
+                {
                     let (old, bytes) = self.remove(&key).expect("it was just found");
                     self.insert(old.softly_deleted(), bytes);
                 }
             }
             Key::ClearSubject(subject) if value.is_some() => {
-                let cleared =
-                    self.versions().filter(|it| it.is_deleted() && (subject.is_none() || it.subject == subject));
-                Vec::from_iter(cleared.map(|it| it.place())).iter().for_each(|key| drop(self.remove(key)));
+                let cleared = self
+                    .versions()
+                    .filter(|it| it.is_deleted() && (subject.is_none() || it.subject == subject));
+                Vec::from_iter(cleared.map(|it| it.place()))
+                    .iter()
+                    .for_each(|key| drop(self.remove(key)));
             }
             Key::ClearSubject(_) => {}
             Key::Config(_) | Key::Mode(_) | Key::Association(_) => {
                 self.bytes -= self.settings.remove(&key).map_or(0, |(_, bytes)| bytes);
                 if let Some(object) = object() {
-                    let bytes = ENTRY_BYTES + text.len() + TREE_FACTOR * value.map_or(0, <[u8]>::len);
+                    let bytes =
+                        ENTRY_BYTES + text.len() + TREE_FACTOR * value.map_or(0, <[u8]>::len);
                     self.bytes += bytes;
                     self.settings.insert(key, (object, bytes));
                 }
@@ -145,8 +167,14 @@ impl State {
         match serde_json::from_slice::<Registered>(value) {
             Ok(mut schema) => {
                 self.remove(&key);
-                let trees = [schema.metadata(), schema.rule_set()].into_iter().flatten().map(|it| it.to_string().len());
-                let bytes = ENTRY_BYTES + 2 * key.0.len() + value.len() + TREE_FACTOR * trees.sum::<usize>();
+                let trees = [schema.metadata(), schema.rule_set()]
+                    .into_iter()
+                    .flatten()
+                    .map(|it| it.to_string().len());
+                let bytes = ENTRY_BYTES
+                    + 2 * key.0.len()
+                    + value.len()
+                    + TREE_FACTOR * trees.sum::<usize>();
                 (schema.subject, schema.version) = (Some(key.0), Some(key.1));
                 schema.read_fingerprint(headers);
                 self.insert(schema, bytes);
@@ -205,10 +233,16 @@ impl State {
 
     /// Sorted by subject and version, without those of the [`FLOOR`].
     pub fn versions(&self) -> impl Iterator<Item = &Arc<Registered>> {
-        self.versions.iter().filter(|((subject, _), _)| subject != FLOOR).map(|(_, (schema, _))| schema)
+        self.versions
+            .iter()
+            .filter(|((subject, _), _)| subject != FLOOR)
+            .map(|(_, (schema, _))| schema)
     }
 
-    pub fn versions_of(&self, subject: &str) -> impl DoubleEndedIterator<Item = &Arc<Registered>> + Clone + use<'_> {
+    pub fn versions_of(
+        &self,
+        subject: &str,
+    ) -> impl DoubleEndedIterator<Item = &Arc<Registered>> + Clone + use<'_> {
         let all = self.versions.range((subject.to_owned(), 0)..=(subject.to_owned(), u32::MAX));
         all.map(|(_, (schema, _))| schema)
     }
@@ -247,15 +281,20 @@ impl State {
     /// The versions that the name may mean. Only an id has several, whose texts should be one schema.
     pub fn find(&self, name: &Name, with_deleted: bool) -> Vec<&Arc<Registered>> {
         match name {
-            Name::Id(SchemaId::Guid(guid), subject) => {
-                chosen(&Vec::from_iter(self.versions().filter(|it| it.guid() == *guid)), subject.as_deref())
+            Name::Id(SchemaId::Guid(guid), subject) => chosen(
+                &Vec::from_iter(self.versions().filter(|it| it.guid() == *guid)),
+                subject.as_deref(),
+            ),
+            Name::Id(SchemaId::Number(id), subject) => {
+                chosen(&Vec::from_iter(self.with_id(*id)), subject.as_deref())
             }
-            Name::Id(SchemaId::Number(id), subject) => chosen(&Vec::from_iter(self.with_id(*id)), subject.as_deref()),
             Name::Subject(subject, _) if subject == FLOOR => Vec::new(),
-            Name::Subject(subject, None) => Vec::from_iter(self.versions_of(subject).rfind(|it| !it.is_deleted())),
-            Name::Subject(subject, Some(number)) => {
-                Vec::from_iter(self.version(subject, *number).filter(|it| with_deleted || !it.is_deleted()))
+            Name::Subject(subject, None) => {
+                Vec::from_iter(self.versions_of(subject).rfind(|it| !it.is_deleted()))
             }
+            Name::Subject(subject, Some(number)) => Vec::from_iter(
+                self.version(subject, *number).filter(|it| with_deleted || !it.is_deleted()),
+            ),
         }
     }
 
@@ -263,7 +302,9 @@ impl State {
     pub fn resolve(&self, root: &Arc<Registered>) -> Result<Schema, String> {
         let mut references = References::of(root);
         while let Some(name) = references.wanted()? {
-            references.give(self.find(&name, true).pop().cloned().ok_or_else(|| format!("there is no {name}")))?;
+            references.give(
+                self.find(&name, true).pop().cloned().ok_or_else(|| format!("there is no {name}")),
+            )?;
         }
         references.finish()
     }
@@ -275,7 +316,9 @@ fn chosen<'a>(versions: &[&'a Arc<Registered>], subject: Option<&str>) -> Vec<&'
     let all = || versions.iter().copied().filter(|it| it.subject.as_deref() != Some(FLOOR));
     let mut found = Vec::from_iter(all().filter(|it| it.subject.as_deref() == subject));
     if found.is_empty() {
-        found.extend(all().filter(|it| it.in_context().is_some_and(|(_, own)| Some(own) == subject)));
+        found.extend(
+            all().filter(|it| it.in_context().is_some_and(|(_, own)| Some(own) == subject)),
+        );
     }
     if found.is_empty() {
         found.extend(all());
@@ -313,15 +356,33 @@ mod tests {
     #[test]
     fn a_deleted_version_still_decodes_until_its_tombstone() {
         let key = json!({"keytype": "DELETE_SUBJECT", "subject": "s", "magic": 0});
-        let mut records =
-            vec![version("s", 1, 7, "a"), version("s", 2, 8, "b"), (json!({"keytype": "NOOP"}), json!(1))];
-        assert_eq!([text(&state(&records), "s"), text(&state(&records), "s@1")], [Some("b".into()), Some("a".into())]);
+        let mut records = vec![
+            version("s", 1, 7, "a"),
+            version("s", 2, 8, "b"),
+            (json!({"keytype": "NOOP"}), json!(1)),
+        ];
+        assert_eq!(
+            [text(&state(&records), "s"), text(&state(&records), "s@1")],
+            [Some("b".into()), Some("a".into())]
+        );
         records.push((key, json!({"subject": "s", "version": 2})));
-        assert_eq!([text(&state(&records), "s"), text(&state(&records), "8")], [None, Some("b".into())]);
+        assert_eq!(
+            [text(&state(&records), "s"), text(&state(&records), "8")],
+            [None, Some("b".into())]
+        );
         records.push((version("s", 2, 0, "").0, Value::Null));
-        assert_eq!([text(&state(&records), "7"), text(&state(&records), "8")], [Some("a".into()), None]);
-        records.push((json!({"keytype": "CLEAR_SUBJECT", "subject": "s", "magic": 0}), json!({"subject": "s"})));
-        assert_eq!((text(&state(&records), "7"), state(&records).bytes, state(&records).highest_id), (None, 0, 8));
+        assert_eq!(
+            [text(&state(&records), "7"), text(&state(&records), "8")],
+            [Some("a".into()), None]
+        );
+        records.push((
+            json!({"keytype": "CLEAR_SUBJECT", "subject": "s", "magic": 0}),
+            json!({"subject": "s"}),
+        ));
+        assert_eq!(
+            (text(&state(&records), "7"), state(&records).bytes, state(&records).highest_id),
+            (None, 0, 8)
+        );
     }
 
     #[test]
@@ -338,7 +399,11 @@ mod tests {
         let state = state(&[version("s", 1, 1, "a"), version(":.eu:t", 1, 1, "b")]);
         for (subject, wanted) in [("s", &["a"][..]), ("t", &["b"]), ("other", &["a", "b"])] {
             assert_eq!(
-                Vec::from_iter(chosen(&Vec::from_iter(state.with_id(1)), Some(subject)).iter().map(|it| &it.schema)),
+                Vec::from_iter(
+                    chosen(&Vec::from_iter(state.with_id(1)), Some(subject))
+                        .iter()
+                        .map(|it| &it.schema)
+                ),
                 wanted
             );
         }
@@ -346,7 +411,8 @@ mod tests {
 
     #[test]
     fn redpanda_deletes_a_subject_without_naming_a_version() {
-        let deletion = (json!({"keytype": "DELETE_SUBJECT", "subject": "s"}), json!({"subject": "s"}));
+        let deletion =
+            (json!({"keytype": "DELETE_SUBJECT", "subject": "s"}), json!({"subject": "s"}));
         assert_eq!(text(&state(&[version("s", 1, 7, "a"), deletion]), "s"), None);
     }
 

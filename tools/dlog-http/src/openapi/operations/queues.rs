@@ -26,7 +26,9 @@ pub fn describe_queue(call: Operation) -> Operation {
 }
 
 pub fn describe_queue_by_query(call: Operation) -> Operation {
-    by_query(call).summary("One work queue, also if its name has a slash or is . or ..").returns::<QueueJson>()
+    by_query(call)
+        .summary("One work queue, also if its name has a slash or is . or ..")
+        .returns::<QueueJson>()
 }
 
 pub fn put_queue(call: Operation) -> Operation {
@@ -60,7 +62,8 @@ pub fn release_jobs(call: Operation) -> Operation {
 }
 
 pub fn reject_jobs(call: Operation) -> Operation {
-    settles(call, "Declare jobs dead").parameters([text("reason", "Why they are dead; at most 256 bytes")])
+    settles(call, "Declare jobs dead")
+        .parameters([text("reason", "Why they are dead; at most 256 bytes")])
 }
 
 pub fn renew_jobs(call: Operation) -> Operation {
@@ -75,13 +78,19 @@ pub fn list_jobs(call: Operation) -> Operation {
             text("reason", "Only the dead jobs with this reason"),
             number("skip", 0, Some(u32::MAX), "The number of jobs to skip"),
             number("limit", 1, Some(LIMIT_MAX), "The maximum number of jobs; 50 by default"),
-            number("value_max", 0, Some(VALUE_BYTES_MAX), "Truncate values to this many bytes; 1024 by default"),
+            number(
+                "value_max",
+                0,
+                Some(VALUE_BYTES_MAX),
+                "Truncate values to this many bytes; 1024 by default",
+            ),
         ])
         .returns::<JobListJson>()
 }
 
 fn changes_dead_jobs(call: Operation, summary: &'static str) -> Operation {
-    let job = query("job", "TOPIC:PARTITION:OFFSET of a job, or of its letter", Array::new(string()));
+    let job =
+        query("job", "TOPIC:PARTITION:OFFSET of a job, or of its letter", Array::new(string()));
     let planned = switch(
         "planned",
         "A dry run also answers with a plan. Otherwise that answer is the body, and only its jobs are changed",
@@ -97,8 +106,11 @@ pub fn retry_jobs(call: Operation) -> Operation {
 }
 
 pub fn discard_jobs(call: Operation) -> Operation {
-    changes_dead_jobs(call, "Give up dead or delayed jobs; see problems and interrupted in the answer")
-        .parameters([choice("state", DISCARDED_STATES, "dead by default")])
+    changes_dead_jobs(
+        call,
+        "Give up dead or delayed jobs; see problems and interrupted in the answer",
+    )
+    .parameters([choice("state", DISCARDED_STATES, "dead by default")])
 }
 
 pub fn list_jobs_by_query(call: Operation) -> Operation {

@@ -34,7 +34,9 @@ pub struct Response {
 
 impl Request {
     pub fn of(group: &str) -> Request {
-        let group = DescribeShareGroupOffsetsRequestGroup::default().with_group_id(text(group)).with_topics(None);
+        let group = DescribeShareGroupOffsetsRequestGroup::default()
+            .with_group_id(text(group))
+            .with_topics(None);
         Request(Known::default().with_groups(vec![group]))
     }
 }
@@ -106,7 +108,8 @@ impl Decodable for Response {
                 let partition = bytes.try_get_u32()?;
                 let offset = u64::try_from(bytes.try_get_i64()?).ok();
                 let _leader_epoch = bytes.try_get_i32()?;
-                let lag = if version >= 1 { u64::try_from(bytes.try_get_i64()?).ok() } else { None };
+                let lag =
+                    if version >= 1 { u64::try_from(bytes.try_get_i64()?).ok() } else { None };
                 answer.starts.push(ShareStart { topic: topic.clone(), partition, offset, lag });
                 answer.error_codes.push(error(bytes)?);
             }
@@ -167,15 +170,25 @@ mod tests {
 
     #[test]
     fn the_librarys_answer_is_read_and_no_part_of_it() {
-        let partition = DescribeShareGroupOffsetsResponsePartition::default().with_partition_index(3);
-        let partition = partition.with_start_offset(-1).with_error_code(6).with_unknown_tagged_field(9, "x".into());
-        let topic = DescribeShareGroupOffsetsResponseTopic::default().with_topic_name(text(&"t".repeat(200)));
+        let partition =
+            DescribeShareGroupOffsetsResponsePartition::default().with_partition_index(3);
+        let partition = partition
+            .with_start_offset(-1)
+            .with_error_code(6)
+            .with_unknown_tagged_field(9, "x".into());
+        let topic = DescribeShareGroupOffsetsResponseTopic::default()
+            .with_topic_name(text(&"t".repeat(200)));
         let topics = vec![topic.with_partitions(vec![partition])];
         let groups = vec![DescribeShareGroupOffsetsResponseGroup::default().with_topics(topics)];
         let mut bytes = bytes::BytesMut::new();
-        DescribeShareGroupOffsetsResponse::default().with_groups(groups).encode(&mut bytes, 0).expect("valid");
-        let starts = vec![ShareStart { topic: "t".repeat(200), partition: 3, offset: None, lag: None }];
-        let decode = |end: usize| Response::decode(&mut bytes.clone().freeze().slice(..end), 0).ok();
+        DescribeShareGroupOffsetsResponse::default()
+            .with_groups(groups)
+            .encode(&mut bytes, 0)
+            .expect("valid");
+        let starts =
+            vec![ShareStart { topic: "t".repeat(200), partition: 3, offset: None, lag: None }];
+        let decode =
+            |end: usize| Response::decode(&mut bytes.clone().freeze().slice(..end), 0).ok();
         assert_eq!(decode(bytes.len()), Some(Response { error_codes: vec![6, 0], starts }));
         // The last byte counts the tagged fields of the whole answer.
         assert!((0..bytes.len() - 1).all(|end| decode(end).is_none()));

@@ -2,7 +2,8 @@
 
 use super::promoting;
 use crate::facts::{
-    Committed, Config, CopyTopic, Facts, Group, GroupCopy, History, Partition, SourceTopic, State, Task, Topic,
+    Committed, Config, CopyTopic, Facts, Group, GroupCopy, History, Partition, SourceTopic, State,
+    Task, Topic,
 };
 use crate::kafka::{Bounds, Origin, Setting};
 use crate::plan::{Options, Step, plan};
@@ -96,7 +97,9 @@ impl Default for Model {
 }
 
 fn alter(settings: &mut TopicSettings, config: &Config) {
-    *settings = settings.altered(&SettingChanges::requested(config, 1, LEVEL).expect("valid")).expect("valid");
+    *settings = settings
+        .altered(&SettingChanges::requested(config, 1, LEVEL).expect("valid"))
+        .expect("valid");
 }
 
 fn history(copy: &Log, source: &Log) -> History {
@@ -147,7 +150,9 @@ impl Model {
             Event::MembersInDlog(has_members) => self.has_members = has_members,
             Event::DeleteInDlog => self.copy = None,
             Event::Round(faults, most) => self.round(faults, most),
-            Event::CommitInDlog(..) | Event::TrimInDlog(..) | Event::KeepForeverInDlog => self.apply_in_dlog(event),
+            Event::CommitInDlog(..) | Event::TrimInDlog(..) | Event::KeepForeverInDlog => {
+                self.apply_in_dlog(event)
+            }
         }
     }
 
@@ -155,7 +160,9 @@ impl Model {
         let Some(copy) = &mut self.copy else { return };
         let count = copy.logs.len();
         match event {
-            Event::CommitInDlog(at, offset) => copy.committed.entry(at % count).or_default().offset = offset,
+            Event::CommitInDlog(at, offset) => {
+                copy.committed.entry(at % count).or_default().offset = offset
+            }
             Event::TrimInDlog(at, to) => {
                 let log = &mut copy.logs[at % count];
                 log.start = to.clamp(log.start, log.end());
@@ -164,29 +171,47 @@ impl Model {
         }
     }
 
-    pub fn facts(&self, Faults([no_bounds, no_offsets, no_settings, no_check, no_group, _]): Faults) -> Facts {
+    pub fn facts(
+        &self,
+        Faults([no_bounds, no_offsets, no_settings, no_check, no_group, _]): Faults,
+    ) -> Facts {
         let copies = self.copy.as_ref().map_or(&[][..], |copy| &copy.logs);
         let partition = |at: usize| {
             let both = copies.get(at).zip(self.logs.get(at));
-            let bounds =
-                |log: &Log| Bounds { log_start: log.start, last_stable: log.stable(), high_watermark: log.end() };
+            let bounds = |log: &Log| Bounds {
+                log_start: log.start,
+                last_stable: log.stable(),
+                high_watermark: log.end(),
+            };
             // A fault hits the first partition, so that the others go on.
-            let history = both.filter(|_| !no_check || at > 0).map(|(copy, source)| history(copy, source));
+            let history =
+                both.filter(|_| !no_check || at > 0).map(|(copy, source)| history(copy, source));
             Partition {
                 source: self.logs.get(at).map(bounds).filter(|_| !no_bounds || at > 0),
-                copy: copies.get(at).map(|log| log.start..log.end()).filter(|_| !no_offsets || at > 0),
-                first_record: both
-                    .map(|(copy, source)| source.records().next().map_or(copy.start, |(offset, _)| offset)),
+                copy: copies
+                    .get(at)
+                    .map(|log| log.start..log.end())
+                    .filter(|_| !no_offsets || at > 0),
+                first_record: both.map(|(copy, source)| {
+                    source.records().next().map_or(copy.start, |(offset, _)| offset)
+                }),
                 task: Task { history: history.unwrap_or_default(), ..Task::default() },
                 ..Partition::default()
             }
         };
-        let settings =
-            vec![Setting { name: "retention.ms".into(), value: self.retention.into(), origin: Origin::Topic }];
+        let settings = vec![Setting {
+            name: "retention.ms".into(),
+            value: self.retention.into(),
+            origin: Origin::Topic,
+        }];
         let settings = if no_settings { Err(String::new()) } else { Ok(settings) };
         let topic = Topic {
             name: "t".into(),
-            source: Some(SourceTopic { id: Uuid::from_u128(self.source_id), partitions: self.logs.len(), settings }),
+            source: Some(SourceTopic {
+                id: Uuid::from_u128(self.source_id),
+                partitions: self.logs.len(),
+                settings,
+            }),
             copy: self.copy.as_ref().map(|it| CopyTopic {
                 id: 0,
                 partitions: copies.len(),
@@ -207,14 +232,27 @@ impl Model {
             .iter()
             .flat_map(|copy| &copy.committed)
             .map(|(at, it)| (("t".to_owned(), *at as u32), it.clone()));
-        let mut facts = Facts { cluster: Some("c".into()), now_ms: Some(1), topics: vec![topic], ..Facts::default() };
+        let mut facts = Facts {
+            cluster: Some("c".into()),
+            now_ms: Some(1),
+            topics: vec![topic],
+            ..Facts::default()
+        };
         facts.groups.all.push(Group {
             name: "g".into(),
             has_members_at_source: false,
             has_open_transaction: false,
             is_streams: false,
-            source: if no_group { Err(String::new()) } else { Ok(self.committed.iter().map(position).collect()) },
-            copy: Ok(GroupCopy { has_members: self.has_members, positions: known.collect(), queue: None }),
+            source: if no_group {
+                Err(String::new())
+            } else {
+                Ok(self.committed.iter().map(position).collect())
+            },
+            copy: Ok(GroupCopy {
+                has_members: self.has_members,
+                positions: known.collect(),
+                queue: None,
+            }),
             queue: None,
             failure: None,
         });
@@ -235,7 +273,11 @@ impl Model {
             self.take(step);
         }
         // dlog's retention strikes as early as it may. An operator's is the longest.
-        for copy in self.copy.iter_mut().filter(|copy| copy.settings.retention_ms().is_some_and(|ms| ms < 10_000)) {
+        for copy in self
+            .copy
+            .iter_mut()
+            .filter(|copy| copy.settings.retention_ms().is_some_and(|ms| ms < 10_000))
+        {
             copy.logs.iter_mut().for_each(|log| log.start = log.end());
         }
         assert_eq!(self.on_both_sides(), before, "a step has deleted records that the source has");
@@ -258,7 +300,8 @@ impl Model {
             }
             log.values.resize(log.end().max(source.start) as usize, None);
             log.values.extend(
-                &source.values[log.end() as usize..source.stable().min(log.end().saturating_add(most)) as usize],
+                &source.values[log.end() as usize
+                    ..source.stable().min(log.end().saturating_add(most)) as usize],
             );
         }
         if copy.logs.iter().map(Log::end).eq(self.logs.iter().map(Log::end)) {
@@ -273,21 +316,28 @@ impl Model {
                 copy.logs = vec![Log::default(); partitions as usize];
                 alter(&mut copy.settings, &config);
             }
-            Step::Adopt { config, .. } | Step::Alter { config, .. } | Step::AlterTiering { config, .. } => {
-                alter(&mut copy.settings, &config)
-            }
+            Step::Adopt { config, .. }
+            | Step::Alter { config, .. }
+            | Step::AlterTiering { config, .. } => alter(&mut copy.settings, &config),
             Step::Grow { partitions, .. } => copy.logs.resize(partitions as usize, Log::default()),
             Step::Trim { starts, .. } => {
-                assert!(copy.settings.retention_ms().is_none(), "an operator's longer retention must hold");
+                assert!(
+                    copy.settings.retention_ms().is_none(),
+                    "an operator's longer retention must hold"
+                );
                 starts.into_iter().for_each(|(at, start)| copy.logs[at as usize].start = start);
             }
             Step::Commit { positions, .. } => {
                 for GroupPosition { partition, offset, metadata, .. } in positions {
                     assert!(offset <= copy.logs[partition as usize].end() && !self.has_members);
-                    let before =
-                        copy.committed.insert(partition as usize, Committed { offset, metadata, copied: Some(offset) });
+                    let before = copy.committed.insert(
+                        partition as usize,
+                        Committed { offset, metadata, copied: Some(offset) },
+                    );
                     let is_undone = |before: Committed| {
-                        before.copied.map_or(before.offset > offset, |copied| copied != before.offset)
+                        before
+                            .copied
+                            .map_or(before.offset > offset, |copied| copied != before.offset)
                     };
                     assert!(!before.is_some_and(is_undone), "a step has undone a commit in dlog");
                 }
@@ -298,7 +348,9 @@ impl Model {
     fn on_both_sides(&self) -> Vec<(u64, u64)> {
         let pairs = self.copy.iter().flat_map(|copy| copy.logs.iter().zip(&self.logs));
         pairs
-            .flat_map(|(copy, source)| copy.records().filter(|record| source.records().any(|it| it == *record)))
+            .flat_map(|(copy, source)| {
+                copy.records().filter(|record| source.records().any(|it| it == *record))
+            })
             .collect()
     }
 
@@ -319,8 +371,12 @@ impl Model {
             let goal = self.logs[*at].end().min(*offset);
             let known = copy.committed.get(at).expect("a promotion would lose an offset");
             // A group that has moved may have read on, or may have been set back on purpose.
-            let has_moved = known.copied != Some(known.offset) && (known.offset > goal || known.copied == Some(goal));
-            assert!(known.offset == goal || has_moved, "a promotion would leave the group at {known:?}, not at {goal}");
+            let has_moved = known.copied != Some(known.offset)
+                && (known.offset > goal || known.copied == Some(goal));
+            assert!(
+                known.offset == goal || has_moved,
+                "a promotion would leave the group at {known:?}, not at {goal}"
+            );
         }
     }
 }

@@ -8,7 +8,10 @@ use std::collections::BTreeSet;
 
 const DEPENDENCIES: [&str; 3] = ["dependencies", "dependentRequired", "dependentSchemas"];
 
-fn members<'a>(node: Node<'a>, keyword: &str) -> impl Iterator<Item = (&'a String, &'a Value)> + use<'a> {
+fn members<'a>(
+    node: Node<'a>,
+    keyword: &str,
+) -> impl Iterator<Item = (&'a String, &'a Value)> + use<'a> {
     node.json[keyword].as_object().into_iter().flatten()
 }
 
@@ -29,9 +32,12 @@ fn item(array: Node<'_>, index: usize) -> Node<'_> {
 
 /// What an object says of a property that it doesn't name.
 fn unnamed<'a>(object: Node<'a>, name: &str) -> Option<Node<'a>> {
-    let matches = |pattern: &str| regress::Regex::new(pattern).is_ok_and(|regex| regex.find(name).is_some());
+    let matches =
+        |pattern: &str| regress::Regex::new(pattern).is_ok_and(|regex| regex.find(name).is_some());
     let by_pattern = members(object, "patternProperties").find(|(pattern, _)| matches(pattern));
-    let rest = || object.keyword("additionalProperties").or_else(|| object.keyword("unevaluatedProperties"));
+    let rest = || {
+        object.keyword("additionalProperties").or_else(|| object.keyword("unevaluatedProperties"))
+    };
     by_pattern.map(|(_, json)| object.inner(json)).or_else(rest)
 }
 
@@ -67,7 +73,9 @@ impl Comparison {
             };
             within(name, verdict)?;
         }
-        for (name, json) in members(old, "properties").filter(|(name, _)| new.json["properties"].get(name).is_none()) {
+        for (name, json) in members(old, "properties")
+            .filter(|(name, _)| new.json["properties"].get(name).is_none())
+        {
             within(name, self.check_removed(new, old.inner(json), name))?;
         }
         let lacks_default = |name: &&&str| new.json["properties"][**name].get("default").is_none();
@@ -75,8 +83,9 @@ impl Comparison {
             return within(name, incompatible("a property that becomes required needs a default"));
         }
         for keyword in ["additionalProperties", "unevaluatedProperties"] {
-            let both_describe =
-                [new.keyword(keyword), old.keyword(keyword)].iter().all(|it| it.is_some_and(|it| describes(&it)));
+            let both_describe = [new.keyword(keyword), old.keyword(keyword)]
+                .iter()
+                .all(|it| it.is_some_and(|it| describes(&it)));
             if self.policy == JsonPolicy::Strict || both_describe {
                 self.compare_keyword(keyword, new, old)?;
             }
@@ -85,7 +94,12 @@ impl Comparison {
     }
 
     fn compare_keyword(&mut self, keyword: &str, new: Node<'_>, old: Node<'_>) -> Verdict {
-        if fits(self.compare(new.or_anything(new.keyword(keyword)), old.or_anything(old.keyword(keyword))))? {
+        if fits(
+            self.compare(
+                new.or_anything(new.keyword(keyword)),
+                old.or_anything(old.keyword(keyword)),
+            ),
+        )? {
             Ok(())
         } else {
             incompatible(format!("{keyword} is new or narrower"))
@@ -97,7 +111,9 @@ impl Comparison {
             Some(covering) if describes(&covering) => self.compare(property, covering),
             _ if self.policy == JsonPolicy::Lenient => Ok(()),
             covering if fits(self.compare(property, old.or_anything(covering)))? => Ok(()),
-            _ => incompatible("an object without additionalProperties: false can't gain a property"),
+            _ => {
+                incompatible("an object without additionalProperties: false can't gain a property")
+            }
         }
     }
 
@@ -106,19 +122,25 @@ impl Comparison {
         match unnamed(new, name) {
             Some(covering) if describes(&covering) => self.compare(covering, property),
             _ if self.policy == JsonPolicy::Lenient || property.shape == Shape::Nothing => Ok(()),
-            covering if new.or_anything(covering).shape == Shape::Anything && !has_patterns => Ok(()),
+            covering if new.or_anything(covering).shape == Shape::Anything && !has_patterns => {
+                Ok(())
+            }
             _ => incompatible("an object that limits its other properties can't lose one"),
         }
     }
 
     fn compare_dependencies(&mut self, new: Node<'_>, old: Node<'_>) -> Verdict {
         for (name, json) in DEPENDENCIES.into_iter().flat_map(|keyword| members(new, keyword)) {
-            let mut known = DEPENDENCIES.into_iter().filter_map(|keyword| old.json[keyword].get(name));
+            let mut known =
+                DEPENDENCIES.into_iter().filter_map(|keyword| old.json[keyword].get(name));
             let verdict = match known.find(|old_json| old_json.is_array() == json.is_array()) {
                 None => incompatible("the dependency is new"),
-                Some(old_json) if !json.is_array() => self.compare(new.inner(json), old.inner(old_json)),
-                Some(old_json) => first_missing(old_json, json)
-                    .map_or(Ok(()), |other| incompatible(format!("the dependency on {other:.100} is new"))),
+                Some(old_json) if !json.is_array() => {
+                    self.compare(new.inner(json), old.inner(old_json))
+                }
+                Some(old_json) => first_missing(old_json, json).map_or(Ok(()), |other| {
+                    incompatible(format!("the dependency on {other:.100} is new"))
+                }),
             };
             within(name, verdict)?;
         }

@@ -156,7 +156,9 @@ impl BatchReader {
     /// Skips the next batch, which has this header.
     fn pass(&mut self, header: &BatchHeader) -> anyhow::Result<()> {
         let bytes = i64::try_from(header.total_bytes()).unwrap_or(i64::MAX);
-        self.file.seek_relative(bytes).with_context(|| format!("can't read {}", self.path.display()))?;
+        self.file
+            .seek_relative(bytes)
+            .with_context(|| format!("can't read {}", self.path.display()))?;
         self.passed.add(header);
         Ok(())
     }
@@ -166,7 +168,8 @@ impl BatchReader {
         loop {
             match self.peek_any()? {
                 Some(filler) if is_filler(&filler) => {
-                    validate(&filler.encode(), BatchLimits::HARD).map_err(|error| self.damage(error))?;
+                    validate(&filler.encode(), BatchLimits::HARD)
+                        .map_err(|error| self.damage(error))?;
                     self.pass(&filler)?;
                     self.has_met_fillers = true;
                 }
@@ -182,14 +185,17 @@ impl BatchReader {
         let mut fixed = [0; BATCH_HEADER_BYTES];
         self.read(&mut fixed)?;
         let back = -(BATCH_HEADER_BYTES as i64);
-        self.file.seek_relative(back).with_context(|| format!("can't read {}", self.path.display()))?;
+        self.file
+            .seek_relative(back)
+            .with_context(|| format!("can't read {}", self.path.display()))?;
         let header = BatchHeader::decode(&fixed).map_err(|error| self.damage(error))?;
         let bytes = header.total_bytes();
         if bytes > BatchLimits::HARD.bytes || self.passed.bytes + bytes as u64 > self.end {
             return Err(self.damage(format!("a batch of {bytes} bytes doesn't fit")).into());
         }
         if header.base_offset.0 < self.passed.next_offset {
-            let why = format!("offset {} comes after {}", header.base_offset, self.passed.next_offset);
+            let why =
+                format!("offset {} comes after {}", header.base_offset, self.passed.next_offset);
             return Err(self.damage(why).into());
         }
         Ok(Some(header))
@@ -227,8 +233,8 @@ impl BatchWriter {
     pub fn open(path: &Path, known: Extent) -> anyhow::Result<BatchWriter> {
         let cannot = || format!("can't write {}", path.display());
         let mut options = OpenOptions::new();
-        let mut file =
-            super::private_file(path, options.create(known.bytes == 0).truncate(false)).with_context(cannot)?;
+        let mut file = super::private_file(path, options.create(known.bytes == 0).truncate(false))
+            .with_context(cannot)?;
         let end = file.metadata().with_context(cannot)?.len();
         if end < known.bytes {
             // Reading the file finds the damaged place.
@@ -255,7 +261,9 @@ impl BatchWriter {
     pub fn append(&mut self, batches: &[(BatchHeader, Bytes)]) -> anyhow::Result<()> {
         let mut together = Vec::with_capacity(batches.iter().map(|(_, bytes)| bytes.len()).sum());
         batches.iter().for_each(|(_, bytes)| together.extend_from_slice(bytes));
-        self.file.write_all(&together).with_context(|| format!("can't write {}", self.path.display()))?;
+        self.file
+            .write_all(&together)
+            .with_context(|| format!("can't write {}", self.path.display()))?;
         batches.iter().for_each(|(header, _)| self.has.add(header));
         Ok(())
     }
@@ -280,7 +288,12 @@ mod tests {
             for value in ["one", "two"] {
                 builder.push(&Record::new(TimestampMs(5), value)).expect("fits");
             }
-            let bytes = stamp(&builder.build().expect("a batch"), Offset(first + 2 * number), Term(1), None);
+            let bytes = stamp(
+                &builder.build().expect("a batch"),
+                Offset(first + 2 * number),
+                Term(1),
+                None,
+            );
             (BatchHeader::decode(&bytes).expect("whole"), bytes)
         };
         (0..count).map(batch).collect()
@@ -316,9 +329,14 @@ mod tests {
         let all = |from, end| offsets(BatchReader::open(&path, from, end).expect("readable"));
         assert_eq!(all(Extent::empty(0), again.has.bytes), Ok(vec![10, 12, 14, 30]));
         assert_eq!(all(Extent::empty(0), known.bytes), Ok(vec![10, 12]));
-        let mut some = BatchReader::open(&path, Extent::empty(0), again.has.bytes).expect("readable");
+        let mut some =
+            BatchReader::open(&path, Extent::empty(0), again.has.bytes).expect("readable");
         some.skip_to(5).expect("whole");
-        assert_eq!((some.passed().records, offsets(some)), (4, Ok(vec![14, 30])), "record 5 is in the batch at 14");
+        assert_eq!(
+            (some.passed().records, offsets(some)),
+            (4, Ok(vec![14, 30])),
+            "record 5 is in the batch at 14"
+        );
     }
 
     #[test]
@@ -326,18 +344,29 @@ mod tests {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("0.batches");
         let gap = |from, to| {
-            let whole = |(bytes, _): (Bytes, _)| (BatchHeader::decode(&bytes).expect("whole"), bytes);
+            let whole =
+                |(bytes, _): (Bytes, _)| (BatchHeader::decode(&bytes).expect("whole"), bytes);
             Vec::from_iter(dlog_protocol::gaps::fillers(Offset(from)..Offset(to)).map(whole))
         };
         let mut file = BatchWriter::open(&path, Extent::empty(0)).expect("a new file");
-        let all = [gap(0, 5), batches(5, 1), gap(7, 1_000_000), batches(1_000_000, 1), gap(1_000_002, 1_000_003)];
+        let all = [
+            gap(0, 5),
+            batches(5, 1),
+            gap(7, 1_000_000),
+            batches(1_000_000, 1),
+            gap(1_000_002, 1_000_003),
+        ];
         file.append(&all.concat()).expect("written");
         let released = Extent { records: 1_000_003, first_offset: 0, ..file.has };
         let has = BatchReader::recount(&path, released).expect("readable");
-        assert_eq!((has.records, has.first_offset, has.next_offset, has.bytes), (4, 5, 1_000_003, released.bytes));
+        assert_eq!(
+            (has.records, has.first_offset, has.next_offset, has.bytes),
+            (4, 5, 1_000_003, released.bytes)
+        );
         let open = || BatchReader::open(&path, Extent::empty(0), has.bytes).expect("readable");
         assert_eq!(offsets(open()), Ok(vec![5, 1_000_000]));
-        let before = [3, 6, 500_000, 1_000_001, 1_000_003].map(|at| open().records_before(at).expect("intact"));
+        let before = [3, 6, 500_000, 1_000_001, 1_000_003]
+            .map(|at| open().records_before(at).expect("intact"));
         assert_eq!(before, [0, 1, 2, 3, 4]);
     }
 
@@ -348,7 +377,9 @@ mod tests {
         let mut file = BatchWriter::open(&path, Extent::empty(0)).expect("a new file");
         file.append(&batches(0, 3)).expect("written");
         let (intact, one) = (fs::read(&path).expect("readable"), file.has.bytes / 3);
-        let read = || offsets(BatchReader::open(&path, Extent::empty(0), file.has.bytes).expect("readable"));
+        let read = || {
+            offsets(BatchReader::open(&path, Extent::empty(0), file.has.bytes).expect("readable"))
+        };
         for at in 0..one as usize {
             let mut damaged = intact.clone();
             damaged[one as usize + at] ^= 0x10;
@@ -359,12 +390,16 @@ mod tests {
                 continue;
             }
             let said = read().expect_err("damaged");
-            assert!(said.contains(&format!("0.batches is damaged at byte {one} (")), "{at}: {said}");
+            assert!(
+                said.contains(&format!("0.batches is damaged at byte {one} (")),
+                "{at}: {said}"
+            );
         }
         fs::write(&path, &intact[..intact.len() - 1]).expect("our own file");
         let said = read().expect_err("short");
         assert!(
-            said.contains(&format!("at byte {} (", 2 * one)) && said.contains("records 4, next_offset 4"),
+            said.contains(&format!("at byte {} (", 2 * one))
+                && said.contains("records 4, next_offset 4"),
             "{said}"
         );
         assert!(BatchWriter::open(&path, file.has).expect_err("short").is::<Damage>());

@@ -57,9 +57,11 @@ impl Archive {
     /// If it can't be read.
     pub fn has_records(&self, topic: &str) -> anyhow::Result<bool> {
         let names = names(&self.topic_dir(topic))?;
-        let mut partitions = names.iter().filter_map(|name| name.strip_suffix(".batches")?.parse().ok());
-        Ok(partitions
-            .any(|partition| self.partition_path(topic, partition).metadata().is_ok_and(|file| file.len() > 0)))
+        let mut partitions =
+            names.iter().filter_map(|name| name.strip_suffix(".batches")?.parse().ok());
+        Ok(partitions.any(|partition| {
+            self.partition_path(topic, partition).metadata().is_ok_and(|file| file.len() > 0)
+        }))
     }
 
     /// The id under which a topic is listed.
@@ -72,8 +74,10 @@ impl Archive {
     /// # Errors
     /// [`BadFile`] if it should be there and isn't; that it can't be read.
     pub fn finished_topic(&self, name: &str) -> anyhow::Result<Option<TopicFile>> {
-        let is_saved = self.contents().as_ref().is_some_and(|contents| contents.topics.contains_key(name));
-        let is_expected = self.contents().as_ref().is_none_or(|contents| contents.unfinished.contains(name));
+        let is_saved =
+            self.contents().as_ref().is_some_and(|contents| contents.topics.contains_key(name));
+        let is_expected =
+            self.contents().as_ref().is_none_or(|contents| contents.unfinished.contains(name));
         let why = match self.topic(name)? {
             Some(topic) if topic.backed_up_at.is_some() => return Ok(Some(topic)),
             None if is_saved && !self.topic_dir(name).exists() => {
@@ -81,7 +85,9 @@ impl Archive {
                  cluster.json"
             }
             None if is_saved || self.has_records(name)? => "the file is missing",
-            _ if is_saved || is_expected => "the topic's first backup wasn't finished; back up again",
+            _ if is_saved || is_expected => {
+                "the topic's first backup wasn't finished; back up again"
+            }
             _ => return Ok(None),
         };
         Err(BadFile::new(&self.topic_path(name), why).into())
@@ -92,10 +98,15 @@ impl Archive {
     ///
     /// # Errors
     /// If it can't be read or written.
-    pub fn begin(&self, chosen: &[String], is_deleted: impl Fn(&str) -> bool) -> anyhow::Result<Vec<String>> {
+    pub fn begin(
+        &self,
+        chosen: &[String],
+        is_deleted: impl Fn(&str) -> bool,
+    ) -> anyhow::Result<Vec<String>> {
         let folders = self.topic_folders()?;
         let mut contents = self.contents().clone().unwrap_or_default();
-        let removed = Vec::from_iter(contents.topics.keys().filter(|name| !folders.contains(*name)).cloned());
+        let removed =
+            Vec::from_iter(contents.topics.keys().filter(|name| !folders.contains(*name)).cloned());
         contents.topics.retain(|name, _| folders.contains(name));
         contents.unsaved_offset_logs.retain(|name, _| folders.contains(name));
         for name in &folders {
@@ -103,7 +114,9 @@ impl Archive {
                 continue;
             }
             match self.topic(name).ok().flatten() {
-                Some(topic) if topic.backed_up_at.is_none() => contents.unfinished.extend([topic.name]),
+                Some(topic) if topic.backed_up_at.is_none() => {
+                    contents.unfinished.extend([topic.name])
+                }
                 topic => contents.topics.extend([(name.clone(), topic.map(|topic| topic.id))]),
             }
         }
@@ -120,14 +133,21 @@ impl Archive {
     pub fn finish(&self, saved: &[&TopicFile], deleted: &[String]) -> anyhow::Result<()> {
         let mut contents = self.contents().clone().unwrap_or_default();
         contents.topics.extend(saved.iter().map(|topic| (topic.name.clone(), Some(topic.id))));
-        contents.unfinished.retain(|name| !contents.topics.contains_key(name) && !deleted.contains(name));
+        contents
+            .unfinished
+            .retain(|name| !contents.topics.contains_key(name) && !deleted.contains(name));
         self.write_contents(contents)
     }
 
     /// Notes the coordinators that a survivor lacks (`None` for the leaders), once the committed
     /// offsets in these topics are saved. [`Archive::finish`] writes the note. A login that doesn't
     /// see all groups fills no gap.
-    pub fn note_offset_logs(&self, saved: &[&TopicFile], lacking: Option<&BTreeSet<u32>>, sees_all: bool) {
+    pub fn note_offset_logs(
+        &self,
+        saved: &[&TopicFile],
+        lacking: Option<&BTreeSet<u32>>,
+        sees_all: bool,
+    ) {
         let mut contents = self.contents();
         let unsaved = &mut contents.get_or_insert_default().unsaved_offset_logs;
         for topic in saved {
@@ -143,7 +163,10 @@ impl Archive {
     fn write_contents(&self, mut contents: Contents) -> anyhow::Result<()> {
         contents.users |= self.dir.join(users::FILE).exists();
         *self.contents() = Some(contents.clone());
-        write_json(&self.dir.join("cluster.json"), &ClusterFile::new(&self.cluster_id, Some(contents)))
+        write_json(
+            &self.dir.join("cluster.json"),
+            &ClusterFile::new(&self.cluster_id, Some(contents)),
+        )
     }
 }
 
@@ -173,7 +196,11 @@ mod tests {
         let archive = Archive::for_backup(dir.path(), "c").expect("the same folder");
         assert_eq!(archive.topic_names().expect("readable"), ["done", "half", "waiting"]);
         assert!(archive.finished_topic("done").expect("intact").is_some());
-        assert!(["half", "waiting"].iter().all(|name| problem(&archive, name).contains("wasn't finished")));
+        assert!(
+            ["half", "waiting"]
+                .iter()
+                .all(|name| problem(&archive, name).contains("wasn't finished"))
+        );
         archive.begin(&[], |_| true).expect("written");
         assert_eq!(archive.topic_names().expect("readable"), ["done", "half"]);
         assert_eq!(archive.finished_topic("half").expect("the cluster has deleted it"), None);
@@ -196,7 +223,11 @@ mod tests {
         let dir = tempfile::tempdir().expect("a folder");
         let archive = Archive::for_backup(dir.path(), "c").expect("an empty folder");
         let warns_after = |lacking: Option<[u32; 2]>| {
-            archive.note_offset_logs(&[&topic("t", true)], lacking.map(BTreeSet::from).as_ref(), true);
+            archive.note_offset_logs(
+                &[&topic("t", true)],
+                lacking.map(BTreeSet::from).as_ref(),
+                true,
+            );
             !archive.may_be_missing(&[topic("t", true)]).is_empty()
         };
         let runs = [Some([1, 2]), None, Some([1, 2]), Some([2, 3]), Some([1, 3])];

@@ -12,7 +12,10 @@ pub type Defaults = BTreeMap<String, String>;
 
 impl Archive {
     /// Saves what the cluster has answered.
-    pub fn back_up_defaults(&self, answer: anyhow::Result<v1::TopicDefaults>) -> anyhow::Result<()> {
+    pub fn back_up_defaults(
+        &self,
+        answer: anyhow::Result<v1::TopicDefaults>,
+    ) -> anyhow::Result<()> {
         let path = self.dir.join(FILE);
         match answer {
             Ok(defaults) if defaults.config.is_empty() && !path.exists() => {}
@@ -21,7 +24,9 @@ impl Archive {
                 // A version that had no defaults.
                 Some(ErrorCode::Unsupported) => {}
                 Some(ErrorCode::PermissionDenied) => {
-                    out::note("left out, because this login has no role: the defaults of new topics");
+                    out::note(
+                        "left out, because this login has no role: the defaults of new topics",
+                    );
                 }
                 _ => return Err(error),
             },
@@ -42,14 +47,20 @@ pub async fn restore(client: &Client, saved: &Defaults, dry_run: bool) -> anyhow
         return Ok(());
     }
     let restored = match client.admin().topic_defaults().await {
-        Ok(there) if there.config.is_empty() => client.admin().alter_topic_defaults(saved.clone(), dry_run).await,
+        Ok(there) if there.config.is_empty() => {
+            client.admin().alter_topic_defaults(saved.clone(), dry_run).await
+        }
         there => there,
     };
     let why = match restored {
         Ok(now) if now.config == *saved => {
-            let pairs = Vec::from_iter(saved.iter().map(|(key, value)| format!("{key}={value}"))).join(", ");
+            let pairs = Vec::from_iter(saved.iter().map(|(key, value)| format!("{key}={value}")))
+                .join(", ");
             let verb = if dry_run { "would get" } else { "get" };
-            out::note(format!("new topics {verb} the backup's defaults: {}", dlog_core::text::escape(&pairs)));
+            out::note(format!(
+                "new topics {verb} the backup's defaults: {}",
+                dlog_core::text::escape(&pairs)
+            ));
             return Ok(());
         }
         Ok(_) => "the cluster has its own".to_owned(),

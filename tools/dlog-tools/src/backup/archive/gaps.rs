@@ -30,7 +30,9 @@ impl Gap {
                     "its end is unknown, because a journal or its checkpoints are damaged; the backup may lack {saved}"
                 );
             }
-            return format!("no survivor that was saved has a replica, so the backup lacks {saved}");
+            return format!(
+                "no survivor that was saved has a replica, so the backup lacks {saved}"
+            );
         };
         let cause = match self.why {
             Why::OpenTransaction => {
@@ -52,7 +54,8 @@ impl Archive {
         let mut all = Vec::from_iter(topics.iter().flat_map(of_topic));
         let contents = self.contents();
         let logs = |name: &str| contents.as_ref()?.unsaved_offset_logs.get(name).map(BTreeSet::len);
-        let lacking = topics.iter().filter(|topic| logs(&topic.name).is_some_and(|count| count > 0));
+        let lacking =
+            topics.iter().filter(|topic| logs(&topic.name).is_some_and(|count| count > 0));
         let names = Vec::from_iter(lacking.map(|topic| topic.name.clone()));
         if !names.is_empty() {
             let detail = format!(
@@ -67,20 +70,23 @@ impl Archive {
 }
 
 pub(super) fn of_topic(topic: &TopicFile) -> Vec<Missing> {
-    let missing = |partition: u32, why, detail| Missing { subject: format!("{}/{partition}", topic.name), why, detail };
-    let mut all = Vec::from_iter(
-        topic
-            .gaps
-            .iter()
-            .map(|gap| missing(gap.partition, gap.why, gap.detail(topic.partitions.get(gap.partition as usize)))),
-    );
+    let missing = |partition: u32, why, detail| Missing {
+        subject: format!("{}/{partition}", topic.name),
+        why,
+        detail,
+    };
+    let mut all = Vec::from_iter(topic.gaps.iter().map(|gap| {
+        missing(gap.partition, gap.why, gap.detail(topic.partitions.get(gap.partition as usize)))
+    }));
     let mut first_open = BTreeMap::<u32, u64>::new();
     for open in &topic.open_transactions {
         let from = first_open.entry(open.partition).or_insert(open.from);
         *from = open.from.min(*from);
     }
     for (partition, from) in first_open {
-        let detail = format!("the backup lacks the records of transactions that were open, from offset {from} on");
+        let detail = format!(
+            "the backup lacks the records of transactions that were open, from offset {from} on"
+        );
         all.push(missing(partition, Why::OpenTransaction, detail));
     }
     all

@@ -83,39 +83,53 @@ async fn of_group(
     admin: Admin,
     v1::GroupSummary { group, kind, .. }: v1::GroupSummary,
 ) -> anyhow::Result<Option<GroupFile>> {
-    let mut queue: Option<QueueFile> = match (kind == dlog_core::queue::KIND).then(|| admin.queue_definition(&group)) {
+    let mut queue: Option<QueueFile> = match (kind == dlog_core::queue::KIND)
+        .then(|| admin.queue_definition(&group))
+    {
         None => None,
         Some(definition) => match definition.await {
             Err(error)
-                if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported) =>
+                if matches!(
+                    error.code(),
+                    ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported
+                ) =>
             {
                 None
             }
-            definition => Some(definition.with_context(|| format!("can't read queue {}", escape(&group)))?.into()),
+            definition => Some(
+                definition.with_context(|| format!("can't read queue {}", escape(&group)))?.into(),
+            ),
         },
     };
     if let Some(queue) = &mut queue {
         let letters = LettersFile::read(&admin, &group).await;
-        queue.letters = letters.with_context(|| format!("can't read the dead letters of queue {}", escape(&group)))?;
+        queue.letters = letters
+            .with_context(|| format!("can't read the dead letters of queue {}", escape(&group)))?;
     }
     // A job that is retried or dies while the starts are read is in one of the two lists.
     let mut dead = dead_jobs(&admin, &group, queue.is_some()).await?;
     let described = match admin.describe_group(&group).await {
         Err(error) if error.code() == ErrorCode::UnknownGroup => return Ok(None),
-        described => {
-            described.with_context(|| format!("can't read the committed offsets of group {}", escape(&group)))?
-        }
+        described => described.with_context(|| {
+            format!("can't read the committed offsets of group {}", escape(&group))
+        })?,
     };
     dead.extend(dead_jobs(&admin, &group, queue.is_some()).await?);
     let dead_in = |at: &v1::GroupPosition| {
-        let own = dead.iter().filter(|jobs| jobs.partition == at.partition && jobs.topic == at.topic);
+        let own =
+            dead.iter().filter(|jobs| jobs.partition == at.partition && jobs.topic == at.topic);
         BTreeSet::from_iter(own.map(|jobs| [jobs.first, jobs.end])).into_iter().collect()
     };
-    let positions = described.positions.into_iter().filter_map(|lag| Some((lag.position?, lag.committed_ms)));
+    let positions =
+        described.positions.into_iter().filter_map(|lag| Some((lag.position?, lag.committed_ms)));
     // Only a restore's warning needs these, so a failure doesn't fail the backup.
     let jobs = if queue.is_some() { admin.describe_queue(&group).await.ok() } else { None };
     let finished = |at: &v1::GroupPosition| {
-        let own = jobs.as_ref()?.partitions.iter().find(|it| it.topic == at.topic && it.partition == at.partition)?;
+        let own = jobs
+            .as_ref()?
+            .partitions
+            .iter()
+            .find(|it| it.topic == at.topic && it.partition == at.partition)?;
         Some(finished_from(own, at.offset))
     };
     let positions = positions.map(|(at, committed_ms)| CommittedOffset {
@@ -131,7 +145,11 @@ async fn of_group(
     Ok(Some(GroupFile { group, positions: positions.collect(), queue }))
 }
 
-async fn dead_jobs(admin: &Admin, group: &str, is_queue: bool) -> anyhow::Result<Vec<v1::JobRange>> {
+async fn dead_jobs(
+    admin: &Admin,
+    group: &str,
+    is_queue: bool,
+) -> anyhow::Result<Vec<v1::JobRange>> {
     if !is_queue {
         return Ok(Vec::new());
     }
@@ -168,7 +186,9 @@ impl Archive {
     pub fn drop_stale_offsets(&self) -> anyhow::Result<()> {
         let known = self.groups_so_far()?;
         let mut groups = known.clone();
-        groups.iter_mut().for_each(|group| group.positions.retain(|at| self.topic_dir(&at.topic).exists()));
+        groups
+            .iter_mut()
+            .for_each(|group| group.positions.retain(|at| self.topic_dir(&at.topic).exists()));
         if groups == known { Ok(()) } else { write_json(&self.dir.join(FILE), &groups) }
     }
 
@@ -177,14 +197,24 @@ impl Archive {
     ///
     /// # Errors
     /// If it can't be read or written.
-    pub fn write_groups(&self, groups: &[GroupFile], are_all: bool, topics: &[&TopicFile]) -> anyhow::Result<()> {
+    pub fn write_groups(
+        &self,
+        groups: &[GroupFile],
+        are_all: bool,
+        topics: &[&TopicFile],
+    ) -> anyhow::Result<()> {
         let ids = topics.iter().map(|topic| (topic.name.as_str(), topic.id)).collect();
         write_json(&self.dir.join(FILE), &merged(self.groups_so_far()?, groups, are_all, &ids))
     }
 }
 
 /// The committed offsets in the topics of `ids` as they are now, all others as they were.
-fn merged(known: Vec<GroupFile>, now: &[GroupFile], are_all: bool, ids: &BTreeMap<&str, u64>) -> Vec<GroupFile> {
+fn merged(
+    known: Vec<GroupFile>,
+    now: &[GroupFile],
+    are_all: bool,
+    ids: &BTreeMap<&str, u64>,
+) -> Vec<GroupFile> {
     let queues = known.iter().chain(now).map(|group| (group.group.clone(), group.queue.clone()));
     let mut queues = BTreeMap::from_iter(queues);
     let mut merged: BTreeMap<String, Vec<CommittedOffset>> =
@@ -193,8 +223,9 @@ fn merged(known: Vec<GroupFile>, now: &[GroupFile], are_all: bool, ids: &BTreeMa
     if are_all {
         merged.values_mut().for_each(|positions| positions.retain(is_other));
     }
-    let with_id =
-        |at: &CommittedOffset| Some(CommittedOffset { topic_id: Some(*ids.get(at.topic.as_str())?), ..at.clone() });
+    let with_id = |at: &CommittedOffset| {
+        Some(CommittedOffset { topic_id: Some(*ids.get(at.topic.as_str())?), ..at.clone() })
+    };
     for group in now {
         let positions = merged.entry(group.group.clone()).or_default();
         positions.retain(is_other);
@@ -203,13 +234,21 @@ fn merged(known: Vec<GroupFile>, now: &[GroupFile], are_all: bool, ids: &BTreeMa
     // A queue has no start in a topic that was made again, until its first take. The jobs of a deleted
     // topic may have letters.
     let reads_saved = |queue: &QueueFile| {
-        queue.topics.iter().map(String::as_str).chain(queue.letters.topics()).any(|topic| ids.contains_key(topic))
+        queue
+            .topics
+            .iter()
+            .map(String::as_str)
+            .chain(queue.letters.topics())
+            .any(|topic| ids.contains_key(topic))
     };
     let unstarted = Vec::from_iter(
-        now.iter().filter(|group| group.queue.as_ref().is_some_and(reads_saved)).map(|group| &group.group),
+        now.iter()
+            .filter(|group| group.queue.as_ref().is_some_and(reads_saved))
+            .map(|group| &group.group),
     );
     merged.retain(|group, positions| !positions.is_empty() || unstarted.contains(&group));
-    let file = |(group, positions)| GroupFile { queue: queues.remove(&group).flatten(), group, positions };
+    let file =
+        |(group, positions)| GroupFile { queue: queues.remove(&group).flatten(), group, positions };
     merged.into_iter().map(file).collect()
 }
 
@@ -240,7 +279,8 @@ mod tests {
         let known = vec![of("b", &[old("t"), old("u")]), of("unlisted", &[old("t")])];
         let now = [of("b", &[new("t"), new("u")]), of("a", &[new("t")]), of("c", &[new("u")])];
         let (ids, saved) = ([("t", 7)].into(), at("t", Some(7), 5));
-        let expected = [of("a", std::slice::from_ref(&saved)), of("b", &[old("u"), saved]), known[1].clone()];
+        let expected =
+            [of("a", std::slice::from_ref(&saved)), of("b", &[old("u"), saved]), known[1].clone()];
         assert_eq!(merged(known.clone(), &now, true, &ids), expected[..2]);
         assert_eq!(merged(known, &now, false, &ids), expected);
     }
@@ -248,11 +288,18 @@ mod tests {
     #[test]
     fn positions_never_pass_to_another_topic_of_the_same_name() {
         let topic = TopicFile { name: "kept".into(), id: 7, ..TopicFile::default() };
-        assert_eq!([Some(7), Some(6), None].map(|id| at("kept", id, 1).is_in(&topic)), [true, false, true]);
+        assert_eq!(
+            [Some(7), Some(6), None].map(|id| at("kept", id, 1).is_in(&topic)),
+            [true, false, true]
+        );
         let dir = tempfile::tempdir().expect("a folder");
         let archive = Archive::for_backup(dir.path(), "c").expect("an empty folder");
         archive.write_topic(&topic).expect("written");
-        write_json(&dir.path().join(FILE), &[of("g", &[at("kept", None, 1), at("moved", None, 1)])]).expect("written");
+        write_json(
+            &dir.path().join(FILE),
+            &[of("g", &[at("kept", None, 1), at("moved", None, 1)])],
+        )
+        .expect("written");
         archive.drop_stale_offsets().expect("written");
         assert_eq!(archive.groups().expect("readable"), [of("g", &[at("kept", None, 1)])]);
     }

@@ -39,14 +39,21 @@ impl LettersFile {
     /// The topics in which it knows of letters.
     pub fn topics(&self) -> BTreeSet<&str> {
         let remembered = self.remembered.iter().map(|[letters, _]| letters);
-        remembered.chain(&self.unremembered).chain(&self.settled).map(|it| it.topic.as_str()).collect()
+        remembered
+            .chain(&self.unremembered)
+            .chain(&self.settled)
+            .map(|it| it.topic.as_str())
+            .collect()
     }
 
     /// Read it before the starts and the records. Then no job is missed that dies or is retried meanwhile.
     pub async fn read(admin: &Admin, queue: &str) -> Result<LettersFile, Error> {
         let mut page = match admin.list_letters(queue, None).await {
             Err(error)
-                if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported) =>
+                if matches!(
+                    error.code(),
+                    ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported
+                ) =>
             {
                 return Ok(LettersFile::default());
             }
@@ -63,7 +70,8 @@ impl LettersFile {
             for tail in page.tails.iter() {
                 let own = page.ranges.iter().filter_map(|range| range.letters.as_ref());
                 let own = own.filter(|it| {
-                    (it.topic_id, it.partition) == (tail.topic_id, tail.partition) && it.first < tail.first
+                    (it.topic_id, it.partition) == (tail.topic_id, tail.partition)
+                        && it.first < tail.first
                 });
                 let mut first = 0;
                 for range in own.chain([tail]) {

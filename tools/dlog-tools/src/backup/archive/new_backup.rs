@@ -35,7 +35,10 @@ impl NewBackup {
     /// If it can't be written.
     pub fn partition(&self, topic: &TopicName, partition: u32) -> anyhow::Result<BatchWriter> {
         private_dir(&self.0.topic_dir(topic.as_str()))?;
-        BatchWriter::open(&self.0.partition_path(topic.as_str(), partition), Extent::empty(partition))
+        BatchWriter::open(
+            &self.0.partition_path(topic.as_str(), partition),
+            Extent::empty(partition),
+        )
     }
 
     /// Adds a topic whose files are synced. Returns what it lacks.
@@ -43,7 +46,9 @@ impl NewBackup {
     /// # Errors
     /// If it can't be written.
     pub fn finish_topic(&mut self, mut topic: TopicFile) -> anyhow::Result<Vec<Missing>> {
-        topic.read_to.retain(|partition, end| *end > topic.partitions[*partition as usize].next_offset);
+        topic
+            .read_to
+            .retain(|partition, end| *end > topic.partitions[*partition as usize].next_offset);
         topic.backed_up_at = Some(Timestamp::now().to_string());
         self.0.write_topic(&topic)?;
         self.0.finish(&[&topic], &[])?;

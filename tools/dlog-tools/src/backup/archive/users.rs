@@ -56,9 +56,18 @@ impl UserFile {
             consume: self.consume_quota,
         });
         for grant in &self.grants {
-            let operation = Operation::all().find(|known| known.name() == grant.operation).unwrap_or_default();
-            let resource = Resource::ALL.into_iter().find(|known| known.name() == grant.resource).unwrap_or_default();
-            change.create_grants.push(v1::Grant::from(Grant::new(&self.name, operation, resource, &grant.pattern)));
+            let operation =
+                Operation::all().find(|known| known.name() == grant.operation).unwrap_or_default();
+            let resource = Resource::ALL
+                .into_iter()
+                .find(|known| known.name() == grant.resource)
+                .unwrap_or_default();
+            change.create_grants.push(v1::Grant::from(Grant::new(
+                &self.name,
+                operation,
+                resource,
+                &grant.pattern,
+            )));
         }
     }
 }
@@ -98,12 +107,13 @@ impl Archive {
         listing: impl Future<Output = anyhow::Result<DescribeAccessResponse>>,
     ) -> anyhow::Result<()> {
         match visible_users(client, listing).await? {
-            UserVisibility::All(all) => {
-                write_json(&self.dir.join(FILE), &Vec::from_iter(User::all(&all).into_iter().map(UserFile::of)))?
-            }
-            UserVisibility::NoAdmin => {
-                out::note("left out, because this is not an admin login: users and their permissions")
-            }
+            UserVisibility::All(all) => write_json(
+                &self.dir.join(FILE),
+                &Vec::from_iter(User::all(&all).into_iter().map(UserFile::of)),
+            )?,
+            UserVisibility::NoAdmin => out::note(
+                "left out, because this is not an admin login: users and their permissions",
+            ),
             UserVisibility::NoLogin => {}
         }
         Ok(())
@@ -126,17 +136,25 @@ impl Archive {
 
 /// Creates the users that the cluster lacks. Existing users are not changed, so that no revoked
 /// permission comes back. Grants for all users (`*`) are restored only if the cluster has no users.
-pub async fn restore(client: &Client, mut users: Vec<UserFile>, dry_run: bool) -> anyhow::Result<()> {
+pub async fn restore(
+    client: &Client,
+    mut users: Vec<UserFile>,
+    dry_run: bool,
+) -> anyhow::Result<()> {
     if users.is_empty() {
         return Ok(());
     }
     let names = |users: &[UserFile]| Vec::from_iter(users.iter().map(|user| user.name.clone()));
     let UserVisibility::All(there) = visible_users(client, of_cluster(client)).await? else {
-        selection::print_left_out(&names(&users), "because restoring users requires an admin login");
+        selection::print_left_out(
+            &names(&users),
+            "because restoring users requires an admin login",
+        );
         return Ok(());
     };
     let exists = |user: &mut UserFile| {
-        there.users.binary_search(&user.name).is_ok() || (user.name == EVERY_USER && !there.users.is_empty())
+        there.users.binary_search(&user.name).is_ok()
+            || (user.name == EVERY_USER && !there.users.is_empty())
     };
     selection::print_left_out(
         &names(&Vec::from_iter(users.extract_if(.., exists))),
@@ -150,7 +168,9 @@ pub async fn restore(client: &Client, mut users: Vec<UserFile>, dry_run: bool) -
     if !users.is_empty() {
         let tense = if dry_run { "would be" } else { "are" };
         let list = selection::list(&names(&users));
-        out::note(format!("users that {tense} restored: {list}; each needs a new login: dlog token create USER"));
+        out::note(format!(
+            "users that {tense} restored: {list}; each needs a new login: dlog token create USER"
+        ));
     }
     users.retain(|user| user.had_password);
     if !users.is_empty() {

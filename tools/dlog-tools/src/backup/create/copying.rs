@@ -112,7 +112,11 @@ impl PartitionBackup {
 
     /// Adds the records of a survivor that an ordinary read doesn't give: all of a replica that can't
     /// start, and perhaps the unconfirmed ones.
-    async fn salvage(&mut self, file: &mut BatchWriter, skipped: &mut Vec<Range<u64>>) -> anyhow::Result<Vec<Missing>> {
+    async fn salvage(
+        &mut self,
+        file: &mut BatchWriter,
+        skipped: &mut Vec<Range<u64>>,
+    ) -> anyhow::Result<Vec<Missing>> {
         let Some(held) = &self.origin.held else { return Ok(Vec::new()) };
         let survivor = Arc::clone(&held.survivor);
         let partition = self.known.partition;
@@ -148,7 +152,8 @@ impl PartitionBackup {
                 self.store(gap.clone()).await?;
                 self.gaps.push(gap);
             }
-            let checked = part.batches.into_iter().map(|bytes| Ok((BatchHeader::decode(&bytes)?, bytes)));
+            let checked =
+                part.batches.into_iter().map(|bytes| Ok((BatchHeader::decode(&bytes)?, bytes)));
             let batches = checked.collect::<anyhow::Result<Vec<_>>>()?;
             tokio::task::block_in_place(|| file.append(&batches))?;
             (request.from, self.read_to) = (part.next, self.read_to.max(Some(part.next)));
@@ -211,7 +216,10 @@ impl PartitionBackup {
             }
             match copied {
                 // Retention has moved the log start in the meantime.
-                Err(error) if has_code(&error, ErrorCode::OffsetOutOfRange) && tried != Some(log_start) => {
+                Err(error)
+                    if has_code(&error, ErrorCode::OffsetOutOfRange)
+                        && tried != Some(log_start) =>
+                {
                     // It may even have passed the end, while the partition waited behind other topics.
                     // The end moves only once, or a copy that is slower than the writers would never end.
                     self.origin.refresh(tried.is_none()).await?;
@@ -223,12 +231,18 @@ impl PartitionBackup {
     }
 
     /// Saves the records that the file lacks, from the log start on.
-    async fn copy(&mut self, file: &mut BatchWriter, log_start: u64, until: u64) -> anyhow::Result<()> {
+    async fn copy(
+        &mut self,
+        file: &mut BatchWriter,
+        log_start: u64,
+        until: u64,
+    ) -> anyhow::Result<()> {
         self.position = self.position.max(file.has.next_offset).max(log_start);
         let mut reading = self.origin.read(self.position, until);
         while let Some(CheckedBatches { mut batches, marks }) = reading.next().await? {
             if let Some(lost) = reading.gaps.lost_before(file.has.next_offset) {
-                let what = lost_text(self.origin.replicas.topic.as_str(), self.known.partition, &lost);
+                let what =
+                    lost_text(self.origin.replicas.topic.as_str(), self.known.partition, &lost);
                 bail!("{what}, and this backup has them: keep it, and use another directory");
             }
             self.check_tombstones(file.has, marks.tombstones_below)?;
@@ -240,7 +254,9 @@ impl PartitionBackup {
             // A batch may hold the log start. And a replica that hasn't applied a compaction yet has
             // a whole batch where another one had runs of its records.
             let from = Offset(self.position);
-            if let Some((header, bytes)) = batches.first().filter(|(header, _)| header.base_offset < from) {
+            if let Some((header, bytes)) =
+                batches.first().filter(|(header, _)| header.base_offset < from)
+            {
                 let rest = tokio::task::block_in_place(|| batch_cut::from_offset(bytes, from)).with_context(|| {
                     let Replicas { topic, partition, .. } = &self.origin.replicas;
                     let end = header.next_offset();
@@ -282,6 +298,7 @@ fn has_code(error: &anyhow::Error, code: ErrorCode) -> bool {
 
 /// Whether a node has answered that its disk or the object store can't give the records.
 fn is_unreadable(error: &anyhow::Error) -> bool {
-    let is_of_storage = |error: &Error| error.stage() == Stage::Storage || error.code() == ErrorCode::CorruptData;
+    let is_of_storage =
+        |error: &Error| error.stage() == Stage::Storage || error.code() == ErrorCode::CorruptData;
     error.downcast_ref::<Error>().is_some_and(is_of_storage)
 }

@@ -26,7 +26,8 @@ pub fn foresee(archive: &Archive, topic: &mut TopicFile, origins: &[Origin]) -> 
         let Some(held) = &origin.held else { continue };
         let partition = known.partition;
         if held.local.replica.is_none() {
-            let is_saved = |node: &String| *node != held.survivor.name && topic.survivors.contains(node);
+            let is_saved =
+                |node: &String| *node != held.survivor.name && topic.survivors.contains(node);
             let gap = Gap { partition, why: Why::NotHeld, offsets: None };
             if !held.local.nodes.iter().any(is_saved) && !topic.gaps.contains(&gap) {
                 topic.gaps.push(gap);
@@ -46,12 +47,21 @@ pub fn foresee(archive: &Archive, topic: &mut TopicFile, origins: &[Origin]) -> 
 /// If the file can't be read.
 pub fn file_end(archive: &Archive, topic: &str, known: Extent) -> anyhow::Result<u64> {
     let path = archive.partition_path(topic, known.partition);
-    let has = if path.exists() { tokio::task::block_in_place(|| BatchWriter::open(&path, known))?.has } else { known };
+    let has = if path.exists() {
+        tokio::task::block_in_place(|| BatchWriter::open(&path, known))?.has
+    } else {
+        known
+    };
     Ok(has.next_offset)
 }
 
 /// The gaps of a partition after a copy from this origin, which has `skipped` damage.
-pub fn after_copy(mut gaps: Vec<Gap>, origin: &Origin, progress: Progress, skipped: Vec<Range<u64>>) -> Vec<Gap> {
+pub fn after_copy(
+    mut gaps: Vec<Gap>,
+    origin: &Origin,
+    progress: Progress,
+    skipped: Vec<Range<u64>>,
+) -> Vec<Gap> {
     let Some(held) = &origin.held else {
         // A leader knows the true end, so only skipped records can still be missing.
         gaps.retain_mut(|gap| is_passed(gap, progress));

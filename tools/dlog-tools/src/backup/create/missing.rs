@@ -40,12 +40,16 @@ impl Held {
                 vec![(Why::NotHeld, format!("{node} has no replica (replicas: {others}); {saved}"))]
             }
         };
-        causes.into_iter().map(|(why, detail)| Missing { subject: subject.to_owned(), why, detail }).collect()
+        causes
+            .into_iter()
+            .map(|(why, detail)| Missing { subject: subject.to_owned(), why, detail })
+            .collect()
     }
 
     /// The records after this part, which an error has kept from the file.
     pub fn unreadable(&self, subject: &str, has: Extent, error: &anyhow::Error) -> Missing {
-        let (log_start, local_start) = self.local.replica.as_ref().map_or((0, 0), |it| (it.log_start, it.local_start));
+        let (log_start, local_start) =
+            self.local.replica.as_ref().map_or((0, 0), |it| (it.log_start, it.local_start));
         let from = has.next_offset.max(log_start).max(self.skipped_below());
         let mut detail = format!("the records from offset {from} on aren't saved: {error:#}");
         if from < local_start {
@@ -57,22 +61,34 @@ impl Held {
 }
 
 /// What a replica can't add to a file that ends at the offset `saved`.
-fn beyond(node: &str, replica: &LocalReplica, saved: u64, skipped_below: u64) -> Vec<(Why, String)> {
+fn beyond(
+    node: &str,
+    replica: &LocalReplica,
+    saved: u64,
+    skipped_below: u64,
+) -> Vec<(Why, String)> {
     let end = replica.end;
     let mut causes = Vec::new();
     if saved > end {
-        let detail = format!("{node} lags: it ends at offset {end}, and earlier backups have reached {saved}");
+        let detail = format!(
+            "{node} lags: it ends at offset {end}, and earlier backups have reached {saved}"
+        );
         causes.push((Why::BehindBackup, detail));
     }
     let first = saved.max(replica.log_start);
     let last = saved.max(end);
     if skipped_below > first {
-        let detail = format!("offsets {first} to {} are only in the object store, and are left out", skipped_below - 1);
+        let detail = format!(
+            "offsets {first} to {} are only in the object store, and are left out",
+            skipped_below - 1
+        );
         causes.push((Why::InStore, detail));
     }
     if let Some(from) = replica.open_transactions.iter().map(|open| open.first_offset).min() {
         let count = replica.open_transactions.len();
-        let detail = format!("the records of open transactions ({count}, from offset {from} on) are left out");
+        let detail = format!(
+            "the records of open transactions ({count}, from offset {from} on) are left out"
+        );
         causes.push((Why::OpenTransaction, detail));
     }
     if replica.log_end > last {
@@ -101,13 +117,20 @@ mod tests {
 
     #[test]
     fn only_offsets_that_the_file_lacks_are_missing() {
-        let replica = LocalReplica { log_start: 5, end: 20, log_end: 23, ..LocalReplica::default() };
+        let replica =
+            LocalReplica { log_start: 5, end: 20, log_end: 23, ..LocalReplica::default() };
         let details = |saved, skipped| {
-            Vec::from_iter(beyond("n1", &replica, saved, skipped).into_iter().map(|(_, detail)| detail)).join("; ")
+            Vec::from_iter(
+                beyond("n1", &replica, saved, skipped).into_iter().map(|(_, detail)| detail),
+            )
+            .join("; ")
         };
         assert!(details(0, 0).starts_with("offsets 20 to 22 are left out, because n1"));
         assert!(details(0, 10).starts_with("offsets 5 to 9 are only in the object store"));
         assert_eq!(details(10, 10), details(0, 0));
-        assert_eq!(details(23, 0), "n1 lags: it ends at offset 20, and earlier backups have reached 23");
+        assert_eq!(
+            details(23, 0),
+            "n1 lags: it ends at offset 20, and earlier backups have reached 23"
+        );
     }
 }

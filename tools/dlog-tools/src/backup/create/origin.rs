@@ -26,7 +26,12 @@ impl Origin {
     /// Asks the leaders of a topic's partitions, and waits one moment for all open transactions.
     pub async fn at_leaders(partitions: Vec<Replicas>) -> anyhow::Result<Vec<Origin>> {
         let ask = |replicas: Replicas| async move {
-            Ok(Origin { marks: replicas.offsets().await?, replicas, is_held_back: false, held: None })
+            Ok(Origin {
+                marks: replicas.offsets().await?,
+                replicas,
+                is_held_back: false,
+                held: None,
+            })
         };
         let mut all = concurrent::run(Vec::from_iter(partitions.into_iter().map(ask))).await?;
         let mut open = HeldBack::default();
@@ -35,17 +40,29 @@ impl Origin {
         if open.is_empty() {
             return Ok(all);
         }
-        open.wait(&first.replicas.client.admin(), first.replicas.topic.as_str(), HeldBack::WAIT).await?;
-        let waited = all.iter().filter(|origin| origin.marks.high_watermark < origin.marks.uncommitted_end);
-        for now in concurrent::run(Vec::from_iter(waited.map(|origin| ask(origin.replicas.clone())))).await? {
+        open.wait(&first.replicas.client.admin(), first.replicas.topic.as_str(), HeldBack::WAIT)
+            .await?;
+        let waited =
+            all.iter().filter(|origin| origin.marks.high_watermark < origin.marks.uncommitted_end);
+        for now in
+            concurrent::run(Vec::from_iter(waited.map(|origin| ask(origin.replicas.clone()))))
+                .await?
+        {
             let origin = &mut all[now.replicas.partition as usize];
-            *origin = Origin { is_held_back: now.marks.high_watermark < origin.marks.uncommitted_end, ..now };
+            *origin = Origin {
+                is_held_back: now.marks.high_watermark < origin.marks.uncommitted_end,
+                ..now
+            };
         }
         Ok(all)
     }
 
     /// A partition of which the survivor has no replica counts as empty.
-    pub fn at_survivor(replicas: Replicas, survivor: &Arc<Survivor>, local: LocalPartition) -> Origin {
+    pub fn at_survivor(
+        replicas: Replicas,
+        survivor: &Arc<Survivor>,
+        local: LocalPartition,
+    ) -> Origin {
         let marks = local.replica.as_ref().map(|replica| PartitionOffsets {
             log_start: replica.log_start,
             high_watermark: replica.end,
@@ -111,7 +128,9 @@ impl Origin {
 
     /// Whether a batch belongs to one of them.
     pub fn is_open(&self, batch: &BatchHeader) -> bool {
-        self.open_transactions().iter().any(|open| is_of_transaction(batch, open.producer_id, open.first_offset))
+        self.open_transactions()
+            .iter()
+            .any(|open| is_of_transaction(batch, open.producer_id, open.first_offset))
     }
 
     /// What a survivor can't add to a file that has this part.
@@ -140,7 +159,11 @@ mod tests {
 
     #[test]
     fn a_partition_that_retention_has_overtaken_gets_a_new_end() {
-        let at = |log_start, high_watermark| PartitionOffsets { log_start, high_watermark, ..Default::default() };
+        let at = |log_start, high_watermark| PartitionOffsets {
+            log_start,
+            high_watermark,
+            ..Default::default()
+        };
         let updated = |moves_end| {
             let mut marks = at(0, 100);
             update(&mut marks, &at(300, 400), moves_end);

@@ -11,7 +11,8 @@ use crate::backup::topics::{self, TopicShape};
 use anyhow::{Context, ensure};
 use dlog_client::Client;
 use dlog_client::v1::{
-    DescribeAccessResponse, ListPartitionsRequest, LocalPartition, MetadataRequest, TopicDescription,
+    DescribeAccessResponse, ListPartitionsRequest, LocalPartition, MetadataRequest,
+    TopicDescription,
 };
 use dlog_core::TopicName;
 use dlog_core::limits::COORDINATORS;
@@ -73,7 +74,9 @@ impl Source {
     /// The topics that exist now, by name.
     pub async fn topics(&self) -> anyhow::Result<BTreeMap<String, TopicShape>> {
         match &self.survivor {
-            Some(survivor) => Ok(survivor.topics().await?.into_iter().map(|it| (it.name, it.shape)).collect()),
+            Some(survivor) => {
+                Ok(survivor.topics().await?.into_iter().map(|it| (it.name, it.shape)).collect())
+            }
             None => topics::current(&self.client).await,
         }
     }
@@ -89,8 +92,14 @@ impl Source {
             None => match groups::of_cluster(&self.client).await {
                 // The records matter more than the groups.
                 Err(error) if super::lacks_leader(&error) => {
-                    let detail = format!("their committed offsets stay as earlier backups have saved them: {error:#}");
-                    let missing = Some(Missing { subject: "groups".to_owned(), why: Why::Unreadable, detail });
+                    let detail = format!(
+                        "their committed offsets stay as earlier backups have saved them: {error:#}"
+                    );
+                    let missing = Some(Missing {
+                        subject: "groups".to_owned(),
+                        why: Why::Unreadable,
+                        detail,
+                    });
                     Ok(SourceGroups {
                         all: archive.groups_so_far()?,
                         lacking: Some((0..COORDINATORS).collect()),
@@ -114,25 +123,39 @@ impl Source {
     pub async fn defaults(&self) -> anyhow::Result<dlog_client::v1::TopicDefaults> {
         match &self.survivor {
             Some(survivor) => survivor.defaults().await,
-            None => self.client.admin().topic_defaults().await.context("can't read the defaults of new topics"),
+            None => self
+                .client
+                .admin()
+                .topic_defaults()
+                .await
+                .context("can't read the defaults of new topics"),
         }
     }
 
     /// As [`Source::topics`], with more about each, for a backup of `wanted` of them.
     pub async fn survey(&self, wanted: usize) -> anyhow::Result<BTreeMap<String, SourceTopic>> {
         if let Some(survivor) = &self.survivor {
-            return Ok(survivor.topics().await?.into_iter().map(|topic| (topic.name.clone(), topic)).collect());
+            return Ok(survivor
+                .topics()
+                .await?
+                .into_iter()
+                .map(|topic| (topic.name.clone(), topic))
+                .collect());
         }
         let shapes = topics::current(&self.client).await?;
         let summaries = self.client.admin().list_topics().await.context("can't list the topics")?;
         let summaries = BTreeMap::from_iter(summaries.into_iter().map(|topic| (topic.id, topic)));
-        let mut descriptions = if wanted > DESCRIBED_MAX { self.descriptions().await? } else { BTreeMap::new() };
+        let mut descriptions =
+            if wanted > DESCRIBED_MAX { self.descriptions().await? } else { BTreeMap::new() };
         let topic = |(name, shape): (String, TopicShape)| {
             let summary = summaries.get(&shape.id.0);
             let description = descriptions.remove(&shape.id.0);
             let replicas = summary.map(|it| it.replicas);
             let bytes = summary.map_or(0, |it| it.bytes);
-            (name.clone(), SourceTopic { name, shape, replicas, bytes, description, local: Vec::new() })
+            (
+                name.clone(),
+                SourceTopic { name, shape, replicas, bytes, description, local: Vec::new() },
+            )
         };
         Ok(shapes.into_iter().map(topic).collect())
     }
@@ -143,8 +166,15 @@ impl Source {
         let mut all = BTreeMap::new();
         let mut skip = 0;
         loop {
-            let request = ListPartitionsRequest { skip, limit: PAGE_PARTITIONS, ..ListPartitionsRequest::default() };
-            let page = admin.page_of_partitions(None, request).await.context("can't list the topics' settings")?;
+            let request = ListPartitionsRequest {
+                skip,
+                limit: PAGE_PARTITIONS,
+                ..ListPartitionsRequest::default()
+            };
+            let page = admin
+                .page_of_partitions(None, request)
+                .await
+                .context("can't list the topics' settings")?;
             all.extend(page.topics.into_iter().map(|topic| (topic.id, topic)));
             skip += PAGE_PARTITIONS;
             if skip >= page.total {
@@ -159,7 +189,10 @@ impl Source {
             return Ok(description.clone());
         }
         let described = self.client.admin().describe_topic(&topic.name).await?;
-        ensure!(described.id == topic.shape.id.0, "a node still knows an earlier topic of this name");
+        ensure!(
+            described.id == topic.shape.id.0,
+            "a node still knows an earlier topic of this name"
+        );
         Ok(described)
     }
 
@@ -168,14 +201,22 @@ impl Source {
         let name = TopicName::new(&topic.name)?;
         let id = topic.shape.id;
         let timeout = self.timeout;
-        let replicas =
-            |partition| Replicas { client: self.client.clone(), topic: name.clone(), id, partition, timeout };
+        let replicas = |partition| Replicas {
+            client: self.client.clone(),
+            topic: name.clone(),
+            id,
+            partition,
+            timeout,
+        };
         let Some(survivor) = &self.survivor else {
             return Origin::at_leaders((0..count).map(replicas).collect()).await;
         };
         // The backup may know partitions that the survivor hasn't heard of.
-        let local = |partition: u32| topic.local.get(partition as usize).cloned().unwrap_or_default();
-        Ok((0..count).map(|partition| Origin::at_survivor(replicas(partition), survivor, local(partition))).collect())
+        let local =
+            |partition: u32| topic.local.get(partition as usize).cloned().unwrap_or_default();
+        Ok((0..count)
+            .map(|partition| Origin::at_survivor(replicas(partition), survivor, local(partition)))
+            .collect())
     }
 
     /// The name of a node that answers, unless the backup reads from a survivor already.

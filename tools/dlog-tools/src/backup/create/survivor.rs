@@ -36,34 +36,52 @@ impl Survivor {
         let nodes = client.direct().metadata(v1::MetadataRequest::default()).await?.nodes;
         let Some(node) = nodes.iter().find(|node| node.name == name) else {
             let names = Vec::from_iter(nodes.iter().map(|node| node.name.clone()));
-            bail!("there is no node {} in the cluster; it has {}", escape(name), selection::list(&names));
+            bail!(
+                "there is no node {} in the cluster; it has {}",
+                escape(name),
+                selection::list(&names)
+            );
         };
         let without_store = args.without_store;
         let timeout = args.client.timeout();
         let mut first_error = None;
         // Without a majority, a node that has started under another address can't register it.
-        for address in [&node.client_address].into_iter().chain(args.client.server.iter().flatten()) {
+        for address in [&node.client_address].into_iter().chain(args.client.server.iter().flatten())
+        {
             match connect(client, address, node.id).await {
                 Ok(channel) => {
                     let name = name.to_owned();
                     let address = address.clone();
                     let client = client.clone();
                     let with_unconfirmed = args.with_unconfirmed;
-                    return Ok(Survivor { name, address, without_store, with_unconfirmed, client, channel, timeout });
+                    return Ok(Survivor {
+                        name,
+                        address,
+                        without_store,
+                        with_unconfirmed,
+                        client,
+                        channel,
+                        timeout,
+                    });
                 }
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }
         let why = first_error.map(|error| format!("{error:#}")).unwrap_or_default();
-        bail!("can't reach node {name} ({why}); start it, or give its present address with --server")
+        bail!(
+            "can't reach node {name} ({why}); start it, or give its present address with --server"
+        )
     }
 
     /// The topics that the node knows, with the state of its replicas.
     pub async fn topics(&self) -> anyhow::Result<Vec<SourceTopic>> {
         let mut all: Vec<SourceTopic> = Vec::new();
         loop {
-            let request = v1::LocalTopicsRequest { after: all.last().map_or(0, |topic| topic.shape.id.0) };
-            let call = |channel, request| async move { services::cluster_client(channel).local_topics(request).await };
+            let request =
+                v1::LocalTopicsRequest { after: all.last().map_or(0, |topic| topic.shape.id.0) };
+            let call = |channel, request| async move {
+                services::cluster_client(channel).local_topics(request).await
+            };
             let page = self.ask("topics", request, call).await?.topics;
             if page.is_empty() {
                 return Ok(all);
@@ -86,8 +104,9 @@ impl Survivor {
             let mut after = None;
             loop {
                 let request = v1::LocalPositionsRequest { coordinator, after };
-                let call =
-                    |channel, request| async move { services::cluster_client(channel).local_positions(request).await };
+                let call = |channel, request| async move {
+                    services::cluster_client(channel).local_positions(request).await
+                };
                 let page = self.ask("committed offsets", request, call).await?;
                 if !page.only_on.is_empty() {
                     lacking.insert(coordinator);
@@ -110,7 +129,9 @@ impl Survivor {
             );
             Missing { subject: "groups".to_owned(), why: Why::NotHeld, detail }
         });
-        let mut queues = BTreeMap::from_iter(known.iter().filter_map(|it| Some((it.group.clone(), it.queue.clone()?))));
+        let mut queues = BTreeMap::from_iter(
+            known.iter().filter_map(|it| Some((it.group.clone(), it.queue.clone()?))),
+        );
         queues.extend(self.queues().await?);
         let mut all = newest(known, positions, topics);
         all.iter_mut().for_each(|group| group.queue = queues.remove(&group.group));
@@ -126,7 +147,9 @@ impl Survivor {
     async fn queues(&self) -> anyhow::Result<BTreeMap<String, QueueFile>> {
         let call = |channel, request| async move {
             match services::queues_client(channel).list_local(request).await {
-                Err(status) if status.code() == tonic::Code::Unimplemented => Ok(Response::new(Default::default())),
+                Err(status) if status.code() == tonic::Code::Unimplemented => {
+                    Ok(Response::new(Default::default()))
+                }
                 answer => answer,
             }
         };
@@ -134,8 +157,10 @@ impl Survivor {
         for coordinator in 0..COORDINATORS {
             let mut after = Some(String::new());
             while let Some(last) = after {
-                let page =
-                    self.ask("queues", v1::ListLocalQueuesRequest { coordinator, after: last }, call).await?.queues;
+                let page = self
+                    .ask("queues", v1::ListLocalQueuesRequest { coordinator, after: last }, call)
+                    .await?
+                    .queues;
                 after = page.last().map(|queue| queue.queue.clone());
                 all.extend(page.into_iter().map(|queue| (queue.queue.clone(), queue.into())));
             }
@@ -145,38 +170,72 @@ impl Survivor {
 
     /// The users that the node knows. Another survivor may have missed a revocation.
     pub async fn users(&self) -> anyhow::Result<v1::DescribeAccessResponse> {
-        let call = |channel, request| async move { services::security_client(channel).describe_access(request).await };
+        let call = |channel, request| async move {
+            services::security_client(channel).describe_access(request).await
+        };
         self.ask("users", v1::DescribeAccessRequest {}, call).await
     }
 
     /// The defaults of new topics, as the node knows them.
     pub async fn defaults(&self) -> anyhow::Result<v1::TopicDefaults> {
-        let call =
-            |channel, request| async move { services::defaults_client(channel).describe_defaults(request).await };
+        let call = |channel, request| async move {
+            services::defaults_client(channel).describe_defaults(request).await
+        };
         let answer = self.call(v1::DescribeDefaultsRequest { local: true }, call).await;
         answer.with_context(|| format!("can't read the defaults of {}", self.name))
     }
 
     /// The present offsets of the node's replica of a partition.
-    pub async fn offsets(&self, topic: TopicId, partition: u32) -> anyhow::Result<PartitionOffsets> {
+    pub async fn offsets(
+        &self,
+        topic: TopicId,
+        partition: u32,
+    ) -> anyhow::Result<PartitionOffsets> {
         let topic = Some((&TopicRef::Id(topic)).into());
-        let request = v1::ListOffsetsRequest { topic, partitions: vec![partition], local: true, ..Default::default() };
-        let call = |channel, request| async move { services::log_client(channel).list_offsets(request).await };
-        let mut offsets = self.ask("offsets", request, call).await?.partitions.pop().context("the answer is empty")?;
+        let request = v1::ListOffsetsRequest {
+            topic,
+            partitions: vec![partition],
+            local: true,
+            ..Default::default()
+        };
+        let call = |channel, request| async move {
+            services::log_client(channel).list_offsets(request).await
+        };
+        let mut offsets = self
+            .ask("offsets", request, call)
+            .await?
+            .partitions
+            .pop()
+            .context("the answer is empty")?;
         offsets.error.take().map_or(Ok(offsets), |error| Err(status::from_message(error).into()))
     }
 
     /// The present state of the node's replica.
-    pub async fn replica(&self, topic: TopicId, partition: u32) -> anyhow::Result<v1::LocalReplica> {
+    pub async fn replica(
+        &self,
+        topic: TopicId,
+        partition: u32,
+    ) -> anyhow::Result<v1::LocalReplica> {
         let request = v1::LocalTopicsRequest { after: topic.0 - 1 };
-        let call = |channel, request| async move { services::cluster_client(channel).local_topics(request).await };
-        let found = self.ask("topics", request, call).await?.topics.into_iter().find(|found| found.id == topic.0);
-        let replica = found.and_then(|found| found.partitions.into_iter().nth(partition as usize)?.replica);
+        let call = |channel, request| async move {
+            services::cluster_client(channel).local_topics(request).await
+        };
+        let found = self
+            .ask("topics", request, call)
+            .await?
+            .topics
+            .into_iter()
+            .find(|found| found.id == topic.0);
+        let replica =
+            found.and_then(|found| found.partitions.into_iter().nth(partition as usize)?.replica);
         replica.with_context(|| format!("node {} no longer has the partition", self.name))
     }
 
     /// The next records that an ordinary read doesn't give.
-    pub async fn salvage(&self, request: v1::SalvageRequest) -> anyhow::Result<v1::SalvageResponse> {
+    pub async fn salvage(
+        &self,
+        request: v1::SalvageRequest,
+    ) -> anyhow::Result<v1::SalvageResponse> {
         let is_optional = !request.with_unconfirmed;
         let call = |channel, request| async move {
             match services::replicas_client(channel).salvage(request).await {
@@ -213,7 +272,12 @@ impl Survivor {
     ) -> Result<T, Error> {
         let mut retry = Retry::new(self.timeout);
         loop {
-            match with_timeout(call(self.channel.clone(), self.client.direct().request(message.clone()))).await {
+            match with_timeout(call(
+                self.channel.clone(),
+                self.client.direct().request(message.clone()),
+            ))
+            .await
+            {
                 Ok(answer) => return Ok(answer.into_inner()),
                 Err(error) if error.code() == ErrorCode::Unsupported => return Err(error),
                 Err(error) => retry.wait(error).await?,
@@ -226,7 +290,9 @@ impl Survivor {
 async fn connect(client: &Client, address: &str, id: u32) -> anyhow::Result<Channel> {
     let channel = client.direct().connect(address).await?;
     let request = client.direct().request(v1::MetadataRequest::default());
-    let answer = with_timeout(services::cluster_client(channel.clone()).metadata(request)).await?.into_inner();
+    let answer = with_timeout(services::cluster_client(channel.clone()).metadata(request))
+        .await?
+        .into_inner();
     if answer.answered_by != id {
         bail!("another node answers at {address}");
     }
@@ -239,15 +305,28 @@ fn source_topic(topic: LocalTopic) -> SourceTopic {
         name: name.clone(),
         shape: TopicShape { id: TopicId(id), partitions: partitions.len() as u32 },
         replicas: Some(replicas),
-        bytes: partitions.iter().filter_map(|partition| Some(partition.replica.as_ref()?.bytes)).sum(),
-        description: Some(v1::TopicDescription { name, id, config, config_defaults, ..Default::default() }),
+        bytes: partitions
+            .iter()
+            .filter_map(|partition| Some(partition.replica.as_ref()?.bytes))
+            .sum(),
+        description: Some(v1::TopicDescription {
+            name,
+            id,
+            config,
+            config_defaults,
+            ..Default::default()
+        }),
         local: partitions,
     }
 }
 
 /// The later commit of each group in each partition of these topics. The backup may have it from
 /// the leaders or from another survivor, so an offset that this node lacks stays.
-fn newest(known: Vec<GroupFile>, local: Vec<LocalPosition>, topics: &BTreeMap<String, TopicShape>) -> Vec<GroupFile> {
+fn newest(
+    known: Vec<GroupFile>,
+    local: Vec<LocalPosition>,
+    topics: &BTreeMap<String, TopicShape>,
+) -> Vec<GroupFile> {
     let mut groups: BTreeMap<String, BTreeMap<(u64, u32), CommittedOffset>> = BTreeMap::new();
     for GroupFile { group, positions, .. } in known {
         let with_key = positions.into_iter().filter_map(|at| {
@@ -277,7 +356,11 @@ fn newest(known: Vec<GroupFile>, local: Vec<LocalPosition>, topics: &BTreeMap<St
     }
     groups
         .into_iter()
-        .map(|(group, all)| GroupFile { group, positions: all.into_values().collect(), queue: None })
+        .map(|(group, all)| GroupFile {
+            group,
+            positions: all.into_values().collect(),
+            queue: None,
+        })
         .collect()
 }
 
@@ -314,8 +397,10 @@ mod tests {
         ];
         let topics = [("t".to_owned(), TopicShape { id: TopicId(7), partitions: 6 })].into();
         let known = vec![GroupFile { group: "g".into(), positions: known, queue: None }];
-        let merged = newest(known, vec![local(0, 7), local(1, 7), local(2, 7), local(5, 6)], &topics);
-        let offsets = Vec::from_iter(merged[0].positions.iter().map(|at| (at.partition, at.offset)));
+        let merged =
+            newest(known, vec![local(0, 7), local(1, 7), local(2, 7), local(5, 6)], &topics);
+        let offsets =
+            Vec::from_iter(merged[0].positions.iter().map(|at| (at.partition, at.offset)));
         assert_eq!(offsets, [(0, 10), (1, 50), (2, 10), (3, 50)]);
     }
 }

@@ -50,7 +50,11 @@ pub struct TopicResult {
 
 impl TopicBackup<'_> {
     /// Saves a topic, of which earlier backups have saved the part `known`.
-    pub async fn run(&self, found: SourceTopic, known: Option<TopicFile>) -> anyhow::Result<TopicResult> {
+    pub async fn run(
+        &self,
+        found: SourceTopic,
+        known: Option<TopicFile>,
+    ) -> anyhow::Result<TopicResult> {
         let mut topic = self.description(&found, known.as_ref()).await?;
         let mut origins = self.source.origins(&found, topic.partitions.len() as u32).await?;
         unconfirmed::plan(&mut topic, &mut origins)?;
@@ -80,12 +84,25 @@ impl TopicBackup<'_> {
             let meter = Arc::clone(self.meter);
             let tombstones_below = *tombstones_below;
             let read_to = topic.read_to.get(&known.partition).copied();
-            let gaps = Vec::from_iter(topic.gaps.iter().filter(|gap| gap.partition == known.partition).cloned());
+            let gaps = Vec::from_iter(
+                topic.gaps.iter().filter(|gap| gap.partition == known.partition).cloned(),
+            );
             let known = *known;
             let skips = skips.clone();
             let position = 0;
             jobs.push(
-                PartitionBackup { origin, path, known, tombstones_below, read_to, gaps, meter, skips, position }.run(),
+                PartitionBackup {
+                    origin,
+                    path,
+                    known,
+                    tombstones_below,
+                    read_to,
+                    gaps,
+                    meter,
+                    skips,
+                    position,
+                }
+                .run(),
             );
         }
         drop(skips);
@@ -99,11 +116,15 @@ impl TopicBackup<'_> {
         };
         let (copied, ()) = tokio::try_join!(concurrent::partitions(jobs), store_gaps)?;
         let held_back = report_unsaved(&topic.name, &copied);
-        topic.read_to = copied.iter().filter_map(|one| Some((one.has.partition, one.read_to?))).collect();
+        topic.read_to =
+            copied.iter().filter_map(|one| Some((one.has.partition, one.read_to?))).collect();
         topic.tombstones_below = copied.iter().map(|one| one.tombstones_below).collect();
         // A survivor may know an older log start than the backup does.
-        let noted = |one: &PartitionResult| known.as_ref()?.log_starts.get(one.has.partition as usize).copied();
-        topic.log_starts = copied.iter().map(|one| one.log_start.max(noted(one).unwrap_or(0))).collect();
+        let noted = |one: &PartitionResult| {
+            known.as_ref()?.log_starts.get(one.has.partition as usize).copied()
+        };
+        topic.log_starts =
+            copied.iter().map(|one| one.log_start.max(noted(one).unwrap_or(0))).collect();
         topic.partitions = copied.iter().map(|one| one.has).collect();
         topic.gaps = copied.iter().flat_map(|one| one.gaps.iter().cloned()).collect();
         match self.source.node() {
@@ -113,13 +134,23 @@ impl TopicBackup<'_> {
         topic.backed_up_at = Some(Timestamp::now().to_string());
         self.archive.write_topic(&topic)?;
         let new = copied.iter().map(|one| one.new).sum();
-        Ok(TopicResult { topic, new, held_back, missing: copied.into_iter().flat_map(|one| one.missing).collect() })
+        Ok(TopicResult {
+            topic,
+            new,
+            held_back,
+            missing: copied.into_iter().flat_map(|one| one.missing).collect(),
+        })
     }
 
     /// The topic's present settings and partitions, with the saved part of each partition.
-    async fn description(&self, found: &SourceTopic, known: Option<&TopicFile>) -> anyhow::Result<TopicFile> {
+    async fn description(
+        &self,
+        found: &SourceTopic,
+        known: Option<&TopicFile>,
+    ) -> anyhow::Result<TopicFile> {
         let described = self.source.describe(found).await?;
-        let placed = described.partitions.first().map_or(1, |partition| partition.replicas.len() as u32);
+        let placed =
+            described.partitions.first().map_or(1, |partition| partition.replicas.len() as u32);
         let mut topic = TopicFile {
             name: described.name,
             id: described.id,
@@ -130,7 +161,9 @@ impl TopicBackup<'_> {
             log_starts: Vec::new(),
             ..known.cloned().unwrap_or_default()
         };
-        topic.config.retain(|key, _| !topic.config_defaults.contains(key) || SETTINGS_OF_0_2.contains(&key.as_str()));
+        topic.config.retain(|key, _| {
+            !topic.config_defaults.contains(key) || SETTINGS_OF_0_2.contains(&key.as_str())
+        });
         // A restored topic is no mirror.
         topic.config.retain(|key, _| !copy::SETTINGS.contains(&key.as_str()));
         let added = topic.partitions.len() as u32..found.shape.partitions;

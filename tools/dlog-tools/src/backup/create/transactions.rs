@@ -20,7 +20,9 @@ pub async fn left_out(
     for (origin, known) in origins.iter().zip(&topic.partitions) {
         let partition = known.partition;
         let open = origin.open_transactions();
-        let mut passed = Vec::from_iter(topic.open_transactions.iter().filter(|it| it.partition == partition).copied());
+        let mut passed = Vec::from_iter(
+            topic.open_transactions.iter().filter(|it| it.partition == partition).copied(),
+        );
         if passed.is_empty() && open.is_empty() {
             continue;
         }
@@ -30,8 +32,9 @@ pub async fn left_out(
                 open.producer_id == passed.producer_id && open.first_offset <= passed.from
             };
             // An origin that ends before a transaction can't know what became of it.
-            let has_ended =
-                |it: &PassedTransaction| it.from < origin.end() && !open.iter().any(|open| is_same(it, open));
+            let has_ended = |it: &PassedTransaction| {
+                it.from < origin.end() && !open.iter().any(|open| is_same(it, open))
+            };
             let ended = Vec::from_iter(passed.extract_if(.., |it| has_ended(it)));
             if let Some(offset) = first_committed(origin, &ended, next).await? {
                 bail!(
@@ -56,12 +59,21 @@ pub async fn left_out(
 }
 
 /// The first record of these transactions below `until`; `None` if all were aborted.
-async fn first_committed(origin: &Origin, ended: &[PassedTransaction], until: u64) -> anyhow::Result<Option<u64>> {
+async fn first_committed(
+    origin: &Origin,
+    ended: &[PassedTransaction],
+    until: u64,
+) -> anyhow::Result<Option<u64>> {
     let Some(from) = ended.iter().map(|it| it.from).min() else { return Ok(None) };
     let mut reading = origin.read(from.max(origin.start()), until);
     while let Some(answer) = reading.next().await? {
-        let mut committed = answer.batches.iter().map(|(header, _)| header).filter(|header| !origin.is_open(header));
-        if let Some(header) = committed.find(|at| ended.iter().any(|it| is_of_transaction(at, it.producer_id, it.from)))
+        let mut committed = answer
+            .batches
+            .iter()
+            .map(|(header, _)| header)
+            .filter(|header| !origin.is_open(header));
+        if let Some(header) = committed
+            .find(|at| ended.iter().any(|it| is_of_transaction(at, it.producer_id, it.from)))
         {
             return Ok(Some(header.base_offset.0));
         }

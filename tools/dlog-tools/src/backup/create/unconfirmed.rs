@@ -20,16 +20,21 @@ pub fn plan(topic: &mut TopicFile, origins: &mut [Origin]) -> anyhow::Result<()>
                 origin.name()
             );
         }
-        let Some(held) = origin.held.as_mut().filter(|held| held.survivor.with_unconfirmed) else { continue };
+        let Some(held) = origin.held.as_mut().filter(|held| held.survivor.with_unconfirmed) else {
+            continue;
+        };
         let node = held.survivor.name.clone();
         let from = end.max(known.next_offset);
         let has_more = held.local.replica.as_ref().is_some_and(|replica| replica.log_end > from);
         if has_more
-            && topic.unconfirmed.entry(known.partition).or_insert(Unconfirmed { node, from }).node == held.survivor.name
+            && topic.unconfirmed.entry(known.partition).or_insert(Unconfirmed { node, from }).node
+                == held.survivor.name
         {
             held.with_unconfirmed = true;
             // The markers of open transactions may be among those records.
-            origin.set_end(origin.open_transactions().iter().map(|open| open.first_offset).fold(end, u64::min));
+            origin.set_end(
+                origin.open_transactions().iter().map(|open| open.first_offset).fold(end, u64::min),
+            );
         }
     }
     Ok(())

@@ -33,7 +33,10 @@ pub fn check(args: &RestoreArgs) -> anyhow::Result<Exit> {
     let records: u64 = survey.topics.iter().map(TopicFile::records).sum();
     let is_complete = survey.may_be_missing.is_empty() && survey.survivors.is_empty();
     let state = if is_complete { "intact" } else { "intact, but may be incomplete" };
-    out::note(format!("the backup is {state}: {records} records of {}", selection::topics(survey.topics.len())));
+    out::note(format!(
+        "the backup is {state}: {records} records of {}",
+        selection::topics(survey.topics.len())
+    ));
     Ok(Exit::Done)
 }
 

@@ -29,8 +29,9 @@ pub async fn start_queues(
     plan: &TopicPlan,
 ) -> anyhow::Result<()> {
     let plans = Plans::from([(plan.topic.name.as_str(), plan)]);
-    for group in
-        groups.iter().filter(|group| group.queue.as_ref().is_some_and(|it| it.topics.contains(&plan.topic.name)))
+    for group in groups
+        .iter()
+        .filter(|group| group.queue.as_ref().is_some_and(|it| it.topics.contains(&plan.topic.name)))
     {
         let existing = queues::existing(&client.admin(), &group.group).await?;
         if existing.is_none_or(|queue| !queue.topics.contains(&plan.name)) {
@@ -38,7 +39,11 @@ pub async fn start_queues(
         }
         // An earlier run may have ended between the starts and the dead jobs.
         let is_empty = plan.missing_records() == plan.topic.records();
-        let group = &if is_empty { group.clone() } else { ahead_of_queue(client, archive, group, &plans).await? };
+        let group = &if is_empty {
+            group.clone()
+        } else {
+            ahead_of_queue(client, archive, group, &plans).await?
+        };
         if restore_one(client, archive, group, &plans).await? == Outcome::InUse {
             bail!(
                 "queue {} has locked jobs or members, so its start can't be set, and its workers would repeat finished \
@@ -63,13 +68,17 @@ async fn ahead_of_queue(
     let mut positions = Vec::new();
     let mut left_dead = 0;
     for at in &group.positions {
-        let Some(plan) = plans.get(at.topic.as_str()).filter(|plan| at.is_in(&plan.topic)) else { continue };
-        let is_ahead = match known.iter().find(|own| own.topic == plan.name && own.partition == at.partition) {
+        let Some(plan) = plans.get(at.topic.as_str()).filter(|plan| at.is_in(&plan.topic)) else {
+            continue;
+        };
+        let is_ahead = match known
+            .iter()
+            .find(|own| own.topic == plan.name && own.partition == at.partition)
+        {
             None => true,
             Some(_) if plan.is_original => continue,
-            Some(own) => {
-                tokio::task::block_in_place(|| restored(archive, plan, at))?.is_some_and(|it| it.offset > own.next.0)
-            }
+            Some(own) => tokio::task::block_in_place(|| restored(archive, plan, at))?
+                .is_some_and(|it| it.offset > own.next.0),
         };
         if is_ahead {
             positions.push(at.clone());
@@ -111,7 +120,11 @@ pub async fn restore(
             continue;
         };
         // A copy of the letters under another name is only there to be looked at.
-        let has_letters = queue.letters.topics().iter().any(|it| by_name.get(it).is_some_and(|plan| plan.name == *it));
+        let has_letters = queue
+            .letters
+            .topics()
+            .iter()
+            .any(|it| by_name.get(it).is_some_and(|plan| plan.name == *it));
         if !has_letters && !queue.topics.iter().any(|topic| by_name.contains_key(topic.as_str())) {
             continue;
         }
@@ -119,17 +132,30 @@ pub async fn restore(
         let existing = queues::existing(&admin, &group.group).await.with_context(cannot)?;
         let plans = queues::joining(&by_name, existing.as_ref());
         let ahead = match existing {
-            Some(_) => &ahead_of_queue(client, archive, group, &plans).await.with_context(cannot)?,
+            Some(_) => {
+                &ahead_of_queue(client, archive, group, &plans).await.with_context(cannot)?
+            }
             None => group,
         };
         count(group, restore_one(client, archive, ahead, &plans).await?);
-        queues::restore(&admin, &group.group, queue, &plans, existing.is_some()).await.with_context(cannot)?;
-        queues::restore_dead_jobs(client, archive, ahead, &plans).await.with_context(cannot)?;
-        let mut with_letters = plans.clone();
-        with_letters.extend(by_name.iter().filter(|(name, _)| !queue.topics.iter().any(|own| own == *name)));
-        super::letters::restore(&admin, archive, &group.group, &queue.letters, &with_letters, existing.is_some())
+        queues::restore(&admin, &group.group, queue, &plans, existing.is_some())
             .await
             .with_context(cannot)?;
+        queues::restore_dead_jobs(client, archive, ahead, &plans).await.with_context(cannot)?;
+        let mut with_letters = plans.clone();
+        with_letters.extend(
+            by_name.iter().filter(|(name, _)| !queue.topics.iter().any(|own| own == *name)),
+        );
+        super::letters::restore(
+            &admin,
+            archive,
+            &group.group,
+            &queue.letters,
+            &with_letters,
+            existing.is_some(),
+        )
+        .await
+        .with_context(cannot)?;
         queues::warn_of_finished_jobs(group, &plans, existing.as_ref());
     }
     Ok(moved)
@@ -153,23 +179,34 @@ async fn restore_one(
     }
     let known = match client.admin().describe_group(&group.group).await {
         Err(error) if error.code() == ErrorCode::UnknownGroup => Default::default(),
-        known => known.with_context(|| format!("can't read the committed offsets of group {name}"))?,
+        known => {
+            known.with_context(|| format!("can't read the committed offsets of group {name}"))?
+        }
     };
     let known = known.positions.into_iter().filter_map(|lag| lag.position);
-    let known: BTreeMap<(String, u32), u64> = known.map(|at| ((at.topic, at.partition), at.offset)).collect();
-    positions.retain(|at| known.get(&(at.topic.clone(), at.partition)).is_none_or(|known| *known < at.offset));
+    let known: BTreeMap<(String, u32), u64> =
+        known.map(|at| ((at.topic, at.partition), at.offset)).collect();
+    positions.retain(|at| {
+        known.get(&(at.topic.clone(), at.partition)).is_none_or(|known| *known < at.offset)
+    });
     if positions.is_empty() {
         return Ok(Outcome::Unchanged);
     }
     match client.admin().set_positions(&group.group, positions).await {
         Ok(()) => Ok(Outcome::Moved),
         Err(error) if error.code() == ErrorCode::GroupInUse => Ok(Outcome::InUse),
-        Err(error) => Err(error).with_context(|| format!("can't set the committed offsets of group {name}")),
+        Err(error) => {
+            Err(error).with_context(|| format!("can't set the committed offsets of group {name}"))
+        }
     }
 }
 
 /// The committed offset after a restore; `None` if the backup lacks its partition.
-fn restored(archive: &Archive, plan: &TopicPlan, at: &CommittedOffset) -> anyhow::Result<Option<GroupPosition>> {
+fn restored(
+    archive: &Archive,
+    plan: &TopicPlan,
+    at: &CommittedOffset,
+) -> anyhow::Result<Option<GroupPosition>> {
     let Some(has) = plan.topic.partitions.get(at.partition as usize) else { return Ok(None) };
     let offset = if plan.is_original {
         at.offset
@@ -180,5 +217,10 @@ fn restored(archive: &Archive, plan: &TopicPlan, at: &CommittedOffset) -> anyhow
         let counted = archive.records_before(&at.topic, *has, at.offset);
         counted.or_else(|error| error.downcast::<Damage>().map(|damage| damage.intact.records))?
     };
-    Ok(Some(GroupPosition { topic: plan.name.clone(), partition: at.partition, offset, metadata: at.metadata.clone() }))
+    Ok(Some(GroupPosition {
+        topic: plan.name.clone(),
+        partition: at.partition,
+        offset,
+        metadata: at.metadata.clone(),
+    }))
 }

@@ -43,15 +43,21 @@ pub async fn compare(
         });
     };
     let by_others = lacks
-        && if kept_end.is_some() { places[1].1.producer().is_some() } else { filling::after(&places[1].1).is_none() };
+        && if kept_end.is_some() {
+            places[1].1.producer().is_some()
+        } else {
+            filling::after(&places[1].1).is_none()
+        };
     for (number, header, bytes) in places {
         let skipped = number.saturating_sub(header.base_offset.0);
         let Some((before, in_backup)) = saved_batch(path, has, number, kept_end.is_some())? else {
-            return Ok(Comparison::Differs(format!("has a record at offset {number}, where the backup has none")));
+            return Ok(Comparison::Differs(format!(
+                "has a record at offset {number}, where the backup has none"
+            )));
         };
         // A restore sends a batch with malformed records unchanged.
-        let is_same_batch =
-            skipped == number - before && bytes[BATCH_HEADER_BYTES..] == in_backup[BATCH_HEADER_BYTES..];
+        let is_same_batch = skipped == number - before
+            && bytes[BATCH_HEADER_BYTES..] == in_backup[BATCH_HEADER_BYTES..];
         let is_same = match record(&in_backup, number - before) {
             Ok(ours) => record(&bytes, skipped).is_ok_and(|theirs| theirs == ours),
             Err(_) => is_same_batch,
@@ -61,14 +67,21 @@ pub async fn compare(
         }
     }
     Ok(if by_others {
-        Comparison::Differs("was written to by another producer before the restore was complete".into())
+        Comparison::Differs(
+            "was written to by another producer before the restore was complete".into(),
+        )
     } else {
         Comparison::Same
     })
 }
 
 /// The batch that has the record for this offset in the cluster, and the offset of its first record there.
-fn saved_batch(path: &Path, has: Extent, offset: u64, keeps_offsets: bool) -> anyhow::Result<Option<(u64, Bytes)>> {
+fn saved_batch(
+    path: &Path,
+    has: Extent,
+    offset: u64,
+    keeps_offsets: bool,
+) -> anyhow::Result<Option<(u64, Bytes)>> {
     if has.records == 0 {
         return Ok(None);
     }
@@ -82,12 +95,20 @@ fn saved_batch(path: &Path, has: Extent, offset: u64, keeps_offsets: bool) -> an
     }
     saved.skip_to(offset)?;
     let first = saved.passed().records;
-    Ok(Some((first, saved.next()?.with_context(|| format!("{} ends too early", path.display()))?.1)))
+    Ok(Some((
+        first,
+        saved.next()?.with_context(|| format!("{} ends too early", path.display()))?.1,
+    )))
 }
 
 /// The first and the last record that exist in a range of offsets.
-async fn first_and_last(replicas: &Replicas, offsets: Range<u64>) -> anyhow::Result<Option<[Place; 2]>> {
-    let Some((header, bytes)) = replicas.first_batch(offsets.clone()).await? else { return Ok(None) };
+async fn first_and_last(
+    replicas: &Replicas,
+    offsets: Range<u64>,
+) -> anyhow::Result<Option<[Place; 2]>> {
+    let Some((header, bytes)) = replicas.first_batch(offsets.clone()).await? else {
+        return Ok(None);
+    };
     let first = (header.base_offset.0.max(offsets.start), header, bytes);
     // Logs are read forwards only, so this is a binary search. It tries the last offset first, which
     // has a record unless compaction has removed it.

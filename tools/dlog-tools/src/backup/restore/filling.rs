@@ -63,7 +63,9 @@ impl PartitionRestore {
                 stuck = (end, Instant::now());
             } else if stuck.1.elapsed() > self.replicas.timeout {
                 let Replicas { topic, partition, .. } = &self.replicas;
-                bail!("another producer writes to {topic}/{partition}; stop it, and run the same command again");
+                bail!(
+                    "another producer writes to {topic}/{partition}; stop it, and run the same command again"
+                );
             }
             match self.fill(end).await {
                 Ok(reached) if reached >= self.has.records => return Ok(None),
@@ -88,15 +90,22 @@ impl PartitionRestore {
                     Err(error) if error.code() == ErrorCode::OutOfOrderSequence => return Ok(at),
                     // The producer expired after a day of inactivity, so none of its batches is
                     // still in flight.
-                    Err(error) if error.code() == ErrorCode::UnknownProducerId && sequence != begin(at) => {
+                    Err(error)
+                        if error.code() == ErrorCode::UnknownProducerId
+                            && sequence != begin(at) =>
+                    {
                         sequence = begin(at);
                     }
-                    Err(error) => return Err(error).context("run the same command again to resume"),
+                    Err(error) => {
+                        return Err(error).context("run the same command again to resume");
+                    }
                 }
             };
             if offset != at {
                 let Replicas { topic, partition, .. } = &self.replicas;
-                bail!("another producer writes to {topic}/{partition}: record {at} got offset {offset}");
+                bail!(
+                    "another producer writes to {topic}/{partition}: record {at} got offset {offset}"
+                );
             }
             sequence.base_sequence = ProducerSequence::advance(sequence.base_sequence, records);
             at += u64::from(records);

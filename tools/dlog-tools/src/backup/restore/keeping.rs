@@ -20,19 +20,28 @@ const STEP_BYTES: usize = 2 * MIB;
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Makes the log cover `offsets`. It stops at the first damage, which it returns.
-pub async fn fill(restore: PartitionRestore, offsets: Range<u64>) -> anyhow::Result<Option<Damage>> {
+pub async fn fill(
+    restore: PartitionRestore,
+    offsets: Range<u64>,
+) -> anyhow::Result<Option<Damage>> {
     let Replicas { client, topic, partition, .. } = &restore.replicas;
     let is_overtaken = |error: &dlog_client::Error| error.code() == ErrorCode::OutOfOrderSequence;
     let log_start = loop {
         let marks = restore.replicas.offsets().await?;
         let saved = (restore.has, Some(offsets.end));
-        if let Comparison::Differs(why) = compare(&restore.replicas, &restore.path, saved, &marks).await? {
+        if let Comparison::Differs(why) =
+            compare(&restore.replicas, &restore.path, saved, &marks).await?
+        {
             bail!("another producer writes to {topic}/{partition}: it {why}");
         }
         match append(&restore, marks.high_watermark..offsets.end).await {
             Ok(()) => break marks.log_start,
-            Err(error) if error.downcast_ref().is_some_and(is_overtaken) => tokio::time::sleep(PAUSE).await,
-            Err(error) => return error.downcast().map(Some).context("run the same command again to resume"),
+            Err(error) if error.downcast_ref().is_some_and(is_overtaken) => {
+                tokio::time::sleep(PAUSE).await
+            }
+            Err(error) => {
+                return error.downcast().map(Some).context("run the same command again to resume");
+            }
         }
     };
     if log_start < offsets.start {
@@ -47,8 +56,14 @@ async fn append(
 ) -> anyhow::Result<()> {
     let admin = replicas.client.admin();
     let topic = replicas.topic.to_string();
-    let target = CopyTarget { topic, topic_id: replicas.id, partition: has.partition, source: String::new() };
-    let mut backlog = Backlog { end: Offset(offsets.start), batches: [].into(), reach: Offset::ZERO };
+    let target = CopyTarget {
+        topic,
+        topic_id: replicas.id,
+        partition: has.partition,
+        source: String::new(),
+    };
+    let mut backlog =
+        Backlog { end: Offset(offsets.start), batches: [].into(), reach: Offset::ZERO };
     if has.records > 0 && offsets.start < has.next_offset {
         let mut saved = BatchReader::open(path, Extent::empty(has.partition), has.bytes)?;
         block_in_place(|| saved.records_before(offsets.start))?;
@@ -73,7 +88,12 @@ fn read_step(saved: &mut BatchReader, backlog: &mut Backlog) -> anyhow::Result<u
         && backlog.batches.len() < BATCHES_MAX
         && let Some((header, batch)) = saved.next()?
     {
-        backlog.batches.extend(convert_batch(header, &batch, backlog.end, dlog_core::SizeClass::Large)?);
+        backlog.batches.extend(convert_batch(
+            header,
+            &batch,
+            backlog.end,
+            dlog_core::SizeClass::Large,
+        )?);
         bytes += batch.len();
     }
     Ok(bytes)

@@ -11,7 +11,8 @@ use dlog_format::out;
 use dlog_jobs::{follows, pair};
 use std::collections::BTreeMap;
 
-const START_OVER: &str = "to get exactly the backup's, delete the queue, and restore all its topics together";
+const START_OVER: &str =
+    "to get exactly the backup's, delete the queue, and restore all its topics together";
 
 /// A queue that has remembered or settled letters keeps its own knowledge.
 pub async fn restore(
@@ -27,7 +28,12 @@ pub async fn restore(
     }
     match admin.list_letters(queue, None).await {
         Ok(known) if !known.has_history => {}
-        Ok(_) if file.topics().iter().any(|topic| plans.get(topic).is_some_and(|plan| !plan.is_original)) => {
+        Ok(_)
+            if file
+                .topics()
+                .iter()
+                .any(|topic| plans.get(topic).is_some_and(|plan| !plan.is_original)) =>
+        {
             out::note(format!(
                 "warning: queue {} keeps its own dead jobs, and takes added letters for further ones; {START_OVER}",
                 escape(queue)
@@ -48,9 +54,12 @@ pub async fn restore(
     let mut remembered = Vec::<[JobRange; 2]>::new();
     let mut without_letters = Vec::new();
     let mut without_records = Vec::<JobRange>::new();
-    for (letter, job) in letters.into_iter().zip(restored(admin, archive, plans, single(1)).await?) {
+    for (letter, job) in letters.into_iter().zip(restored(admin, archive, plans, single(1)).await?)
+    {
         match (letter, job, remembered.last_mut()) {
-            (Some(letter), Some(job), Some([letters, jobs])) if follows(letters, &letter) && follows(jobs, &job) => {
+            (Some(letter), Some(job), Some([letters, jobs]))
+                if follows(letters, &letter) && follows(jobs, &job) =>
+            {
                 (letters.end, jobs.end) = (letter.end, job.end);
             }
             (Some(letter), Some(job), _) => remembered.push([letter, job]),
@@ -67,12 +76,19 @@ pub async fn restore(
         let list = command("dlog queue jobs", &[queue], "--state dead");
         out::note(format!("{count} dead jobs have only their letters; `{list}` has them"));
         if has_existed {
-            out::note(format!("warning: queue {} may have these dead jobs twice; {START_OVER}", escape(queue)));
+            out::note(format!(
+                "warning: queue {} may have these dead jobs twice; {START_OVER}",
+                escape(queue)
+            ));
         }
     }
-    without_records.extend(restored(admin, archive, plans, whole(&file.unremembered)).await?.into_iter().flatten());
+    without_records.extend(
+        restored(admin, archive, plans, whole(&file.unremembered)).await?.into_iter().flatten(),
+    );
     let remembered = remembered.into_iter().map(|[letters, jobs]| pair(letters, Some(jobs)));
-    let waiting = Vec::from_iter(without_records.into_iter().map(|letters| pair(letters, None)).chain(remembered));
+    let waiting = Vec::from_iter(
+        without_records.into_iter().map(|letters| pair(letters, None)).chain(remembered),
+    );
     admin.change_letters(queue, LetterChange::Restore, &waiting).await?;
     let settled = restored(admin, archive, plans, whole(&file.settled)).await?;
     let settled = Vec::from_iter(settled.into_iter().flatten().map(|letters| pair(letters, None)));
@@ -99,12 +115,20 @@ async fn restored(
         let Some(plan) = plans.get(topic).filter(|plan| plan.topic.id == id) else { continue };
         let Some(has) = plan.topic.partitions.get(partition as usize) else { continue };
         // A tail has no end of its own.
-        let bounded = |offset| if offset == Offset::MAX.0 { plan.topic.offsets(has).end } else { offset };
+        let bounded =
+            |offset| if offset == Offset::MAX.0 { plan.topic.offsets(has).end } else { offset };
         let ranges = Vec::from_iter(indexes.iter().map(|it| saved[*it].1.map(bounded)));
         let topic_id = admin.topic_id(&plan.name).await?.0;
-        let ranges = tokio::task::block_in_place(|| restored_ranges(archive, plan, partition, &ranges))?;
+        let ranges =
+            tokio::task::block_in_place(|| restored_ranges(archive, plan, partition, &ranges))?;
         for (index, [first, end]) in indexes.into_iter().zip(ranges) {
-            all[index] = (first < end).then(|| JobRange { topic_id, partition, first, end, ..JobRange::default() });
+            all[index] = (first < end).then(|| JobRange {
+                topic_id,
+                partition,
+                first,
+                end,
+                ..JobRange::default()
+            });
         }
     }
     Ok(all)

@@ -6,7 +6,9 @@
 use crate::backup::archive::batches::{BatchReader, Extent};
 use anyhow::Context;
 use bytes::Bytes;
-use dlog_core::batch::{self, BATCH_HEADER_BYTES, BatchHeader, TimestampType, check_records, decode_records};
+use dlog_core::batch::{
+    self, BATCH_HEADER_BYTES, BatchHeader, TimestampType, check_records, decode_records,
+};
 use dlog_core::limits::STANDARD_BATCH_BYTES_MAX;
 use dlog_core::{BatchBuilder, Codec, Record};
 use std::collections::VecDeque;
@@ -71,7 +73,8 @@ impl Repacker {
 
     fn take(&mut self, header: &BatchHeader, bytes: Bytes) -> anyhow::Result<()> {
         let first = self.batches.passed().records - u64::from(header.record_count);
-        let is_large = bytes.len() >= LARGE_BYTES && header.timestamp_type() == TimestampType::Create;
+        let is_large =
+            bytes.len() >= LARGE_BYTES && header.timestamp_type() == TimestampType::Create;
         if first >= self.from
             && (is_large
                 || check_records(
@@ -83,7 +86,10 @@ impl Repacker {
                 .is_err())
         {
             self.close()?;
-            self.ready.push_back(Packed { bytes: without_transaction(*header, bytes), records: header.record_count });
+            self.ready.push_back(Packed {
+                bytes: without_transaction(*header, bytes),
+                records: header.record_count,
+            });
             return Ok(());
         }
         let records = decode_records(&bytes).context("a batch can't be read")?;
@@ -113,7 +119,10 @@ impl Repacker {
     fn close(&mut self) -> anyhow::Result<()> {
         if let Some((_, builder)) = self.open.take() {
             let records = builder.record_count();
-            self.ready.push_back(Packed { bytes: builder.build().context("can't build a batch")?, records });
+            self.ready.push_back(Packed {
+                bytes: builder.build().context("can't build a batch")?,
+                records,
+            });
         }
         Ok(())
     }
@@ -124,7 +133,10 @@ fn without_transaction(mut header: BatchHeader, bytes: Bytes) -> Bytes {
         return bytes;
     }
     // Stamping computes the CRC.
-    batch::stamp_max_timestamp(&[&header.encode()[..], &bytes[BATCH_HEADER_BYTES..]].concat(), header.max_timestamp)
+    batch::stamp_max_timestamp(
+        &[&header.encode()[..], &bytes[BATCH_HEADER_BYTES..]].concat(),
+        header.max_timestamp,
+    )
 }
 
 #[cfg(test)]
@@ -136,13 +148,16 @@ mod tests {
 
     /// A file with a batch for each list of value sizes; with `appended`, with the leader's time.
     fn file(dir: &Path, codec: Codec, batches: &[&[usize]], appended: bool) -> Extent {
-        let mut file = BatchWriter::open(&dir.join("0.batches"), Extent::empty(0)).expect("a new file");
+        let mut file =
+            BatchWriter::open(&dir.join("0.batches"), Extent::empty(0)).expect("a new file");
         let mut number = 0;
         for sizes in batches {
             let first = number;
             let mut builder = BatchBuilder::new(codec);
             for size in *sizes {
-                builder.push(&Record::new(TimestampMs(number as i64), vec![7; *size])).expect("fits");
+                builder
+                    .push(&Record::new(TimestampMs(number as i64), vec![7; *size]))
+                    .expect("fits");
                 number += 1;
             }
             let time = appended.then_some(TimestampMs(1000 + first as i64));
@@ -168,10 +183,19 @@ mod tests {
     #[test]
     fn small_ones_go_together_and_large_ones_as_they_are() {
         let dir = tempfile::tempdir().expect("a folder");
-        let has = file(dir.path(), Codec::None, &[&[9], &[9, 9], &[70_000, 70_000], &[9], &[300_000], &[9]], false);
+        let has = file(
+            dir.path(),
+            Codec::None,
+            &[&[9], &[9, 9], &[70_000, 70_000], &[9], &[300_000], &[9]],
+            false,
+        );
         assert_eq!(packed(dir.path(), has, 0), (vec![3, 2, 1, 1, 1], (0..8).collect()));
         assert_eq!(packed(dir.path(), has, 2), (vec![1, 2, 1, 1, 1], (2..8).collect()));
-        assert_eq!(packed(dir.path(), has, 4), (vec![2, 1, 1], (4..8).collect()), "in the middle of a large one");
+        assert_eq!(
+            packed(dir.path(), has, 4),
+            (vec![2, 1, 1], (4..8).collect()),
+            "in the middle of a large one"
+        );
         assert_eq!(packed(dir.path(), has, 8), (vec![], vec![]));
     }
 

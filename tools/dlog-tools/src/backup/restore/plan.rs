@@ -73,7 +73,10 @@ impl TopicPlan {
 
     /// Whether nothing is to be done.
     pub fn is_done(&self) -> bool {
-        self.there.is_some() && !self.unfinished && self.missing_records() == 0 && self.new_partitions == 0
+        self.there.is_some()
+            && !self.unfinished
+            && self.missing_records() == 0
+            && self.new_partitions == 0
     }
 
     /// The action, in a word or two.
@@ -126,7 +129,9 @@ impl Planner {
             let marks = admin.offsets(&name, &[], OffsetsQuery::default()).await?;
             if self.is_original(&plan.topic, id, &marks) {
                 if let Some(partition) = self.lost_in_recovery(&plan.topic, id, &marks).await? {
-                    return Ok(Err(format!("{name}/{partition} has lost records of this backup in a forced recovery")));
+                    return Ok(Err(format!(
+                        "{name}/{partition} has lost records of this backup in a forced recovery"
+                    )));
                 }
                 explain_original(&plan.topic, &marks);
                 plan.missing.fill(0);
@@ -143,7 +148,8 @@ impl Planner {
         if plan.keeps_offsets {
             // A mirror needs the same level, and a login without a role can't ask for that.
             let config = [(SOURCE.to_owned(), "-".to_owned())].into();
-            let tried = admin.create_topic(NewTopic { dry_run: true, config, ..plan.new_topic() }).await;
+            let tried =
+                admin.create_topic(NewTopic { dry_run: true, config, ..plan.new_topic() }).await;
             // The service checks only the setting. Old nodes, which don't know it, send no reason.
             let is_too_old = |error: dlog_client::Error| {
                 error.stage() == Stage::Service
@@ -184,7 +190,9 @@ impl Planner {
             let mut present = marks.high_watermark;
             if let Some(end) = plan.kept_end(saved) {
                 plan.unfinished |= marks.high_watermark < end;
-                present = tokio::task::block_in_place(|| self.records_before(&plan.topic.name, saved, present))?;
+                present = tokio::task::block_in_place(|| {
+                    self.records_before(&plan.topic.name, saved, present)
+                })?;
             }
             plan.missing[saved.partition as usize] = saved.records.saturating_sub(present);
         }
@@ -204,13 +212,18 @@ impl Planner {
 
     fn records_before(&self, name: &str, has: &Extent, offset: u64) -> anyhow::Result<u64> {
         // Nothing after damage is restored. It is reported when the file is read.
-        self.archive.records_before(name, *has, offset).or_else(|error| Ok(error.downcast::<Damage>()?.intact.records))
+        self.archive
+            .records_before(name, *has, offset)
+            .or_else(|error| Ok(error.downcast::<Damage>()?.intact.records))
     }
 
     fn is_original(&self, topic: &TopicFile, id: TopicId, marks: &[PartitionOffsets]) -> bool {
-        let is_same_cluster = self.client.cluster_id().is_some_and(|id| id.to_string() == self.archive.cluster_id);
+        let is_same_cluster =
+            self.client.cluster_id().is_some_and(|id| id.to_string() == self.archive.cluster_id);
         let reaches = |has: &Extent| {
-            marks.get(has.partition as usize).is_some_and(|marks| marks.high_watermark >= has.next_offset)
+            marks
+                .get(has.partition as usize)
+                .is_some_and(|marks| marks.high_watermark >= has.next_offset)
         };
         is_same_cluster && id.0 == topic.id && topic.partitions.iter().all(reaches)
     }
@@ -222,7 +235,9 @@ impl Planner {
         id: TopicId,
         marks: &[PartitionOffsets],
     ) -> anyhow::Result<Option<u32>> {
-        for (has, marks) in topic.partitions.iter().zip(marks).filter(|(_, marks)| marks.high_watermark >= GAP_MIN) {
+        for (has, marks) in
+            topic.partitions.iter().zip(marks).filter(|(_, marks)| marks.high_watermark >= GAP_MIN)
+        {
             let replicas = self.replicas(&topic.name, id, has.partition)?;
             if replicas
                 .read(has.next_offset, marks.high_watermark)
@@ -251,7 +266,8 @@ impl Planner {
         }
         let mut deleted = 0;
         for ((has, log_start), missing) in partitions.iter().zip(log_starts).zip(&plan.missing) {
-            deleted += self.records_before(name, has, *log_start)?.saturating_sub(has.records - missing);
+            deleted +=
+                self.records_before(name, has, *log_start)?.saturating_sub(has.records - missing);
         }
         Ok(Some(deleted))
     }
@@ -267,7 +283,11 @@ impl Planner {
         let partitions = &plan.topic.partitions;
         let would_write = plan.missing_records() > 0 || plan.new_partitions > 0;
         if would_write && marks.len() > partitions.len() {
-            return Ok(Some(format!("it has {} partitions, and {} in the backup", marks.len(), partitions.len())));
+            return Ok(Some(format!(
+                "it has {} partitions, and {} in the backup",
+                marks.len(),
+                partitions.len()
+            )));
         }
         let mut has_match = false;
         for (has, marks) in partitions.iter().zip(marks) {
@@ -276,19 +296,26 @@ impl Planner {
             let other_end = (!plan.keeps_offsets).then(|| plan.topic.offsets(has).end);
             match compare(&replicas, &path, (*has, plan.kept_end(has)), marks).await? {
                 Comparison::Same => has_match = true,
-                _ if matches!(compare(&replicas, &path, (*has, other_end), marks).await?, Comparison::Same) => {
+                _ if matches!(
+                    compare(&replicas, &path, (*has, other_end), marks).await?,
+                    Comparison::Same
+                ) =>
+                {
                     return Ok(Some(other_mode(plan.keeps_offsets)));
                 }
                 Comparison::NoRecords => {}
-                Comparison::Differs(why) => return Ok(Some(format!("partition {} {why}", has.partition))),
+                Comparison::Differs(why) => {
+                    return Ok(Some(format!("partition {} {why}", has.partition)));
+                }
             }
         }
         if has_match && !would_write {
             return Ok(None);
         }
         for marks in marks {
-            let saved =
-                partitions.get(marks.partition as usize).map_or(0, |has| plan.kept_end(has).unwrap_or(has.records));
+            let saved = partitions
+                .get(marks.partition as usize)
+                .map_or(0, |has| plan.kept_end(has).unwrap_or(has.records));
             let partition = marks.partition;
             let extra = saved.max(marks.log_start);
             if extra >= marks.high_watermark {
@@ -297,9 +324,14 @@ impl Planner {
             // Records of other producers: the topic may be unrelated, and new partitions would move
             // those producers' keys.
             if would_write && (!has_match || plan.new_partitions > 0) {
-                return Ok(Some(format!("partition {partition} has records that the backup lacks")));
+                return Ok(Some(format!(
+                    "partition {partition} has records that the backup lacks"
+                )));
             }
-            let first = self.replicas(name, id, partition)?.first_batch(extra..marks.high_watermark).await?;
+            let first = self
+                .replicas(name, id, partition)?
+                .first_batch(extra..marks.high_watermark)
+                .await?;
             if first.is_some_and(|(header, _)| filling::after(&header).is_some()) {
                 return Ok(Some(format!(
                     "partition {partition} was restored from an earlier topic of this name, or from another backup"
@@ -310,7 +342,13 @@ impl Planner {
     }
 
     fn replicas(&self, name: &str, id: TopicId, partition: u32) -> anyhow::Result<Replicas> {
-        Ok(Replicas { client: self.client.clone(), topic: name.parse()?, id, partition, timeout: self.timeout })
+        Ok(Replicas {
+            client: self.client.clone(),
+            topic: name.parse()?,
+            id,
+            partition,
+            timeout: self.timeout,
+        })
     }
 }
 
@@ -320,7 +358,9 @@ impl TopicPlan {
     fn own_settings(&self) -> BTreeMap<String, String> {
         let mut own = self.topic.own_settings();
         let has_all_replicas = self.replicas == self.topic.replicas;
-        own.retain(|key, _| !tiering::SETTINGS.contains(&key.as_str()) && (key != MIN_IN_SYNC || has_all_replicas));
+        own.retain(|key, _| {
+            !tiering::SETTINGS.contains(&key.as_str()) && (key != MIN_IN_SYNC || has_all_replicas)
+        });
         own
     }
 
@@ -328,14 +368,16 @@ impl TopicPlan {
     /// timestamps, and the largest batch size.
     pub fn restore_settings(&self) -> BTreeMap<String, String> {
         // The topic may have taken large batches before its limit was lowered.
-        let largest = self.topic.partitions.iter().map(|partition| partition.bytes).max().unwrap_or(0);
+        let largest =
+            self.topic.partitions.iter().map(|partition| partition.bytes).max().unwrap_or(0);
         let max_batch_bytes = SizeClass::of(largest as usize).batch_bytes_max().to_string();
         let mut config = self.own_settings();
         // A protected topic would refuse its own retention at the end.
         config.remove(PROTECTED);
         // These are named only if needed, because nodes of earlier versions don't know them.
         for (key, value) in [(DISCARD, "old"), (PARTITIONER, "none")] {
-            let is_set = config.contains_key(key) || self.settings_there.iter().any(|there| there == key);
+            let is_set =
+                config.contains_key(key) || self.settings_there.iter().any(|there| there == key);
             if is_set && !(key == PARTITIONER && self.stays_table) {
                 config.insert(key.to_owned(), value.to_owned());
             }
@@ -356,7 +398,8 @@ impl TopicPlan {
     /// The change after the restore: the topic gets its own settings, and defaults for all others.
     pub fn final_settings(&self) -> BTreeMap<String, String> {
         let others = self.restore_settings().into_keys().chain(self.settings_there.iter().cloned());
-        let withheld = self.withheld_retention().into_keys().map(|key| (key, "unlimited".to_owned()));
+        let withheld =
+            self.withheld_retention().into_keys().map(|key| (key, "unlimited".to_owned()));
         others
             .filter(|key| key != PROTECTED)
             .map(|key| (key, String::new()))
@@ -373,11 +416,15 @@ impl TopicPlan {
         let has = |key: &str, value: &str| own.get(key).is_some_and(|it| it == value);
         let deletes = self.topic.records() > 0 && !has("cleanup.policy", "compact");
         let discards_old = !has(DISCARD, "new");
-        let with_deleted =
-            partitions.iter().zip(log_starts).filter(|(has, start)| has.records > 0 && has.first_offset < **start);
+        let with_deleted = partitions
+            .iter()
+            .zip(log_starts)
+            .filter(|(has, start)| has.records > 0 && has.first_offset < **start);
         let largest = with_deleted.map(|(has, _)| has.bytes).max();
         own.retain(|key, value| match (key.as_str(), value.parse::<u64>()) {
-            ("retention.ms", Ok(ms)) => deletes && (ms <= MINUTE_MS || (largest.is_some() && ms < DAY_MS)),
+            ("retention.ms", Ok(ms)) => {
+                deletes && (ms <= MINUTE_MS || (largest.is_some() && ms < DAY_MS))
+            }
             ("retention.bytes", Ok(bytes)) => deletes && discards_old && largest > Some(bytes),
             _ => false,
         });
@@ -411,9 +458,17 @@ fn explain_original(topic: &TopicFile, marks: &[PartitionOffsets]) {
     let name = &topic.name;
     let saved = topic.partitions.len();
     if marks.len() > saved {
-        out::note(format!("topic {name} has {} partitions, and {saved} in the backup; back up again", marks.len()));
+        out::note(format!(
+            "topic {name} has {} partitions, and {saved} in the backup; back up again",
+            marks.len()
+        ));
     }
-    if topic.partitions.iter().zip(marks).any(|(has, marks)| has.records > 0 && has.first_offset < marks.log_start) {
+    if topic
+        .partitions
+        .iter()
+        .zip(marks)
+        .any(|(has, marks)| has.records > 0 && has.first_offset < marks.log_start)
+    {
         out::note(format!(
             "topic {name} is the one that was backed up; to recover its trimmed or expired records, restore \
              into another cluster, or with --topic {name} --as NEW"
@@ -422,9 +477,17 @@ fn explain_original(topic: &TopicFile, marks: &[PartitionOffsets]) {
 }
 
 /// A restore only appends, so it can't add what is below an existing topic's start.
-fn warn_of_first_records(TopicPlan { name, topic, keeps_offsets, .. }: &TopicPlan, marks: &[PartitionOffsets]) {
+fn warn_of_first_records(
+    TopicPlan { name, topic, keeps_offsets, .. }: &TopicPlan,
+    marks: &[PartitionOffsets],
+) {
     let first = |has: &Extent| if *keeps_offsets { has.first_offset } else { 0 };
-    if topic.partitions.iter().zip(marks).any(|(has, marks)| has.records > 0 && first(has) < marks.log_start) {
+    if topic
+        .partitions
+        .iter()
+        .zip(marks)
+        .any(|(has, marks)| has.records > 0 && first(has) < marks.log_start)
+    {
         out::note(format!(
             "warning: topic {name} lacks the first records of this backup, because it begins after them; restore them \
              with --topic {} --as NEW",

@@ -14,7 +14,9 @@ pub fn warn(archive: &Archive, plan: &TopicPlan) {
     let old = &plan.topic.name;
     let new = &plan.name;
     // Damage is reported when the records are restored.
-    let is_encrypted = |has: &Extent| has_envelope(&archive.partition_path(old, has.partition), *has).unwrap_or(false);
+    let is_encrypted = |has: &Extent| {
+        has_envelope(&archive.partition_path(old, has.partition), *has).unwrap_or(false)
+    };
     if old != new && plan.topic.partitions.iter().any(is_encrypted) {
         out::note(format!(
             "warning: topic {old} has encrypted records, which stay bound to the name that they were written under; \

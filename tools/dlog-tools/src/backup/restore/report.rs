@@ -33,7 +33,11 @@ pub fn warn(plans: &[TopicPlan]) {
         }
         if !plan.is_done() {
             for (key, value) in plan.withheld_retention().into_iter() {
-                let set = text::command("dlog topic alter", &[&plan.name], &format!("--config {key}={value}"));
+                let set = text::command(
+                    "dlog topic alter",
+                    &[&plan.name],
+                    &format!("--config {key}={value}"),
+                );
                 out::note(format!(
                     "warning: topic {} gets no limit, because its {key}={value} would delete restored records again; if that \
                  setting is right, run later: {set}",
@@ -82,13 +86,20 @@ pub fn print(args: &RestoreArgs, plans: &[TopicPlan], survey: &Inventory) -> any
             };
             vec![plan.name.clone(), records, units::show_bytes(plan.topic.bytes()), missing, action]
         };
-        table::print(&["TOPIC", "RECORDS", "BYTES", "MISSING", "ACTION"], &Vec::from_iter(plans.iter().map(row)))?;
+        table::print(
+            &["TOPIC", "RECORDS", "BYTES", "MISSING", "ACTION"],
+            &Vec::from_iter(plans.iter().map(row)),
+        )?;
         out::note("nothing was changed");
     } else if survey.problems() == 0 {
         let missing: u64 = plans.iter().map(TopicPlan::missing_records).sum();
         let there = plans.iter().filter(|plan| plan.is_done()).count();
         let restored = selection::topics(plans.len() - there);
-        let there = if there > 0 { format!("; already present: {}", selection::topics(there)) } else { String::new() };
+        let there = if there > 0 {
+            format!("; already present: {}", selection::topics(there))
+        } else {
+            String::new()
+        };
         out::note(format!("restored {missing} records of {restored}{there}"));
     }
     Ok(())
@@ -110,8 +121,10 @@ pub fn print_damage(survey: &Inventory) {
 }
 
 pub fn damaged_json(survey: &Inventory) -> Value {
-    let batches = survey.damaged.iter().map(|damage| damage_json(&damage.path, damage.intact, &damage.why));
-    let files = survey.bad_files.iter().map(|file| damage_json(&file.path, Extent::default(), &file.why));
+    let batches =
+        survey.damaged.iter().map(|damage| damage_json(&damage.path, damage.intact, &damage.why));
+    let files =
+        survey.bad_files.iter().map(|file| damage_json(&file.path, Extent::default(), &file.why));
     batches.chain(files).collect()
 }
 

@@ -18,7 +18,11 @@ const ID_MAX: u32 = 1 << 24;
 ///
 /// # Errors
 /// If that differs from the backup's, and one of the `chosen` topics has the ids of schemas.
-pub async fn check(planner: &Planner, chosen: &[TopicFile], there: Option<TopicId>) -> anyhow::Result<()> {
+pub async fn check(
+    planner: &Planner,
+    chosen: &[TopicFile],
+    there: Option<TopicId>,
+) -> anyhow::Result<()> {
     let archive = &planner.archive;
     if there.is_none() || !archive.topic_names()?.iter().any(|name| name == TOPIC) {
         return Ok(());
@@ -30,8 +34,9 @@ pub async fn check(planner: &Planner, chosen: &[TopicFile], there: Option<TopicI
         Ok(Err(why)) => why,
         Err(error) => format!("the two {TOPIC} can't be compared: {error:#}"),
     };
-    let Some(user) = tokio::task::block_in_place(|| chosen.iter().find(|it| it.name != TOPIC && has_ids(archive, it)))
-    else {
+    let Some(user) = tokio::task::block_in_place(|| {
+        chosen.iter().find(|it| it.name != TOPIC && has_ids(archive, it))
+    }) else {
         return Ok(());
     };
     let message = format!(
@@ -46,8 +51,9 @@ pub async fn check(planner: &Planner, chosen: &[TopicFile], there: Option<TopicI
 
 fn has_ids(archive: &Archive, topic: &TopicFile) -> bool {
     // Damage is reported when the records are restored.
-    let in_partition =
-        |has: &Extent| file_has_ids(&archive.partition_path(&topic.name, has.partition), *has).unwrap_or(false);
+    let in_partition = |has: &Extent| {
+        file_has_ids(&archive.partition_path(&topic.name, has.partition), *has).unwrap_or(false)
+    };
     topic.partitions.iter().any(in_partition)
 }
 

@@ -53,7 +53,10 @@ impl Inventory {
                 None => survey.left_out.push(name),
             }
         }
-        selection::print_left_out(&deleted, "because they were deleted before their first backup was finished");
+        selection::print_left_out(
+            &deleted,
+            "because they were deleted before their first backup was finished",
+        );
         survey.left_out.extend(deleted);
         survey.groups = survey.intact(archive.groups())?.unwrap_or_default();
         if named.is_empty() {
@@ -61,7 +64,8 @@ impl Inventory {
             survey.defaults = survey.intact(archive.defaults())?.unwrap_or_default();
         }
         survey.find_missing_partitions(archive);
-        survey.survivors = survey.topics.iter().flat_map(|topic| topic.survivors.iter().cloned()).collect();
+        survey.survivors =
+            survey.topics.iter().flat_map(|topic| topic.survivors.iter().cloned()).collect();
         survey.may_be_missing = archive.may_be_missing(&survey.topics);
         Ok(survey)
     }
@@ -85,9 +89,13 @@ impl Inventory {
         }
         for topic in &self.topics {
             let mut positions = by_topic.get(topic.name.as_str()).into_iter().flatten();
-            let beyond = positions.find(|at| at.is_in(topic) && at.partition as usize >= topic.partitions.len());
+            let beyond = positions
+                .find(|at| at.is_in(topic) && at.partition as usize >= topic.partitions.len());
             if let Some(at) = beyond {
-                let why = format!("it lacks partition {}, which a group has read; back up again", at.partition);
+                let why = format!(
+                    "it lacks partition {}, which a group has read; back up again",
+                    at.partition
+                );
                 self.bad_files.push(BadFile::new(&archive.topic_path(&topic.name), why));
             }
         }
@@ -108,7 +116,9 @@ pub fn check_records(archive: &Archive, topics: &[&TopicFile]) -> anyhow::Result
     let mut damaged = Vec::new();
     for topic in topics {
         for has in topic.partitions.iter().filter(|has| has.bytes > 0 || has.records > 0) {
-            if let Err(error) = check_file(&archive.partition_path(&topic.name, has.partition), *has, &meter) {
+            if let Err(error) =
+                check_file(&archive.partition_path(&topic.name, has.partition), *has, &meter)
+            {
                 damaged.push(error.downcast()?);
             }
         }
@@ -126,7 +136,8 @@ fn check_file(path: &Path, has: Extent, meter: &Meter) -> anyhow::Result<()> {
     headers.skip_to(u64::MAX)?;
     let intact = headers.passed();
     if (intact.records, intact.next_offset) != (has.records, has.next_offset) {
-        let why = format!("topic.json says records {}, next_offset {}", has.records, has.next_offset);
+        let why =
+            format!("topic.json says records {}, next_offset {}", has.records, has.next_offset);
         return Err(Damage { path: path.display().to_string(), intact, why }.into());
     }
     Ok(())

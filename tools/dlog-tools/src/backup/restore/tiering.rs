@@ -15,7 +15,11 @@ const LOCAL_BYTES_MEANWHILE: &str = "64MiB";
 
 /// Sets what the backup has of [`SETTINGS`]. Returns their values for the end of the restore; none
 /// if they were refused.
-pub async fn enable(client: &Client, plan: &TopicPlan, dry_run: bool) -> Result<BTreeMap<String, String>, Error> {
+pub async fn enable(
+    client: &Client,
+    plan: &TopicPlan,
+    dry_run: bool,
+) -> Result<BTreeMap<String, String>, Error> {
     let admin = client.admin();
     let name = &plan.name;
     let mut own = plan.topic.own_settings();
@@ -50,7 +54,10 @@ fn meanwhile(mut own: BTreeMap<String, String>) -> BTreeMap<String, String> {
 }
 
 fn is_refusal(error: &Error) -> bool {
-    matches!(error.code(), ErrorCode::Unsupported | ErrorCode::InvalidArgument | ErrorCode::UnsafeRefused)
+    matches!(
+        error.code(),
+        ErrorCode::Unsupported | ErrorCode::InvalidArgument | ErrorCode::UnsafeRefused
+    )
 }
 
 #[cfg(test)]

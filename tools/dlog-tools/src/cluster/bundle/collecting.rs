@@ -2,7 +2,9 @@
 //! the cluster is in trouble, so all requests go out at once, and any of them may fail.
 
 use anyhow::{Context, anyhow};
-use dlog_client::v1::{self, DiagnoseRequest, DiagnoseResponse, NodeStatsResponse, RecentFigures, RecentStall};
+use dlog_client::v1::{
+    self, DiagnoseRequest, DiagnoseResponse, NodeStatsResponse, RecentFigures, RecentStall,
+};
 use dlog_client::{Client, Error};
 use dlog_format::{show, units};
 use dlog_protocol::{services, status};
@@ -36,7 +38,11 @@ struct Answers {
 impl Bundle {
     /// # Errors
     /// If no node says which nodes there are.
-    pub async fn collect(client: &Client, timeout: Duration, now: Timestamp) -> anyhow::Result<Bundle> {
+    pub async fn collect(
+        client: &Client,
+        timeout: Duration,
+        now: Timestamp,
+    ) -> anyhow::Result<Bundle> {
         let admin = client.admin();
         let nodes = admin.metadata(&[], false).await.context("can't list the nodes")?.nodes;
         let (health, status, topics, groups, answers) = tokio::join!(
@@ -50,7 +56,10 @@ impl Bundle {
         bundle.add("versions.json", &versions_json(&nodes, now));
         bundle.try_add("health.json", health.map(|health| show::cluster::health_json(&health)));
         bundle.try_add("status.json", status.map(|status| show::cluster::status_json(&status)));
-        bundle.try_add("topics.json", topics.map(|topics| topics.iter().map(show::topic::describe_json).collect()));
+        bundle.try_add(
+            "topics.json",
+            topics.map(|topics| topics.iter().map(show::topic::describe_json).collect()),
+        );
         bundle.try_add("groups.json", groups.map(|groups| show::group::list_json(&groups)));
         for (node, answers) in answers? {
             bundle.add_node(&node, answers);
@@ -71,7 +80,8 @@ impl Bundle {
                 why: format!("{error:#}"),
             }),
         }
-        let last_hour = statistics.map(|statistics| statistics.recent.iter().rev().map(figures_json).collect());
+        let last_hour =
+            statistics.map(|statistics| statistics.recent.iter().rev().map(figures_json).collect());
         self.try_add(&format!("last-hour/{node}.json"), last_hour);
     }
 
@@ -82,22 +92,31 @@ impl Bundle {
     fn try_add(&mut self, path: &str, content: Result<Value, Error>) {
         match content {
             Ok(content) => self.add(path, &content),
-            Err(error) => self.missing.push(Missing { what: path.to_owned(), why: format!("{:#}", anyhow!(error)) }),
+            Err(error) => self
+                .missing
+                .push(Missing { what: path.to_owned(), why: format!("{:#}", anyhow!(error)) }),
         }
     }
 }
 
 /// Asks every node, also one that the others take for dead: it may only be cut off from them.
-async fn ask_all(client: &Client, nodes: &[v1::Node], timeout: Duration) -> anyhow::Result<BTreeMap<String, Answers>> {
+async fn ask_all(
+    client: &Client,
+    nodes: &[v1::Node],
+    timeout: Duration,
+) -> anyhow::Result<BTreeMap<String, Answers>> {
     let mut asked = JoinSet::new();
     for node in nodes {
         let client = client.clone();
         let node = node.clone();
         asked.spawn(async move {
             let admin = client.admin();
-            let (diagnosis, statistics) =
-                tokio::join!(tokio::time::timeout(timeout, diagnose(&client, &node)), admin.node_stats(&node.name));
-            let late = |_| Err(anyhow!("{} gave no answer within {timeout:?}", node.client_address));
+            let (diagnosis, statistics) = tokio::join!(
+                tokio::time::timeout(timeout, diagnose(&client, &node)),
+                admin.node_stats(&node.name)
+            );
+            let late =
+                |_| Err(anyhow!("{} gave no answer within {timeout:?}", node.client_address));
             let diagnosis = diagnosis.unwrap_or_else(late);
             (node.name, Answers { diagnosis, statistics })
         });
@@ -110,12 +129,13 @@ async fn ask_all(client: &Client, nodes: &[v1::Node], timeout: Duration) -> anyh
 }
 
 async fn diagnose(client: &Client, node: &v1::Node) -> anyhow::Result<DiagnoseResponse> {
-    let mut service = services::cluster_client(client.direct().connect(&node.client_address).await?);
+    let mut service =
+        services::cluster_client(client.direct().connect(&node.client_address).await?);
     match service.diagnose(client.direct().request(DiagnoseRequest {})).await {
         Ok(answer) => Ok(answer.into_inner()),
-        Err(failure) if failure.code() == tonic::Code::Unimplemented => {
-            Err(anyhow!("the node's version is too old to send them; add its /metrics and its configuration by hand"))
-        }
+        Err(failure) if failure.code() == tonic::Code::Unimplemented => Err(anyhow!(
+            "the node's version is too old to send them; add its /metrics and its configuration by hand"
+        )),
         Err(failure) => Err(Error::from(status::from_status(&failure)).into()),
     }
 }

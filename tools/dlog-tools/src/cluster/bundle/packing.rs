@@ -6,7 +6,11 @@ use jiff::Timestamp;
 use std::collections::BTreeMap;
 
 /// A tar.gz archive that has the files in one directory, so that unpacking it scatters nothing.
-pub fn tar_gz(dir: &str, time: Timestamp, files: &BTreeMap<String, String>) -> std::io::Result<Vec<u8>> {
+pub fn tar_gz(
+    dir: &str,
+    time: Timestamp,
+    files: &BTreeMap<String, String>,
+) -> std::io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::default()));
     for (name, text) in files {
         let mut header = tar::Header::new_gnu();

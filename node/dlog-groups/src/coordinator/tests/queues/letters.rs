@@ -13,7 +13,11 @@ fn letters(offsets: Range<u64>) -> Span {
 }
 
 fn change(change: LetterChange, offsets: Range<u64>) -> Asked {
-    Asked::ChangeLetters { queue: "q".into(), change, ranges: vec![LetterRange::new(letters(offsets), None)] }
+    Asked::ChangeLetters {
+        queue: "q".into(),
+        change,
+        ranges: vec![LetterRange::new(letters(offsets), None)],
+    }
 }
 
 /// A node has read these offsets, and found the queue's letters at some of them.
@@ -31,12 +35,19 @@ impl World {
     /// The coordinators that would follow each prefix of a request's changes.
     fn after_each_prefix(&mut self, asked: Asked) -> Vec<World> {
         let (mut outcome, caller) = (Outcome::default(), Waiting(0, Rc::default()));
-        self.coordinator.take(self.now, &self.state, Request::Queue(Box::new(asked)), caller, &mut outcome);
+        self.coordinator.take(
+            self.now,
+            &self.state,
+            Request::Queue(Box::new(asked)),
+            caller,
+            &mut outcome,
+        );
         self.coordinator.finish(self.now, &mut outcome);
         assert!(!outcome.changes.is_empty());
         let successor = |change| {
             self.keep(Outcome { changes: vec![change], ..Outcome::default() });
-            let mut next = World { state: Map(self.state.0.clone()), now: self.now, ..World::new() };
+            let mut next =
+                World { state: Map(self.state.0.clone()), now: self.now, ..World::new() };
             next.fail_over();
             next
         };
@@ -44,7 +55,9 @@ impl World {
     }
 
     fn letter_status(&mut self) -> crate::queue::Status {
-        let Ok(Told::Status(status)) = self.tell(Asked::Status { queue: "q".into() }) else { panic!("no status") };
+        let Ok(Told::Status(status)) = self.tell(Asked::Status { queue: "q".into() }) else {
+            panic!("no status")
+        };
         status
     }
 
@@ -53,7 +66,11 @@ impl World {
     }
 
     fn with_letters(remembers: &str) -> World {
-        let mut world = World::with_queue(&[(DEAD_LETTER, "failed"), (REMEMBERS, remembers), (MAX_LOCKED, "10000")]);
+        let mut world = World::with_queue(&[
+            (DEAD_LETTER, "failed"),
+            (REMEMBERS, remembers),
+            (MAX_LOCKED, "10000"),
+        ]);
         world.coordinator.allow_dead_jobs();
         world.coordinator.allow_letters();
         world
@@ -81,7 +98,8 @@ impl World {
     }
 
     fn page(&mut self) -> LetterPage {
-        let Ok(Told::Letters(page)) = self.tell(Asked::Letters { queue: "q".into(), from: None }) else {
+        let Ok(Told::Letters(page)) = self.tell(Asked::Letters { queue: "q".into(), from: None })
+        else {
             panic!("no page")
         };
         page
@@ -90,7 +108,11 @@ impl World {
     /// The ranges, and the tail.
     fn waiting(&mut self) -> (Vec<Waits>, u64) {
         let page = self.page();
-        let ranges = page.ranges.iter().map(|it| (it.letters.offsets(), it.jobs.map(|jobs| jobs.first))).collect();
+        let ranges = page
+            .ranges
+            .iter()
+            .map(|it| (it.letters.offsets(), it.jobs.map(|jobs| jobs.first)))
+            .collect();
         (ranges, page.tails.values().sum())
     }
 
@@ -124,9 +146,13 @@ fn are_retried_in_place_once_and_are_kept_without_their_letters() {
 
     world.exchange(settle(2, 0..9, Verdict::Accept));
     let back = vec![(PARTITION, CommittedOffset { offset: 6, ..CommittedOffset::default() })];
-    world.tell(Asked::Seek { queue: "q".into(), topics: BTreeSet::new(), positions: back }).expect("it is idle");
+    world
+        .tell(Asked::Seek { queue: "q".into(), topics: BTreeSet::new(), positions: back })
+        .expect("it is idle");
     assert_eq!(world.waiting(), (vec![], 22));
-    world.answer_to(Request::Delete { group: "q".into(), keeps_settings: false }).expect("nothing is locked");
+    world
+        .answer_to(Request::Delete { group: "q".into(), keeps_settings: false })
+        .expect("nothing is locked");
     assert!(world.state.0.is_empty(), "{:?}", world.state.0);
 }
 
@@ -140,7 +166,10 @@ fn that_are_not_remembered_wait_until_one_claim_has_settled_them() {
     world.changed(change(LetterChange::Release, 0..3));
     assert_eq!(world.changed(change(LetterChange::Claim, 1..2)), 1);
     world.changed(change(LetterChange::Settle, 1..2));
-    assert_eq!((world.waiting(), world.changed(change(LetterChange::Claim, 1..2))), ((vec![(0..1, None)], 2), 0));
+    assert_eq!(
+        (world.waiting(), world.changed(change(LetterChange::Claim, 1..2))),
+        ((vec![(0..1, None)], 2), 0)
+    );
 }
 
 #[test]
@@ -148,8 +177,10 @@ fn only_the_newest_thousand_keep_their_reasons() {
     let mut world = World::with_letters("true");
     world.exchange(take(1, 1_000, 0..2_000));
     world.exchange(take(1, 1_000, 0..2_000));
-    let reject =
-        |at| Settlement { reason: format!("job {at}"), ..Settlement::new(span(at..at + 1), 1, Verdict::Reject) };
+    let reject = |at| Settlement {
+        reason: format!("job {at}"),
+        ..Settlement::new(span(at..at + 1), 1, Verdict::Reject)
+    };
     world.exchange(Exchange {
         queue: "q".into(),
         settlements: (0..1_500).map(reject).collect(),
@@ -175,10 +206,16 @@ fn no_prefix_of_a_step_loses_one_or_has_it_twice() {
         change(LetterChange::Retry, 0..11),
     ] {
         for mut next in world.after_each_prefix(asked) {
-            let mut jobs = Vec::from_iter(next.page().ranges.iter().flat_map(|it| it.jobs).flat_map(|it| it.offsets()));
+            let mut jobs = Vec::from_iter(
+                next.page().ranges.iter().flat_map(|it| it.jobs).flat_map(|it| it.offsets()),
+            );
             jobs.extend(next.without_letters());
             jobs.extend(next.bury_all());
-            jobs.extend(locks(&next.exchange(take(9, 99, 0..8))).into_iter().flat_map(|(offsets, _)| offsets));
+            jobs.extend(
+                locks(&next.exchange(take(9, 99, 0..8)))
+                    .into_iter()
+                    .flat_map(|(offsets, _)| offsets),
+            );
             jobs.sort_unstable();
             assert_eq!(jobs, Vec::from_iter(0..8));
         }
@@ -192,10 +229,19 @@ fn that_were_counted_are_dropped_with_their_letters_unless_remembering_is_off() 
         world.exchange(take(1, 1, 0..1));
         assert_eq!(world.tell(count(0..9, &[0..2, 5..8])), Ok(Told::Uncounted(9..u64::MAX)));
         world.fail_over();
-        assert_eq!((world.counted(), world.waiting()), (counted, (vec![(0..2, None), (5..8, None)], 9)));
+        assert_eq!(
+            (world.counted(), world.waiting()),
+            (counted, (vec![(0..2, None), (5..8, None)], 9))
+        );
         world.changed(change(LetterChange::Expire, 0..6));
-        assert_eq!((world.counted(), world.letter_status().dropped.count), (counted - dropped, dropped));
-        assert!(world.page().topics_with_history.is_empty(), "a restore can still tell it which letters wait");
+        assert_eq!(
+            (world.counted(), world.letter_status().dropped.count),
+            (counted - dropped, dropped)
+        );
+        assert!(
+            world.page().topics_with_history.is_empty(),
+            "a restore can still tell it which letters wait"
+        );
     }
 }
 
@@ -207,7 +253,10 @@ fn a_late_count_changes_no_letter_that_was_settled_or_remembered() {
     world.bury_at(0..2, 4);
     // The last two letters are copies that a failover has repeated.
     assert_eq!(world.tell(count(0..8, &[0..3, 4..8])), Ok(Told::Uncounted(6..6)));
-    assert_eq!((world.counted(), world.waiting()), (2, (vec![(0..1, None), (2..3, None), (4..6, Some(0))], 6)));
+    assert_eq!(
+        (world.counted(), world.waiting()),
+        (2, (vec![(0..1, None), (2..3, None), (4..6, Some(0))], 6))
+    );
 }
 
 #[test]
@@ -257,7 +306,10 @@ fn counted_letters_leave_room_for_jobs_that_die_later() {
     world.exchange(take(1, 1, 0..1));
     let own = Vec::from_iter((0..125_000).map(|at| 2 * at..2 * at + 1));
     world.tell(count(0..250_000, &own)).expect("it has room");
-    assert_eq!(world.tell(count(250_000..250_009, &[250_001..250_002, 250_004..250_005])), Err(GroupError::Full));
+    assert_eq!(
+        world.tell(count(250_000..250_009, &[250_001..250_002, 250_004..250_005])),
+        Err(GroupError::Full)
+    );
     world.bury_at(0..1, 250_009);
     assert_eq!(world.changed(change(LetterChange::Retry, 250_000..250_010)), 1);
 }
@@ -265,7 +317,10 @@ fn counted_letters_leave_room_for_jobs_that_die_later() {
 #[test]
 fn a_former_topic_is_read_only_up_to_its_end() {
     let mut world = World::with_letters("true");
-    let change = Configure { former_dead_letter: Some(TopicId(77)), ..configure(true, &[(DEAD_LETTER, "later")]) };
+    let change = Configure {
+        former_dead_letter: Some(TopicId(77)),
+        ..configure(true, &[(DEAD_LETTER, "later")])
+    };
     world.tell(Asked::Configure(change)).expect("it is valid");
     world.fail_over();
     assert_eq!(world.letter_status().uncounted[&letters(0..0).partition()], 0..u64::MAX);
@@ -283,6 +338,8 @@ fn the_dead_jobs_of_deleted_topics_stay_counted_as_dropped() {
     world.keep(outcome);
     world.fail_over();
     assert_eq!(world.letter_status().dropped.count, 5);
-    world.answer_to(Request::Delete { group: "q".into(), keeps_settings: false }).expect("nothing is locked");
+    world
+        .answer_to(Request::Delete { group: "q".into(), keeps_settings: false })
+        .expect("nothing is locked");
     assert!(world.state.0.is_empty(), "{:?}", world.state.0);
 }

@@ -28,13 +28,18 @@ fn a_locked_or_waiting_job_holds_back_its_partition_also_after_a_failover() {
 
 #[test]
 fn a_dying_a_dead_and_a_discarded_job_free_it() {
-    let mut world = World::with_queue(&[(ORDERED, "true"), (RETRY_DELAY, "1000"), (DEAD_LETTER, "failed")]);
+    let mut world =
+        World::with_queue(&[(ORDERED, "true"), (RETRY_DELAY, "1000"), (DEAD_LETTER, "failed")]);
     next(&mut world);
     world.exchange(settle(1, 0..1, Verdict::Reject));
     assert_eq!((world.progress().dying, next(&mut world)), (1, vec![(1..2, 1)]));
     world.exchange(settle(1, 1..2, Verdict::Release));
     assert_eq!(
-        world.tell(Asked::DiscardDelayed { queue: "q".into(), spans: vec![span(0..9)], new_in: [].into() }),
+        world.tell(Asked::DiscardDelayed {
+            queue: "q".into(),
+            spans: vec![span(0..9)],
+            new_in: [].into()
+        }),
         Ok(Told::Changed(1))
     );
     assert_eq!(next(&mut world), [(2..3, 1)]);
@@ -51,7 +56,8 @@ fn jobs_from_before_the_setting_and_retried_dead_ones_come_by_their_offsets() {
     world.pass(10);
     assert_eq!(next(&mut world), []);
     world.exchange(settle(1, 1..2, Verdict::Release));
-    let retry = Asked::ChangeDead { queue: "q".into(), change: DeadChange::Retry, spans: vec![span(0..1)] };
+    let retry =
+        Asked::ChangeDead { queue: "q".into(), change: DeadChange::Retry, spans: vec![span(0..1)] };
     assert_eq!(world.tell(retry), Ok(Told::Changed(1)));
     for (offset, delivery) in [(0, 1), (1, 2), (2, 2), (3, 2), (4, 1)] {
         assert_eq!(next(&mut world), [(offset..offset + 1, delivery)]);

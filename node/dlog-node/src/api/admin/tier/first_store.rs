@@ -21,7 +21,12 @@ use std::sync::Arc;
 /// Chooses the store if one of the commands would tier the first topic; a dry run only checks it.
 /// If uploads are turned on again, as after a move, it checks that no node has another store. If
 /// that fails, each command that turns tiering on is replaced with the error.
-pub async fn prepare(context: &Arc<NodeContext>, caller: &Caller, commands: &mut [Prepared], is_dry_run: bool) {
+pub async fn prepare(
+    context: &Arc<NodeContext>,
+    caller: &Caller,
+    commands: &mut [Prepared],
+    is_dry_run: bool,
+) {
     let catalogue = context.catalogue();
     let result = if !commands.iter().any(turns_tiering_on) {
         Ok(())
@@ -54,7 +59,8 @@ pub fn copy_for(catalogue: &Catalogue, commands: &[Prepared]) -> Catalogue {
 fn turns_tiering_on(command: &Prepared) -> bool {
     let Ok((
         _,
-        CommandBody::CreateTopic(CreateTopic { settings, .. }) | CommandBody::AlterTopic(AlterTopic { settings, .. }),
+        CommandBody::CreateTopic(CreateTopic { settings, .. })
+        | CommandBody::AlterTopic(AlterTopic { settings, .. }),
     )) = command
     else {
         return false;
@@ -65,7 +71,8 @@ fn turns_tiering_on(command: &Prepared) -> bool {
 fn resumes_uploads(catalogue: &Catalogue, command: &Prepared) -> bool {
     let Ok((_, CommandBody::AlterTopic(alter))) = command else { return false };
     let topic = catalogue.topic_by_name(&alter.name);
-    turns_tiering_on(command) && topic.is_some_and(|info| info.was_tiered && !info.settings.remote_storage())
+    turns_tiering_on(command)
+        && topic.is_some_and(|info| info.was_tiered && !info.settings.remote_storage())
 }
 
 /// Whether the commands would make the first tiered topic. One that is refused anyway doesn't.
@@ -88,7 +95,9 @@ async fn choose(
     if !tier_the_first(&context.catalogue(), commands) {
         return Ok(());
     }
-    if let Some(error) = tier_check::run(context).await.nodes.into_iter().find_map(|node| node.error) {
+    if let Some(error) =
+        tier_check::run(context).await.nodes.into_iter().find_map(|node| node.error)
+    {
         return Err(refused(&error));
     }
     if is_dry_run {
@@ -102,8 +111,11 @@ async fn choose(
 }
 
 fn refused(why: &str) -> ErrorDetail {
-    let text = format!("{REMOTE_STORAGE} can't be true: {why}; `dlog tier check` shows the result of every node");
-    ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text).with_reason(ErrorReason::InvalidSetting)
+    let text = format!(
+        "{REMOTE_STORAGE} can't be true: {why}; `dlog tier check` shows the result of every node"
+    );
+    ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text)
+        .with_reason(ErrorReason::InvalidSetting)
 }
 
 #[cfg(test)]
@@ -114,7 +126,12 @@ mod tests {
 
     fn create(name: &str, pairs: &[&str]) -> Prepared {
         let settings = Some(TopicSettings::parse(pairs).expect("valid"));
-        let create = CreateTopic { name: name.into(), settings, if_not_exists: true, ..CreateTopic::default() };
+        let create = CreateTopic {
+            name: name.into(),
+            settings,
+            if_not_exists: true,
+            ..CreateTopic::default()
+        };
         Ok((None, CommandBody::CreateTopic(create)))
     }
 
@@ -122,8 +139,15 @@ mod tests {
     fn only_the_first_topic_that_really_is_tiered_needs_the_check() {
         const ON: &str = "remote.storage.enable=true";
         let catalogue = catalogue();
-        let mut commands = vec![create("b", &[]), create("a", &[ON]), create("c", &[ON, "cleanup.policy=compact"])];
-        assert!(!tier_the_first(&catalogue, &commands), "one is plain, one exists, and one is refused");
+        let mut commands = vec![
+            create("b", &[]),
+            create("a", &[ON]),
+            create("c", &[ON, "cleanup.policy=compact"]),
+        ];
+        assert!(
+            !tier_the_first(&catalogue, &commands),
+            "one is plain, one exists, and one is refused"
+        );
         commands.push(create("d", &[ON]));
         assert!(tier_the_first(&catalogue, &commands));
         let mut later = copy_for(&catalogue, &commands);

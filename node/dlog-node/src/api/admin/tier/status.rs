@@ -35,7 +35,12 @@ pub async fn describe(
 ) -> Result<DescribeTierResponse, ErrorDetail> {
     let catalogue = context.catalogue();
     let mut topics = match selector {
-        Some(_) => vec![lookup::topic_for(caller, Operation::Describe, &catalogue, &TopicRef::try_from(selector)?)?],
+        Some(_) => vec![lookup::topic_for(
+            caller,
+            Operation::Describe,
+            &catalogue,
+            &TopicRef::try_from(selector)?,
+        )?],
         None => catalogue.topics().filter(|info| caller.sees_topic(info.name.as_str())).collect(),
     };
     topics.retain(|info| info.was_tiered);
@@ -54,11 +59,19 @@ pub async fn describe(
 }
 
 /// Asks the leader of each partition, or without one, the replica that knows most.
-async fn gather(context: &Arc<NodeContext>, catalogue: &Catalogue, topics: &[&TopicInfo]) -> Reports {
+async fn gather(
+    context: &Arc<NodeContext>,
+    catalogue: &Catalogue,
+    topics: &[&TopicInfo],
+) -> Reports {
     let ids = Vec::from_iter(topics.iter().map(|info| info.topic));
     let view = view_of(context, catalogue, ids.iter().copied()).await;
     let mut by_node: BTreeMap<NodeId, Vec<u64>> = BTreeMap::new();
-    for best in ids.into_iter().flat_map(|topic| catalogue.partitions_of(topic)).filter_map(|it| view.best(it.log)) {
+    for best in ids
+        .into_iter()
+        .flat_map(|topic| catalogue.partitions_of(topic))
+        .filter_map(|it| view.best(it.log))
+    {
         by_node.entry(ReplicaId(best.replica).node()).or_default().push(best.log);
     }
     let mut asked = JoinSet::new();
