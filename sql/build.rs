@@ -5,7 +5,8 @@ fn main() {
     if std::env::var("TARGET").is_ok_and(|target| target.ends_with("-linux-gnu")) {
         cc::Build::new()
             .file("older-glibc.c")
-            // The compiler must not turn cabs back into hypot, and libm must not call these in place of its own.
+            // The compiler must not turn cabs back into hypot, and libm must not call these in
+            // place of its own.
             .flags(["-fno-builtin", "-fvisibility=hidden"])
             .link_lib_modifier("+whole-archive")
             .compile("older-glibc");

@@ -24,8 +24,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// Fails with the code `unauthenticated` if the cluster refuses the login, and with
 /// `permission_denied` if the user may not write to the topic.
 pub async fn write_one(login_file: &str) -> Result<Delivered, Error> {
-    // The file holds the nodes' addresses, the certificate of the cluster's CA and the user's token.
-    // If a secret store holds these instead, use `Login::parse` or `Login::new`.
+    // The file holds the nodes' addresses, the certificate of the cluster's CA and the user's
+    // token. If a secret store holds these instead, use `Login::parse` or `Login::new`.
     let login = Login::read(login_file)?;
     let client = Client::connect_with(ClientOptions::new(login.servers()), login).await?;
 

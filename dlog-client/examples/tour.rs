@@ -60,7 +60,8 @@ async fn produce(client: &Client) -> Result<(), Error> {
     Ok(())
 }
 
-/// Reads the last records of each partition. A linearizable read sees all earlier acknowledged writes.
+/// Reads the last records of each partition. A linearizable read sees all earlier acknowledged
+/// writes.
 async fn read_the_newest(client: &Client) -> Result<(), Error> {
     let options = ConsumerOptions {
         from: Start::Last(2),

@@ -31,8 +31,8 @@ pub struct NewTopic {
     pub name: String,
     /// The number of partitions; 0 means the cluster's default, or else one.
     pub partitions: u32,
-    /// The number of replicas of each partition; 0 means the cluster's default, or else three, or the
-    /// number of nodes if there are fewer.
+    /// The number of replicas of each partition; 0 means the cluster's default, or else three, or
+    /// the number of nodes if there are fewer.
     pub replicas: u32,
     /// Topic settings that differ from the defaults, such as `retention.bytes` with the value
     /// `2GiB`.
@@ -84,8 +84,9 @@ impl Admin {
         Admin { client, max_age_ms: 0, only_topic: None }
     }
 
-    /// Makes a deletion, a trim and a change of settings fail with `unknown_topic` unless the topic has
-    /// this id. So a change that somebody has confirmed can't hit a newer topic of the same name.
+    /// Makes a deletion, a trim and a change of settings fail with `unknown_topic` unless the topic
+    /// has this id. So a change that somebody has confirmed can't hit a newer topic of the same
+    /// name.
     #[must_use]
     pub fn only_topic(self, id: dlog_core::TopicId) -> Admin {
         Admin { only_topic: Some(id), ..self }
@@ -161,7 +162,8 @@ impl Admin {
         self.read_topic(Some(&name), self.client.deadline(), read).await?.topic.ok_or_else(missing)
     }
 
-    /// Runs a request that may name a topic, and repeats it while a node doesn't know that topic yet.
+    /// Runs a request that may name a topic, and repeats it while a node doesn't know that topic
+    /// yet.
     async fn read_topic<T, F: Future<Output = Result<T, Error>>>(
         &self,
         name: Option<&TopicName>,
@@ -340,7 +342,8 @@ impl Admin {
         answer.map_err(|error| match error.code() {
             ErrorCode::Unsupported => {
                 let text =
-                    "a node runs a version that can't finish an upgrade: restart every node with the new one first";
+                    "a node runs a version that can't finish an upgrade: restart every node with \
+                     the new one first";
                 Error::rejected(ErrorCode::UnsafeRefused, text)
             }
             _ => error,

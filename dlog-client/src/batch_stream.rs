@@ -1,5 +1,5 @@
-//! [`BatchStream`]: the checked batches of one partition, from whichever replica answers. The consumer,
-//! the HTTP gateway and the backup all read through it.
+//! [`BatchStream`]: the checked batches of one partition, from whichever replica answers. The
+//! consumer, the HTTP gateway and the backup all read through it.
 
 use crate::backoff::random_seed;
 use crate::client::{Client, Retry};
@@ -108,8 +108,8 @@ impl BatchStream {
         }
     }
 
-    /// Waits as long as a replica shows that it is alive. Only failures count against `timeout`, and the
-    /// last of them is returned as it is.
+    /// Waits as long as a replica shows that it is alive. Only failures count against `timeout`,
+    /// and the last of them is returned as it is.
     #[must_use]
     pub fn patient(self, timeout: Duration) -> BatchStream {
         BatchStream { is_patient: true, timeout, deadline: Deadline::never(), ..self }
@@ -341,7 +341,8 @@ impl BatchStream {
             .into())
     }
 
-    /// Intact batches are returned even if a damaged one follows. The next call begins with that one.
+    /// Intact batches are returned even if a damaged one follows. The next call begins with that
+    /// one.
     fn check(&mut self, mut marks: v1::ConsumeResponse) -> Result<CheckedBatches, Error> {
         let mut next = Offset(self.request.from);
         let mut batches = Vec::with_capacity(marks.batches.len());
@@ -369,8 +370,8 @@ impl BatchStream {
     }
 }
 
-/// Checks a batch of a response that is read up to `next`, and ends at `end`. No CRC covers a batch's
-/// offset, and one that is too great would look like a gap.
+/// Checks a batch of a response that is read up to `next`, and ends at `end`. No CRC covers a
+/// batch's offset, and one that is too great would look like a gap.
 pub(crate) fn check_batch(
     batch: &Bytes,
     next: Offset,

@@ -1,4 +1,5 @@
-//! [`Bookmark`]: a position in a topic as text. Pages have it as `next` and `end`, events as their id.
+//! [`Bookmark`]: a position in a topic as text. Pages have it as `next` and `end`, events as their
+//! id.
 //!
 //! In `0:17,1:5,*@7` there is an offset for each partition, `*` if the read was of all partitions,
 //! and the topic's id. The last two are optional, so that people can write `0:17`.

@@ -98,7 +98,8 @@ impl Client {
         Client::routed(options, login, None)
     }
 
-    /// As [`Client::lazy`], for a client that reaches the nodes at other addresses than they advertise.
+    /// As [`Client::lazy`], for a client that reaches the nodes at other addresses than they
+    /// advertise.
     #[doc(hidden)]
     pub fn routed(
         mut options: ClientOptions,
@@ -141,8 +142,8 @@ impl Client {
         self.with_token(Tokens::fixed(tokens::parse(token)?))
     }
 
-    /// As [`Client::as_caller`], with a user's password. Its calls fail once that is changed or deleted.
-    /// The nodes need version 0.5.
+    /// As [`Client::as_caller`], with a user's password. Its calls fail once that is changed or
+    /// deleted. The nodes need version 0.5.
     ///
     /// # Errors
     /// As [`Client::as_caller`].
@@ -624,7 +625,8 @@ impl Client {
     }
 }
 
-/// Not generic: `tokio::spawn` would compile a task's machinery again for each method of the protocol.
+/// Not generic: `tokio::spawn` would compile a task's machinery again for each method of the
+/// protocol.
 fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()> + Send>>) {
     tokio::spawn(task);
 }

@@ -95,7 +95,8 @@ pub enum ReadLevel {
     /// reads. For this the consumer first asks each partition's leader where the log ends. A read
     /// without [`ConsumerOptions::follow`] ends there. With it, each replica first confirms that it
     /// has all records that were acknowledged by then. If an open transaction holds such records
-    /// back, a read without `follow` waits for its timeout, and then fails with `not_yet_available`.
+    /// back, a read without `follow` waits for its timeout, and then fails with
+    /// `not_yet_available`.
     Linearizable,
 }
 
@@ -112,9 +113,10 @@ pub struct ConsumerOptions {
     /// Where to begin. Default: earliest.
     pub from: Start,
     /// Where to end. Without `follow`, each partition ends at the latest at its high watermark as
-    /// of the start. That is also the default, unless compaction passes that offset during the read:
-    /// the read then goes on to the end of the compacted records, so that it misses no key. If an open
-    /// transaction holds records back for more than a second, the read ends before it, with a warning.
+    /// of the start. That is also the default, unless compaction passes that offset during the
+    /// read: the read then goes on to the end of the compacted records, so that it misses no key.
+    /// If an open transaction holds records back for more than a second, the read ends before it,
+    /// with a warning.
     pub to: Option<End>,
     /// Whether to wait for new records at the end of the log. Default: no.
     pub follow: bool,
@@ -433,7 +435,8 @@ fn out_of_range(
     end: Offset,
 ) -> Error {
     let message = format!(
-        "offset {offset} of {topic}/{partition} can't be read; there are {log_start} to {end}, exclusive"
+        "offset {offset} of {topic}/{partition} can't be read; there are {log_start} to {end}, \
+         exclusive"
     );
     Error::rejected(ErrorCode::OffsetOutOfRange, message)
 }

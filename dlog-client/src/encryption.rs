@@ -4,8 +4,8 @@
 //! Give an [`Encryption`] to [`Client::encrypting_producer`](crate::Client::encrypting_producer) or
 //! [`TransactionOptions::with_encryption`](crate::TransactionOptions::with_encryption), and a
 //! [`Decryption`] to [`Consumer::decrypting`](crate::Consumer::decrypting) or
-//! [`GroupConsumer::decrypting`](crate::GroupConsumer::decrypting). [`Sealer`] and [`Opener`] do the
-//! same for records that travel by other means:
+//! [`GroupConsumer::decrypting`](crate::GroupConsumer::decrypting). [`Sealer`] and [`Opener`] do
+//! the same for records that travel by other means:
 //!
 //! ```
 //! use dlog_client::encryption::{Decryption, Encryption, Opener, PrivateKey, Sealer};

@@ -20,7 +20,8 @@ pub struct Error {
     detail: Arc<ErrorDetail>,
     cause: Option<Arc<Error>>,
     unverified: Option<Arc<Unverified>>,
-    /// Whether this is the last attempt of a timeout, which says where it failed and what was applied.
+    /// Whether this is the last attempt of a timeout, which says where it failed and what was
+    /// applied.
     is_cause: bool,
 }
 

@@ -28,8 +28,8 @@ use tokio_stream::Stream;
 /// records are done. So each record is processed at least once: after a crash, the last records may
 /// come again.
 ///
-/// **Don't poll ahead.** Adapters such as `buffer_unordered`, `for_each_concurrent` and `chunks` request
-/// records before the earlier ones are finished, so a crash would skip those. For them, use
+/// **Don't poll ahead.** Adapters such as `buffer_unordered`, `for_each_concurrent` and `chunks`
+/// request records before the earlier ones are finished, so a crash would skip those. For them, use
 /// [`GroupConsumer::messages`].
 ///
 /// Dropping the consumer commits the offsets of done records and leaves the group, as long as the
@@ -143,8 +143,8 @@ impl GroupConsumer {
         ask(self.commands.clone(), Command::Close).await
     }
 
-    /// As [`Consumer::seek`]. The group commits the new offset within a second, so records before it count
-    /// as done.
+    /// As [`Consumer::seek`]. The group commits the new offset within a second, so records before
+    /// it count as done.
     ///
     /// # Errors
     /// As [`Consumer::seek`].
@@ -199,12 +199,15 @@ impl GroupConsumer {
     }
 }
 
-/// The warning for a partition that has no committed offset while others of its topic have. It was probably
-/// added while the group didn't run.
+/// The warning for a partition that has no committed offset while others of its topic have. It was
+/// probably added while the group didn't run.
 pub(crate) fn skipped(topic: &Topic, partition: u32, from: Start, next: Offset) -> Option<String> {
     let name = &topic.name;
     (from == Start::Latest && next > Offset::ZERO).then(|| {
-        format!("the group has no offset in {name}/{partition}, and skips its records below {next}; `dlog group seek` goes back")
+        format!(
+            "the group has no offset in {name}/{partition}, and skips its records below {next}; \
+             `dlog group seek` goes back"
+        )
     })
 }
 

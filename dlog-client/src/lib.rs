@@ -31,13 +31,13 @@
 //! }
 //! ```
 //!
-//! To continue where a previous run stopped, read with [`Client::group_consumer`]. For a cluster with
-//! TLS and authentication, connect with [`Client::connect_with`] and a [`Login`]. To write several
-//! records atomically, use [`Client::transactional_producer`]. The crate's `examples` folder has a
-//! program for each, and the full guide begins in `GUIDE.md`. To hide values from the cluster, see
-//! [`encryption`]. To divide a topic among the instances of a program, use [`Client::shared_consumer`],
-//! and to handle many records at once, its [`Messages`]. For jobs that any number of workers share,
-//! see [`queue`].
+//! To continue where a previous run stopped, read with [`Client::group_consumer`]. For a cluster
+//! with TLS and authentication, connect with [`Client::connect_with`] and a [`Login`]. To write
+//! several records atomically, use [`Client::transactional_producer`]. The crate's `examples`
+//! folder has a program for each, and the full guide begins in `GUIDE.md`. To hide values from the
+//! cluster, see [`encryption`]. To divide a topic among the instances of a program, use
+//! [`Client::shared_consumer`], and to handle many records at once, its [`Messages`]. For jobs that
+//! any number of workers share, see [`queue`].
 
 #![deny(missing_docs)]
 // Users read these pages without private items.

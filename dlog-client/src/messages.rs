@@ -53,10 +53,11 @@ enum Stage {
 /// [`SharedConsumer::messages`](crate::SharedConsumer::messages) or
 /// [`GroupConsumer::messages`](crate::GroupConsumer::messages).
 ///
-/// A partition's offset is committed only up to its first message without [`Message::done`]. So every
-/// record is finished at least once, whenever the program dies.
+/// A partition's offset is committed only up to its first message without [`Message::done`]. So
+/// every record is finished at least once, whenever the program dies.
 ///
-/// Dropping the stream does in the background what [`Messages::close`] does, as long as the runtime lives.
+/// Dropping the stream does in the background what [`Messages::close`] does, as long as the runtime
+/// lives.
 #[must_use = "a stream reads nothing until it is polled"]
 pub struct Messages {
     /// `None` only once it is closed.
@@ -78,15 +79,16 @@ impl Messages {
         Messages { source: Some(Box::new(source)), ledger, stage }
     }
 
-    /// Sets how many messages may be unfinished, and how many bytes of keys, values and headers they may
-    /// have. At either limit the stream waits. One message is always allowed. Default: 10,000 and 64 MiB.
+    /// Sets how many messages may be unfinished, and how many bytes of keys, values and headers
+    /// they may have. At either limit the stream waits. One message is always allowed. Default:
+    /// 10,000 and 64 MiB.
     pub fn with_limits(self, messages: usize, bytes: usize) -> Messages {
         self.ledger.lock().set_limits(messages, bytes);
         self
     }
 
-    /// Sets how long unfinished messages may hold up [`Messages::close`], and a partition that goes to
-    /// another member. After that time, others get them again. Default: 20 s.
+    /// Sets how long unfinished messages may hold up [`Messages::close`], and a partition that goes
+    /// to another member. After that time, others get them again. Default: 20 s.
     pub fn with_grace(self, grace: Duration) -> Messages {
         self.ledger.lock().grace = grace;
         self
@@ -94,11 +96,12 @@ impl Messages {
 
     /// The next message; `None` after the last, and after an error. Safe to cancel.
     ///
-    /// Before a stream without `follow` ends, it waits as long as messages are being finished, and commits.
+    /// Before a stream without `follow` ends, it waits as long as messages are being finished, and
+    /// commits.
     ///
     /// # Errors
-    /// Those of the consumer's own `next`. `invalid_argument`, with its topic, partition and offset, if a
-    /// message was dropped without [`Message::done`].
+    /// Those of the consumer's own `next`. `invalid_argument`, with its topic, partition and
+    /// offset, if a message was dropped without [`Message::done`].
     pub async fn next(&mut self) -> Option<Result<Message, Error>> {
         std::future::poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }
@@ -108,12 +111,12 @@ impl Messages {
         self.source.as_mut().map(|source| source.take_warnings()).unwrap_or_default()
     }
 
-    /// Waits for unfinished messages, but no longer than the [grace](Messages::with_grace). Then it commits
-    /// what is finished, and leaves the group.
+    /// Waits for unfinished messages, but no longer than the [grace](Messages::with_grace). Then it
+    /// commits what is finished, and leaves the group.
     ///
     /// # Errors
-    /// Those of the consumer's own `close`; `timeout` if messages are still unfinished; and the error of a
-    /// dropped message that the stream hasn't returned. It leaves the group in any case.
+    /// Those of the consumer's own `close`; `timeout` if messages are still unfinished; and the
+    /// error of a dropped message that the stream hasn't returned. It leaves the group in any case.
     pub async fn close(mut self) -> Result<(), Error> {
         let source = self.source.take().expect("only this and `drop` take it");
         leave(source, Arc::clone(&self.ledger)).await

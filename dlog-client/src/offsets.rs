@@ -81,8 +81,8 @@ impl Client {
             let (by_leader, mut last) =
                 match self.by_leader(topic, &missing, stale_since, deadline).await {
                     Ok(found) => found,
-                    // The time ran out during the search for the leader. The error that made the search
-                    // necessary says more.
+                    // The time ran out during the search for the leader. The error that made the
+                    // search necessary says more.
                     Err(error) if error.is_retryable() && before.is_some() => {
                         return Err(Error::timeout(Outcome::Rejected, WHAT, before));
                     }

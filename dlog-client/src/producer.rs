@@ -224,7 +224,8 @@ impl Producer {
     ) -> Result<Self, Error> {
         options.check()?;
         if stops && !options.idempotent {
-            let message = "a producer that stops at a failure asks again what became of its records: it has to be idempotent";
+            let message = "a producer that stops at a failure asks again what became of its \
+                           records: it has to be idempotent";
             return Err(Error::rejected(ErrorCode::InvalidArgument, message));
         }
         let shared = Shared {
@@ -425,7 +426,8 @@ impl Producer {
                 // The process was stopped for a while, which doesn't count against the deadline.
                 None if shared.clock.now() < until => {}
                 None => {
-                    let full = "earlier records are not acked yet, and their bytes fill the producer's bound";
+                    let full = "earlier records are not acked yet, and their bytes fill the \
+                                producer's bound";
                     let full = Error::rejected(ErrorCode::Overloaded, full);
                     return Err(Error::timeout(
                         Outcome::Rejected,

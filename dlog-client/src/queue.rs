@@ -1,8 +1,9 @@
 //! [`Queue`]: any number of workers share the records of topics, as jobs.
 //!
 //! A job is locked for one worker at a time. It comes again until it is accepted or dead. Once an
-//! accept is answered, it never does. [`Admin::create_queue`](crate::Admin::create_queue) makes a queue,
-//! whose [settings](QueueSettings) can order its jobs, or let producers [delay](delayed) them.
+//! accept is answered, it never does. [`Admin::create_queue`](crate::Admin::create_queue) makes a
+//! queue, whose [settings](QueueSettings) can order its jobs, or let producers [delay](delayed)
+//! them.
 //!
 //! ```no_run
 //! use dlog_client::queue::WorkerOptions;
@@ -61,7 +62,8 @@ pub fn delayed(record: Record, delay: Duration) -> Record {
     record.with_deliver_at(TimestampMs(crate::producer::now().0.saturating_add_unsigned(delay_ms)))
 }
 
-/// For how much longer a record's header delays it, by this machine's clock. This is for dlog's own commands.
+/// For how much longer a record's header delays it, by this machine's clock. This is for dlog's own
+/// commands.
 #[doc(hidden)]
 pub fn delay_left(record: &Record) -> Duration {
     let Some(Ok(time)) = dlog_core::queue::deliver_at(&record.headers) else {

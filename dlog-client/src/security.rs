@@ -30,8 +30,8 @@ impl Security {
         .map_err(Error::of_read)
     }
 
-    /// The cluster's feature level, or `None` from a node before version 0.7. It needs no role. This
-    /// is for dlog's own commands.
+    /// The cluster's feature level, or `None` from a node before version 0.7. It needs no role.
+    /// This is for dlog's own commands.
     #[doc(hidden)]
     pub async fn feature_level(&self) -> Result<Option<u32>, Error> {
         let client = &self.client;

@@ -50,24 +50,24 @@ pub enum Event {
     },
     /// The member reads these partitions too from now on.
     Assigned(Vec<TopicPartition>),
-    /// These partitions go to other members. Finish their records now: the next call commits those that
-    /// are done, and releases the partitions.
+    /// These partitions go to other members. Finish their records now: the next call commits those
+    /// that are done, and releases the partitions.
     Revoked(Vec<TopicPartition>),
-    /// The member was cut off or stopped for too long, and has lost all its partitions. Their uncommitted
-    /// records are delivered again, perhaps to others. It joins again by itself.
+    /// The member was cut off or stopped for too long, and has lost all its partitions. Their
+    /// uncommitted records are delivered again, perhaps to others. It joins again by itself.
     Lost(Vec<TopicPartition>),
 }
 
-/// One of several consumers that share the partitions of some topics. When members come and go, only
-/// the partitions that move pause, and no record comes twice. If a member dies, others take its
-/// partitions over after ten seconds, and get its uncommitted records again.
+/// One of several consumers that share the partitions of some topics. When members come and go,
+/// only the partitions that move pause, and no record comes twice. If a member dies, others take
+/// its partitions over after ten seconds, and get its uncommitted records again.
 ///
-/// Offsets are committed as by a [`GroupConsumer`](crate::GroupConsumer). A program may take long for
-/// a record, but partitions move only when it asks for the next. If one waits for five minutes, the
-/// member is [`Event::Lost`].
+/// Offsets are committed as by a [`GroupConsumer`](crate::GroupConsumer). A program may take long
+/// for a record, but partitions move only when it asks for the next. If one waits for five minutes,
+/// the member is [`Event::Lost`].
 ///
-/// **Don't poll ahead.** Adapters such as `buffer_unordered`, `for_each_concurrent` and `chunks` request
-/// records before the earlier ones are finished, so a crash would skip those. For them, use
+/// **Don't poll ahead.** Adapters such as `buffer_unordered`, `for_each_concurrent` and `chunks`
+/// request records before the earlier ones are finished, so a crash would skip those. For them, use
 /// [`SharedConsumer::messages`].
 ///
 /// Dropping the consumer commits the offsets of done records and leaves the group, as long as the
@@ -103,9 +103,10 @@ impl Client {
     /// Joins a shared group: one whose members divide the partitions of their topics among them.
     ///
     /// # Errors
-    /// `unknown_topic`; `group_in_use` while the group has a [`GroupConsumer`](crate::GroupConsumer) or
-    /// members of Kafka's classic protocol; `unsupported` until the cluster's upgrade to 0.4 is
-    /// finished; `invalid_argument`, `permission_denied`, or `timeout`.
+    /// `unknown_topic`; `group_in_use` while the group has a
+    /// [`GroupConsumer`](crate::GroupConsumer) or members of Kafka's classic protocol;
+    /// `unsupported` until the cluster's upgrade to 0.4 is finished; `invalid_argument`,
+    /// `permission_denied`, or `timeout`.
     pub async fn shared_consumer(
         &self,
         group: impl Into<String>,
@@ -164,8 +165,8 @@ fn task_ended(error: JoinError) -> Error {
 
 impl SharedConsumer {
     /// Switches to manual commits: records count as done only when [`SharedConsumer::mark_done`] or
-    /// [`SharedConsumer::commit`] is called. Call one of them after [`Event::Revoked`] too, or the next
-    /// owner gets the unmarked records again.
+    /// [`SharedConsumer::commit`] is called. Call one of them after [`Event::Revoked`] too, or the
+    /// next owner gets the unmarked records again.
     #[must_use]
     pub fn by_hand(mut self) -> SharedConsumer {
         self.is_by_hand = true;
@@ -192,8 +193,8 @@ impl SharedConsumer {
         Ok(self)
     }
 
-    /// Marks all records that were returned so far as done. Their offsets are committed within a second.
-    /// A transactional consumer ignores this.
+    /// Marks all records that were returned so far as done. Their offsets are committed within a
+    /// second. A transactional consumer ignores this.
     pub fn mark_done(&mut self) {
         while self.next_commit.is_none()
             && let Some((partition, next)) = self.read.pop_first()
@@ -218,8 +219,8 @@ impl SharedConsumer {
         self.link.commit().await
     }
 
-    /// Commits the offsets, then leaves the group, so that others get its partitions at once. All returned
-    /// records count as done; after [`SharedConsumer::by_hand`], only the marked ones do.
+    /// Commits the offsets, then leaves the group, so that others get its partitions at once. All
+    /// returned records count as done; after [`SharedConsumer::by_hand`], only the marked ones do.
     ///
     /// # Errors
     /// As [`SharedConsumer::commit`]. The consumer leaves the group in any case.
@@ -239,8 +240,8 @@ impl SharedConsumer {
     /// The next event; `None` after the last, and after an error. Safe to cancel.
     ///
     /// # Errors
-    /// Those of [`Consumer::next`], apart from `unknown_topic`: the partitions of a deleted topic are
-    /// revoked. Also `permission_denied`, and `group_in_use` if the member can't join again.
+    /// Those of [`Consumer::next`], apart from `unknown_topic`: the partitions of a deleted topic
+    /// are revoked. Also `permission_denied`, and `group_in_use` if the member can't join again.
     pub async fn next(&mut self) -> Option<Result<Event, Error>> {
         std::future::poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }

@@ -73,8 +73,9 @@ pub enum If {
     Exists,
 }
 
-/// One table. Clones share their batches, so use one for all tasks. Every call has the client's timeout,
-/// and fails with `unknown_topic` once the table is deleted, even if a new one has its name.
+/// One table. Clones share their batches, so use one for all tasks. Every call has the client's
+/// timeout, and fails with `unknown_topic` once the table is deleted, even if a new one has its
+/// name.
 #[derive(Clone, Debug)]
 pub struct Table {
     client: Client,
@@ -120,8 +121,8 @@ impl Client {
 }
 
 impl Table {
-    /// This table with another level for `get` and `list`. The default is linearizable. A committed read
-    /// may miss the newest writes, but is faster, and works without a majority.
+    /// This table with another level for `get` and `list`. The default is linearizable. A committed
+    /// read may miss the newest writes, but is faster, and works without a majority.
     #[must_use]
     pub fn with_read(self, read: ReadLevel) -> Table {
         Table { read, ..self }
@@ -145,8 +146,8 @@ impl Table {
     /// The entry of a key, if the table has it.
     ///
     /// # Errors
-    /// `invalid_argument` unless the key has 1 to 4,096 bytes; `timeout`, also while a transaction stays
-    /// open in the key's partition.
+    /// `invalid_argument` unless the key has 1 to 4,096 bytes; `timeout`, also while a transaction
+    /// stays open in the key's partition.
     pub async fn get(&self, key: impl Into<Bytes>) -> Result<Option<Entry>, Error> {
         let key = checked(key.into())?;
         let committed = self.read == ReadLevel::Committed;
@@ -170,8 +171,8 @@ impl Table {
     /// Sets a key's value, and returns its new revision once a majority has it on disk.
     ///
     /// # Errors
-    /// `invalid_argument` for the key, and those of a [`Delivery`](crate::Delivery). If the outcome is
-    /// unknown, or the call is cancelled, the write is applied at most once, perhaps later.
+    /// `invalid_argument` for the key, and those of a [`Delivery`](crate::Delivery). If the outcome
+    /// is unknown, or the call is cancelled, the write is applied at most once, perhaps later.
     pub async fn put(
         &self,
         key: impl Into<Bytes>,
@@ -279,7 +280,8 @@ fn selector(topic: &Topic) -> Option<v1::TopicSelector> {
     Some((&TopicRef::Id(topic.id)).into())
 }
 
-/// How long a node may wait in an attempt of this length. Its error says more than the client's timeout.
+/// How long a node may wait in an attempt of this length. Its error says more than the client's
+/// timeout.
 fn wait_ms(within: Duration) -> u32 {
     (within.as_millis() as u32 / 2).max(1)
 }

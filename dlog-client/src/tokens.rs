@@ -29,7 +29,8 @@ impl Tokens {
         self.current.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// A node ends a stream when the token that opened it expires. A new stream has the newer token.
+    /// A node ends a stream when the token that opened it expires. A new stream has the newer
+    /// token.
     pub(crate) fn of_open_stream(&self, error: ErrorDetail) -> ErrorDetail {
         match error.code {
             ErrorCode::Unauthenticated if self.renews => ErrorDetail::new(
@@ -44,16 +45,18 @@ impl Tokens {
 }
 
 impl Client {
-    /// A client that gets its tokens or JWTs from `supply`, for example from an identity provider. It shares
-    /// this client's connections, so this one may be [lazy](Client::lazy) and have only the CA.
+    /// A client that gets its tokens or JWTs from `supply`, for example from an identity provider.
+    /// It shares this client's connections, so this one may be [lazy](Client::lazy) and have only
+    /// the CA.
     ///
-    /// `supply` is called now, and then in the background when half of a JWT's remaining life has passed, at
-    /// least every five minutes. Producers and consumers go on with the new token. If a later call fails,
-    /// the client logs a warning, keeps the old token, and calls again after a second.
+    /// `supply` is called now, and then in the background when half of a JWT's remaining life has
+    /// passed, at least every five minutes. Producers and consumers go on with the new token. If a
+    /// later call fails, the client logs a warning, keeps the old token, and calls again after a
+    /// second.
     ///
     /// # Errors
-    /// `unauthenticated` if the first call fails or outlasts the client's timeout; `invalid_argument` as
-    /// for [`Client::as_bearer`].
+    /// `unauthenticated` if the first call fails or outlasts the client's timeout;
+    /// `invalid_argument` as for [`Client::as_bearer`].
     pub async fn with_tokens<F, E>(
         &self,
         mut supply: impl FnMut() -> F + Send + 'static,

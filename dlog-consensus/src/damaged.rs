@@ -1,8 +1,8 @@
 //! `DamagedReplica`: a replica that can't start, because its disk has lost frames that the start
 //! needs.
 //!
-//! It asks the log's other members for these frames, and gives them its own. It doesn't vote or ack.
-//! When all frames are repaired, the shell loads the replica again. If frames can't repair the
+//! It asks the log's other members for these frames, and gives them its own. It doesn't vote or
+//! ack. When all frames are repaired, the shell loads the replica again. If frames can't repair the
 //! damage, the replica stays like this until it is deleted, and the node's other replicas aren't
 //! affected.
 
@@ -111,7 +111,8 @@ impl DamagedReplica {
             Input::Intend(intent) => self.intent = Some(intent),
             Input::LocalStart { start } => self.clip(start),
             other => {
-                let text = "this replica's log is damaged here and is being repaired; another replica serves the partition";
+                let text = "this replica's log is damaged here and is being repaired; another \
+                            replica serves the partition";
                 other.refuse(
                     &ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Replication, text),
                     out,

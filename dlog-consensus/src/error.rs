@@ -21,8 +21,8 @@ pub enum LoadError {
     },
     /// The indexes that storage gave contradict each other.
     #[error(
-        "replica {replica} has first {first}, last {last}, commit {commit}, applied {applied}: these are \
-         inconsistent"
+        "replica {replica} has first {first}, last {last}, commit {commit}, applied {applied}: \
+         these are inconsistent"
     )]
     Indexes {
         replica: ReplicaId,
@@ -37,12 +37,14 @@ pub enum LoadError {
     },
     /// The term starts don't cover the log in order.
     #[error(
-        "the term starts of replica {replica} don't match its log; run `dlog verify` on the data directory"
+        "the term starts of replica {replica} don't match its log; run `dlog verify` on the data \
+         directory"
     )]
     TermStarts { replica: ReplicaId },
     /// A replayed frame isn't the next one.
     #[error(
-        "replica {replica} was given frame {found} for replay where {expected} was expected: {reason}"
+        "replica {replica} was given frame {found} for replay where {expected} was expected: \
+         {reason}"
     )]
     Frame {
         replica: ReplicaId,

@@ -1,5 +1,5 @@
-//! What a recovery writes into a stopped replica, in the place of a leader. They are ordinary entries
-//! and an ordinary snapshot, so that replicas which join later come to the same membership.
+//! What a recovery writes into a stopped replica, in the place of a leader. They are ordinary
+//! entries and an ordinary snapshot, so that replicas which join later come to the same membership.
 
 use crate::configuration::{Change, ChangeEntry};
 use crate::membership::Membership;
@@ -11,8 +11,9 @@ use dlog_core::write::{LogPoint, WriteOp};
 use dlog_core::{LogId, LogIndex, Offset, ReplicaId};
 use dlog_replication::Intent;
 
-/// The payloads of the configuration entries that make these replicas the only members, for this intent.
-/// Also returns the membership after them. There must be a replica, and all must have the same log.
+/// The payloads of the configuration entries that make these replicas the only members, for this
+/// intent. Also returns the membership after them. There must be a replica, and all must have the
+/// same log.
 pub fn only_members(
     replicas: &[ReplicaId],
     mut membership: Membership,
@@ -39,7 +40,8 @@ pub fn only_members(
     }
 }
 
-/// The operations that restart a log with a state machine at a point, and the origin of its new state.
+/// The operations that restart a log with a state machine at a point, and the origin of its new
+/// state.
 pub fn restart(log: LogId, point: LogPoint, membership: Membership) -> (Vec<WriteOp>, Bytes) {
     let table = ProducerTable::new(1);
     let snapshot = Snapshot {

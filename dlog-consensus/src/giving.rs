@@ -1,7 +1,8 @@
 //! [`Giving`]: answers the requests of other replicas for frames that their disks have lost.
 //!
-//! No vote and no ack is involved, and the asker checks terms and CRCs. So even a replica that can't
-//! start gives what it can read, and replicas that are damaged in different places repair each other.
+//! No vote and no ack is involved, and the asker checks terms and CRCs. So even a replica that
+//! can't start gives what it can read, and replicas that are damaged in different places repair
+//! each other.
 
 use crate::input::FetchError;
 use crate::message::{PeerMessage, WireEntry};
@@ -25,8 +26,8 @@ impl Giving {
         fetch.0 >= FETCHES_FROM
     }
 
-    /// Reads the frames after the answer's index, or refuses. `has` goes from the log's local start to its
-    /// last written frame.
+    /// Reads the frames after the answer's index, or refuses. `has` goes from the log's local start
+    /// to its last written frame.
     pub(crate) fn begin(
         &mut self,
         answer: PeerMessage,

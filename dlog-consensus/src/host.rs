@@ -351,7 +351,8 @@ impl Host {
         self.report_members(now, node, |peer| Input::Unreachable { peer }, out);
     }
 
-    /// Large messages don't reach a node. Informs every replica whose log has a member on that node.
+    /// Large messages don't reach a node. Informs every replica whose log has a member on that
+    /// node.
     pub fn blocked(&mut self, now: MonotonicTime, node: NodeId, out: &mut HostOutputs) {
         self.report_members(now, node, |peer| Input::Blocked { peer }, out);
     }

@@ -182,7 +182,8 @@ pub struct PeerMessage {
     pub snapshot: Option<Box<WireSnapshot>>,
 }
 
-// A message is moved some twenty times on its way. Above 128 bytes, each move is a call of `memcpy`.
+// A message is moved some twenty times on its way. Above 128 bytes, each move is a call of
+// `memcpy`.
 const _: () = assert!(size_of::<PeerMessage>() <= 120);
 
 /// The bytes of [`PeerMessage::context`]. Few messages have any, so they are kept apart.

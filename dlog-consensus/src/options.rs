@@ -70,10 +70,10 @@ impl Default for ReplicaOptions {
 }
 
 impl ReplicaOptions {
-    /// The options of a production node. They differ from the default in three points. Heartbeats are
-    /// half as frequent, because they are most of a node's work when thousands of partitions are
-    /// idle. A new commit index waits 1 ms for the next append. Appends are smaller, because on a full
-    /// link those of other logs wait behind each.
+    /// The options of a production node. They differ from the default in three points. Heartbeats
+    /// are half as frequent, because they are most of a node's work when thousands of partitions
+    /// are idle. A new commit index waits 1 ms for the next append. Appends are smaller, because on
+    /// a full link those of other logs wait behind each.
     pub fn of_node() -> ReplicaOptions {
         let commit_notice_after = Duration::from_millis(1);
         let append_bytes_max = 256 * limits::KIB;

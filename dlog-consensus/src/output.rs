@@ -141,12 +141,13 @@ pub enum Output {
 /// A replica's progress, role and known leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct ReplicaProgress {
-    /// Whether damage keeps the replica from starting. Its high watermark and bounds are unknown then.
+    /// Whether damage keeps the replica from starting. Its high watermark and bounds are unknown
+    /// then.
     pub is_stopped: bool,
     /// The offset after the last committed entry known here.
     pub high_watermark: Offset,
-    /// Whether it leads, but acknowledged records may follow its high watermark. That lasts until the
-    /// first entry of its term is committed.
+    /// Whether it leads, but acknowledged records may follow its high watermark. That lasts until
+    /// the first entry of its term is committed.
     pub is_end_unknown: bool,
     /// Raft's commit index. It may be beyond what is durable here.
     pub commit: LogIndex,
@@ -203,8 +204,8 @@ impl ReplicaProgress {
 pub enum Reply {
     /// The batch is as durable as the requested acks demand.
     Appended(Appended),
-    /// The batch's guard has kept it out of the log. If its condition held, a write below `look_to` may
-    /// have changed that.
+    /// The batch's guard has kept it out of the log. If its condition held, a write below `look_to`
+    /// may have changed that.
     NotAppended { look_to: Offset },
     /// The log's end at the time of the request, or a later one. A follower answers as soon as it
     /// knows that these entries are committed. They are readable there once
@@ -220,7 +221,8 @@ pub enum Reply {
         /// The first readable offset.
         log_start: Offset,
     },
-    /// The command, entry of compaction or marker is committed. It takes effect once `index` is applied.
+    /// The command, entry of compaction or marker is committed. It takes effect once `index` is
+    /// applied.
     Command { index: LogIndex },
 }
 

@@ -8,8 +8,8 @@
 //! Expiry entries remove silent producers (`replica/expiry.rs`). The table is bounded: when it is
 //! full, the producer with the oldest last batch (by index) is removed. If a removed producer sends
 //! its next batch, it gets `unknown_producer_id`, unless its proposal allows any first sequence and
-//! the batch is no retry ([`Retries`]). If it retries its very first batch, the batch is appended again,
-//! because the producer looks new.
+//! the batch is no retry ([`Retries`]). If it retries its very first batch, the batch is appended
+//! again, because the producer looks new.
 //!
 //! A producer with an open transaction is never removed.
 //!
@@ -52,7 +52,8 @@ pub(crate) struct ProducerTable {
     /// The highest last index of all producers that were removed because the table was full; 0 if
     /// there is none.
     pushed_out: LogIndex,
-    /// A tree and an index by age would take three times the memory. Only a new producer costs a scan.
+    /// A tree and an index by age would take three times the memory. Only a new producer costs a
+    /// scan.
     producers: VecDeque<Producer>,
 }
 

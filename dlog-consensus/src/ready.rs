@@ -417,8 +417,8 @@ impl Driver {
         view.set_written(index);
     }
 
-    /// Takes everything that the crate has ready and turns it into outputs. Most steps leave `drained` at
-    /// `None`.
+    /// Takes everything that the crate has ready and turns it into outputs. Most steps leave
+    /// `drained` at `None`.
     pub(crate) fn drain(
         &mut self,
         now: MonotonicTime,

@@ -247,11 +247,12 @@ impl ReplicaLoader {
         Ok(())
     }
 
-    /// Goes past damage at the next frame, if the start can do without it. Returns the frame to go on with.
+    /// Goes past damage at the next frame, if the start can do without it. Returns the frame to go
+    /// on with.
     ///
-    /// A state store is never ahead of the durable membership, so it needs no entry that it has applied.
-    /// And the only replica of a log would wait for a damaged batch for ever. Without it, the table only
-    /// lacks that batch's sequence numbers, which is true: its records are lost.
+    /// A state store is never ahead of the durable membership, so it needs no entry that it has
+    /// applied. And the only replica of a log would wait for a damaged batch for ever. Without it,
+    /// the table only lacks that batch's sequence numbers, which is true: its records are lost.
     pub fn pass(&mut self, fault: &Fault) -> Option<LogIndex> {
         let is_one_batch = fault.first() == fault.last
             && fault.next_offset > fault.before.next_offset

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 /// A longer round trip counts as this many ticks: 1 s on a node. So no measurement stops elections.
 const ROUND_TRIP_TICKS_MAX: u32 = 20;
 
-/// It changes only timeouts and the order of candidates, so safety doesn't depend on it. By default,
-/// all nodes are near and alike.
+/// It changes only timeouts and the order of candidates, so safety doesn't depend on it. By
+/// default, all nodes are near and alike.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Topology {
     /// The round trips in whole ticks. Other nodes are less than a tick away.

@@ -18,8 +18,8 @@ pub struct OpenTransaction {
     pub first: Offset,
 }
 
-/// A frame that begins or ends a producer's transaction. A copy's gap counts as an end, because readers
-/// treat both alike.
+/// A frame that begins or ends a producer's transaction. A copy's gap counts as an end, because
+/// readers treat both alike.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Boundary {
     pub(crate) index: LogIndex,

@@ -179,7 +179,8 @@ pub fn compress(header: &BatchHeader, batch: &[u8], codec: Codec) -> Option<Byte
     Some(with_body(header, codec, bytes))
 }
 
-/// A batch with this header and another encoding of its records. `bytes` begins with room for the header.
+/// A batch with this header and another encoding of its records. `bytes` begins with room for the
+/// header.
 pub(crate) fn with_body(header: &BatchHeader, codec: Codec, mut bytes: Vec<u8>) -> Bytes {
     let batch_length = (bytes.len() - BATCH_LENGTH_END) as u32;
     let attributes = Attributes { codec, ..header.attributes };

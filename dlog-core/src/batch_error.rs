@@ -47,7 +47,8 @@ pub enum BatchError {
     },
     /// The number of records contradicts the rest of the header or the batch's size.
     #[error(
-        "the batch says {records} records, which doesn't fit its last offset delta {last_offset_delta} or its size"
+        "the batch says {records} records, which doesn't fit its last offset delta \
+         {last_offset_delta} or its size"
     )]
     Count {
         /// The number of records in the header.
@@ -57,7 +58,8 @@ pub enum BatchError {
     },
     /// The batch has more bytes than allowed.
     #[error(
-        "the batch has {bytes} bytes, at most {max} are allowed; send smaller batches or raise max.batch.bytes"
+        "the batch has {bytes} bytes, at most {max} are allowed; send smaller batches or raise \
+         max.batch.bytes"
     )]
     TooLarge {
         /// What it has.
@@ -115,8 +117,8 @@ pub enum BatchError {
 /// sent it like this, and every replica has the same bytes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the record at offset {offset} can't be decoded ({error}). Its producer sent it like this, so every replica has \
-     the same bytes; the next batch begins at offset {next}"
+    "the record at offset {offset} can't be decoded ({error}). Its producer sent it like this, so \
+     every replica has the same bytes; the next batch begins at offset {next}"
 )]
 pub struct Undecodable {
     /// The first record that the reader wanted and can't get.

@@ -78,8 +78,8 @@ pub fn validate_records(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
 /// most `memory_max` bytes, and never more than the class allows.
 ///
 /// # Errors
-/// [`BatchError`] says what is wrong, and in which record. [`crate::CodecError::TooLarge`] names the
-/// lower of the two limits.
+/// [`BatchError`] says what is wrong, and in which record. [`crate::CodecError::TooLarge`] names
+/// the lower of the two limits.
 pub fn check_records(
     header: &BatchHeader,
     batch: &[u8],

@@ -81,8 +81,8 @@ impl SplitBatch {
         )
     }
 
-    /// Locates the records of a batch from which Kafka's compaction may have removed some. A record that
-    /// is too large for a batch is an error, unless it is to be left out.
+    /// Locates the records of a batch from which Kafka's compaction may have removed some. A record
+    /// that is too large for a batch is an error, unless it is to be left out.
     pub(crate) fn with_holes(
         batch: &Bytes,
         class: SizeClass,
@@ -186,8 +186,8 @@ impl Source<'_> {
         omitted.map_or(span.content().len(), |value| span.content().len() - value.len() + 10)
     }
 
-    /// Whether a record can have a batch of its own. That batch must stay in this one's class, or an
-    /// older node or client couldn't read it.
+    /// Whether a record can have a batch of its own. That batch must stay in this one's class, or
+    /// an older node or client couldn't read it.
     pub(crate) fn fits_alone(&self, span: &RecordSpan) -> bool {
         let class = SizeClass::of(self.header.total_bytes());
         let bytes = self.content_bytes(span);

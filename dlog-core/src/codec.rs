@@ -18,7 +18,8 @@ use zstd::zstd_safe::{DCtx, get_error_name, zstd_sys::ZSTD_ErrorCode};
 const GZIP_LEVEL: u32 = 6;
 /// The compression level of zstd, the same as zstd's own default and Kafka's.
 const ZSTD_LEVEL: i32 = 3;
-/// A declared size is believed up to this many times the input. Beyond that, the output must show it.
+/// A declared size is believed up to this many times the input. Beyond that, the output must show
+/// it.
 const DECLARED_RATIO_MAX: usize = 64;
 /// Zstd without a declared size first gets this many times its bytes, which most JSON fits.
 const ZSTD_FIRST_RATIO: usize = 16;
@@ -62,7 +63,8 @@ pub enum CodecError {
     },
     /// The output would exceed the bound on its size, or on its ratio to the input.
     #[error(
-        "the {codec} data decompresses to more than the {max} bytes that are allowed for its size; send smaller batches"
+        "the {codec} data decompresses to more than the {max} bytes that are allowed for its size; \
+         send smaller batches"
     )]
     TooLarge {
         codec: Codec,
@@ -138,9 +140,11 @@ impl Codec {
     }
 
     /// Decompresses `input` while it is read, up to `max` bytes. Of a large output, only the
-    /// decoder's window is held in memory, except with snappy, whose output is at most 22 times its input.
+    /// decoder's window is held in memory, except with snappy, whose output is at most 22 times its
+    /// input.
     pub(crate) fn reader(self, input: &[u8], max: usize) -> Result<impl Read, CodecError> {
-        // A streaming decoder allocates the window that the header announces, however small the batch is.
+        // A streaming decoder allocates the window that the header announces, however small the
+        // batch is.
         let reader = if matches!(self, Codec::Gzip | Codec::Lz4 | Codec::Zstd)
             && let Ok(output) = self.decompress(input, READ_AT_ONCE_BYTES)
         {
@@ -234,8 +238,8 @@ impl Codec {
     }
 }
 
-/// Makes room for `more` bytes, which must not take the output beyond `max`. It doubles the room up to
-/// that bound, so that growing costs each byte a constant number of copies.
+/// Makes room for `more` bytes, which must not take the output beyond `max`. It doubles the room up
+/// to that bound, so that growing costs each byte a constant number of copies.
 pub(crate) fn reserve(output: &mut Vec<u8>, more: usize, max: usize) {
     let have = output.len();
     if more > output.capacity() - have {

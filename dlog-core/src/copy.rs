@@ -41,7 +41,8 @@ pub const SETTINGS: [&str; 4] = [SOURCE, PROMOTED, OWN, PROTECTED];
 pub const GAP_MAX: u64 = 1 << 31;
 /// The most batches of one call.
 pub const BATCHES_MAX: usize = 4096;
-/// The producer of the markers that close a gap. A cluster gives lower ids, and a restore takes higher ones.
+/// The producer of the markers that close a gap. A cluster gives lower ids, and a restore takes
+/// higher ones.
 pub const CLOSER: ProducerId = ProducerId(i64::MAX / 2);
 
 /// What a topic with these settings mirrors, or mirrored until it was promoted.

@@ -72,7 +72,8 @@ impl fmt::Display for Space {
         if let Some(Inodes { free, reserve }) = self.inodes {
             write!(
                 f,
-                "only {free} inodes are free (see `df -i`), {reserve} are kept in reserve; of its bytes, "
+                "only {free} inodes are free (see `df -i`), {reserve} are kept in reserve; of its \
+                 bytes, "
             )?;
         }
         let [free, reserve] = units::show_bytes_distinct([self.free_bytes, self.reserve_bytes]);

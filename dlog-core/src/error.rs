@@ -49,8 +49,8 @@ macro_rules! numbered {
     };
 }
 
-/// Stands in the message of every failed read from the object store, where commands up to version 0.5
-/// look for it. Later ones go by [`ErrorReason::TieredStorage`].
+/// Stands in the message of every failed read from the object store, where commands up to version
+/// 0.5 look for it. Later ones go by [`ErrorReason::TieredStorage`].
 pub const TIERED_STORAGE: &str = "tiered storage";
 
 numbered! {
@@ -132,10 +132,11 @@ numbered! {
         /// The partition holds `retention.bytes`, and its topic has `retention.discard=new`. The
         /// code is `unsafe_refused`.
         TopicFull = 1, "topic_full";
-        /// A reader that decrypts can't verify a record. The code is `corrupt_data`. No node sends it.
+        /// A reader that decrypts can't verify a record. The code is `corrupt_data`. No node sends
+        /// it.
         Unverified = 2, "unverified";
-        /// The node gives no unique ids, because its clock is far from a plausible time. The code is
-        /// `unavailable`.
+        /// The node gives no unique ids, because its clock is far from a plausible time. The code
+        /// is `unavailable`.
         ClockWrong = 3, "clock_wrong";
         /// The node's id doesn't fit into a unique id. The code is `unsupported`.
         NodeIdTooHigh = 4, "node_id_too_high";
@@ -145,14 +146,15 @@ numbered! {
         KeyNotFound = 6, "key_not_found";
         /// A write's condition doesn't hold. The code is `unsafe_refused`. Only HTTP sends it.
         ConditionFailed = 7, "condition_failed";
-        /// The topic is a mirror that isn't promoted, so it takes no records from producers. The code is
-        /// `unsafe_refused`.
+        /// The topic is a mirror that isn't promoted, so it takes no records from producers. The
+        /// code is `unsafe_refused`.
         MirrorTopic = 8, "mirror_topic";
         /// The name belongs to another kind of group. The code is `group_in_use`.
         NotAQueue = 9, "not_a_queue";
         /// A read from the object store has failed. The code is `unavailable` or `corrupt_data`.
         TieredStorage = 10, "tiered_storage";
-        /// A topic setting is refused. The code is `invalid_argument`, `unsupported` or `unsafe_refused`.
+        /// A topic setting is refused. The code is `invalid_argument`, `unsupported` or
+        /// `unsafe_refused`.
         InvalidSetting = 11, "invalid_setting";
     }
 }
@@ -296,8 +298,8 @@ impl ErrorDetail {
         self
     }
 
-    /// The reason, if users see it in place of the code. An error that a release has reported by its
-    /// code keeps that name and its exit code, since scripts depend on both.
+    /// The reason, if users see it in place of the code. An error that a release has reported by
+    /// its code keeps that name and its exit code, since scripts depend on both.
     pub fn shown_reason(&self) -> Option<ErrorReason> {
         self.reason.filter(|reason| {
             !matches!(reason, ErrorReason::TieredStorage | ErrorReason::InvalidSetting)
@@ -373,18 +375,20 @@ mod tests {
             ErrorCode::ALL.iter().map(|c| format!("{}={}", c.number(), c.name())).collect();
         assert_eq!(
             listed.join(" "),
-            "1=internal 2=not_leader 3=no_leader 4=unknown_topic 5=unknown_partition 6=topic_exists 7=invalid_topic_name \
-             8=invalid_argument 9=invalid_batch 10=batch_too_large 11=offset_out_of_range 12=not_yet_available 13=overloaded \
-             14=out_of_order_sequence 15=invalid_producer_epoch 16=unknown_producer_id 17=timeout 18=unavailable \
-             19=shutting_down 20=disk_full 21=corrupt_data 22=unsafe_refused 23=wrong_cluster 24=unsupported 25=not_in_sync \
-             26=single_not_allowed 27=unknown_node 28=unknown_group 29=group_in_use 30=unauthenticated \
-             31=permission_denied"
+            "1=internal 2=not_leader 3=no_leader 4=unknown_topic 5=unknown_partition \
+             6=topic_exists 7=invalid_topic_name 8=invalid_argument 9=invalid_batch \
+             10=batch_too_large 11=offset_out_of_range 12=not_yet_available 13=overloaded \
+             14=out_of_order_sequence 15=invalid_producer_epoch 16=unknown_producer_id 17=timeout \
+             18=unavailable 19=shutting_down 20=disk_full 21=corrupt_data 22=unsafe_refused \
+             23=wrong_cluster 24=unsupported 25=not_in_sync 26=single_not_allowed 27=unknown_node \
+             28=unknown_group 29=group_in_use 30=unauthenticated 31=permission_denied"
         );
         let stages: Vec<String> =
             Stage::ALL.iter().map(|s| format!("{}={}", s.number(), s.name())).collect();
         assert_eq!(
             stages.join(" "),
-            "1=client 2=connection 3=service 4=admission 5=replication 6=storage 7=apply 8=bootstrap"
+            "1=client 2=connection 3=service 4=admission 5=replication 6=storage 7=apply \
+             8=bootstrap"
         );
         let outcomes: Vec<String> =
             Outcome::ALL.iter().map(|o| format!("{}={}", o.number(), o.name())).collect();
@@ -415,7 +419,8 @@ mod tests {
                 .with_node("a");
         assert_eq!(
             error.to_string(),
-            "no quorum answered (timeout at replication of node a, may have been applied; the leader is node 2 at b:9)"
+            "no quorum answered (timeout at replication of node a, may have been applied; the \
+             leader is node 2 at b:9)"
         );
         let error = ErrorDetail::rejected(
             ErrorCode::UnknownTopic,

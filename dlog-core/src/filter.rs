@@ -1,5 +1,5 @@
-//! [`Filter`]: the conditions that a record must meet to be read. Nodes, the client and HTTP all use
-//! this type, so they agree on every record.
+//! [`Filter`]: the conditions that a record must meet to be read. Nodes, the client and HTTP all
+//! use this type, so they agree on every record.
 
 mod condition;
 mod json;
@@ -26,8 +26,9 @@ use memchr::memmem::Finder;
 use std::fmt;
 
 /// The forms of a condition, for errors and help texts.
-pub const FORMS: &str = "key=TEXT, key^=TEXT, header.NAME, header.NAME=TEXT, header.NAME^=TEXT, value*=TEXT, \
-                         or /POINTER with = != < <= > >= and a literal, such as /delay>60";
+pub const FORMS: &str = "key=TEXT, key^=TEXT, header.NAME, header.NAME=TEXT, header.NAME^=TEXT, \
+                         value*=TEXT, or /POINTER with = != < <= > >= and a literal, such as \
+                         /delay>60";
 
 /// Why a condition or a filter is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

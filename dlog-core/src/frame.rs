@@ -90,7 +90,8 @@ pub struct Frame {
     pub term: Term,
     /// Raft's index of the entry.
     pub index: LogIndex,
-    /// The end of the frame before. Its first record is there, unless a [copy](crate::copy) has a gap.
+    /// The end of the frame before. Its first record is there, unless a [copy](crate::copy) has a
+    /// gap.
     pub base_offset: Offset,
     /// The number of offsets that the entry takes.
     pub record_count: u32,

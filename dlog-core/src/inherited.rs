@@ -1,5 +1,5 @@
-//! The two topic settings by which a topic remembers the cluster's defaults. As settings, they go wherever
-//! the others go: into descriptions, backups and mirrors.
+//! The two topic settings by which a topic remembers the cluster's defaults. As settings, they go
+//! wherever the others go: into descriptions, backups and mirrors.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -18,8 +18,8 @@ pub const MIB: usize = 1 << 20;
 /// part of each batch.
 pub const BATCH_BYTES_MIN: usize = KIB;
 /// Default of `max.batch.bytes`: bytes of one batch as sent, after compression. A small batch may
-/// have to wait behind one of this size on its connection (about 1 ms at 1 GB/s). As in Kafka, it is
-/// 1 MiB after a batch's offset and length.
+/// have to wait behind one of this size on its connection (about 1 ms at 1 GB/s). As in Kafka, it
+/// is 1 MiB after a batch's offset and length.
 pub const BATCH_BYTES_DEFAULT: usize = MIB + 12;
 /// Greatest effective `max.batch.bytes`. Every queue, message and cache must have room for a batch
 /// of this size.
@@ -153,7 +153,7 @@ pub const AUDIT_TEXT_BYTES_MAX: usize = 512;
 const _: () = assert!(ERROR_MESSAGE_BYTES_MAX + ADDRESS_BYTES_MAX + NODE_NAME_BYTES_MAX <= 4 * KIB);
 
 // ---- Raft
-// -------------------------------------------------------------------------------------------------------------
+// -------------------------------------------------------------------------------------------------
 
 /// Bytes of a frame's payload. A greater length in a header is refused before memory is allocated.
 /// A chunk of compaction may hold the largest batch and its own fields.
@@ -213,7 +213,7 @@ const _: () = assert!(
 const _: () = assert!(PEER_QUEUE_BYTES_MAX >= PEER_BUNDLE_BYTES_MAX + FRAME_PAYLOAD_BYTES_MAX);
 
 // ---- The wire
-// ---------------------------------------------------------------------------------------------------------
+// -------------------------------------------------------------------------------------------------
 
 /// The most bytes of an RPC message that aren't batches: ids, positions, framing.
 pub const GRPC_OVERHEAD_BYTES: usize = 256 * KIB;
@@ -239,8 +239,8 @@ pub const FILTER_POINTER_DEPTH_MAX: usize = 32;
 /// Bytes of produce requests that one connection may have waiting for their acks. At this limit the
 /// node stops reading from the connection.
 pub const CONNECTION_IN_FLIGHT_BYTES_MAX: usize = 32 * MIB;
-/// The greatest limit of a node's pool of memory for requests. When the pool is full, producers wait
-/// or get `overloaded`.
+/// The greatest limit of a node's pool of memory for requests. When the pool is full, producers
+/// wait or get `overloaded`.
 pub const NODE_IN_FLIGHT_BYTES_MAX: usize = 256 * MIB;
 /// Connections of clients to one node: each costs a socket and about 100 KiB of buffers.
 pub const CONNECTIONS_MAX: usize = 4096;
@@ -263,7 +263,8 @@ pub const KAFKA_QUESTION_BYTES_MAX: usize = 4 * MIB;
 /// Bytes of records in one answer to a Kafka client, even if the client allows more. Only an
 /// answer of one batch may be larger.
 pub const KAFKA_ANSWER_BYTES_MAX: usize = 16 * MIB;
-/// The greatest limit of a node's pool of memory for answers that aren't sent yet, of all protocols.
+/// The greatest limit of a node's pool of memory for answers that aren't sent yet, of all
+/// protocols.
 pub const KAFKA_ANSWERS_BYTES_MAX: usize = 256 * MIB;
 
 const _: () = assert!(GRPC_MESSAGE_BYTES_MAX >= BATCH_BYTES_MAX + GRPC_OVERHEAD_BYTES);
@@ -318,8 +319,8 @@ pub const JOURNAL_FILE_BYTES: u64 = 64 * MIB as u64;
 /// keeps such tables in memory. A larger table has its own file, which is written again only if the
 /// table changed.
 pub const CHECKPOINT_TABLE_BYTES_MAX: usize = 16 * KIB;
-/// Unsynced bytes of a log's segments at which they are synced without a pause. Acks wait during such
-/// a sync, so the paced ones take a sixteenth to a half of this, depending on the load.
+/// Unsynced bytes of a log's segments at which they are synced without a pause. Acks wait during
+/// such a sync, so the paced ones take a sixteenth to a half of this, depending on the load.
 pub const SEGMENT_UNSYNCED_BYTES_MAX: u64 = 4 * MIB as u64;
 /// Unsynced bytes of all logs of a shard together. Above this, the shard syncs the log that was
 /// written to longest ago, which bounds the work of a checkpoint. A smaller value costs more syncs
@@ -339,8 +340,8 @@ pub const DIRECT_FIRST_BYTES: u64 = 1536 * KIB as u64;
 /// The same for a log whose direct writes have ended before. Each beginning makes a new segment, so
 /// short bursts would leave many small files.
 pub const DIRECT_AFTER_BYTES: u64 = 8 * MIB as u64;
-/// Bytes of a shard's direct writes after which a checkpoint is due. They hardly fill the journal, but a start
-/// after a crash reads them all to rebuild the producer tables.
+/// Bytes of a shard's direct writes after which a checkpoint is due. They hardly fill the journal,
+/// but a start after a crash reads them all to rebuild the producer tables.
 pub const DIRECT_CHECKPOINT_BYTES: u64 = 256 * MIB as u64;
 /// Bytes of durable frames that wait to be written to their segments. At this limit, the next group
 /// waits, which slows the producers down. On a full disk, the length of the journal is the limit
@@ -457,7 +458,7 @@ const _: () = assert!(
 const _: () = assert!(TAIL_CACHE_BYTES >= 2 * FRAME_PAYLOAD_BYTES_MAX);
 
 // ---- Producers
-// --------------------------------------------------------------------------------------------------------
+// -------------------------------------------------------------------------------------------------
 
 /// Batches that one producer may have in flight to one partition, and for which the partition
 /// remembers the offsets to recognize retries. The same number as in Kafka.

@@ -1,7 +1,7 @@
 //! Reads lz4 frames, and decompresses their blocks straight into the output.
 //!
-//! The library's decoder of frames copies each block twice. It also zeroes a buffer of the size that
-//! the header announces, which is 4 MiB for every batch of Go's clients.
+//! The library's decoder of frames copies each block twice. It also zeroes a buffer of the size
+//! that the header announces, which is 4 MiB for every batch of Go's clients.
 
 use crate::codec::{Codec, CodecError, reserve};
 use lz4_flex::block::{self, DecompressError};
@@ -194,7 +194,8 @@ fn truncated() -> CodecError {
     damaged("the frame has no end mark")
 }
 
-/// The decoder of earlier versions stops at such a block, so their readers couldn't decode the batch.
+/// The decoder of earlier versions stops at such a block, so their readers couldn't decode the
+/// batch.
 fn empty_block() -> CodecError {
     damaged("the frame has an empty block")
 }

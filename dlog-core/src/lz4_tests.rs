@@ -73,7 +73,8 @@ proptest! {
         }
     }
 
-    /// The content stays below 128 KiB. Beyond that, the library overlooks an oversized linked block.
+    /// The content stays below 128 KiB. Beyond that, the library overlooks an oversized linked
+    /// block.
     #[test]
     fn both_decoders_accept_the_same_damage((mut frame, _) in frames(70), at in any::<Index>(), byte in any::<u8>()) {
         *at.get_mut(&mut frame[MAGIC.len()..]) = byte;

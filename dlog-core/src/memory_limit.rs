@@ -29,7 +29,8 @@ pub fn of_cgroup(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
             if controllers.is_empty() {
                 limits.extend([number("memory.max"), number("memory.high")]);
             } else {
-                // Only this line has the limit of a parent that the container can't see, such as an ECS task.
+                // Only this line has the limit of a parent that the container can't see, such as an
+                // ECS task.
                 let of_parents = read(&dir.join("memory.stat"))
                     .and_then(|it| value_of("hierarchical_memory_limit", &it));
                 limits.extend([number("memory.limit_in_bytes"), of_parents]);

@@ -84,7 +84,8 @@ fn is_one_plain_member(body: &[u8]) -> bool {
 
 fn has_large_window(mut frames: &[u8]) -> bool {
     while let Ok(bytes @ 1..) = zstd_safe::find_frame_compressed_size(frames) {
-        // A skippable frame has another magic number, and a single segment is within the limit on records.
+        // A skippable frame has another magic number, and a single segment is within the limit on
+        // records.
         if let Some([descriptor, window, ..]) = frames.strip_prefix(&ZSTD_MAGIC)
             && descriptor & ZSTD_SINGLE_SEGMENT == 0
         {

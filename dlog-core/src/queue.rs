@@ -39,8 +39,8 @@ pub fn progress_for(name: &str) -> Option<&str> {
     name.strip_suffix(PROGRESS_SUFFIX)
 }
 
-/// Whether a queue with these topics reads another one's letters. A user's queue may be named like a
-/// progress too, and this tells them apart.
+/// Whether a queue with these topics reads another one's letters. A user's queue may be named like
+/// a progress too, and this tells them apart.
 pub fn reads_letters(topics: &[String], letter_topics: &[String]) -> bool {
     topics.iter().any(|topic| letter_topics.contains(topic))
 }
@@ -82,8 +82,8 @@ pub fn deliver_at(headers: &[Header]) -> Option<Result<TimestampMs, UnreadableTi
     Some(number.map(TimestampMs).ok_or(UnreadableTime))
 }
 
-/// Whether records that are kept for `retention` may be deleted while their jobs wait for `delay_max`.
-/// The other half of the retention is left for the backlog, and for retries.
+/// Whether records that are kept for `retention` may be deleted while their jobs wait for
+/// `delay_max`. The other half of the retention is left for the backlog, and for retries.
 pub fn outlasts_retention(delay_max: Duration, retention: Duration) -> bool {
     delay_max > retention / 2
 }

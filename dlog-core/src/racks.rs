@@ -106,8 +106,9 @@ impl Racks {
         racks
     }
 
-    /// The fewest nodes with which the metadata group, the coordinators, and logs with these numbers
-    /// of replicas survive the loss of any rack. Numbers that three racks can't protect are ignored.
+    /// The fewest nodes with which the metadata group, the coordinators, and logs with these
+    /// numbers of replicas survive the loss of any rack. Numbers that three racks can't protect are
+    /// ignored.
     pub fn additions(&self, replicas: &[usize]) -> Vec<Addition> {
         // Each rack's nodes that take replicas, and those to add.
         let mut racks: Vec<(usize, Addition)> = Vec::new();
@@ -144,7 +145,8 @@ const fn losable(replicas: usize) -> usize {
     replicas.saturating_sub(1) / 2
 }
 
-/// Whether a log with this many replicas can survive the loss of any of three racks. One with 1, 2 or 4 can't.
+/// Whether a log with this many replicas can survive the loss of any of three racks. One with 1, 2
+/// or 4 can't.
 pub const fn fits_three_racks(replicas: usize) -> bool {
     losable(replicas) * RACKS_MIN >= replicas
 }

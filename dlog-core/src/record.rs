@@ -122,8 +122,8 @@ impl Record {
         self
     }
 
-    /// This record with the time before which queues with a `delay_max` don't deliver it. Consumers,
-    /// and other queues, get it at once.
+    /// This record with the time before which queues with a `delay_max` don't deliver it.
+    /// Consumers, and other queues, get it at once.
     #[must_use]
     pub fn with_deliver_at(mut self, time: TimestampMs) -> Record {
         self.headers.retain(|header| header.key != crate::queue::DELIVER_AT);

@@ -1,13 +1,15 @@
 //! [`RecoveryGaps`]: the offsets that forced recoveries have skipped in one partition.
 //!
-//! A gap begins where the surviving log ended, so lost records had its first offsets. Compaction removes
-//! its frames, and it then looks like any other hole. So the catalogue remembers it, from level 8 on.
+//! A gap begins where the surviving log ended, so lost records had its first offsets. Compaction
+//! removes its frames, and it then looks like any other hole. So the catalogue remembers it, from
+//! level 8 on.
 
 use crate::copy;
 use std::fmt;
 use std::ops::Range;
 
-/// The least gap. A forced log also goes on at a multiple of it, so that the gap is easy to recognize.
+/// The least gap. A forced log also goes on at a multiple of it, so that the gap is easy to
+/// recognize.
 pub const GAP_MIN: u64 = 1_000_000_000;
 /// The header of a consume stream that has the gaps of its partition, if there are any.
 pub const HEADER: &str = "dlog-recovery-gaps";
@@ -58,8 +60,8 @@ impl RecoveryGaps {
         offsets.start / GAP_MIN < offsets.end / GAP_MIN
     }
 
-    /// The lost offsets that a reader has passed, if this is its next offset. A reader of the recovered log
-    /// stops inside a gap only between two of its frames.
+    /// The lost offsets that a reader has passed, if this is its next offset. A reader of the
+    /// recovered log stops inside a gap only between two of its frames.
     pub fn lost_before(&self, next: u64) -> Option<Range<u64>> {
         let gap = self.0.iter().find(|gap| gap.contains(&next))?;
         (!(next - gap.start).is_multiple_of(copy::GAP_MAX)).then_some(gap.start..next)

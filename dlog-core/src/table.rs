@@ -1,8 +1,9 @@
 //! Tables: compacted topics in which each key has a fixed partition.
 //!
-//! A put is a record, a delete is a tombstone, and a key's *revision* is the offset of its record. Every
-//! replica keeps the newest record of each key in an index, whose [`Coverage`] says how far it goes. A
-//! [`ConditionalWrite`] is decided by that index and by the keys that the leader has appended since.
+//! A put is a record, a delete is a tombstone, and a key's *revision* is the offset of its record.
+//! Every replica keeps the newest record of each key in an index, whose [`Coverage`] says how far
+//! it goes. A [`ConditionalWrite`] is decided by that index and by the keys that the leader has
+//! appended since.
 
 mod condition;
 mod coverage;
@@ -52,15 +53,16 @@ pub fn not_a_table(topic: &str, stage: Stage) -> ErrorDetail {
     let alter =
         text::command("dlog topic alter", &[topic], "--config kv.partitioner=murmur2 --dry-run");
     let text = format!(
-        "topic {topic} is not a table; `dlog kv create` makes one. `{alter}` shows what converting a compacted topic \
-         would hide; take crc32 if librdkafka has written it"
+        "topic {topic} is not a table; `dlog kv create` makes one. `{alter}` shows what converting \
+         a compacted topic would hide; take crc32 if librdkafka has written it"
     );
     ErrorDetail::rejected(ErrorCode::InvalidArgument, stage, text)
         .with_reason(ErrorReason::NotATable)
 }
 
 /// The puts and deletes of a batch from an offset on, each with its key. A converted topic may have
-/// records without a valid key, and a restored one records that can't be decoded. Those are left out.
+/// records without a valid key, and a restored one records that can't be decoded. Those are left
+/// out.
 pub fn changes(batch: &Bytes, from: Offset) -> impl Iterator<Item = (Bytes, OffsetRecord)> + use<> {
     let records = decode_records(batch).into_iter().flatten().map_while(Result::ok);
     records.filter(move |found| found.offset >= from).filter_map(|mut found| {
@@ -98,7 +100,8 @@ impl KeyRule {
         let right = self.partitioner.partition(key, self.partitions);
         let wrong = self.partition;
         Err(format!(
-            "the key belongs to partition {right}, not {wrong}: the table's partitioner is {name} ({advice})"
+            "the key belongs to partition {right}, not {wrong}: the table's partitioner is {name} \
+             ({advice})"
         ))
     }
 

@@ -58,7 +58,8 @@ impl From<LogPoint> for Point {
 /// The payload of [`FrameKind::Tier`](crate::FrameKind::Tier).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Entry {
-    /// The store has the frames between this point and `to`. They are equal if only the floor moves.
+    /// The store has the frames between this point and `to`. They are equal if only the floor
+    /// moves.
     pub from: Point,
     pub to: Point,
     pub floor: Point,
@@ -126,8 +127,8 @@ pub struct TierState {
     pub floor: Point,
     /// No tiered record has a greater timestamp.
     pub greatest_time: TimestampMs,
-    /// No record between the log start and the floor has a greater timestamp; `None` if unknown. So a
-    /// search for a later time needs no store.
+    /// No record between the log start and the floor has a greater timestamp; `None` if unknown. So
+    /// a search for a later time needs no store.
     pub floor_time: Option<TimestampMs>,
     /// The index of the last entry.
     pub as_of: LogIndex,

@@ -18,8 +18,8 @@ pub const PER_NODE: u64 = 1 << (TIME_BITS + SEQUENCE_BITS);
 /// The most ids in one call. The response then has 800 kB.
 pub const COUNT_MAX: u32 = 100_000;
 
-/// A node's id at `position`, which counts [`PER_MILLISECOND`] for each millisecond since [`EPOCH`].
-/// The node must not exceed [`NODE_MAX`], and the position must be below [`PER_NODE`].
+/// A node's id at `position`, which counts [`PER_MILLISECOND`] for each millisecond since
+/// [`EPOCH`]. The node must not exceed [`NODE_MAX`], and the position must be below [`PER_NODE`].
 pub fn at_position(node: NodeId, position: u64) -> i64 {
     debug_assert!(node <= NODE_MAX && position < PER_NODE);
     let milliseconds = position / PER_MILLISECOND;

@@ -2,8 +2,8 @@
 //!
 //! There are two grammars. [`size`] and [`duration`] read flags and query parameters, and accept
 //! fractions and compound durations. [`setting_bytes`] and [`setting_ms`] read topic settings on a
-//! node. They accept only an integer and one unit, and must never change: during an upgrade, old and
-//! new nodes must agree on which settings are valid.
+//! node. They accept only an integer and one unit, and must never change: during an upgrade, old
+//! and new nodes must agree on which settings are valid.
 
 use std::time::Duration;
 
@@ -20,7 +20,8 @@ fn split(text: &str) -> (&str, &str) {
 pub fn duration(text: &str) -> Result<Duration, String> {
     let allowed = || {
         format!(
-            "{text:?} is not a duration: write a number and us, ms, s, m, h, d or w, like 250ms or 1m30s"
+            "{text:?} is not a duration: write a number and us, ms, s, m, h, d or w, like 250ms or \
+             1m30s"
         )
     };
     if let Ok(seconds) = text.parse::<f64>() {
@@ -64,7 +65,8 @@ pub fn duration(text: &str) -> Result<Duration, String> {
 pub fn size(text: &str) -> Result<u64, String> {
     let allowed = || {
         format!(
-            "{text:?} is not a size: write a number and B, KiB, MiB, GiB (or kB, MB, GB), like 64MiB"
+            "{text:?} is not a size: write a number and B, KiB, MiB, GiB (or kB, MB, GB), like \
+             64MiB"
         )
     };
     let (number, unit) = split(text);
@@ -95,8 +97,8 @@ fn split_integer(text: &str) -> Option<(u64, &str)> {
     Some((number.parse().ok()?, unit.trim_start()))
 }
 
-/// Parses the size in a topic setting: `4096`, `64KiB`, `1 MiB`, `1GB`. Returns `None` if it isn't a
-/// size or exceeds 64 bits.
+/// Parses the size in a topic setting: `4096`, `64KiB`, `1 MiB`, `1GB`. Returns `None` if it isn't
+/// a size or exceeds 64 bits.
 pub fn setting_bytes(text: &str) -> Option<u64> {
     let (number, unit) = split_integer(text)?;
     let factor: u64 = match unit {

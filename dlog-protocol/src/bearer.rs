@@ -48,7 +48,8 @@ impl fmt::Debug for Password {
     }
 }
 
-/// Three parts in URL-safe base64, with dots between them. Nothing else is checked, and `Debug` shows none.
+/// Three parts in URL-safe base64, with dots between them. Nothing else is checked, and `Debug`
+/// shows none.
 #[derive(Clone)]
 pub struct Jwt(Arc<str>);
 

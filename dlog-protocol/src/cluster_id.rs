@@ -54,7 +54,8 @@ impl ClusterId {
             return Ok(());
         }
         let message = format!(
-            "this node belongs to cluster {self}, the call means another; check the server addresses"
+            "this node belongs to cluster {self}, the call means another; check the server \
+             addresses"
         );
         Err(ErrorDetail::rejected(ErrorCode::WrongCluster, Stage::Service, message))
     }

@@ -4,7 +4,8 @@ use dlog_core::{Header, Record};
 
 const PREFIX: &str = "__dlq.errors.";
 const NAMES: [&str; 6] = ["topic", "partition", "offset", "group", "delivery.count", "message"];
-/// Only a letter that lacks its job's key, value and headers has this header. Kafka has no such name.
+/// Only a letter that lacks its job's key, value and headers has this header. Kafka has no such
+/// name.
 const MISSING: &str = "record.missing";
 /// The end of such a letter's message. Before version 0.8, nothing else marked it.
 pub const NOT_COPIED: &str = "; its record could not be copied";
@@ -58,7 +59,8 @@ impl Origin {
         })
     }
 
-    /// Makes a record this job's dead letter. One that was sent back may have the headers of its last death.
+    /// Makes a record this job's dead letter. One that was sent back may have the headers of its
+    /// last death.
     pub fn add_to(self, record: &mut Record) {
         let Origin { topic, partition, offset, queue, deliveries, message, has_record } = self;
         let values = [

@@ -69,7 +69,8 @@ mod tests {
 
     #[test]
     fn every_condition_arrives_as_it_was_sent() {
-        let texts = "key=a key^=a header.h header.h=a header.h^=a value*=a /a=1 /a!=1 /a<1 /a<=1 /a>1 /a>=\"1\"";
+        let texts = "key=a key^=a header.h header.h=a header.h^=a value*=a /a=1 /a!=1 /a<1 /a<=1 \
+                     /a>1 /a>=\"1\"";
         let mut all = Vec::from_iter(texts.split(' ').map(|text| text.parse().expect("valid")));
         all.extend([Condition::key_equals(*b" \xff\0"), Condition::header_prefix("a^=", "")]);
         let received = received(all.clone());

@@ -3,8 +3,9 @@
 //! Compaction leaves gaps between batches, and so do the markers and aborted batches of
 //! transactions. Versions 0.1 and 0.2 of `dlog-client` take a gap for damage, so a node covers it
 //! with *fillers* for them: control batches that are only a header.
-//! Their record count is the number of offsets that they cover. They claim to be compressed, because
-//! only then may a batch have more records than bytes, and no client decompresses a control batch.
+//! Their record count is the number of offsets that they cover. They claim to be compressed,
+//! because only then may a batch have more records than bytes, and no client decompresses a control
+//! batch.
 
 use bytes::Bytes;
 use dlog_core::batch::{Attributes, BATCH_HEADER_BYTES, BATCH_LENGTH_END, stamp_max_timestamp};
@@ -13,7 +14,8 @@ use dlog_core::{BatchHeader, Codec, Offset, TimestampMs};
 use std::ops::Range;
 
 impl crate::v1::PartitionOffsets {
-    /// A reader before this offset has lost records. From it to the log start, all offsets were hidden.
+    /// A reader before this offset has lost records. From it to the log start, all offsets were
+    /// hidden.
     pub fn lost_below(&self) -> u64 {
         self.log_start.saturating_sub(self.hidden_below_start)
     }

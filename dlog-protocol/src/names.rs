@@ -1,4 +1,5 @@
-//! Looks up host names for all of dlog's connections, so that a slow or dead name server stops none.
+//! Looks up host names for all of dlog's connections, so that a slow or dead name server stops
+//! none.
 //!
 //! The system's resolver blocks, and can't be cancelled. So each name has at most one lookup at a
 //! time, on a thread of its own that outlives any caller's timeout. Meanwhile, and if it fails,

@@ -38,10 +38,12 @@ const _: () = assert!(
 const LINGER: Duration = Duration::from_millis(500);
 /// Bytes before each message.
 const LENGTH_BYTES: usize = 4;
-/// The buffer that a reader keeps for short messages. A longer one is read into a buffer of its own.
+/// The buffer that a reader keeps for short messages. A longer one is read into a buffer of its
+/// own.
 pub const READ_AHEAD_BYTES: usize = SHARED_BYTES_MIN;
-/// The most bytes that wait unsent in a socket. Only what is still in the node's queue can be passed by
-/// a small append, and on a full link the kernel would take megabytes. Bytes in flight don't count.
+/// The most bytes that wait unsent in a socket. Only what is still in the node's queue can be
+/// passed by a small append, and on a full link the kernel would take megabytes. Bytes in flight
+/// don't count.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 64 << 10;
 
@@ -156,7 +158,8 @@ fn too_large(kind: io::ErrorKind, bytes: usize) -> io::Error {
     io::Error::new(kind, format!("a message of {bytes} bytes is larger than any"))
 }
 
-/// Receives messages. Each of its futures may be dropped and the method called again; no message is lost.
+/// Receives messages. Each of its futures may be dropped and the method called again; no message is
+/// lost.
 #[derive(Debug)]
 pub struct MessageReader<R> {
     stream: R,
@@ -222,8 +225,8 @@ impl<R: AsyncRead + Unpin> MessageReader<R> {
         }
     }
 
-    /// The next message, not decoded. If it is longer than [`READ_AHEAD_BYTES`], a slice of it keeps
-    /// no other message in memory.
+    /// The next message, not decoded. If it is longer than [`READ_AHEAD_BYTES`], a slice of it
+    /// keeps no other message in memory.
     ///
     /// # Errors
     /// As [`MessageReader::next`].

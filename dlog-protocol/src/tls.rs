@@ -180,8 +180,8 @@ fn explained(address: &str, error: &io::Error) -> io::Error {
     let text = match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
         Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
             format!(
-                "{address} isn't of the cluster that the login is for: another CA signed its certificate. \
-                 Is the login file an old one?"
+                "{address} isn't of the cluster that the login is for: another CA signed its \
+                 certificate. Is the login file an old one?"
             )
         }
         Some(rustls::Error::InvalidCertificate(
@@ -196,7 +196,8 @@ fn explained(address: &str, error: &io::Error) -> io::Error {
         }
         _ if knows_no_tls(error) => {
             format!(
-                "{address} answers without TLS or hangs up: it runs without --certs, or too many connect at once"
+                "{address} answers without TLS or hangs up: it runs without --certs, or too many \
+                 connect at once"
             )
         }
         _ => format!("{address}: {error}"),

@@ -9,7 +9,8 @@ impl TryFrom<v1::TransactionProducer> for ProducerEpoch {
 
     fn try_from(message: v1::TransactionProducer) -> Result<ProducerEpoch, ErrorDetail> {
         i32::try_from(message.epoch).ok().and_then(|epoch| ProducerEpoch::checked(message.id, epoch)).ok_or_else(|| {
-            let text = "`producer` needs an id from 0 and an epoch from 0 to 32767, as Init or End returned them";
+            let text = "`producer` needs an id from 0 and an epoch from 0 to 32767, as Init or End \
+                        returned them";
             ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Service, text)
         })
     }

@@ -70,7 +70,8 @@ struct Head {
 
 /// The catalogue's part about logins and rights.
 ///
-/// Invariant: every token, password and grant belongs to a known user; a grant also to [`EVERY_USER`].
+/// Invariant: every token, password and grant belongs to a known user; a grant also to
+/// [`EVERY_USER`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Access {
     head: Head,
@@ -165,8 +166,9 @@ impl Access {
         owns || granted(user) || granted(EVERY_USER)
     }
 
-    /// Whether a client without a login may do this, as [`ANONYMOUS`]. What was meant for users with a
-    /// login doesn't count: the grants of [`EVERY_USER`], the names that a user owns, and any role.
+    /// Whether a client without a login may do this, as [`ANONYMOUS`]. What was meant for users
+    /// with a login doesn't count: the grants of [`EVERY_USER`], the names that a user owns, and
+    /// any role.
     pub fn allows_anonymous(&self, operation: Operation, resource: Resource, name: &str) -> bool {
         self.rights
             .get(ANONYMOUS)
@@ -244,7 +246,8 @@ pub(crate) enum AccessKey {
 
 impl StateKey for AccessKey {
     fn encode(&self) -> Vec<u8> {
-        // A slash ends the user's name in a key, so one in the name is stored as a byte that none has.
+        // A slash ends the user's name in a key, so one in the name is stored as a byte that none
+        // has.
         let escaped = |user: &str| user.replace('/', "\0");
         match self {
             AccessKey::Head => b"access".to_vec(),

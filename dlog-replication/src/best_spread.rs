@@ -1,4 +1,5 @@
-//! [`BestSpread`]: whether a log could be spread better over the racks. The planner and health agree by it.
+//! [`BestSpread`]: whether a log could be spread better over the racks. The planner and health
+//! agree by it.
 
 use crate::catalogue::Catalogue;
 use dlog_core::NodeId;

@@ -36,7 +36,8 @@ pub enum BootstrapError {
     NameTwice(String),
     /// Two nodes have one data directory.
     #[error(
-        "the nodes {0:?} and {1:?} have one directory id: one directory is a copy of the other; empty one of them"
+        "the nodes {0:?} and {1:?} have one directory id: one directory is a copy of the other; \
+         empty one of them"
     )]
     DirectoryTwice(String, String),
 }

@@ -379,7 +379,8 @@ impl Catalogue {
         match self.cluster {
             Some(known) if known == cluster => return Ok(CommandOutcome::ClusterFounded),
             Some(_) => {
-                let message = "the cluster was founded with another bootstrap set; this node belongs to another cluster";
+                let message = "the cluster was founded with another bootstrap set; this node \
+                               belongs to another cluster";
                 return Err(Rejection::new(RejectionCode::ClusterConflict, message));
             }
             None => {}

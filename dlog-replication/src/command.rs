@@ -264,8 +264,8 @@ pub struct CreateTopic {
     /// partitions where they are. Level 4.
     #[prost(message, repeated, tag = "9")]
     pub assignment: Vec<NodeSet>,
-    /// If not 0, a cluster that still counts its topics from 1 goes on at an id that follows from this
-    /// random number. Level 6.
+    /// If not 0, a cluster that still counts its topics from 1 goes on at an id that follows from
+    /// this random number. Level 6.
     #[prost(uint64, tag = "10")]
     pub id_seed: u64,
 }
@@ -461,7 +461,8 @@ struct Envelope {
     audit: Option<AuditEntry>,
     #[prost(
         oneof = "CommandBody",
-        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 26, 27, 28, 29, 30, 31, 32, 33"
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 26, 27, 28, 29, 30, 31, \
+                32, 33"
     )]
     body: Option<CommandBody>,
 }
@@ -508,7 +509,8 @@ impl Command {
             ));
         }
         let Some(body) = envelope.body else {
-            let message = "the command is of a kind that this version doesn't know; run the same version on every node";
+            let message = "the command is of a kind that this version doesn't know; run the same \
+                           version on every node";
             return Err(Rejection::new(RejectionCode::UnknownCommand, message));
         };
         Ok(Command { id, body, audit: envelope.audit })

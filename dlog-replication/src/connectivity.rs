@@ -1,10 +1,10 @@
 //! [`Connectivity`]: which nodes reach each other and how current their catalogues are, as one node
 //! knows it from its peers.
 //!
-//! A leader needs only a majority, so a cut link alone deposes nobody. But the node at its other end
-//! then gets no entries, and no calls pass between coordinators and partitions. So every log, also
-//! group 0, goes to a replica of a higher [`Rank`]. Each such transfer raises the leader's rank, and
-//! none for the balance lowers it, so leaderships rest while the links stay as they are.
+//! A leader needs only a majority, so a cut link alone deposes nobody. But the node at its other
+//! end then gets no entries, and no calls pass between coordinators and partitions. So every log,
+//! also group 0, goes to a replica of a higher [`Rank`]. Each such transfer raises the leader's
+//! rank, and none for the balance lowers it, so leaderships rest while the links stay as they are.
 
 use dlog_core::{LogIndex, MonotonicTime, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,8 +12,8 @@ use std::time::Duration;
 
 /// A node is behind once it has lacked a peer's change for this long.
 pub const BEHIND_AFTER: Duration = Duration::from_secs(3);
-/// A node that misses group 0's leader may lack changes at any moment. It is behind after this time,
-/// within which that leader usually gives way.
+/// A node that misses group 0's leader may lack changes at any moment. It is behind after this
+/// time, within which that leader usually gives way.
 const WITHOUT_LEADER_MAX: Duration = Duration::from_secs(6);
 
 /// What a node tells its peers.
@@ -72,7 +72,8 @@ impl Connectivity {
         self.peers.iter().find(|(_, state)| state.reaches.contains(&node)).map(|(peer, _)| *peer)
     }
 
-    /// Whether a node says that it is behind. One that says nothing is, if group 0's leader misses it.
+    /// Whether a node says that it is behind. One that says nothing is, if group 0's leader misses
+    /// it.
     pub fn is_behind(&self, node: NodeId) -> bool {
         let misses_leader =
             self.own.metadata_leader.is_some_and(|leader| self.is_cut(leader, node));
@@ -118,8 +119,8 @@ impl Connectivity {
     }
 }
 
-/// Decides whether a node has stayed behind its peers. If no connected peer knows more, it hasn't, so
-/// an outage of all of group 0 changes nothing.
+/// Decides whether a node has stayed behind its peers. If no connected peer knows more, it hasn't,
+/// so an outage of all of group 0 changes nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CatalogueLag {
     /// The oldest change that the node is known to lack, and since when.

@@ -45,8 +45,8 @@ impl Copysets {
         Copysets::draw(candidates, replicas, scatter_width, Filling::Even)
     }
 
-    /// The sets below level 9, which must stay exactly those of version 0.7. They only keep the most
-    /// nodes of one rack low, so five replicas may leave one of four racks unused.
+    /// The sets below level 9, which must stay exactly those of version 0.7. They only keep the
+    /// most nodes of one rack low, so five replicas may leave one of four racks unused.
     pub fn generate_capped(
         candidates: &[Candidate],
         replicas: usize,

@@ -254,7 +254,8 @@ fn check_node(info: &NodeInfo, report: Option<&NodeReport>, reasons: &mut Reason
         if info.is_awaited {
             let detail = "the node was admitted to the cluster but hasn't connected yet";
             let next = format!(
-                "wait, or start it again with the same flags (dlog serve {} --join …); if it will never join: {}",
+                "wait, or start it again with the same flags (dlog serve {} --join …); if it will \
+                 never join: {}",
                 text::flag("--name", name),
                 text::command("dlog node remove", &[name], "--force")
             );
@@ -268,8 +269,8 @@ fn check_node(info: &NodeInfo, report: Option<&NodeReport>, reasons: &mut Reason
         };
         let named = text::flag("--name", name);
         let next = format!(
-            "if it doesn't run, start it again (dlog serve {named} with all its usual settings); otherwise check its \
-             log and its network"
+            "if it doesn't run, start it again (dlog serve {named} with all its usual settings); \
+             otherwise check its log and its network"
         );
         reasons.add(Reason::new("node_down", name, detail, next));
         return;
@@ -318,7 +319,8 @@ fn check_group_zero(
     let wanted = voter_count(nodes).max(voters.len());
     if in_sync < wanted {
         let detail = format!("{in_sync} of {wanted} voters of the metadata group are in sync");
-        let next = "wait if a node has just started, else deal with the nodes and links above; see dlog cluster status";
+        let next = "wait if a node has just started, else deal with the nodes and links above; see \
+                    dlog cluster status";
         reasons.add(Reason::new("metadata_under_replicated", SUBJECT, detail, next));
     }
     if report.changing {
@@ -346,7 +348,9 @@ fn without_quorum(
         detail += &format!("; {up} of its {} voters answer", voters.len());
     }
     let next = if down.is_empty() || up >= majority(voters.len()) {
-        "wait for an election (dlog cluster health --wait); if it persists, check the logs of its nodes".to_owned()
+        "wait for an election (dlog cluster health --wait); if it persists, check the logs of its \
+         nodes"
+            .to_owned()
     } else {
         format!(
             "start {} again, or repair the network: a majority of the voters must be up",
@@ -379,8 +383,10 @@ fn warnings(
     }
     let newest = reports.values().map(|report| report.level).max().unwrap_or_default();
     if !nodes.is_empty() && newest > catalogue.level() {
-        let detail = "a rollback to the previous version is still possible, and features that need new formats are refused";
-        let next = "once every node runs the new version and you don't plan to roll back: dlog cluster finish-upgrade";
+        let detail = "a rollback to the previous version is still possible, and features that need \
+                      new formats are refused";
+        let next = "once every node runs the new version and you don't plan to roll back: dlog \
+                    cluster finish-upgrade";
         warnings.push(Reason::new("upgrade_unfinished", "cluster", detail, next));
     }
     warnings.extend(

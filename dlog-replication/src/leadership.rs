@@ -15,8 +15,9 @@ const CHECKS_BEFORE_TRANSFER: u32 = 5;
 /// milliseconds.
 const TRANSFERS_PER_CHECK: usize = 8;
 
-/// The replica that should lead while its node isn't drained: the catalogue's choice, unless another
-/// one is in a better rack. The catalogue ignores `leader.racks`, so the balance returns with its removal.
+/// The replica that should lead while its node isn't drained: the catalogue's choice, unless
+/// another one is in a better rack. The catalogue ignores `leader.racks`, so the balance returns
+/// with its removal.
 pub fn preferred(catalogue: &Catalogue, partition: &PartitionInfo) -> ReplicaId {
     let racks = LeaderRacks::of(catalogue, partition);
     let own = racks.place(partition.preferred.node());
@@ -51,8 +52,8 @@ fn stand_ins(
     in_order(LeaderRacks::of(catalogue, partition), partition.log, others)
 }
 
-/// Sorts replicas by their racks. Among equals the order differs from log to log, so that one node's
-/// leaderships go to all others.
+/// Sorts replicas by their racks. Among equals the order differs from log to log, so that one
+/// node's leaderships go to all others.
 fn in_order(racks: LeaderRacks<'_>, log: LogId, mut replicas: Vec<ReplicaId>) -> Vec<ReplicaId> {
     fastrand::Rng::with_seed(log.0).shuffle(&mut replicas);
     replicas.sort_by_key(|replica| racks.place(replica.node()));
@@ -205,7 +206,8 @@ mod tests {
         assert!(catalogue.partitions().eq(before.partitions()) && leaders(&catalogue, 1) == 6);
     }
 
-    /// Two nodes in rack a, one in b and one in c. Topic `a` has a replica of 48 partitions on each.
+    /// Two nodes in rack a, one in b and one in c. Topic `a` has a replica of 48 partitions on
+    /// each.
     fn with_leader_racks(of_cluster: &str) -> Catalogue {
         let mut catalogue = cluster(&["a", "a", "b", "c"]);
         create_topic(&mut catalogue, "a", 48, 4);

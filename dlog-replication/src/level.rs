@@ -32,10 +32,12 @@
 //!
 //! Level 4 allows:
 //! - compaction and transactions
-//! - tiering: [`SetTierStore`](crate::command::SetTierStore), and whether a topic was tiered or compacted
+//! - tiering: [`SetTierStore`](crate::command::SetTierStore), and whether a topic was tiered or
+//!   compacted
 //! - entries of a partition's log that hold the bound of `retention.discard=new`
 //! - all other topic settings, and values beyond dlog's limits
-//! - partitions on nodes that the client chose: [`CreateTopic::assignment`](crate::command::CreateTopic)
+//! - partitions on nodes that the client chose:
+//!   [`CreateTopic::assignment`](crate::command::CreateTopic)
 //! - another number of replicas: [`AlterTopic::replicas`](crate::command::AlterTopic)
 //!
 //! Level 5 allows:
@@ -62,7 +64,8 @@
 //! - changes of queues in the audit: [`NoteChange`](crate::command::NoteChange)
 //!
 //! Level 8 allows:
-//! - how long groups and producers are remembered: [`Expirations`](crate::settings::expirations::Expirations)
+//! - how long groups and producers are remembered:
+//!   [`Expirations`](crate::settings::expirations::Expirations)
 //! - the ends of long locks, in the states of coordinators
 //! - what topics have inherited, and the setting `mirror.protected`
 //! - the gaps of forced recoveries: [`PartitionInfo::gaps`](crate::catalogue::PartitionInfo)
@@ -74,7 +77,8 @@
 //! - the settings of topics and queues that Kafka 4.4 has added
 //! - ordered queues, and those that delay jobs for their producers
 //! - copysets with the best spread over racks, and the moves that get there
-//! - the setting `leader.racks`, and [`ReplicationSettings`](crate::settings::replication::ReplicationSettings)
+//! - the setting `leader.racks`, and
+//!   [`ReplicationSettings`](crate::settings::replication::ReplicationSettings)
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -130,16 +134,18 @@ pub const LEVEL_OF_FRAMED_JSON: u32 = 6;
 pub const LEVEL_OF_QUEUES: u32 = 6;
 /// The level from which a cluster can have defaults for new topics.
 pub const LEVEL_OF_TOPIC_DEFAULTS: u32 = 7;
-/// The level from which `compression.type`, and `max.batch.bytes` above 8 MiB, take effect when they
-/// are set.
+/// The level from which `compression.type`, and `max.batch.bytes` above 8 MiB, take effect when
+/// they are set.
 pub const LEVEL_OF_BATCH_SETTINGS: u32 = 7;
 /// The level from which topics can be protected.
 pub const LEVEL_OF_PROTECTION: u32 = 7;
 /// The level from which coordinators have five replicas. An older planner would remove two of them.
 pub const LEVEL_OF_FIVE_COORDINATORS: u32 = 7;
-/// The level from which a node may move its journals to another folder, where no older version finds them.
+/// The level from which a node may move its journals to another folder, where no older version
+/// finds them.
 pub const LEVEL_OF_JOURNAL_DIR: u32 = 7;
-/// The level from which queues keep dead jobs. An older coordinator would neither drop nor delete them.
+/// The level from which queues keep dead jobs. An older coordinator would neither drop nor delete
+/// them.
 pub const LEVEL_OF_DEAD_JOBS: u32 = 7;
 /// The level from which a name without a queue can have a queue's settings.
 pub const LEVEL_OF_PRESETS: u32 = 7;
@@ -147,7 +153,8 @@ pub const LEVEL_OF_PRESETS: u32 = 7;
 pub const LEVEL_OF_NOTED_CHANGES: u32 = 7;
 /// The level from which a cluster can choose when groups and producers expire.
 pub const LEVEL_OF_EXPIRATIONS: u32 = 8;
-/// The level from which queues store when long locks end. An older coordinator would store no renewal.
+/// The level from which queues store when long locks end. An older coordinator would store no
+/// renewal.
 pub const LEVEL_OF_LOCK_ENDS: u32 = 8;
 /// The level from which queues remember why jobs died, and those that have letters.
 pub const LEVEL_OF_LETTERS: u32 = 8;
@@ -157,15 +164,18 @@ pub const LEVEL_OF_RECOVERY_GAPS: u32 = 8;
 pub const LEVEL_OF_INHERITANCE: u32 = 8;
 /// The level from which a mirror notes whether its source is protected.
 pub const LEVEL_OF_MIRRORED_PROTECTION: u32 = 8;
-/// The level from which the catalogue also notes topics that were restored from the cluster's own backup.
+/// The level from which the catalogue also notes topics that were restored from the cluster's own
+/// backup.
 pub const LEVEL_OF_RESTORE_NOTES: u32 = 9;
 /// The level from which topics and queues store the settings that Kafka 4.4 has added.
 pub const LEVEL_OF_KAFKA_4_4: u32 = 9;
 /// The level from which every log gets the best spread over racks, and leaders can prefer some.
 pub const LEVEL_OF_RACKS: u32 = 9;
-/// The level from which queues can be ordered, delay jobs for their producers, and discard delayed ones.
+/// The level from which queues can be ordered, delay jobs for their producers, and discard delayed
+/// ones.
 pub const LEVEL_OF_SCHEDULING: u32 = 9;
-/// A node that supports this level takes runs of repeated heartbeats, whatever the cluster's level is.
+/// A node that supports this level takes runs of repeated heartbeats, whatever the cluster's level
+/// is.
 pub const LEVEL_OF_HEARTBEAT_RUNS: u32 = 9;
 
 impl CommandBody {

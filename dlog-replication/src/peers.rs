@@ -52,13 +52,14 @@ impl PeerIdentity {
 pub enum PeerRefused {
     /// The node belongs to another cluster.
     #[error(
-        "node {0} belongs to another cluster; start it with a --data-dir and peers of its own cluster"
+        "node {0} belongs to another cluster; start it with a --data-dir and peers of its own \
+         cluster"
     )]
     Cluster(String),
     /// The node has the same identity as this node.
     #[error(
-        "node {theirs} claims to be this node ({ours}): is its address in --initial-cluster this node's own, or its \
-         directory a copy?"
+        "node {theirs} claims to be this node ({ours}): is its address in --initial-cluster this \
+         node's own, or its directory a copy?"
     )]
     Myself {
         /// Its name.
@@ -68,13 +69,14 @@ pub enum PeerRefused {
     },
     /// The node has the id of a founding member, but another name or directory.
     #[error(
-        "node {0} doesn't have the directory that this cluster was formed with: a wiped or restored node is another node"
+        "node {0} doesn't have the directory that this cluster was formed with: a wiped or \
+         restored node is another node"
     )]
     Directory(String),
     /// The start is earlier than one that was seen.
     #[error(
-        "node {node} reports boot {number}, but boot {seen} was already seen: an old copy of its directory was \
-         restored"
+        "node {node} reports boot {number}, but boot {seen} was already seen: an old copy of its \
+         directory was restored"
     )]
     OldCopy {
         /// Its number.
@@ -86,15 +88,15 @@ pub enum PeerRefused {
     },
     /// The start has the number of one that was seen, but another random value.
     #[error(
-        "node {0} reports a boot number that another process has already used: a second copy of its directory is \
-         running, or an old copy was restored"
+        "node {0} reports a boot number that another process has already used: a second copy of \
+         its directory is running, or an old copy was restored"
     )]
     Twin(NodeId),
     /// The start is later than one that was seen, but doesn't follow from it, or it follows from a
     /// refused one.
     #[error(
-        "node {node} reports boot {number}, which does not follow its last known boot: an old copy of its directory \
-         was restored and started; replace the node with a new one"
+        "node {node} reports boot {number}, which does not follow its last known boot: an old copy \
+         of its directory was restored and started; replace the node with a new one"
     )]
     OtherLine {
         /// Its number.
@@ -104,9 +106,9 @@ pub enum PeerRefused {
     },
     /// The new start recovered less than an earlier one had reported as synced.
     #[error(
-        "node {node} restarted with shard {shard} at journal group {}, but had reported group {} as synced: it lost \
-         what it had synced. An old copy of its directory was restored, or its disk lost writes; replace the node \
-         with a new one",
+        "node {node} restarted with shard {shard} at journal group {}, but had reported group {} \
+         as synced: it lost what it had synced. An old copy of its directory was restored, or its \
+         disk lost writes; replace the node with a new one",
         recovered.0,
         told.0
     )]
@@ -250,7 +252,8 @@ impl PeerTable {
     }
 }
 
-/// Why a later start is refused, if it is. A list of earlier boots that is too short refuses nothing.
+/// Why a later start is refused, if it is. A list of earlier boots that is too short refuses
+/// nothing.
 ///
 /// The barred start is checked last, because the first refusal bars this one. A start opens several
 /// connections, and each must be told the same reason.

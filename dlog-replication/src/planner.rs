@@ -2,10 +2,11 @@
 //!
 //! First it removes surplus replicas, and moves replicas off nodes that are removed or being
 //! decommissioned, one replica of a partition at a time. It removes decommissioned nodes without
-//! replicas, and adds the replicas that partitions lack. Then it spreads partitions over the racks, and
-//! moves replicas and leaderships from nodes with many to nodes with few, except where an operator has
-//! placed them. Every step is a command with the intent on which it is based, so the catalogue refuses
-//! a late one. A new replica is first added as a learner, so the log keeps its quorum all the time.
+//! replicas, and adds the replicas that partitions lack. Then it spreads partitions over the racks,
+//! and moves replicas and leaderships from nodes with many to nodes with few, except where an
+//! operator has placed them. Every step is a command with the intent on which it is based, so the
+//! catalogue refuses a late one. A new replica is first added as a learner, so the log keeps its
+//! quorum all the time.
 
 mod destination;
 mod forecast;

@@ -1,8 +1,8 @@
 //! The settings of a topic: what they mean for dlog, and how they change.
 //!
 //! `table` lists all settings, `values` parses them, and `stored` is their protobuf form. Every
-//! topic setting of Kafka is accepted and reads back as it was given, since tools send them unasked.
-//! [`TopicSettings::notes`] tells which have no effect, or another value in effect.
+//! topic setting of Kafka is accepted and reads back as it was given, since tools send them
+//! unasked. [`TopicSettings::notes`] tells which have no effect, or another value in effect.
 
 mod batches;
 pub mod expirations;
@@ -70,8 +70,8 @@ pub enum SettingError {
     Guarantee { key: &'static str, value: String, why: String },
     /// Nodes of the older version couldn't store the value.
     #[error(
-        "{key} can't be {} yet: older versions don't support that, and the upgrade isn't finished; once every node \
-         has the new version, run `dlog cluster finish-upgrade`",
+        "{key} can't be {} yet: older versions don't support that, and the upgrade isn't finished; \
+         once every node has the new version, run `dlog cluster finish-upgrade`",
         shown(value)
     )]
     Level { key: String, value: String },
@@ -138,7 +138,8 @@ impl TopicSettings {
         Ok(settings)
     }
 
-    /// Checks that a topic with this many replicas gives the guarantees that these settings ask for.
+    /// Checks that a topic with this many replicas gives the guarantees that these settings ask
+    /// for.
     ///
     /// # Errors
     /// [`SettingError::Guarantee`] for the first setting that asks for more.
@@ -184,8 +185,8 @@ impl TopicSettings {
     /// of this level doesn't know.
     pub fn listed(&self, level: u32) -> BTreeMap<String, String> {
         let is_listed = |setting: &&Setting| {
-            // Version 0.5 lists no default of the first two, and all nodes must answer alike. Without a
-            // value for the third, a topic follows the cluster's.
+            // Version 0.5 lists no default of the first two, and all nodes must answer alike.
+            // Without a value for the third, a topic follows the cluster's.
             let is_named = [COMPRESSION, PROTECTED, LEADER_RACKS].contains(&setting.name);
             let has_default = setting.ignored.is_none() && !setting.marks_kind() && !is_named;
             // By this one a mirror knows that the cluster takes it, and what a topic has inherited.
@@ -252,7 +253,8 @@ impl TopicSettings {
     }
 
     /// Bytes of segments that are kept for each partition; the oldest are deleted first. `None`:
-    /// all are kept. It has no effect if the policy doesn't delete, or if new records are discarded.
+    /// all are kept. It has no effect if the policy doesn't delete, or if new records are
+    /// discarded.
     pub fn retention_bytes(&self) -> Option<u64> {
         if !self.discards_new() && !self.is_suspended("retention.bytes") {
             self.size_limit()
@@ -318,8 +320,8 @@ impl TopicSettings {
         self.text(LEADER_RACKS)
     }
 
-    /// Whether retention may delete records that it kept with the settings `before`. A promotion alone
-    /// doesn't count, since the copy has followed its source's retention.
+    /// Whether retention may delete records that it kept with the settings `before`. A promotion
+    /// alone doesn't count, since the copy has followed its source's retention.
     pub fn expires_more_than(&self, before: &TopicSettings) -> bool {
         let is_lower = |now: Option<u64>, then: Option<u64>| {
             now.is_some_and(|now| then.is_none_or(|then| now < then))
@@ -350,8 +352,8 @@ impl TopicSettings {
         self.limit("local.retention.bytes")
     }
 
-    /// How long records of a tiered partition stay on the nodes' disks, in milliseconds; `None`: age
-    /// is no reason to drop a local segment.
+    /// How long records of a tiered partition stay on the nodes' disks, in milliseconds; `None`:
+    /// age is no reason to drop a local segment.
     pub fn local_retention_ms(&self) -> Option<u64> {
         self.limit("local.retention.ms")
     }
@@ -366,12 +368,19 @@ fn check_guarantee(
 ) -> Result<(), SettingError> {
     let majority = replicas / 2 + 1;
     let why = match (setting.name, value) {
-        (MIN_IN_SYNC, "1") if replicas == 2 => "with 2 replicas, a partition stops when one of its nodes does, since \
-                                                writes need a majority; use 3 replicas, or leave this setting out"
-            .into(),
+        (MIN_IN_SYNC, "1") if replicas == 2 => {
+            "with 2 replicas, a partition stops when one of its nodes does, since writes need a \
+             majority; use 3 replicas, or leave this setting out"
+                .into()
+        }
         // Kafka also takes a number above that of the replicas to mean all replicas.
-        (MIN_IN_SYNC, _) if value.parse().is_ok_and(|wanted: u32| wanted.min(replicas) > majority) => {
-            format!("a record is acknowledged by a majority, {majority} of {replicas} replicas; ask for no more")
+        (MIN_IN_SYNC, _)
+            if value.parse().is_ok_and(|wanted: u32| wanted.min(replicas) > majority) =>
+        {
+            format!(
+                "a record is acknowledged by a majority, {majority} of {replicas} replicas; ask \
+                 for no more"
+            )
         }
         _ => return Ok(()),
     };

@@ -1,8 +1,8 @@
 //! Chooses the voters of group 0.
 //!
 //! There are as many as [`voter_count`] gives for the number of nodes, with the best spread over
-//! [racks](dlog_core::racks). A voter that is lost or being decommissioned is replaced by a node that
-//! is in sync.
+//! [racks](dlog_core::racks). A voter that is lost or being decommissioned is replaced by a node
+//! that is in sync.
 //!
 //! There is one step at a time: the next follows when the log has reached the last one, or when the
 //! chosen node is lost too. The number stays odd, since an even one tolerates no more failures.

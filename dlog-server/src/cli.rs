@@ -36,7 +36,8 @@ use std::process::ExitCode;
 #[derive(Parser, Debug)]
 #[command(name = "dlog", version, propagate_version = true, max_term_width = 100)]
 #[command(
-    after_help = "The options -s, --server, --login and --timeout can also be given before the command."
+    after_help = "The options -s, --server, --login and --timeout can also be given before the \
+                  command."
 )]
 pub struct Cli {
     #[command(subcommand)]
@@ -155,8 +156,8 @@ impl Cli {
     }
 }
 
-/// Parses again, with the headings and hints that only help and errors show. They take longer than most
-/// commands do.
+/// Parses again, with the headings and hints that only help and errors show. They take longer than
+/// most commands do.
 fn parse_for_display(args: &[OsString]) -> Result<clap::ArgMatches, clap::Error> {
     variables::read(|| help::with_headings(Cli::command()), args)
         .map_err(|error| hints::explain(error, &Cli::command(), args))

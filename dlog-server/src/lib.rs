@@ -1,5 +1,5 @@
-//! A node's listeners and gRPC, and the binary `dlog`. Each folder uses only those that are declared
-//! before it.
+//! A node's listeners and gRPC, and the binary `dlog`. Each folder uses only those that are
+//! declared before it.
 
 mod grpc;
 

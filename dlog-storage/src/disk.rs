@@ -52,8 +52,8 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn remove_dir(&self, path: &str) -> io::Result<()>;
     /// Makes the names in a folder (creations, renames, removals) durable.
     fn sync_dir(&self, path: &str) -> io::Result<()>;
-    /// Runs `sync` for each item, if possible at the same time, so that the file system commits them
-    /// together. After an error, any of them may have run.
+    /// Runs `sync` for each item, if possible at the same time, so that the file system commits
+    /// them together. After an error, any of them may have run.
     fn sync_each<T: Sync, E: Send>(
         &self,
         items: &[T],

@@ -21,8 +21,8 @@ pub enum StorageError {
     },
     /// No space is left. The caller may retry when there is space.
     #[error(
-        "{op} {path}: the disk is full ({source}); free some space or inodes (see `df -h` and `df -i`) or shorten \
-         retention, then writes resume automatically"
+        "{op} {path}: the disk is full ({source}); free some space or inodes (see `df -h` and `df \
+         -i`) or shorten retention, then writes resume automatically"
     )]
     Full {
         /// The operation that failed.
@@ -42,7 +42,8 @@ pub enum StorageError {
         source: Arc<io::Error>,
     },
     /// The file's bytes are damaged. They were not returned to any reader.
-    #[error("{path} is damaged at byte {position}{}: {detail}; `dlog verify` on the stopped node lists all damage", place(.index, .offset))]
+    #[error("{path} is damaged at byte {position}{}: {detail}; `dlog verify` on the stopped node \
+             lists all damage", place(.index, .offset))]
     Corrupt {
         /// The file.
         path: String,
@@ -57,8 +58,8 @@ pub enum StorageError {
     },
     /// The offset isn't readable on this replica.
     #[error(
-        "the offset is out of range: readable are {log_start} up to but not including {end}; start at one of these \
-         two"
+        "the offset is out of range: readable are {log_start} up to but not including {end}; start \
+         at one of these two"
     )]
     OutOfRange {
         /// The first readable offset.
@@ -69,12 +70,14 @@ pub enum StorageError {
     /// The offset is before the segments' own records: it is tiered, or in a compacted part that
     /// this replica is still copying.
     #[error(
-        "this replica doesn't have the partition's older records yet; try again, or ask the partition's leader"
+        "this replica doesn't have the partition's older records yet; try again, or ask the \
+         partition's leader"
     )]
     Incomplete,
     /// The Raft index isn't in this replica's log.
     #[error(
-        "the index is out of range: the log has {first} to {last}; older entries come from a snapshot"
+        "the index is out of range: the log has {first} to {last}; older entries come from a \
+         snapshot"
     )]
     IndexOutOfRange {
         /// The first index of this log.
@@ -99,12 +102,14 @@ pub enum StorageError {
     },
     /// A replica with this id exists, or was deleted or retired. Ids are never reused.
     #[error(
-        "replica {replica} was started on this node before; a replica id is never used twice, place a new replica"
+        "replica {replica} was started on this node before; a replica id is never used twice, \
+         place a new replica"
     )]
     ReplicaExists { replica: ReplicaId },
     /// An earlier failure made this store unusable.
     #[error(
-        "the store is unusable since an earlier failure ({reason}); end the process and start the node again"
+        "the store is unusable since an earlier failure ({reason}); end the process and start the \
+         node again"
     )]
     Poisoned {
         /// The earlier failure.
@@ -120,7 +125,8 @@ pub enum StorageError {
     },
     /// Another process uses the directory.
     #[error(
-        "the data directory {path} is in use by another process; stop that node, or give this one its own --data-dir"
+        "the data directory {path} is in use by another process; stop that node, or give this one \
+         its own --data-dir"
     )]
     Locked {
         /// The directory.
@@ -159,7 +165,8 @@ fn named(path: &str) -> &str {
 
 fn after_sync(error: &io::Error) -> &'static str {
     if matches!(Errno::from_io_error(error), Some(Errno::INVAL | Errno::NOTSUP | Errno::NOSYS)) {
-        return "its file system can't sync, and so is unsuitable: use a local one, such as ext4 or XFS";
+        return "its file system can't sync, and so is unsuitable: use a local one, such as ext4 or \
+                XFS";
     }
     "the process must exit, and the data will be recovered at the next start"
 }

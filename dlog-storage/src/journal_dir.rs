@@ -1,11 +1,11 @@
 //! Keeps a node's journals on a second volume, and moves them there and back.
 //!
-//! A journal that is older than the data can look like a clean end. So each start puts its boot into
-//! a stamp on both volumes, and the next start demands that they agree.
+//! A journal that is older than the data can look like a clean end. So each start puts its boot
+//! into a stamp on both volumes, and the next start demands that they agree.
 //!
-//! The data directory's stamp alone says where the journals are. A move first names its target there
-//! as a leftover, then copies, and then swaps the two names. So after a crash there is one valid
-//! copy, and the next start removes the other.
+//! The data directory's stamp alone says where the journals are. A move first names its target
+//! there as a leftover, then copies, and then swaps the two names. So after a crash there is one
+//! valid copy, and the next start removes the other.
 
 mod stamp;
 #[cfg(test)]
@@ -37,7 +37,8 @@ pub struct JournalDirs<'a, D> {
 }
 
 impl<D: Disk> JournalDirs<'_, D> {
-    /// Finds the valid journals: at `wanted`, where their volume may be mounted now, or where they were.
+    /// Finds the valid journals: at `wanted`, where their volume may be mounted now, or where they
+    /// were.
     ///
     /// # Errors
     /// [`StorageError::NeedsOperator`] if they are missing, another node's, or of another boot.
@@ -63,20 +64,21 @@ impl<D: Disk> JournalDirs<'_, D> {
         let owner = self.path(&found.other);
         let detail = if owner == self.data_dir {
             format!(
-                "the data directory is empty, but {journals} has its journal: is its volume mounted? Keep the journal, \
-                 which the data needs. Empty it only if the data is lost for good"
+                "the data directory is empty, but {journals} has its journal: is its volume \
+                 mounted? Keep the journal, which the data needs. Empty it only if the data is \
+                 lost for good"
             )
         } else {
             format!(
-                "the data directory is empty, but {journals} has the journal of {owner}: correct --data-dir, or give \
-                 --journal-dir an empty folder"
+                "the data directory is empty, but {journals} has the journal of {owner}: correct \
+                 --data-dir, or give --journal-dir an empty folder"
             )
         };
         self.refuse(&Place::DataDir, detail)
     }
 
-    /// Brings the journals to `wanted`, which must exist, and stamps them with this boot. The shards
-    /// must be closed.
+    /// Brings the journals to `wanted`, which must exist, and stamps them with this boot. The
+    /// shards must be closed.
     ///
     /// # Errors
     /// Those of [`JournalDirs::find`]; the same if `wanted` has other journals; the disks' errors.
@@ -113,7 +115,8 @@ impl<D: Disk> JournalDirs<'_, D> {
         if *wanted == Place::DataDir { Stamp::remove(&data, IN_DATA) } else { Ok(()) }
     }
 
-    /// Writes a running node's stamps again if another program has removed one. Returns whether it did.
+    /// Writes a running node's stamps again if another program has removed one. Returns whether it
+    /// did.
     ///
     /// # Errors
     /// The disks' errors.
@@ -171,8 +174,8 @@ impl<D: Disk> JournalDirs<'_, D> {
             }
             Some(found) if own.boots.contains(&found.boots[0]) => return Ok(()),
             Some(found) => format!(
-                "this journal (start {}) and the data directory (start {}) are not from the same start, so one of \
-                 them is a snapshot or a copy",
+                "this journal (start {}) and the data directory (start {}) are not from the same \
+                 start, so one of them is a snapshot or a copy",
                 found.boots[0].number, own.boots[1].number
             ),
         };
@@ -193,7 +196,8 @@ impl<D: Disk> JournalDirs<'_, D> {
         };
         let Some(owner) = owner.filter(is_waiting) else { return Ok(()) };
         let detail = format!(
-            "{} uses this journal too; rename that directory, or give --journal-dir a copy of the journal's folder",
+            "{} uses this journal too; rename that directory, or give --journal-dir a copy of the \
+             journal's folder",
             self.path(&owner)
         );
         self.refuse(&own.other, detail)
@@ -209,7 +213,8 @@ impl<D: Disk> JournalDirs<'_, D> {
         let advice = match place {
             Place::DataDir => "start with the same --journal-dir as before",
             Place::Folder(_) => {
-                "give --journal-dir an empty folder, or empty this one if that node is gone for good"
+                "give --journal-dir an empty folder, or empty this one if that node is gone for \
+                 good"
             }
         };
         let detail = format!(

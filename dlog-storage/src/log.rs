@@ -1,5 +1,5 @@
-//! The log of one replica. The [`writer`] appends frames to [`segment`]s and publishes views of them,
-//! which a [`reader`] uses on any thread.
+//! The log of one replica. The [`writer`] appends frames to [`segment`]s and publishes views of
+//! them, which a [`reader`] uses on any thread.
 
 pub mod ages;
 pub(crate) mod clean_part;

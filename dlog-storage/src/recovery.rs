@@ -330,7 +330,11 @@ fn look<D: Disk>(
         }
         (SlotState::Good(good), other) | (other, SlotState::Good(good)) => {
             if let SlotState::Bad(why) = other {
-                tracing::warn!(dir = %paths.dir, %why, "one checkpoint is damaged, the other is used");
+                tracing::warn!(
+                    dir = %paths.dir,
+                    %why,
+                    "one checkpoint is damaged, the other is used"
+                );
             }
             let other_producers = BTreeMap::new();
             Ok(Look::Used(Box::new(Found { checkpoint: *good, other_producers, slots, files })))
@@ -342,8 +346,8 @@ fn look<D: Disk>(
             });
             let why: Vec<String> = why.collect();
             let detail = format!(
-                "no checkpoint can be read ({}): the directory has data, so the node won't start as if it were \
-                 empty; restore it, or replace this node by a new one",
+                "no checkpoint can be read ({}): the directory has data, so the node won't start \
+                 as if it were empty; restore it, or replace this node by a new one",
                 why.join("; ")
             );
             Err(StorageError::NeedsOperator { path: paths.dir.clone(), detail })
@@ -360,8 +364,9 @@ fn refuse_used<D: Disk>(disk: &D, paths: &ShardPaths, files: &[u64]) -> Result<(
         used |= bytes.iter().skip(FIRST_GROUP_AT as usize).any(|byte| *byte != 0);
     }
     if used {
-        let detail = "there is data but no checkpoint: the node won't start as if the directory were empty; restore \
-            the files checkpoint-a and checkpoint-b, or replace this node by a new one";
+        let detail = "there is data but no checkpoint: the node won't start as if the directory \
+                      were empty; restore the files checkpoint-a and checkpoint-b, or replace this \
+                      node by a new one";
         return Err(StorageError::NeedsOperator {
             path: paths.dir.clone(),
             detail: detail.to_string(),
@@ -414,7 +419,11 @@ pub(crate) fn recover<D: Disk>(
     let mut net_effects = NetEffects::new(&found.checkpoint);
     let scan = scan(disk, paths, identity, &found, &mut |_, writes| net_effects.take(writes))?;
     if scan.torn {
-        tracing::info!(dir = %paths.dir, group = scan.end.number + 1, "a torn group was dropped from the journal; it was never acknowledged");
+        tracing::info!(
+            dir = %paths.dir,
+            group = scan.end.number + 1,
+            "a torn group was dropped from the journal; it was never acknowledged"
+        );
     }
     // After a crash of the process alone, the last group may exist only in the system's page cache.
     // If the crash came from a failed sync, no later sync would write the group. So it is written

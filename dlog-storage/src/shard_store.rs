@@ -198,7 +198,8 @@ impl<D: Disk> ShardStore<D> {
         Ok(written)
     }
 
-    /// Writes all frames of these replicas directly from now on, as [`JournalSide::write_once`] does.
+    /// Writes all frames of these replicas directly from now on, as [`JournalSide::write_once`]
+    /// does.
     #[cfg(test)]
     pub(crate) fn write_once(&mut self, replicas: &[ReplicaId]) -> Result<(), StorageError> {
         self.write_out()?;

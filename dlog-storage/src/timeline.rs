@@ -1,5 +1,5 @@
-//! [`Timeline`]: since when a rising number has had its values. Long waits count from it, so that they
-//! can be stored, and go on after a restart. The code is pure.
+//! [`Timeline`]: since when a rising number has had its values. Long waits count from it, so that
+//! they can be stored, and go on after a restart. The code is pure.
 
 use dlog_core::MonotonicTime;
 use std::time::Duration;

@@ -168,9 +168,12 @@ impl Export {
         let partitions = next_offsets
             .iter()
             .map(|(partition, next)| json!({"partition": partition, "next_offset": next}));
-        out::json(
-            &json!({"files": files, "records": records, "bytes": bytes, "partitions": Vec::from_iter(partitions)}),
-        )
+        out::json(&json!({
+            "files": files,
+            "records": records,
+            "bytes": bytes,
+            "partitions": Vec::from_iter(partitions),
+        }))
     }
 }
 

@@ -64,7 +64,8 @@ async fn listen(
         && found.iter().any(|address: &std::net::SocketAddr| !address.ip().is_loopback())
     {
         return Err(ExitError::usage(format!(
-            "{flag} {address} is beyond loopback: give --certs DIR, or --insecure to let anyone there read all topics"
+            "{flag} {address} is beyond loopback: give --certs DIR, or --insecure to let anyone \
+             there read all topics"
         )));
     }
     let listener = TcpListener::bind(&found[..]).await.with_context(failure)?;
@@ -98,7 +99,10 @@ where
                 served.await.map_err(|error| tracing::debug!(%peer, %error, "closed"))
             });
         } else if !was_full {
-            tracing::warn!(%peer, "a port has {CONNECTIONS_MAX} connections, and refuses further ones");
+            tracing::warn!(
+                %peer,
+                "a port has {CONNECTIONS_MAX} connections, and refuses further ones"
+            );
         }
         was_full = is_full;
     }

@@ -161,7 +161,8 @@ impl Admin {
     pub(super) fn check_topic_id(&self, name: &str, id: TopicId) -> Result<(), Error> {
         let Some(meant) = self.only_topic.filter(|meant| *meant != id) else { return Ok(()) };
         let text = format!(
-            "topic {name} with id {meant} was deleted, and the new topic of that name was not changed"
+            "topic {name} with id {meant} was deleted, and the new topic of that name was not \
+             changed"
         );
         Err(ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Client, text).into())
     }

@@ -28,7 +28,8 @@ impl Admin {
     /// Appends a backlog. This is for dlog's own commands.
     ///
     /// # Errors
-    /// `out_of_order_sequence` if the log ends elsewhere, also if the answer to an attempt was lost.
+    /// `out_of_order_sequence` if the log ends elsewhere, also if the answer to an attempt was
+    /// lost.
     #[doc(hidden)]
     pub async fn copy(&self, target: &CopyTarget, backlog: &mut Backlog) -> Result<(), Error> {
         while let Some((batches, end)) = backlog.next_call() {

@@ -24,12 +24,12 @@ impl Admin {
         .map_err(|error| of_old_node(error.of_read()))
     }
 
-    /// Changes the defaults of `partitions`, `replicas` or topic settings, and returns all of them. An
-    /// empty value removes a default. Existing topics stay as they are.
+    /// Changes the defaults of `partitions`, `replicas` or topic settings, and returns all of them.
+    /// An empty value removes a default. Existing topics stay as they are.
     ///
     /// # Errors
-    /// `invalid_argument`; `permission_denied` below an operator; `unsupported` until the upgrade to
-    /// version 0.6 is finished.
+    /// `invalid_argument`; `permission_denied` below an operator; `unsupported` until the upgrade
+    /// to version 0.6 is finished.
     pub async fn alter_topic_defaults(
         &self,
         config: BTreeMap<String, String>,

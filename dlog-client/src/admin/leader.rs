@@ -135,8 +135,8 @@ impl Client {
         }
     }
 
-    /// The replica that `choose` picks, given the result of the search for the leader. If no replica's
-    /// address is known, it is that result.
+    /// The replica that `choose` picks, given the result of the search for the leader. If no
+    /// replica's address is known, it is that result.
     pub(crate) fn replica_in_turn(
         &self,
         (topic, partition): (&TopicName, PartitionIndex),

@@ -24,19 +24,20 @@ pub struct QueueSettings {
     /// The topic that gets copies of dead jobs. By default, and if it is empty, the queue keeps
     /// their offsets instead; see [`Admin::list_jobs`](crate::Admin::list_jobs).
     pub dead_letter: Option<String>,
-    /// Whether the queue remembers the jobs that have letters, so that they can be retried in place.
-    /// By default it does. Setting this needs version 0.7.
+    /// Whether the queue remembers the jobs that have letters, so that they can be retried in
+    /// place. By default it does. Setting this needs version 0.7.
     pub remembers_dead: Option<bool>,
     /// Whether records of open and aborted transactions are jobs. By default they are not.
     pub isolation: Option<Isolation>,
     /// Where the queue begins in topics that are added: by default at the earliest record, or else
     /// at the latest, or at a time.
     pub from: Option<Start>,
-    /// Whether each partition has one job in flight, in the order of offsets. A job that waits for its
-    /// retry then holds back the later ones. It is off by default, and needs version 0.8.
+    /// Whether each partition has one job in flight, in the order of offsets. A job that waits for
+    /// its retry then holds back the later ones. It is off by default, and needs version 0.8.
     pub ordered: Option<bool>,
-    /// The longest [delay](crate::queue::delayed) that a producer may set: up to 7 days, and half of the
-    /// topics' `retention.ms`. By default, and with zero, the queue ignores delays. It needs version 0.8.
+    /// The longest [delay](crate::queue::delayed) that a producer may set: up to 7 days, and half
+    /// of the topics' `retention.ms`. By default, and with zero, the queue ignores delays. It needs
+    /// version 0.8.
     pub delay_max: Option<Duration>,
 }
 

@@ -184,8 +184,8 @@ impl Admin {
         }
     }
 
-    /// Retries or discards those of these jobs that are dead, and returns their number. After an error, some may
-    /// have changed, and the call can be repeated.
+    /// Retries or discards those of these jobs that are dead, and returns their number. After an
+    /// error, some may have changed, and the call can be repeated.
     ///
     /// # Errors
     /// As [`Admin::list_jobs`].
@@ -214,9 +214,9 @@ impl Admin {
         Ok(changed)
     }
 
-    /// Finishes those of these jobs that wait for a delivery, and returns their number. After an error,
-    /// some may be finished, and the call can be repeated. A job that its producer has delayed waits
-    /// only once a worker has asked for it.
+    /// Finishes those of these jobs that wait for a delivery, and returns their number. After an
+    /// error, some may be finished, and the call can be repeated. A job that its producer has
+    /// delayed waits only once a worker has asked for it.
     ///
     /// # Errors
     /// As [`Admin::describe_queue`]; `unsupported` until the upgrade to version 0.8 is finished.

@@ -19,9 +19,9 @@ impl Admin {
         Ok(self.ask_check(v1::CheckTierRequest::default()).await.map_err(Error::of_read)?.nodes)
     }
 
-    /// Accepts the nodes' present object store in place of one that is lost for good, if all of them
-    /// pass the check. Records that only the lost one had stay unreadable until they are trimmed. It
-    /// needs the role operator, and is safe to repeat.
+    /// Accepts the nodes' present object store in place of one that is lost for good, if all of
+    /// them pass the check. Records that only the lost one had stay unreadable until they are
+    /// trimmed. It needs the role operator, and is safe to repeat.
     ///
     /// # Errors
     /// As [`Admin::check_tier`]; `unsafe_refused` if the node that is asked can't use its store.
@@ -66,8 +66,8 @@ impl Admin {
     }
 }
 
-/// How to repeat a request with these topic settings. One that turns tiering on may wait for a check
-/// of the store.
+/// How to repeat a request with these topic settings. One that turns tiering on may wait for a
+/// check of the store.
 pub(super) fn retry_for(config: &BTreeMap<String, String>) -> Retry {
     match config.get("remote.storage.enable") {
         Some(value) if value.trim().eq_ignore_ascii_case("true") => Retry::Patiently,

@@ -45,8 +45,8 @@ impl Admin {
     /// How many records this change of settings would delete within a minute. Changes nothing.
     ///
     /// # Errors
-    /// `unknown_topic`, `invalid_argument`; `timeout` if a partition has no leader; `unsupported` from a
-    /// node before version 0.6.
+    /// `unknown_topic`, `invalid_argument`; `timeout` if a partition has no leader; `unsupported`
+    /// from a node before version 0.6.
     pub async fn deletion_by(
         &self,
         name: &str,

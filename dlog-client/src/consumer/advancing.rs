@@ -5,8 +5,8 @@ use crate::error::Error;
 use dlog_core::Offset;
 
 impl Consumer {
-    /// Waits until a partition's position moves, and returns it. This replaces [`Consumer::next`] for
-    /// a consumer of offsets only, and isn't part of the stable interface.
+    /// Waits until a partition's position moves, and returns it. This replaces [`Consumer::next`]
+    /// for a consumer of offsets only, and isn't part of the stable interface.
     #[doc(hidden)]
     pub async fn advance(&mut self) -> Option<Result<(u32, Offset), Error>> {
         loop {

@@ -21,8 +21,8 @@ pub(crate) fn check_decryption(decrypts: bool, is_selective: bool) -> Result<(),
 }
 
 impl Consumer {
-    /// Verifies and decrypts all records from now on; see [`encryption`](crate::encryption). Call it
-    /// before the first record. Records then come as their producer gave them.
+    /// Verifies and decrypts all records from now on; see [`encryption`](crate::encryption). Call
+    /// it before the first record. Records then come as their producer gave them.
     ///
     /// A record that can't be verified is never returned. It ends the stream with `corrupt_data`,
     /// [`Error::unverified`] says why, and [`Consumer::positions`] stays at it.
@@ -48,7 +48,8 @@ impl Consumer {
         }
     }
 
-    /// The next record of the current chunk that the caller gets, or the error that ends the stream.
+    /// The next record of the current chunk that the caller gets, or the error that ends the
+    /// stream.
     #[inline]
     pub(super) fn next_of_chunk(&mut self) -> Option<Result<ConsumedRecord, Error>> {
         let Some(opener) = &mut self.opener else { return self.current.pop_front().map(Ok) };

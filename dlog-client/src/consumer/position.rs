@@ -42,8 +42,8 @@ impl Position {
         })
     }
 
-    /// Moves past a batch and the gap before it, and adds its new records to `records`. On an error, the
-    /// position is at the first record that can't be decoded.
+    /// Moves past a batch and the gap before it, and adds its new records to `records`. On an
+    /// error, the position is at the first record that can't be decoded.
     pub(crate) fn take_checked(
         &mut self,
         header: &BatchHeader,

@@ -69,8 +69,8 @@ pub(crate) async fn find(
 }
 
 impl Admin {
-    /// The ranges of a page, in the order of [`ConsumerOptions::partitions`], which must be sorted. `starts`
-    /// and `ends` count instead of the options. This is for dlog's own gateway.
+    /// The ranges of a page, in the order of [`ConsumerOptions::partitions`], which must be sorted.
+    /// `starts` and `ends` count instead of the options. This is for dlog's own gateway.
     #[doc(hidden)]
     pub async fn ranges(
         &self,
@@ -88,7 +88,8 @@ impl Admin {
 }
 
 impl Start {
-    /// All records of a partition that is added came after the consumer began, so `Latest` includes them.
+    /// All records of a partition that is added came after the consumer began, so `Latest` includes
+    /// them.
     pub(crate) fn in_added_partition(self) -> Start {
         if let Start::Time(_) = self { self } else { Start::Earliest }
     }
@@ -203,7 +204,8 @@ impl Asking<'_> {
             match asked {
                 Err(error) if error.is_retryable() => {
                     self.warnings.push(format!(
-                        "no leader of {} answers: what {} itself knows to be committed counts ({error})",
+                        "no leader of {} answers: what {} itself knows to be committed counts \
+                         ({error})",
                         self.topic.name, node.name
                     ));
                     self.local = true;

@@ -33,9 +33,11 @@ pub(crate) struct Chunk {
     pub(crate) records: VecDeque<ConsumedRecord>,
     /// A warning for the caller's user about an event before these records.
     pub(crate) warning: Option<String>,
-    /// Only without records: a partition, and the offset to which a gap or a filter has moved its position.
+    /// Only without records: a partition, and the offset to which a gap or a filter has moved its
+    /// position.
     pub(crate) passed: Option<(u32, Offset)>,
-    /// A partition, and the offset at which it is read from now on: after a jump, or once it is added.
+    /// A partition, and the offset at which it is read from now on: after a jump, or once it is
+    /// added.
     pub(crate) moved: Option<(u32, Offset)>,
     /// The [`Reader::number`] of its reader.
     pub(crate) reader: u64,
@@ -229,8 +231,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Passes a chunk to the consumer, and waits as long as it takes. If the wait is long, the call ends
-    /// when another reader needs its permit, or when there is no room for further records.
+    /// Passes a chunk to the consumer, and waits as long as it takes. If the wait is long, the call
+    /// ends when another reader needs its permit, or when there is no room for further records.
     async fn hand_on(&mut self, chunk: Chunk, ahead: &Ahead, chunks: &Chunks) {
         let until = self.position.until.map(|until| (self.partition.0, until));
         let mut sent = pin!(chunks.send(Ok(Chunk { reader: self.number, until, ..chunk })));
@@ -255,8 +257,8 @@ impl Reader {
     }
 
     /// Takes the new records of the first batches, about [`CHUNK_BYTES`] at most, and removes those
-    /// batches. On an error the records before the bad one were taken. Applies the client's selection
-    /// unless the node has.
+    /// batches. On an error the records before the bad one were taken. Applies the client's
+    /// selection unless the node has.
     fn take(
         &mut self,
         batches: &mut &[(BatchHeader, Bytes)],
@@ -292,8 +294,9 @@ impl Reader {
         let partition = self.partition;
         let next = record.next;
         let message = format!(
-            "{topic}/{partition}: {record}. Go on there with `dlog consume {topic} -p {partition} --from {next}`, \
-             or move a group there with `dlog group seek GROUP --topic {topic}:{partition} --to {next}`"
+            "{topic}/{partition}: {record}. Go on there with `dlog consume {topic} -p {partition} \
+             --from {next}`, or move a group there with `dlog group seek GROUP --topic \
+             {topic}:{partition} --to {next}`"
         );
         Error::rejected(ErrorCode::InvalidBatch, message)
     }

@@ -73,13 +73,14 @@ impl Plan {
 }
 
 impl Consumer {
-    /// Goes on in a partition at `to`, and returns that offset. It works after the end or an error too.
-    /// Without `follow`, the partition then ends where it ends now. Safe to cancel: nothing has moved then.
+    /// Goes on in a partition at `to`, and returns that offset. It works after the end or an error
+    /// too. Without `follow`, the partition then ends where it ends now. Safe to cancel: nothing
+    /// has moved then.
     ///
     /// # Errors
     /// `unknown_partition` unless the consumer reads the partition; `offset_out_of_range` as
-    /// [`OnGap`](super::OnGap) says; `invalid_argument` if it decrypts, since records would look replayed or
-    /// missing; `timeout`.
+    /// [`OnGap`](super::OnGap) says; `invalid_argument` if it decrypts, since records would look
+    /// replayed or missing; `timeout`.
     pub async fn seek(&mut self, partition: u32, to: Start) -> Result<Offset, Error> {
         let Plan { client, topic, node, options, ranges, .. } = &self.plan;
         if self.opener.is_some() {
@@ -105,8 +106,8 @@ impl Consumer {
         Ok(range.position.next)
     }
 
-    /// Returns no records of this partition until [`Consumer::resume`]. The stream doesn't end while it has
-    /// unread records. A change of the paused partitions drops what was read ahead.
+    /// Returns no records of this partition until [`Consumer::resume`]. The stream doesn't end
+    /// while it has unread records. A change of the paused partitions drops what was read ahead.
     pub fn pause(&mut self, partition: u32) {
         self.plan.paused.insert(partition);
         self.is_steered = true;

@@ -79,10 +79,13 @@ impl Kind {
     fn other(self, word: &str) -> String {
         match self {
             Kind::Public if word.starts_with(Kind::Private.prefix()) => {
-                "this is a private key, where a public one is needed; `dlog key show FILE` prints that".to_owned()
+                "this is a private key, where a public one is needed; `dlog key show FILE` prints \
+                 that"
+                    .to_owned()
             }
             Kind::Private if word.starts_with(Kind::Public.prefix()) => {
-                "this is a public key, where a private one is needed; give the file that `dlog key new` wrote"
+                "this is a public key, where a private one is needed; give the file that `dlog key \
+                 new` wrote"
                     .to_owned()
             }
             Kind::Public => format!("this is no public key, which begins with {}", self.prefix()),

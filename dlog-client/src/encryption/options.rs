@@ -66,7 +66,8 @@ impl Encryption {
         if let Some(header) = record.headers.iter().find(|header| is_own_header(&header.key)) {
             let name = &header.key;
             return Err(invalid(format!(
-                "the record has the header {name}, which encryption sets; copy encrypted records without encrypting them"
+                "the record has the header {name}, which encryption sets; copy encrypted records \
+                 without encrypting them"
             )));
         }
         let (value, headers, seal_header) = match &record.value {

@@ -81,7 +81,8 @@ impl Cause {
     pub(crate) fn hint(&self) -> &'static str {
         match self {
             Cause::Gap { .. } => {
-                "if the topic is compacted, or was restored without its oldest records, give --allow-gaps"
+                "if the topic is compacted, or was restored without its oldest records, give \
+                 --allow-gaps"
             }
             Cause::Misplaced { .. } => {
                 "if the topic was restored under another name, give the old one with --from-topic"
@@ -123,7 +124,8 @@ impl fmt::Display for Cause {
             Cause::Gap { number, expected } => {
                 write!(
                     f,
-                    "is behind a gap: it has number {number} of its data key, and {expected} is missing"
+                    "is behind a gap: it has number {number} of its data key, and {expected} is \
+                     missing"
                 )
             }
         }

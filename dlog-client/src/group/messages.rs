@@ -18,8 +18,8 @@ struct WholeTopic {
 }
 
 impl GroupConsumer {
-    /// Turns the consumer into a stream of messages, which the program may finish in any order. Records that
-    /// `next` has returned before count as done.
+    /// Turns the consumer into a stream of messages, which the program may finish in any order.
+    /// Records that `next` has returned before count as done.
     ///
     /// The stream fails with `invalid_argument` if there are unmarked records after
     /// [`GroupConsumer::by_hand`].

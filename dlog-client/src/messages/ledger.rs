@@ -12,7 +12,8 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Where a ledger reports progress. It calls these under its lock, so offsets never overtake each other.
+/// Where a ledger reports progress. It calls these under its lock, so offsets never overtake each
+/// other.
 pub(crate) trait Commits: Send + Sync {
     /// All records of the partition before `next` are finished.
     fn done(&self, partition: &TopicPartition, next: Offset);
@@ -127,7 +128,8 @@ impl Ledger {
         self.dropped.take().map_or(Ok(()), Err)
     }
 
-    /// Notes what was read, and returns its record as a message. A gap is done when all before it is.
+    /// Notes what was read, and returns its record as a message. A gap is done when all before it
+    /// is.
     pub(crate) fn admit(&mut self, Read { partition, next, record }: Read) -> Option<Message> {
         let lane = self.lanes.entry(partition).or_insert_with_key(|partition| {
             let origin =
@@ -172,7 +174,8 @@ impl Ledger {
         is_idle || !is_done
     }
 
-    /// Takes partitions that must go to other members. Each is released when its messages are finished.
+    /// Takes partitions that must go to other members. Each is released when its messages are
+    /// finished.
     pub(crate) fn revoke(&mut self, partitions: Vec<TopicPartition>, now: Instant) {
         for partition in &partitions {
             match self.lanes.get_mut(partition).filter(|lane| lane.held > 0) {
@@ -193,7 +196,8 @@ impl Ledger {
         ) {
             let TopicPartition { topic, partition, .. } = &origin.partition;
             tracing::warn!(
-                "{topic}/{partition} goes to another member, which gets its unfinished messages again"
+                "{topic}/{partition} goes to another member, which gets its unfinished messages \
+                 again"
             );
             self.release(&origin.partition);
             self.waker.take().into_iter().for_each(Waker::wake);
@@ -230,7 +234,8 @@ impl Ledger {
 
 fn dropped(TopicPartition { topic, partition, .. }: &TopicPartition, offset: Offset) -> Error {
     let text = format!(
-        "the message at offset {offset} of {topic}/{partition} was dropped without `done()`; the group goes on there"
+        "the message at offset {offset} of {topic}/{partition} was dropped without `done()`; the \
+         group goes on there"
     );
     Error::rejected(ErrorCode::InvalidArgument, text)
 }

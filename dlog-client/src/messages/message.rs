@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 /// A record from [`Messages`](super::Messages). It can be moved to any task or thread.
 ///
-/// Call [`Message::done`] when its work is finished, or if you choose to skip it. If it is dropped without
-/// that, the stream fails, and the group gets this record again.
+/// Call [`Message::done`] when its work is finished, or if you choose to skip it. If it is dropped
+/// without that, the stream fails, and the group gets this record again.
 #[must_use = "the stream fails unless `done` is called"]
 pub struct Message {
     found: ConsumedRecord,
@@ -60,7 +60,8 @@ impl Message {
     }
 
     /// Says that the record is finished. It is committed within a second, once all before it in its
-    /// partition are done too. This has no effect if the partition has gone to another member meanwhile.
+    /// partition are done too. This has no effect if the partition has gone to another member
+    /// meanwhile.
     pub fn done(mut self) {
         self.is_done = true;
     }

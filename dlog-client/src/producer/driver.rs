@@ -107,7 +107,8 @@ pub(crate) struct Driver {
     /// The request and its link, by the queue's attempt.
     out: BTreeMap<u64, (Arc<Link>, u64)>,
     finding: Option<Finding>,
-    /// The error that stopped the producer or the transaction. It may come from any of their queues.
+    /// The error that stopped the producer or the transaction. It may come from any of their
+    /// queues.
     stopped: watch::Receiver<Option<Error>>,
     transaction: Option<OpenTransaction>,
     sealer: Option<Box<Sealer>>,

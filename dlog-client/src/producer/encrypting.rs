@@ -9,17 +9,18 @@ use dlog_core::{Codec, ErrorCode};
 use dlog_protocol::Acks;
 
 impl Client {
-    /// Creates a producer that encrypts every value; see [`encryption`](crate::encryption). It stops
-    /// at the first record that fails, as [`Client::fail_stop_producer`] does, because readers take
-    /// a gap for tampering. [`Codec::None`] becomes lz4 unless [`Encryption::uncompressed`] is set.
+    /// Creates a producer that encrypts every value; see [`encryption`](crate::encryption). It
+    /// stops at the first record that fails, as [`Client::fail_stop_producer`] does, because
+    /// readers take a gap for tampering. [`Codec::None`] becomes lz4 unless
+    /// [`Encryption::uncompressed`] is set.
     ///
     /// A record's envelope and seal count towards all limits of size. [`Producer::send`] also
     /// refuses a record that has a header of encryption already, with `invalid_argument`. A record
     /// that `send` refuses was never queued, and doesn't stop the producer.
     ///
     /// # Errors
-    /// As [`Client::producer`]; also `invalid_argument` for [`Acks::Leader`], or if the options aren't
-    /// [`idempotent`](ProducerOptions::idempotent).
+    /// As [`Client::producer`]; also `invalid_argument` for [`Acks::Leader`], or if the options
+    /// aren't [`idempotent`](ProducerOptions::idempotent).
     pub fn encrypting_producer(
         &self,
         options: ProducerOptions,
@@ -33,8 +34,9 @@ impl ProducerOptions {
     /// These options for a producer that encrypts.
     fn for_encryption(self, encryption: &Encryption) -> Result<ProducerOptions, Error> {
         if self.acks == Acks::Leader || !self.idempotent {
-            let message = "an encrypting producer must be idempotent, and needs acks from a quorum or from all, \
-                           because readers take a lost or repeated record for tampering";
+            let message = "an encrypting producer must be idempotent, and needs acks from a quorum \
+                           or from all, because readers take a lost or repeated record for \
+                           tampering";
             return Err(Error::rejected(ErrorCode::InvalidArgument, message));
         }
         let codec = if self.codec == Codec::None { encryption.codec } else { self.codec };

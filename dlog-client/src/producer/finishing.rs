@@ -17,8 +17,9 @@ pub struct Undelivered {
 }
 
 impl Producer {
-    /// Sends one record, and waits for its acknowledgement. Bytes and text become a record without a key.
-    /// Calls from many tasks share batches; one task that has many records should use [`Producer::send`].
+    /// Sends one record, and waits for its acknowledgement. Bytes and text become a record without
+    /// a key. Calls from many tasks share batches; one task that has many records should use
+    /// [`Producer::send`].
     ///
     /// If the future is dropped, the record may still be written.
     ///
@@ -28,8 +29,8 @@ impl Producer {
         self.send(topic, None, record.into()).await?.await
     }
 
-    /// As [`Producer::close`], and says whether every record that this producer and its clones have queued
-    /// was acknowledged. So a program needn't keep each [`Delivery`](super::Delivery).
+    /// As [`Producer::close`], and says whether every record that this producer and its clones have
+    /// queued was acknowledged. So a program needn't keep each [`Delivery`](super::Delivery).
     ///
     /// # Errors
     /// The first failure and the number of all, also of those that a `Delivery` has reported.

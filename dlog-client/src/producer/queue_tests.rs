@@ -419,7 +419,8 @@ fn as_much_again_follows_a_batch_on_its_way() {
     assert_eq!(give(&mut queue, 1000), 0, "two are on their way");
 }
 
-/// Sends a record each millisecond. Returns the longest delay after the start, and the number of batches.
+/// Sends a record each millisecond. Returns the longest delay after the start, and the number of
+/// batches.
 fn steady_stream(round_trip_ms: u64) -> (u64, u64) {
     let options = PartitionQueueOptions {
         linger: Duration::ZERO,

@@ -114,7 +114,8 @@ impl TransactionalProducer {
         options: TransactionOptions,
     ) -> Result<Self, Error> {
         if options.producer.acks == Acks::Leader || !options.producer.idempotent {
-            let message = "a transactional producer must be idempotent, and needs acks from a quorum or from all";
+            let message = "a transactional producer must be idempotent, and needs acks from a \
+                           quorum or from all";
             return Err(Error::rejected(ErrorCode::InvalidArgument, message));
         }
         let producer = match options.encryption {

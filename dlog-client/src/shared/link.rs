@@ -1,5 +1,5 @@
-//! [`Link`]: a member's heartbeats and commits. They run in the background, so that a program may take
-//! long for a record.
+//! [`Link`]: a member's heartbeats and commits. They run in the background, so that a program may
+//! take long for a record.
 
 use super::member::{Member, Offsets, Sent, TopicPartition, by_topic};
 use crate::Transaction;
@@ -98,8 +98,8 @@ impl Link {
         MonotonicTime::default().plus(self.origin.elapsed())
     }
 
-    /// Joins and reports that to `joined`. Stays a member until `closed` ends, and then commits and leaves.
-    /// `patience` is how long heartbeats may fail.
+    /// Joins and reports that to `joined`. Stays a member until `closed` ends, and then commits and
+    /// leaves. `patience` is how long heartbeats may fail.
     pub(super) async fn run(
         self: Arc<Link>,
         patience: Duration,

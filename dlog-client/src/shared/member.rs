@@ -91,7 +91,8 @@ pub(super) fn message(partitions: &[TopicPartition]) -> TopicPartitions {
 }
 
 impl Member {
-    /// `None` after a loss, until the program knows of it: one that hangs must not get partitions again.
+    /// `None` after a loss, until the program knows of it: one that hangs must not get partitions
+    /// again.
     fn send(&mut self, now: MonotonicTime) -> Option<Sent> {
         self.check_session(now);
         self.lost.is_none().then_some(Sent { at: now, losses: self.losses, epoch: self.epoch })
@@ -149,7 +150,8 @@ impl Member {
         );
     }
 
-    /// Handles `group_in_use`. Returns `false` if that was the answer to a join, so that another won't help.
+    /// Handles `group_in_use`. Returns `false` if that was the answer to a join, so that another
+    /// won't help.
     pub fn refused(&mut self, sent: Sent) -> bool {
         if sent.losses == self.losses {
             self.lose();
@@ -222,7 +224,8 @@ impl Member {
         }
     }
 
-    /// Notes that the program has finished with the revoked partitions. The next commit releases them.
+    /// Notes that the program has finished with the revoked partitions. The next commit releases
+    /// them.
     pub fn release(&mut self) {
         self.advance(Stage::Finishing, Stage::Releasing);
     }

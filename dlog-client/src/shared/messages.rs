@@ -11,14 +11,14 @@ use std::task::{Context, Poll, ready};
 use tokio::time::Instant;
 
 impl SharedConsumer {
-    /// Turns the consumer into a stream of messages, which the program may finish in any order. Records that
-    /// `next` has returned before count as done.
+    /// Turns the consumer into a stream of messages, which the program may finish in any order.
+    /// Records that `next` has returned before count as done.
     ///
-    /// A partition that goes to another member waits until its messages are done, but no longer than the
-    /// [grace](Messages::with_grace). The program needn't ask for a message meanwhile.
+    /// A partition that goes to another member waits until its messages are done, but no longer
+    /// than the [grace](Messages::with_grace). The program needn't ask for a message meanwhile.
     ///
-    /// The stream fails with `invalid_argument` if the consumer is transactional, or has unmarked records
-    /// after [`SharedConsumer::by_hand`].
+    /// The stream fails with `invalid_argument` if the consumer is transactional, or has unmarked
+    /// records after [`SharedConsumer::by_hand`].
     pub fn messages(mut self) -> Messages {
         if !self.is_by_hand {
             self.mark_done();

@@ -3,18 +3,20 @@
 use crate::consumer::{ConsumerOptions, OnGap, ReadLevel, Start};
 use std::time::Duration;
 
-/// What a [`SharedConsumer`](super::SharedConsumer) reads. Start with [`SharedOptions::new`], and set
-/// the fields that should differ.
+/// What a [`SharedConsumer`](super::SharedConsumer) reads. Start with [`SharedOptions::new`], and
+/// set the fields that should differ.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct SharedOptions {
-    /// They must exist at the start. One that is deleted and created again is read from its first record.
+    /// They must exist at the start. One that is deleted and created again is read from its first
+    /// record.
     pub topics: Vec<String>,
     /// Where to begin in partitions without a committed offset. That start is committed at once.
     /// Partitions that are added later begin at their first record. Default: earliest.
     pub from: Start,
-    /// Whether to wait for new records. Default: yes. Otherwise the stream ends once no partition is on
-    /// its way to this member, and each of its own is read to where it ended when it was assigned.
+    /// Whether to wait for new records. Default: yes. Otherwise the stream ends once no partition
+    /// is on its way to this member, and each of its own is read to where it ended when it was
+    /// assigned.
     pub follow: bool,
     /// As [`ConsumerOptions::prefer_rack`].
     pub prefer_rack: Option<String>,
@@ -22,8 +24,8 @@ pub struct SharedOptions {
     pub read: ReadLevel,
     /// As [`ConsumerOptions::on_gap`].
     pub on_gap: OnGap,
-    /// The longest wait for each response. With `follow`, a member that has joined tries again for as
-    /// long as it takes. Default 10 s.
+    /// The longest wait for each response. With `follow`, a member that has joined tries again for
+    /// as long as it takes. Default 10 s.
     pub timeout: Duration,
     /// Whether only [`commit_in`](super::SharedConsumer::commit_in) commits records. Default: no.
     pub transactional: bool,

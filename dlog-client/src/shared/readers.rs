@@ -27,7 +27,8 @@ pub(super) struct Readers {
     sender: mpsc::Sender<Result<Chunk, Error>>,
     chunks: mpsc::Receiver<Result<Chunk, Error>>,
     current: Chunk,
-    /// By the number in their chunks. No number is used again, so a stopped reader's chunks are dropped.
+    /// By the number in their chunks. No number is used again, so a stopped reader's chunks are
+    /// dropped.
     running: BTreeMap<u64, Running>,
     started: u64,
     paused: BTreeSet<TopicPartition>,
@@ -39,7 +40,8 @@ struct Running {
     topic: Arc<Topic>,
     /// What the consumer hasn't taken yet.
     range: Range,
-    /// Each reader has its own: after a loss records come again, which an older one would take for a replay.
+    /// Each reader has its own: after a loss records come again, which an older one would take for
+    /// a replay.
     opener: Option<Box<Opener>>,
     /// `None` from the first chunk that comes during a pause until the pause ends.
     task: Option<Task>,

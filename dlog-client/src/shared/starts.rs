@@ -31,8 +31,8 @@ pub(super) struct Beginning {
     pub(super) partition: TopicPartition,
     pub(super) topic: Arc<Topic>,
     pub(super) range: Range,
-    /// Every start moves, with new records or with retention. Unless it is committed, the next owner would
-    /// skip records in silence.
+    /// Every start moves, with new records or with retention. Unless it is committed, the next
+    /// owner would skip records in silence.
     pub(super) to_commit: Option<Offset>,
 }
 
@@ -43,7 +43,8 @@ pub(super) struct Found {
 }
 
 impl Starts {
-    /// Looks up sorted partitions of one topic. It leaves out those whose offsets wait for a transaction.
+    /// Looks up sorted partitions of one topic. It leaves out those whose offsets wait for a
+    /// transaction.
     pub(super) async fn find(&self, partitions: &[TopicPartition]) -> Result<Found, Error> {
         let deadline = Deadline::after(self.options.timeout);
         let id = partitions[0].topic_id;

@@ -7,12 +7,14 @@ use crate::error::Error;
 use dlog_core::{ErrorCode, Offset};
 
 impl SharedConsumer {
-    /// Goes on in one of the member's partitions at `to`, and returns that offset. The group commits it
-    /// within a second, so records before it count as done. Safe to cancel: nothing has moved then.
+    /// Goes on in one of the member's partitions at `to`, and returns that offset. The group
+    /// commits it within a second, so records before it count as done. Safe to cancel: nothing has
+    /// moved then.
     ///
     /// # Errors
     /// `group_in_use` unless the member reads the partition; `offset_out_of_range` as
-    /// [`OnGap`](crate::OnGap) says; `invalid_argument` if the consumer is transactional; `timeout`.
+    /// [`OnGap`](crate::OnGap) says; `invalid_argument` if the consumer is transactional;
+    /// `timeout`.
     pub async fn seek(&mut self, partition: &TopicPartition, to: Start) -> Result<Offset, Error> {
         if self.next_commit.is_some() {
             return Err(Error::rejected(
@@ -33,8 +35,8 @@ impl SharedConsumer {
         Ok(next)
     }
 
-    /// Returns no records of this partition until [`SharedConsumer::resume`], or until the member loses or
-    /// [rewinds](SharedConsumer::rewind) it.
+    /// Returns no records of this partition until [`SharedConsumer::resume`], or until the member
+    /// loses or [rewinds](SharedConsumer::rewind) it.
     /// The member keeps the partition, and the stream doesn't end while it has unread records.
     pub fn pause(&mut self, partition: &TopicPartition) {
         self.readers.set_paused(partition, true);

@@ -17,16 +17,18 @@ pub(super) struct NextCommit {
 }
 
 impl SharedConsumer {
-    /// Commits a transaction together with the offsets of all records that were returned so far. Its
-    /// records and these offsets take effect together or not at all.
+    /// Commits a transaction together with the offsets of all records that were returned so far.
+    /// Its records and these offsets take effect together or not at all.
     ///
-    /// Call it after [`Event::Revoked`](super::Event::Revoked) too, since partitions with uncommitted
-    /// records move only then. If the future is dropped, call [`SharedConsumer::rewind`].
+    /// Call it after [`Event::Revoked`](super::Event::Revoked) too, since partitions with
+    /// uncommitted records move only then. If the future is dropped, call
+    /// [`SharedConsumer::rewind`].
     ///
     /// # Errors
-    /// Those of [`Transaction::commit`], and `group_in_use` if the member has lost partitions whose records
-    /// it had returned. The consumer then rewinds, so the program can go on whatever the outcome was.
-    /// `invalid_argument` without [`SharedOptions::transactional`](super::SharedOptions::transactional).
+    /// Those of [`Transaction::commit`], and `group_in_use` if the member has lost partitions whose
+    /// records it had returned. The consumer then rewinds, so the program can go on whatever the
+    /// outcome was. `invalid_argument` without
+    /// [`SharedOptions::transactional`](super::SharedOptions::transactional).
     pub async fn commit_in(&mut self, mut transaction: Transaction<'_>) -> Result<(), Error> {
         let Some(next) = &mut self.next_commit else {
             return Err(Error::rejected(
@@ -37,7 +39,8 @@ impl SharedConsumer {
         // If this future is dropped, the next commit must not skip these records.
         let staged = if std::mem::replace(&mut next.must_abort, true) {
             Err(lost(
-                "the transaction is aborted, since the member has lost partitions or a commit was cancelled",
+                "the transaction is aborted, since the member has lost partitions or a commit was \
+                 cancelled",
             ))
         } else {
             next.passed.extend(self.read.clone());
@@ -54,8 +57,8 @@ impl SharedConsumer {
         result.inspect(|()| self.forget_read()).inspect_err(|_| self.rewind())
     }
 
-    /// Goes back to the committed offsets. Call it when you abort or drop a transaction yourself. The
-    /// member's partitions come in [`Event::Assigned`](super::Event::Assigned) again.
+    /// Goes back to the committed offsets. Call it when you abort or drop a transaction yourself.
+    /// The member's partitions come in [`Event::Assigned`](super::Event::Assigned) again.
     pub fn rewind(&mut self) {
         self.readers.stop(&self.link.member().rewind());
         self.has_ended = false;

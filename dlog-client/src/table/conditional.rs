@@ -1,5 +1,5 @@
-//! Writes with a condition. Each has a producer id to itself while it is in flight, so that a repeated
-//! attempt gets the offset of the first one from any leader, and no conflict with it.
+//! Writes with a condition. Each has a producer id to itself while it is in flight, so that a
+//! repeated attempt gets the offset of the first one from any leader, and no conflict with it.
 
 use super::{selector, wait_ms};
 use crate::admin::leader::Target;
@@ -61,11 +61,12 @@ impl Sequences {
 }
 
 impl Admin {
-    /// Appends records to any topic as one batch, if the partition ends at `end`. Returns the first one's
-    /// offset once a majority has them. Records without a timestamp get the present time.
+    /// Appends records to any topic as one batch, if the partition ends at `end`. Returns the first
+    /// one's offset once a majority has them. Records without a timestamp get the present time.
     ///
     /// # Errors
-    /// Those of a [`Delivery`](crate::Delivery); `unsupported` if the leader is older than version 0.4.
+    /// Those of a [`Delivery`](crate::Delivery); `unsupported` if the leader is older than version
+    /// 0.4.
     pub async fn append_if(
         &self,
         name: &str,
@@ -140,7 +141,8 @@ impl Client {
                 sequence.base_sequence =
                     ProducerSequence::advance(sequence.base_sequence, records.len() as u32);
             }
-            // An attempt that may still arrive must not share its sequence number with another write.
+            // An attempt that may still arrive must not share its sequence number with another
+            // write.
             if !was_retried {
                 self.sequences().keep(place, sequence);
             }

@@ -32,8 +32,8 @@ pub struct ListOptions {
     pub values: bool,
 }
 
-/// A table's entries in the byte order of their keys. It is no snapshot: each entry was current when its
-/// page was read.
+/// A table's entries in the byte order of their keys. It is no snapshot: each entry was current
+/// when its page was read.
 #[derive(Debug)]
 pub struct Listing {
     table: Table,
@@ -97,7 +97,8 @@ impl Table {
 }
 
 impl Listing {
-    /// The next entry; `None` after the last. It is safe to cancel, and to call again after an error.
+    /// The next entry; `None` after the last. It is safe to cancel, and to call again after an
+    /// error.
     ///
     /// # Errors
     /// As [`Table::get`]; `invalid_argument` for the prefix.
@@ -135,8 +136,8 @@ impl Listing {
         Poll::Ready(Ok(Some(entry)))
     }
 
-    /// How many keys were left out so far, because they were written to the wrong partition before the
-    /// topic became a table.
+    /// How many keys were left out so far, because they were written to the wrong partition before
+    /// the topic became a table.
     pub fn misplaced(&self) -> u64 {
         self.misplaced
     }

@@ -49,12 +49,13 @@ pub enum Event {
     Delete(Entry),
     /// The copy is complete.
     Synced,
-    /// Remove all keys of this partition, since deletes may have been missed, or a forced recovery has lost
-    /// changes. Its entries follow, and then [`Event::Synced`].
+    /// Remove all keys of this partition, since deletes may have been missed, or a forced recovery
+    /// has lost changes. Its entries follow, and then [`Event::Synced`].
     Reset(u32),
 }
 
-/// The events of a table, in order for each key. It waits out failures of nodes. Dropping it ends it.
+/// The events of a table, in order for each key. It waits out failures of nodes. Dropping it ends
+/// it.
 #[derive(Debug)]
 pub struct Watch {
     updates: mpsc::Receiver<(u32, Result<Update, Error>)>,
@@ -70,14 +71,15 @@ impl Table {
     /// Watches the keys with a prefix, which may be empty.
     ///
     /// # Errors
-    /// As [`Table::get`]; `invalid_argument` for the prefix or the cursor; `unknown_topic` for a cursor of
-    /// another table.
+    /// As [`Table::get`]; `invalid_argument` for the prefix or the cursor; `unknown_topic` for a
+    /// cursor of another table.
     pub async fn watch(&self, prefix: impl Into<Bytes>, from: WatchFrom) -> Result<Watch, Error> {
         self.watch_in_turns(prefix, from, None).await
     }
 
     /// As [`Table::watch`], for dlog's own gateway. Each page or large response takes a permit of
-    /// `turns`. The permit is free again when the caller has taken all its events, and asks for more.
+    /// `turns`. The permit is free again when the caller has taken all its events, and asks for
+    /// more.
     #[doc(hidden)]
     pub async fn watch_in_turns(
         &self,
@@ -189,7 +191,8 @@ impl Watch {
         }
     }
 
-    /// The place after the events so far. `None` before [`Event::Synced`], and from a reset to the next.
+    /// The place after the events so far. `None` before [`Event::Synced`], and from a reset to the
+    /// next.
     pub fn cursor(&self) -> Option<Cursor> {
         self.unsynced.is_empty().then(|| Cursor(self.position.clone()))
     }

@@ -1,7 +1,8 @@
 //! [`Retries`]: whether a batch may repeat one whose producer a full table has forgotten.
 //!
-//! It can't if all forgotten batches are too old to be repeated. Nor can it if its first timestamp is
-//! greater than theirs, since a repeated batch has the same one. No clock has to be right for that.
+//! It can't if all forgotten batches are too old to be repeated. Nor can it if its first timestamp
+//! is greater than theirs, since a repeated batch has the same one. No clock has to be right for
+//! that.
 
 use dlog_core::{LogIndex, TimestampMs};
 use std::collections::VecDeque;

@@ -39,17 +39,18 @@ pub(crate) enum Decision {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum SequenceError {
     #[error(
-        "expected sequence {expected}, but the batch begins with {found}; batches before it are missing, or it is \
-         older than the last {PRODUCER_WINDOW_BATCHES}"
+        "expected sequence {expected}, but the batch begins with {found}; batches before it are \
+         missing, or it is older than the last {PRODUCER_WINDOW_BATCHES}"
     )]
     OutOfOrder { expected: i32, found: i32 },
     #[error(
-        "a newer instance of this producer has epoch {current}, the batch has {found}; close this producer"
+        "a newer instance of this producer has epoch {current}, the batch has {found}; close this \
+         producer"
     )]
     Epoch { current: i16, found: i16 },
     #[error(
-        "the partition does not remember this producer, and the batch begins with sequence {found}; use a new epoch \
-         and begin with 0"
+        "the partition does not remember this producer, and the batch begins with sequence \
+         {found}; use a new epoch and begin with 0"
     )]
     Unknown { found: i32 },
 }

@@ -66,7 +66,13 @@ impl Driver {
         let after = match change.applied_to(&self.membership) {
             Ok(after) => after,
             Err(reason) => {
-                tracing::warn!(log = self.log.0, replica = self.replica.0, %index, reason, "a membership change has no effect");
+                tracing::warn!(
+                    log = self.log.0,
+                    replica = self.replica.0,
+                    %index,
+                    reason,
+                    "a membership change has no effect"
+                );
                 return false;
             }
         };

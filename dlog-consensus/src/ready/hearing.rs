@@ -40,8 +40,8 @@ impl Driver {
         }
     }
 
-    /// Lets a new leader of far voters pass its first check for a majority. They have just voted, and
-    /// their first answers may come after it.
+    /// Lets a new leader of far voters pass its first check for a majority. They have just voted,
+    /// and their first answers may come after it.
     pub(crate) fn await_far_voters(&mut self) {
         if self.election.delays.round_trip > 0 {
             self.raw.raft.mut_prs().iter_mut().for_each(|(_, peer)| peer.recent_active = true);

@@ -21,8 +21,9 @@ impl Driver {
             && raft.raft_log.committed > self.sent_commit
     }
 
-    /// Takes back the crate's answer to an empty append that has raised the commit index. If the leader
-    /// lacks an earlier answer, it sends another append with its next heartbeat, which raises nothing.
+    /// Takes back the crate's answer to an empty append that has raised the commit index. If the
+    /// leader lacks an earlier answer, it sends another append with its next heartbeat, which
+    /// raises nothing.
     pub(crate) fn drop_answer_to_notice(&mut self) {
         self.raw.raft.msgs.pop_if(|answer| {
             answer.get_msg_type() == MessageType::MsgAppendResponse && !answer.reject

@@ -1,8 +1,9 @@
 //! Bounds the entries in flight to each peer by their bytes.
 //!
-//! The raft crate counts appends, whatever their size. So its count is set to the appends in flight,
-//! plus as many of the largest size as the rest of the bytes allows. Small appends then never wait
-//! for an answer, and large ones exceed the bound by one append, or by the proposals of one step.
+//! The raft crate counts appends, whatever their size. So its count is set to the appends in
+//! flight, plus as many of the largest size as the rest of the bytes allows. Small appends then
+//! never wait for an answer, and large ones exceed the bound by one append, or by the proposals of
+//! one step.
 
 use super::Driver;
 use crate::message::{MessageKind, PeerMessage};
@@ -72,14 +73,16 @@ impl Window {
         bytes_max: usize,
         append_bytes: usize,
     ) {
-        // In the other states the crate sends one message at a time, and takes earlier ones for lost.
+        // In the other states the crate sends one message at a time, and takes earlier ones for
+        // lost.
         let is_streaming = progress.state == ProgressState::Replicate;
         while let Some((_, bytes)) =
             self.appends.pop_front_if(|(last, _)| *last <= answered || !is_streaming)
         {
             self.bytes -= bytes;
         }
-        // With each heartbeat the crate gives up one append of a full window, in case they were lost.
+        // With each heartbeat the crate gives up one append of a full window, in case they were
+        // lost.
         let used = progress.ins.count().min(self.appends.len());
         let free = bytes_max.saturating_sub(self.bytes).div_ceil(append_bytes);
         let count = (used + free).clamp(1, APPENDS_IN_FLIGHT_MAX);

@@ -115,7 +115,8 @@ impl Replica {
                 });
             match result {
                 Ok(()) => {}
-                // A successor may have taken the batches in between, and clients take these for fatal.
+                // A successor may have taken the batches in between, and clients take these for
+                // fatal.
                 Err(error)
                     if !is_copy
                         && matches!(
@@ -382,7 +383,8 @@ impl Replica {
     ) -> Result<Option<KnownBatch>, ErrorDetail> {
         let Some(sequence) = header.producer() else { return Ok(None) };
         if !self.driver.raft().apply_to_current_term() && !mutants::is(Mutant::EarlyProducers) {
-            let text = "the new leader has not yet applied the entries of earlier terms; retry in a moment";
+            let text = "the new leader has not yet applied the entries of earlier terms; retry in \
+                        a moment";
             let error = ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Admission, text);
             return Err(error.with_retry_after_ms(RETRY_SOON_MS));
         }
@@ -426,7 +428,8 @@ impl Replica {
     /// Checks that the earlier proposals of a chain are in this leader's log.
     fn check_chain(&self, chain: &Chain) -> Result<(), ErrorDetail> {
         if !chain.is_of(self.term()) {
-            let text = "leadership was lost while earlier batches were in flight; send the batches again in order";
+            let text = "leadership was lost while earlier batches were in flight; send the batches \
+                        again in order";
             return Err(ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Admission, text));
         }
         chain.refusal().map_or(Ok(()), |error| Err(error.clone()))
@@ -457,7 +460,8 @@ impl Replica {
         let (code, text) = match (unknown, leader) {
             (true, _) => (
                 ErrorCode::NotLeader,
-                "leadership was lost before the records were committed; they may or may not have been appended",
+                "leadership was lost before the records were committed; they may or may not have \
+                 been appended",
             ),
             (false, Some(_)) => (ErrorCode::NotLeader, "another replica leads this partition"),
             (false, None) => (

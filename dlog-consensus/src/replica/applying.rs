@@ -9,8 +9,8 @@ use dlog_core::batch::BatchHeader;
 use dlog_core::{Frame, FrameKind, MonotonicTime};
 
 impl Replica {
-    /// Applies entries that are committed and durable here. The snapshots to send stay in `drained`: they
-    /// contain the state after these entries.
+    /// Applies entries that are committed and durable here. The snapshots to send stay in
+    /// `drained`: they contain the state after these entries.
     pub(super) fn apply(
         &mut self,
         now: MonotonicTime,

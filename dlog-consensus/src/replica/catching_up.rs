@@ -6,8 +6,8 @@ use dlog_replication::quorum::majority;
 use std::collections::BTreeSet;
 
 impl Replica {
-    /// Whether no acknowledgement waits for this peer, nor would if records came now. A log with a state
-    /// machine is small, and the peer's node needs it for its work.
+    /// Whether no acknowledgement waits for this peer, nor would if records came now. A log with a
+    /// state machine is small, and the peer's node needs it for its work.
     pub fn can_throttle(&self, peer: ReplicaId) -> bool {
         if !self.is_leader() || self.log.has_state() {
             return false;

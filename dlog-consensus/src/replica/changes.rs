@@ -122,7 +122,13 @@ impl Replica {
     ) {
         self.driver.write_membership(now, index, membership.encode(), out);
         let left = self.membership.contains(self.replica) && !membership.contains(self.replica);
-        tracing::debug!(log = self.log.0, replica = self.replica.0, %index, left, "the membership changed");
+        tracing::debug!(
+            log = self.log.0,
+            replica = self.replica.0,
+            %index,
+            left,
+            "the membership changed"
+        );
         (self.membership, self.membership_index) = (membership, index);
         self.changes.wake();
     }

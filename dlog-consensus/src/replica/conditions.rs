@@ -1,5 +1,6 @@
-//! Decides whether a write's condition still holds. A table's index has only committed records, and lags
-//! behind them. So a leader that gets conditional writes remembers where it has appended each key.
+//! Decides whether a write's condition still holds. A table's index has only committed records, and
+//! lags behind them. So a leader that gets conditional writes remembers where it has appended each
+//! key.
 
 use super::Replica;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -21,7 +22,8 @@ pub(super) struct RecentKeys {
 }
 
 impl Replica {
-    /// `None` if the batch may be appended at `log_end`. Otherwise the offset that a new look must cover.
+    /// `None` if the batch may be appended at `log_end`. Otherwise the offset that a new look must
+    /// cover.
     pub(super) fn check_guard(
         &mut self,
         now: MonotonicTime,
@@ -29,7 +31,8 @@ impl Replica {
         log_end: Offset,
     ) -> Result<Option<Offset>, ErrorDetail> {
         if guard.is_retry && !self.knows_who_retries() {
-            let text = "an earlier attempt got no answer, and the partition has too many producers to remember it";
+            let text = "an earlier attempt got no answer, and the partition has too many producers \
+                        to remember it";
             return Err(ErrorDetail::unknown(ErrorCode::UnsafeRefused, Stage::Admission, text));
         }
         let changed_below = guard.key.map_or(log_end, |key| {

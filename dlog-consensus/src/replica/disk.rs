@@ -62,15 +62,16 @@ impl Replica {
         let space = self.driver.disk.space;
         let text = if space.is_full() {
             format!(
-                "the leader's disk is full: {space}; free some space there, shorten retention or delete a topic, \
-                 then writes resume automatically"
+                "the leader's disk is full: {space}; free some space there, shorten retention or \
+                 delete a topic, then writes resume automatically"
             )
         } else if self.lacks_room() {
             let full: Vec<String> =
                 self.full_voters().map(|voter| voter.node().to_string()).collect();
             format!(
-                "the disks of a majority of the partition's replicas are full (nodes {}); free some space there, \
-                 shorten retention or delete a topic, then writes resume automatically",
+                "the disks of a majority of the partition's replicas are full (nodes {}); free \
+                 some space there, shorten retention or delete a topic, then writes resume \
+                 automatically",
                 full.join(", ")
             )
         } else {

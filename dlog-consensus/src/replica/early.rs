@@ -3,7 +3,8 @@
 //! first entry must be committed. This takes some milliseconds. Refusing the batches would cost
 //! more time, because the producers would wait and look for a leader again.
 //!
-//! The batches for a log with a bound also wait until the leader knows whether it is full (`room.rs`).
+//! The batches for a log with a bound also wait until the leader knows whether it is full
+//! (`room.rs`).
 
 use super::Replica;
 use crate::bound::SizeLimit;

@@ -1,5 +1,5 @@
-//! Who campaigns when. The voters take turns, in the order of the [`Topology`], and far enough apart
-//! that they don't split the votes.
+//! Who campaigns when. The voters take turns, in the order of the [`Topology`], and far enough
+//! apart that they don't split the votes.
 //!
 //! A leader whose process has ended is replaced at once, without waiting for an election timeout.
 //! The report of the end may be wrong. Then most voters still hear from the leader and refuse the
@@ -19,8 +19,8 @@ const TURN_TICKS: u32 = 3;
 /// An election takes a round trip for the pre-votes, and one for the votes.
 const ELECTION_ROUND_TRIPS: u32 = 2;
 
-/// A voter ignores pre-votes until it has missed the leader itself, which a far one does later. So the
-/// first candidate repeats its request, or its turn would pass unused.
+/// A voter ignores pre-votes until it has missed the leader itself, which a far one does later. So
+/// the first candidate repeats its request, or its turn would pass unused.
 #[derive(Debug, Default)]
 pub(super) struct Repeats {
     /// For how many ticks; 0 if another voter comes first, or any other is as good and as near.

@@ -85,8 +85,8 @@ impl Replica {
         if message.term < self.term() {
             return Ok(());
         }
-        // Only disks that were rolled back can elect a leader that lacks a committed entry. The crate
-        // would tell it that the logs match.
+        // Only disks that were rolled back can elect a leader that lacks a committed entry. The
+        // crate would tell it that the logs match.
         let sent = [(message.index, message.log_term)]
             .into_iter()
             .chain(message.entries.iter().map(|it| (it.index, it.term)));

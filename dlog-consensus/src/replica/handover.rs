@@ -79,8 +79,9 @@ impl Replica {
     }
 
     /// The best voter to hand leadership over to. The criteria in order: it can be reached, it
-    /// knows that it is a voter, its disk has room for records, it keeps up and is preferred, it has most
-    /// of the log, it has the lowest id. Voters that lose their vote with the current change are left out.
+    /// knows that it is a voter, its disk has room for records, it keeps up and is preferred, it
+    /// has most of the log, it has the lowest id. Voters that lose their vote with the current
+    /// change are left out.
     pub(super) fn successor(&self) -> Option<ReplicaId> {
         let others = self.membership.voters.iter().copied().filter(|voter| *voter != self.replica);
         let rank = |voter: &ReplicaId| {

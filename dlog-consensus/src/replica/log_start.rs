@@ -105,7 +105,8 @@ impl Replica {
         };
         if needed {
             let reason = format!(
-                "storage dropped frames up to {} (offset {}), which are still needed; the log starts at {}, its state is as of {}",
+                "storage dropped frames up to {} (offset {}), which are still needed; the log \
+                 starts at {}, its state is as of {}",
                 start.index, start.next_offset, self.log_start, self.state_applied
             );
             self.halt(reason, out);

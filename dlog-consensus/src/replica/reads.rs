@@ -159,8 +159,8 @@ impl Reads {
             let (code, text) = match read.index {
                 None => (
                     ErrorCode::Timeout,
-                    "no majority confirmed the leader in time; `dlog cluster health` shows which replicas are \
-                     missing",
+                    "no majority confirmed the leader in time; `dlog cluster health` shows which \
+                     replicas are missing",
                 ),
                 Some(_) => (
                     ErrorCode::NotYetAvailable,

@@ -106,7 +106,12 @@ impl Replica {
         let read = match result {
             Ok(frames) => !frames.is_empty() && self.driver.entries_read(fetch, frames),
             Err(error) => {
-                tracing::warn!(log = self.log.0, replica = self.replica.0, %error, "frames for a lagging peer can't be read");
+                tracing::warn!(
+                    log = self.log.0,
+                    replica = self.replica.0,
+                    %error,
+                    "frames for a lagging peer can't be read"
+                );
                 false
             }
         };

@@ -85,7 +85,8 @@ impl Replica {
             }
             (_, Some(Measured::Failed { reason, .. })) => {
                 format!(
-                    "the leader can't tell whether the partition is full: {reason}; see `dlog cluster health`"
+                    "the leader can't tell whether the partition is full: {reason}; see `dlog \
+                     cluster health`"
                 )
             }
             _ => "the leader doesn't know yet whether the partition is full; retry in a moment"
@@ -98,8 +99,8 @@ impl Replica {
 
 fn full(held: u64, bound: u64) -> ErrorDetail {
     let text = format!(
-        "the partition is full: it holds {held} of {bound} bytes, and retention.discard is new; make room with `dlog \
-         topic trim`, a larger retention.bytes or a shorter retention.ms"
+        "the partition is full: it holds {held} of {bound} bytes, and retention.discard is new; \
+         make room with `dlog topic trim`, a larger retention.bytes or a shorter retention.ms"
     );
     ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Admission, text)
         .with_reason(ErrorReason::TopicFull)

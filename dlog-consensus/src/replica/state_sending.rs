@@ -109,8 +109,8 @@ impl Replica {
             tracing::error!(
                 bytes = image.len(),
                 max = STATE_BYTES_MAX,
-                "the state is too large for a snapshot: delete topics or consumer groups, or nodes that were down \
-                 can't catch up"
+                "the state is too large for a snapshot: delete topics or consumer groups, or nodes \
+                 that were down can't catch up"
             );
             return;
         }

@@ -22,8 +22,8 @@ pub struct Unfit {
 }
 
 impl Unfit {
-    /// Passes the batch, but not the offset `limit`. Returns its other records, and the offsets that are
-    /// given up.
+    /// Passes the batch, but not the offset `limit`. Returns its other records, and the offsets
+    /// that are given up.
     pub fn skip(self, limit: Offset) -> (Converted, Vec<Range<u64>>) {
         let next = self.rest.next.min(limit).max(self.offset.plus(1));
         let mut skipped = Vec::new();
@@ -49,8 +49,8 @@ pub struct Converted {
     pub next: Offset,
 }
 
-/// Converts the answer to a fetch of committed records from `from` on. `aborts` has the first offset
-/// and the producer of each aborted transaction. The last batch may be cut off.
+/// Converts the answer to a fetch of committed records from `from` on. `aborts` has the first
+/// offset and the producer of each aborted transaction. The last batch may be cut off.
 ///
 /// # Errors
 /// If the first batch is unfit. A later one only ends the result, so the next fetch begins with it.
@@ -137,8 +137,8 @@ fn check(batch: &[u8]) -> Result<BatchHeader, BatchError> {
     Ok(header)
 }
 
-/// The records of an intact batch from `from` on, in batches that a node takes. They have no producer,
-/// since the copy's cluster may give the same ids to others.
+/// The records of an intact batch from `from` on, in batches that a node takes. They have no
+/// producer, since the copy's cluster may give the same ids to others.
 ///
 /// # Errors
 /// If the batch must be split, and its records can't be decoded or one is too large.

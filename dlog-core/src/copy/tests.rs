@@ -10,7 +10,8 @@ use crate::limits::MIB;
 use crate::{BatchError, Record};
 use proptest::prelude::*;
 
-/// A batch of producer 7 with a record at each of these offsets, whose time stamp is the offset too.
+/// A batch of producer 7 with a record at each of these offsets, whose time stamp is the offset
+/// too.
 fn source(offsets: &[u64], value_bytes: usize, attributes: Attributes) -> Vec<u8> {
     let (base, last) = (offsets[0], offsets[offsets.len() - 1]);
     let base_timestamp = TimestampMs(if attributes.delete_horizon { 9_000 } else { base as i64 });

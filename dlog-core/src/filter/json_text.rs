@@ -13,14 +13,15 @@ pub enum Place<'a> {
     Index(usize),
 }
 
-/// The id and the content of a value in the framing of a schema registry: a zero byte, four bytes of
-/// a schema's id, and the content.
+/// The id and the content of a value in the framing of a schema registry: a zero byte, four bytes
+/// of a schema's id, and the content.
 pub fn framed(value: &[u8]) -> Option<(u32, &[u8])> {
     let (id, content) = value.strip_prefix(&[0])?.split_first_chunk()?;
     Some((u32::from_be_bytes(*id), content))
 }
 
-/// What follows a schema registry's five bytes if that begins as a JSON object, or else all of `value`.
+/// What follows a schema registry's five bytes if that begins as a JSON object, or else all of
+/// `value`.
 pub fn unframed(value: &[u8]) -> &[u8] {
     framed(value)
         .map(|(_, content)| content)
@@ -247,7 +248,8 @@ mod tests {
         }
 
         #[test]
-        fn strings_are_those_of_serde_json(inside in text("a|é|\"|\\|b|f|n|r|t|/|\n|\\u|00e9|+0e9|\\ud83d|\\uDE00", 5)) {
+        fn strings_are_those_of_serde_json(inside in text("a|é|\"|\\|b|f|n|r|t|/|\n\
+             |\\u|00e9|+0e9|\\ud83d|\\uDE00", 5)) {
             let json = format!("\"{inside}\"");
             prop_assert_eq!(string(&json).map(Cow::into_owned), serde_json::from_str::<String>(&json).ok());
         }

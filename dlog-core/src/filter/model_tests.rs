@@ -9,7 +9,8 @@ use proptest::sample::{Index, select};
 use serde_json::Value;
 use std::cmp::Ordering;
 
-/// Few names and values, so that conditions often hold. Floats represent all numbers exactly enough.
+/// Few names and values, so that conditions often hold. Floats represent all numbers exactly
+/// enough.
 const NAMES: &[&str] = &["\"a\"", "\"\\u0061\"", "\"b\"", "\"0\"", "\"a/~\""];
 const STEPS: &[&str] = &["/a", "/a", "/a", "/b", "/0", "/0", "/1", "/a~1~0"];
 const SCALARS: &[&str] = &[
@@ -170,7 +171,8 @@ proptest! {
     }
 
     #[test]
-    fn what_parses_is_displayed_as_the_same_condition(text in "(key|value|header\\.|/|)[ a/=<>!^*\"~0é]{0,7}") {
+    fn what_parses_is_displayed_as_the_same_condition(text in "(key|value|header\\.|/|)[ \
+         a/=<>!^*\"~0é]{0,7}") {
         if let Ok(condition) = text.parse::<Condition>() {
             prop_assert_eq!(condition.to_string().parse(), Ok(condition));
         }

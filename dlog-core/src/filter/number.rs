@@ -15,7 +15,8 @@ pub(super) struct Number<'a> {
 }
 
 impl<'a> Number<'a> {
-    /// Reads a JSON number. It may also have a plus sign and leading zeros, and begin with the point.
+    /// Reads a JSON number. It may also have a plus sign and leading zeros, and begin with the
+    /// point.
     pub(super) fn parse(text: &'a str) -> Option<Number<'a>> {
         let (sign, text) = signed(text);
         let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));

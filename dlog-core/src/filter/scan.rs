@@ -20,7 +20,8 @@ const WORK_BYTES: usize = 4 * MIB;
 #[derive(Clone, Copy, Debug)]
 pub struct Scan<'a> {
     pub selection: &'a Selection,
-    /// Records from this time on are selected even if they don't match: the reader ends at the first.
+    /// Records from this time on are selected even if they don't match: the reader ends at the
+    /// first.
     pub stop_at: Option<TimestampMs>,
     /// The most bytes of the result, unless it is a single batch.
     pub bytes_max: usize,

@@ -38,8 +38,8 @@ fn the_first_operator_splits_and_text_stays_as_it_is() {
 #[test]
 fn a_mistake_is_refused_with_the_forms() {
     let deep = format!("{}=1", "/a".repeat(33));
-    let mistakes = "|key|key!=a|key>a|keys=a|value=a|header.|header.=a|header.a!=b|header.a>1|origin=JFK|/a|/a=|/a==1|\
-                    /a=>1|/a<>1|/a^=b|/a*=b|/a! =b|/a=\"b|/a=\"b\"c|/a~=1|/a~2=1";
+    let mistakes = "|key|key!=a|key>a|keys=a|value=a|header.|header.=a|header.a!=b|header.a>1|origin=JFK|/a|/a=|/a==1|/a=>1|/a<>1|/a^=b|/a*=b|/a! \
+                    =b|/a=\"b|/a=\"b\"c|/a~=1|/a~2=1";
     for text in mistakes.split('|').chain([&deep[..]]) {
         let error = text.parse::<Condition>().expect_err(text).to_string();
         assert!(error.contains(&format!("{text:?}")) && error.contains(FORMS), "{error}");

@@ -43,7 +43,10 @@ impl Receipt {
         };
         read().filter(|receipt| receipt.text(queue) == text).ok_or_else(|| {
             let shown = &text[..text.floor_char_boundary(100)];
-            format!("{shown:?} is not a receipt of this queue; use the `receipt` of a job exactly as it was taken")
+            format!(
+                "{shown:?} is not a receipt of this queue; use the `receipt` of a job exactly as \
+                 it was taken"
+            )
         })
     }
 }

@@ -14,7 +14,8 @@ pub const DELIVERIES: &str = "share.delivery.count.limit";
 pub const MAX_LOCKED: &str = "share.partition.max.record.locks";
 /// The wait before a job's second delivery, in milliseconds. Kafka has no such setting.
 pub const RETRY_DELAY: &str = "share.retry.delay.ms";
-/// Whether each partition has one job in flight, in the order of offsets. Kafka has no such setting.
+/// Whether each partition has one job in flight, in the order of offsets. Kafka has no such
+/// setting.
 pub const ORDERED: &str = "share.ordered.delivery.enable";
 /// The longest delay that a producer may set, in milliseconds. With 0, the queue doesn't read
 /// [`DELIVER_AT`](super::DELIVER_AT). Kafka has no such setting.
@@ -23,7 +24,8 @@ pub const DELAY_MAX: &str = "share.delivery.delay.max.ms";
 pub const DEAD_LETTER: &str = "errors.deadletterqueue.topic.name";
 /// Whether the queue remembers the jobs that it has copied there. Kafka has no such setting.
 pub const REMEMBERS: &str = "errors.deadletterqueue.remember.enable";
-/// Whether Kafka copies a dead job's key and value, or only writes headers. dlog always copies them.
+/// Whether Kafka copies a dead job's key and value, or only writes headers. dlog always copies
+/// them.
 pub const COPIES_RECORD: &str = "errors.deadletterqueue.copy.record.enable";
 /// [`COMMITTED`] or [`UNCOMMITTED`].
 pub const ISOLATION: &str = "share.isolation.level";
@@ -228,8 +230,8 @@ impl Settings {
         };
         if settings.is_ordered && !settings.delay_max.is_zero() {
             return Err(format!(
-                "an ordered queue can't delay jobs, since one would hold back its partition; turn off {ORDERED} \
-                 (--ordered=false) or {DELAY_MAX} (--delay-max 0s)"
+                "an ordered queue can't delay jobs, since one would hold back its partition; turn \
+                 off {ORDERED} (--ordered=false) or {DELAY_MAX} (--delay-max 0s)"
             ));
         }
         // A member would be removed between two heartbeats.

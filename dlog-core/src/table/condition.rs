@@ -1,10 +1,12 @@
 //! [`ConditionalWrite`]: what a leader's node decides about a write with a condition.
 //!
 //! 1. The node looks at its index, or for an end at its high watermark.
-//! 2. If the condition fails, the node may be a deposed leader. It takes a read index, and looks again.
-//! 3. It proposes the batch with a [`Guard`], even after a failure: only the replica knows whether the
-//!    batch repeats one that was appended.
-//! 4. If the replica has appended a write that the look has missed, the node waits for it and starts over.
+//! 2. If the condition fails, the node may be a deposed leader. It takes a read index, and looks
+//!    again.
+//! 3. It proposes the batch with a [`Guard`], even after a failure: only the replica knows whether
+//!    the batch repeats one that was appended.
+//! 4. If the replica has appended a write that the look has missed, the node waits for it and
+//!    starts over.
 
 use crate::mutants::{self, Mutant};
 use crate::{ErrorCode, ErrorDetail, Offset, Stage};
@@ -37,7 +39,8 @@ impl Condition {
     }
 }
 
-/// A replica appends a batch with a guard only if the condition held, and nothing has changed since.
+/// A replica appends a batch with a guard only if the condition held, and nothing has changed
+/// since.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Guard {
     /// The hash of the key. Without one, every record is a change.
@@ -63,7 +66,8 @@ impl ConditionalWrite {
         ConditionalWrite { condition, key: key.map(super::key_hash), is_retry, is_confirmed: false }
     }
 
-    /// The guard to propose. `None`: take a read index, wait until a look covers it, and call this again.
+    /// The guard to propose. `None`: take a read index, wait until a look covers it, and call this
+    /// again.
     pub fn guard(&mut self, seen: Seen) -> Option<Guard> {
         let holds = self.condition.holds(seen);
         let is_decided = holds || std::mem::replace(&mut self.is_confirmed, true);
@@ -81,7 +85,8 @@ impl ConditionalWrite {
         if is_past || !self.is_retry {
             return Ok(seen);
         }
-        let text = "the condition doesn't hold now, but an earlier attempt got no answer and may still be applied";
+        let text = "the condition doesn't hold now, but an earlier attempt got no answer and may \
+                    still be applied";
         Err(ErrorDetail::unknown(ErrorCode::UnsafeRefused, Stage::Admission, text))
     }
 }

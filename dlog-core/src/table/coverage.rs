@@ -1,4 +1,5 @@
-//! [`Coverage`]: how far a copy of a table is complete. Compaction may remove records that it lacks.
+//! [`Coverage`]: how far a copy of a table is complete. Compaction may remove records that it
+//! lacks.
 
 use crate::Offset;
 use crate::mutants::{self, Mutant};
@@ -32,8 +33,8 @@ impl Coverage {
         Coverage { indexed_to: log_start, complete_at: log_start, log_start, tombstones_below }
     }
 
-    /// The coverage after a read up to `next`, with the marks from after that read. `None` if the copy may
-    /// have missed a deletion, and must begin again.
+    /// The coverage after a read up to `next`, with the marks from after that read. `None` if the
+    /// copy may have missed a deletion, and must begin again.
     #[must_use]
     pub fn after_read(self, next: Offset, marks: LogMarks) -> Option<Coverage> {
         let has_missed = marks.tombstones_below > self.indexed_to.max(self.tombstones_below);
@@ -69,7 +70,8 @@ mod tests {
         };
     }
 
-    /// A pass keeps the newest record of each key. It removes the tombstones that an earlier pass has kept.
+    /// A pass keeps the newest record of each key. It removes the tombstones that an earlier pass
+    /// has kept.
     fn compact(log: &mut BTreeMap<u64, Change>, marks: &mut LogMarks, end: u64) {
         let newest = BTreeMap::from_iter(log.iter().map(|(offset, (key, _))| (*key, *offset)));
         log.retain(|offset, (key, _)| newest[key] == *offset);

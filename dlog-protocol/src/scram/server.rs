@@ -50,8 +50,9 @@ impl Credential {
         }
     }
 
-    /// One that no password fits, for a name that has none. It follows from `key` and the name alone, so
-    /// it never changes, and looks like one of `models`: the iterations and salts of real ones.
+    /// One that no password fits, for a name that has none. It follows from `key` and the name
+    /// alone, so it never changes, and looks like one of `models`: the iterations and salts of real
+    /// ones.
     pub fn decoy(
         mechanism: Mechanism,
         key: &[u8],

@@ -95,8 +95,8 @@ pub fn explain(error: TlsError, ca: &[u8], chain: &[u8]) -> TlsError {
         "it is self-signed, but the cluster's CA must issue it".to_owned()
     } else {
         format!(
-            "its chain ends at the issuer {:?}, but the trusted CAs are {:?}: append the missing intermediate CA to the \
-             certificate, or use the right CA",
+            "its chain ends at the issuer {:?}, but the trusted CAs are {:?}: append the missing \
+             intermediate CA to the certificate, or use the right CA",
             last.issuer,
             Vec::from_iter(trusted.iter().map(|ca| &ca.subject))
         )

@@ -15,7 +15,8 @@ fn other_encoding(file: &[u8], tool: &str) -> Option<String> {
     match file {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Some("it is in UTF-16; save it as UTF-8".to_owned()),
         [0x30, ..] if str::from_utf8(file).is_err() => Some(format!(
-            "it is binary (DER or PKCS#12), not PEM; convert it with `openssl {tool} -inform der` or `openssl pkcs12`"
+            "it is binary (DER or PKCS#12), not PEM; convert it with `openssl {tool} -inform der` \
+             or `openssl pkcs12`"
         )),
         _ => None,
     }

@@ -15,8 +15,8 @@ pub fn in_words(error: &Error) -> String {
             "the key doesn't belong to the first certificate in the file".to_owned()
         }
         Error::General(text) if text.contains("private key") => {
-            "the key is damaged or of an unsupported type: use ECDSA (P-256, P-384 or P-521), Ed25519, or RSA with \
-             at least 2048 bits"
+            "the key is damaged or of an unsupported type: use ECDSA (P-256, P-384 or P-521), \
+             Ed25519, or RSA with at least 2048 bits"
                 .to_owned()
         }
         other => other.to_string(),
@@ -47,8 +47,8 @@ fn of_certificate(error: &CertificateError) -> String {
         // rustls passes these on from its verifier without a type of its own.
         CertificateError::Other(other) => match other.to_string().as_str() {
             "UnsupportedCertVersion" => {
-                "it is of version 1, so it has no subject alternative names; `openssl x509 -req` adds them with \
-                 -extfile or -copy_extensions copy"
+                "it is of version 1, so it has no subject alternative names; `openssl x509 -req` \
+                 adds them with -extfile or -copy_extensions copy"
             }
             "CaUsedAsEndEntity" => {
                 "it is a CA's certificate; issue it with basicConstraints=CA:FALSE"

@@ -75,7 +75,8 @@ impl ChangeAccess {
     }
 }
 
-/// Checks the name of a new user. It depends on the level, so that old commands keep their outcomes.
+/// Checks the name of a new user. It depends on the level, so that old commands keep their
+/// outcomes.
 ///
 /// # Errors
 /// What is allowed.
@@ -83,11 +84,15 @@ pub fn check_user_name(name: &str, level: u32) -> Result<(), String> {
     if level >= LEVEL_OF_FREE_NAMES {
         let is_plain =
             name.trim() == name && !name.contains(|sign: char| sign.is_control() || sign == '*');
-        return ((1..=USER_NAME_BYTES_MAX).contains(&name.len()) && is_plain).then_some(()).ok_or_else(|| {
-            let rule =
-                format!("use 1 to {USER_NAME_BYTES_MAX} bytes, without *, control characters, or spaces at the ends");
-            format!("{} is no name for a user: {rule}", shown(name))
-        });
+        return ((1..=USER_NAME_BYTES_MAX).contains(&name.len()) && is_plain)
+            .then_some(())
+            .ok_or_else(|| {
+                let rule = format!(
+                    "use 1 to {USER_NAME_BYTES_MAX} bytes, without *, control characters, or \
+                     spaces at the ends"
+                );
+                format!("{} is no name for a user: {rule}", shown(name))
+            });
     }
     let has_later_signs = level >= LEVEL_OF_PASSWORDS;
     let is_allowed = |sign: char| {

@@ -37,8 +37,8 @@ pub struct Password {
     pub stored_key: Secret,
     #[prost(message, required, tag = "5")]
     pub server_key: Secret,
-    /// [`Access::version`](super::Access::version) before it was first set. A replacement keeps this, and
-    /// so its connections; a deletion doesn't.
+    /// [`Access::version`](super::Access::version) before it was first set. A replacement keeps
+    /// this, and so its connections; a deletion doesn't.
     #[prost(uint64, tag = "6")]
     pub since: u64,
 }

@@ -52,14 +52,16 @@ impl Catalogue {
         }
         let Some(new) = add.partitions.checked_sub(before) else {
             let message = format!(
-                "the topic {} has {before} partitions, and there can only be more: none goes before its topic does",
+                "the topic {} has {before} partitions, and there can only be more: none goes \
+                 before its topic does",
                 info.name
             );
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
         };
         if new > 0 && info.settings.partitioner().is_some() {
             let message = format!(
-                "{} is a table, and would lose its keys with more partitions; copy it to a new table",
+                "{} is a table, and would lose its keys with more partitions; copy it to a new \
+                 table",
                 info.name
             );
             return Err(Rejection::new(RejectionCode::Unsafe, message));

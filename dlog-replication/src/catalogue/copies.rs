@@ -1,5 +1,5 @@
-//! What the catalogue knows of topics that were copied from another cluster. A mirror keeps no state,
-//! so what must outlive it is here, where health and metrics find it too.
+//! What the catalogue knows of topics that were copied from another cluster. A mirror keeps no
+//! state, so what must outlive it is here, where health and metrics find it too.
 
 use super::state::Key;
 use super::{Catalogue, TopicInfo};
@@ -122,7 +122,8 @@ impl Catalogue {
         CommandOutcome::CopiesNoted
     }
 
-    /// Notes a topic that a restore has created, since its settings show that only until the restore ends.
+    /// Notes a topic that a restore has created, since its settings show that only until the
+    /// restore ends.
     pub(super) fn note_creation(&mut self, topic: TopicId, changes: &mut Changes) {
         let topic = self.topic(topic).expect("it has just been created");
         if self.level >= LEVEL_OF_RESTORE_NOTES && topic.settings.is_being_restored() {
@@ -130,8 +131,8 @@ impl Catalogue {
         }
     }
 
-    /// Notes the end of a mirror. One that ended below level 6 has this cluster's own producers with
-    /// counted ids, which must go on.
+    /// Notes the end of a mirror. One that ended below level 6 has this cluster's own producers
+    /// with counted ids, which must go on.
     pub(super) fn note_alteration(&mut self, altered: &TopicInfo, changes: &mut Changes) {
         let was_mirror =
             self.topic(altered.topic).is_some_and(|before| before.settings.mirrors().is_some());

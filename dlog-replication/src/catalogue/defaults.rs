@@ -1,7 +1,8 @@
 //! [`TopicDefaults`]: what a new topic gets where its creator chooses nothing.
 //!
-//! They are copied into a topic when it is created, so a change never deletes records of an existing
-//! one. The catalogue copies them, because the node that takes a request may know only older ones.
+//! They are copied into a topic when it is created, so a change never deletes records of an
+//! existing one. The catalogue copies them, because the node that takes a request may know only
+//! older ones.
 
 use super::Catalogue;
 use super::state::Key;
@@ -21,7 +22,8 @@ use std::collections::BTreeMap;
 
 /// A schema registry needs one partition that keeps every record.
 const SCHEMAS: &str = "_schemas";
-/// The defaults that may contradict a topic's own settings, in the order in which they are left out.
+/// The defaults that may contradict a topic's own settings, in the order in which they are left
+/// out.
 pub(super) const MAY_CONTRADICT: [&str; 3] = [DISCARD, REMOTE_STORAGE, "cleanup.policy"];
 
 /// Invariant: [`TopicDefaults::check`] passes. A number is 0 if it has no default here.
@@ -208,7 +210,8 @@ mod tests {
             &mut catalogue,
             CommandBody::RaiseLevel(crate::RaiseLevel { level: LEVEL_OF_INHERITANCE }),
         );
-        let all = "num.partitions=4 replicas=2 log.retention.hours=3 log.retention.bytes=1MiB retention.discard=new";
+        let all = "num.partitions=4 replicas=2 log.retention.hours=3 log.retention.bytes=1MiB \
+                   retention.discard=new";
         set(&mut catalogue, all).expect("valid");
         for (name, own, gained) in [
             ("plain", "", "retention.ms=3h retention.bytes=1MiB retention.discard=new"),

@@ -19,7 +19,8 @@ const TERM_DISTANCE: u64 = 64;
 /// The greatest first term of a log. Kafka's protocol has only 31 bits for a term, and the log
 /// needs room for further elections.
 const FIRST_TERM_MAX: u64 = 1 << 30;
-/// Where topic ids go on at random. Cursors stay short, and every JSON reader keeps such numbers exact.
+/// Where topic ids go on at random. Cursors stay short, and every JSON reader keeps such numbers
+/// exact.
 const RANDOM_TOPICS: Range<u64> = 1 << 32..1 << 43;
 
 /// The next ids of topics, logs and producers. Topic ids begin at 1, and log 0 is that of group 0.
@@ -108,8 +109,8 @@ impl Ids {
         }
     }
 
-    /// Leaves the ids that every cluster has, so that no cursor or ETag of another one fits a new topic.
-    /// The next [`take_topic`](Self::take_topic) stores that.
+    /// Leaves the ids that every cluster has, so that no cursor or ETag of another one fits a new
+    /// topic. The next [`take_topic`](Self::take_topic) stores that.
     pub(crate) fn scatter_topics(&mut self, seed: u64) {
         let Range { start, end } = RANDOM_TOPICS;
         if seed != 0 && self.next_topic.0 < start {

@@ -40,7 +40,8 @@ impl Catalogue {
         match (now, wanted) {
             (NodeState::Removed, _) => {
                 let message = format!(
-                    "node {name} doesn't come back: start it as a new one, with an empty data directory"
+                    "node {name} doesn't come back: start it as a new one, with an empty data \
+                     directory"
                 );
                 return Err(Rejection::new(RejectionCode::NodeConflict, message));
             }
@@ -59,7 +60,8 @@ impl Catalogue {
     fn check_drain(&self, node: NodeId, name: &str, now: NodeState) -> Result<(), Rejection> {
         if now == NodeState::Decommissioning {
             let message = format!(
-                "node {name} is being decommissioned, which moves leadership off it too; `{}` takes that back",
+                "node {name} is being decommissioned, which moves leadership off it too; `{}` \
+                 takes that back",
                 text::command("dlog node recommission", &[name], "")
             );
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
@@ -89,8 +91,8 @@ impl Catalogue {
         match self.topics.iter().filter(is_chosen).find(|topic| topic.replicas as usize > stay) {
             None => Ok(()),
             Some(topic) => refuse(format!(
-                "without node {name} there are {stay} nodes for replicas, and topic {} has {}; start another node \
-                 first, or lower that number with `dlog topic alter --replicas`",
+                "without node {name} there are {stay} nodes for replicas, and topic {} has {}; \
+                 start another node first, or lower that number with `dlog topic alter --replicas`",
                 topic.name, topic.replicas
             )),
         }

@@ -298,7 +298,8 @@ impl Nodes {
         }
         if let Some(boot) = known.map(|info| info.boot).filter(|&boot| register.boot < boot) {
             let message = format!(
-                "node {} registers with boot {}, but boot {boot} did before; is a copy of its data directory running?",
+                "node {} registers with boot {}, but boot {boot} did before; is a copy of its data \
+                 directory running?",
                 register.name, register.boot
             );
             return Err(Rejection::new(RejectionCode::StaleBoot, message));
@@ -328,7 +329,8 @@ impl Nodes {
         };
         let Some(gone) = self.removed().find(is_it) else { return Ok(()) };
         let message = format!(
-            "node {} (id {}) was removed from this cluster, and its data directory with it; start with an empty one",
+            "node {} (id {}) was removed from this cluster, and its data directory with it; start \
+             with an empty one",
             gone.name, gone.node
         );
         Err(Rejection::new(RejectionCode::NodeConflict, message))
@@ -360,7 +362,8 @@ impl Nodes {
         }
         match (known.directory, directory) {
             (Some(one), Some(other)) if one != other => conflict(format!(
-                "node {name} is known with another data directory; a wiped or copied directory is a new node"
+                "node {name} is known with another data directory; a wiped or copied directory is \
+                 a new node"
             )),
             _ => Ok(()),
         }
@@ -450,7 +453,8 @@ fn is_printable(text: &str) -> bool {
 fn check_address(what: &str, address: &str) -> Result<(), Rejection> {
     if address.is_empty() || address.len() > ADDRESS_BYTES_MAX || !is_printable(address) {
         let message = format!(
-            "the {what} address {} is not possible: write HOST:PORT, at most {ADDRESS_BYTES_MAX} bytes",
+            "the {what} address {} is not possible: write HOST:PORT, at most {ADDRESS_BYTES_MAX} \
+             bytes",
             shown(address)
         );
         return Err(Rejection::new(RejectionCode::InvalidNode, message));

@@ -18,8 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub enum PlacementError {
     /// There are fewer nodes than replicas, and a node holds at most one replica of a partition.
     #[error(
-        "{replicas} replicas need as many nodes, the cluster has {nodes}; start more nodes or ask for fewer replicas \
-         (--replicas {nodes})"
+        "{replicas} replicas need as many nodes, the cluster has {nodes}; start more nodes or ask \
+         for fewer replicas (--replicas {nodes})"
     )]
     NotEnoughNodes {
         /// How many replicas were asked for.

@@ -1,5 +1,5 @@
-//! [`Catalogue::recovered`]: the catalogue of a cluster that goes on without its lost nodes. It has no
-//! field above its level, so every version that knows the cluster's level can start from it.
+//! [`Catalogue::recovered`]: the catalogue of a cluster that goes on without its lost nodes. It has
+//! no field above its level, so every version that knows the cluster's level can start from it.
 
 use super::state::{Key, MetadataValue, NodeValue, PartitionValue};
 use super::{AuditEntry, Catalogue, LoadError, PartitionInfo};
@@ -57,10 +57,12 @@ impl Catalogue {
         self.ids.first_term()
     }
 
-    /// Whether a term that a client names for this partition must be that of an earlier topic of its name.
+    /// Whether a term that a client names for this partition must be that of an earlier topic of
+    /// its name.
     ///
-    /// The clients of a copy know the terms of its source. And a recovery raises the first term of a log
-    /// that keeps its older records. Not every recovery has left a note, so any such high term is exempt.
+    /// The clients of a copy know the terms of its source. And a recovery raises the first term of
+    /// a log that keeps its older records. Not every recovery has left a note, so any such high
+    /// term is exempt.
     pub fn is_of_earlier_topic(&self, partition: &PartitionInfo, term: Term) -> bool {
         let may_be_recovered = partition.first_term.0 >= SKIPPED_TERMS;
         term < partition.first_term
@@ -68,8 +70,9 @@ impl Catalogue {
             && self.topic(partition.topic).is_some_and(|topic| !self.is_copy(topic))
     }
 
-    /// Whether a log has got every batch that was ever acknowledged to this producer under its name. That
-    /// isn't known after a topic's deletion or a recovery, for a copy, or for another cluster's producer.
+    /// Whether a log has got every batch that was ever acknowledged to this producer under its
+    /// name. That isn't known after a topic's deletion or a recovery, for a copy, or for another
+    /// cluster's producer.
     pub fn has_had_all_batches(&self, log: LogId, producer: dlog_core::ProducerId) -> bool {
         let Some(partition) = self.partition_of_log(log) else { return false };
         partition.first_term == Term::ZERO
@@ -78,13 +81,15 @@ impl Catalogue {
             && self.cluster.is_some_and(|cluster| self.ids.has_given(producer, cluster))
     }
 
-    /// How many nodes the cluster has had. One that is left alone has not chosen a single copy by mistake.
+    /// How many nodes the cluster has had. One that is left alone has not chosen a single copy by
+    /// mistake.
     pub fn nodes_ever(&self) -> usize {
         self.nodes.count_ever()
     }
 
     /// # Errors
-    /// If `recovery` doesn't fit this catalogue. The result is loaded from its entries, which checks it.
+    /// If `recovery` doesn't fit this catalogue. The result is loaded from its entries, which
+    /// checks it.
     pub fn recovered(&self, recovery: &Recovery) -> Result<Catalogue, LoadError> {
         let mut before = self.clone();
         before.ids.skip(self.cluster, recovery.term);

@@ -11,7 +11,8 @@ use dlog_core::limits::REPLICAS_PER_PARTITION_MAX;
 impl Catalogue {
     /// The number of replicas that each partition of a topic should have. For the coordinators'
     /// logs it follows the number of nodes. Otherwise a cluster that began with one node would keep
-    /// the state of all consumer groups on that node alone, and five nodes wouldn't survive the loss of two.
+    /// the state of all consumer groups on that node alone, and five nodes wouldn't survive the
+    /// loss of two.
     pub fn replicas_wanted(&self, topic: &TopicInfo) -> u32 {
         let takes_five = || self.level >= LEVEL_OF_FIVE_COORDINATORS && self.nodes.takers() >= 5;
         match topic.first_log.kind() {

@@ -1,6 +1,7 @@
 //! What a topic gets when Kafka's protocol removes its own value: the cluster's present default.
 //!
-//! The node that takes the request turns such a reset into ordinary settings, so every version applies it alike.
+//! The node that takes the request turns such a reset into ordinary settings, so every version
+//! applies it alike.
 
 use super::defaults::{MAY_CONTRADICT, takes_defaults};
 use super::{Catalogue, TopicInfo};
@@ -12,8 +13,8 @@ use std::collections::BTreeMap;
 type Config = BTreeMap<String, String>;
 
 impl Catalogue {
-    /// Rewrites the `config` of a change in which `inherit` stands for a reset as Kafka does it. The
-    /// result is empty if nothing changes.
+    /// Rewrites the `config` of a change in which `inherit` stands for a reset as Kafka does it.
+    /// The result is empty if nothing changes.
     pub fn with_present_defaults(&self, topic: &TopicInfo, config: Config) -> Config {
         if !self.resets_to_defaults(topic) {
             return config;
@@ -44,8 +45,8 @@ impl Catalogue {
         changes
     }
 
-    /// The value from the cluster that a topic has after Kafka's protocol has reset this setting alone.
-    /// `None` stands for the built-in default.
+    /// The value from the cluster that a topic has after Kafka's protocol has reset this setting
+    /// alone. `None` stands for the built-in default.
     pub fn default_after_reset(
         &self,
         topic: &TopicInfo,
@@ -60,7 +61,8 @@ impl Catalogue {
     }
 
     fn resets_to_defaults(&self, topic: &TopicInfo) -> bool {
-        // Below that level the default would become the topic's own value, which tools reset again and again.
+        // Below that level the default would become the topic's own value, which tools reset again
+        // and again.
         self.level >= LEVEL_OF_INHERITANCE
             && takes_defaults(topic.name.as_str(), &topic.settings)
             && !self.is_copy(topic)

@@ -13,7 +13,8 @@ use std::time::Duration;
 /// The most groups with a timeout of their own. Every node keeps all of them in memory.
 const SESSIONS_MAX: usize = 10_000;
 
-/// Milliseconds by the group's name. Shared, because a node copies the catalogue for each batch of commands.
+/// Milliseconds by the group's name. Shared, because a node copies the catalogue for each batch of
+/// commands.
 pub(super) type Sessions = Arc<BTreeMap<String, u32>>;
 
 impl Catalogue {

@@ -43,8 +43,8 @@ pub(crate) enum Key {
     Level,
     Metadata,
     Ids,
-    /// It sorts before the requests. So version 0.2 stops at this unknown key, and asks for the newer
-    /// version; at an unknown outcome it would tell the operator to rebuild the node.
+    /// It sorts before the requests. So version 0.2 stops at this unknown key, and asks for the
+    /// newer version; at an unknown outcome it would tell the operator to rebuild the node.
     Tier,
     Node(NodeId),
     Topic(TopicId),

@@ -13,7 +13,8 @@ use std::sync::Arc;
 pub enum LoadError {
     /// A key that this version doesn't know.
     #[error(
-        "the state store holds the key {key}, which this version doesn't know; start the version that wrote it"
+        "the state store holds the key {key}, which this version doesn't know; start the version \
+         that wrote it"
     )]
     Key {
         /// The key, escaped.

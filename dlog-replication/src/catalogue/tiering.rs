@@ -30,7 +30,8 @@ impl Catalogue {
         changes: &mut Changes,
     ) -> Result<CommandOutcome, Rejection> {
         if self.level < LEVEL_OF_TIERING {
-            let message = "older versions have no tiering: first finish the upgrade, `dlog cluster finish-upgrade`";
+            let message = "older versions have no tiering: first finish the upgrade, `dlog cluster \
+                           finish-upgrade`";
             return Err(Rejection::new(RejectionCode::UnknownCommand, message));
         }
         if self.has_tiered_topics() {
@@ -42,8 +43,8 @@ impl Catalogue {
         Ok(CommandOutcome::TierStoreSet)
     }
 
-    /// Refuses tiering without a store. It is the last check of a command: nodes choose a store only
-    /// for commands that pass all others.
+    /// Refuses tiering without a store. It is the last check of a command: nodes choose a store
+    /// only for commands that pass all others.
     pub(super) fn check_store(&self, settings: &TopicSettings) -> Result<(), Rejection> {
         if settings.remote_storage() && self.tier_store.is_none() {
             let message = format!(
@@ -86,14 +87,15 @@ impl TopicInfo {
         let left_compaction = self.left_compaction || (has_compacted && !compacts);
         if self.was_tiered && compacts {
             return refuse(format!(
-                "cleanup.policy can't be compact: topic {name} is or was tiered; copy its records to a new topic"
+                "cleanup.policy can't be compact: topic {name} is or was tiered; copy its records \
+                 to a new topic"
             ));
         }
         check_policy(&settings)?;
         if settings.remote_storage() && left_compaction {
             return refuse(format!(
-                "{REMOTE_STORAGE} can't be true: topic {name} once had cleanup.policy=compact; copy its records to a \
-                 new topic"
+                "{REMOTE_STORAGE} can't be true: topic {name} once had cleanup.policy=compact; \
+                 copy its records to a new topic"
             ));
         }
         if settings.remote_storage() && self.first_log.kind() == LogKind::Coordinator {
@@ -106,7 +108,8 @@ impl TopicInfo {
         }
         if settings.discards_new() && (self.was_tiered || left_compaction) {
             return refuse(format!(
-                "{DISCARD} can't be new: topic {name} once was tiered or compacted; copy its records to a new topic"
+                "{DISCARD} can't be new: topic {name} once was tiered or compacted; copy its \
+                 records to a new topic"
             ));
         }
         let was_tiered = self.was_tiered || settings.remote_storage();
@@ -119,7 +122,8 @@ pub(super) fn check_policy(settings: &TopicSettings) -> Result<(), Rejection> {
     let policy = settings.cleanup_policy();
     if settings.remote_storage() && policy.compacts() {
         return refuse(format!(
-            "{REMOTE_STORAGE} can't be true with cleanup.policy={policy}: a compacted topic can't be tiered"
+            "{REMOTE_STORAGE} can't be true with cleanup.policy={policy}: a compacted topic can't \
+             be tiered"
         ));
     }
     if settings.partitioner().is_some() && (policy.deletes() || !policy.compacts()) {

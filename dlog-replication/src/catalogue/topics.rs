@@ -180,8 +180,8 @@ pub(crate) fn check_create(
     }
     if level < 3 && name.as_str().starts_with(RESERVED_PREFIX) {
         let message = format!(
-            "the name {name} begins with __, which older versions refuse: first finish the upgrade, \
-             `dlog cluster finish-upgrade`"
+            "the name {name} begins with __, which older versions refuse: first finish the \
+             upgrade, `dlog cluster finish-upgrade`"
         );
         return reject(RejectionCode::InvalidTopicName, message);
     }

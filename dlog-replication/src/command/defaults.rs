@@ -6,8 +6,8 @@ use crate::settings::{Setting, SettingChanges, SettingError, TopicSettings};
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
 use std::collections::BTreeMap;
 
-/// Kafka's broker settings that give a time in another unit, with that unit's milliseconds. The finer
-/// units come first.
+/// Kafka's broker settings that give a time in another unit, with that unit's milliseconds. The
+/// finer units come first.
 const IN_OTHER_UNITS: [(&str, &str, i64); 3] = [
     ("log.retention.minutes", "retention.ms", 60_000),
     ("log.retention.hours", "retention.ms", 3_600_000),
@@ -37,7 +37,8 @@ pub struct SetTopicDefaults {
 }
 
 impl SetTopicDefaults {
-    /// dlog's name for a default, by that name or by Kafka's for the topic's or the broker's setting.
+    /// dlog's name for a default, by that name or by Kafka's for the topic's or the broker's
+    /// setting.
     pub fn name_of(key: &str) -> Option<&'static str> {
         match key {
             "partitions" | "num.partitions" => Some("partitions"),

@@ -39,7 +39,8 @@ pub(super) fn check(
                 held.len(),
                 stuck(catalogue, reports, &held)
             );
-            let next = "wait until they are rebuilt (dlog cluster health --wait); if no node can take them, start a new one";
+            let next = "wait until they are rebuilt (dlog cluster health --wait); if no node can \
+                        take them, start a new one";
             reasons.add(Reason::new("node_removed", info.name.as_str(), detail, next));
         }
     }

@@ -79,8 +79,8 @@ impl<'a> LostMajority<'a> {
         if let Some(survivor) = self.survivors.first().or_else(|| answering.next()) {
             let node = text::flag("--node", &self.catalogue.node_name(*survivor));
             next += &format!(
-                "; if the data is lost for good, stop the survivors and see `dlog recover --help`, or save what each \
-                 survivor has: dlog cluster backup DIR {node}"
+                "; if the data is lost for good, stop the survivors and see `dlog recover --help`, \
+                 or save what each survivor has: dlog cluster backup DIR {node}"
             );
         }
         reasons.add(Reason::new("majority_lost", "cluster", detail, next));

@@ -41,8 +41,8 @@ pub(super) fn reason(
     };
     let node = catalogue.node_name(replica.node());
     let next = format!(
-        "fix node {node}; if it doesn't answer for a minute, another node replaces it, if there is one; `dlog \
-         partition move` chooses one at once"
+        "fix node {node}; if it doesn't answer for a minute, another node replaces it, if there is \
+         one; `dlog partition move` chooses one at once"
     );
     Reason::new("move_stuck", subject, format!("{detail}; it waits for {node}, which {why}"), next)
 }

@@ -67,7 +67,9 @@ fn without_leader(
         partition.intended.len()
     );
     let next = if down.is_empty() {
-        "wait for an election (dlog cluster health --wait); if it persists, check the logs of its nodes".to_owned()
+        "wait for an election (dlog cluster health --wait); if it persists, check the logs of its \
+         nodes"
+            .to_owned()
     } else {
         format!("start {} again", names(catalogue, &down))
     };
@@ -94,11 +96,13 @@ fn under_replicated(
     };
     let next = if behind.is_empty() {
         format!(
-            "wait while replicas are added (dlog cluster health --wait); that needs {wanted} nodes that \
-                     answer, and `dlog serve --join` adds one"
+            "wait while replicas are added (dlog cluster health --wait); that needs {wanted} nodes \
+             that answer, and `dlog serve --join` adds one"
         )
     } else {
-        "wait if a node has just started (dlog cluster health --wait), else start the nodes that are down".to_owned()
+        "wait if a node has just started (dlog cluster health --wait), else start the nodes that \
+         are down"
+            .to_owned()
     };
     Reason::new("under_replicated", subject, detail, next)
 }

@@ -53,7 +53,10 @@ fn of_topic(catalogue: &Catalogue, best: &BestSpread, topic: &TopicInfo) -> Opti
         |partition| {
             let place = format!("{}/{}", topic.name, partition.index);
             let command = text::command("dlog partition move", &[place], "--replicas NODES");
-            format!("partitions whose replicas or leader you have chosen stay; name nodes in other racks: {command}")
+            format!(
+                "partitions whose replicas or leader you have chosen stay; name nodes in other \
+                 racks: {command}"
+            )
         },
     );
     Some(Reason::new(CODE, topic.name.as_str(), detail, next))
@@ -70,5 +73,6 @@ fn by_itself(catalogue: &Catalogue) -> &'static str {
     if catalogue.level() < LEVEL_OF_RACKS {
         return "dlog moves them once the upgrade is finished: dlog cluster finish-upgrade";
     }
-    "wait: dlog moves them while all nodes are up; dlog placement shows what each rack's loss would stop"
+    "wait: dlog moves them while all nodes are up; dlog placement shows what each rack's loss \
+     would stop"
 }

@@ -16,7 +16,8 @@ pub(super) fn single_replica(catalogue: &Catalogue) -> Vec<Reason> {
     let flags = format!("--replicas {REPLICAS_DEFAULT} --wait");
     let mut warnings = Reasons::default();
     for info in catalogue.topics().filter(|info| catalogue.replicas_wanted(info) == 1) {
-        let detail = "it has one replica: a partition stops with its node, and is lost with that node's disk";
+        let detail = "it has one replica: a partition stops with its node, and is lost with that \
+                      node's disk";
         let next =
             format!("{first}{}", text::command("dlog topic alter", &[info.name.as_str()], &flags));
         warnings.add(Reason::new("topic_single_replica", info.name.as_str(), detail, next));

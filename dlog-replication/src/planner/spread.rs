@@ -1,8 +1,9 @@
-//! Spreads each partition over the racks, and then balances the load: moves replicas and leaderships
-//! from nodes with many to nodes with few, for example after a new node has joined.
+//! Spreads each partition over the racks, and then balances the load: moves replicas and
+//! leaderships from nodes with many to nodes with few, for example after a new node has joined.
 //!
-//! A move for the racks lowers the pairs of replicas that share one, and a move for the balance never
-//! raises them. Copysets only decide between equal moves. So no rule undoes the work of another.
+//! A move for the racks lowers the pairs of replicas that share one, and a move for the balance
+//! never raises them. Copysets only decide between equal moves. So no rule undoes the work of
+//! another.
 
 use super::Planner;
 use crate::best_spread::BestSpread;

@@ -1,8 +1,8 @@
 //! The size and the compression of a topic's batches.
 //!
-//! Earlier versions stored `compression.type`, and a `max.batch.bytes` above 8 MiB, without applying
-//! them. Both can make batches that an application's readers can't read, so an upgrade doesn't turn
-//! them on. They are *inactive* until they are set at level 7.
+//! Earlier versions stored `compression.type`, and a `max.batch.bytes` above 8 MiB, without
+//! applying them. Both can make batches that an application's readers can't read, so an upgrade
+//! doesn't turn them on. They are *inactive* until they are set at level 7.
 
 use super::{Setting, TopicSettings};
 use crate::level::LEVEL_OF_BATCH_SETTINGS;
@@ -45,8 +45,8 @@ impl TopicSettings {
             .map(|name| (name, self.value_of(name)))
     }
 
-    /// These settings after a cluster of this level has set `changed`. The catalogue calls it, since the
-    /// node that took the request may have known an older level.
+    /// These settings after a cluster of this level has set `changed`. The catalogue calls it,
+    /// since the node that took the request may have known an older level.
     #[must_use]
     pub fn activated(mut self, changed: &TopicSettings, level: u32) -> TopicSettings {
         let is_active = |name: &&str| {

@@ -1,5 +1,5 @@
-//! [`Expirations`]: how long the cluster remembers idle groups and producers. Unlike the defaults of
-//! topics, beside which they are stored, they also apply to what exists.
+//! [`Expirations`]: how long the cluster remembers idle groups and producers. Unlike the defaults
+//! of topics, beside which they are stored, they also apply to what exists.
 
 use super::SettingError;
 use dlog_core::units;

@@ -1,5 +1,5 @@
-//! What a topic has inherited from the cluster's defaults. It stores such a value like one of its own, and
-//! two [further settings](dlog_core::inherited) say where it comes from.
+//! What a topic has inherited from the cluster's defaults. It stores such a value like one of its
+//! own, and two [further settings](dlog_core::inherited) say where it comes from.
 
 use super::{Setting, SettingChanges, SettingError, TopicSettings};
 use dlog_core::copy::SOURCE;
@@ -7,8 +7,8 @@ use dlog_core::inherited::{self, INHERIT, KEYS, VALUES};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl TopicSettings {
-    /// The cluster's default when the topic was created, or when Kafka's protocol last reset the setting.
-    /// The topic may have another value.
+    /// The cluster's default when the topic was created, or when Kafka's protocol last reset the
+    /// setting. The topic may have another value.
     pub fn inherited(&self, setting: &Setting) -> Option<String> {
         setting.values.parse(inherited::values(self.text(VALUES)?).get(setting.name)?)
     }
@@ -28,7 +28,8 @@ impl TopicSettings {
         self.put(setting, setting.values.parse(text));
     }
 
-    /// Notes that these settings of a new topic were made from the `defaults` and its creator's `own`.
+    /// Notes that these settings of a new topic were made from the `defaults` and its creator's
+    /// `own`.
     pub(crate) fn note_defaults(&mut self, defaults: &TopicSettings, own: &TopicSettings) {
         // A default that contradicts the topic was left out, and a reset must not bring it back.
         let kept =
@@ -54,7 +55,8 @@ impl TopicSettings {
         inherited::values_text(&values)
     }
 
-    /// Keeps the list of inherited settings true after `changes`. A restore and a mirror give it themselves.
+    /// Keeps the list of inherited settings true after `changes`. A restore and a mirror give it
+    /// themselves.
     pub(super) fn track_inherited(&mut self, changes: &SettingChanges) {
         if changes.settings.text(KEYS).or(changes.settings.text(SOURCE)).is_some() {
             return;
@@ -66,9 +68,9 @@ impl TopicSettings {
         self.put_text(KEYS, &inherited::keys_text(&keys));
     }
 
-    /// Parses the changes that a request makes to these settings, as [`SettingChanges::requested`] does.
-    /// `inherit` gives a setting its inherited value, or else its default. If the request also sets
-    /// `inherited.values`, those count.
+    /// Parses the changes that a request makes to these settings, as [`SettingChanges::requested`]
+    /// does. `inherit` gives a setting its inherited value, or else its default. If the request
+    /// also sets `inherited.values`, those count.
     ///
     /// # Errors
     /// [`SettingError`] for the first setting that is refused.

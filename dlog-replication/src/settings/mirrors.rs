@@ -1,4 +1,5 @@
-//! The settings of a mirror. Most follow its source; `mirror.own` lists those that an operator chose.
+//! The settings of a mirror. Most follow its source; `mirror.own` lists those that an operator
+//! chose.
 
 use super::{SettingChanges, TopicSettings, table::Setting};
 use dlog_core::copy::{self, NONE_OWN, OWN, SOURCE};
@@ -23,8 +24,8 @@ impl TopicSettings {
         self.text(OWN).map(copy::own_names)
     }
 
-    /// Whether a limit has no effect for now. A mirror follows its source's log start, and Kafka keeps
-    /// records beyond the same limit, because its segments are larger.
+    /// Whether a limit has no effect for now. A mirror follows its source's log start, and Kafka
+    /// keeps records beyond the same limit, because its segments are larger.
     pub(super) fn is_suspended(&self, name: &str) -> bool {
         self.mirrors().is_some() && self.own_of_mirror().is_some_and(|own| !own.contains(name))
     }

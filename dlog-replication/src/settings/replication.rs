@@ -1,5 +1,5 @@
-//! [`ReplicationSettings`]: where leaders stay, and how fast replicas catch up. Unlike the defaults of
-//! topics, beside which they are stored, they also apply to what exists.
+//! [`ReplicationSettings`]: where leaders stay, and how fast replicas catch up. Unlike the defaults
+//! of topics, beside which they are stored, they also apply to what exists.
 
 use super::{LEADER_RACKS, SettingError, TopicSettings};
 use dlog_core::units;

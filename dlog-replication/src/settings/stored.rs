@@ -1,7 +1,7 @@
 //! The protobuf form of a topic's settings, and the level that it needs.
 //!
-//! Eight settings have a field of their own, which holds the values that versions before 0.3 accept.
-//! All other settings and values are stored as text, from level 4 on.
+//! Eight settings have a field of their own, which holds the values that versions before 0.3
+//! accept. All other settings and values are stored as text, from level 4 on.
 
 use super::table::{SETTINGS, SYNCED, Setting};
 use super::values::{Number, UNLIMITED, Values};

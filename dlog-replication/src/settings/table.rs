@@ -239,8 +239,8 @@ impl Setting {
         SETTINGS.iter().find(|setting| setting.broker_name == Some(key))
     }
 
-    /// Whether Kafka has it. Kafka's protocol neither shows nor changes the others, since tools copy
-    /// what they read to other clusters, and reset what they don't know.
+    /// Whether Kafka has it. Kafka's protocol neither shows nor changes the others, since tools
+    /// copy what they read to other clusters, and reset what they don't know.
     pub fn is_of_kafka(&self) -> bool {
         ![DISCARD, PROTECTED, LEADER_RACKS].contains(&self.name) && !self.marks_kind()
     }

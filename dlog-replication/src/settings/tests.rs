@@ -151,7 +151,8 @@ fn only_what_does_not_act_as_given_has_a_note() {
     assert_eq!(
         notes,
         config(&[
-            "compression.type=no effect: it is inactive until it is set again after the upgrade to 0.6"
+            "compression.type=no effect: it is inactive until it is set again after the upgrade to \
+             0.6"
         ])
     );
 }
@@ -287,7 +288,8 @@ fn an_error_names_the_key_as_given_and_the_range() {
     let said = |pair: &str| TopicSettings::parse([pair]).expect_err(pair).to_string();
     assert_eq!(
         said("max.message.bytes=-1"),
-        "max.message.bytes is \"-1\"; allowed is a size from 0 to 2147483647; it takes effect from 1KiB to 16MiB"
+        "max.message.bytes is \"-1\"; allowed is a size from 0 to 2147483647; it takes effect from \
+         1KiB to 16MiB"
     );
     assert!(
         said("segment.bytes=1").contains("a size from 64KiB")
@@ -428,7 +430,8 @@ fn the_manual_lists_every_setting_with_the_reason_why_it_has_no_effect() {
 }
 
 proptest! {
-    /// What parses passes the check of decoded bytes, can be used, and can be given again as listed.
+    /// What parses passes the check of decoded bytes, can be used, and can be given again as
+    /// listed.
     #[test]
     fn what_parses_is_valid(at in 0..SETTINGS.len(), text in "\\PC{0,20}|-?[0-9]{1,19}|0\\.0{0,5}[0-9]{1,9}|[0-9]{1,6}(d|MiB)") {
         let _ = TopicSettings::parse([&text]);

@@ -27,8 +27,8 @@ pub struct DevArgs {
     /// Number of nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: u16,
-    /// Number of partitions for topics that are created automatically on first use [default: 1, or that
-    /// of `dlog cluster defaults`]
+    /// Number of partitions for topics that are created automatically on first use
+    /// [default: 1, or that of `dlog cluster defaults`]
     #[arg(long, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(PARTITIONS_PER_TOPIC_MAX)))]
     partitions: Option<u32>,
@@ -146,7 +146,8 @@ fn name_ignored_variables() {
     ignored.retain(|name| present.contains(name) && !own.contains(name));
     if !ignored.is_empty() {
         note(format!(
-            "warning: `dlog dev` ignores {}; `dlog serve --dev` runs one node with such settings, as in a container",
+            "warning: `dlog dev` ignores {}; `dlog serve --dev` runs one node with such settings, \
+             as in a container",
             ignored.join(", ")
         ));
     }

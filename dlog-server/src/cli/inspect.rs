@@ -309,9 +309,8 @@ fn log(args: &InspectArgs, journal_dirs: &[PathBuf]) -> anyhow::Result<Exit> {
         log_json(&report).to_string()
     } else {
         format!(
-            "indexes {} to {}, offsets {} to {} (exclusive), high watermark at index {}, {} frames, {} \
-             damaged\n\
-             {}digest {}",
+            "indexes {} to {}, offsets {} to {} (exclusive), high watermark at index {}, {} \
+             frames, {} damaged\n{}digest {}",
             report.first_index,
             report.last_index,
             report.log_start,
@@ -380,8 +379,7 @@ mod tests {
         assert_eq!(
             log_json(&report).to_string(),
             format!(
-                "{{\"first_index\":1,\"last_index\":9,\"log_start\":0,\"log_end\":70,\"frames\":9,\"damaged\":0,\
-                 \"digest\":\"{}\"}}",
+                "{{\"first_index\":1,\"last_index\":9,\"log_start\":0,\"log_end\":70,\"frames\":9,\"damaged\":0,\"digest\":\"{}\"}}",
                 "ab".repeat(32)
             )
         );

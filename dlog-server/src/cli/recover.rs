@@ -1,5 +1,6 @@
-//! `dlog recover`: makes the survivors of a lost majority a cluster again. [`dlog_recovery`] decides and
-//! writes; this exchanges the reports, asks the operator, and keeps the node from starting in between.
+//! `dlog recover`: makes the survivors of a lost majority a cluster again. [`dlog_recovery`]
+//! decides and writes; this exchanges the reports, asks the operator, and keeps the node from
+//! starting in between.
 
 mod directory;
 mod reports;
@@ -38,10 +39,12 @@ pub struct RecoverArgs {
     /// Names of all survivors, the same on each [default: only this node]
     #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "reports")]
     survivors: Vec<String>,
-    /// Folder for the survivors' reports. The first run on each writes one; copy them to all, and repeat
+    /// Folder for the survivors' reports. The first run on each writes one; copy them to all, and
+    /// repeat
     #[arg(long, value_name = "FOLDER", requires = "survivors")]
     reports: Option<PathBuf>,
-    /// Let a node that has only written its report start again. Safe only while no survivor is recovered
+    /// Let a node that has only written its report start again. Safe only while no survivor is
+    /// recovered
     #[arg(long, conflicts_with = "dry_run")]
     cancel: bool,
     /// The directories come from snapshots, so they may lack what they had acknowledged
@@ -83,7 +86,8 @@ fn refuse(why: impl ToString) -> anyhow::Error {
 fn cancel(args: &RecoverArgs, directory: &Directory) -> anyhow::Result<Outcome> {
     if directory.planned()?.is_some() {
         return Err(refuse(
-            "the recovery has changed this directory already; run the command again without --cancel",
+            "the recovery has changed this directory already; run the command again without \
+             --cancel",
         ));
     }
     if !directory.is_frozen() {
@@ -195,8 +199,8 @@ async fn probe(plan: &Plan) -> anyhow::Result<()> {
             tokio::time::timeout(PROBE_TIMEOUT, TcpStream::connect(&lost.peer_address)).await
         {
             return Err(refuse(format!(
-                "{} would count as lost, but its address {} answers. If it has survived, stop it, and name it in \
-                 --survivors. If something else listens there, add --no-probe",
+                "{} would count as lost, but its address {} answers. If it has survived, stop it, \
+                 and name it in --survivors. If something else listens there, add --no-probe",
                 lost.name, lost.peer_address
             )));
         }

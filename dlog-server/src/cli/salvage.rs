@@ -71,7 +71,14 @@ fn report(
         topic.unconfirmed.iter().map(|(number, it)| (format!("{}/{number}", topic.name), it.from))
     });
     if args.output.is_json() {
-        let topics = saved.iter().map(|it| json!({ "name": it.name, "partitions": it.partitions.len(), "records": it.records(), "bytes": it.bytes() }));
+        let topics = saved.iter().map(|it| {
+            json!({
+                "name": it.name,
+                "partitions": it.partitions.len(),
+                "records": it.records(),
+                "bytes": it.bytes(),
+            })
+        });
         out::json(&json!({
             "topics": Value::from_iter(topics), "left_out": left_out, "may_be_missing": missing,
             "unconfirmed_from": Value::from_iter(tails.clone()),
@@ -100,7 +107,8 @@ fn report(
         ));
     }
     out::note(
-        "warning: groups, queues, users, topic defaults and records in the object store are not saved",
+        "warning: groups, queues, users, topic defaults and records in the object store are not \
+         saved",
     );
     Ok(())
 }

@@ -17,13 +17,15 @@ fn the_tree_is_sound() {
 
 /// Command lines that programs rely on.
 const CONTRACT: &[&str] = &[
-    "dlog topic create t --partitions 6 --replicas 3 --config segment.bytes=1MiB --if-not-exists --dry-run",
+    "dlog topic create t --partitions 6 --replicas 3 --config segment.bytes=1MiB --if-not-exists \
+     --dry-run",
     "dlog topic list -s a:1,b:2 -o json --timeout 3s",
     "dlog topic describe t -o json",
     "dlog topic delete t --yes",
     "dlog produce t",
     "dlog produce t - -p 1 -k key -H a=b -H c=",
-    "dlog produce t file --key-json /tailnum --timestamp-json /time --acks all --compression zstd -v -o json",
+    "dlog produce t file --key-json /tailnum --timestamp-json /time --acks all --compression zstd \
+     -v -o json",
     "dlog produce t --key-separator : --linger 5ms --batch-bytes 256KiB --acks leader",
     "dlog consume t -p 0 --from -5 -n 3 -F --node n2 -f json",
     "dlog consume t --from @2013-07-01T00:00:00-05:00 -o json",
@@ -33,10 +35,13 @@ const CONTRACT: &[&str] = &[
     "dlog consume t --from @2013-07-01 --to @1372636800000 --timeout 1m30s",
     "dlog offsets t --at 2013-07-01T00:00:00-05:00 -o json",
     "dlog consume t --where /a>1 --where key=k --no-values",
-    "dlog consume t --decrypt-with a b --trust c d --trust e --allow-gaps --skip-unverified --from-topic u",
+    "dlog consume t --decrypt-with a b --trust c d --trust e --allow-gaps --skip-unverified \
+     --from-topic u",
     "dlog produce t file --encrypt-to a b --encrypt-to c --sign-with d",
-    "dlog consume t --decode --decode-key --on-undecodable raw --schema-registry topic:s --proto-path dir",
-    "dlog produce t --schema s@2 --message a.B --key-schema 7 --key-message a.K --schema-registry-login file",
+    "dlog consume t --decode --decode-key --on-undecodable raw --schema-registry topic:s \
+     --proto-path dir",
+    "dlog produce t --schema s@2 --message a.B --key-schema 7 --key-message a.K \
+     --schema-registry-login file",
     "dlog sql export t dest --decode",
     "dlog schema show s -o json --schema-registry-ca file",
     "dlog key new file -o json",
@@ -89,7 +94,8 @@ const CONTRACT: &[&str] = &[
     "dlog verify --data-dir dir",
     "dlog recover --data-dir dir --survivors a,b --reports r --discard t/0 --accept-loss --yes",
     "dlog cluster backup out --data-dir a --data-dir b",
-    "dlog bench produce --topic t --record-bytes 1KiB --duration 10s --window 256 --partitions 6 --acks quorum -o json",
+    "dlog bench produce --topic t --record-bytes 1KiB --duration 10s --window 256 --partitions 6 \
+     --acks quorum -o json",
     "dlog bench latency --rate 200/s",
     "dlog bench consume --topic t --duration 5s --rate 200 --window 9 --acks all -o json",
     "dlog bench disk --dir d",

@@ -100,8 +100,8 @@ pub fn present() -> BTreeSet<String> {
         .collect()
 }
 
-/// Warnings for variables that look like settings of a node and aren't `known`. Values may be secrets,
-/// and are left out.
+/// Warnings for variables that look like settings of a node and aren't `known`. Values may be
+/// secrets, and are left out.
 pub fn misplaced(present: &BTreeSet<String>, known: &[String]) -> Vec<String> {
     let short_names =
         Vec::from_iter(known.iter().map(|name| name.trim_start_matches("DLOG_").to_owned()));
@@ -142,11 +142,13 @@ mod tests {
     #[test]
     fn only_variables_that_look_like_settings_get_a_warning() {
         let known = read_by::<crate::startup::serve_args::ServeArgs>();
-        let present = "DLOG_AUTO_CREATE_TOPIC DLOG_NAME DLOG_SERVER DLOG_LOGIN KAFKA_PORT KAFKA_CFG_LISTENERS KAFKA_OPTS";
+        let present = "DLOG_AUTO_CREATE_TOPIC DLOG_NAME DLOG_SERVER DLOG_LOGIN KAFKA_PORT \
+                       KAFKA_CFG_LISTENERS KAFKA_OPTS";
         assert_eq!(
             misplaced(&present.split(' ').map(str::to_owned).collect(), &known),
             [
-                "DLOG_AUTO_CREATE_TOPIC is no setting, and is ignored; did you mean DLOG_AUTO_CREATE_TOPICS?",
+                "DLOG_AUTO_CREATE_TOPIC is no setting, and is ignored; did you mean \
+                 DLOG_AUTO_CREATE_TOPICS?",
                 "dlog ignores Kafka's variables: KAFKA_CFG_LISTENERS (use DLOG_LISTEN), KAFKA_OPTS",
             ]
         );

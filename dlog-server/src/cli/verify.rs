@@ -69,7 +69,8 @@ fn verify(args: &VerifyArgs) -> anyhow::Result<Exit> {
     ))?;
     if report.set_aside > 0 {
         out::line(&format!(
-            "{} files were set aside during earlier starts; they are not needed and were not checked",
+            "{} files were set aside during earlier starts; they are not needed and were not \
+             checked",
             report.set_aside
         ))?;
     }
@@ -78,7 +79,8 @@ fn verify(args: &VerifyArgs) -> anyhow::Result<Exit> {
         let ways =
             ways_back(&args.data_dir, identity.as_ref().map_or("NAME", |identity| &identity.name));
         out::note(format!(
-            "next: start the node, which repairs what it can, and see `dlog cluster health`. If it doesn't start, {ways}"
+            "next: start the node, which repairs what it can, and see `dlog cluster health`. If it \
+             doesn't start, {ways}"
         ));
         return Ok(Exit::Failed);
     }

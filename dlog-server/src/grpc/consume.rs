@@ -318,8 +318,8 @@ impl Consumer {
         }
     }
 
-    /// The next chunk, without the batches from `until` on. `is_cached` says that the last one came from
-    /// memory.
+    /// The next chunk, without the batches from `until` on. `is_cached` says that the last one came
+    /// from memory.
     async fn read(
         &self,
         from: Offset,
@@ -341,8 +341,8 @@ impl Consumer {
 
     fn not_yet(&self, next: Offset, read_bound: Offset) -> ErrorDetail {
         let text = format!(
-            "offset {next} is not readable at this replica yet (it has {read_bound}); try again, or ask the \
-             partition's leader"
+            "offset {next} is not readable at this replica yet (it has {read_bound}); try again, \
+             or ask the partition's leader"
         );
         let leader = self.reader.replica.progress().leader.map(dlog_core::ReplicaId::node);
         ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text)
@@ -369,8 +369,8 @@ impl Consumer {
 /// The error of a stream whose end is behind an open transaction.
 fn held_back(last_stable: Offset) -> ErrorDetail {
     let text = format!(
-        "an open transaction holds back the records from offset {last_stable} on; try again, or see `dlog \
-         transaction list`"
+        "an open transaction holds back the records from offset {last_stable} on; try again, or \
+         see `dlog transaction list`"
     );
     ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text)
 }

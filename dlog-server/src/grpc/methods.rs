@@ -7,7 +7,8 @@ use dlog_protocol::v1;
 /// What the caller of a method needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Entry {
-    /// A login. The service checks the permissions on the topics, groups and ids that the request names.
+    /// A login. The service checks the permissions on the topics, groups and ids that the request
+    /// names.
     Login,
     /// A login that this node knows, even if it has not reached a majority since its start.
     KnownLogin,

@@ -4,8 +4,8 @@
 //!
 //! Each request has three limits: the connection's bytes in flight (above the limit, the stream
 //! isn't read), the node's memory for requests and the shard's bytes in flight (above them, the
-//! producer gets `overloaded`), and its own deadline. The stream isn't read either while its user is
-//! over its quota, or while the client doesn't read the answers.
+//! producer gets `overloaded`), and its own deadline. The stream isn't read either while its user
+//! is over its quota, or while the client doesn't read the answers.
 
 pub mod answer_order;
 mod once;

@@ -75,11 +75,11 @@ impl NodeAuthenticator {
             )),
             (Err(error), None) if error.code == ErrorCode::Unauthenticated => {
                 Err(unauthenticated(if self.connection.transport.is_plain() {
-                    "this cluster requires TLS and authentication: use `https://` at this port, or `dlog \
-                         console`"
+                    "this cluster requires TLS and authentication: use `https://` at this port, or \
+                     `dlog console`"
                 } else {
-                    "this cluster requires authentication: send the header Authorization: Bearer TOKEN, or Basic \
-                         with user and token"
+                    "this cluster requires authentication: send the header Authorization: Bearer \
+                     TOKEN, or Basic with user and token"
                 }))
             }
             (Err(error), Some(Ok(_))) if self.connection.transport.is_plain() => {

@@ -1,5 +1,6 @@
-//! Keeps `--dev` away from real data, which it would open to everybody. A file marks the directories
-//! that it has made, and a folder beside it has the certificates that `--dev-users` needs.
+//! Keeps `--dev` away from real data, which it would open to everybody. A file marks the
+//! directories that it has made, and a folder beside it has the certificates that `--dev-users`
+//! needs.
 
 use anyhow::Context;
 use dlog_format::cli::local_node::{DEV_CERTS, DEV_FILE, LocalNode};
@@ -23,8 +24,8 @@ pub fn check(dir: &Path, has_users: bool) -> anyhow::Result<()> {
     let shown = dir.display();
     let had_users = dir.join(DEV_CERTS).exists();
     let why = if !dir.join(DEV_FILE).exists() {
-        "belongs to a node without --dev, and --dev would open its records to everybody: start that node with its own \
-         settings"
+        "belongs to a node without --dev, and --dev would open its records to everybody: start \
+         that node with its own settings"
     } else if has_users && !had_users {
         "has no logins, and would stay open to everybody: leave --dev-users out"
     } else if had_users && !has_users {
@@ -72,8 +73,8 @@ fn settle_logins(config: &NodeConfig, address: &str) -> anyhow::Result<()> {
         let folder = Folder::open(&certs)?;
         folder.write_admin_at(FIRST_ADMIN, &[address.to_owned()])?;
         tracing::warn!(
-            "this is a development broker (--dev): it takes logins without TLS, and keeps only one copy of each \
-             record; for dlog's commands, set DLOG_LOGIN={}",
+            "this is a development broker (--dev): it takes logins without TLS, and keeps only one \
+             copy of each record; for dlog's commands, set DLOG_LOGIN={}",
             folder.login_path(FIRST_ADMIN).display()
         );
         return Ok(());
@@ -83,8 +84,8 @@ fn settle_logins(config: &NodeConfig, address: &str) -> anyhow::Result<()> {
         fs::remove_dir_all(&certs).with_context(|| format!("can't remove {}", certs.display()))?;
     }
     tracing::warn!(
-        "this is a development broker (--dev): it is open to all who reach {}, without a login or TLS, and keeps only \
-         one copy of each record",
+        "this is a development broker (--dev): it is open to all who reach {}, without a login or \
+         TLS, and keeps only one copy of each record",
         config.clients[0].listen
     );
     Ok(())

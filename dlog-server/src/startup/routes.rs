@@ -254,7 +254,8 @@ impl<R: Reflection, A: Reflection> Routes<R, A> {
         let (caller, entry) = match admit(&self.client_services.auth, &connection, &request) {
             Ok((caller, Some(entry))) => (caller, entry),
             Ok((_, None)) => {
-                let text = "no such service or method here; clients use dlog.v1.Log, Admin, Cluster, Groups, Transactions, Ids, Kv, Queues and Security";
+                let text = "no such service or method here; clients use dlog.v1.Log, Admin, \
+                            Cluster, Groups, Transactions, Ids, Kv, Queues and Security";
                 return Box::pin(std::future::ready(Ok(Status::unimplemented(text).into_http())));
             }
             Err(error) => return refuse(&error),

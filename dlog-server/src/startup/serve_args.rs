@@ -54,8 +54,8 @@ pub struct ServeArgs {
     /// Data directory; created if it doesn't exist
     #[arg(long, env = "DLOG_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// Directory for the journals, on a disk of its own with 1 GiB for each shard. A start moves them
-    /// there, or back without this setting [default: the data directory]
+    /// Directory for the journals, on a disk of its own with 1 GiB for each shard. A start moves
+    /// them there, or back without this setting [default: the data directory]
     #[arg(long, env = "DLOG_JOURNAL_DIR", value_name = "DIR")]
     pub journal_dir: Option<PathBuf>,
     /// Address to listen on for clients; can be repeated for several networks [default:
@@ -108,8 +108,8 @@ pub struct ServeArgs {
     #[arg(long, env = "DLOG_INSECURE", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     #[arg(value_parser = units::switch)]
     pub insecure: Option<bool>,
-    /// Also take PLAIN on SASL_PLAINTEXT listeners, from users without a role. Anyone on the network
-    /// can read their passwords
+    /// Also take PLAIN on SASL_PLAINTEXT listeners, from users without a role. Anyone on the
+    /// network can read their passwords
     #[arg(long, env = "DLOG_PLAIN_WITHOUT_TLS", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     #[arg(value_parser = units::switch)]
     pub plain_without_tls: Option<bool>,
@@ -151,8 +151,8 @@ pub struct ServeArgs {
     /// Exit with code 1 if a disk write takes this long [default: 60s]
     #[arg(long, env = "DLOG_DISK_EXIT_AFTER", value_name = "DURATION")]
     pub disk_exit_after: Option<String>,
-    /// On a saturated disk, try writing busy partitions without the journal. Set it to false on a disk
-    /// with less than 3,000 IOPS [default: true]
+    /// On a saturated disk, try writing busy partitions without the journal. Set it to false on a
+    /// disk with less than 3,000 IOPS [default: true]
     #[arg(long, env = "DLOG_DISK_DIRECT_TRIAL", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     #[arg(value_parser = units::switch)]
     pub disk_direct_trial: Option<bool>,
@@ -160,18 +160,20 @@ pub struct ServeArgs {
     /// on every node [default: 1h]
     #[arg(long, env = "DLOG_TRANSACTION_TIMEOUT_MAX", value_name = "DURATION")]
     pub transaction_timeout_max: Option<String>,
-    /// Time between two searches for expired groups and transactional ids, from 1s to 10m [default: 10m]
+    /// Time between two searches for expired groups and transactional ids, from 1s to 10m
+    /// [default: 10m]
     #[arg(long, env = "DLOG_EXPIRY_CHECK_INTERVAL", value_name = "DURATION")]
     pub expiry_check_interval: Option<String>,
     /// Time between the heartbeats of Kafka's consumers with group.protocol=consumer [default: 5s]
     #[arg(long, env = "DLOG_KAFKA_HEARTBEAT_INTERVAL", value_name = "DURATION")]
     pub kafka_heartbeat_interval: Option<String>,
-    /// How long such a consumer keeps its partitions without a heartbeat. Set the same on every node
-    /// [default: 45s]
+    /// How long such a consumer keeps its partitions without a heartbeat. Set the same on every
+    /// node [default: 45s]
     #[arg(long, env = "DLOG_KAFKA_SESSION_TIMEOUT", value_name = "DURATION")]
     pub kafka_session_timeout: Option<String>,
-    /// Which user a certificate of users-ca.crt names: the first of these rules that applies. Each is CN,
-    /// URI, DEFAULT (the whole subject), or RULE:PATTERN/REPLACEMENT/ as in Kafka [default: CN,URI,DEFAULT]
+    /// Which user a certificate of users-ca.crt names: the first of these rules that applies. Each
+    /// is CN, URI, DEFAULT (the whole subject), or RULE:PATTERN/REPLACEMENT/ as in Kafka
+    /// [default: CN,URI,DEFAULT]
     #[arg(long, env = "DLOG_CERTIFICATE_RULES", value_name = "RULES")]
     pub certificate_rules: Option<String>,
     #[command(flatten)]

@@ -125,7 +125,11 @@ async fn open_ports(
         sockets.extend(listen.bind_other_loopback().await);
         tracing::info!(%listen, %advertise, "listening for clients");
     }
-    tracing::info!(listen = %config.peer_listen, advertise = %config.peer_advertise, "listening for other nodes");
+    tracing::info!(
+        listen = %config.peer_listen,
+        advertise = %config.peer_advertise,
+        "listening for other nodes"
+    );
     if let Some(listen) = &config.ops_listen {
         tracing::info!(%listen, "listening for probes and metrics");
     }

@@ -424,7 +424,8 @@ impl<D: Disk> Cleaner<D> {
         if !resources.has_room(needed) {
             let needed_text = units::show_bytes(needed);
             let reason = format!(
-                "the pass needs {needed_text} of free space above the reserve on each replica's disk"
+                "the pass needs {needed_text} of free space above the reserve on each replica's \
+                 disk"
             );
             return self.give_up(leader, needed, reason);
         }

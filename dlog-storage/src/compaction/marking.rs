@@ -28,8 +28,8 @@ fn place(number: u64) -> (u64, usize, u64) {
 
 /// What the rounds have found.
 pub(super) struct Marks {
-    /// One bit for each record, by its number. Only pages with a set bit exist, since a copied log may
-    /// have long gaps.
+    /// One bit for each record, by its number. Only pages with a set bit exist, since a copied log
+    /// may have long gaps.
     gone: BTreeMap<u64, Page>,
     /// The size of all records, and of those that go. Both are estimates.
     pub bytes: u64,

@@ -34,8 +34,8 @@ pub fn load<D: Disk>(disk: &D, root: &str) -> Result<BTreeMap<NodeId, PeerStarts
     decode(&bytes).map_err(|what| StorageError::NeedsOperator {
         path,
         detail: format!(
-            "{what}; if no peer was ever restored from a copy, move this file away, otherwise replace the node with \
-             a new one"
+            "{what}; if no peer was ever restored from a copy, move this file away, otherwise \
+             replace the node with a new one"
         ),
     })
 }

@@ -27,7 +27,8 @@ use crate::error::StorageError;
 use dlog_core::{Boot, BootstrapMember, ClusterId, DirectoryId, EarlierBoots, Identity, NodeId};
 
 pub const IDENTITY_FILE: &str = "identity";
-/// A second copy. A start writes it after it has opened the shards, so it also proves that they exist.
+/// A second copy. A start writes it after it has opened the shards, so it also proves that they
+/// exist.
 pub const SPARE_FILE: &str = "identity.spare";
 /// The file's name while a recovery is under way. No version starts on such a directory.
 pub const FROZEN_FILE: &str = "identity.recovering";
@@ -48,7 +49,9 @@ pub fn load<D: Disk>(disk: &D, root: &str) -> Result<Option<Identity>, StorageEr
     }
     if load_file(disk, root, FROZEN_FILE)?.is_some() {
         let detail =
-            "a recovery is under way: finish it with the same `dlog recover`, or give that --cancel".to_owned();
+            "a recovery is under way: finish it with the same `dlog recover`, or give that \
+             --cancel"
+                .to_owned();
         return Err(StorageError::NeedsOperator {
             path: whole_file::join(root, FROZEN_FILE),
             detail,
@@ -71,8 +74,9 @@ pub fn load_file<D: Disk>(
     decode(&bytes).map(Some).map_err(|what| StorageError::NeedsOperator {
         path,
         detail: format!(
-            "{what}; without an intact identity the node can't tell whose data this is. Replace the node with a new \
-             one, or save its records with `dlog cluster backup DIR --data-dir DATA`"
+            "{what}; without an intact identity the node can't tell whose data this is. Replace \
+             the node with a new one, or save its records with `dlog cluster backup DIR --data-dir \
+             DATA`"
         ),
     })
 }

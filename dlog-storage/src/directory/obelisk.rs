@@ -9,8 +9,8 @@ use std::io::ErrorKind;
 
 /// A counter that never shrinks, not even in a power loss. Each change costs one sync.
 ///
-/// Only one sequencer may have a file open at a time. Keep the value moderate: tools that don't know
-/// sparse files copy that many bytes.
+/// Only one sequencer may have a file open at a time. Keep the value moderate: tools that don't
+/// know sparse files copy that many bytes.
 ///
 /// ```
 /// use dlog_storage::{ObeliskSequencer, SimDisk};

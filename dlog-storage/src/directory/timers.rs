@@ -1,7 +1,8 @@
-//! The file `timers`: how far a node's long waits have come. It is a hint: without it, they begin again.
+//! The file `timers`: how far a node's long waits have come. It is a hint: without it, they begin
+//! again.
 //!
-//! While a node runs, its monotonic clock counts. The time in which it was down counts only by a wall
-//! clock that a majority of the nodes has, before and after.
+//! While a node runs, its monotonic clock counts. The time in which it was down counts only by a
+//! wall clock that a majority of the nodes has, before and after.
 //!
 //! ```text
 //! position  size  field, integers little-endian

@@ -14,8 +14,8 @@ use std::io::{self, ErrorKind};
 use std::ops::{Bound, Range};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
-/// How many files are tried before one is synced in order to close it. Thousands may be unsynced, and a
-/// search through all of them for each new file would cost more than the sync.
+/// How many files are tried before one is synced in order to close it. Thousands may be unsynced,
+/// and a search through all of them for each new file would cost more than the sync.
 const SEARCH_MAX: usize = 128;
 
 /// A disk on top of another one. Clones share the disk and the bound.
@@ -232,7 +232,8 @@ impl<D: Disk> Shared<D> {
         let _no_rescue = self.removals.read().unwrap_or_else(PoisonError::into_inner);
         paths.iter().try_for_each(|path| self.keep_open(path))?;
         take(&self.disk)?;
-        // A file may have been opened in between, and must not look as if another program removed it.
+        // A file may have been opened in between, and must not look as if another program removed
+        // it.
         paths
             .iter()
             .flat_map(|path| self.slots_at(path))

@@ -147,8 +147,8 @@ impl JournalReport {
     }
 }
 
-/// An intact copy of the header and table of the first group from `at` on: the first copy, or else the
-/// one at the group's end. It looks at each block once, since most of a file may be unused.
+/// An intact copy of the header and table of the first group from `at` on: the first copy, or else
+/// the one at the group's end. It looks at each block once, since most of a file may be unused.
 fn next_group(context: GroupContext, bytes: &Bytes, at: u64) -> Option<GroupCopy> {
     let whole = |copy: &GroupCopy| copy.header.position >= at && copy.end() <= bytes.len() as u64;
     (at + GROUP_ALIGN..=bytes.len() as u64).step_by(GROUP_ALIGN as usize).find_map(|end| {

@@ -67,8 +67,9 @@ pub struct LogReport {
     pub damage: Vec<Damage>,
     /// SHA-256 over index (u64 LE), term (u64 LE), kind (u8) and payload of each intact frame up to
     /// the high watermark. Frames that end at or below a log start above 0 are left out, and so are
-    /// frames that compaction has replaced and frames up to the floor. So replicas with the same log
-    /// start and the same high watermark have the same digest, even if some keep more old segments.
+    /// frames that compaction has replaced and frames up to the floor. So replicas with the same
+    /// log start and the same high watermark have the same digest, even if some keep more old
+    /// segments.
     pub digest: [u8; 32],
 }
 

@@ -13,7 +13,8 @@ pub(super) struct Readable<F> {
 }
 
 impl<F> Readable<F> {
-    /// The inner error says why the file is lost. The outer one is of a kind that the operator can mend.
+    /// The inner error says why the file is lost. The outer one is of a kind that the operator can
+    /// mend.
     pub(super) fn open(
         disk: &impl Disk<File = F>,
         path: &str,
@@ -36,7 +37,12 @@ impl<F: DiskFile> DiskFile for Readable<F> {
         match self.file.read_at(into, position) {
             Ok(count) => return Ok(count),
             Err(error) => {
-                tracing::warn!(path = self.path, position, %error, "a read failed; trying block by block")
+                tracing::warn!(
+                    path = self.path,
+                    position,
+                    %error,
+                    "a read failed; trying block by block"
+                )
             }
         }
         let mut at = position;

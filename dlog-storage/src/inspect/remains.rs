@@ -86,7 +86,8 @@ impl<D: Disk> ShardRemains<D> {
         if !is_whole {
             for name in list(disk, &remains.paths.journal)? {
                 let path = format!("{}/{name}", remains.paths.journal);
-                // The caller reports that the ends are unknown, so a file that can't be read adds nothing.
+                // The caller reports that the ends are unknown, so a file that can't be read adds
+                // nothing.
                 _ = journal(disk, &path, shard, Some(cluster), &mut |_, writes| {
                     writes.iter().for_each(|it| remains.take(it))
                 });

@@ -27,7 +27,8 @@ pub struct VerifyReport {
     pub set_aside: u64,
     /// The damage. If there is none, all acknowledged data is intact.
     pub damage: Vec<Damage>,
-    /// For each log with a state machine, the last index that it has dropped. Its state must have that.
+    /// For each log with a state machine, the last index that it has dropped. Its state must have
+    /// that.
     pub state_starts: Vec<(ReplicaId, dlog_core::LogIndex)>,
 }
 
@@ -48,7 +49,9 @@ pub fn data_directory<D: Disk>(
         Ok(Some(identity)) => identity,
         Ok(None) => {
             let detail =
-                "there is no file `identity` here, so this is not a data directory; check --data-dir".to_string();
+                "there is no file `identity` here, so this is not a data directory; check \
+                 --data-dir"
+                    .to_string();
             return Err(StorageError::NeedsOperator { path: root.to_string(), detail });
         }
         Err(error) => {

@@ -115,8 +115,8 @@ pub struct JournalFile<F> {
     pub generation: u64,
     /// The file's length.
     pub bytes: u64,
-    /// Up to here it has been written, at least with zeros. A sync beyond that also has to write the
-    /// file system's metadata.
+    /// Up to here it has been written, at least with zeros. A sync beyond that also has to write
+    /// the file system's metadata.
     pub filled: u64,
     /// Path on the disk, for errors.
     pub path: String,

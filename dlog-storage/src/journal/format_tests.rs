@@ -28,8 +28,7 @@ fn header() -> GroupHeader {
 #[test]
 fn golden_header() {
     let bytes = header().encode(CLUSTER, b"table");
-    let expected = "444c47470100020003000000000000000400000000000000001000000000000000100000000000000500000006000000\
-                    040302010100000000000000";
+    let expected = "444c47470100020003000000000000000400000000000000001000000000000000100000000000000500000006000000040302010100000000000000";
     assert_eq!(hex(&bytes[..60]), expected);
     let crc = crc32c::crc32c(&[&CLUSTER.0[..], &bytes[..60], b"table"].concat());
     assert_eq!(bytes[60..], crc.to_le_bytes());

@@ -177,8 +177,8 @@ impl<D: Disk> Scanner<'_, D> {
                     GroupCopy::other_version_at(self.context(generation), bytes, position)
                 {
                     let detail = format!(
-                        "at byte {position} there is a group of version {version}, which this dlog doesn't know; \
-                         nothing was changed: use the dlog that wrote it"
+                        "at byte {position} there is a group of version {version}, which this dlog \
+                         doesn't know; nothing was changed: use the dlog that wrote it"
                     );
                     return Err(StorageError::NeedsOperator {
                         path: self.path(generation),
@@ -318,7 +318,8 @@ impl<D: Disk> Scanner<'_, D> {
             if let Some(index) = committed {
                 let damage = stop.damage.as_deref().unwrap_or("it can't be read");
                 let what = format!(
-                    "group {} is damaged ({damage}) and holds frame {} of replica {}, committed up to {commit}: {ADVICE}",
+                    "group {} is damaged ({damage}) and holds frame {} of replica {}, committed up \
+                     to {commit}: {ADVICE}",
                     copy.header.number, index, write.replica
                 );
                 return Err(StorageError::corrupt(&path, stop.position, what));
@@ -334,7 +335,8 @@ impl<D: Disk> Scanner<'_, D> {
         };
         let damage = stop.damage.as_deref().unwrap_or("no copy of its header is good");
         let what = format!(
-            "group {} can't be read ({damage}), yet {kind} {} after it proves that it was synced: {ADVICE}",
+            "group {} can't be read ({damage}), yet {kind} {} after it proves that it was synced: \
+             {ADVICE}",
             self.scan.end.number + 1,
             proof.header.number
         );

@@ -357,7 +357,8 @@ impl<D: Disk> Journal<D> {
             return Ok(());
         }
         match self.prepare_at_once() {
-            // Checkpoints will free such a file, so a small journal disk only slows the writes down.
+            // Checkpoints will free such a file, so a small journal disk only slows the writes
+            // down.
             Err(StorageError::Full { .. })
                 if self.old.iter().any(|file| file.bytes == self.options.file_bytes) => {}
             prepared => prepared?,

@@ -1,5 +1,5 @@
-//! [`Stamp`]: the file by which a data directory and its journals' folder name each other. Its bytes
-//! are described in docs/developers/format.md.
+//! [`Stamp`]: the file by which a data directory and its journals' folder name each other. Its
+//! bytes are described in docs/developers/format.md.
 
 use super::Place;
 use crate::disk::whole_file::{self, take};

@@ -52,7 +52,8 @@ impl Machine {
         }
     }
 
-    /// Whether a power loss leaves the whole journals on this disk, and nothing of them on the others.
+    /// Whether a power loss leaves the whole journals on this disk, and nothing of them on the
+    /// others.
     fn has_them_only_on(&self, at: usize) -> bool {
         self.crash(|_| LoseUnsynced::All);
         self.disks.iter().enumerate().all(|(number, disk)| {

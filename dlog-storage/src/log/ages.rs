@@ -96,7 +96,8 @@ impl Ages {
         now: MonotonicTime,
         wall: Option<TimestampMs>,
     ) -> SegmentFacts {
-        // Other replicas may have the last records in a later segment, which gets younger with each write.
+        // Other replicas may have the last records in a later segment, which gets younger with each
+        // write.
         let age = self
             .age(segment.end, now)
             .map_or(0, |age| age.max(self.seen.age_before(segment.end, now)));

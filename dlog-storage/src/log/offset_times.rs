@@ -1,5 +1,5 @@
-//! [`OffsetTimes`]: since when a replica has had its segments and its log start. Every replica notes
-//! them, so a new leader goes on with the waits of retention, compaction and tiering.
+//! [`OffsetTimes`]: since when a replica has had its segments and its log start. Every replica
+//! notes them, so a new leader goes on with the waits of retention, compaction and tiering.
 
 use crate::disk::Disk;
 use crate::log::reader::LogReader;
@@ -19,8 +19,8 @@ pub struct OffsetTimes {
 }
 
 impl OffsetTimes {
-    /// Notes a segment that has got its first record, or has ended. `bound` is the end of the committed
-    /// records. Returns whether anything is new.
+    /// Notes a segment that has got its first record, or has ended. `bound` is the end of the
+    /// committed records. Returns whether anything is new.
     pub fn note_segments<D: Disk>(
         &mut self,
         now: MonotonicTime,

@@ -50,7 +50,8 @@ impl<D: Disk> Clone for LogReader<D> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BatchRead {
     /// Complete batches as stamped by the leader, in order. The first one ends after the requested
-    /// offset. Only compaction leaves gaps before and between them. Empty if nothing is readable yet.
+    /// offset. Only compaction leaves gaps before and between them. Empty if nothing is readable
+    /// yet.
     pub batches: Vec<Bytes>,
     /// The offset after the last record in `batches`; the requested one if there is none.
     pub next: Offset,
@@ -108,9 +109,9 @@ impl<D: Disk> LogReader<D> {
         self.shared.view().last
     }
 
-    /// Reads batches, beginning with the first that ends after `from`: about `bytes_max` bytes, but at
-    /// least one batch. All of them end at or below `bound`, the caller's read bound. The result is
-    /// empty if `from` is at or above it.
+    /// Reads batches, beginning with the first that ends after `from`: about `bytes_max` bytes, but
+    /// at least one batch. All of them end at or below `bound`, the caller's read bound. The result
+    /// is empty if `from` is at or above it.
     ///
     /// # Errors
     /// [`StorageError::OutOfRange`] below the log start or above the log end;

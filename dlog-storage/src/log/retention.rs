@@ -12,8 +12,8 @@
 //!   segment and all later ones stay until that time. They can still be removed by size.
 //! - Idle and slow topics expire too: an active segment is ended when the configured age has passed
 //!   since its last write, or since its first record arrived. So a record is kept
-//!   for at most about twice the configured age. `segment.ms` ends it earlier, but not before 1 % of
-//!   that age.
+//!   for at most about twice the configured age. `segment.ms` ends it earlier, but not before 1 %
+//!   of that age.
 //! - Each pass removes at most [`TIME_BYTES_PER_PASS`] and a quarter of a log by age, and at most
 //!   [`SIZE_BYTES_PER_PASS`] by size. The first segment is always allowed.
 //! - If the wall clock jumps by more than [`JUMP_MS`] relative to the monotonic clock, retention by
@@ -132,7 +132,8 @@ pub fn plan(
     RetentionPlan { log_start: log_start.filter(|to| *to > log.log_start), end_segment }
 }
 
-/// The offset below which all passes together would remove the records, if none were added until `then`.
+/// The offset below which all passes together would remove the records, if none were added until
+/// `then`.
 pub fn forecast(segments: &[SegmentFacts], limits: RetentionLimits, then: TimestampMs) -> Offset {
     let mut left: u64 = segments.iter().map(|segment| segment.bytes).sum();
     let goes = |segment: &&SegmentFacts| {

@@ -144,7 +144,8 @@ impl SegmentHeader {
     pub(crate) fn check(&self, bytes: &[u8], path: &str) -> Result<(), StorageError> {
         if let Some(version) = SegmentHeader::other_version(bytes) {
             let detail = format!(
-                "it is a segment of version {version}, which this dlog doesn't know; use the dlog that wrote it"
+                "it is a segment of version {version}, which this dlog doesn't know; use the dlog \
+                 that wrote it"
             );
             return Err(StorageError::NeedsOperator { path: path.to_string(), detail });
         }
@@ -327,7 +328,8 @@ impl<D: Disk> Segment<D> {
     ) -> Arc<OpenSegment<D>> {
         let mut slot = lock(&self.open);
         if let Some(open) = slot.upgrade() {
-            return open; // another reader was faster; two indexes of one active segment would disagree
+            // Another reader was faster, and two indexes of one active segment would disagree.
+            return open;
         }
         let index_name = IndexName {
             log: identity.log,
@@ -461,7 +463,8 @@ impl<D: Disk> OpenSegment<D> {
     /// reader that completes the index writes it. The file isn't synced: a torn one fails its
     /// checksum and is rebuilt. If another thread is writing the file, nothing is done.
     pub(crate) fn save_index(&self, disk: &D) -> Result<(), StorageError> {
-        // A missing index is rebuilt, so it must not take the inodes that a checkpoint or a start needs.
+        // A missing index is rebuilt, so it must not take the inodes that a checkpoint or a start
+        // needs.
         if disk.inodes().is_ok_and(|inodes| inodes.is_some_and(|inodes| inodes.are_scarce())) {
             return Ok(());
         }

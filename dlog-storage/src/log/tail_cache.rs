@@ -13,8 +13,8 @@ use std::sync::{Arc, Mutex};
 const ENTRY_OVERHEAD_BYTES: usize = FRAME_HEADER_BYTES + 132;
 
 /// A bounded cache of recent frames. Clones share it. Only the frames' own bytes count. A payload
-/// that is a slice of a larger buffer keeps all of it in memory. So payloads may share a buffer only
-/// if they fill most of it, and reach this cache at about the same time.
+/// that is a slice of a larger buffer keeps all of it in memory. So payloads may share a buffer
+/// only if they fill most of it, and reach this cache at about the same time.
 #[derive(Clone, Debug)]
 pub struct TailCache {
     bytes_max: usize,

@@ -39,8 +39,8 @@ pub(crate) struct Shared<D: Disk> {
 
 /// The state of a log at one moment.
 ///
-/// Invariants: those of [`LogState`](crate::log::log_state::LogState); `active` is the last segment, if
-/// it isn't ended.
+/// Invariants: those of [`LogState`](crate::log::log_state::LogState); `active` is the last
+/// segment, if it isn't ended.
 pub(crate) struct View<D: Disk> {
     pub(crate) local_start: LogPoint,
     pub(crate) log_start: Offset,

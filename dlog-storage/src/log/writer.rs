@@ -80,7 +80,8 @@ struct Live<D: Disk> {
     records_to: LogIndex,
     /// The file's modification time must be set to `at.written`.
     time_owed: bool,
-    /// The file's time was set, and direct writes that aren't adopted yet may be older than that call.
+    /// The file's time was set, and direct writes that aren't adopted yet may be older than that
+    /// call.
     time_was_set: bool,
     /// The journal's side may still write to the file. So bytes after `at.end` must not be changed,
     /// and the file must not be removed.
@@ -390,7 +391,8 @@ impl<D: Disk> Log<D> {
     pub fn sync(&mut self) -> Result<(), StorageError> {
         self.usable()?;
         self.unsynced_bytes = 0;
-        // An ended segment is closed below. If another program has removed it, its frames would be gone.
+        // An ended segment is closed below. If another program has removed it, its frames would be
+        // gone.
         if let Err(e) = self.shared.disk.rescue_removed(&self.shared.dir) {
             return Err(self.poison(StorageError::io(
                 "save a removed file in",

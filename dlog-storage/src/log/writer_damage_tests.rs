@@ -62,7 +62,8 @@ proptest! {
                 prop_assert_eq!(found, expected);
             }
         }
-        prop_assert!(read_all(&reader, Offset(0), 500).is_err(), "every byte of a segment is under some checksum");
+        prop_assert!(read_all(&reader, Offset(0), 500).is_err(), "every byte of a segment is under \
+             some checksum");
     }
 }
 

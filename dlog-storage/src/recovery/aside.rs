@@ -45,7 +45,8 @@ pub(crate) fn replicas<D: Disk>(
     Ok(list(disk, &folder)?.iter().filter_map(read).collect())
 }
 
-/// Moves the files of replicas that are about to be deleted. The shard must be open, and unchanged since.
+/// Moves the files of replicas that are about to be deleted. The shard must be open, and unchanged
+/// since.
 ///
 /// # Errors
 /// The disk's errors.
@@ -84,7 +85,8 @@ pub fn set_aside<D: Disk>(
 }
 
 /// Makes the wanted replicas part of their shard again, and returns them. The shard must have been
-/// opened and closed just before. After a crash in between, the next opening moves them aside again.
+/// opened and closed just before. After a crash in between, the next opening moves them aside
+/// again.
 ///
 /// # Errors
 /// The disk's errors.

@@ -29,13 +29,13 @@ pub(super) fn refuse_foreign<D: Disk>(
             file.read_at(&mut bytes, 0).map_err(|error| StorageError::io("read", &path, error))?;
         let detail = match read_header(&bytes[..have]) {
             HeaderRead::Good(header) if (header.cluster, header.shard) != (cluster, shard) => {
-                "it is the journal of another cluster or shard; nothing was changed: put back the file that belongs here, or \
-                 replace this node by a new one"
+                "it is the journal of another cluster or shard; nothing was changed: put back the \
+                 file that belongs here, or replace this node by a new one"
                     .to_string()
             }
             HeaderRead::OtherVersion(version) => format!(
-                "it is a journal file of version {version}, which this dlog doesn't know; nothing was changed: use the dlog \
-                 that wrote it"
+                "it is a journal file of version {version}, which this dlog doesn't know; nothing \
+                 was changed: use the dlog that wrote it"
             ),
             HeaderRead::Good(_) | HeaderRead::Bad => continue,
         };

@@ -327,8 +327,8 @@ pub(super) fn rolls() -> Vec<Step> {
     s.steps
 }
 
-/// Many groups wait for one write-out, which then fills several segments of each log. Commit indexes
-/// come only with later frames, and a checkpoint and a death meet groups that still wait.
+/// Many groups wait for one write-out, which then fills several segments of each log. Commit
+/// indexes come only with later frames, and a checkpoint and a death meet groups that still wait.
 pub(super) fn gathered() -> Vec<Step> {
     let mut s = Script::default();
     s.made(&[1, 2]).then([Step::WriteOut]);
@@ -485,7 +485,8 @@ pub(super) fn streams() -> Vec<Step> {
     s.steps
 }
 
-/// Small direct writes of two new logs, whose segments outlast checkpoints, in allocated journal files.
+/// Small direct writes of two new logs, whose segments outlast checkpoints, in allocated journal
+/// files.
 pub(super) fn written_once() -> Vec<Step> {
     let mut s = Script::default();
     s.made(&[1, 2, 3]);

@@ -28,8 +28,8 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 const FIRST_AT: u64 = SEGMENT_HEADER_BYTES as u64;
-/// The most small writes in a row that don't end a stream. A producer's full batches are often followed
-/// by one with the rest.
+/// The most small writes in a row that don't end a stream. A producer's full batches are often
+/// followed by one with the rest.
 const SMALL_WRITES_MAX: u8 = 4;
 /// How many segments a log may begin for small writes before it has had `after_bytes` for each.
 const EARLY_BEGINNINGS_MAX: u64 = 3;
@@ -106,8 +106,8 @@ struct Share<'a> {
     bytes: usize,
     /// The frames, with the number of their write.
     frames: Vec<(usize, &'a [Frame])>,
-    /// Whether the group ends direct writing: another operation changes the log, a write has several
-    /// appends, or a frame must begin a segment.
+    /// Whether the group ends direct writing: another operation changes the log, a write has
+    /// several appends, or a frame must begin a segment.
     ends: bool,
     log_start: Option<Offset>,
 }
@@ -223,8 +223,9 @@ impl<D: Disk> DirectWriter<D> {
             written.truncate(mutants::is(Mutant::OneSegmentSynced).into());
         }
         if written.len() > 1 {
-            // This starts the writes, so that the file system commits their metadata once. For large ones
-            // that gains nothing. The last page must stay in the cache for the next write.
+            // This starts the writes, so that the file system commits their metadata once. For
+            // large ones that gains nothing. The last page must stay in the cache for the next
+            // write.
             let small = written
                 .iter()
                 .filter(|open| open.next - open.end < self.options.write_bytes as u64 / 4);
@@ -374,8 +375,8 @@ impl<D: Disk> DirectWriter<D> {
         self.since_checkpoint >= self.options.checkpoint_bytes
     }
 
-    /// Notes that a checkpoint begins, which includes all earlier groups. Returns the replicas whose
-    /// segments this side keeps: all but those that retention may remove.
+    /// Notes that a checkpoint begins, which includes all earlier groups. Returns the replicas
+    /// whose segments this side keeps: all but those that retention may remove.
     pub(super) fn checkpoint_begins(
         &mut self,
         metas: &BTreeMap<ReplicaId, ReplicaMeta>,

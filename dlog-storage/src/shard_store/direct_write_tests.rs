@@ -61,8 +61,8 @@ impl Stream {
         self.store.commit(vec![write(id(1), commit, vec![op])]).expect("committed");
     }
 
-    /// Appends a large frame for each `L` and a small one for each `s`. Returns a `D` for each direct
-    /// write, and a `j` for each that went through the journal.
+    /// Appends a large frame for each `L` and a small one for each `s`. Returns a `D` for each
+    /// direct write, and a `j` for each that went through the journal.
     fn routes(&mut self, sizes: &str) -> String {
         let route = |size| {
             self.store.write_out().expect("written out");
@@ -147,7 +147,8 @@ fn a_stream_lasts_while_most_writes_are_large() {
     for (sizes, routes) in [
         ("LsLsLsLs", "jjjjDDDD"),
         ("LssLssLss", "jjjjjjjjj"),
-        // No more than four small writes are direct, and the second stream begins later than the first.
+        // No more than four small writes are direct, and the second stream begins later than the
+        // first.
         ("LLLLLLsssssLLLLL", "jjDDDDDDDDjjjjjD"),
     ] {
         let mut stream = Stream::new();

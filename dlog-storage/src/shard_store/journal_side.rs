@@ -200,8 +200,8 @@ impl<D: Disk> JournalSide<D> {
         Ok(group)
     }
 
-    /// Makes the commit indexes durable that no record has carried. `None` if there are none, or the
-    /// journal is short of room, which a checkpoint ends.
+    /// Makes the commit indexes durable that no record has carried. `None` if there are none, or
+    /// the journal is short of room, which a checkpoint ends.
     ///
     /// # Errors
     /// The same as for [`JournalSide::commit_from`].
@@ -310,7 +310,8 @@ impl<D: Disk> JournalSide<D> {
         CheckpointStart { tables, direct: self.direct_write.checkpoint_begins(&self.metas) }
     }
 
-    /// Writes all frames of these replicas directly from now on, and of the others only large writes.
+    /// Writes all frames of these replicas directly from now on, and of the others only large
+    /// writes.
     pub fn write_once(&mut self, replicas: BTreeSet<ReplicaId>) {
         self.direct_write.once = replicas;
     }
@@ -320,7 +321,8 @@ impl<D: Disk> JournalSide<D> {
         self.direct_write.can_write_once(replica)
     }
 
-    /// Notes that the segments' side has written out this group, and so has made its replicas' folders.
+    /// Notes that the segments' side has written out this group, and so has made its replicas'
+    /// folders.
     pub fn note_written(&mut self, group: GroupNumber) {
         self.direct_write.note_written(group.0);
     }
@@ -363,7 +365,8 @@ impl<D: Disk> JournalSide<D> {
     }
 
     /// Begins to replace all journal files, and so to erase what they hold. It takes calls of
-    /// [`JournalSide::prepare`] and [`JournalSide::go_on_erasing`], and the checkpoints that are due.
+    /// [`JournalSide::prepare`] and [`JournalSide::go_on_erasing`], and the checkpoints that are
+    /// due.
     ///
     /// # Errors
     /// The same as for [`JournalSide::prepare`].
@@ -372,7 +375,8 @@ impl<D: Disk> JournalSide<D> {
         self.journal.begin_erasing().map_err(|error| self.poison.judge(error))
     }
 
-    /// Leaves a file that is to be erased. The empty group tells the segments' side the new position.
+    /// Leaves a file that is to be erased. The empty group tells the segments' side the new
+    /// position.
     ///
     /// # Errors
     /// The disk's errors; the store is unusable then.

@@ -120,7 +120,8 @@ impl<D: Disk> SegmentSide<D> {
                 None if start == LogIndex::ZERO => {}
                 None => {
                     let path = format!("{dir}/{}", producers::file_name(newest));
-                    let detail = "the producer file is missing or damaged, and the log no longer begins at 1";
+                    let detail = "the producer file is missing or damaged, and the log no longer \
+                                  begins at 1";
                     self.damage.push((*replica, StorageError::corrupt(&path, 0, detail)));
                     // The checkpoint keeps the label, so that the next start reports the same
                     // damage.

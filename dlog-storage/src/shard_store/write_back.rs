@@ -10,8 +10,8 @@
 use dlog_core::ReplicaId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// With so many parts unsynced, half a part is worth a sync. Logs that grow alike would otherwise leave
-/// so much that the system writes it all back at once.
+/// With so many parts unsynced, half a part is worth a sync. Logs that grow alike would otherwise
+/// leave so much that the system writes it all back at once.
 const PARTS_BEFORE_HALVES: u64 = 48;
 
 /// A log's unsynced bytes.

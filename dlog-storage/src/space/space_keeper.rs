@@ -65,7 +65,8 @@ pub struct SpaceKeeper<D: Disk> {
     disk: D,
     space: DiskSpace,
     ballast: Ballast<D>,
-    /// The inodes at the last check, and their level, which follows the same rules as that of the bytes.
+    /// The inodes at the last check, and their level, which follows the same rules as that of the
+    /// bytes.
     inodes: Option<(Inodes, DiskSpace)>,
     spares: Spares<D>,
     /// A write found no room, and the ballast hasn't been rebuilt since.
@@ -144,8 +145,8 @@ impl<D: Disk> SpaceKeeper<D> {
         self.inodes.map_or(0, |(inodes, _)| inodes.reserve.min(FOR_START_MAX))
     }
 
-    /// Takes back the inodes that the next start needs, even on a disk that is full. It leaves a few
-    /// for the temporary files of checkpoints.
+    /// Takes back the inodes that the next start needs, even on a disk that is full. It leaves a
+    /// few for the temporary files of checkpoints.
     fn keep_spares_for_start(&mut self) -> Result<(), StorageError> {
         let wanted = self.spares_for_start();
         let free = self.inodes.map_or(0, |(inodes, _)| inodes.free);
@@ -178,7 +179,8 @@ impl<D: Disk> SpaceKeeper<D> {
         if given {
             tracing::warn!(
                 bytes,
-                "the disk is full: released the reserved space (ballast) for writes that are already acknowledged"
+                "the disk is full: released the reserved space (ballast) for writes that are \
+                 already acknowledged"
             );
         }
         Ok(given)

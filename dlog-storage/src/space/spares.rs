@@ -1,6 +1,6 @@
-//! [`Spares`]: empty files that hold inodes back, as the [ballast](crate::space::ballast) holds bytes. They
-//! are removed when no file can be created, so that the node can still make a checkpoint, delete a
-//! topic, and start.
+//! [`Spares`]: empty files that hold inodes back, as the [ballast](crate::space::ballast) holds
+//! bytes. They are removed when no file can be created, so that the node can still make a
+//! checkpoint, delete a topic, and start.
 
 use crate::disk::Disk;
 use crate::disk::whole_file::join;

@@ -1,7 +1,7 @@
 //! [`KeyIndex`]: the newest record of each key of a node's tables, in RocksDB.
 //!
-//! The index is a cache, and has no write-ahead log. A crash loses whole batches from the end, and each
-//! batch stores its replica's [`Coverage`], so what remains says where to go on.
+//! The index is a cache, and has no write-ahead log. A crash loses whole batches from the end, and
+//! each batch stores its replica's [`Coverage`], so what remains says where to go on.
 //!
 //! | key | value |
 //! |---|---|
@@ -84,8 +84,8 @@ impl IndexChanges {
 }
 
 impl KeyIndex {
-    /// Opens or creates the index in a folder. After an error of the index, open it again. Remove the folder
-    /// before, unless the cause was a lack of space or of file descriptors.
+    /// Opens or creates the index in a folder. After an error of the index, open it again. Remove
+    /// the folder before, unless the cause was a lack of space or of file descriptors.
     ///
     /// # Errors
     /// If it is damaged, or is of another version or cluster.
@@ -231,8 +231,8 @@ impl IndexView<'_> {
             .transpose()
     }
 
-    /// Shows `visit` the keys with a prefix that are above `after`, in order and with their entries, for as
-    /// long as it returns `true`.
+    /// Shows `visit` the keys with a prefix that are above `after`, in order and with their
+    /// entries, for as long as it returns `true`.
     ///
     /// # Errors
     /// If the index can't be read, or `visit` returns nothing.

@@ -425,7 +425,8 @@ mod tests {
     fn a_full_disk_is_told_apart_and_outlived() {
         let Some(disk) = Tmpfs::mount("size=24m") else {
             return eprintln!(
-                "\n*** SKIPPED state_store: a small file system can't be mounted (run it as root) ***\n"
+                "\n*** SKIPPED state_store: a small file system can't be mounted (run it as root) \
+                 ***\n"
             );
         };
         let path = disk.0.path().join("state");

@@ -1,7 +1,7 @@
 //! The format of the files that RocksDB writes.
 //!
-//! RocksDB's defaults follow its version and the codecs that it was compiled with. After a rollback,
-//! the release before must read every file, so a change here needs a new feature level.
+//! RocksDB's defaults follow its version and the codecs that it was compiled with. After a
+//! rollback, the release before must read every file, so a change here needs a new feature level.
 
 use rocksdb::{BlockBasedOptions, ChecksumType, DBCompressionType, Options};
 

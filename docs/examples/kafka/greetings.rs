@@ -1,5 +1,5 @@
-//! Writes three records and reads them as a member of a consumer group: `cargo run [HOST:PORT]`, after
-//! `cargo add rdkafka` and `cargo add tokio --features macros,rt`.
+//! Writes three records and reads them as a member of a consumer group: `cargo run [HOST:PORT]`,
+//! after `cargo add rdkafka` and `cargo add tokio --features macros,rt`.
 
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{CommitMode, Consumer, StreamConsumer};
@@ -19,7 +19,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
         producer.send(record, Duration::from_secs(30)).await.map_err(|(error, _)| error)?;
     }
 
-    // With automatic commits, a consumer that is dropped also commits what it has fetched and nobody has seen.
+    // With automatic commits, a consumer that is dropped also commits what it has fetched and
+    // nobody has seen.
     let consumer: StreamConsumer = ClientConfig::new()
         .set("bootstrap.servers", &server)
         .set("group.id", "readers")

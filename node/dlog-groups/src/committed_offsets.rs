@@ -1,4 +1,5 @@
-//! The committed offsets of groups. They are only in the state store; `coordinator/expiry.rs` deletes them.
+//! The committed offsets of groups. They are only in the state store; `coordinator/expiry.rs`
+//! deletes them.
 
 use crate::machine::StateView;
 use crate::request::{CommittedOffset, Partition};
@@ -12,8 +13,9 @@ use std::collections::BTreeSet;
 /// The bit in a partition's number that makes it a mark's. No partition has so high a number.
 const MARK: u32 = 1 << 31;
 
-/// The place of a partition's *mark*: the offset that a mirror has committed there last. While both are
-/// equal, nobody else has moved the group. A mark is committed with its offset, and expires like one.
+/// The place of a partition's *mark*: the offset that a mirror has committed there last. While both
+/// are equal, nobody else has moved the group. A mark is committed with its offset, and expires
+/// like one.
 pub fn mark_of((topic, index): Partition) -> Partition {
     (topic, PartitionIndex(index.0 | MARK))
 }
@@ -22,8 +24,8 @@ pub(crate) fn is_mark((_, index): &Partition) -> bool {
     index.0 & MARK != 0
 }
 
-/// Returns the known committed offsets in these partitions, or in all; each of them once. Marks come
-/// only if they are named.
+/// Returns the known committed offsets in these partitions, or in all; each of them once. Marks
+/// come only if they are named.
 pub(crate) fn read(
     state: &impl StateView,
     group: &str,

@@ -36,8 +36,9 @@ pub enum GroupError {
     Session,
     /// The ids, protocols and assignments of the group's members take too many bytes.
     #[error(
-        "the group is full: its members' ids and metadata may take 1.5 MiB, and less than 2 MiB with assignments; \
-         in a shared group 512 KiB and 100,000 partitions each, and 8 MiB together"
+        "the group is full: its members' ids and metadata may take 1.5 MiB, and less than 2 MiB \
+         with assignments; in a shared group 512 KiB and 100,000 partitions each, and 8 MiB \
+         together"
     )]
     Full,
     /// The group has members, so it can't be deleted.
@@ -50,11 +51,13 @@ pub enum GroupError {
     #[error("{0} reads as this group; stop it first, or choose another name")]
     InUse(String),
     #[error(
-        "the group's members share its partitions; join them with --share or a SharedConsumer, or stop them first"
+        "the group's members share its partitions; join them with --share or a SharedConsumer, or \
+         stop them first"
     )]
     Shared,
     #[error(
-        "the group has a reader without --share, or members of Kafka's classic protocol; stop them first"
+        "the group has a reader without --share, or members of Kafka's classic protocol; stop them \
+         first"
     )]
     NotShared,
     #[error("the metadata of a position has at most {} bytes", crate::request::METADATA_BYTES_MAX)]
@@ -63,7 +66,8 @@ pub enum GroupError {
     #[error("the group has offsets in an open transaction; `dlog transaction list` shows it")]
     InTransaction,
     #[error(
-        "the name belongs to a queue; take its jobs with `dlog queue` or a share consumer, or choose another name"
+        "the name belongs to a queue; take its jobs with `dlog queue` or a share consumer, or \
+         choose another name"
     )]
     Queue,
     #[error("the name belongs to a consumer group, not to a queue")]

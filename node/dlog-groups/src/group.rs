@@ -129,7 +129,8 @@ impl<C: Caller> Group<C> {
 
     /// The state to store after a request or a timeout, if it has changed.
     pub(crate) fn take_changed(&mut self, now: Now) -> Option<GroupValue> {
-        // An offset that was just committed may have a time in the past, so the group's must cover it.
+        // An offset that was just committed may have a time in the past, so the group's must cover
+        // it.
         if self.members.is_empty() && !now.is_wall_trusted {
             self.set_empty_since(now.expiry_base_ms());
         }
@@ -649,7 +650,8 @@ impl<C: Caller> Group<C> {
     /// When [`Group::tick`] is due, if no request comes before.
     pub(crate) fn next_tick(&self) -> Option<MonotonicTime> {
         let phase = match self.phase {
-            // While somebody is missing, the end of the first wait changes nothing, and may be past.
+            // While somebody is missing, the end of the first wait changes nothing, and may be
+            // past.
             Phase::Preparing { until, first: Some((at, _)) } if self.have_all_joined() => {
                 Some(at.min(until))
             }

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use dlog_core::{MonotonicTime, TopicId};
 use std::time::Duration;
 
-/// The least time that a new coordinator leaves of a stored timeout. Its client has to find it first.
+/// The least time that a new coordinator leaves of a stored timeout. Its client has to find it
+/// first.
 const RESUMED_MIN: Duration = Duration::from_secs(10);
 
 /// The time, by two clocks.
@@ -34,7 +35,8 @@ impl Now {
         self.is_wall_trusted.then(|| self.wall_ms.saturating_add_unsigned(rest_ms))
     }
 
-    /// When a stored timeout ends here. It is never later than `restarted`, its end if it began again.
+    /// When a stored timeout ends here. It is never later than `restarted`, its end if it began
+    /// again.
     pub(crate) fn resumed_end(self, stored_ms: i64, restarted: MonotonicTime) -> MonotonicTime {
         let rest =
             Duration::from_millis(stored_ms.saturating_sub(self.wall_ms).try_into().unwrap_or(0));

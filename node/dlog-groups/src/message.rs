@@ -7,11 +7,13 @@ use dlog_core::transaction::{Check, CheckId, Marker};
 /// It leaves like an answer, after its step is committed. It may get lost.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Message {
-    /// Ends a transaction in a partition (`ProposeMarker`) or in a group ([`crate::Request::Marker`]).
-    /// The result comes back as [`crate::transactions::Request::Marked`].
+    /// Ends a transaction in a partition (`ProposeMarker`) or in a group
+    /// ([`crate::Request::Marker`]). The result comes back as
+    /// [`crate::transactions::Request::Marked`].
     Marker { id: String, marker: Marker, target: Target },
-    /// A group asks the coordinator of a transactional id ([`crate::transactions::Request::Check`]).
-    /// The result comes back as [`crate::Request::Checked`].
+    /// A group asks the coordinator of a transactional id
+    /// ([`crate::transactions::Request::Check`]). The result comes back as
+    /// [`crate::Request::Checked`].
     Check { id: CheckId, check: Check, group: String },
     /// For the node's metrics.
     Decided(Decision),

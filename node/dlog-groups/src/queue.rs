@@ -57,7 +57,8 @@ use stored::Held;
 /// out.
 const QUEUE_BYTES_MAX: usize = 8 * MIB;
 pub(crate) const COORDINATOR_BYTES_MAX: usize = 64 * MIB;
-/// With more ranges of dead jobs in a queue, or in all queues of a coordinator, further ones are dropped.
+/// With more ranges of dead jobs in a queue, or in all queues of a coordinator, further ones are
+/// dropped.
 const QUEUE_DEAD_RANGES_MAX: usize = 250_000;
 pub(crate) const COORDINATOR_DEAD_RANGES_MAX: usize = 1_000_000;
 /// With more reasons of deaths in all queues of a coordinator, each keeps only as many as it has.

@@ -42,8 +42,8 @@ pub enum Request {
         /// `None` means all partitions.
         partitions: Option<Vec<Partition>>,
     },
-    /// Like [`Request::Offsets`], and also finds the partitions that have an offset in a transaction
-    /// which hasn't ended.
+    /// Like [`Request::Offsets`], and also finds the partitions that have an offset in a
+    /// transaction which hasn't ended.
     StableOffsets { group: String, partitions: Option<Vec<Partition>> },
     /// Offsets that become committed offsets if their transaction commits.
     Stage {
@@ -176,12 +176,14 @@ pub struct CommittedOffset {
     pub at_ms: i64,
     /// How long its client wants it kept, in place of the cluster's setting.
     pub retention_ms: Option<u64>,
-    /// Since when the group's members have been seen to read only other topics. The coordinator sets it.
+    /// Since when the group's members have been seen to read only other topics. The coordinator
+    /// sets it.
     pub left_ms: Option<i64>,
 }
 
 impl CommittedOffset {
-    /// When it expires, if its group stays as it is. `empty_since_ms` is `None` for a group with members.
+    /// When it expires, if its group stays as it is. `empty_since_ms` is `None` for a group with
+    /// members.
     pub fn expires_ms(&self, empty_since_ms: Option<i64>, retention: Duration) -> Option<i64> {
         // Clients outside the group can commit while it is empty.
         let since = empty_since_ms.or(self.left_ms)?.max(self.at_ms);
@@ -218,7 +220,8 @@ pub enum Answer {
     Shared(Assignment),
     /// To a [`Request::Beat`] that has to be sent again with this subscription, newly looked up.
     Outdated(Subscription),
-    /// To [`Request::Heartbeat`], [`Request::Delete`], [`Request::DeleteOffsets`] and [`Request::Marker`].
+    /// To [`Request::Heartbeat`], [`Request::Delete`], [`Request::DeleteOffsets`] and
+    /// [`Request::Marker`].
     Done,
     /// To [`Request::Leave`]: a result for each member.
     Left(Vec<Result<(), GroupError>>),

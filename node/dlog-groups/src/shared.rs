@@ -3,11 +3,12 @@
 //! When members or their topics change, the group's *epoch* rises, and it gets a new *target*: who
 //! should own what. Each member then comes closer to its target with its own heartbeats:
 //!
-//! 1. If it owns partitions that aren't in its target, it is told to release them, and keeps its epoch.
+//! 1. If it owns partitions that aren't in its target, it is told to release them, and keeps its
+//!    epoch.
 //! 2. Otherwise it gets the group's epoch, and those partitions of its target that nobody owns.
 //!
-//! A release is written before the grant that follows it. So a partition has at most one owner after
-//! any prefix of the changes, which the driver may split into several entries.
+//! A release is written before the grant that follows it. So a partition has at most one owner
+//! after any prefix of the changes, which the driver may split into several entries.
 
 mod assignor;
 mod member;
@@ -75,8 +76,8 @@ impl SharedGroup {
         Ok(())
     }
 
-    /// The group as it is stored: a classic one without members. It is one as soon as its last member's
-    /// key is gone, so it has the time from which its offsets then expire.
+    /// The group as it is stored: a classic one without members. It is one as soon as its last
+    /// member's key is gone, so it has the time from which its offsets then expire.
     pub(crate) fn value(&self, wall_ms: i64) -> GroupValue {
         GroupValue {
             generation: self.epoch,
@@ -252,8 +253,8 @@ impl SharedGroup {
         self.members.values_mut().for_each(|member| member.forgive(pause));
     }
 
-    /// A commit needs the member's epoch, or an older one since which it has owned the partitions: a
-    /// heartbeat may raise the epoch while the commit is on its way.
+    /// A commit needs the member's epoch, or an older one since which it has owned the partitions:
+    /// a heartbeat may raise the epoch while the commit is on its way.
     pub(crate) fn check_commit(
         &self,
         Commit { from, positions }: &Commit,

@@ -154,8 +154,8 @@ impl<C> Staging<C> {
         }
     }
 
-    /// Ends a transaction in a group. If only some of the changes are committed, the repeated marker
-    /// makes the others.
+    /// Ends a transaction in a group. If only some of the changes are committed, the repeated
+    /// marker makes the others.
     pub(crate) fn end(
         &mut self,
         group: &str,

@@ -69,15 +69,16 @@ impl Age {
         self.is_too_old.fetch_or(*error == TransactionError::Late, Ordering::Relaxed);
     }
 
-    /// Whether it must be closed after the answer, so that a client that still uses it connects again.
+    /// Whether it must be closed after the answer, so that a client that still uses it connects
+    /// again.
     pub fn is_too_old(&self) -> bool {
         self.is_too_old.load(Ordering::Relaxed)
     }
 }
 
 /// Whether a request shows KafkaJS, which doesn't name itself, and sends ApiVersions on its first
-/// connection only. sarama sends the same versions of other requests, so these count only with KafkaJS's
-/// default client id, or if they are about a transaction.
+/// connection only. sarama sends the same versions of other requests, so these count only with
+/// KafkaJS's default client id, or if they are about a transaction.
 fn is_of_kafkajs(request: &[u8]) -> Option<bool> {
     let ([0, key, 0, version, ..], rest) = request.split_first_chunk::<8>()? else { return None };
     let (client, body) = split_string(rest)?;

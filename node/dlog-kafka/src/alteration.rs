@@ -1,4 +1,5 @@
-//! A change of a topic's settings or of their defaults, for AlterConfigs and IncrementalAlterConfigs.
+//! A change of a topic's settings or of their defaults, for AlterConfigs and
+//! IncrementalAlterConfigs.
 
 use super::configs::{self, Config, Source, invalid};
 use super::errors::KafkaError;
@@ -38,7 +39,8 @@ impl Alteration {
     /// Starts an alteration without changes, for a request that arrived at `asked`.
     ///
     /// # Errors
-    /// If the topic doesn't exist, the resource has no settings to change, or group 0 doesn't answer.
+    /// If the topic doesn't exist, the resource has no settings to change, or group 0 doesn't
+    /// answer.
     pub async fn begin(
         broker: &Broker,
         resource_type: i8,
@@ -51,7 +53,8 @@ impl Alteration {
         } else {
             Permission::OPERATOR
         })?;
-        // Resets and appends depend on the present settings and defaults, which this node may not have yet.
+        // Resets and appends depend on the present settings and defaults, which this node may not
+        // have yet.
         broker
             .metadata
             .catch_up_for_change(asked)

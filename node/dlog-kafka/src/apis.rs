@@ -12,7 +12,8 @@ pub struct Api {
     pub key: ApiKey,
     /// The supported versions.
     pub versions: RangeInclusive<i16>,
-    /// The lowest version that ApiVersions lists. See `dropped_versions` for those below `versions`.
+    /// The lowest version that ApiVersions lists. See `dropped_versions` for those below
+    /// `versions`.
     pub announced_from: i16,
     /// The fields after the request's header.
     pub fields: &'static [Field],

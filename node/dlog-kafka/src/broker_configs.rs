@@ -142,8 +142,8 @@ pub fn to_dlog(name: &str, value: &str) -> Result<String, KafkaError> {
     }
     if !is_default(name) {
         let text = format!(
-            "{name:.80} can't be changed: of a broker's settings, dlog takes only the defaults of topics, \
-             {OFFSETS_RETENTION} and {PRODUCER_EXPIRATION}"
+            "{name:.80} can't be changed: of a broker's settings, dlog takes only the defaults of \
+             topics, {OFFSETS_RETENTION} and {PRODUCER_EXPIRATION}"
         );
         return Err((ResponseError::InvalidRequest.code(), text));
     }

@@ -112,7 +112,8 @@ pub fn of_topic(catalogue: &Catalogue, info: &TopicInfo) -> Vec<Config> {
     configs(catalogue, info, settings())
 }
 
-/// The settings that only dlog has. They are shown only to a client that names them, such as a mirror.
+/// The settings that only dlog has. They are shown only to a client that names them, such as a
+/// mirror.
 pub fn only_of_dlog(catalogue: &Catalogue, info: &TopicInfo) -> Vec<Config> {
     // Without a value, `leader.racks` follows the cluster's, so it has no default to show.
     let is_shown = |setting: &&Setting| !setting.is_of_mirror() && setting.name != LEADER_RACKS;

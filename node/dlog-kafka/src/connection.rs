@@ -87,7 +87,8 @@ impl Connection {
     /// node stops. `first` is the length of the first request. `broker` returns `None` until the
     /// node is ready.
     ///
-    /// The future is boxed, because every handler would otherwise be compiled in the crate that awaits it.
+    /// The future is boxed, because every handler would otherwise be compiled in the crate that
+    /// awaits it.
     pub fn serve<'a>(
         self,
         first: [u8; 4],
@@ -114,7 +115,11 @@ impl Connection {
                 self.log_slow_login(broker().as_ref())
             }
             Err(why) => {
-                tracing::debug!(remote = ?self.info.remote, %why, "a Kafka client's connection has ended")
+                tracing::debug!(
+                    remote = ?self.info.remote,
+                    %why,
+                    "a Kafka client's connection has ended"
+                )
             }
         }
     }
@@ -185,8 +190,8 @@ impl Connection {
             || broker.is_some_and(|broker| sasl::is_needless(broker.context(), &self.info))
     }
 
-    /// Reads one request and answers it, after any Produce requests that come first. `length` is the
-    /// length of the next request, if that was read already.
+    /// Reads one request and answers it, after any Produce requests that come first. `length` is
+    /// the length of the next request, if that was read already.
     async fn exchange(
         &mut self,
         length: Option<[u8; 4]>,
@@ -274,7 +279,8 @@ impl Connection {
             let key = request.key();
             let elements = request.elements();
             return Err(Fault::Refused(format!(
-                "{key:?} with {elements} list elements, which exceeds the memory limit for one request"
+                "{key:?} with {elements} list elements, which exceeds the memory limit for one \
+                 request"
             )));
         }
         memory.resize(decoded).await?;
@@ -348,8 +354,8 @@ impl Connection {
                 () = broker.budget.needed_by_others() => Err(Fault::Later("other requests need the memory")),
             };
         }
-        // A fetch may wait for a long time, and its connection takes a descriptor. Jobs that were locked
-        // for a client that is gone would use up a delivery.
+        // A fetch may wait for a long time, and its connection takes a descriptor. Jobs that were
+        // locked for a client that is gone would use up a delivery.
         let is_fetch = matches!(request.key(), ApiKey::Fetch | ApiKey::ShareFetch);
         let is_heavy = request.key() != ApiKey::ShareFetch && dispatch::is_heavy(&broker, &request);
         let session = &mut self.session;

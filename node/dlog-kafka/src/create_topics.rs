@@ -33,7 +33,8 @@ pub async fn answer(
     let catalogue = broker.context().catalogue();
     let check = |topic: &CreatableTopic| {
         broker.may(Permission::topic(Operation::Create, &topic.name))?;
-        // As in Kafka, this error comes first: programs that create their topics at each start ignore it.
+        // As in Kafka, this error comes first: programs that create their topics at each start
+        // ignore it.
         translate(broker, &catalogue, topic).map_err(|error| {
             match catalogue.topic_by_name(&topic.name) {
                 Some(info) => (
@@ -75,8 +76,8 @@ pub fn warn_not_created(broker: &Broker, client: &str, topic: &str) {
             client,
             topic,
             times,
-            "a Kafka client asked for a missing topic to be created; create it with `dlog topic create`, or start the \
-             nodes with --auto-create-topics"
+            "a Kafka client asked for a missing topic to be created; create it with `dlog topic \
+             create`, or start the nodes with --auto-create-topics"
         );
     }
 }

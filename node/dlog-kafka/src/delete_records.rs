@@ -15,8 +15,8 @@ use tokio::time::Instant;
 
 /// Delete all records up to the high watermark.
 const ALL: i64 = -1;
-/// The longest wait for the transactions among the records. A client may have committed one just now,
-/// and then its marker is still on its way.
+/// The longest wait for the transactions among the records. A client may have committed one just
+/// now, and then its marker is still on its way.
 const MARKERS_WAIT: Duration = Duration::from_secs(1);
 
 /// Handles each partition on its own: one may fail and another succeed.

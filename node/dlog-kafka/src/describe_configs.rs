@@ -1,5 +1,5 @@
-//! DescribeConfigs: lists all settings of topics, groups and nodes, and where each value comes from.
-//! Tools read all settings, change some, and write all back.
+//! DescribeConfigs: lists all settings of topics, groups and nodes, and where each value comes
+//! from. Tools read all settings, change some, and write all back.
 
 use super::configs::{self, Config, Source};
 use super::request::Fault;

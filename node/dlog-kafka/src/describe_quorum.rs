@@ -1,5 +1,5 @@
-//! DescribeQuorum: the metadata group, as Kafka's quorum of controllers. Its offsets are the indexes
-//! of the group's log.
+//! DescribeQuorum: the metadata group, as Kafka's quorum of controllers. Its offsets are the
+//! indexes of the group's log.
 
 use super::metadata::{broker_id, host_and_port};
 use super::{Broker, errors};

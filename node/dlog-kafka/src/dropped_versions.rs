@@ -19,8 +19,8 @@ pub fn request(key: ApiKey, version: i16, body: Bytes) -> Bytes {
     }
 }
 
-/// Appends an answer in a dropped version to `out`. `body` is the same answer, encoded in the oldest
-/// version that isn't dropped.
+/// Appends an answer in a dropped version to `out`. `body` is the same answer, encoded in the
+/// oldest version that isn't dropped.
 pub fn answer(key: ApiKey, version: i16, mut body: &[u8], out: &mut BytesMut) {
     // None has the throttle time.
     body.advance(4);

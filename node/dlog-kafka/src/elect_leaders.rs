@@ -1,5 +1,6 @@
-//! ElectLeaders. dlog returns each leadership to its preferred replica by itself, a few seconds after
-//! that is in sync. So this request starts nothing: it answers once the preferred replicas lead.
+//! ElectLeaders. dlog returns each leadership to its preferred replica by itself, a few seconds
+//! after that is in sync. So this request starts nothing: it answers once the preferred replicas
+//! lead.
 
 use super::Broker;
 use super::errors::KafkaError;
@@ -155,7 +156,8 @@ async fn await_elections(
             break;
         }
         for (election, now) in elections.iter_mut().zip(look(broker, topics, election_type).await) {
-            // During a transfer the partition has no leader, so `NotAvailable` doesn't end the wait.
+            // During a transfer the partition has no leader, so `NotAvailable` doesn't end the
+            // wait.
             match (*election, now) {
                 (Election::Awaited, Election::NotNeeded) => *election = Election::Done,
                 (Election::Awaited, Election::Unknown) => *election = Election::Unknown,

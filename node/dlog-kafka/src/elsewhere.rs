@@ -11,7 +11,8 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 use kafka_protocol::messages::{ApiKey, BrokerId, MetadataResponse};
 
-/// A connection gets this many answers that point elsewhere. With three replicas, they name both others.
+/// A connection gets this many answers that point elsewhere. With three replicas, they name both
+/// others.
 const ANSWERS_MAX: usize = 2;
 
 /// Why this node can't tell a client where the partitions are.
@@ -36,7 +37,8 @@ pub struct Referrals {
 }
 
 impl Referrals {
-    /// Call it before a Metadata request is answered. Returns `None` if the node can answer as usual.
+    /// Call it before a Metadata request is answered. Returns `None` if the node can answer as
+    /// usual.
     ///
     /// # Errors
     /// If the client has ignored the earlier referrals.
@@ -82,8 +84,8 @@ impl Referral {
         answer.brokers.retain(|node| leads || node.node_id != own);
     }
 
-    /// A wrong node refuses the client's request. The epoch stays unknown, because Java would ignore the
-    /// true leader after a higher one, and librdkafka after the same.
+    /// A wrong node refuses the client's request. The epoch stays unknown, because Java would
+    /// ignore the true leader after a higher one, and librdkafka after the same.
     fn guess_leader(self, partition: &mut MetadataResponsePartition) {
         let candidates = &partition.offline_replicas;
         if partition.leader_id == BrokerId(-1) && !candidates.is_empty() {

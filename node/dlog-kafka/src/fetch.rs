@@ -36,8 +36,8 @@ const FOLLOWERS_SINCE: i16 = 11;
 /// From this version on, a client that asks the wrong leader is told the right one.
 const LEADERS_SINCE: i16 = 16;
 
-/// Answers once there are as many bytes as the client wants, a limit has cut the answer, or its time
-/// is up. Also returns the reservation for the batches.
+/// Answers once there are as many bytes as the client wants, a limit has cut the answer, or its
+/// time is up. Also returns the reservation for the batches.
 ///
 /// # Errors
 /// If the client is a Kafka broker that replicates.

@@ -121,7 +121,8 @@ pub(super) fn not_here(error: &ErrorDetail) -> ResponseError {
     }
 }
 
-/// As [`number`]. A member that waits for those of the other protocol says nothing, so the log does.
+/// As [`number`]. A member that waits for those of the other protocol says nothing, so the log
+/// does.
 fn refusal_of_join(broker: &Broker, group: &str, error: &GroupError) -> ResponseError {
     if matches!(error, GroupError::Shared | GroupError::NotShared)
         && let Some(times) = broker.context().warns(&format!("a member of {group} waits"))
@@ -141,7 +142,8 @@ pub(super) fn number(error: &GroupError) -> ResponseError {
     match error {
         GroupError::InvalidName => ResponseError::InvalidGroupId,
         GroupError::UnknownGroup => ResponseError::GroupIdNotFound,
-        // Every library tries again, so a member takes over when the last of the other protocol has left.
+        // Every library tries again, so a member takes over when the last of the other protocol has
+        // left.
         GroupError::Shared | GroupError::NotShared => ResponseError::CoordinatorLoadInProgress,
         GroupError::UnknownMember => ResponseError::UnknownMemberId,
         GroupError::IdRequired(_) => ResponseError::MemberIdRequired,

@@ -30,8 +30,8 @@ macro_rules! reply {
     }};
 }
 
-/// Calls the handler. Returns `None` if the client wants no answer. A Fetch replaces `memory` with the
-/// reservation for its batches.
+/// Calls the handler. Returns `None` if the client wants no answer. A Fetch replaces `memory` with
+/// the reservation for its batches.
 pub async fn handle(
     broker: &Broker,
     session: &mut Session,

@@ -1,9 +1,9 @@
 //! The server side of Kafka's protocol.
 //!
-//! A `connection` handles one request at a time; only Produce requests overlap (`pipeline`). `shape`
-//! checks a request before memory is allocated for it. `apis` lists the supported requests, and each
-//! has a file of its own. They reach the node through [`dlog_node::api`] and the handles of its
-//! replicas, like dlog's own protocol.
+//! A `connection` handles one request at a time; only Produce requests overlap (`pipeline`).
+//! `shape` checks a request before memory is allocated for it. `apis` lists the supported requests,
+//! and each has a file of its own. They reach the node through [`dlog_node::api`] and the handles
+//! of its replicas, like dlog's own protocol.
 //!
 //! The tests that send requests need the listeners, so they are in `dlog-server/src/kafka_tests`.
 

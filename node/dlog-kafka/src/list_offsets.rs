@@ -18,7 +18,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Asks for the end of the log, or for the last stable offset if the client reads committed records.
+/// Asks for the end of the log, or for the last stable offset if the client reads committed
+/// records.
 const LATEST: i64 = -1;
 /// Asks for the start of the log.
 const EARLIEST: i64 = -2;

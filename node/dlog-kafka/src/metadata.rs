@@ -29,7 +29,8 @@ use tokio::time::Instant;
 const CATALOGUE_AGE_MAX: Duration = Duration::from_millis(200);
 /// From this version on, a topic in the answer needs no name.
 const NAMELESS_SINCE: i16 = 12;
-/// `LEADER_NOT_AVAILABLE`, for a topic of which this node can't tell whether it exists. Clients ask again.
+/// `LEADER_NOT_AVAILABLE`, for a topic of which this node can't tell whether it exists. Clients ask
+/// again.
 const NOT_KNOWN_YET: i16 = 5;
 
 /// A topic in the request, or the error for it.
@@ -194,7 +195,8 @@ async fn find_missing(
 /// Updates the catalogue if it lacks one of these topics. Another node may just have created it.
 ///
 /// # Errors
-/// If group 0 doesn't answer. The client then asks another node, and doesn't take the topic for unknown.
+/// If group 0 doesn't answer. The client then asks another node, and doesn't take the topic for
+/// unknown.
 pub async fn catch_up_if_missing<'a>(
     broker: &Broker,
     mut names: impl Iterator<Item = &'a str>,
@@ -208,7 +210,8 @@ pub async fn catch_up_if_missing<'a>(
     Ok(())
 }
 
-/// Updates the catalogue, unless that was done a moment ago. Returns `false` if group 0 doesn't answer.
+/// Updates the catalogue, unless that was done a moment ago. Returns `false` if group 0 doesn't
+/// answer.
 async fn catch_up(broker: &Broker) -> bool {
     let since = Instant::now().checked_sub(CATALOGUE_AGE_MAX).unwrap_or_else(Instant::now);
     broker.metadata.catch_up(since).await.is_ok()
@@ -300,8 +303,8 @@ pub fn brokers(
     nodes.into_iter().filter_map(broker).collect()
 }
 
-/// Leaves out the nodes that are down or behind, as Kafka does. Clients send requests to any broker in the
-/// list, or to all of them, and fail if one is down.
+/// Leaves out the nodes that are down or behind, as Kafka does. Clients send requests to any broker
+/// in the list, or to all of them, and fail if one is down.
 fn usable(
     all: &BTreeSet<NodeId>,
     is_heard: impl Fn(NodeId) -> bool,

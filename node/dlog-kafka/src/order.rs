@@ -1,10 +1,10 @@
 //! [`Order`]: keeps a connection's batches for a partition in order when one of them is refused for
 //! now.
 //!
-//! *Batches in flight.* The unanswered batches of a partition form a run. If one is refused for now,
-//! the later ones of the run are refused too: here if it didn't reach its shard, and else by the
-//! replica ([`Chain`]). The connection then admits nothing until it has answered all its requests.
-//! That ends the run, so a client that doesn't send the batch again isn't stuck.
+//! *Batches in flight.* The unanswered batches of a partition form a run. If one is refused for
+//! now, the later ones of the run are refused too: here if it didn't reach its shard, and else by
+//! the replica ([`Chain`]). The connection then admits nothing until it has answered all its
+//! requests. That ends the run, so a client that doesn't send the batch again isn't stuck.
 //!
 //! *Later batches.* Only sequence numbers keep these in order, as in Kafka. But if the log doesn't
 //! know a producer, it accepts any first sequence number. It would accept a producer's second batch

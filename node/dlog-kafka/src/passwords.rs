@@ -42,7 +42,8 @@ pub fn describe(
     let catalogue = broker.context().catalogue();
     let key = ApiKey::DescribeUserScramCredentials;
     let passwords = catalogue.access().passwords();
-    // Consoles ask every cluster. Without authentication and without passwords there is nothing to hide.
+    // Consoles ask every cluster. Without authentication and without passwords there is nothing to
+    // hide.
     let allowed = if broker.context().auth().is_open() && passwords.is_empty() {
         Ok(())
     } else {

@@ -1,5 +1,5 @@
-//! [`Pipeline`]: admits the Produce requests of a connection while earlier ones wait for their acks,
-//! so that they share a sync. They are admitted and answered in the order in which they came.
+//! [`Pipeline`]: admits the Produce requests of a connection while earlier ones wait for their
+//! acks, so that they share a sync. They are admitted and answered in the order in which they came.
 //!
 //! It ends at the first request that can't overlap, once all earlier ones are answered. The
 //! connection then handles that request alone.

@@ -175,8 +175,8 @@ impl Admitted {
     /// wants no answer.
     ///
     /// # Errors
-    /// If a batch fails and the client wants no answer. Only a closed connection tells such a client
-    /// of the failure.
+    /// If a batch fails and the client wants no answer. Only a closed connection tells such a
+    /// client of the failure.
     pub async fn answer(
         self,
         broker: &Broker,

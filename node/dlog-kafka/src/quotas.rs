@@ -1,5 +1,6 @@
-//! DescribeClientQuotas and AlterClientQuotas: Kafka's view of the users' byte rates. Kafka's default
-//! user is dlog's `*`. Quotas of client ids and addresses don't exist, and setting one is refused.
+//! DescribeClientQuotas and AlterClientQuotas: Kafka's view of the users' byte rates. Kafka's
+//! default user is dlog's `*`. Quotas of client ids and addresses don't exist, and setting one is
+//! refused.
 
 use super::errors::KafkaError;
 use super::{Broker, acls};
@@ -23,8 +24,8 @@ const IP: &str = "ip";
 /// The quotas that dlog has.
 const PRODUCE: &str = "producer_byte_rate";
 const CONSUME: &str = "consumer_byte_rate";
-/// Kafka's other quotas of a user. They are accepted without effect, because operators such as Strimzi
-/// send them together with the byte rates.
+/// Kafka's other quotas of a user. They are accepted without effect, because operators such as
+/// Strimzi send them together with the byte rates.
 const OTHERS: [&str; 2] = ["request_percentage", "controller_mutation_rate"];
 /// How a filter matches: one name, the default entity, or all.
 const EXACT: i8 = 0;
@@ -60,7 +61,8 @@ fn find(
     let mut quotas: Vec<_> =
         access.users().map(|(name, quota)| (Some(name), quota)).chain([default]).collect();
     quotas.retain(|(_, quota)| *quota != Quota::default());
-    // Consoles ask every cluster. Without authentication and without quotas there is nothing to hide.
+    // Consoles ask every cluster. Without authentication and without quotas there is nothing to
+    // hide.
     if !(broker.context().auth().is_open() && quotas.is_empty()) {
         broker.may(Permission::ADMIN)?;
     }

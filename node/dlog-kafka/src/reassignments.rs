@@ -148,8 +148,8 @@ fn check<'a>(
     }
     if nodes.len() != replicas {
         let text = format!(
-            "a reassignment can't change the replication factor: list {replicas} nodes, or change it for the whole \
-             topic with `{}`",
+            "a reassignment can't change the replication factor: list {replicas} nodes, or change \
+             it for the whole topic with `{}`",
             alter(nodes.len())
         );
         return refused(ResponseError::InvalidReplicationFactor, text);

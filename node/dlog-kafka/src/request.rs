@@ -1,5 +1,5 @@
-//! [`Request`]: a request of a supported kind and version, not decoded yet. [`EncodedResponse`]: the encoded
-//! answer.
+//! [`Request`]: a request of a supported kind and version, not decoded yet. [`EncodedResponse`]:
+//! the encoded answer.
 
 use super::apis::{self, Api};
 use super::newer_versions::{self, Added};

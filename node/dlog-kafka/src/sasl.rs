@@ -1,5 +1,5 @@
-//! SaslHandshake and SaslAuthenticate: the order of a login's messages. A client may log in again as
-//! the same user, which it does before its JWT expires (KIP-368).
+//! SaslHandshake and SaslAuthenticate: the order of a login's messages. A client may log in again
+//! as the same user, which it does before its JWT expires (KIP-368).
 
 mod mechanisms;
 
@@ -182,13 +182,14 @@ impl Login {
     }
 }
 
-/// Comes before an answer is written. A login that has ended meanwhile would show in it as a missing
-/// permission, which is fatal to clients.
+/// Comes before an answer is written. A login that has ended meanwhile would show in it as a
+/// missing permission, which is fatal to clients.
 pub(super) fn check_still_valid(caller: &Caller) -> Result<(), Fault> {
     if caller.is_anonymous() || caller.check_login().is_ok() { Ok(()) } else { Err(Fault::NoLogin) }
 }
 
-/// Whether a client is accepted as it is: by its certificate, by its listener, or because authentication is off.
+/// Whether a client is accepted as it is: by its certificate, by its listener, or because
+/// authentication is off.
 pub(super) fn is_needless(context: &NodeContext, connection: &ConnectionInfo) -> bool {
     let auth = context.auth();
     auth.needs_no_token(&connection.transport)

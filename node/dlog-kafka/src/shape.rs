@@ -89,8 +89,8 @@ pub enum Malformed {
 
 /// Checks the body of a request, and returns the number of its list elements and tagged fields.
 /// `flexible` says that this version has compact lengths and tagged fields. Tagged fields below
-/// `brokers_tags` are refused unless `fields` has them: only Kafka's brokers send those. It stops at
-/// `elements_max`.
+/// `brokers_tags` are refused unless `fields` has them: only Kafka's brokers send those. It stops
+/// at `elements_max`.
 ///
 /// # Errors
 /// If the body is malformed. It must not be decoded then.
@@ -232,8 +232,9 @@ impl<'a> Walk<'a> {
         if self.elements > self.elements_max { Err(Malformed::Elements) } else { Ok(count) }
     }
 
-    /// Walks over tagged fields. The decoder ignores the lengths of those that it knows, so it could
-    /// read other bytes than this check. Such a field must be in `fields` and have its true length.
+    /// Walks over tagged fields. The decoder ignores the lengths of those that it knows, so it
+    /// could read other bytes than this check. Such a field must be in `fields` and have its true
+    /// length.
     fn tags(&mut self, fields: &[Field]) -> Result<(), Malformed> {
         if !self.flexible {
             return Ok(());

@@ -8,8 +8,8 @@ use kafka_protocol::messages::BrokerId;
 use std::collections::HashMap;
 use std::hash::Hash;
 
-/// Checks each topic, passes those that pass to `execute` all at once, and pairs each topic with its
-/// result. As in Kafka, a topic that is listed twice gets one error.
+/// Checks each topic, passes those that pass to `execute` all at once, and pairs each topic with
+/// its result. As in Kafka, a topic that is listed twice gets one error.
 pub async fn each_once<
     Topic,
     Key: Hash + Eq,

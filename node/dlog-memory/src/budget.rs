@@ -1,8 +1,8 @@
 //! [`Budget`]: divides a node's memory among its caches, queues and pools.
 //!
-//! Each part has the size that serves it best, or its share of the budget if that is less. The shares
-//! add up to about two thirds. The rest is for the program, its partitions, and work of a fixed size.
-//! No share refuses anything: a larger frame passes a cache, and is alone in a queue.
+//! Each part has the size that serves it best, or its share of the budget if that is less. The
+//! shares add up to about two thirds. The rest is for the program, its partitions, and work of a
+//! fixed size. No share refuses anything: a larger frame passes a cache, and is alone in a queue.
 
 use crate::Memory;
 use dlog_core::limits::{self, MIB};
@@ -59,7 +59,8 @@ impl Budget {
         }
     }
 
-    /// The pools for clients. They are never smaller than those of one shard, which take every request.
+    /// The pools for clients. They are never smaller than those of one shard, which take every
+    /// request.
     pub fn pools(self, shards: u16) -> Memory {
         Memory::new(self.one_for_each(2 * BYTES_PER_SHARD).min(shards.into()))
     }
@@ -74,8 +75,8 @@ impl Budget {
         self.one_for_each(16 * 64 * MIB)
     }
 
-    /// The limit of each of the two processes that parse schemas and decode records. The system counts
-    /// their memory as the node's.
+    /// The limit of each of the two processes that parse schemas and decode records. The system
+    /// counts their memory as the node's.
     pub fn of_child_process(self) -> u64 {
         (self.bytes() / 8).clamp(64 * MIB as u64, CHILD_BYTES_MAX)
     }

@@ -36,7 +36,8 @@ pub const ELEMENT_BYTES: usize = 512;
 pub const REQUEST_BYTES: usize = KIB;
 /// The limit of each pool for each shard. A node with more shards moves more bytes at once.
 const POOL_BYTES_PER_SHARD: usize = 64 * MIB;
-/// The same for the appends that are arriving from other nodes. A stream has one bundle of them at a time.
+/// The same for the appends that are arriving from other nodes. A stream has one bundle of them at
+/// a time.
 const PEER_BYTES_PER_SHARD: usize = 16 * MIB;
 /// Reads from logs at once, for each shard. A read learns the size of its first batch only by
 /// reading it, so this limits the memory that isn't reserved yet.
@@ -62,7 +63,8 @@ pub struct Memory {
     pub peers: Pool,
     /// Permits for reads from logs that may need the disk.
     pub reads: Semaphore,
-    /// A permit for each partition in a fetch session. A client that gets none goes without a session.
+    /// A permit for each partition in a fetch session. A client that gets none goes without a
+    /// session.
     pub session_partitions: Arc<Semaphore>,
 }
 

@@ -195,7 +195,11 @@ async fn run(
             Err(why) => {
                 let refusal = limiter.limits().refusal(why, remote.ip());
                 if !std::mem::replace(&mut full, true) {
-                    tracing::warn!(%remote, reason = why.name(), "refusing connections until some are closed: {refusal}");
+                    tracing::warn!(
+                        %remote,
+                        reason = why.name(),
+                        "refusing connections until some are closed: {refusal}"
+                    );
                 }
                 if !limiter.limits().sends_reason {
                     continue;
@@ -318,8 +322,8 @@ impl Connection {
         &self.info
     }
 
-    /// Sets whether the other side gets a reset instead of an orderly end. A reset drops what wasn't
-    /// sent yet.
+    /// Sets whether the other side gets a reset instead of an orderly end. A reset drops what
+    /// wasn't sent yet.
     pub fn reset_on_close(&self, resets: bool) {
         #[expect(deprecated, reason = "only a time above zero blocks the thread")]
         let set = self.stream.tcp().set_linger(resets.then_some(Duration::ZERO));

@@ -27,8 +27,8 @@ pub struct ListenerLimits {
     pub pending_max: usize,
     /// Bytes that a connection must send before the server allocates buffers for it.
     pub first_bytes: usize,
-    /// Recognises by its first four bytes a connection that is accepted at once. Its client may wait
-    /// for an answer before it sends as many bytes as `first_bytes`.
+    /// Recognises by its first four bytes a connection that is accepted at once. Its client may
+    /// wait for an answer before it sends as many bytes as `first_bytes`.
     pub is_short_start: Option<fn(&[u8]) -> bool>,
     /// The longest time until these bytes must have arrived.
     pub silence_max: Duration,
@@ -59,7 +59,8 @@ impl ListenerLimits {
             _ => "close some of them".to_string(),
         };
         format!(
-            "the node has reached its limit of {slots} connections{whose}; {advice}, or use another node"
+            "the node has reached its limit of {slots} connections{whose}; {advice}, or use \
+             another node"
         )
     }
 }

@@ -73,7 +73,8 @@ struct Rules {
 #[derive(Debug)]
 pub struct Auth {
     rules: watch::Sender<Rules>,
-    /// Whether the users of `--dev-users` are still to be made. Clients give up after a refused login.
+    /// Whether the users of `--dev-users` are still to be made. Clients give up after a refused
+    /// login.
     awaits_users: AtomicBool,
     quotas: Mutex<Quotas>,
     refusals: Mutex<Refusals>,
@@ -125,8 +126,8 @@ impl Auth {
         })
     }
 
-    /// Counts and logs a handshake that has failed for the client's certificate. The client gets only an
-    /// alert, which names no cause.
+    /// Counts and logs a handshake that has failed for the client's certificate. The client gets
+    /// only an alert, which names no cause.
     pub fn note_handshake(
         self: &Arc<Auth>,
         address: Option<std::net::IpAddr>,
@@ -239,7 +240,8 @@ fn unauthenticated(text: impl Into<String>) -> ErrorDetail {
 /// The error of a node that may not know the newest users and revocations. Clients try again.
 fn not_yet() -> ErrorDetail {
     try_again(
-        "this node has just started, and accepts only admins until it has reached a majority of the nodes",
+        "this node has just started, and accepts only admins until it has reached a majority of \
+         the nodes",
     )
 }
 

@@ -1,5 +1,5 @@
-//! The background tasks of a node: membership, placement, leadership, compaction and upgrades. They work from
-//! the reports of all nodes, which are gathered here too.
+//! The background tasks of a node: membership, placement, leadership, compaction and upgrades. They
+//! work from the reports of all nodes, which are gathered here too.
 
 pub mod admission;
 pub mod ages;

@@ -248,9 +248,9 @@ impl Node {
         &self.context
     }
 
-    /// Waits until the node accepts writes: the metadata group has a leader and has registered it, and
-    /// it is not alone by mistake. Then creates its declared topics. Returns `false` if it will never be
-    /// ready.
+    /// Waits until the node accepts writes: the metadata group has a leader and has registered it,
+    /// and it is not alone by mistake. Then creates its declared topics. Returns `false` if it will
+    /// never be ready.
     pub async fn ready(&self) -> bool {
         if self.registered.clone().wait_for(|registered| *registered).await.is_err() {
             return false;
@@ -474,8 +474,8 @@ fn meet_peers(
     }
 }
 
-/// The peers' addresses in the settings. A removed node is never dialed: after a recovery it doesn't
-/// know of its removal, and its refusal would end this process.
+/// The peers' addresses in the settings. A removed node is never dialed: after a recovery it
+/// doesn't know of its removal, and its refusal would end this process.
 fn address_book(config: &NodeConfig, identity: &Identity, catalogue: &Catalogue) -> AddressBook {
     let book = AddressBook::new(identity.node, identity.boot, &config.peer_advertise);
     for (node, address) in formation::known_addresses(config, identity) {

@@ -46,7 +46,8 @@ const CHECK_TIMEOUT: Duration = Duration::from_millis(300);
 #[derive(Clone)]
 pub struct ShardHandle {
     pub inbox: Inbox,
-    /// The status of its replicas, at most a second old. [`ShardHandle::refresh_status`] updates it.
+    /// The status of its replicas, at most a second old. [`ShardHandle::refresh_status`] updates
+    /// it.
     pub status: ShardStatus,
     /// The queue of its committer.
     pub disk: std::sync::mpsc::Sender<CommitterMessage>,

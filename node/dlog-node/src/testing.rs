@@ -1,5 +1,5 @@
-//! For tests: a node whose shard is played by the test. It has the real API and real segments, and no
-//! consensus.
+//! For tests: a node whose shard is played by the test. It has the real API and real segments, and
+//! no consensus.
 
 pub mod groups;
 

@@ -21,7 +21,8 @@ use std::fmt::Display;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// So many reads that no client has asked for run at once. More would crowd readers out of the cache.
+/// So many reads that no client has asked for run at once. More would crowd readers out of the
+/// cache.
 const BACKGROUND_READS: usize = 8;
 
 /// The store of a node, if it has one.

@@ -1,5 +1,5 @@
-//! Writes one survivor's part of a [`Plan`]. Each step first looks whether it is done, so the whole can
-//! be repeated after a crash or a full disk. The node must not start in between.
+//! Writes one survivor's part of a [`Plan`]. Each step first looks whether it is done, so the whole
+//! can be repeated after a crash or a full disk. The node must not start in between.
 
 use crate::plan::{Action, Change, LogPlan, Plan};
 use crate::state::Entries;
@@ -157,7 +157,8 @@ impl<'a, D: Disk> Writer<'a, D> {
         match change {
             Change::None => Ok(None),
             Change::Restart { membership, state } => {
-                // With the plan's id in the chain of CRCs, replicas from different plans are seen to differ.
+                // With the plan's id in the chain of CRCs, replicas from different plans are seen
+                // to differ.
                 let point = LogPoint { index, term, next_offset: Offset::ZERO, crc: self.plan.id };
                 let (ops, origin) = forced::restart(log, point, membership.clone());
                 if has < Some(index) {

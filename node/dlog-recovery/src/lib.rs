@@ -3,8 +3,8 @@
 //! A forced recovery has three steps:
 //!
 //! 1. [`survey()`] reads one survivor's directory, and makes a [`Report`]. It writes nothing.
-//! 2. [`Plan::of`] decides each log's future. It is a pure function of all reports, so survivors agree
-//!    without a network, and a recovery that was interrupted comes to the same plan.
+//! 2. [`Plan::of`] decides each log's future. It is a pure function of all reports, so survivors
+//!    agree without a network, and a recovery that was interrupted comes to the same plan.
 //! 3. [`apply()`] writes one survivor's part. It may be repeated after a crash.
 //!
 //! [`salvage`] reads the records of a replica that doesn't start.

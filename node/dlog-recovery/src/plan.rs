@@ -1,9 +1,10 @@
 //! [`Plan`]: what becomes of each log, as a pure function of the survivors' reports.
 //!
-//! - A partition is *kept* if a quorum of its replicas has survived. Its own leader removes the rest.
-//! - Otherwise it is *forced*: its best replica keeps all its entries, and skips the offsets that lost
-//!   records may have had. Only the replicas that equal it stay members, since shorter ones could elect a
-//!   leader without the gap. Without a replica, it begins *empty*.
+//! - A partition is *kept* if a quorum of its replicas has survived. Its own leader removes the
+//!   rest.
+//! - Otherwise it is *forced*: its best replica keeps all its entries, and skips the offsets that
+//!   lost records may have had. Only the replicas that equal it stay members, since shorter ones
+//!   could elect a leader without the gap. Without a replica, it begins *empty*.
 //! - Group 0 and the coordinators restart from a snapshot of their best state.
 
 mod candidates;
@@ -78,8 +79,8 @@ pub struct LogPlan {
 
 pub(crate) enum Change {
     None,
-    /// The log's replicas get a gap up to `end`, these markers, and the entries that make them the only
-    /// members.
+    /// The log's replicas get a gap up to `end`, these markers, and the entries that make them the
+    /// only members.
     Append {
         after: LogPoint,
         membership: Membership,

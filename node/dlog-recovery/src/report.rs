@@ -1,7 +1,8 @@
 //! [`Report`]: what one survivor has, as a file that the others can read.
 //!
-//! The file is the version of dlog, the report in bincode, and a CRC32C. Only that version reads it,
-//! since another one could make another plan. Ids, terms, indexes and offsets are plain numbers here.
+//! The file is the version of dlog, the report in bincode, and a CRC32C. Only that version reads
+//! it, since another one could make another plan. Ids, terms, indexes and offsets are plain numbers
+//! here.
 
 use crate::state::Entries;
 use bincode::{Decode, Encode};
@@ -38,7 +39,8 @@ pub struct Report {
     pub boot: (u64, u64),
     /// The last journal group of each shard.
     pub(crate) groups: BTreeMap<u16, u64>,
-    /// For each other node: the last start that this one has seen, and the groups that it has reported.
+    /// For each other node: the last start that this one has seen, and the groups that it has
+    /// reported.
     pub(crate) peers: BTreeMap<u32, (u64, BTreeMap<u16, u64>)>,
     /// Whether a shard or the state store is lost.
     pub(crate) is_damaged: bool,

@@ -1,7 +1,7 @@
 //! [`Salvage`]: the records of a log, from nothing but its intact frames.
 //!
-//! A running replica knows its aborts and its compacted part from its producer table. Here a first pass
-//! over the frames finds them, and notes where each range of offsets is stored.
+//! A running replica knows its aborts and its compacted part from its producer table. Here a first
+//! pass over the frames finds them, and notes where each range of offsets is stored.
 
 mod merged;
 
@@ -238,7 +238,8 @@ impl Salvage {
                 let header = BatchHeader::decode(&frame.payload).ok()?;
                 found.push(((header, frame.payload), self.outcome_of(&header)));
             } else if let Ok(Entry::Chunk(chunk)) = Entry::decode(&frame.payload) {
-                // Compaction has removed all aborted batches but the last of its pass, and their markers.
+                // Compaction has removed all aborted batches but the last of its pass, and their
+                // markers.
                 let outcome = |it: &BatchHeader| {
                     if it.next_offset() < chunk.pass.to {
                         Outcome::Committed

@@ -1,4 +1,5 @@
-//! Reads what a stopped node has. It reads the ends of the logs, as a start does, and no old records.
+//! Reads what a stopped node has. It reads the ends of the logs, as a start does, and no old
+//! records.
 
 use crate::report::{ReplicaReport, Report, Transaction};
 use crate::state::{StoredState, StoredStates};
@@ -16,8 +17,8 @@ use dlog_storage::{
     Disk, LogReader, Overlay, ShardIdentity, ShardStore, StorageError, StoreOptions,
 };
 
-/// How many frames before a log's end are searched for markers. Another partition may have received the
-/// batches of the same transaction, and not its marker.
+/// How many frames before a log's end are searched for markers. Another partition may have received
+/// the batches of the same transaction, and not its marker.
 const MARKER_FRAMES: u64 = 256;
 
 /// Syncs all that a survey finds, so that its report stays true if the power fails.
@@ -197,8 +198,8 @@ fn read<D: Disk>(
     dlog_shard::restore::replay(Some(reader), &mut loader, MIB, note).map_err(text)
 }
 
-/// Applies the commands that a state lacks, as far as they can be read. Fails if the log has any damage,
-/// since a new replica could never get it.
+/// Applies the commands that a state lacks, as far as they can be read. Fails if the log has any
+/// damage, since a new replica could never get it.
 fn advance_state<D: Disk>(
     reader: &LogReader<D>,
     state: StoredState,

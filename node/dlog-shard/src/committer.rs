@@ -1,10 +1,11 @@
 //! [`Committer`]: makes the writes of a shard's replicas durable, one group and one sync at a time.
 //!
-//! A group has the writes that queued during the last sync, or a fair part of them. Only a disk that
-//! is short of bytes makes writes wait for more (`committer/budget.rs`).
+//! A group has the writes that queued during the last sync, or a fair part of them. Only a disk
+//! that is short of bytes makes writes wait for more (`committer/budget.rs`).
 //!
 //! A turn commits at most one group, and reports it before it does
-//! anything else. If a sync fails, the process ends, because the disk may have lost any unsynced byte.
+//! anything else. If a sync fails, the process ends, because the disk may have lost any unsynced
+//! byte.
 
 mod budget;
 mod checkpoints;
@@ -340,7 +341,8 @@ impl<D: Disk> Committer<D> {
                     SegmentCommand::CatalogueSynced(index) => {
                         self.journal.forget_tombstones(*index)
                     }
-                    // Replicas report this after a start too, so a restart doesn't cancel the erasure.
+                    // Replicas report this after a start too, so a restart doesn't cancel the
+                    // erasure.
                     SegmentCommand::Compacted(..) => {
                         _ = self.erase_at.get_or_insert(now.plus(self.options.erase_after))
                     }

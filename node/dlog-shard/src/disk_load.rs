@@ -1,7 +1,7 @@
 //! [`DiskLoad`]: how close a shard's disk is to its limit.
 //!
-//! A busy disk says nothing: with group commit, some sync is always in flight. But a disk within its
-//! budget answers each one in milliseconds. So the time of slow syncs counts.
+//! A busy disk says nothing: with group commit, some sync is always in flight. But a disk within
+//! its budget answers each one in milliseconds. So the time of slow syncs counts.
 
 use dlog_core::limits::CATCH_UP_BYTES_PER_SECOND;
 use std::time::Duration;
@@ -74,8 +74,8 @@ impl DiskLoad {
         self.limited_for >= LIMITED_AFTER
     }
 
-    /// The bytes a second that a shard reads for lagging replicas. It is always above the rate of new
-    /// records, or they would never catch up.
+    /// The bytes a second that a shard reads for lagging replicas. It is always above the rate of
+    /// new records, or they would never catch up.
     pub fn catch_up_rate(&self) -> f64 {
         (self.background * CATCH_UP_BYTES_PER_SECOND as f64)
             .max((1.0 + self.background) * self.bytes_per_second)
@@ -116,7 +116,8 @@ mod tests {
 
     #[test]
     fn catching_up_yields_to_acks_and_never_starves() {
-        // MiB of records and milliseconds of slow syncs in each second, and the MiB for catching up.
+        // MiB of records and milliseconds of slow syncs in each second, and the MiB for catching
+        // up.
         for (records, slow, wanted) in
             [(0, 0, 32), (8, 0, 32), (128, 0, 256), (1, 500, 8), (128, 1000, 160)]
         {

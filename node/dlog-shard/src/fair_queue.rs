@@ -10,8 +10,8 @@ use dlog_core::LogId;
 use dlog_core::mutants::{self, Mutant};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Invariants: `unsorted` or `logs` is empty; no log's queue is empty, and `heads` has the time of the
-/// first item of each.
+/// Invariants: `unsorted` or `logs` is empty; no log's queue is empty, and `heads` has the time of
+/// the first item of each.
 #[derive(Debug)]
 pub struct FairQueue<T> {
     /// The items with their logs and bytes, as they came.
@@ -71,8 +71,8 @@ impl<T> FairQueue<T> {
         self.logs.get(log)?.front().map(|(_, item)| item)
     }
 
-    /// Takes a log's next item before its turn, unless all can leave together. Its later items don't
-    /// move up.
+    /// Takes a log's next item before its turn, unless all can leave together. Its later items
+    /// don't move up.
     pub fn pop_of(&mut self, log: LogId) -> Option<T> {
         let items = self.logs.get_mut(&log)?;
         let (time, item) = items.pop_front()?;

@@ -108,7 +108,8 @@ impl<D: Disk> Flusher<D> {
         }
     }
 
-    /// Writes all queued groups to segments, and makes at most one step each of write-back and a checkpoint.
+    /// Writes all queued groups to segments, and makes at most one step each of write-back and a
+    /// checkpoint.
     ///
     /// # Errors
     /// An error of the store after which the process must end.

@@ -98,6 +98,7 @@ pub enum FlusherReport {
     Written,
     /// All segments are closed.
     Closed(ClosedSegments),
-    /// The flusher has ended without room for a last checkpoint. The journal has all that is missing.
+    /// The flusher has ended without room for a last checkpoint. The journal has all that is
+    /// missing.
     NotClosed(StorageError),
 }

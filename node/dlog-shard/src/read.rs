@@ -101,8 +101,8 @@ fn from_segments<D: Disk>(
     }
 }
 
-/// The same read of an object's batches, each with the offset after it. A committed reader passes the
-/// object's aborts.
+/// The same read of an object's batches, each with the offset after it. A committed reader passes
+/// the object's aborts.
 pub fn from_object(
     batches: impl Iterator<Item = (Bytes, Offset)>,
     range: Range<Offset>,
@@ -128,7 +128,8 @@ pub fn from_object(
     read
 }
 
-/// Drops the batches that begin at or after `until`. If that offset is in a gap, the read ends there.
+/// Drops the batches that begin at or after `until`. If that offset is in a gap, the read ends
+/// there.
 pub fn trim(mut read: BatchRead, until: Option<Offset>) -> BatchRead {
     let Some(until) = until.filter(|until| read.next > *until) else { return read };
     let header = |batch: &Bytes| BatchHeader::decode(batch).ok();

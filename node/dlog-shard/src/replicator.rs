@@ -66,8 +66,9 @@ struct Loading {
 
 /// The replicas of a shard, and the callers that wait for them.
 ///
-/// Invariant: `proposals` are stepped before any later input, except messages of peers and reports of
-/// syncs. Those have no order with proposals, and would split a log's proposals into several appends.
+/// Invariant: `proposals` are stepped before any later input, except messages of peers and reports
+/// of syncs. Those have no order with proposals, and would split a log's proposals into several
+/// appends.
 pub struct Replicator<C> {
     host: Host,
     /// Bytes of proposals that go into logs in one step: well below what a journal group may hold.

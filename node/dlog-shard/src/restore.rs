@@ -92,8 +92,8 @@ fn load<D: Disk>(
     Ok(loader.finish(options.replica.clone(), seed)?)
 }
 
-/// Loads a log's only member with all its entries as committed, which they are once they are durable.
-/// So it can pass damage after the last commit index that was stored.
+/// Loads a log's only member with all its entries as committed, which they are once they are
+/// durable. So it can pass damage after the last commit index that was stored.
 fn load_alone<D: Disk>(
     reader: &LogReader<D>,
     mut restored: RestoredReplica,

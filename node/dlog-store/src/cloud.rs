@@ -94,7 +94,8 @@ impl Cloud {
         let offset = (!after.is_empty()).then(|| format!("{prefix}{after}"));
         let mut options =
             PaginatedListOptions { offset, delimiter: Some("/".into()), ..Default::default() };
-        // Some servers ignore the offset, and some tools create an object with the folder's own name.
+        // Some servers ignore the offset, and some tools create an object with the folder's own
+        // name.
         let name = |path: &Path| {
             path.as_ref().strip_prefix(&prefix).filter(|name| *name > after).map(str::to_owned)
         };
@@ -116,7 +117,8 @@ impl Cloud {
 
     pub async fn delete(&self, key: &str) -> Result<(), StoreError> {
         match within(0, self.client.delete(&self.path(key))).await? {
-            // Azure reports a missing object inside of a successful answer, which has no status to explain.
+            // Azure reports a missing object inside of a successful answer, which has no status to
+            // explain.
             Err(object_store::Error::NotFound { .. })
                 if self.bucket.provider == Provider::Azure =>
             {
@@ -142,7 +144,8 @@ impl Cloud {
         }
     }
 
-    /// The error of a token service has the same type as the store's, so the service is asked alone.
+    /// The error of a token service has the same type as the store's, so the service is asked
+    /// alone.
     async fn explain(&self, error: &object_store::Error) -> StoreError {
         match within(0, (self.check_token)()).await {
             Ok(Err(of_token)) => failure::without_token(&of_token, &self.bucket),
@@ -161,7 +164,8 @@ impl DnsResolver for Lookups {
         let found = dlog_protocol::names::resolve_host(host.to_owned());
         Box::pin(async move {
             let mut addresses = found.await?;
-            // Clouds have many servers behind a name, and the built-in resolver spreads the load too.
+            // Clouds have many servers behind a name, and the built-in resolver spreads the load
+            // too.
             let first = TURN.fetch_add(1, Ordering::Relaxed) % addresses.len().max(1);
             addresses.rotate_left(first);
             Ok(addresses)
@@ -176,7 +180,8 @@ fn client(bucket: &Bucket) -> object_store::Result<(Box<dyn Client>, TokenCheck)
         .with_dns_resolver(Arc::new(Lookups))
         .with_allow_http(is_plain)
         .with_no_system_certificates(is_plain && bucket.credentials == Credentials::Env);
-    // One quick retry hides a connection that the server has just closed. Callers back off from the rest.
+    // One quick retry hides a connection that the server has just closed. Callers back off from the
+    // rest.
     let retry = RetryConfig {
         max_retries: 1,
         retry_timeout: Duration::from_secs(2),

@@ -55,8 +55,8 @@ pub(crate) struct Bucket {
     pub variables: Variables,
 }
 
-const FORMS: &str = "the store's URL must be s3://BUCKET[/PREFIX], gs://BUCKET[/PREFIX], az://CONTAINER[/PREFIX] \
-                     or file:///DIR with an absolute path";
+const FORMS: &str = "the store's URL must be s3://BUCKET[/PREFIX], gs://BUCKET[/PREFIX], \
+                     az://CONTAINER[/PREFIX] or file:///DIR with an absolute path";
 
 impl Location {
     /// Parses a store's URL, and takes the cloud's variables from the environment.
@@ -124,7 +124,7 @@ fn bucket_and_prefix(path: &str) -> Result<(String, String), String> {
     if !is_name(parts[0]) || !parts[1..].iter().all(|part| is_name(&part.replace('=', "_"))) {
         return Err(
             "the store's URL needs a bucket and, optionally, a prefix: names of letters, digits, \
-                    `.`, `_` and `-`, separated by `/`"
+             `.`, `_` and `-`, separated by `/`"
                 .to_owned(),
         );
     }
@@ -168,7 +168,8 @@ fn is_host_and_port(text: &str) -> bool {
     if let Some(address) = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
         return address.parse::<Ipv6Addr>().is_ok();
     }
-    // In a URL, a host that ends with a number is an address, and `xn--` begins an international name.
+    // In a URL, a host that ends with a number is an address, and `xn--` begins an international
+    // name.
     let name = host.trim_end_matches('.').to_ascii_lowercase();
     let last = name.rsplit('.').next().unwrap_or_default();
     if last.starts_with("0x") || last.chars().all(|c| c.is_ascii_digit()) {

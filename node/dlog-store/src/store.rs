@@ -9,8 +9,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 /// A store. Keys are relative to its URL, with `/` between their parts. Requests need a tokio
-/// runtime. Only [`ObjectStore::get`] gives [`StoreError::NotFound`], and only for a missing object:
-/// a missing bucket or root folder is a failure.
+/// runtime. Only [`ObjectStore::get`] gives [`StoreError::NotFound`], and only for a missing
+/// object: a missing bucket or root folder is a failure.
 #[derive(Clone)]
 pub struct ObjectStore {
     backend: Arc<Backend>,

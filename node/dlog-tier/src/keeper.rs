@@ -104,7 +104,8 @@ pub struct Keeper {
     listed: Option<(MonotonicTime, Term)>,
     gaps: Vec<Gap>,
     checked: Checked,
-    /// An upload whose put or read-back has failed, and its term. No other follows until it is settled.
+    /// An upload whose put or read-back has failed, and its term. No other follows until it is
+    /// settled.
     unconfirmed: Option<(Object, Term)>,
 }
 

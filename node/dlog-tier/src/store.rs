@@ -44,7 +44,8 @@ pub fn put_and_read_back(
     }
     store.delete(key)?;
     Err(StoreError::Failed(format!(
-        "the store returned other bytes than were written to {key}; check the store and the way to it"
+        "the store returned other bytes than were written to {key}; check the store and the way to \
+         it"
     )))
 }
 

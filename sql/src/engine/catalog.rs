@@ -90,7 +90,8 @@ pub async fn table(
     sample.warn(&snapshot.topic);
     if is_compacted {
         snapshots.warnings.add(format!(
-            "{name} is compacted, so it may still have replaced and deleted entries; {LATEST}.{} has the current ones",
+            "{name} is compacted, so it may still have replaced and deleted entries; {LATEST}.{} \
+             has the current ones",
             columns::quote(&name)
         ));
     }

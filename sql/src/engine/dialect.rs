@@ -39,10 +39,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The functions that [`Dialect`] plans, and DataFusion lacks.
-pub const FUNCTIONS: &str = "dlog_cast dlog_in dlog_real dlog_summand dlog_spelled dlog_bound dlog_percentile \
-    dlog_common dlog_branch dlog_json_items dlog_json_texts \
-    json_get header json_array_length jsonb_array_length json_typeof jsonb_typeof json_extract_path_text \
-    jsonb_extract_path_text md5 mod div date timezone localtimestamp quote_ident";
+pub const FUNCTIONS: &str = "dlog_cast dlog_in dlog_real dlog_summand dlog_spelled dlog_bound \
+                             dlog_percentile dlog_common dlog_branch dlog_json_items \
+                             dlog_json_texts json_get header json_array_length jsonb_array_length \
+                             json_typeof jsonb_typeof json_extract_path_text \
+                             jsonb_extract_path_text md5 mod div date timezone localtimestamp \
+                             quote_ident";
 
 #[derive(Debug)]
 pub struct Dialect {

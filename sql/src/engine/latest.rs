@@ -133,7 +133,10 @@ impl Latest {
             *known = new;
         }
         if has_moved {
-            self.warn("has keys in several partitions; of those, the record with the later _timestamp counts");
+            self.warn(
+                "has keys in several partitions; of those, the record with the later _timestamp \
+                 counts",
+            );
         }
     }
 

@@ -52,7 +52,10 @@ pub fn parse(sql: &str) -> Result<Statement> {
 }
 
 pub fn writes() -> Error {
-    Kind::Write.error("the statement is refused: SQL is read-only, and runs queries, EXPLAIN, SHOW TABLES and DESCRIBE")
+    Kind::Write.error(
+        "the statement is refused: SQL is read-only, and runs queries, EXPLAIN, SHOW TABLES and \
+         DESCRIBE",
+    )
 }
 
 fn too_deep() -> Error {

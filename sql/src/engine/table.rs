@@ -217,7 +217,8 @@ impl Part {
                     if let Some(chunk) = reader.next_chunk(&mut { u64::MAX }).await? {
                         return Ok(Some((chunk, (part, topic, Some(reader)))));
                     }
-                    // Meanwhile, compaction may have removed a record for a newer one behind the end.
+                    // Meanwhile, compaction may have removed a record for a newer one behind the
+                    // end.
                     let now = topic.offsets(&[part.partition], OffsetsQuery::default()).await?;
                     part.offsets = part.offsets.end
                         ..now.first().map_or(0, |marks| marks.compacted_to).min(part.limit);

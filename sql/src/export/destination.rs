@@ -65,7 +65,8 @@ impl Destination {
     pub async fn next_offset(&self, Listed { name, bytes, .. }: &Listed) -> anyhow::Result<u64> {
         let damaged = || {
             format!(
-                "{name} is damaged, or not from an export\nnext: remove it, and its records are exported again"
+                "{name} is damaged, or not from an export\n\
+                 next: remove it, and its records are exported again"
             )
         };
         let end = bytes.saturating_sub(FOOTER_SIZE as u64);

@@ -151,7 +151,8 @@ fn sampled(topic: &Topic, sample: Sample) -> Vec<Field> {
     sample.caveats.warn(&topic.name, &topic.warnings, is_column, true);
     if sample.fields.is_empty() {
         topic.warnings.add(format!(
-            "{} has no JSON fields now, so all values stay in _value; --columns adds fields to later files",
+            "{} has no JSON fields now, so all values stay in _value; --columns adds fields to \
+             later files",
             topic.name
         ));
     }

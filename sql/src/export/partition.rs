@@ -150,7 +150,8 @@ impl Exporter {
     async fn check_position(&mut self, marks: &[PartitionOffsets]) -> anyhow::Result<u64> {
         let marks = marks.first().context("the cluster has no such partition")?;
         if self.position > marks.uncommitted_end.max(marks.high_watermark) {
-            let message = "the export is ahead of the log, so it has another history\nnext: export to another DEST";
+            let message = "the export is ahead of the log, so it has another history\n\
+                           next: export to another DEST";
             bail!(ExitError { exit: Exit::Unsafe, message: message.into() });
         }
         let lost_below = marks.lost_below();

@@ -125,7 +125,8 @@ fn with_unique_names(schema: &Schema) -> SchemaRef {
 
 /// Whether a spreadsheet might read a text as a number, a date or a truth value.
 fn looks_like_value(text: &str) -> bool {
-    const WORDS: &str = "e t z am pm january february march april may june july august september october november december";
+    const WORDS: &str = "e t z am pm january february march april may june july august september \
+                         october november december";
     let text = text.trim().to_lowercase();
     let mut words = text.split(|c: char| !c.is_alphabetic());
     let is_of_value = |word: &str| {

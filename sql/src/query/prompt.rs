@@ -6,7 +6,8 @@ use rustyline::DefaultEditor;
 use rustyline::error::ReadlineError;
 use std::path::PathBuf;
 
-const HELP: &str = "End a statement with a semicolon. SHOW TABLES lists the topics, DESCRIBE TOPIC the columns. \\q quits.";
+const HELP: &str = "End a statement with a semicolon. SHOW TABLES lists the topics, DESCRIBE TOPIC \
+                    the columns. \\q quits.";
 
 pub struct Prompt {
     editor: DefaultEditor,

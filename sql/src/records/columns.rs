@@ -29,12 +29,15 @@ pub const RAW: [Column; 6] = [
     Column::Headers,
 ];
 /// Words that name a column only in quotes.
-const KEYWORDS: &str = "all and any array as asc between both by case cast ceil check collate column convert cross \
-    current_catalog current_date current_schema current_time current_timestamp current_user default desc distinct \
-    else end except exists extract false fetch floor for from full group having in inner intersect interval into is \
-    join lateral leading left like limit localtime localtimestamp natural not null offset on or order outer overlay \
-    position qualify right select session_user some struct substring table then to top trailing trim true union \
-    user using values when where window with";
+const KEYWORDS: &str = "all and any array as asc between both by case cast ceil check collate \
+                        column convert cross current_catalog current_date current_schema \
+                        current_time current_timestamp current_user default desc distinct else end \
+                        except exists extract false fetch floor for from full group having in \
+                        inner intersect interval into is join lateral leading left like limit \
+                        localtime localtimestamp natural not null offset on or order outer overlay \
+                        position qualify right select session_user some struct substring table \
+                        then to top trailing trim true union user using values when where window \
+                        with";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -88,8 +91,9 @@ impl Type {
             "text" | "varchar" | "json" | "jsonb" => Type::Text,
             other => Type::decimal(other).ok_or_else(|| {
                 Kind::Syntax.error(format!(
-                    "a field can't have the type {other}; use bigint, decimal(p,s) with up to {DIGITS_MAX} digits, \
-                     double, boolean, date, time, timestamp, timestamptz, bytea or text"
+                    "a field can't have the type {other}; use bigint, decimal(p,s) with up to \
+                     {DIGITS_MAX} digits, double, boolean, date, time, timestamp, timestamptz, \
+                     bytea or text"
                 ))
             })?,
         })

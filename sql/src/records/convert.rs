@@ -393,7 +393,8 @@ impl Converter {
         json: &str,
     ) -> String {
         format!(
-            "the field {name} is {json:.SHOWN_MAX$} at offset {offset} in partition {partition} of {}",
+            "the field {name} is {json:.SHOWN_MAX$} at offset {offset} in partition {partition} of \
+             {}",
             self.topic
         )
     }

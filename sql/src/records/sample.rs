@@ -24,7 +24,8 @@ const PARTITIONS_MAX: usize = 16;
 /// be.
 const FIRST_OFFSETS: u64 = 8;
 const GROWTH: u64 = 64;
-/// The least scale of a decimal that may have any, since other records may need more than the sample.
+/// The least scale of a decimal that may have any, since other records may need more than the
+/// sample.
 const OPEN_SCALE: u8 = 10;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -126,7 +126,8 @@ impl Source {
                 let user = self.user().await?;
                 let grant = text::command("dlog user grant", &[&user], &text::flag("--read", name));
                 let why = format!(
-                    "permission_denied: {user} may not read topic {name}. An admin can allow it: {grant}"
+                    "permission_denied: {user} may not read topic {name}. An admin can allow it: \
+                     {grant}"
                 );
                 Err(Kind::Permission.error(why))
             }

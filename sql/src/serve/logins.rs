@@ -91,7 +91,8 @@ fn read_certs(dir: &Path) -> anyhow::Result<(TlsAcceptor, Login)> {
     let certificate = read(CERTIFICATE)?;
     if Chain::from_pem(certificate.as_bytes())?.covers(NODE_NAME) {
         tracing::warn!(
-            "--certs has a node's key, which gives every right; `dlog cert server` makes one without any"
+            "--certs has a node's key, which gives every right; `dlog cert server` makes one \
+             without any"
         );
     }
     let chain = tls::certificates(CERTIFICATE, certificate.as_bytes())?;

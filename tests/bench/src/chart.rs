@@ -16,8 +16,9 @@ const SYSTEMS: [(&str, &str); 2] =
 pub fn draw(rows: &[Row], samples: &Samples) -> Option<String> {
     let height = TOP + ROW_HEIGHT * rows.len();
     let mut svg = format!(
-        "<svg xmlns='http://www.w3.org/2000/svg' width='{WIDTH}' height='{height}' font-family='sans-serif' \
-         font-size='13'>\n<rect width='100%' height='100%' fill='white'/>\n"
+        "<svg xmlns='http://www.w3.org/2000/svg' width='{WIDTH}' height='{height}' \
+         font-family='sans-serif' font-size='13'>\n<rect width='100%' height='100%' \
+         fill='white'/>\n"
     );
     for (place, (name, colour)) in SYSTEMS.into_iter().enumerate() {
         svg += &bar(LEFT + 130.0 * place as f64, 12, 14.0, colour, name);

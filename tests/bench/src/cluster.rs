@@ -46,7 +46,8 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "volumes",
-        about: "consumers on disks of 30 MB/s, also with --journal-dir; needs root and 20 GB of memory too",
+        about: "consumers on disks of 30 MB/s, also with --journal-dir; needs root and 20 GB of \
+                memory too",
         rounds: 1,
         run: volumes::kafka,
     },
@@ -123,7 +124,8 @@ pub const AGAINST: &[Part] = &[
     },
     Part {
         name: "volumes",
-        about: "consumers on disks with a budget, with slow syncs, and on 1,000 partitions; needs root",
+        about: "consumers on disks with a budget, with slow syncs, and on 1,000 partitions; needs \
+                root",
         rounds: 1,
         run: |bench, samples| volumes::versions(bench, other_binary(bench)?, samples),
     },

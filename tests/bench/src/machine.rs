@@ -65,7 +65,8 @@ mod tests {
 
     #[test]
     fn the_file_system_is_found_by_its_device() {
-        let mounts = "22 1 0:20 / /proc rw - proc proc rw\n36 1 8:2 / / rw,noatime shared:1 - ext4 /dev/x rw\n";
+        let mounts = "22 1 0:20 / /proc rw - proc proc rw\n36 1 8:2 / / rw,noatime shared:1 - ext4 \
+                      /dev/x rw\n";
         assert_eq!(file_system(mounts, "8:2"), Some("ext4"));
         assert_eq!(file_system(mounts, "8:3"), None);
     }

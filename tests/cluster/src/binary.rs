@@ -37,8 +37,8 @@ pub fn released() -> Result<PathBuf, String> {
     of_release(&[])
 }
 
-/// The binary of a release before the last, such as `0.2.0`. CI doesn't compile these, so a test that
-/// needs one belongs to the part `release` in `tests/parts.txt`.
+/// The binary of a release before the last, such as `0.2.0`. CI doesn't compile these, so a test
+/// that needs one belongs to the part `release` in `tests/parts.txt`.
 ///
 /// # Errors
 /// As for [`released`].

@@ -57,7 +57,8 @@ impl Input {
             None => {
                 crate::skip(
                     "the whole file",
-                    "DLOG_FLIGHTS is not set (scripts/fetch/make-flights.py makes it): the sample stands in",
+                    "DLOG_FLIGHTS is not set (scripts/fetch/make-flights.py makes it): the sample \
+                     stands in",
                 );
                 Input::sample()
             }

@@ -22,9 +22,9 @@ const NETWORK: &str = "198.18.0";
 const CLIENTS: u8 = 254;
 const TOOLS: [&str; 4] = ["ip", "nft", "nsenter", "unshare"];
 
-/// Whether this is the test as it runs with a network and mounts of its own. If not, it is run again so,
-/// and has ended well when this returns; where the machine can't do that, it is skipped. `test` is
-/// its whole name, as `cargo test NAME` takes it.
+/// Whether this is the test as it runs with a network and mounts of its own. If not, it is run
+/// again so, and has ended well when this returns; where the machine can't do that, it is skipped.
+/// `test` is its whole name, as `cargo test NAME` takes it.
 #[track_caller]
 pub fn enter(test: &str) -> bool {
     if env::var_os(INSIDE).is_some() {
@@ -69,7 +69,8 @@ pub fn enter(test: &str) -> bool {
     false
 }
 
-/// Puts a file of the test in the place of one in `/etc`, for the test's own processes. Only inside.
+/// Puts a file of the test in the place of one in `/etc`, for the test's own processes. Only
+/// inside.
 pub fn cover(dir: &Path, name: &str, text: &str) -> PathBuf {
     assert!(
         env::var_os(INSIDE).is_some(),
@@ -148,7 +149,8 @@ impl Hosts {
             .rules(&format!("add rule ip cuts heard ip saddr {} drop", self.hosts[from].address));
     }
 
-    /// Packets above 1,400 bytes from `from` don't reach `to` any more, as in a tunnel with a wrong MTU.
+    /// Packets above 1,400 bytes from `from` don't reach `to` any more, as in a tunnel with a wrong
+    /// MTU.
     #[track_caller]
     pub fn narrow(&self, from: usize, to: usize) {
         let from = &self.hosts[from].address;

@@ -70,7 +70,8 @@ impl Http {
     fn send_bytes(&mut self, request: &str, headers: &str, body: &[u8]) {
         let (login, length) = (&self.authorization, body.len());
         let head = format!(
-            "{request} HTTP/1.1\r\nHost: localhost\r\n{login}{headers}Content-Length: {length}\r\n\r\n"
+            "{request} HTTP/1.1\r\nHost: localhost\r\n{login}{headers}Content-Length: {length}\r\n\
+             \r\n"
         );
         self.socket.get_mut().write_all(&[head.as_bytes(), body].concat()).expect("sent");
     }

@@ -48,7 +48,13 @@ impl Signer {
                 json!({"kid": self.id, "kty": "OKP", "crv": "Ed25519", "x": text(raw)})
             }
             _ => {
-                json!({"kid": self.id, "kty": "EC", "crv": "P-256", "x": text(&raw[1..33]), "y": text(&raw[33..])})
+                json!({
+                    "kid": self.id,
+                    "kty": "EC",
+                    "crv": "P-256",
+                    "x": text(&raw[1..33]),
+                    "y": text(&raw[33..]),
+                })
             }
         };
         json!({"keys": [{"kty": "of a kind that nodes must skip"}, key]}).to_string()

@@ -120,7 +120,8 @@ impl Producing {
             if let Ok(Some(status)) = self.child.try_wait() {
                 let said = self.stderr.take().map(|t| t.join().unwrap_or_default());
                 panic!(
-                    "the produce ended ({status}) after {acked} acks, {count} were awaited; it said: {said:?}"
+                    "the produce ended ({status}) after {acked} acks, {count} were awaited; it \
+                     said: {said:?}"
                 );
             }
             Err(format!("{acked} are"))

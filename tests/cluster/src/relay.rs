@@ -8,8 +8,8 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Delays each direction by half a round trip. The kernel accepts a connection at once, so its first
-/// bytes wait for the round trip of TCP's handshake.
+/// Delays each direction by half a round trip. The kernel accepts a connection at once, so its
+/// first bytes wait for the round trip of TCP's handshake.
 #[derive(Debug)]
 pub struct Relay {
     port: u16,

@@ -1,5 +1,5 @@
-//! [`S3`]: an imitation of S3 on loopback, over a folder. A test can refuse or delay single requests,
-//! which no real server offers. It checks no signature.
+//! [`S3`]: an imitation of S3 on loopback, over a folder. A test can refuse or delay single
+//! requests, which no real server offers. It checks no signature.
 
 use std::fs;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -11,8 +11,8 @@ use std::thread;
 /// For `--tier`.
 pub const URL: &str = "s3://bucket";
 
-/// Gets the method, with `LIST` for listings, and the key or prefix. It may sleep, and may return the
-/// status and the error code to answer with.
+/// Gets the method, with `LIST` for listings, and the key or prefix. It may sleep, and may return
+/// the status and the error code to answer with.
 type Rule = dyn Fn(&str, &str) -> Option<(u16, &'static str)> + Send + Sync;
 
 pub struct S3 {

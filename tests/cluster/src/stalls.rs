@@ -1,4 +1,5 @@
-//! [`Stalls`]: pauses a node now and then, as an overloaded machine does. `make stress` turns it on.
+//! [`Stalls`]: pauses a node now and then, as an overloaded machine does. `make stress` turns it
+//! on.
 
 use crate::Random;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};

@@ -215,11 +215,14 @@ mod tests {
     #[test]
     fn calls_are_read_whole_and_in_halves() {
         let text = concat!(
-            "101 1700000000.100000 pwrite64(9<\\x2f\\x64\\x2fjournal/1.journal>, \"\\x61\\x62\", 2, 4096) = 2 <0.000050>\n",
+            "101 1700000000.100000 pwrite64(9<\\x2f\\x64\\x2fjournal/1.journal>, \"\\x61\\x62\", \
+             2, 4096) = 2 <0.000050>\n",
             "101 1700000000.200000 fdatasync(9</d/journal/1.journal> <unfinished ...>\n",
-            "102 1700000000.250000 sendto(12<TCP:[127.0.0.1:7411->127.0.0.1:5000]>, \"\\x10\", 1, MSG_NOSIGNAL, NULL, 0) = 1 <0.00001>\n",
+            "102 1700000000.250000 sendto(12<TCP:[127.0.0.1:7411->127.0.0.1:5000]>, \"\\x10\", 1, \
+             MSG_NOSIGNAL, NULL, 0) = 1 <0.00001>\n",
             "101 1700000000.300000 <... fdatasync resumed>) = 0 <0.100000>\n",
-            "103 1700000000.400000 fdatasync(9</d/journal/1.journal>) = -1 EIO (Input/output error) <0.1>\n",
+            "103 1700000000.400000 fdatasync(9</d/journal/1.journal>) = -1 EIO (Input/output \
+             error) <0.1>\n",
             "101 1700000000.500000 +++ exited with 0 +++\n",
         );
         let calls = parse(text);

@@ -83,8 +83,9 @@ pub fn all_stopped(pid: u32) -> bool {
         .all(|thread| fs::read_to_string(thread.path().join("stat")).is_ok_and(stopped))
 }
 
-/// The bytes that the process with this id has written to disks so far. A change of one block counts
-/// as its whole folio in the page cache, so call [`drop_page_cache`] before measuring small writes.
+/// The bytes that the process with this id has written to disks so far. A change of one block
+/// counts as its whole folio in the page cache, so call [`drop_page_cache`] before measuring small
+/// writes.
 #[track_caller]
 pub fn bytes_written(pid: u32) -> u64 {
     let text = read(&format!("/proc/{pid}/io"));

@@ -229,7 +229,8 @@ impl std::fmt::Display for Ran {
         let out: String = out.chars().take(2_000).collect();
         write!(
             f,
-            "dlog {} ended with {:?} after {:?}\n--- standard output (its beginning) ---\n{out}\n--- standard error ---\n{}",
+            "dlog {} ended with {:?} after {:?}\n--- standard output (its beginning) ---\n{out}\n\
+             --- standard error ---\n{}",
             self.line, self.code, self.took, self.stderr
         )
     }

@@ -139,8 +139,9 @@ fn undoes_changes_to_what_is_declared_and_keeps_the_rest() {
         ]
     );
     apply(&cluster, FILE).ok();
-    let unnamed = "[topics.orders.config]\nsegment.bytes = '2MiB'\n[queues.mailer]\ntopics = 'other'\ndeliveries = 9\n\
-                   [users.guest]\nread = 'other'\n[users.shop]\nwrite = 'orders'\nconsume = '5MiB'";
+    let unnamed = "[topics.orders.config]\nsegment.bytes = '2MiB'\n[queues.mailer]\ntopics = \
+                   'other'\ndeliveries = 9\n[users.guest]\nread = 'other'\n[users.shop]\nwrite = \
+                   'orders'\nconsume = '5MiB'";
     for file in [FILE, unnamed] {
         apply(&cluster, file).args(["--dry-run"]).ok();
     }

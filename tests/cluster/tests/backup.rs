@@ -49,7 +49,13 @@ fn lines(random: &mut Random, count: usize) -> String {
             _ => json!([{"key": "h", "value": binary(&bytes(9))}, {"key": "h", "value": null}]),
         };
         let time = 1_372_636_800_000_u64 + (number as u64 * 7919) % 1_000_000;
-        let record = json!({"partition": number % 3, "timestamp": time, "key": key, "value": value, "headers": headers});
+        let record = json!({
+            "partition": number % 3,
+            "timestamp": time,
+            "key": key,
+            "value": value,
+            "headers": headers,
+        });
         lines.push_str(&format!("{record}\n"));
     }
     lines

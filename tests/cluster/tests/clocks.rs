@@ -1,5 +1,5 @@
-//! The wall clock of one node is wrong, while it runs or before a restart. Nobody elects, nothing is
-//! lost, and retention by age drops nothing, for a clock that no majority has may not decide.
+//! The wall clock of one node is wrong, while it runs or before a restart. Nobody elects, nothing
+//! is lost, and retention by age drops nothing, for a clock that no majority has may not decide.
 
 use dlog_cluster_tests::cluster::{entries, partitions};
 use dlog_cluster_tests::{Cluster, Input, Node, NodeOptions, Producing, Turn, acks, skip, wait};
@@ -102,7 +102,8 @@ fn that_are_wrong_elect_nobody_and_drop_nothing() {
     cluster.finish();
 }
 
-/// Gives the segments of a stopped node the times that a clock a month behind would have given them.
+/// Gives the segments of a stopped node the times that a clock a month behind would have given
+/// them.
 fn make_a_month_old(cluster: &Cluster, node: usize) {
     let then = SystemTime::now() - Duration::from_secs(30 * 86_400);
     let dirs = cluster

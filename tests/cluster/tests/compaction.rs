@@ -203,7 +203,13 @@ fn a_topic_shrinks_although_its_leader_dies_and_a_new_replica_is_equal() {
         cluster.nodes[leader].kill();
         waiting.join().expect("the command succeeds")
     });
-    let done = json!({"to": 200_000, "records": 1_000, "dirty_bytes": 0, "tombstones_below": 0, "running": false});
+    let done = json!({
+        "to": 200_000,
+        "records": 1_000,
+        "dirty_bytes": 0,
+        "tombstones_below": 0,
+        "running": false,
+    });
     assert_eq!(state, json!([{"partition": 0, "compaction": done}]));
     cluster.restart(leader);
     topic.wait_compacted(&cluster);

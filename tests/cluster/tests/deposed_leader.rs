@@ -1,5 +1,5 @@
-//! A leader that was paused doesn't know that it has a successor. It must not answer for that one, and
-//! the successor must not overtake a batch that waits at the old leader.
+//! A leader that was paused doesn't know that it has a successor. It must not answer for that one,
+//! and the successor must not overtake a batch that waits at the old leader.
 
 use crate::gaps::run;
 use dlog_cluster_tests::kafka::{Kafka, text};

@@ -38,7 +38,8 @@ fn of_each_node_fails_no_write() {
         let [own, other] = [&led, &others]
             .map(|of| acks::gaps(&producing.acks(), at, took + Duration::from_millis(500), of));
         eprintln!(
-            "stop {}: {name}, which led {led:?}, took {took:?}; silent {own:?}, elsewhere {other:?}",
+            "stop {}: {name}, which led {led:?}, took {took:?}; silent {own:?}, elsewhere \
+             {other:?}",
             stop + 1
         );
         gaps.extend(own);

@@ -52,7 +52,8 @@ fn loses_doubles_and_reorders_nothing() {
         .collect();
     let (median, worst) = acks::median_and_worst(gaps.clone()).expect("gaps were seen");
     eprintln!(
-        "{deaths} deaths; gap until the next ack of a partition that the dead node led: median {median:?}, worst {worst:?} of {}",
+        "{deaths} deaths; gap until the next ack of a partition that the dead node led: median \
+         {median:?}, worst {worst:?} of {}",
         gaps.len()
     );
 

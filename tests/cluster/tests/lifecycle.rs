@@ -192,7 +192,8 @@ fn live(seed: u64, rounds: usize) {
     let released = seed.is_multiple_of(3).then(binary::released).and_then(Result::ok);
     let mut life = Life::begin(turn.dir(), seed, released.as_deref());
     let mut random = Random::of_seed(seed);
-    // Each action draws from a generator of its own, so that leaving one out doesn't change the rest.
+    // Each action draws from a generator of its own, so that leaving one out doesn't change the
+    // rest.
     let mut act = |life: &mut Life, name: &'static str, action: Action| {
         (life.doing, life.random) = (name, Random::of_seed(random.number()));
         if !is_left_out(name) {

@@ -1,4 +1,5 @@
-//! A cluster in its second year works like a new one: waits go on through restarts, and the past costs nothing.
+//! A cluster in its second year works like a new one: waits go on through restarts, and the past
+//! costs nothing.
 
 mod calendar;
 mod costs;

@@ -1,4 +1,5 @@
-//! `dlog mirror` from one dlog to another. `tests/interop/kafka/long_mirror.py` has Kafka as the source.
+//! `dlog mirror` from one dlog to another. `tests/interop/kafka/long_mirror.py` has Kafka as the
+//! source.
 
 mod groups;
 mod logins;
@@ -58,7 +59,8 @@ fn fill(source: &Cluster) {
     gaps::prepare(source, "compacted", &[2, 3, 5, 700, 999], 1000);
     run(
         source,
-        "topic create emptied ledger trimmed --config retention.ms=3d --config timestamp.type=append",
+        "topic create emptied ledger trimmed --config retention.ms=3d --config \
+         timestamp.type=append",
     );
     gaps::create(source, "far");
     skip(source, "far", 0..FAR);

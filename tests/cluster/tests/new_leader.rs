@@ -22,7 +22,8 @@ const SLOW_SYNC: &str = "delay_enter=3000000:when=1";
 /// Asks about a topic, and returns the number of records that the answer accounts for.
 type Question = fn(&Cluster, &str) -> i64;
 
-/// By the name of their topic and group. These groups' coordinators are in the shard that isn't slow.
+/// By the name of their topic and group. These groups' coordinators are in the shard that isn't
+/// slow.
 const QUESTIONS: [(&str, Question); 8] = [
     ("take", take),
     ("counts", |cluster, name| {
@@ -63,7 +64,8 @@ fn take(cluster: &Cluster, queue: &str) -> i64 {
         .sum()
 }
 
-/// Adds up an offset of each partition. As Kafka's clients do, it asks again after a retriable error.
+/// Adds up an offset of each partition. As Kafka's clients do, it asks again after a retriable
+/// error.
 fn by_kafka(cluster: &Cluster, ask: impl Fn(&mut Kafka, i32) -> (i16, i64)) -> i64 {
     let mut kafka = Kafka::to(&cluster.nodes[0]);
     let offset_of = |partition| {
@@ -121,7 +123,8 @@ fn produce(cluster: &Cluster, topics: &[&str]) {
     assert!(partitions.all(|one| one.error_code == 0), "{answer:?}");
 }
 
-/// Delays the first sync of shard 0. The metadata is in the other shard, so the node gets ready meanwhile.
+/// Delays the first sync of shard 0. The metadata is in the other shard, so the node gets ready
+/// meanwhile.
 fn restart_with_slow_shard(cluster: &mut Cluster, turn: &Turn) -> Result<Tracer, String> {
     // A start begins a new file.
     let file = |number| cluster.data_dir(0).join(format!("shard-0/journal/{number:020}.journal"));

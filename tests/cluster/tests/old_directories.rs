@@ -126,7 +126,8 @@ fn fields(list: &Value, names: &[&str]) -> Value {
     each.map(|object| Value::from_iter(names.iter().map(|name| object[name].clone()))).collect()
 }
 
-/// SHA-256 of the newest value of each key, as Python's `json.dumps(…, sort_keys=True)` prints them.
+/// SHA-256 of the newest value of each key, as Python's `json.dumps(…, sort_keys=True)` prints
+/// them.
 pub fn digest_of_newest(cluster: &Cluster, topic: &str) -> String {
     let records = cluster.dlog(["consume", topic, "-f", "json"]).ok().json_lines();
     let mut newest = BTreeMap::from_iter(

@@ -85,7 +85,8 @@ fn within_a_boot_is_refused_and_a_restart_is_not() {
             "it said:\n{}",
             cluster.nodes[2].stderr()
         );
-        // The reason depends on whether its journal has meanwhile passed the group that it had reported.
+        // The reason depends on whether its journal has meanwhile passed the group that it had
+        // reported.
         let said = cluster.nodes[2].stderr().split_off(before);
         let reasons = ["but had reported group", "does not follow its last known boot"];
         assert!(

@@ -1,8 +1,8 @@
 //! A confirmed change takes only what its question named, whatever happens before the answer.
 //!
 //! A new question of a command belongs into the table. These need no row: `user delete` and
-//! `mirror promote --force` change the names that they show, `recover` has locked its directory, and
-//! `tier reset` and `cluster open` name nothing that can grow.
+//! `mirror promote --force` change the names that they show, `recover` has locked its directory,
+//! and `tier reset` and `cluster open` name nothing that can grow.
 
 use crate::gaps::run;
 use crate::registry::{Api, avro};
@@ -16,7 +16,8 @@ use std::process::Stdio;
 const FAILED: i32 = 1;
 const UNSAFE: i32 = 11;
 
-/// Runs a command on a terminal, and `meanwhile` between its question and the answer. Returns the exit code.
+/// Runs a command on a terminal, and `meanwhile` between its question and the answer. Returns the
+/// exit code.
 fn answer_late(
     turn: &Turn,
     cluster: &Cluster,

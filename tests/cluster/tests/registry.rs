@@ -1,4 +1,5 @@
-//! The schema registry's API and commands. Other people's clients use it in `tests/interop/schemas`.
+//! The schema registry's API and commands. Other people's clients use it in
+//! `tests/interop/schemas`.
 
 mod adoption;
 mod api;

@@ -19,8 +19,8 @@ use dlog_cluster_tests::{Cluster, Turn, repository};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// Some keys depend on the moment, such as those of a warning. So a line is released only if so many
-/// clusters all had it, and it is gone only if none of them has it.
+/// Some keys depend on the moment, such as those of a warning. So a line is released only if so
+/// many clusters all had it, and it is gone only if none of them has it.
 const CLUSTERS: usize = 3;
 
 /// What a binary has shown of its interface.

@@ -84,7 +84,8 @@ impl Secured {
         self.dlog(&format!("user create {name} --no-token --read own")).ok();
     }
 
-    /// Looks into the logs, the audit, the list of users, a bundle and a backup, which stays as `./backup`.
+    /// Looks into the logs, the audit, the list of users, a bundle and a backup, which stays as
+    /// `./backup`.
     fn assert_never_shown(&self, secrets: &[String]) {
         self.dlog("cluster backup ./backup").ok();
         self.dlog("cluster bundle ./bundle.tar.gz").ok();

@@ -28,7 +28,8 @@ impl InTerminal {
         if !can.is_ok_and(|ran| ran.status.success()) {
             skip(
                 "signals",
-                "there is no terminal to be made: no `script` (packages bsdutils, util-linux-extra), or no /dev/pts",
+                "there is no terminal to be made: no `script` (packages bsdutils, \
+                 util-linux-extra), or no /dev/pts",
             );
             return None;
         }

@@ -1,5 +1,5 @@
-//! Tests that take long even in their short form: `.ci/run slow` runs them. `make test-all` leaves them
-//! out.
+//! Tests that take long even in their short form: `.ci/run slow` runs them. `make test-all` leaves
+//! them out.
 
 mod addresses;
 mod bench_memory;

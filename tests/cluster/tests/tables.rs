@@ -3,7 +3,8 @@
 mod commands;
 mod http;
 mod index;
-// The simulator's checker is included as a file, so that these tests don't wait for its compilation.
+// The simulator's checker is included as a file, so that these tests don't wait for its
+// compilation.
 #[path = "../../sim/src/checkers/linearizable.rs"]
 mod linearizable;
 mod producers;

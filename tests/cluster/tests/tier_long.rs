@@ -1,5 +1,6 @@
-//! Tiering under load and faults, with figures: `make bench SUITE=tiering` runs these on an optimised binary.
-//! Times are compared only in the long form, and only with each other or with a rate.
+//! Tiering under load and faults, with figures: `make bench SUITE=tiering` runs these on an
+//! optimised binary. Times are compared only in the long form, and only with each other or with a
+//! rate.
 
 mod faults;
 mod kills;

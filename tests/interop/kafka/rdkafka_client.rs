@@ -1,5 +1,5 @@
-//! The crate rdkafka, with the arguments and lines of JavaClient.java. scripts/fetch/kafka-rust.sh builds
-//! it outside the workspace.
+//! The crate rdkafka, with the arguments and lines of JavaClient.java. scripts/fetch/kafka-rust.sh
+//! builds it outside the workspace.
 
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::message::{Header, Headers, OwnedHeaders};

@@ -29,7 +29,8 @@ fn lengths_and_lines_stay() {
 
 #[test]
 fn only_code_outside_test_modules_counts() {
-    let text = "//! Doc.\n\nfn a() {}\n// why\nconst B: &str = \"\nx\n\";\n#[cfg(test)]\nmod tests {\n    fn c() {}\n}\n";
+    let text = "//! Doc.\n\nfn a() {}\n// why\nconst B: &str = \"\nx\n\";\n#[cfg(test)]\nmod tests \
+                {\n    fn c() {}\n}\n";
     let file = RustFile::scan("a/src/b.rs", text);
     assert_eq!(file.code_lines(), 4);
     assert!(file.in_test(text.find("fn c").expect("is there")));

@@ -34,7 +34,8 @@ impl<'a> Address<'a> {
         match Address::split(text) {
             Some(address) if !address.host.is_empty() && address.port > 0 => Ok(address),
             _ => bail!(
-                "{flag} is {text:?}; it must be HOST:PORT with a port from 1 to 65535, like db1:7411"
+                "{flag} is {text:?}; it must be HOST:PORT with a port from 1 to 65535, like \
+                 db1:7411"
             ),
         }
     }

@@ -46,12 +46,14 @@ impl DeletionJson {
         match self.records {
             Some(records) => {
                 format!(
-                    "warning: this change permanently deletes {up_to}{records} records of topic {topic}"
+                    "warning: this change permanently deletes {up_to}{records} records of topic \
+                     {topic}"
                 )
             }
             None => {
                 format!(
-                    "warning: this change may delete records of topic {topic}; its leaders can't count them now"
+                    "warning: this change may delete records of topic {topic}; its leaders can't \
+                     count them now"
                 )
             }
         }

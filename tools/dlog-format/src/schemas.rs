@@ -332,7 +332,8 @@ impl Schemas {
         let found = Vec::from_iter(view.state().find(name, is_reference).into_iter().cloned());
         if !self.registry.are_alike(&view, &found).await? {
             let advice = if found.iter().any(|version| version.in_context().is_some()) {
-                "give --schema-registry the URL of the right context, like https://HOST/contexts/.NAME"
+                "give --schema-registry the URL of the right context, like \
+                 https://HOST/contexts/.NAME"
             } else {
                 "name the schema by its subject"
             };

@@ -31,8 +31,8 @@ pub trait Authenticator: Send + Sync {
         self.authenticate(credentials)
     }
 
-    /// As [`Authenticator::authenticate`], for a request that is answered from what any caller has read
-    /// of this topic. A gateway with several callers also checks that this one may read it.
+    /// As [`Authenticator::authenticate`], for a request that is answered from what any caller has
+    /// read of this topic. A gateway with several callers also checks that this one may read it.
     ///
     /// # Errors
     /// Why the request is refused.

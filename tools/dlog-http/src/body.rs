@@ -125,7 +125,8 @@ impl Upload {
     pub async fn whole(&mut self) -> Result<Bytes, Problem> {
         let too_large = || {
             Problem::too_large(
-                "a request has at most 16 MiB; send several, or lines without compression or a sequence",
+                "a request has at most 16 MiB; send several, or lines without compression or a \
+                 sequence",
             )
         };
         let length = match self.declared_bytes {

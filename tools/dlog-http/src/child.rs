@@ -17,7 +17,8 @@ pub const OUTPUT_BYTES_MAX: u64 = 128 * MIB as u64;
 
 /// The first step of a child.
 pub fn limit_itself() -> io::Result<()> {
-    // If memory runs out, the system should end the child and not the node. Only Linux has this file.
+    // If memory runs out, the system should end the child and not the node. Only Linux has this
+    // file.
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
     let memory = std::env::var(MEMORY_VARIABLE)
         .ok()

@@ -21,9 +21,9 @@ files! {
 
 /// The content security policy. It lets the browser run only these files, so text from users can't
 /// run as a script.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
-                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; \
-                      trusted-types 'none'";
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+                      connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors \
+                      'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 
 /// Returns a file of the console, or `None` if it has none at this path.
 pub fn answer(method: &Method, path: &str, headers: &HeaderMap) -> Option<HttpResponse> {

@@ -117,7 +117,8 @@ impl Cursor {
         self.found.front().map_or(self.scanned, |next| next.number)
     }
 
-    /// Makes the leader load the batch with which this cursor begins. A failure shows in the real fetch.
+    /// Makes the leader load the batch with which this cursor begins. A failure shows in the real
+    /// fetch.
     pub async fn warm_up(&self, admin: &Admin, options: &ReadOptions) {
         let first = if options.newest_first {
             self.unread.end.saturating_sub(self.window).max(self.unread.start)
@@ -159,7 +160,8 @@ impl Cursor {
             let is_small = read.bytes() < FETCH_BYTES / 4 && !is_slow;
             self.window = if got < count { got / 2 } else { count << u32::from(is_small) };
             if options.newest_first {
-                // Logs are read forwards only. If the newest records didn't fit, a shorter run does.
+                // Logs are read forwards only. If the newest records didn't fit, a shorter run
+                // does.
                 if got < count {
                     continue;
                 }

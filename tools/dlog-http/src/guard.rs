@@ -46,8 +46,8 @@ fn target(request: &Parts) -> &str {
         .unwrap_or_default()
 }
 
-/// Whether it is a name that Compose or Kubernetes gives to a service. It can't be registered on the
-/// internet, but a neighbour in a browser's network can claim it (LLMNR, mDNS).
+/// Whether it is a name that Compose or Kubernetes gives to a service. It can't be registered on
+/// the internet, but a neighbour in a browser's network can claim it (LLMNR, mDNS).
 fn is_service(name: &str) -> bool {
     !name.contains('.') || name.ends_with(SERVICE_SUFFIX)
 }
@@ -113,8 +113,8 @@ impl Guard {
         ))
     }
 
-    /// Protects against DNS rebinding: a foreign host name can resolve to this machine. Its page then
-    /// looks like the console, and only the name differs.
+    /// Protects against DNS rebinding: a foreign host name can resolve to this machine. Its page
+    /// then looks like the console, and only the name differs.
     ///
     /// # Errors
     /// 403 if the request was sent to a name that isn't known to be this node's.

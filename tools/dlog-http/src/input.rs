@@ -34,8 +34,8 @@ const RECORD_HINT: &str =
 /// A record, and its partition if the client chose one.
 pub type NewRecord = (Option<u32>, Record);
 
-/// Has either value or json. topic and offset aren't stored, so that records can be sent as they were
-/// read
+/// Has either value or json. topic and offset aren't stored, so that records can be sent as they
+/// were read
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = NewRecord)]
@@ -158,7 +158,8 @@ fn record(text: &[u8], unit: Option<Unit>, place: Place) -> Result<NewRecord, St
 fn check_count(records: usize, most: usize) -> Result<(), Problem> {
     let text = || {
         format!(
-            "this request may have at most {most} records; send several, or lines without a sequence"
+            "this request may have at most {most} records; send several, or lines without a \
+             sequence"
         )
     };
     if records > most { Err(Problem::too_large(&text())) } else { Ok(()) }
@@ -233,7 +234,7 @@ impl LineFormat {
         if ended.is_none() && malformed::is_several_objects(line) {
             return Err(
                 "it has several JSON objects and no line end; `curl -d` removes line ends, and \
-                        `curl --data-binary` keeps them"
+                 `curl --data-binary` keeps them"
                     .into(),
             );
         }

@@ -1,4 +1,5 @@
-//! The keys of a table. An entity tag is `"REVISION@TOPIC"`, so it matches in no later table of the name.
+//! The keys of a table. An entity tag is `"REVISION@TOPIC"`, so it matches in no later table of the
+//! name.
 
 mod events;
 
@@ -169,7 +170,8 @@ fn condition(headers: &HeaderMap, is_put: bool) -> Result<(Option<If>, Option<To
         ([], ["*"]) if is_put => Some((Some(If::Absent), None)),
         _ => None,
     };
-    let forms = "a write takes one condition: If-Match with an ETag, a revision in quotes or *, or for PUT If-None-Match: *";
+    let forms = "a write takes one condition: If-Match with an ETag, a revision in quotes or *, or \
+                 for PUT If-None-Match: *";
     condition.ok_or_else(|| Problem::invalid(forms))
 }
 

@@ -266,7 +266,8 @@ impl Gateway {
         let route =
             (!is_registry).then(|| routes::find(&head.method, head.uri.path())).transpose()?;
         let mut credentials = session::credentials(head);
-        // A page under a foreign host name has no cookie, so the name matters only without authentication.
+        // A page under a foreign host name has no cookie, so the name matters only without
+        // authentication.
         if is_open {
             self.guard.check_host(head)?;
         } else if matches!(

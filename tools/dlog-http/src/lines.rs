@@ -79,8 +79,8 @@ impl Progress {
         self.waiting.len() + self.decoder.held_bytes()
     }
 
-    /// Waits for the lines that are appended next, and for the memory that their records take, which
-    /// it returns with them.
+    /// Waits for the lines that are appended next, and for the memory that their records take,
+    /// which it returns with them.
     async fn receive_counted(
         &mut self,
         body: &mut Upload,
@@ -106,7 +106,8 @@ impl Progress {
             let part = match timeout_at(until, upload.part()).await {
                 Ok(part) => part?,
                 Err(_) if whole > 0 => break,
-                // A client that holds little memory may pause as long as it likes, as `tail -f` does.
+                // A client that holds little memory may pause as long as it likes, as `tail -f`
+                // does.
                 Err(_) if self.waiting_bytes() < body::UNCOUNTED_BYTES => {
                     until += body::TIME_MAX;
                     continue;

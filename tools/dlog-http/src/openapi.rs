@@ -1,5 +1,5 @@
-//! Generates `/v1/openapi.json`. Paths and methods come from the route table, schemas from the types
-//! that the handlers serialize, and summaries and parameters from [`operations`].
+//! Generates `/v1/openapi.json`. Paths and methods come from the route table, schemas from the
+//! types that the handlers serialize, and summaries and parameters from [`operations`].
 
 pub mod operations;
 mod parameters;
@@ -34,8 +34,8 @@ pub async fn show(call: Call) -> HttpResult {
 #[derive(Default)]
 pub struct Operation {
     summary: &'static str,
-    /// Parameters that several calls have. Generated clients take arguments in the document's order:
-    /// those of the path, these, `fresh`, `timeout`, and then `own_parameters`.
+    /// Parameters that several calls have. Generated clients take arguments in the document's
+    /// order: those of the path, these, `fresh`, `timeout`, and then `own_parameters`.
     common_parameters: Vec<Parameter>,
     own_parameters: Vec<Parameter>,
     body: Option<RequestBody>,
@@ -213,11 +213,13 @@ mod tests {
     /// Generated clients name their classes after the schemas.
     #[test]
     fn the_names_of_schemas_are_the_contract() {
-        let expected = "Binary Bytes Compaction DeadJobsReport Decoded Entry Group GroupSeek GroupSummary Header \
-                        Health Job JobCounts JobList Jobs KeyWritten Keys ListedJob Moves NewRecord NewSettings \
-                        NewTopic Node NodeChange OffsetChange Offsets Outcome Page Partition PartitionCounts Problem \
-                        Queue QueueChange QueueSettings Racks Receipts Recent Record Report Result Series Session \
-                        Settings Settlements Status Tier Topic TopicChange TopicSummary UsedSchema User Written";
+        let expected = "Binary Bytes Compaction DeadJobsReport Decoded Entry Group GroupSeek \
+                        GroupSummary Header Health Job JobCounts JobList Jobs KeyWritten Keys \
+                        ListedJob Moves NewRecord NewSettings NewTopic Node NodeChange \
+                        OffsetChange Offsets Outcome Page Partition PartitionCounts Problem Queue \
+                        QueueChange QueueSettings Racks Receipts Recent Record Report Result \
+                        Series Session Settings Settlements Status Tier Topic TopicChange \
+                        TopicSummary UsedSchema User Written";
         let document = document();
         let names =
             Vec::from_iter(document["components"]["schemas"].as_object().expect("schemas").keys());

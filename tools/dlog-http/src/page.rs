@@ -33,8 +33,8 @@ pub const PARTITIONS_MAX: usize = 100;
 const SEARCH_TIME: Duration = Duration::from_secs(2);
 /// The bytes of records that it may get from the leaders before it returns as well.
 const SEARCH_BYTES: usize = 64 * MIB;
-/// The offsets in the first fetches of all partitions together. A search can't end before these, and
-/// a leader scans them however large their records are.
+/// The offsets in the first fetches of all partitions together. A search can't end before these,
+/// and a leader scans them however large their records are.
 const SEARCH_FIRST_OFFSETS: usize = 512;
 
 /// A first fetch that takes this long has probably waited for the object store.
@@ -79,7 +79,8 @@ fn is_light(batches: &[(Bytes, bool)]) -> bool {
         && batches.iter().all(is_plain)
 }
 
-/// A page needs the first record of every partition, and each may take several calls of the object store.
+/// A page needs the first record of every partition, and each may take several calls of the object
+/// store.
 async fn warm_up(cursors: &[Cursor], admin: &Admin, options: &ReadOptions) {
     let cold = Vec::from_iter(
         cursors.iter().filter(|cursor| cursor.time().is_none() && !cursor.is_done()),

@@ -28,7 +28,8 @@ pub const COUNT_MAX: usize = 1000;
 #[schema(as = Page)]
 pub struct PageJson<'a> {
     records: Vec<RecordJson<'a>>,
-    /// The `from` of the next page; with newest, its `to`. 410 once the topic was deleted and created again
+    /// The `from` of the next page; with newest, its `to`. 410 once the topic was deleted and
+    /// created again
     next: String,
     /// With newest: the `from` of records that come later
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -45,8 +46,8 @@ pub struct PageJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(inline, nullable = false)]
     searched: Option<SearchedJson>,
-    /// If a search has found nothing: why a condition may not match what was meant. Also if `from` is after
-    /// records that a forced recovery has lost
+    /// If a search has found nothing: why a condition may not match what was meant. Also if `from`
+    /// is after records that a forced recovery has lost
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }

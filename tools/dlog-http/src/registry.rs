@@ -20,7 +20,8 @@ const TIME_MAX: Duration = Duration::from_secs(25);
 /// How many copies of a schema a request holds.
 const COPIES: usize = 4;
 
-/// Whether the request is for the registry. Programs ask for `/` to see that it is up, and browsers for the console.
+/// Whether the request is for the registry. Programs ask for `/` to see that it is up, and browsers
+/// for the console.
 pub fn is_asked(head: &Parts) -> bool {
     let accepts = |kind| names(&head.headers, "accept", kind);
     let wants_json = (accepts(JSON) || accepts(MEDIA_TYPE)) && !accepts("text/html");
@@ -51,7 +52,8 @@ pub async fn answer(
     let gateway = Arc::clone(gateway);
     let method = head.method.clone();
     let uri = head.uri.clone();
-    // Reading the topic and writing a long list would delay the acks of the thread that has the sockets.
+    // Reading the topic and writing a long list would delay the acks of the thread that has the
+    // sockets.
     let work = heavy::run_if(true, async move {
         let target = uri.path_and_query().map_or("", |target| target.as_str());
         let registry = gateway.schemas.as_ref().expect("it has a topic");

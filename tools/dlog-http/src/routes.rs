@@ -186,8 +186,8 @@ impl Call {
         &self.names[0]
     }
 
-    /// The name of a group or a queue. Some don't survive in a path: proxies decode `%2F`, and clients
-    /// drop `..`. So each such call has a second route, with `?name`.
+    /// The name of a group or a queue. Some don't survive in a path: proxies decode `%2F`, and
+    /// clients drop `..`. So each such call has a second route, with `?name`.
     pub fn name_in_path_or_query(&mut self, route: &str) -> Result<String, Problem> {
         if let Some(name) = self.names.first() {
             return Ok(name.clone());
@@ -206,8 +206,8 @@ impl Call {
         Ok(())
     }
 
-    /// Runs `act` for the path's topic, and retries once if the cached metadata was stale: the topic
-    /// may have been recreated, or have more partitions.
+    /// Runs `act` for the path's topic, and retries once if the cached metadata was stale: the
+    /// topic may have been recreated, or have more partitions.
     pub async fn with_topic<T, F: Future<Output = Result<T, Error>>>(
         &self,
         act: impl Fn() -> F,

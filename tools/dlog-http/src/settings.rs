@@ -65,7 +65,8 @@ impl FromStr for Origins {
         let one = |text: &str| {
             let wrong = || {
                 format!(
-                    "{text:?} is not an origin: write it like https://app.example.com, without a path or *"
+                    "{text:?} is not an origin: write it like https://app.example.com, without a \
+                     path or *"
                 )
             };
             let origin = text.trim().trim_end_matches('/').to_ascii_lowercase();

@@ -86,7 +86,8 @@ impl Source {
 
 fn recreated(topic: &str) -> Problem {
     let text = format!(
-        "topic {topic} was deleted and created again, so earlier offsets are invalid; read from=earliest"
+        "topic {topic} was deleted and created again, so earlier offsets are invalid; read \
+         from=earliest"
     );
     Problem::new(StatusCode::GONE, ErrorCode::UnknownTopic, text)
 }
@@ -120,7 +121,8 @@ impl Span {
             Bookmark { offsets, .. } => offsets.keys().copied().collect(),
         };
         let partitions = query.read("partition", partitions)?.unwrap_or_else(named);
-        // The leaders say where each read ends, so the levels differ only behind an open transaction.
+        // The leaders say where each read ends, so the levels differ only behind an open
+        // transaction.
         let is_linearizable = query.choice("read", READ_LEVELS)? == "linearizable";
         // All records of an added partition came after the bookmark.
         let from = if starts.is_of_all { From::Earliest } else { from.unwrap_or(default) };
@@ -218,8 +220,8 @@ impl Span {
             ranges.insert(*partition, start.0..end.unwrap_or(start).max(start).0);
             source.dense_from.insert(*partition, range.dense_from);
         }
-        // Offsets need less permission than records. A caller without permission to read must get an
-        // error, not an empty page.
+        // Offsets need less permission than records. A caller without permission to read must get
+        // an error, not an empty page.
         if let Some((partition, range)) = ranges.first_key_value()
             && !call.is_open
         {

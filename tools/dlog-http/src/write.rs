@@ -77,7 +77,8 @@ pub async fn records(mut call: Call) -> HttpResult {
         }
         _ => {
             return Err(Problem::invalid(
-                "producer, sequence and partition must be given together; POST /v1/producers gives an id",
+                "producer, sequence and partition must be given together; POST /v1/producers gives \
+                 an id",
             ));
         }
     };
@@ -168,7 +169,8 @@ pub async fn append(call: &Call, given: &[NewRecord]) -> Results {
         let Some(Err(first)) = results.first() else { return Ok(results) };
         let all_have =
             |test: fn(&Error) -> bool| results.iter().all(|one| one.as_ref().is_err_and(test));
-        // The outcome of batches in flight is unknown, but whatever they wrote went with their topic.
+        // The outcome of batches in flight is unknown, but whatever they wrote went with their
+        // topic.
         if all_have(is_outdated)
             || (all_have(|error| error.code() == ErrorCode::UnknownTopic)
                 && is_replaced(call, sent_to).await)

@@ -1,4 +1,5 @@
-//! Hides and deletes the queues in which commands below level 8 note the letters that they have sent.
+//! Hides and deletes the queues in which commands below level 8 note the letters that they have
+//! sent.
 
 use dlog_client::v1::GroupSummary;
 use dlog_client::{Admin, Error};

@@ -64,8 +64,8 @@ fn sum(ranges: &[LetterRange]) -> u64 {
 }
 
 impl Change<'_> {
-    /// Returns the jobs that it has looked at. After an error, `report` has what was done, and the change
-    /// can be repeated.
+    /// Returns the jobs that it has looked at. After an error, `report` has what was done, and the
+    /// change can be repeated.
     pub async fn run(&self, report: &mut Report) -> Result<Plan, Error> {
         report.dry_run = self.is_dry_run;
         let state =

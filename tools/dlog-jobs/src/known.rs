@@ -88,7 +88,8 @@ impl Known {
     }
 
     fn add_tails(&mut self, tails: Vec<JobRange>, are_empty: bool) {
-        // The first page has the tails, and a later one may have ranges that were counted in them since.
+        // The first page has the tails, and a later one may have ranges that were counted in them
+        // since.
         let mut offsets = Offsets::default();
         tails
             .iter()

@@ -1,8 +1,8 @@
 //! [`OldProgress`]: how version 0.6 notes the letters that were retried or discarded. It applies
 //! until the upgrade to 0.7 is finished.
 //!
-//! The starts of a second queue say up to where the letters are settled. So there are no claims, and
-//! a letter is settled only after all before it.
+//! The starts of a second queue say up to where the letters are settled. So there are no claims,
+//! and a letter is settled only after all before it.
 
 use crate::ranges::joined;
 use dlog_client::queue::QueueSettings;

@@ -41,7 +41,8 @@ impl Partitions {
                         error.code(),
                         ErrorCode::UnknownTopic | ErrorCode::UnknownPartition
                     ) => {}
-                // The read or change that follows is refused too, and says which permission it needs.
+                // The read or change that follows is refused too, and says which permission it
+                // needs.
                 Err(error) if error.code() == ErrorCode::PermissionDenied => {
                     self.written.insert(&topic, partition, 0..u64::MAX);
                     self.intact.insert(&topic, partition, 0..u64::MAX);

@@ -80,7 +80,8 @@ impl<'a> Pass<'a> {
             if batch.is_empty() {
                 if missing > 0 {
                     let text = format!(
-                        "{missing} dead jobs had only their letters, and have lost those; discard them"
+                        "{missing} dead jobs had only their letters, and have lost those; discard \
+                         them"
                     );
                     self.report.problems.push(text);
                 }
@@ -224,7 +225,8 @@ impl<'a> Pass<'a> {
         }
         if let Some((count, first)) = failures {
             report.problems.push(format!(
-                "{count} letters were not sent; retry once the cause is removed, or discard them; {first}"
+                "{count} letters were not sent; retry once the cause is removed, or discard them; \
+                 {first}"
             ));
         }
         for topic in sender.written {

@@ -6,8 +6,8 @@ use dlog_client::v1::JobRange;
 use std::fmt;
 use std::str::FromStr;
 
-/// The places of jobs without letters, and of letters. They name their topics by id, since a topic can
-/// be created again, and a deleted one has no name.
+/// The places of jobs without letters, and of letters. They name their topics by id, since a topic
+/// can be created again, and a deleted one has no name.
 #[derive(Clone, Debug, Default)]
 pub struct Plan(Vec<JobRange>);
 

@@ -76,7 +76,8 @@ impl Known {
         }
     }
 
-    /// Leaves only the jobs that have died for this reason. Says what it has left out without knowing.
+    /// Leaves only the jobs that have died for this reason. Says what it has left out without
+    /// knowing.
     pub fn keep_reason(&mut self, reason: &str) -> Option<String> {
         let without = self.reasons().without;
         let has_unread = !self.unread.is_empty();

@@ -135,8 +135,8 @@ impl Redrive {
         Step::Settle(change, ranges.into_iter().map(|letters| pair(letters, None)).collect())
     }
 
-    /// Takes whether the change has succeeded. If not, letters that were sent keep their claims, since
-    /// another retry would send them again at once.
+    /// Takes whether the change has succeeded. If not, letters that were sent keep their claims,
+    /// since another retry would send them again at once.
     pub fn settled(&mut self, is_settled: bool) -> Step {
         assert_eq!(self.stage, Stage::Settling);
         self.stage = Stage::Done;

@@ -41,12 +41,14 @@ impl Unsent {
                     &(flag("--topic", topic) + " --from latest"),
                 );
                 format!(
-                    "the queue doesn't read topic {topic}, and wouldn't get the job; `{add}` adds it"
+                    "the queue doesn't read topic {topic}, and wouldn't get the job; `{add}` adds \
+                     it"
                 )
             }
             Unsent::Compacted(topic) => {
                 format!(
-                    "{topic} is compacted, so the job would replace a newer value of its key; --overwrite allows that"
+                    "{topic} is compacted, so the job would replace a newer value of its key; \
+                     --overwrite allows that"
                 )
             }
             Unsent::Failed(error) => error.to_string(),
@@ -73,7 +75,8 @@ impl<'a> Sender<'a> {
         Sender { change, stops_at_failure, producer: None, topics, subscribed: None, written }
     }
 
-    /// Looks up what [`Sender::send`] needs for the jobs of a topic, and returns its id if it exists.
+    /// Looks up what [`Sender::send`] needs for the jobs of a topic, and returns its id if it
+    /// exists.
     pub async fn prepare(&mut self, name: &str) -> Result<Option<u64>, Error> {
         let admin = self.change.client.admin();
         if self.subscribed.is_none() {
@@ -90,7 +93,8 @@ impl<'a> Sender<'a> {
         Ok(self.topics[name].map(|topic| topic.id))
     }
 
-    /// Returns the results in the order of the letters. If it stops at a failure, the later ones have none.
+    /// Returns the results in the order of the letters. If it stops at a failure, the later ones
+    /// have none.
     pub async fn send(&mut self, letters: Vec<(Origin, Record)>) -> Vec<Result<(), Unsent>> {
         let mut started = Vec::new();
         for (origin, record) in letters {

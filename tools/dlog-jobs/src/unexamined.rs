@@ -1,5 +1,6 @@
-//! Finds the delayed jobs that a queue still takes for ready ones. A leader reads a job's header only
-//! when a worker asks, so those are all that were written while the workers were busy or absent.
+//! Finds the delayed jobs that a queue still takes for ready ones. A leader reads a job's header
+//! only when a worker asks, so those are all that were written while the workers were busy or
+//! absent.
 
 use crate::Known;
 use crate::choosing::Name;
@@ -15,8 +16,8 @@ const JOBS_MAX: u64 = 200_000;
 const BYTES_MAX: usize = 256 * MIB;
 
 impl Known {
-    /// Adds these jobs to the delayed ones. With `names`, it reads only the named jobs. It returns a
-    /// message if a part of the backlog was not searched.
+    /// Adds these jobs to the delayed ones. With `names`, it reads only the named jobs. It returns
+    /// a message if a part of the backlog was not searched.
     pub async fn add_unexamined(
         &mut self,
         client: &Client,
@@ -38,7 +39,8 @@ impl Known {
         match searched.await {
             Ok(0) => Ok(None),
             Ok(left) => Ok(Some(format!(
-                "{left} jobs of the backlog were not searched for delays; let workers reach them, or name single jobs"
+                "{left} jobs of the backlog were not searched for delays; let workers reach them, \
+                 or name single jobs"
             ))),
             Err(error) if error.code() == ErrorCode::PermissionDenied || error.is_retryable() => {
                 Ok(Some(format!("the ready jobs were not searched for delays: {error}")))
@@ -54,7 +56,8 @@ impl Known {
         queue: &QueueDescription,
     ) -> Result<Vec<JobRange>, Error> {
         let admin = client.admin();
-        // A job goes from new to ready to delayed. Asking in this order finds one that moves on meanwhile.
+        // A job goes from new to ready to delayed. Asking in this order finds one that moves on
+        // meanwhile.
         let mut ready = admin.list_ready_jobs(&self.queue).await?;
         self.jobs = admin.list_jobs(&self.queue, JobState::Delayed).await?.jobs;
         for partitions in queue.partitions.chunk_by(|one, next| one.topic == next.topic) {

@@ -80,7 +80,8 @@ pub async fn run(source: &Kafka, options: &Options) -> anyhow::Result<Checked> {
             let detail = format!(
                 "the source's defaults for new topics, and its super.users, are unknown: {error}"
             );
-            let next = "set them with `dlog cluster defaults`; otherwise new topics keep their records forever";
+            let next = "set them with `dlog cluster defaults`; otherwise new topics keep their \
+                        records forever";
             findings.push(Finding::new("defaults_unknown", Severity::Warning, detail, next));
         }
     }
@@ -115,9 +116,11 @@ fn of_settings(topic: &Topic, options: &Options) -> Vec<Finding> {
     {
         let [theirs, ours] = units::show_bytes_distinct([bytes as u64, BATCH_BYTES_MAX as u64]);
         let detail = format!(
-            "topic {name} takes records of {theirs} (max.message.bytes={bytes}), and dlog none above {ours}"
+            "topic {name} takes records of {theirs} (max.message.bytes={bytes}), and dlog none \
+             above {ours}"
         );
-        let next = "lower that setting if no producer needs it; `run --accept-loss` skips such records and lists them";
+        let next = "lower that setting if no producer needs it; `run --accept-loss` skips such \
+                    records and lists them";
         findings.push(Finding::new("record_size", Severity::Obstacle, detail, next));
     }
     let is_copied = settings::of_source(of_source).contains_key(REMOTE_STORAGE)

@@ -35,7 +35,8 @@ pub struct Facts {
 pub struct HiddenTopics {
     /// It sees only what it was granted.
     pub by_default: bool,
-    /// The names and patterns in ACLs that it may not see, although it sees other topics without a grant.
+    /// The names and patterns in ACLs that it may not see, although it sees other topics without a
+    /// grant.
     pub named: Vec<String>,
     /// There may be such names, but it can't read the ACLs.
     pub is_unproven: bool,
@@ -219,8 +220,8 @@ impl Facts {
         settings.next().is_some_and(|settings| super::settings::is_of_dlog(settings))
     }
 
-    /// How a topic's two sides are related, and why it can't be copied if so. `None` if dlog's topic
-    /// has nothing to do with this source.
+    /// How a topic's two sides are related, and why it can't be copied if so. `None` if dlog's
+    /// topic has nothing to do with this source.
     pub fn relation(&self, topic: &Topic) -> Option<(State, String)> {
         let found = |state, why: &str| Some((state, why.to_owned()));
         let Some(cluster) = &self.cluster else {

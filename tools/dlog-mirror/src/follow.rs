@@ -20,7 +20,8 @@ const SHORT_ROUND: Duration = Duration::from_millis(500);
 const NOTE_INTERVAL: Duration = Duration::from_secs(10);
 /// A partition that is behind for this long without any progress gets a warning.
 const STANDSTILL: Duration = Duration::from_secs(60);
-/// Findings that come and go in a mirror that works, or that need exact offsets. `status` shows them.
+/// Findings that come and go in a mirror that works, or that need exact offsets. `status` shows
+/// them.
 const UNTOLD: [&str; 7] = [
     "unchecked",
     "missing",

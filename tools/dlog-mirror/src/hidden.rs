@@ -1,7 +1,7 @@
 //! Finds the selected topics and groups that the source may hide from the login.
 //!
-//! A name that no ACL has shows what the login may do by default. Kafka can also allow all but the names that have
-//! ACLs, or deny single ones, so those are tried too. dlog can do neither.
+//! A name that no ACL has shows what the login may do by default. Kafka can also allow all but the
+//! names that have ACLs, or deny single ones, so those are tried too. dlog can do neither.
 
 use super::facts::{Facts, HiddenTopics};
 use super::selection::{Pattern, Selection};

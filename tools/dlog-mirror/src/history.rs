@@ -1,5 +1,5 @@
-//! Checks that a copy's end is still part of its source's history. A source loses records in an unclean
-//! election, and gives their offsets to others.
+//! Checks that a copy's end is still part of its source's history. A source loses records in an
+//! unclean election, and gives their offsets to others.
 
 use super::Mirror;
 use super::reader::{Digest, Reader, digests};
@@ -42,8 +42,8 @@ impl Mirror {
         Ok(stream.patient(self.timeout))
     }
 
-    /// Fails if the source is dlog, and has lost the copy's last offsets in a forced recovery. `lacking`
-    /// has the offsets from the copy's end to the source's.
+    /// Fails if the source is dlog, and has lost the copy's last offsets in a forced recovery.
+    /// `lacking` has the offsets from the copy's end to the source's.
     pub(super) async fn check_recoveries(
         &self,
         target: &CopyTarget,
@@ -105,15 +105,16 @@ impl Tail {
         Ok(Tail { end, last, log_start: marks.log_start, compacted_to: marks.compacted_to })
     }
 
-    /// Reads the source from the copy's last record to the copy's end. Returns the offset of that record
-    /// if the source lacks it, which only compaction explains.
+    /// Reads the source from the copy's last record to the copy's end. Returns the offset of that
+    /// record if the source lacks it, which only compaction explains.
     pub async fn compare(&self, reader: &mut Reader<'_>) -> anyhow::Result<Option<u64>> {
         let mut expected = self.last.filter(|last| last.offset >= reader.bounds.log_start);
         reader.position =
             self.last.map_or(self.log_start, |last| last.offset).max(reader.bounds.log_start);
         while reader.position < self.end {
             let mut chunk = reader.next().await?;
-            // A large record may have been skipped with `--accept-loss` before the copy could take it.
+            // A large record may have been skipped with `--accept-loss` before the copy could take
+            // it.
             chunk.batches.retain(|(header, batch)| {
                 SizeClass::of(batch.len()) == SizeClass::Standard
                     || expected.is_some_and(|last| last.offset == header.base_offset.0)

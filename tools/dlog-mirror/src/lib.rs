@@ -1,9 +1,9 @@
-//! The engine of `dlog mirror`: copies topics from Kafka or another dlog, with their offsets. It keeps
-//! no state of its own.
+//! The engine of `dlog mirror`: copies topics from Kafka or another dlog, with their offsets. It
+//! keeps no state of its own.
 //!
-//! A `survey` collects the `facts` of both sides. From them the pure `plan` gives the `steps` to take
-//! and a `verdict`. Only records aren't planned: a task for each `partition` checks that both sides
-//! have one `history`, and then appends what its `reader` fetches.
+//! A `survey` collects the `facts` of both sides. From them the pure `plan` gives the `steps` to
+//! take and a `verdict`. Only records aren't planned: a task for each `partition` checks that both
+//! sides have one `history`, and then appends what its `reader` fetches.
 //!
 //! The commands are `follow`, `once`, `promote`, `verify` and `check`.
 

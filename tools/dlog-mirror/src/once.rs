@@ -106,8 +106,8 @@ impl Mirror {
         Ok(facts)
     }
 
-    /// A survey with exact offsets and with the groups. It is repeated for a while if a side that has
-    /// just answered for a partition or a group now doesn't, as during an election.
+    /// A survey with exact offsets and with the groups. It is repeated for a while if a side that
+    /// has just answered for a partition or a group now doesn't, as during an election.
     pub(super) async fn full_survey(&self, before: &Facts) -> anyhow::Result<Facts> {
         let began = Instant::now();
         loop {
@@ -122,8 +122,8 @@ impl Mirror {
         }
     }
 
-    /// Copies records and takes the plan's steps, and returns the facts after that. The source's last
-    /// ends are read no earlier than `not_before`.
+    /// Copies records and takes the plan's steps, and returns the facts after that. The source's
+    /// last ends are read no earlier than `not_before`.
     pub(super) async fn catch_up(
         self: &Arc<Self>,
         mut facts: Facts,

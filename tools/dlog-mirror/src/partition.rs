@@ -39,7 +39,8 @@ pub enum Goal {
     Forever,
 }
 
-/// The tasks of a topic. They end when this is dropped, and all of them when one finds another history.
+/// The tasks of a topic. They end when this is dropped, and all of them when one finds another
+/// history.
 ///
 /// No other task may read the topic meanwhile, because a fetch has one offset for each partition.
 pub struct Copying {
@@ -207,7 +208,8 @@ impl Partition {
         loop {
             let is_last = reader.position >= until;
             let source_end = reader.bounds.last_stable;
-            // Some clients show markers as records, so a gap gets one only where no record follows yet.
+            // Some clients show markers as records, so a gap gets one only where no record follows
+            // yet.
             let reach = if is_last || reader.is_at_end() { Offset(reader.position) } else { end };
             for skipped in std::mem::take(&mut chunk.skipped) {
                 self.lose(mirror, skipped, true).await?;

@@ -2,7 +2,8 @@
 //!
 //! Two rules hold for all facts, and the tests check them against a model of both sides:
 //! - No step deletes a record that the source has.
-//! - Without an obstacle, dlog has every record that the source can still give, and each group's offset.
+//! - Without an obstacle, dlog has every record that the source can still give, and each group's
+//!   offset.
 
 mod groups;
 mod records;
@@ -127,7 +128,8 @@ fn passed_over(facts: &Facts, options: &Options, plan: &mut Plan) {
     if !facts.passed_over.is_empty() && (!is_narrowed || options.purpose == Purpose::Promote) {
         let detail =
             format!("the source has topics that aren't selected: {}", list(&facts.passed_over));
-        let next = "before you switch the source off, copy them with --topic, or leave them out with --exclude";
+        let next = "before you switch the source off, copy them with --topic, or leave them out \
+                    with --exclude";
         plan.find(Finding::new("topics_passed_over", Severity::Warning, detail, next));
     }
     if facts.leaves_out_schemas {

@@ -81,7 +81,8 @@ pub async fn prepare_forced(client: &Client, options: &Options) -> anyhow::Resul
             format!("cluster {source}: {}", list(&Vec::from_iter(topics.map(|topic| &topic.name))))
         };
         return Err(ExitError::usage(format!(
-            "this cluster mirrors several sources, and --force asks none of them ({})\nnext: choose the topics with --topic",
+            "this cluster mirrors several sources, and --force asks none of them ({})\n\
+             next: choose the topics with --topic",
             Vec::from_iter(sources.iter().map(of)).join("; ")
         )));
     }
@@ -123,7 +124,8 @@ pub async fn finish(
     if dry_run {
         return Ok(());
     }
-    // A partition without a leader counts as empty, so that all of the source's records there show as late.
+    // A partition without a leader counts as empty, so that all of the source's records there show
+    // as late.
     let ends = |topic: &Topic| {
         Vec::from_iter(
             topic.copied_partitions().iter().map(|it| it.copy.as_ref().map_or(0, |it| it.end)),

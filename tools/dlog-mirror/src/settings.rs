@@ -60,7 +60,8 @@ pub fn normal(key: &str, value: &str) -> Result<(String, String), String> {
     Ok((setting.name.to_owned(), settings.value(setting)))
 }
 
-/// The source's settings that are copied, in dlog's names. An empty value stands for dlog's default.
+/// The source's settings that are copied, in dlog's names. An empty value stands for dlog's
+/// default.
 pub fn of_source(settings: &[SourceSetting]) -> Config {
     let copied = settings.iter().filter_map(|SourceSetting { name, value, origin }| {
         let value = match name.as_str() {
@@ -82,8 +83,8 @@ pub fn of_source(settings: &[SourceSetting]) -> Config {
     copied.collect()
 }
 
-/// What a copy notes of its source without applying it: its protection, and which of the `wanted` values
-/// are not the topic's own. `is_chosen` holds for the settings that don't follow the source.
+/// What a copy notes of its source without applying it: its protection, and which of the `wanted`
+/// values are not the topic's own. `is_chosen` holds for the settings that don't follow the source.
 fn notes(settings: &[SourceSetting], wanted: &Config, is_chosen: impl Fn(&str) -> bool) -> Config {
     let value_of =
         |name| settings.iter().find(|it| it.name == name).map_or("", |it| it.value.as_str());
@@ -131,8 +132,8 @@ impl Topic {
         RETENTION.iter().any(|key| own.contains(key) || flags.contains_key(*key))
     }
 
-    /// Whether records that the source drops at its log start are gone for good. Kafka moves the log
-    /// start of a topic that only compacts over replaced records alone.
+    /// Whether records that the source drops at its log start are gone for good. Kafka moves the
+    /// log start of a topic that only compacts over replaced records alone.
     pub fn loses_at_log_start(&self) -> bool {
         let is_dlog = self
             .source

@@ -1,7 +1,7 @@
 //! Finds where a queue must begin, so that it goes on where a share group stopped. It is pure.
 //!
-//! Kafka's start is not the first unfinished offset. It is missing until something is acknowledged, and it stays
-//! before the last acknowledged jobs.
+//! Kafka's start is not the first unfinished offset. It is missing until something is acknowledged,
+//! and it stays before the last acknowledged jobs.
 
 use super::facts::{Facts, Known, SourceQueue};
 use crate::kafka::{Bounds, ShareGroup, ShareStart};
@@ -9,7 +9,8 @@ use dlog_client::v1::GroupPosition;
 use dlog_core::queue::{Begin, Settings};
 use std::collections::BTreeMap;
 
-/// The source's bounds in `facts` must be older than the group's starts. A lag of 0 then holds for all their records.
+/// The source's bounds in `facts` must be older than the group's starts. A lag of 0 then holds for
+/// all their records.
 pub(super) fn resolve(
     facts: &Facts,
     group: ShareGroup,
@@ -48,7 +49,8 @@ pub(super) fn resolve(
             (Some(Some(Bounds { log_start, high_watermark, .. })), Some(start)) => {
                 let after = high_watermark.saturating_sub(start.max(log_start));
                 match lag {
-                    // dlog's start is exact, and its lag leaves out the jobs that wait for the dead-letter topic.
+                    // dlog's start is exact, and its lag leaves out the jobs that wait for the
+                    // dead-letter topic.
                     Some(0) if !facts.has_dlog_as_source() => start.max(high_watermark),
                     lag => {
                         queue.redelivered += after.saturating_sub(lag.unwrap_or(0));

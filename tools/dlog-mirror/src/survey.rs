@@ -118,7 +118,8 @@ pub(super) async fn read_bounds(facts: &mut Facts, source: &Kafka, metadata: &Me
     }
 }
 
-/// The source's side of the selected groups. dlog's side is left empty. `facts` have the source's bounds.
+/// The source's side of the selected groups. dlog's side is left empty. `facts` have the source's
+/// bounds.
 pub(super) async fn source_groups(
     facts: &Facts,
     source: &Kafka,
@@ -190,7 +191,8 @@ impl Mirror {
     /// The topics of both sides, with what this process has found out `before`. dlog's offsets are
     /// those that its leaders have last reported.
     pub(super) async fn survey(&self, before: &Facts) -> anyhow::Result<Facts> {
-        // In this order, a topic that another mirror has just created isn't taken for a deleted one.
+        // In this order, a topic that another mirror has just created isn't taken for a deleted
+        // one.
         let mut facts = own_side(&self.client, &self.options.selection).await?;
         let metadata = self.source.metadata(Instant::now()).await?;
         add_source(&mut facts, &self.source, &metadata, &self.options.selection).await?;
@@ -262,7 +264,8 @@ impl Mirror {
         Ok(limit)
     }
 
-    /// dlog counts a record's age from its arrival, which is no earlier than its time stamp or its topic.
+    /// dlog counts a record's age from its arrival, which is no earlier than its time stamp or its
+    /// topic.
     async fn find_aged(&self, topic: &mut Topic, now_ms: Option<i64>) {
         let Some(limit) = topic.copy.as_ref().and_then(|copy| parsed(&copy.config).age_limit())
         else {

@@ -151,7 +151,8 @@ impl Verdict {
         self.worst() >= Severity::Unknown
     }
 
-    /// Makes this the verdict on switching the source off. All that still depends on it is then a loss.
+    /// Makes this the verdict on switching the source off. All that still depends on it is then a
+    /// loss.
     pub fn demand_promoted(&mut self, names: impl Iterator<Item = String>) {
         for (name, state) in names.zip(&self.states).filter(|(_, state)| **state != State::Promoted)
         {

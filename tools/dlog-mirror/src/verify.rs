@@ -51,7 +51,8 @@ pub async fn run(mirror: &Arc<Mirror>) -> anyhow::Result<(Report, BTreeMap<Strin
     Ok((report, records))
 }
 
-/// Notes the differences of the chosen topics in the facts. Returns the records that both sides have.
+/// Notes the differences of the chosen topics in the facts. Returns the records that both sides
+/// have.
 pub(super) async fn compare(
     mirror: &Mirror,
     facts: &mut Facts,

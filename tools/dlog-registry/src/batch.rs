@@ -104,13 +104,13 @@ impl Place<'_> {
             Standing::Whole => self.with_floor(edits),
             Standing::Uncertain => self.raised_floor(None).map(|floor| vec![Edit::Version(floor)]),
             Standing::Foreign => refused(
-                "has records of a registry other than dlog's, which may still give ids\nnext: use that registry's \
-                 URL; or stop it, and run `dlog schema adopt`"
+                "has records of a registry other than dlog's, which may still give ids\n\
+                 next: use that registry's URL; or stop it, and run `dlog schema adopt`"
                     .to_owned(),
             ),
             Standing::Lost => refused(
-                "has lost records, so an id could be given twice\nnext: restore it; or go on without those schemas \
-                 by `dlog schema adopt`"
+                "has lost records, so an id could be given twice\n\
+                 next: restore it; or go on without those schemas by `dlog schema adopt`"
                     .to_owned(),
             ),
         };
@@ -143,7 +143,12 @@ impl Place<'_> {
             Edit::Setting(key, value) => vec![record(key.text(), Some(value), None)],
             Edit::Version(schema) => {
                 let (subject, version) = schema.place();
-                let mut value = json!({"subject": subject, "version": version, "id": schema.id, "deleted": schema.is_deleted()});
+                let mut value = json!({
+                    "subject": subject,
+                    "version": version,
+                    "id": schema.id,
+                    "deleted": schema.is_deleted(),
+                });
                 schema.write_members(&mut value);
                 vec![record(
                     Key::Schema(subject, version).text(),

@@ -74,8 +74,8 @@ pub async fn check_level(client: &Client) -> Result<()> {
 impl Refusal {
     pub fn before_upgrade() -> Refusal {
         Code::Unavailable.refusal(format!(
-            "the schema registry needs feature level {LEVEL}\nnext: once all nodes run version 0.7, run `dlog cluster \
-             finish-upgrade`"
+            "the schema registry needs feature level {LEVEL}\n\
+             next: once all nodes run version 0.7, run `dlog cluster finish-upgrade`"
         ))
     }
 }
@@ -137,7 +137,8 @@ impl Change<'_> {
 
     async fn create_topic(&self) -> Result<()> {
         let name = self.registry.topic().name();
-        // The largest schema needs more than a default batch. After a deletion, ids would begin at 1 again.
+        // The largest schema needs more than a default batch. After a deletion, ids would begin at
+        // 1 again.
         let config =
             [("cleanup.policy", "compact"), ("max.batch.bytes", "8MiB"), (PROTECTED, "true")];
         let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
@@ -172,13 +173,16 @@ impl Change<'_> {
         let setting = |name: &str| config.get(name).map(String::as_str);
         let needs_compaction = self.adopts || self.registry.host == Host::Gateway;
         let why = if copy::active_source(config).is_some() {
-            "is a mirror, so the registry is read-only\nnext: change the source, or end the move with `dlog mirror promote`"
+            "is a mirror, so the registry is read-only\n\
+             next: change the source, or end the move with `dlog mirror promote`"
                 .to_owned()
         } else if setting("min.compaction.lag.ms") == Some(dlog_format::RESTORING_MS) {
-            "is being restored, so the registry is read-only\nnext: let `dlog cluster restore` finish".to_owned()
+            "is being restored, so the registry is read-only\n\
+             next: let `dlog cluster restore` finish"
+                .to_owned()
         } else if partitions.len() != 1 {
-            "has several partitions, so two schemas could get one id\nnext: give --schema-registry another topic:NAME; or \
-             delete this one, if it is empty"
+            "has several partitions, so two schemas could get one id\n\
+             next: give --schema-registry another topic:NAME; or delete this one, if it is empty"
                 .to_owned()
         } else if needs_compaction && setting("cleanup.policy") != Some("compact") {
             let alter =

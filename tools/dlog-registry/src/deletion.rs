@@ -34,7 +34,8 @@ pub fn of_version(
     Ok((vec![edit], version.place().1))
 }
 
-/// Also returns the numbers of its versions. A permanent deletion takes its config and its mode along.
+/// Also returns the numbers of its versions. A permanent deletion takes its config and its mode
+/// along.
 pub fn of_subject(
     state: &State,
     subject: &str,
@@ -53,7 +54,10 @@ pub fn of_subject(
                 .refuse(format!("subject {subject} has to be deleted softly first"));
         }
         (false, false) => {
-            let value = json!({"subject": subject, "version": all.last().and_then(|newest| newest.version)});
+            let value = json!({
+                "subject": subject,
+                "version": all.last().and_then(|newest| newest.version),
+            });
             (&live, vec![Edit::Setting(Key::DeleteSubject(subject.to_owned()), value)])
         }
         (true, true) => {

@@ -18,7 +18,8 @@ pub enum Task {
         is_import: bool,
     },
     Fingerprint(Schema),
-    /// `backward` asks whether the prepared schema reads the data of `old`, and `forward` the opposite.
+    /// `backward` asks whether the prepared schema reads the data of `old`, and `forward` the
+    /// opposite.
     Compare {
         old: Schema,
         backward: bool,

@@ -279,7 +279,8 @@ pub fn set_mode(
     {
         let name = subject::name_of(version);
         return Code::NotPermitted.refuse(format!(
-            "an import could collide with existing schemas, such as {name}\nnext: give force=true or --force"
+            "an import could collide with existing schemas, such as {name}\n\
+             next: give force=true or --force"
         ));
     }
     let value = with_subject(subject, Config::from_iter([("mode".to_owned(), json!(new))]));

@@ -82,7 +82,8 @@ pub fn name_of(version: &Registered) -> Name {
     Name::Subject(subject, Some(number))
 }
 
-/// The versions that refer to one of `targets`, which are of one subject. Some may be softly deleted.
+/// The versions that refer to one of `targets`, which are of one subject. Some may be softly
+/// deleted.
 pub fn referrers<'a>(state: &'a State, targets: &[&Arc<Registered>]) -> Vec<&'a Arc<Registered>> {
     let names = std::collections::BTreeSet::from_iter(targets.iter().map(|it| name_of(it)));
     let refers = |it: &&Arc<Registered>| {

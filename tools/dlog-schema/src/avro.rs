@@ -1,5 +1,5 @@
-//! Avro's binary encoding. [`parse`] compiles a schema into a table of types, which [`decode()`] and
-//! [`encode()`] walk along with the data.
+//! Avro's binary encoding. [`parse`] compiles a schema into a table of types, which [`decode()`]
+//! and [`encode()`] walk along with the data.
 
 mod compatibility;
 mod decode;

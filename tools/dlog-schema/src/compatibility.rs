@@ -1,5 +1,5 @@
-//! What the three checks of compatibility share: their result, and a walk over pairs of types that ends
-//! although types may contain themselves.
+//! What the three checks of compatibility share: their result, and a walk over pairs of types that
+//! ends although types may contain themselves.
 
 use crate::error::Error;
 use crate::limits::{COMPARISON_LEVELS_MAX, COMPARISONS_MAX};

@@ -140,9 +140,9 @@ impl Codec {
         }
     }
 
-    /// A codec that reads this one's data with the names and defaults of a newer version. It is only
-    /// for decoding, in these `forms`. Fields that `reader` lacks stay. `None` if the two have no
-    /// record or message in common.
+    /// A codec that reads this one's data with the names and defaults of a newer version. It is
+    /// only for decoding, in these `forms`. Fields that `reader` lacks stay. `None` if the two have
+    /// no record or message in common.
     ///
     /// # Errors
     /// If the defaults are beyond the [`limits`].
@@ -222,7 +222,8 @@ impl Codec {
     /// `schema` is what this was compiled from.
     ///
     /// # Errors
-    /// For what other clients can't parse, an invalid name, default or keyword, and a missing import.
+    /// For what other clients can't parse, an invalid name, default or keyword, and a missing
+    /// import.
     pub fn check_new(&self, schema: &Schema) -> Result<()> {
         let flaw = match &self.0 {
             Compiled::Avro(_) => {

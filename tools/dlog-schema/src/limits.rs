@@ -23,9 +23,11 @@ pub const JSON_BYTES_MAX: usize = 64 << 20;
 pub const DECIMAL_DIGITS_MAX: usize = 4_000;
 /// The defaults that one line may take. A default may leave out fields that have their own.
 pub const DEFAULTS_MAX: usize = 1_000_000;
-/// The pairs of types that a check of compatibility compares. Two unions take the product of their branches.
+/// The pairs of types that a check of compatibility compares. Two unions take the product of their
+/// branches.
 pub const COMPARISONS_MAX: usize = 1_000_000;
-/// The levels of such a check. A level of data takes up to three: a union, a reference and a record.
+/// The levels of such a check. A level of data takes up to three: a union, a reference and a
+/// record.
 pub const COMPARISON_LEVELS_MAX: usize = 3 * LEVELS_MAX;
 
 /// # Errors

@@ -7,7 +7,8 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 use std::borrow::Cow;
 
-/// It is hashed with a text that some client can't parse, so that this never stands for one that all can.
+/// It is hashed with a text that some client can't parse, so that this never stands for one that
+/// all can.
 pub(crate) const UNPARSABLE: &str = "\0unparsable";
 
 /// It is equal for all spellings of a schema. Another version of dlog may compute another one.
@@ -65,7 +66,8 @@ impl Schema {
         })
     }
 
-    /// The same Avro for all clients, if only Java parses this text. Its registry respells it so too.
+    /// The same Avro for all clients, if only Java parses this text. Its registry respells it so
+    /// too.
     ///
     /// # Errors
     /// If the text is no JSON.

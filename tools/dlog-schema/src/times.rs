@@ -59,8 +59,8 @@ impl Temporal {
         value.as_str().and_then(|text| self.parse(text)).ok_or_else(|| mismatch(value, wanted))
     }
 
-    /// Reads a time as people type it: also without leading zeros, seconds, a time of day or a zone,
-    /// which is UTC then. The result serves to compare it with others of this type.
+    /// Reads a time as people type it: also without leading zeros, seconds, a time of day or a
+    /// zone, which is UTC then. The result serves to compare it with others of this type.
     pub fn position(self, text: &str) -> Option<i128> {
         self.parse(text).or_else(|| {
             let mut padded = String::new();

@@ -1,7 +1,8 @@
 //! `dlog apply`: gives a cluster the topics, queues and users that a file declares.
 //!
-//! It compares every object and checks every change first, so a mistake in the file changes nothing.
-//! The changes are the requests of the other commands, and each object's are made separately.
+//! It compares every object and checks every change first, so a mistake in the file changes
+//! nothing. The changes are the requests of the other commands, and each object's are made
+//! separately.
 
 mod difference;
 mod file;
@@ -72,7 +73,8 @@ enum Change<'a> {
     User(users::Change),
 }
 
-/// The differences in the order of their changes, and the objects that can't be compared or changed.
+/// The differences in the order of their changes, and the objects that can't be compared or
+/// changed.
 #[derive(Default)]
 struct Plan<'a> {
     differences: Vec<Difference<Change<'a>>>,

@@ -42,7 +42,14 @@ pub fn run(args: AuditArgs) -> anyhow::Result<Exit> {
 }
 
 fn entry_json(AuditEntry { index, at_ms, user, login, node, what }: &AuditEntry) -> Value {
-    json!({"index": index, "timestamp": at_ms, "user": user, "login": login, "node": node, "what": what})
+    json!({
+        "index": index,
+        "timestamp": at_ms,
+        "user": user,
+        "login": login,
+        "node": node,
+        "what": what,
+    })
 }
 
 fn row(entry: AuditEntry) -> Vec<String> {

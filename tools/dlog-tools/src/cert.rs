@@ -64,7 +64,8 @@ pub struct ServerArgs {
     dir: PathBuf,
     /// Name of the server, such as sql
     name: String,
-    /// Host name or IP address at which clients reach the server, besides localhost; can be repeated
+    /// Host name or IP address at which clients reach the server, besides localhost; can be
+    /// repeated
     #[arg(long, value_name = "HOST")]
     host: Vec<String>,
 }
@@ -142,8 +143,8 @@ fn new(args: &NewArgs) -> anyhow::Result<Exit> {
     out::note(format!(
         "created a CA and certificates for {count} {nodes} in {shown}\n\
          next: copy each node's directory to its machine, and start it: {serve}\n\
-         next: export DLOG_LOGIN={login}, and create users for your applications: dlog user create NAME\n\
-         keep {shown}/{CA_KEY} away from the nodes: anyone who has it can get full access"
+         next: export DLOG_LOGIN={login}, and create users for your applications: dlog user create \
+         NAME\nkeep {shown}/{CA_KEY} away from the nodes: anyone who has it can get full access"
     ));
     Ok(Exit::Done)
 }
@@ -155,7 +156,8 @@ fn node(args: &NodeArgs) -> anyhow::Result<Exit> {
         let old = read::of_file(&dir.join(CERTIFICATE)).ok();
         folder.renew_node(&args.node, old.as_ref(), &args.host)?;
         out::note(format!(
-            "created a new certificate in {}\nnext: copy tls.crt and tls.key to the node; it needs no restart",
+            "created a new certificate in {}\n\
+             next: copy tls.crt and tls.key to the node; it needs no restart",
             dir.display()
         ));
         note_replaced(old);
@@ -222,8 +224,8 @@ fn fingerprint(given: &str) -> anyhow::Result<Fingerprint> {
     let chain = read::of_file(Path::new(given))?;
     ensure!(
         !Fields::of(&chain)?.is_ca,
-        "{given} is a CA certificate and can't be revoked: create a new CA, and remove the old one from \
-         every ca.crt"
+        "{given} is a CA certificate and can't be revoked: create a new CA, and remove the old one \
+         from every ca.crt"
     );
     Ok(chain.fingerprint())
 }

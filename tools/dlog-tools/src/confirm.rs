@@ -49,7 +49,8 @@ pub async fn agreed(question: &str) -> anyhow::Result<()> {
 /// The error for a confirmed change that would now take something else than its question named.
 pub fn outdated(now: &str) -> anyhow::Error {
     let message = format!(
-        "nothing was changed: since the question, {now}\nnext: run the command again, or add --yes to skip the question"
+        "nothing was changed: since the question, {now}\n\
+         next: run the command again, or add --yes to skip the question"
     );
     ExitError { exit: Exit::Unsafe, message }.into()
 }

@@ -77,7 +77,8 @@ async fn serve(args: ConsoleArgs) -> anyhow::Result<Exit> {
     // Browsers don't send the fragment after `#`, so the secret appears in no log.
     out::line(&format!("http://{address}/#secret={}", secret.reveal()))?;
     out::note(
-        "Open this link. Anyone on this machine who has it can act with your login. Press Ctrl-C to stop.",
+        "Open this link. Anyone on this machine who has it can act with your login. Press Ctrl-C \
+         to stop.",
     );
     let mut connections = JoinSet::new();
     loop {

@@ -318,7 +318,8 @@ fn tell_gap(args: &ConsumeArgs, error: &anyhow::Error) {
             "--topic TOPIC:PARTITION --to earliest",
         );
         out::note(format!(
-            "the group's offset is outside the log: go on with --on-gap earliest, or move it with `{seek}`"
+            "the group's offset is outside the log: go on with --on-gap earliest, or move it with \
+             `{seek}`"
         ));
     }
 }

@@ -203,7 +203,8 @@ async fn delete_one(
     let mut losses = find().await?;
     if !confirm.yes {
         out::note(format!(
-            "All committed offsets{of} in {shown} will be deleted{losses}. Type the {word}'s name to confirm:"
+            "All committed offsets{of} in {shown} will be deleted{losses}. Type the {word}'s name \
+             to confirm:"
         ));
         confirm::typed(group, &shown).await?;
         let named = std::mem::replace(&mut losses, find().await?);

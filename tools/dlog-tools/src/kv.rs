@@ -122,7 +122,8 @@ pub struct WatchArgs {
     /// Only keys with this prefix
     #[arg(long, value_parser = bytes(check_prefix))]
     prefix: Option<Bytes>,
-    /// Begin with the present entries, with the next change, or after the event that had this cursor
+    /// Begin with the present entries, with the next change, or after the event that had this
+    /// cursor
     #[arg(long, value_name = "snapshot|latest|CURSOR", default_value = "snapshot")]
     from: WatchFrom,
     /// Stop after this many puts and deletes
@@ -276,8 +277,8 @@ async fn list(args: ListArgs) -> anyhow::Result<Exit> {
     }
     if let count @ 1.. = listing.misplaced() {
         out::note(format!(
-            "warning: {count} keys are left out, because they are in the wrong partition for {PARTITIONER}; `dlog \
-             consume` reads them"
+            "warning: {count} keys are left out, because they are in the wrong partition for \
+             {PARTITIONER}; `dlog consume` reads them"
         ));
     }
     Ok(Exit::Done)

@@ -94,8 +94,8 @@ fn for_java(value: &str) -> String {
 /// The user's name and token.
 fn credentials(login: &Login) -> anyhow::Result<(&str, &str)> {
     login.user().zip(login.token().map(Token::reveal)).context(
-        "this login has no token, which other clients need: run dlog user create NAME, with --role admin \
-         for full access",
+        "this login has no token, which other clients need: run dlog user create NAME, with --role \
+         admin for full access",
     )
 }
 
@@ -131,8 +131,8 @@ fn settings(
         Library::Librdkafka => {
             if !has_root(login) {
                 out::note(format!(
-                    "warning: the CA of {path} is an intermediate, and librdkafka also needs its root: add that to \
-                     the file as root = '''PEM'''"
+                    "warning: the CA of {path} is an intermediate, and librdkafka also needs its \
+                     root: add that to the file as root = '''PEM'''"
                 ));
             }
             [

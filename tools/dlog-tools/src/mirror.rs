@@ -122,7 +122,8 @@ async fn promote(args: PromoteArgs) -> anyhow::Result<Exit> {
         let next = if obstacles.iter().any(|finding| finding.code == GROWING) {
             "stop the source's producers, or choose other topics with --topic"
         } else {
-            "remove these causes, choose other topics with --topic, or give up what is listed with --accept-loss"
+            "remove these causes, choose other topics with --topic, or give up what is listed with \
+             --accept-loss"
         };
         return Err(ExitError {
             exit: Exit::Unsafe,
@@ -147,8 +148,9 @@ async fn force(args: PromoteArgs) -> anyhow::Result<Exit> {
             out::note("warning: --force asks no source, so only --topic chooses what is promoted");
         }
         out::note(
-            "warning: the loss is unknown: what the mirror hasn't copied stays behind. A transaction may be here in \
-             part, and offsets that are stored elsewhere may lie beyond the end",
+            "warning: the loss is unknown: what the mirror hasn't copied stays behind. A \
+             transaction may be here in part, and offsets that are stored elsewhere may lie beyond \
+             the end",
         );
         report::tell(&report.verdict.findings, |finding| {
             (finding.code != "source_unknown").then_some(false)

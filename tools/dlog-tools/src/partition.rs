@@ -104,8 +104,7 @@ mod tests {
         }];
         assert_eq!(
             partitions_json(&topics).to_string(),
-            "[{\"topic\":\"t\",\"partition\":1,\"leader\":\"n2\",\"replicas\":[\"n1\",\"n2\"],\"in_sync\":[\"n2\"],\
-             \"log_start\":1,\"high_watermark\":9,\"term\":3,\"bytes\":77,\"compaction\":null}]"
+            "[{\"topic\":\"t\",\"partition\":1,\"leader\":\"n2\",\"replicas\":[\"n1\",\"n2\"],\"in_sync\":[\"n2\"],\"log_start\":1,\"high_watermark\":9,\"term\":3,\"bytes\":77,\"compaction\":null}]"
         );
         let (headings, rows) = list_table(&topics);
         assert_eq!((headings.len(), rows[0][..3].join(" ")), (rows[0].len(), "t 1 n2".to_owned()));

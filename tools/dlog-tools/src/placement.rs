@@ -1,5 +1,5 @@
-//! `dlog placement`: how replicas are distributed across nodes, the resulting risk of data loss, and
-//! what the loss of each rack would stop.
+//! `dlog placement`: how replicas are distributed across nodes, the resulting risk of data loss,
+//! and what the loss of each rack would stop.
 
 use anyhow::Context;
 use dlog_client::Error;

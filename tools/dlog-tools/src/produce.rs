@@ -133,8 +133,8 @@ pub struct ProduceArgs {
     /// Print `partition offset line-number` for each acknowledged record
     #[arg(short, long)]
     verbose: bool,
-    /// Send all input as one batch, and only if the partition ends at this offset; otherwise exit with
-    /// code 5
+    /// Send all input as one batch, and only if the partition ends at this offset; otherwise exit
+    /// with code 5
     #[arg(long, value_name = "OFFSET", requires = "partition")]
     #[arg(conflicts_with_all = ["acks", "compression", "encrypt_to", "transaction", "transactional_id", "transaction_timeout"])]
     if_end: Option<u64>,
@@ -215,14 +215,15 @@ impl ProduceArgs {
         }
         if self.encrypt.is_wanted() && self.acks == Acks::Leader {
             return refuse(
-                "readers of encrypted records take a lost record for tampering: remove --acks leader",
+                "readers of encrypted records take a lost record for tampering: remove --acks \
+                 leader",
             );
         }
         let has_key = self.key.is_some() || self.key_separator.is_some() || self.key_json.is_some();
         match self.format {
             InputFormat::Json if has_key || self.timestamp_json.is_some() => refuse(
-                "--format json takes keys and timestamps from the records; remove the key and timestamp \
-                     options",
+                "--format json takes keys and timestamps from the records; remove the key and \
+                 timestamp options",
             ),
             InputFormat::Lines if self.encode.has_key_schema() && !has_key => refuse(
                 "--key-schema needs keys: give --key, --key-separator, --key-json or --format json",
@@ -234,7 +235,8 @@ impl ProduceArgs {
                 if self.timestamp_unit.is_some() && self.timestamp_json.is_none() =>
             {
                 refuse(
-                    "--timestamp-unit needs --timestamp-json or --format json: plain lines have no timestamp",
+                    "--timestamp-unit needs --timestamp-json or --format json: plain lines have no \
+                     timestamp",
                 )
             }
             _ => Ok(()),
@@ -339,7 +341,8 @@ impl ProduceArgs {
                     format!("{decode} {}", advice::shell_line(&[path.display().to_string()]))
                 };
                 error = ExitError::usage(format!(
-                    "{error}: use `{decode} | {}` to decode it, or --any-bytes to send it unchanged",
+                    "{error}: use `{decode} | {}` to decode it, or --any-bytes to send it \
+                     unchanged",
                     self.piped()
                 ));
             }

@@ -83,13 +83,15 @@ pub enum QueueCommand {
     Discard {
         #[command(flatten)]
         dead: dead::DeadArgs,
-        /// Give up jobs that wait for a delivery, in place of dead ones: those of --job, or else all
+        /// Give up jobs that wait for a delivery, in place of dead ones: those of --job, or else
+        /// all
         #[arg(long, conflicts_with_all = ["dead", "reason"])]
         delayed: bool,
         #[command(flatten)]
         confirm: Confirm,
     },
-    /// Move the start of a queue that has no locked jobs: forward to skip jobs, or back to repeat them
+    /// Move the start of a queue that has no locked jobs: forward to skip jobs, or back to repeat
+    /// them
     Seek(group::SeekArgs),
     /// Delete queues, or take topics out of them; records are not affected
     #[command(visible_alias = "rm")]
@@ -265,19 +267,22 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
                 .filter(|old| Some(old) != args.dead_letter.as_ref())
             {
                 out::note(format!(
-                    "warning: `dlog queue retry` misses the letters in {old}, until that is the dead-letter topic again"
+                    "warning: `dlog queue retry` misses the letters in {old}, until that is the \
+                     dead-letter topic again"
                 ));
             }
         }
         for topic in started {
             let seek = text::command("dlog queue seek", &[queue], &text::flag("--topic", &topic));
             out::note(format!(
-                "in {topic} it goes on at the offsets that {shown} had; `{seek} --to START` moves them"
+                "in {topic} it goes on at the offsets that {shown} had; `{seek} --to START` moves \
+                 them"
             ));
         }
         if matches!(args.from, Some(From::At(time)) if time > units::now_ms()) {
             out::note(
-                "warning: --from is in the future, so the queue begins at the end, and each new record is a job",
+                "warning: --from is in the future, so the queue begins at the end, and each new \
+                 record is a job",
             );
         }
         warn_of_topics(&admin, queue, &topics, args.dead_letter.as_deref()).await;
@@ -334,7 +339,8 @@ async fn note_retention(admin: &Admin, topic: &str) {
     }
 }
 
-/// Describes a queue, and waits until `deadline` for partitions that have no leader, as after a restart.
+/// Describes a queue, and waits until `deadline` for partitions that have no leader, as after a
+/// restart.
 async fn count_jobs(
     admin: &Admin,
     queue: &str,
@@ -377,7 +383,8 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
     )?;
     if found.iter().any(|queue| queue.jobs.ready.is_none()) {
         out::note(
-            "the leaders of some partitions didn't answer, so their ready jobs are unknown; see `dlog cluster health`",
+            "the leaders of some partitions didn't answer, so their ready jobs are unknown; see \
+             `dlog cluster health`",
         );
         return Ok(Exit::Failed);
     }

@@ -76,13 +76,19 @@ impl Queues {
             let lost = queue.partitions.iter().filter(|one| one.topic == topic).filter_map(|one| {
                 let cut = cuts.get(&one.partition)?;
                 let jobs = one.jobs;
-                let unfinished = jobs.ready.map_or(u64::MAX, |ready| ready + jobs.locked + jobs.delayed + jobs.dying);
+                let unfinished = jobs
+                    .ready
+                    .map_or(u64::MAX, |ready| ready + jobs.locked + jobs.delayed + jobs.dying);
                 Some(cut.end.saturating_sub(cut.start.max(one.start.0)).min(unfinished))
             });
             let name = escape(&queue.queue);
             let lost = lost.sum::<u64>();
-            (lost > 0)
-                .then(|| format!("warning: queue {name} loses up to {lost} unfinished jobs; --finished keeps them"))
+            (lost > 0).then(|| {
+                format!(
+                    "warning: queue {name} loses up to {lost} unfinished jobs; --finished keeps \
+                     them"
+                )
+            })
         });
         [
             unfinished,
@@ -170,8 +176,8 @@ impl Queues {
         affected.map(warning).chain(letters).collect()
     }
 
-    /// The warnings for a topic that gets these settings. Health warns of the queues that are unknown here.
-    /// The `excepted` queues are about to get another limit.
+    /// The warnings for a topic that gets these settings. Health warns of the queues that are
+    /// unknown here. The `excepted` queues are about to get another limit.
     pub fn of_delays(
         &self,
         topic: &str,
@@ -191,7 +197,8 @@ impl Queues {
         let warning = |queue: &QueueDescription| {
             let name = escape(&queue.queue);
             format!(
-                "warning: keys move to other partitions, so in queue {name} their new jobs can overtake unfinished ones"
+                "warning: keys move to other partitions, so in queue {name} their new jobs can \
+                 overtake unfinished ones"
             )
         };
         ordered.map(warning).collect()
@@ -221,12 +228,16 @@ impl Queues {
             }
             let name = escape(&queue.queue);
             (queue.dead_letter.as_deref() == Some(topic)).then(|| {
-                format!("warning: a compacted {topic} takes no dead letters, so queue {name} can't finish them")
+                format!(
+                    "warning: a compacted {topic} takes no dead letters, so queue {name} can't \
+                     finish them"
+                )
             })
         })
     }
 
-    /// The warnings for a topic that gets so many records from a backup, which `has_start` for some queues.
+    /// The warnings for a topic that gets so many records from a backup, which `has_start` for some
+    /// queues.
     pub fn of_restore(
         &self,
         topic: &str,
@@ -237,7 +248,8 @@ impl Queues {
             let name = escape(&queue.queue);
             (queue.topics.iter().any(|own| own == topic) && !has_start(&queue.queue)).then(|| {
                 format!(
-                    "warning: the backup has no start for queue {name}, which gets all {records} records of {topic}"
+                    "warning: the backup has no start for queue {name}, which gets all {records} \
+                     records of {topic}"
                 )
             })
         })
@@ -425,8 +437,8 @@ pub fn unfinished(
 
 pub fn of_replaced_jobs(queue: &str, topic: &str) -> String {
     format!(
-        "warning: compaction of {topic} removes a job of queue {} once its key has a newer record, and the queue \
-         doesn't count that as lost",
+        "warning: compaction of {topic} removes a job of queue {} once its key has a newer record, \
+         and the queue doesn't count that as lost",
         escape(queue)
     )
 }

@@ -119,7 +119,8 @@ async fn reset(args: ResetArgs) -> anyhow::Result<Exit> {
     }
     if !answer.is_new_store {
         out::note(
-            "nothing was changed: the nodes have the cluster's store already, or no topic needs one",
+            "nothing was changed: the nodes have the cluster's store already, or no topic needs \
+             one",
         );
         return Ok(Exit::Done);
     }

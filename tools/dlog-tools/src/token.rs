@@ -99,9 +99,10 @@ pub(super) async fn create(
     let user = &args.user;
     let token = Token::draw();
     let client = &args.change.client;
-    let own = client
-        .login()?
-        .context("only admins can create logins: use --login with an admin login, as created by `dlog cert new`")?;
+    let own = client.login()?.context(
+        "only admins can create logins: use --login with an admin login, as created by `dlog cert \
+         new`",
+    )?;
     change.create_tokens.push(NewToken {
         id: token.id().to_owned(),
         user: user.clone(),
@@ -167,8 +168,13 @@ pub(super) fn token_json(token: &TokenDescription) -> Value {
     let (last_used, address) =
         token.last_use.as_ref().map(|used| (used.at_ms, &used.address)).unzip();
     json!({
-        "id": token.id, "user": token.user, "made": token.made_ms, "expires": token.expires_ms, "note": token.note,
-        "last_used": last_used, "last_address": address,
+        "id": token.id,
+        "user": token.user,
+        "made": token.made_ms,
+        "expires": token.expires_ms,
+        "note": token.note,
+        "last_used": last_used,
+        "last_address": address,
     })
 }
 

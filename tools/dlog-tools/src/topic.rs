@@ -51,14 +51,15 @@ pub struct CreateArgs {
     #[arg(long, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(PARTITIONS_PER_TOPIC_MAX)))]
     partitions: Option<u32>,
-    /// Replication factor [default: that of `dlog cluster defaults`, or 3, or the number of nodes if that
-    /// is lower]
+    /// Replication factor [default: that of `dlog cluster defaults`, or 3, or the number of nodes
+    /// if that is lower]
     #[arg(long, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(REPLICAS_PER_PARTITION_MAX)))]
     replicas: Option<u32>,
     /// Topic setting; can be repeated. Keys: retention.bytes, retention.ms (counted from when a
     /// record was appended), retention.discard, segment.bytes, segment.ms, max.batch.bytes,
-    /// timestamp.type, cleanup.policy, kv.partitioner, leader.racks, and all topic settings of Kafka
+    /// timestamp.type, cleanup.policy, kv.partitioner, leader.racks, and all topic settings of
+    /// Kafka
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<(String, String)>,
     /// Succeed without changing anything if the topic already exists
@@ -281,8 +282,8 @@ async fn ask_and_delete(client: &Client, name: &str) -> anyhow::Result<()> {
         .into_iter()
         .for_each(out::note);
     out::note(format!(
-        "Topic {name}, its {} partitions and all their records will be permanently deleted. Type its name \
-         to confirm:",
+        "Topic {name}, its {} partitions and all their records will be permanently deleted. Type \
+         its name to confirm:",
         plan.partitions
     ));
     confirm::typed(name, &format!("topic {name}")).await?;

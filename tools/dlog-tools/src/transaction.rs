@@ -126,7 +126,8 @@ async fn abort(args: AbortArgs) -> anyhow::Result<Exit> {
         let waited = described.elapsed();
         let now =
             admin.describe_transaction(id).await.map_err(|error| explain(error, "abort", id))?;
-        // A producer can keep its epoch from one transaction to the next, so their ages must tell them apart.
+        // A producer can keep its epoch from one transaction to the next, so their ages must tell
+        // them apart.
         let is_younger = now.age_ms.is_some_and(|age| u128::from(age) < waited.as_millis());
         if now.state() == TransactionState::Open && (now.producer != found.producer || is_younger) {
             return Err(confirm::outdated(&format!(
@@ -143,8 +144,8 @@ fn result_text(transaction: &TransactionDescription) -> String {
     let shown = escape(&transaction.transactional_id);
     match transaction.state() {
         TransactionState::Aborting => format!(
-            "aborted transaction {shown}, but a partition doesn't have the result yet, and still holds its readers \
-             back: see `dlog cluster health`"
+            "aborted transaction {shown}, but a partition doesn't have the result yet, and still \
+             holds its readers back: see `dlog cluster health`"
         ),
         _ => format!("aborted transaction {shown}"),
     }

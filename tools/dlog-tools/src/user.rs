@@ -176,7 +176,8 @@ impl GrantArgs {
         let grants = Some(self.permissions.grants(&self.user)).filter(|grants| !grants.is_empty());
         grants.ok_or_else(|| {
             ExitError::usage(
-                "specify a permission: --read, --write, --admin, --group, --group-admin, --transactional-id or --role",
+                "specify a permission: --read, --write, --admin, --group, --group-admin, \
+                 --transactional-id or --role",
             )
         })
     }
@@ -248,8 +249,8 @@ async fn list(args: ShowArgs) -> anyhow::Result<Exit> {
     }
     if !all.closed {
         out::note(
-            "the cluster is open (authentication is off), so these permissions aren't enforced: see dlog \
-             cluster close --dry-run",
+            "the cluster is open (authentication is off), so these permissions aren't enforced: \
+             see dlog cluster close --dry-run",
         );
     }
     Ok(Exit::Done)

@@ -102,7 +102,11 @@ impl<W> PartitionQueue<W> {
         }
         self.sequence = Some(sequence);
         self.renew = false;
-        tracing::info!(place = %self.options.place, %error, "the sequence has a gap; a new epoch begins");
+        tracing::info!(
+            place = %self.options.place,
+            %error,
+            "the sequence has a gap; a new epoch begins"
+        );
         self.send_again(now);
     }
 

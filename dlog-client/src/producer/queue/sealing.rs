@@ -51,8 +51,8 @@ impl<W> PartitionQueue<W> {
             || self.queued_bytes >= self.options.batch_bytes
     }
 
-    /// When a small batch may follow the last one on a long link. The window is spread evenly over a
-    /// round trip, so a record waits for a fifth of one at most.
+    /// When a small batch may follow the last one on a long link. The window is spread evenly over
+    /// a round trip, so a record waits for a fifth of one at most.
     pub(super) fn spaced_at(&self) -> Option<MonotonicTime> {
         let round_trip = self.way?.fastest.filter(|time| *time >= FAR)?;
         Some(

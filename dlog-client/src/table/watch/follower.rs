@@ -22,7 +22,8 @@ const IDLE_MAX: Duration = Duration::from_secs(5);
 const ANSWER_BYTES: u32 = 256 * KIB as u32;
 /// A response of no more bytes needs no turn.
 const SMALL_BYTES: usize = 16 * KIB;
-/// How long events may wait for the caller before their stream ends, which would go on reading ahead.
+/// How long events may wait for the caller before their stream ends, which would go on reading
+/// ahead.
 const UNREAD_MAX: Duration = Duration::from_millis(250);
 /// How long a turn may wait for its response. A partition without a leader must not keep it.
 const TURN_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -130,7 +131,8 @@ impl Follower {
         self.turns.clone()?.acquire_owned().await.ok().map(Arc::new)
     }
 
-    /// The next response, with a turn unless it is small. Without a free turn it is dropped, and read again.
+    /// The next response, with a turn unless it is small. Without a free turn it is dropped, and
+    /// read again.
     async fn read(
         &self,
         stream: &mut BatchStream,

@@ -50,8 +50,9 @@ impl Nodes {
             }
             Some(known) => {
                 let message = format!(
-                    "the name {name} belongs to node {}, which has another data directory. If that one is lost for good, \
-                     `{}` forgets it, and this one can take its place; else choose another --name",
+                    "the name {name} belongs to node {}, which has another data directory. If that \
+                     one is lost for good, `{}` forgets it, and this one can take its place; else \
+                     choose another --name",
                     known.node,
                     text::command("dlog node remove", &[&known.name], "--force")
                 );
@@ -77,7 +78,8 @@ impl Nodes {
             }
             _ => {
                 let message = format!(
-                    "the cluster has {NODES_MAX} nodes, which is the limit, or its node ids are used up"
+                    "the cluster has {NODES_MAX} nodes, which is the limit, or its node ids are \
+                     used up"
                 );
                 reject(RejectionCode::LimitReached, message)
             }

@@ -48,7 +48,8 @@ impl Topics {
         };
         if set.intent != 0 && set.intent != partition.intent.0 {
             let message = format!(
-                "the replicas of partition {} were changed meanwhile (intent {}); look at them and decide anew",
+                "the replicas of partition {} were changed meanwhile (intent {}); look at them and \
+                 decide anew",
                 place.1, partition.intent
             );
             return reject(RejectionCode::StaleIntent, message);
@@ -60,7 +61,8 @@ impl Topics {
             || distinct.len() != wanted.len()
         {
             let message = format!(
-                "name 1 to {REPLICAS_PER_PARTITION_MAX} nodes, each once, for a partition's replicas"
+                "name 1 to {REPLICAS_PER_PARTITION_MAX} nodes, each once, for a partition's \
+                 replicas"
             );
             return reject(RejectionCode::InvalidArgument, message);
         }
@@ -206,8 +208,8 @@ pub(crate) fn check_confirm(
     }
     if confirm.intent != intent.0 || confirm.membership < membership.0 {
         let message = format!(
-            "the confirmation of intent {} as of membership {} is late: the newest intent is {intent}, confirmed up to \
-             membership {membership}",
+            "the confirmation of intent {} as of membership {} is late: the newest intent is \
+             {intent}, confirmed up to membership {membership}",
             confirm.intent, confirm.membership
         );
         return Err(Rejection::new(RejectionCode::StaleIntent, message));

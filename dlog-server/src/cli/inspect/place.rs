@@ -30,9 +30,10 @@ pub fn journal_shard(path: &Path) -> anyhow::Result<ShardId> {
     let folder = path.ancestors().nth(2).and_then(Path::file_name).and_then(|name| name.to_str());
     let shard =
         folder.and_then(|name| name.strip_prefix("shard-")).and_then(|number| number.parse().ok());
-    shard
-        .map(ShardId)
-        .context("a journal file must be in DATA/shard-N/journal, because its checksums depend on the shard number N")
+    shard.map(ShardId).context(
+        "a journal file must be in DATA/shard-N/journal, because its checksums depend on the shard \
+         number N",
+    )
 }
 
 /// The data directory and the replica that a path names: a replica's directory, or that of a log

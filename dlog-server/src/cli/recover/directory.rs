@@ -1,4 +1,5 @@
-//! [`Directory`]: the steps of a recovery on one disk, in an order that survives a crash after each.
+//! [`Directory`]: the steps of a recovery on one disk, in an order that survives a crash after
+//! each.
 //!
 //! ```text
 //! identity.recovering    the identity, while the node must not start
@@ -35,15 +36,17 @@ impl Directory {
         let node = StoppedNode::lock(path, journal_dirs)?;
         if let Some(error) = &node.wrong_journal {
             bail!(
-                "{error}. If it is lost, save the records with `dlog cluster backup DIR --data-dir DATA`"
+                "{error}. If it is lost, save the records with `dlog cluster backup DIR --data-dir \
+                 DATA`"
             );
         }
         if let [Ok((owner @ 1.., group)), Ok((0, _))] = [path.join("lock"), "/proc/self".into()]
             .map(|it| it.metadata().map(|it| (it.uid(), it.gid())))
         {
             bail!(
-                "it belongs to user {owner}, whose node couldn't use the files of root; run this as that user: \
-                 setpriv --reuid {owner} --regid {group} --clear-groups dlog recover …"
+                "it belongs to user {owner}, whose node couldn't use the files of root; run this \
+                 as that user: setpriv --reuid {owner} --regid {group} --clear-groups dlog recover \
+                 …"
             );
         }
         let identity = if is_frozen(path) {
@@ -52,7 +55,8 @@ impl Directory {
             identity::load(&node.disk, "")
         };
         let identity = identity?.context(
-            "it has no identity; check --data-dir, or save its records with `dlog cluster backup DIR --data-dir DATA`",
+            "it has no identity; check --data-dir, or save its records with `dlog cluster backup \
+             DIR --data-dir DATA`",
         )?;
         Ok(Directory { node, identity })
     }
@@ -100,19 +104,25 @@ impl Directory {
         let states = match self.node.states(self.identity.node, false) {
             Err(error @ StorageError::Corrupt { .. }) => {
                 out::note(format!(
-                    "warning: the state must be rebuilt from the logs or from other survivors: {error}"
+                    "warning: the state must be rebuilt from the logs or from other survivors: \
+                     {error}"
                 ));
                 None
             }
             states => Some(states?),
         };
-        survey(&self.node.disk, &self.identity, StoreOptions::default(), states).map_err(|error| match error {
-            StorageError::Corrupt { .. } | StorageError::NeedsOperator { .. } => refuse(format!(
-                "this node can't be a survivor: {error}\nnext: recover without it, if there are others. `dlog cluster backup \
-                 DIR {}` saves every intact record that it has",
-                text::flag("--data-dir", &self.node.path.to_string_lossy())
-            )),
-            error => error.into(),
+        survey(&self.node.disk, &self.identity, StoreOptions::default(), states).map_err(|error| {
+            match error {
+                StorageError::Corrupt { .. } | StorageError::NeedsOperator { .. } => {
+                    refuse(format!(
+                        "this node can't be a survivor: {error}\n\
+                         next: recover without it, if there are others. `dlog cluster backup DIR \
+                         {}` saves every intact record that it has",
+                        text::flag("--data-dir", &self.node.path.to_string_lossy())
+                    ))
+                }
+                error => error.into(),
+            }
         })
     }
 

@@ -30,7 +30,8 @@ pub fn read(folder: &Path, own: &Report) -> anyhow::Result<(Vec<Report>, Vec<Str
         .is_ok_and(|there| there.is_some_and(|there| there.boot != own.boot))
     {
         return Err(refuse(format!(
-            "{} has started since its report in {} was written; for a new recovery, use an empty folder on all survivors",
+            "{} has started since its report in {} was written; for a new recovery, use an empty \
+             folder on all survivors",
             own.name,
             folder.display()
         )));

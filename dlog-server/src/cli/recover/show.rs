@@ -89,14 +89,16 @@ pub fn plan(args: &RecoverArgs, plan: &Plan) -> anyhow::Result<()> {
     }
     if !plan.lost.is_empty() || args.rolled_back {
         out::note(
-            "warning: what no survivor has is lost: the last records, committed offsets, settings and revocations. Lost \
-             nodes must stay off, since a majority of them would serve clients as a second cluster",
+            "warning: what no survivor has is lost: the last records, committed offsets, settings \
+             and revocations. Lost nodes must stay off, since a majority of them would serve \
+             clients as a second cluster",
         );
     }
     if plan.catalogue.tier_store().is_some() {
         out::note(
-            "warning: the object store may have records that no survivor has, and readers won't get them. The nodes \
-             may start, but save those records before retention deletes them: dlog tier recover URL DIR",
+            "warning: the object store may have records that no survivor has, and readers won't \
+             get them. The nodes may start, but save those records before retention deletes them: \
+             dlog tier recover URL DIR",
         );
     }
     Ok(())
@@ -114,15 +116,17 @@ pub fn outcome(args: &RecoverArgs, node: &str, outcome: &Outcome) -> anyhow::Res
         Outcome::Waiting(others) if args.dry_run => (
             "waiting",
             format!(
-                "nothing was changed; a plan needs the reports of {}, which a run without --dry-run writes",
+                "nothing was changed; a plan needs the reports of {}, which a run without \
+                 --dry-run writes",
                 list(others)
             ),
         ),
         Outcome::Waiting(others) => (
             "waiting",
             format!(
-                "{node} has written its report, and is not recovered yet\nnext: run the same command on {}, copy all reports \
-                 to each survivor, and run it again on each",
+                "{node} has written its report, and is not recovered yet\n\
+                 next: run the same command on {}, copy all reports to each survivor, and run it \
+                 again on each",
                 list(others)
             ),
         ),
@@ -161,7 +165,12 @@ fn next(plan: &Plan) -> String {
 fn plan_json(plan: &Plan) -> Value {
     let logs = plan.logs.iter().map(|(id, log)| {
         let gap = log.gap().map(|gap| json!({ "from": gap.start.0, "to": gap.end.0 }));
-        json!({ "name": name_of_log(&plan.catalogue, *id), "action": action(log), "nodes": nodes(plan, log), "gap": gap })
+        json!({
+            "name": name_of_log(&plan.catalogue, *id),
+            "action": action(log),
+            "nodes": nodes(plan, log),
+            "gap": gap,
+        })
     });
     let transactions = plan.transactions.iter().map(
         |it| json!({ "producer_id": it.producer.id.0, "number": it.number, "commits": it.commits }),

@@ -183,7 +183,8 @@ impl Remains {
         let unknown = BTreeSet::from_iter(logs.filter(is_unknown));
         if !unknown.is_empty() {
             out::note(format!(
-                "warning: no readable metadata names {} partitions; each is saved as a topic log-N with default settings",
+                "warning: no readable metadata names {} partitions; each is saved as a topic log-N \
+                 with default settings",
                 unknown.len()
             ));
         }

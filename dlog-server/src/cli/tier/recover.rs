@@ -39,8 +39,8 @@ pub struct RecoverArgs {
     /// repeated. A run without it prints the ids of such topics
     #[arg(long, value_name = "ID")]
     topic_id: Vec<u64>,
-    /// Of a partition with several histories, recover this one; can be repeated. A run that can't tell
-    /// which is the latest prints their ids
+    /// Of a partition with several histories, recover this one; can be repeated. A run that can't
+    /// tell which is the latest prints their ids
     #[arg(long, value_name = "ID")]
     history: Vec<HistoryId>,
     /// Address of an S3-compatible server or an emulator
@@ -145,8 +145,9 @@ fn refuse_if_undecided<'a>(topics: impl Iterator<Item = &'a StoredTopic>) -> Res
         return Ok(());
     }
     let message = format!(
-        "the history forks, as after a start from disk snapshots, and the objects' times don't tell which is the \
-         later:\n{lines}next: choose one for each partition; to compare them, recover each into a directory of its own"
+        "the history forks, as after a start from disk snapshots, and the objects' times don't \
+         tell which is the later:\n{lines}next: choose one for each partition; to compare them, \
+         recover each into a directory of its own"
     );
     Err(ExitError { exit: Exit::Unsafe, message })
 }
@@ -203,8 +204,8 @@ fn report(
     let taken = if args.history.is_empty() { "later" } else { "chosen or later" };
     for one in abandoned {
         out::note(format!(
-            "warning: the history forks, as after a start from disk snapshots; the backup has the {taken} one, and leaves \
-             out the other records of {}",
+            "warning: the history forks, as after a start from disk snapshots; the backup has the \
+             {taken} one, and leaves out the other records of {}",
             one.text()
         ));
     }
@@ -212,9 +213,12 @@ fn report(
         let topics = Value::from_iter(topics.iter().map(Recovered::json));
         let [missing, abandoned] =
             [missing, abandoned].map(|all| Value::from_iter(all.iter().map(Missing::json)));
-        out::json(
-            &json!({ "topics": topics, "missing": missing, "abandoned": abandoned, "refused": refused }),
-        )?;
+        out::json(&json!({
+            "topics": topics,
+            "missing": missing,
+            "abandoned": abandoned,
+            "refused": refused,
+        }))?;
     } else {
         let rows = Vec::from_iter(topics.iter().map(Recovered::row));
         table::print(&["TOPIC", "PARTITIONS", "RECORDS", "BYTES"], &rows)?;
@@ -225,12 +229,14 @@ fn report(
             String::from_iter(missing.iter().map(|missing| format!("  {}\n", missing.text())));
         if refused.is_empty() {
             bail!(
-                "objects are missing or damaged; the backup has all records but these:\n{lines}{next}"
+                "objects are missing or damaged; the backup has all records but these:\n\
+                 {lines}{next}"
             );
         }
         bail!(
-            "the store has refused {} objects, which may be intact; the backup has all records but these:\n{lines}next: \
-             keep the store, make the objects that the warnings name readable, and recover into an empty directory",
+            "the store has refused {} objects, which may be intact; the backup has all records but \
+             these:\n{lines}next: keep the store, make the objects that the warnings name \
+             readable, and recover into an empty directory",
             refused.len()
         );
     }
@@ -250,7 +256,12 @@ impl Recovered {
     fn json(&self) -> Value {
         let name = self.name.as_str();
         let partitions = self.partitions.len();
-        json!({ "name": name, "partitions": partitions, "records": self.records(), "bytes": self.bytes() })
+        json!({
+            "name": name,
+            "partitions": partitions,
+            "records": self.records(),
+            "bytes": self.bytes(),
+        })
     }
 
     fn row(&self) -> Vec<String> {
@@ -264,7 +275,12 @@ impl Missing {
     fn json(&self) -> Value {
         let (topic, partition) =
             self.partition.as_ref().map(|(topic, number)| (topic.as_str(), number)).unzip();
-        json!({ "topic": topic, "partition": partition, "from": self.offsets.start.0, "to": self.offsets.end.0 })
+        json!({
+            "topic": topic,
+            "partition": partition,
+            "from": self.offsets.start.0,
+            "to": self.offsets.end.0,
+        })
     }
 
     fn text(&self) -> String {

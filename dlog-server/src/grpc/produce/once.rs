@@ -164,8 +164,9 @@ fn partition_of_keys(
             None => found = Some(partition),
             Some(first) if first != partition => {
                 return Err(invalid_argument(format!(
-                    "the key of record {number} belongs to partition {partition}, but an earlier key to partition \
-                     {first}; send them in separate requests, or specify the partition"
+                    "the key of record {number} belongs to partition {partition}, but an earlier \
+                     key to partition {first}; send them in separate requests, or specify the \
+                     partition"
                 )));
             }
             Some(_) => {}

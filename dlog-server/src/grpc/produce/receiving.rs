@@ -50,8 +50,8 @@ pub async fn next(
     })
 }
 
-/// Waits until the client has read some answers. The HTTP/2 library meanwhile buffers up to a window
-/// of requests, so that much is reserved.
+/// Waits until the client has read some answers. The HTTP/2 library meanwhile buffers up to a
+/// window of requests, so that much is reserved.
 async fn wait_for_reader(context: &NodeContext, answers: &Answers) -> Result<(), Status> {
     let mut memory = context.memory().requests.reservation();
     let waited = match memory.try_resize(GRPC_STREAM_WINDOW_BYTES as usize) {

@@ -1,4 +1,5 @@
-//! Committed offsets at a coordinator whose catalogue is behind, by Kafka's protocol and by dlog's own.
+//! Committed offsets at a coordinator whose catalogue is behind, by Kafka's protocol and by dlog's
+//! own.
 
 use super::*;
 use crate::kafka_tests::Client;

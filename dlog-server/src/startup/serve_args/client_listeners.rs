@@ -21,8 +21,8 @@ impl Pair<'_> {
     }
 }
 
-/// Each value is an address or a comma-separated list. Addresses belong together by their listeners'
-/// names if they all have one, as in Kafka, and otherwise by their order.
+/// Each value is an address or a comma-separated list. Addresses belong together by their
+/// listeners' names if they all have one, as in Kafka, and otherwise by their order.
 ///
 /// # Errors
 /// If an address is invalid, or an advertised one has no listener.
@@ -36,14 +36,16 @@ pub(super) fn pair<'a>(
     }
     ensure!(
         listen.len() <= CLIENT_LISTENERS_MAX,
-        "--listen has {} addresses; a node has at most {CLIENT_LISTENERS_MAX} listeners for clients",
+        "--listen has {} addresses; a node has at most {CLIENT_LISTENERS_MAX} listeners for \
+         clients",
         listen.len()
     );
     let alone = |text| Ok(Pair { listen: to_listen_on("--listen", text)?, advertise: None });
     let mut pairs = listen.into_iter().map(alone).collect::<anyhow::Result<Vec<_>>>()?;
     ensure!(
         !pairs.iter().any(|pair| is_named(&pair.listen, "CONTROLLER")),
-        "--listen has a listener CONTROLLER; leave it out: dlog has no controllers, and its nodes use --peer-listen"
+        "--listen has a listener CONTROLLER; leave it out: dlog has no controllers, and its nodes \
+         use --peer-listen"
     );
     let advertise =
         addresses(advertise).into_iter().map(|text| Address::parse("--advertise", text));
@@ -52,7 +54,8 @@ pub(super) fn pair<'a>(
         pairs.iter().map(|pair| &pair.listen).chain(&advertise).all(|it| it.listener.is_some());
     ensure!(
         by_name || advertise.is_empty() || advertise.len() == pairs.len(),
-        "--listen has {} addresses and --advertise {}: give one --advertise for each --listen, in the same order",
+        "--listen has {} addresses and --advertise {}: give one --advertise for each --listen, in \
+         the same order",
         pairs.len(),
         advertise.len()
     );
@@ -63,7 +66,8 @@ pub(super) fn pair<'a>(
         };
         let Some(pair) = pairs.iter_mut().find(fits) else {
             bail!(
-                "--advertise has {name}://{address}, for which --listen lacks an address {name}://HOST:PORT"
+                "--advertise has {name}://{address}, for which --listen lacks an address \
+                 {name}://HOST:PORT"
             );
         };
         pair.advertise = Some(address);

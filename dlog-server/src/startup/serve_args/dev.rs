@@ -19,7 +19,8 @@ impl ServeArgs {
         ] {
             ensure!(
                 !is_given,
-                "--dev runs one node, with no logins but those of --dev-users, so it can't have {flag}: leave one of them out"
+                "--dev runs one node, with no logins but those of --dev-users, so it can't have \
+                 {flag}: leave one of them out"
             );
         }
         let replicas = self.topic_defaults.as_ref().and_then(|defaults| defaults.replicas);

@@ -1,4 +1,5 @@
-//! `--dev-users`: the users of a development broker. No message repeats the list, which has passwords.
+//! `--dev-users`: the users of a development broker. No message repeats the list, which has
+//! passwords.
 
 use super::ServeArgs;
 use super::client_listeners::addresses;

@@ -198,9 +198,9 @@ mod tests {
 
     #[test]
     fn values_are_read_as_those_of_flags() {
-        let text = "name = 'n1'\nrack = 'r1'\nshards = '2'\ninsecure = 'Yes'\nsingle = 0\ndisk_reserve = 1024\n\
-                    disk_exit_after = 90\njoin = ['a:1', 'b:2']\nlisten = ['a:1', 'b:1']\ncluster_name = ''\n\
-                    auto_create_topics = true\n";
+        let text = "name = 'n1'\nrack = 'r1'\nshards = '2'\ninsecure = 'Yes'\nsingle = 0\n\
+                    disk_reserve = 1024\ndisk_exit_after = 90\njoin = ['a:1', 'b:2']\nlisten = \
+                    ['a:1', 'b:1']\ncluster_name = ''\nauto_create_topics = true\n";
         let (args, places) = read(text).expect("good");
         assert_eq!(args.auto_create_topics, Some(true));
         assert_eq!(

@@ -77,7 +77,8 @@ impl Network {
             clients.push(ClientListener { listen, advertise, without_tls });
         }
         let mut peer_listen = node.listen_on("--peer-listen", &peer)?;
-        // A container's own name may be unknown to the other nodes, which version 0.5 gave its address.
+        // A container's own name may be unknown to the other nodes, which version 0.5 gave its
+        // address.
         let is_known = listed == Some(peer.to_string()) || node.is_certified(peer.host);
         if !is_known && !is_wildcard(&peer_listen) {
             peer_listen.set_name(None);
@@ -153,8 +154,8 @@ impl Node<'_> {
                 listen.move_to(wildcard);
             }
             None => tracing::warn!(
-                "{address} is {listen} on this machine, so no other machine can connect to {flag}; if one should, \
-                 listen on 0.0.0.0:{} and advertise the name",
+                "{address} is {listen} on this machine, so no other machine can connect to {flag}; \
+                 if one should, listen on 0.0.0.0:{} and advertise the name",
                 address.port
             ),
         }
@@ -194,8 +195,8 @@ impl Node<'_> {
         let Some(address) = given else {
             ensure!(
                 listen.name().is_some() || !is_wildcard(listen),
-                "listening on {listen} needs {flag} HOST:PORT, one for each listener: others can't connect to a \
-                 wildcard address"
+                "listening on {listen} needs {flag} HOST:PORT, one for each listener: others can't \
+                 connect to a wildcard address"
             );
             return Ok(listen.advertised());
         };
@@ -204,15 +205,16 @@ impl Node<'_> {
         )?;
         if address.is_wildcard() {
             tracing::warn!(
-                "{flag} is {address}, which works only on this machine: give its name or its address"
+                "{flag} is {address}, which works only on this machine: give its name or its \
+                 address"
             );
         }
         Ok(address.to_string())
     }
 }
 
-/// Refuses the name of a listener if it promises a protection that the listener lacks. `tls` has the
-/// reason if it has no TLS.
+/// Refuses the name of a listener if it promises a protection that the listener lacks. `tls` has
+/// the reason if it has no TLS.
 fn check_protocol(flag: &str, address: &Address, tls: Result<(), &str>) -> anyhow::Result<()> {
     let Some(name) = address.listener else { return Ok(()) };
     if is_named(address, "SASL_PLAINTEXT") {

@@ -18,7 +18,8 @@ pub struct OidcArgs {
     /// The provider's public keys [default: from its discovery document]
     #[arg(long, env = "DLOG_OIDC_JWKS", value_name = "URL|FILE")]
     oidc_jwks: Option<String>,
-    /// The claim that has the user's name; a nested one is a JSON pointer, like /user/name [default: sub]
+    /// The claim that has the user's name; a nested one is a JSON pointer, like /user/name
+    /// [default: sub]
     #[arg(long, env = "DLOG_OIDC_USER_CLAIM", value_name = "CLAIM")]
     oidc_user_claim: Option<String>,
     /// The CAs of the provider's HTTPS, in PEM form [default: those of the system]

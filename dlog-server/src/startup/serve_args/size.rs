@@ -11,7 +11,8 @@ use dlog_storage::directory::identity;
 use std::path::Path;
 
 const CORES_PER_SHARD: usize = 4;
-/// A journal takes up to 768 MiB. This is a little less than 1 GiB, as a file system is than its volume.
+/// A journal takes up to 768 MiB. This is a little less than 1 GiB, as a file system is than its
+/// volume.
 const JOURNAL_BYTES: u64 = 900 << 20;
 /// Beside the records, journals get one of this many parts of the disk.
 const PARTS_OF_DATA_DISK: u64 = 4;

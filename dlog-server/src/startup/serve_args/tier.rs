@@ -18,7 +18,8 @@ pub struct TierArgs {
     /// of this instance or pod (machine) [default: env]
     #[arg(long, env = "DLOG_TIER_CREDENTIALS", value_name = "env|machine")]
     tier_credentials: Option<Credentials>,
-    /// Memory for reads from the store, from 32MiB to 64GiB [default: 256MiB, at most an eighth of --memory]
+    /// Memory for reads from the store, from 32MiB to 64GiB
+    /// [default: 256MiB, at most an eighth of --memory]
     #[arg(long, env = "DLOG_TIER_CACHE", value_name = "SIZE")]
     tier_cache: Option<String>,
     /// Bytes per second that a node uploads to the store at most, and the same for its reads; at

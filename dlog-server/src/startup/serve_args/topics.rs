@@ -10,18 +10,17 @@ use std::collections::BTreeMap;
 pub fn parse_declared(list: &str) -> Result<BTreeMap<TopicName, u32>, String> {
     let mut topics = BTreeMap::new();
     for part in list.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-        let (name, partitions) = match part
-            .split_once(':')
-            .map(|(name, count)| (name, count.parse()))
-        {
-            None => (part, 0),
-            Some((name, Ok(count @ 1..=PARTITIONS_PER_TOPIC_MAX))) => (name, count),
-            Some(_) => {
-                return Err(format!(
-                    "{part:?} must be NAME or NAME:PARTITIONS, with 1 to {PARTITIONS_PER_TOPIC_MAX} partitions"
-                ));
-            }
-        };
+        let (name, partitions) =
+            match part.split_once(':').map(|(name, count)| (name, count.parse())) {
+                None => (part, 0),
+                Some((name, Ok(count @ 1..=PARTITIONS_PER_TOPIC_MAX))) => (name, count),
+                Some(_) => {
+                    return Err(format!(
+                        "{part:?} must be NAME or NAME:PARTITIONS, with 1 to \
+                         {PARTITIONS_PER_TOPIC_MAX} partitions"
+                    ));
+                }
+            };
         let name = TopicName::new(name).map_err(|error| error.to_string())?;
         if name.is_reserved() {
             return Err(format!("the name {name} is dlog's own; choose another"));

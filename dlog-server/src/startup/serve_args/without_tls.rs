@@ -1,5 +1,5 @@
-//! Decides what each listener takes without TLS. A name alone opens only SCRAM, as in version 0.7, so
-//! that no upgrade opens anything.
+//! Decides what each listener takes without TLS. A name alone opens only SCRAM, as in version 0.7,
+//! so that no upgrade opens anything.
 
 use super::ServeArgs;
 use super::client_listeners::{Pair, is_named};
@@ -59,12 +59,14 @@ fn anonymous_names<'a>(args: &'a ServeArgs, pairs: &[Pair]) -> anyhow::Result<Ve
     for name in &names {
         if name.to_ascii_uppercase().starts_with("SASL_") {
             bail!(
-                "--anonymous-listener is {name}, whose name promises a login: give that listener another name"
+                "--anonymous-listener is {name}, whose name promises a login: give that listener \
+                 another name"
             );
         }
         ensure!(
             pairs.iter().any(|pair| is_named(&pair.listen, name)),
-            "--anonymous-listener is {name:?}, but --listen has no address NAME://HOST:PORT with that name"
+            "--anonymous-listener is {name:?}, but --listen has no address NAME://HOST:PORT with \
+             that name"
         );
     }
     Ok(names)

@@ -21,7 +21,8 @@ impl<D: Disk> Journal<D> {
         Ok(())
     }
 
-    /// Leaves the current file early, if it is marked and the next one is ready. Returns whether it did.
+    /// Leaves the current file early, if it is marked and the next one is ready. Returns whether it
+    /// did.
     ///
     /// # Errors
     /// The same as for [`Journal::seal`].

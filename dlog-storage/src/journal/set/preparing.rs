@@ -1,8 +1,8 @@
 //! Prepares the journal's next file.
 //!
-//! A new file is filled with zeros, so that a small group's sync writes no metadata. For large groups
-//! the zeros would cost more than they save, so those get a file that is only allocated. If small
-//! groups return, the rest of that file is filled ahead of them.
+//! A new file is filled with zeros, so that a small group's sync writes no metadata. For large
+//! groups the zeros would cost more than they save, so those get a file that is only allocated. If
+//! small groups return, the rest of that file is filled ahead of them.
 
 use super::{IdleFile, Journal, Next};
 use crate::disk::{Disk, DiskFile};
@@ -51,8 +51,8 @@ impl<D: Disk> Journal<D> {
         }
     }
 
-    /// Prepares the next file in proportion to the small groups. A faster pace would make a new node
-    /// write more zeros than records. Returns about how many it has written.
+    /// Prepares the next file in proportion to the small groups. A faster pace would make a new
+    /// node write more zeros than records. Returns about how many it has written.
     ///
     /// # Errors
     /// The same as for [`Journal::prepare`].
@@ -147,7 +147,8 @@ impl<D: Disk> Maker<'_, D> {
         if syncs {
             self.disk.sync_dir(self.dir).map_err(|error| StorageError::sync(self.dir, error))?;
         }
-        // A file is saved from another program's removal only under the name by which it was opened.
+        // A file is saved from another program's removal only under the name by which it was
+        // opened.
         ready.file =
             self.disk.open(&path).map_err(|error| StorageError::io("open", &path, error))?;
         ready.path = path;

@@ -12,8 +12,8 @@ impl<D: Disk> LogReader<D> {
     /// Like [`LogReader::read_batches`], and fills [`BatchRead::aborts`]. They are complete for the
     /// batches below a last stable offset that was taken before `index`.
     ///
-    /// The result is also empty for the moment in which `index` and the segments are not of the same
-    /// time, and one lacks what the other needs.
+    /// The result is also empty for the moment in which `index` and the segments are not of the
+    /// same time, and one lacks what the other needs.
     ///
     /// # Errors
     /// As [`LogReader::read_batches`], also for a damaged list of aborts.

@@ -1,8 +1,8 @@
 //! Searches a log by the timestamps of its records. Markers of transactions don't count.
 //!
 //! Segments and their indexes know the greatest timestamp that batches have in their headers. That
-//! leaves out batches without one, so a search also asks for those ([`crate::log::untimed`]). In the clean
-//! part, the directory knows the greatest timestamp of each chunk.
+//! leaves out batches without one, so a search also asks for those ([`crate::log::untimed`]). In
+//! the clean part, the directory knows the greatest timestamp of each chunk.
 
 use super::{LogReader, READ_BYTES_MAX};
 use crate::disk::Disk;

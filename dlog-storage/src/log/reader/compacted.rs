@@ -163,7 +163,8 @@ impl<D: Disk> LogReader<D> {
                 break;
             }
         }
-        // Without a chunk, the pass has skipped deleted records, and the new log start is on its way.
+        // Without a chunk, the pass has skipped deleted records, and the new log start is on its
+        // way.
         clean.chunk_at(from).map(|_| read).ok_or(StorageError::Incomplete)
     }
 

@@ -62,8 +62,8 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Drops the frames that were just adopted at `position` from the page cache, unless the log has
-    /// had a reader.
+    /// Drops the frames that were just adopted at `position` from the page cache, unless the log
+    /// has had a reader.
     pub fn evict_if_unread(&self, position: u64) {
         if let Some(Live { open: Some(open), at, .. }) = self.segments.last()
             && !self.shared.was_read.load(Ordering::Relaxed)

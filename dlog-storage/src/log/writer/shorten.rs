@@ -124,8 +124,8 @@ impl<D: Disk> Log<D> {
         self.retire_first(self.segments.iter().take_while(goes).count())
     }
 
-    /// Sets the state of compaction, as of an entry that is committed. Readers use its clean part as
-    /// soon as the log has the finish entry.
+    /// Sets the state of compaction, as of an entry that is committed. Readers use its clean part
+    /// as soon as the log has the finish entry.
     pub fn set_compaction(&mut self, state: CompactionState) {
         self.compaction = state;
         self.publish();

@@ -1,9 +1,10 @@
 //! The arrival times of a [`Log`]'s records. The modification time of each segment's file is the
 //! arrival time of its last records, independent of the records' own timestamps.
 //!
-//! This replica's opinion about their age follows from it ([`crate::log::ages`]). So after a write without
-//! new records (an election, a replay, a repair), the file's earlier time is restored. Records that
-//! are copied from another replica get the arrival time that it passes on ([`Arrival`]).
+//! This replica's opinion about their age follows from it ([`crate::log::ages`]). So after a write
+//! without new records (an election, a replay, a repair), the file's earlier time is restored.
+//! Records that are copied from another replica get the arrival time that it passes on
+//! ([`Arrival`]).
 
 use super::{Live, Log};
 use crate::disk::Disk;
@@ -51,8 +52,8 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Does what [`Log::note_write`] does, for frames that are in the file already. If the file's time
-    /// was set back after their write, no other write will correct it.
+    /// Does what [`Log::note_write`] does, for frames that are in the file already. If the file's
+    /// time was set back after their write, no other write will correct it.
     pub(super) fn note_adoption(&mut self, records: bool) {
         self.note_write(records);
         let is_behind = |live: &&mut Live<D>| records && live.time_was_set && !live.time_owed;
@@ -164,7 +165,11 @@ impl<D: Disk> Live<D> {
         if self.at.written != TIME_UNKNOWN
             && let Err(error) = disk.set_modified(&path, self.at.written)
         {
-            tracing::debug!(%path, %error, "a segment's time could not be set; its records may stay longer");
+            tracing::debug!(
+                %path,
+                %error,
+                "a segment's time could not be set; its records may stay longer"
+            );
         }
     }
 }

@@ -64,8 +64,8 @@ impl StateDatabase {
         }
     }
 
-    /// Saves what is in memory if another program has removed the write-ahead log, as a job that cleans
-    /// `*.log` does. Returns whether that was so.
+    /// Saves what is in memory if another program has removed the write-ahead log, as a job that
+    /// cleans `*.log` does. Returns whether that was so.
     ///
     /// # Errors
     /// Those of a write.
@@ -81,7 +81,8 @@ impl StateDatabase {
     }
 }
 
-/// Returns whether there is a database. Without `CURRENT`, RocksDB would begin a new one over the rest.
+/// Returns whether there is a database. Without `CURRENT`, RocksDB would begin a new one over the
+/// rest.
 pub(super) fn check_files(folder: &Path) -> Result<bool, StorageError> {
     let current = match std::fs::read(folder.join("CURRENT")) {
         Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
@@ -100,8 +101,8 @@ pub(super) fn check_files(folder: &Path) -> Result<bool, StorageError> {
     }
 }
 
-/// RocksDB takes a manifest that is cut short for a crash. It would delete the tables that it no longer
-/// knows, and apply its write-ahead log to what is left, which gives a state with a hole.
+/// RocksDB takes a manifest that is cut short for a crash. It would delete the tables that it no
+/// longer knows, and apply its write-ahead log to what is left, which gives a state with a hole.
 pub(super) fn check_manifest(folder: &Path) -> Result<(), StorageError> {
     let mut options = Options::default();
     // It finds no log there, and so shows what the manifest alone has.

@@ -1,4 +1,5 @@
-//! The requests of shared groups. A group is shared while it has shared members, and classic otherwise.
+//! The requests of shared groups. A group is shared while it has shared members, and classic
+//! otherwise.
 
 use super::{Coordinator, Outcome, is_name};
 use crate::changes::Change;
@@ -90,7 +91,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         Ok(())
     }
 
-    /// Applies the timeouts, which a `pause` of the process extends, and answers the step's heartbeats.
+    /// Applies the timeouts, which a `pause` of the process extends, and answers the step's
+    /// heartbeats.
     pub(super) fn finish_shared(
         &mut self,
         now: Now,

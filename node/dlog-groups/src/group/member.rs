@@ -30,7 +30,8 @@ impl<C> Member<C> {
             client: join.client.clone(),
             host: join.host.clone(),
             session: join.session,
-            // With no time at all, the member would be removed before it could ask for its assignment.
+            // With no time at all, the member would be removed before it could ask for its
+            // assignment.
             rebalance: join.rebalance.max(SESSION_MIN),
             protocols: join.protocols.clone(),
             assignment: Bytes::new(),

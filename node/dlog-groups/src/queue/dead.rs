@@ -1,7 +1,7 @@
 //! [`Dead`]: the offsets of one partition's dead jobs that have no letters.
 //!
-//! The driver may commit any prefix of a step's changes. Each prefix here has more dead jobs than the whole, never
-//! fewer, and its ranges may overlap.
+//! The driver may commit any prefix of a step's changes. Each prefix here has more dead jobs than
+//! the whole, never fewer, and its ranges may overlap.
 
 use super::Step;
 use super::stored::{DeadValue, dead_key};

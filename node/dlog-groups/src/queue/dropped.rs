@@ -1,6 +1,7 @@
 //! Counts the dead jobs that are dropped with their topics or their letters.
 //!
-//! A count is written before its jobs go, so a prefix of a step may count them twice, but never misses them.
+//! A count is written before its jobs go, so a prefix of a step may count them twice, but never
+//! misses them.
 
 use super::exchange::Span;
 use super::request::Progress;

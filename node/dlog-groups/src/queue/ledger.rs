@@ -87,7 +87,8 @@ impl Ledger {
         self.undertaker = Undertaker::default();
     }
 
-    /// A start that moves forward only finishes the jobs before it. Otherwise all from it on are new again.
+    /// A start that moves forward only finishes the jobs before it. Otherwise all from it on are
+    /// new again.
     pub(super) fn seek(&mut self, step: &mut Step<'_>, offset: u64, metadata: String) {
         if offset > self.start() {
             for part in Vec::from_iter(self.runs.within(0..offset).map(|(part, _)| part)) {
@@ -258,7 +259,8 @@ impl Ledger {
         self.drop_dead_below(step, log_start);
     }
 
-    /// Makes a run of the new jobs below `end`, so that single ones can be finished. They stay ready.
+    /// Makes a run of the new jobs below `end`, so that single ones can be finished. They stay
+    /// ready.
     pub(super) fn make_waiting(&mut self, step: &mut Step<'_>, end: u64) {
         if self.marks.next < end {
             self.runs.put(step, self.marks.next..end, waiting(step, 0, Duration::ZERO));

@@ -75,7 +75,8 @@ impl Queue {
             return Err(GroupError::Full);
         }
         self.letters.count(turn.changes, found);
-        // A former dead-letter topic gets no further letters, so what others write there needs no read.
+        // A former dead-letter topic gets no further letters, so what others write there needs no
+        // read.
         let is_former = self
             .definition
             .settings
@@ -161,8 +162,8 @@ impl Queue {
         parts
     }
 
-    /// Settles the letters of jobs that are unfinished again, or are kept without a letter. That follows a
-    /// seek, a restore, and a step of which only a prefix was committed.
+    /// Settles the letters of jobs that are unfinished again, or are kept without a letter. That
+    /// follows a seek, a restore, and a step of which only a prefix was committed.
     pub(crate) fn forget_revived(&mut self, turn: &mut Turn<'_>) {
         let mut revived = Vec::new();
         for LetterRange { letters, jobs, .. } in self.letters.from((Span::default().partition(), 0))

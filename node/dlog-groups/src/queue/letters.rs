@@ -1,4 +1,5 @@
-//! [`Letters`]: which offsets of dead-letter topics may have letters of a queue that aren't settled.
+//! [`Letters`]: which offsets of dead-letter topics may have letters of a queue that aren't
+//! settled.
 //!
 //! Each partition of such a topic has a *tail*, from which on nothing is known. Below it, a letter
 //! waits only if it is in a range. There are three kinds of ranges:
@@ -21,7 +22,8 @@ use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-/// Invariants: no ranges overlap; each is below its tail; the last three fields follow from the ranges.
+/// Invariants: no ranges overlap; each is below its tail; the last three fields follow from the
+/// ranges.
 pub(super) struct Letters {
     queue: String,
     ranges: BTreeMap<(Partition, u64), LetterRange>,
@@ -123,8 +125,8 @@ impl Letters {
         self.tails.get(&partition).copied().unwrap_or_default()
     }
 
-    /// Notes new letters whose jobs it remembers. If all earlier ones were noted, those between them
-    /// and the tail are other queues', or copies that a failover has repeated.
+    /// Notes new letters whose jobs it remembers. If all earlier ones were noted, those between
+    /// them and the tail are other queues', or copies that a failover has repeated.
     pub(super) fn remember(
         &mut self,
         changes: &mut Vec<Change>,

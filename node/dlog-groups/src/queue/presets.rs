@@ -49,8 +49,8 @@ impl Presets {
         }
         if self.0.len() >= PRESETS_MAX && !self.0.contains_key(name) {
             return Err(GroupError::Setting(format!(
-                "this group's coordinator has the settings of {PRESETS_MAX} unused names; use `dlog queue create` and \
-                 `dlog queue delete`, which keep none"
+                "this group's coordinator has the settings of {PRESETS_MAX} unused names; use \
+                 `dlog queue create` and `dlog queue delete`, which keep none"
             )));
         }
         let preset = Definition { topics: BTreeSet::new(), ..of.clone() };

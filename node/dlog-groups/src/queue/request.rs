@@ -23,7 +23,8 @@ pub enum Request {
     Status {
         queue: String,
     },
-    /// Moves starts. Only one that moves forward keeps the jobs after it as they are. The queue gains their `topics`.
+    /// Moves starts. Only one that moves forward keeps the jobs after it as they are. The queue
+    /// gains their `topics`.
     Seek {
         queue: String,
         topics: BTreeSet<String>,
@@ -46,7 +47,8 @@ pub enum Request {
     DiscardDelayed {
         queue: String,
         spans: Vec<Span>,
-        /// In these topics, it also finishes those that were never handed out. Their offsets must exist.
+        /// In these topics, it also finishes those that were never handed out. Their offsets must
+        /// exist.
         new_in: BTreeMap<TopicId, String>,
     },
     /// Answered with [`Answer::Letters`]: the ranges from a letter on, or the first page.
@@ -190,7 +192,8 @@ pub struct Configure {
     pub adopts: bool,
     /// Topics to add.
     pub topics: BTreeSet<String>,
-    /// Topics of the queue that don't exist. It waits for them to come back, unless it needs the room.
+    /// Topics of the queue that don't exist. It waits for them to come back, unless it needs the
+    /// room.
     pub deleted: BTreeSet<String>,
     /// Where to begin in their partitions, unless the queue has a start there.
     pub starts: Vec<(Partition, u64)>,

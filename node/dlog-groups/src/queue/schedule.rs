@@ -19,7 +19,8 @@ const UNCONFIRMED_WAIT_MAX: Duration = Duration::from_secs(60);
 pub struct Examiner {
     pub delay_max: Duration,
     pub now: TimestampMs,
-    /// Whether a majority of the nodes has this time. Otherwise no job with a time is delivered, or dies of it.
+    /// Whether a majority of the nodes has this time. Otherwise no job with a time is delivered, or
+    /// dies of it.
     pub is_clock_confirmed: bool,
 }
 

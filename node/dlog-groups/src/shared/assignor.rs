@@ -51,8 +51,8 @@ fn range(members: &mut [Share<'_>]) {
     }
 }
 
-/// Gives each partition to a subscriber, so that no single move would improve the balance. With equal
-/// subscriptions, the counts differ by one at most, and as few partitions move as possible.
+/// Gives each partition to a subscriber, so that no single move would improve the balance. With
+/// equal subscriptions, the counts differ by one at most, and as few partitions move as possible.
 fn uniform(members: &mut [Share<'_>]) {
     let mut previous = BTreeMap::new();
     for (member, (_, target)) in members.iter_mut().enumerate() {
@@ -102,8 +102,8 @@ fn by_subscribers(members: &[Share<'_>]) -> BTreeMap<Vec<usize>, Vec<Partition>>
     classes
 }
 
-/// Gives the member with the lowest load a free partition, or one of the member with the highest, while
-/// that helps. Returns how often it did.
+/// Gives the member with the lowest load a free partition, or one of the member with the highest,
+/// while that helps. Returns how often it did.
 fn balance(class: &mut Class, free: &mut Vec<Partition>, loads: &mut [usize]) -> usize {
     let mut by_load = BTreeSet::from_iter(class.keys().map(|member| (loads[*member], *member)));
     let mut given = 0;
@@ -136,7 +136,8 @@ mod tests {
 
     type Group = Vec<(BTreeMap<TopicId, u32>, BTreeSet<Partition>)>;
 
-    /// Members with random targets, which also have partitions that don't exist or aren't theirs to read.
+    /// Members with random targets, which also have partitions that don't exist or aren't theirs to
+    /// read.
     fn group(seed: u64, are_equal: bool) -> Group {
         let mut random = fastrand::Rng::with_seed(seed);
         let topics =

@@ -190,7 +190,8 @@ impl Member {
             if mutants::is(Mutant::GrantBeforeRelease) {
                 self.release(&BTreeSet::new(), taken);
             }
-            // Kafka's members report only changes, so one that has missed a grant would never release it.
+            // Kafka's members report only changes, so one that has missed a grant would never
+            // release it.
             if let Some(reported) = reported.as_ref()
                 && self.sequence == 0
             {

@@ -23,7 +23,8 @@ pub struct Beat {
     pub instance: Option<String>,
     /// That of its last answer, [`JOINS`], [`LEAVES`] or [`PAUSES`].
     pub epoch: i32,
-    /// It rises from 1, so that a call that arrives late releases nothing. Kafka's members have none.
+    /// It rises from 1, so that a call that arrives late releases nothing. Kafka's members have
+    /// none.
     pub sequence: Option<u64>,
     pub client: String,
     pub host: String,
@@ -34,8 +35,8 @@ pub struct Beat {
     /// How long it may take to release partitions.
     pub rebalance: Option<Duration>,
     pub subscription: Option<Subscription>,
-    /// The index of the node's catalogue. If the subscription is left out, and the stored one is old,
-    /// the heartbeat only returns that one, so that the node can look it up again.
+    /// The index of the node's catalogue. If the subscription is left out, and the stored one is
+    /// old, the heartbeat only returns that one, so that the node can look it up again.
     pub as_of: LogIndex,
     /// The partitions that it still uses.
     pub owned: Option<BTreeSet<Partition>>,

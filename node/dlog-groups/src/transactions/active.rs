@@ -34,7 +34,8 @@ pub(super) struct Active<C> {
     deadline: Option<MonotonicTime>,
     /// When to look again for the wall clock that the stored deadline needs.
     resume_at: Option<MonotonicTime>,
-    /// The targets of the ending transaction that haven't acknowledged, and when each gets the marker.
+    /// The targets of the ending transaction that haven't acknowledged, and when each gets the
+    /// marker.
     unmarked: BTreeMap<Target, MonotonicTime>,
     ending_since: MonotonicTime,
     waiting: Vec<(C, MonotonicTime, Wait)>,
@@ -65,7 +66,8 @@ pub(super) fn answer<C>(
 }
 
 impl<C> Active<C> {
-    /// The timeout of an open transaction starts again, until [`Active::keep_deadline`] knows better.
+    /// The timeout of an open transaction starts again, until [`Active::keep_deadline`] knows
+    /// better.
     pub fn new(name: String, id: Id, now: MonotonicTime, epoch_max: i16) -> Active<C> {
         let deadline = id.open.as_ref().map(|_| now.plus(id.timeout));
         let resume_at = id.open.as_ref().and_then(|open| open.deadline_ms).map(|_| now);

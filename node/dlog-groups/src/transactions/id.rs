@@ -92,7 +92,8 @@ impl Id {
         }
     }
 
-    /// Adds targets to the open transaction, which it opens if necessary. Returns whether any is new.
+    /// Adds targets to the open transaction, which it opens if necessary. Returns whether any is
+    /// new.
     pub fn register(&mut self, targets: &[Target], wall_ms: i64) -> Result<bool, TransactionError> {
         let known = self.open.as_ref().map(|open| &open.targets);
         let new: BTreeSet<&Target> =
@@ -124,8 +125,8 @@ impl Id {
         Ok(true)
     }
 
-    /// Decides the open transaction, if there is one. No other may be ending then. With `fences` the
-    /// present epoch ends too.
+    /// Decides the open transaction, if there is one. No other may be ending then. With `fences`
+    /// the present epoch ends too.
     pub fn decide(&mut self, last: Last, fences: bool, wall_ms: i64, epoch_max: i16) {
         if fences {
             self.replaced = Some(self.producer);

@@ -42,7 +42,8 @@ pub fn staged(state: &impl StateView) -> Vec<(Numbered, String)> {
     state.scan(STAGED).into_iter().filter_map(of_entry).collect()
 }
 
-/// Makes every id forget its transactions and use up its epochs. So its next init takes a new producer id.
+/// Makes every id forget its transactions and use up its epochs. So its next init takes a new
+/// producer id.
 pub fn fence_all(state: &impl StateView) -> Vec<Change> {
     let fence = |(name, id): (String, Id)| {
         stored::changes(
@@ -53,8 +54,8 @@ pub fn fence_all(state: &impl StateView) -> Vec<Change> {
     all(state).into_iter().flat_map(fence).collect()
 }
 
-/// An id of its own for one decided transaction, whose coordinator then delivers the marker. Returns the
-/// coordinator, and the changes of its state.
+/// An id of its own for one decided transaction, whose coordinator then delivers the marker.
+/// Returns the coordinator, and the changes of its state.
 pub fn ending(marker: Marker, targets: BTreeSet<Target>, now_ms: i64) -> (u32, Vec<Change>) {
     let Marker { producer, number, commits } = marker;
     let name = format!("recovered-{}-{number}", producer.id.0);

@@ -42,7 +42,8 @@ pub enum Request {
     Check {
         check: Check,
         target: Target,
-        /// A partition of a deleted topic. If that is registered, `target` counts as registered too.
+        /// A partition of a deleted topic. If that is registered, `target` counts as registered
+        /// too.
         replaces: Option<Target>,
     },
     /// Commits or aborts.
@@ -163,7 +164,8 @@ pub enum TransactionError {
     InvalidId,
     /// The node decides this, by its own setting.
     #[error(
-        "a transaction's timeout is 1 ms to {0:?}; `dlog serve --transaction-timeout-max` raises that"
+        "a transaction's timeout is 1 ms to {0:?}; `dlog serve --transaction-timeout-max` raises \
+         that"
     )]
     InvalidTimeout(Duration),
     #[error("the transactional id is unknown, or has expired")]
@@ -171,7 +173,8 @@ pub enum TransactionError {
     #[error("the transactional id belongs to another producer id; start the producer again")]
     WrongProducerId,
     #[error(
-        "the producer is fenced: its transaction has timed out or was aborted, or a newer producer has its id"
+        "the producer is fenced: its transaction has timed out or was aborted, or a newer producer \
+         has its id"
     )]
     Fenced,
     #[error("no transaction is open, or it has ended with the other result")]

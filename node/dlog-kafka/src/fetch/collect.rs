@@ -1,5 +1,5 @@
-//! Waits until a Fetch has enough to answer, and reads it. A wake-up visits only the partitions that
-//! have changed.
+//! Waits until a Fetch has enough to answer, and reads it. A wake-up visits only the partitions
+//! that have changed.
 
 use super::isolation;
 use super::part::Replicas;
@@ -18,8 +18,8 @@ use tokio::time::Instant;
 
 /// The longest wait for records, even if the client allows more.
 const WAIT_MAX: Duration = Duration::from_secs(300);
-/// The shortest wait until a majority confirms where a log ends. Without it, a client that allows no wait
-/// would not learn that its offset is beyond the end.
+/// The shortest wait until a majority confirms where a log ends. Without it, a client that allows
+/// no wait would not learn that its offset is beyond the end.
 const END_WAIT_MIN: Duration = Duration::from_millis(500);
 /// The longest wait for the memory of a first batch. Clients give up on a request after 30 seconds.
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -124,8 +124,8 @@ pub(super) async fn collect(
     }
 }
 
-/// Reads the parts that have records, in their order. Returns whether a limit has cut the answer, so
-/// that waiting for more records would not make it longer.
+/// Reads the parts that have records, in their order. Returns whether a limit has cut the answer,
+/// so that waiting for more records would not make it longer.
 async fn read(
     broker: &Broker,
     reading: &mut Answer<'_>,
@@ -149,7 +149,8 @@ async fn read(
             return true;
         };
         match read {
-            // Only the first batch of the answer may exceed the limit, so that the client can go on.
+            // Only the first batch of the answer may exceed the limit, so that the client can go
+            // on.
             Ok(Read::Batches(_)) if before > 0 && reading.bytes() > bytes_max => return true,
             Ok(Read::Batches(read)) => {
                 is_cut |= read.next < end;

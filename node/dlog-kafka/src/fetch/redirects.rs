@@ -1,4 +1,5 @@
-//! Sends a consumer with `client.rack` from the leader to a follower in its rack, and back (KIP-392).
+//! Sends a consumer with `client.rack` from the leader to a follower in its rack, and back
+//! (KIP-392).
 
 use super::part::{Part, other_leader};
 use crate::Broker;
@@ -10,8 +11,8 @@ use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long the leader serves a consumer that has got nothing from the follower. The leader can't see
-/// every reason: the consumer may not reach the follower, or the follower not the object store.
+/// How long the leader serves a consumer that has got nothing from the follower. The leader can't
+/// see every reason: the consumer may not reach the follower, or the follower not the object store.
 const STAY: Duration = Duration::from_secs(10);
 
 /// The partitions for which one connection was sent elsewhere.
@@ -27,7 +28,8 @@ enum Redirect {
 }
 
 impl Redirects {
-    /// On a leader that has checked the part's offset: names the follower to read from, if there is one.
+    /// On a leader that has checked the part's offset: names the follower to read from, if there is
+    /// one.
     pub(super) fn send_to_follower(&mut self, broker: &Broker, part: &mut Part, rack: &str) {
         let (Some((reader, _)), Some(from)) = (&part.reader, part.from()) else { return };
         if part.follows || part.is_settled() || part.asked.fetch_offset > part.answer.high_watermark
@@ -46,7 +48,8 @@ impl Redirects {
         }
     }
 
-    /// Clients also come back every few minutes by themselves. If they have advanced, they go again at once.
+    /// Clients also come back every few minutes by themselves. If they have advanced, they go again
+    /// at once.
     fn allows(&mut self, log: LogId, from: Offset, now: Instant) -> bool {
         let (next, allows) = match self.0.get(&log) {
             Some(Redirect::SentAt(offset)) if *offset == from => (Redirect::BackSince(now), false),
@@ -57,10 +60,12 @@ impl Redirects {
         allows
     }
 
-    /// Leaves to the leader whatever a follower can't serve, so that only a leader ever resets an offset.
+    /// Leaves to the leader whatever a follower can't serve, so that only a leader ever resets an
+    /// offset.
     ///
-    /// Some clients stay at a follower after an error, so the leader is named as the replica to read from.
-    /// If it isn't known, such a client gets one error, which slows it down, and then another replica.
+    /// Some clients stay at a follower after an error, so the leader is named as the replica to
+    /// read from. If it isn't known, such a client gets one error, which slows it down, and then
+    /// another replica.
     pub(super) fn send_to_leader(&mut self, broker: &Broker, part: &mut Part) {
         let Some(log) = part.log else { return };
         if !part.follows || !part.is_settled() {

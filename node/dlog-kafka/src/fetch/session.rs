@@ -38,7 +38,8 @@ pub struct FetchSession {
 }
 
 impl FetchSession {
-    /// Takes the request's session from its connection and applies the request to it, or begins one.
+    /// Takes the request's session from its connection and applies the request to it, or begins
+    /// one.
     ///
     /// # Errors
     /// One after which the client names all its partitions again.
@@ -91,7 +92,8 @@ impl FetchSession {
         FetchSession { parts, ..FetchSession::default() }
     }
 
-    /// Adds, changes and removes the request's partitions. Returns whether the node has room for them.
+    /// Adds, changes and removes the request's partitions. Returns whether the node has room for
+    /// them.
     fn apply(&mut self, broker: &Broker, asked: &FetchRequest) -> bool {
         self.next_epoch = self.next_epoch.checked_add(1).unwrap_or(1);
         for listed in &asked.topics {

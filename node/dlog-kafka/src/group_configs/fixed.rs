@@ -1,5 +1,5 @@
-//! Kafka's group settings that have the same value in all groups of dlog. Tools read all settings and
-//! write them back, so each can be set to that value. Any other is refused with the reason.
+//! Kafka's group settings that have the same value in all groups of dlog. Tools read all settings
+//! and write them back, so each can be set to that value. Any other is refused with the reason.
 
 use super::kind_of;
 use crate::configs::{Config, Source, invalid};

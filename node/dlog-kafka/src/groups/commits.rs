@@ -56,7 +56,8 @@ pub async fn commit(broker: &Broker, request: OffsetCommitRequest) -> OffsetComm
         member: request.member_id.to_string(),
         instance: request.group_instance_id.as_ref().map(StrBytes::to_string),
     };
-    // Only versions 2 to 4 have the field. A client that has left it at 0 doesn't want its offsets deleted.
+    // Only versions 2 to 4 have the field. A client that has left it at 0 doesn't want its offsets
+    // deleted.
     let offsets =
         offsets!(request, u64::try_from(request.retention_time_ms).ok().filter(|ms| *ms > 0));
     let mut results =
@@ -117,14 +118,15 @@ pub async fn stage(
     TxnOffsetCommitResponse::default().with_topics(topics.collect())
 }
 
-/// Refuses an offset that was read in an earlier topic of this name. It would skip records of this one.
+/// Refuses an offset that was read in an earlier topic of this name. It would skip records of this
+/// one.
 fn check_epoch(
     catalogue: &Catalogue,
     partition: Partition,
     committed: &CommittedOffset,
 ) -> Result<Partition, ResponseError> {
-    // Sarama sends epoch 0 with every commit. Offset 0 skips nothing, and Java commits it with the old
-    // epoch after it has noticed the new topic, until it reads a record.
+    // Sarama sends epoch 0 with every commit. Offset 0 skips nothing, and Java commits it with the
+    // old epoch after it has noticed the new topic, until it reads a record.
     if committed.epoch <= 0 || committed.offset == 0 {
         return Ok(partition);
     }

@@ -1,5 +1,5 @@
-//! OffsetFetch and OffsetDelete: the committed offsets of groups. Kafka names topics, but dlog stores
-//! their ids. So a topic that is created again under an old name has no committed offsets.
+//! OffsetFetch and OffsetDelete: the committed offsets of groups. Kafka names topics, but dlog
+//! stores their ids. So a topic that is created again under an old name has no committed offsets.
 
 use super::ask;
 use crate::Broker;

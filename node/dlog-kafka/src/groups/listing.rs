@@ -65,8 +65,8 @@ pub(super) fn state(phase: PhaseName, is_shared: bool) -> &'static str {
     if is_shared && phase == PhaseName::Preparing { "Reconciling" } else { phase.name() }
 }
 
-/// Kafka's tools show only groups of consumers and groups without a type. When dlog's own reader has
-/// left, its group is one of the latter: it has nothing but committed offsets.
+/// Kafka's tools show only groups of consumers and groups without a type. When dlog's own reader
+/// has left, its group is one of the latter: it has nothing but committed offsets.
 fn protocol_type(kind: String, phase: PhaseName) -> StrBytes {
     if kind == SOLE_READER && phase == PhaseName::Empty {
         StrBytes::default()

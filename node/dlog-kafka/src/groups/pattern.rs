@@ -52,8 +52,8 @@ impl Pattern {
     }
 }
 
-/// Rewrites what Kafka's RE2/J takes and this library doesn't: `\Q…\E`, which Java's `Pattern.quote`
-/// writes, and a `-` after a class such as `\w`, which stands for itself.
+/// Rewrites what Kafka's RE2/J takes and this library doesn't: `\Q…\E`, which Java's
+/// `Pattern.quote` writes, and a `-` after a class such as `\w`, which stands for itself.
 fn translated(mut rest: &str) -> String {
     let mut text = String::new();
     while let Some((before, after)) = rest.split_once('\\') {

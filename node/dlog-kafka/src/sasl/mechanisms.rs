@@ -106,7 +106,8 @@ async fn plain(
     Ok(caller)
 }
 
-/// RFC 7628: a header such as `n,,` and pairs such as `auth=Bearer JWT`, each followed by the byte 1.
+/// RFC 7628: a header such as `n,,` and pairs such as `auth=Bearer JWT`, each followed by the
+/// byte 1.
 fn oauth_bearer(
     stranger: &Caller,
     log_in: impl FnOnce(Result<Bearer, NotAToken>) -> Result<Caller, ErrorDetail>,

@@ -70,7 +70,8 @@ pub(super) fn rejection(rejection: &Rejection) -> ErrorDetail {
 /// The error for an outcome that doesn't match the command.
 pub(super) fn unexpected(outcome: &CommandOutcome) -> ErrorDetail {
     let text = format!(
-        "unexpected response from the metadata group: {outcome:?}; check that all nodes run the same version"
+        "unexpected response from the metadata group: {outcome:?}; check that all nodes run the \
+         same version"
     );
     ErrorDetail::unknown(ErrorCode::Internal, Stage::Apply, text)
 }
@@ -107,8 +108,8 @@ pub async fn allocate_producer_ids(
     context.producer_ids.take(count, || take_block(context)).await
 }
 
-/// Keeps a block of producer ids in reserve, so that producers can start while group 0 doesn't answer.
-/// Runs until the node stops.
+/// Keeps a block of producer ids in reserve, so that producers can start while group 0 doesn't
+/// answer. Runs until the node stops.
 pub(crate) async fn keep_producer_ids(context: std::sync::Arc<NodeContext>) {
     let _ = context.registered.clone().wait_for(|registered| *registered).await;
     loop {
@@ -201,7 +202,8 @@ pub(super) async fn barrier(context: &NodeContext, timeout: Duration) -> Result<
     }
 }
 
-/// Proposes a [`barrier`] whenever a read of the current catalogue needs one. Runs until the node stops.
+/// Proposes a [`barrier`] whenever a read of the current catalogue needs one. Runs until the node
+/// stops.
 pub(crate) async fn propose_barriers(context: std::sync::Arc<NodeContext>) {
     loop {
         context.replicas.command_needed().await;

@@ -272,8 +272,8 @@ pub(super) async fn submit_own(
     hand_over(context, submission, checked, None, None)
 }
 
-/// Checks that this node takes records for a log. It comes before a batch is hashed, so that a request
-/// to the wrong node costs little.
+/// Checks that this node takes records for a log. It comes before a batch is hashed, so that a
+/// request to the wrong node costs little.
 pub(super) fn check_leader(
     context: &NodeContext,
     catalogue: &Catalogue,
@@ -286,8 +286,8 @@ pub(super) fn check_leader(
     context.leading_replica(log).map(drop)
 }
 
-/// Refuses a producer that may come from the cluster that the topic was copied from. No client retries
-/// after this error; after `unknown_producer_id` they would, with the same id.
+/// Refuses a producer that may come from the cluster that the topic was copied from. No client
+/// retries after this error; after `unknown_producer_id` they would, with the same id.
 fn check_producer(
     catalogue: &Catalogue,
     topic: &TopicInfo,
@@ -299,7 +299,8 @@ fn check_producer(
         return Ok(());
     };
     let text = format!(
-        "restart this producer: {} was copied from another cluster, and its id {} may be of that one",
+        "restart this producer: {} was copied from another cluster, and its id {} may be of that \
+         one",
         topic.name, producer.id.0
     );
     Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Admission, text))
@@ -333,7 +334,8 @@ pub fn hand_over(
     chain: Option<Chain>,
 ) -> Result<Submitted, ErrorDetail> {
     let arrived = Instant::now();
-    // A read of a table must find every write that was acknowledged, and a condition must stay decided.
+    // A read of a table must find every write that was acknowledged, and a condition must stay
+    // decided.
     let needs_majority = (rule.is_some() || guard.is_some()) && submission.acks == Acks::Leader;
     let acks = if needs_majority { Acks::Quorum } else { submission.acks };
     // Look up the leader again, since the batch may have waited for capacity after the check.
@@ -384,7 +386,8 @@ fn transferring_leadership(context: &NodeContext, log: LogId) -> ErrorDetail {
         .replica(log)
         .ok()
         .and_then(|handle| handle.progress().other_leader(context.node_id()));
-    let text = "this node is shutting down and transferring its leaderships; look up the partition's leader again";
+    let text = "this node is shutting down and transferring its leaderships; look up the \
+                partition's leader again";
     ErrorDetail::rejected(ErrorCode::NotLeader, Stage::Service, text)
         .with_leader(leader, None)
         .with_retry_after_ms(50)
@@ -401,8 +404,8 @@ async fn reserve_in_flight(
         .map_err(|_| invalid_argument("the batch is too large to be counted"))?;
     let wait = Arc::clone(&connection.0).acquire_many_owned(permits);
     let own = tokio::time::timeout_at(deadline, wait).await.map_err(|_| {
-        let text = "the connection had too many bytes in flight until the deadline; read the responses, or send less \
-            at once";
+        let text = "the connection had too many bytes in flight until the deadline; read the \
+                    responses, or send less at once";
         ErrorDetail::rejected(ErrorCode::Timeout, Stage::Admission, text)
     })?;
     own.map_err(|_| shutting_down())
@@ -435,8 +438,8 @@ impl Submitted {
                 ));
             }
             Err(_) => {
-                let text = "no quorum confirmed the batch in time; it may still be appended. `dlog cluster health` \
-                    shows whether replicas are missing";
+                let text = "no quorum confirmed the batch in time; it may still be appended. `dlog \
+                            cluster health` shows whether replicas are missing";
                 return Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text));
             }
         };
@@ -467,7 +470,8 @@ impl Submitted {
 
 fn unexpected(reply: Reply) -> ErrorDetail {
     let text = format!(
-        "unexpected reply from the shard to a batch: {reply:?}; this is a bug in dlog, please report it"
+        "unexpected reply from the shard to a batch: {reply:?}; this is a bug in dlog, please \
+         report it"
     );
     ErrorDetail::unknown(ErrorCode::Internal, Stage::Replication, text)
 }

@@ -56,7 +56,8 @@ pub async fn append(
     let mut batches = place(&request)?;
     for (_, batch) in &mut batches {
         if batch.len() > checked.class.batch_bytes_max() {
-            let text = "a batch above 8 MiB needs a max.batch.bytes above that, set after the upgrade to 0.6";
+            let text = "a batch above 8 MiB needs a max.batch.bytes above that, set after the \
+                        upgrade to 0.6";
             return Err(ErrorDetail::rejected(ErrorCode::BatchTooLarge, Stage::Admission, text));
         }
         let header = batch::BatchHeader::decode(batch).expect("`place` has validated it");
@@ -96,7 +97,8 @@ fn find(
     lookup::check_permission(caller, Operation::Write, &catalogue, topic)?;
     let topic = lookup::topic_for(caller, Operation::AlterConfigs, &catalogue, topic)?;
     if catalogue.level() < LEVEL_OF_COPIES {
-        let text = "keeping offsets needs version 0.4 on all nodes; then run `dlog cluster finish-upgrade`";
+        let text = "keeping offsets needs version 0.4 on all nodes; then run `dlog cluster \
+                    finish-upgrade`";
         return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
     }
     let log = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?.log;

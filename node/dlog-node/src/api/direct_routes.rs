@@ -1,5 +1,5 @@
-//! [`DirectRoutes`]: where a client inside a node reaches the nodes. The advertised addresses are meant
-//! for others, and behind a mapped port they lead nowhere from here.
+//! [`DirectRoutes`]: where a client inside a node reaches the nodes. The advertised addresses are
+//! meant for others, and behind a mapped port they lead nowhere from here.
 
 use crate::base::listen_on::{host_of, is_local};
 use crate::cluster::{reach, report};

@@ -1,8 +1,10 @@
-//! Decides whether a Kafka producer that a partition doesn't know may begin with any sequence number.
+//! Decides whether a Kafka producer that a partition doesn't know may begin with any sequence
+//! number.
 //!
-//! It usually may: the partition has forgotten it, or it has outlived an earlier topic or cluster. But
-//! just after an election, its first batch may still be on the way to the old leader. The second one
-//! would then shut the first out. So it waits, if nothing else can explain its sequence number.
+//! It usually may: the partition has forgotten it, or it has outlived an earlier topic or cluster.
+//! But just after an election, its first batch may still be on the way to the old leader. The
+//! second one would then shut the first out. So it waits, if nothing else can explain its sequence
+//! number.
 
 use crate::shard::replicas::ReplicaHandle;
 use crate::shard::shard_of;

@@ -166,7 +166,8 @@ fn not_yet(context: &NodeContext, replica: &ReplicaHandle, end: Offset) -> Error
     ) {
         (Some(from), _) => {
             format!(
-                "an open transaction holds back the table from offset {from} on; see `dlog transaction list`"
+                "an open transaction holds back the table from offset {from} on; see `dlog \
+                 transaction list`"
             )
         }
         (_, Some(_)) => "this node's index has failed; see `dlog cluster health`".to_owned(),

@@ -29,7 +29,8 @@ pub fn topic<'a>(catalogue: &'a Catalogue, topic: &TopicRef) -> Result<&'a Topic
                 ErrorCode::NotLeader,
                 Stage::Service,
                 format!(
-                    "this node doesn't know the topic with id {id} (yet); ask for its metadata again"
+                    "this node doesn't know the topic with id {id} (yet); ask for its metadata \
+                     again"
                 ),
             )),
             None => Err(unknown(format!("there is no topic with id {id}; it was deleted"))),

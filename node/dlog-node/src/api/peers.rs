@@ -47,7 +47,8 @@ impl Formed {
 
     /// The error until the cluster is formed.
     pub fn not_yet() -> ErrorDetail {
-        let text = "the node is still starting: it is waiting for other nodes, or recovering its data directory";
+        let text = "the node is still starting: it is waiting for other nodes, or recovering its \
+                    data directory";
         ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Connection, text)
     }
 }

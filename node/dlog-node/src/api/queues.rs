@@ -93,7 +93,8 @@ impl QueueApi {
         Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text))
     }
 
-    /// Sends a client's request to a coordinator on this node. One that changes a queue is checked and audited.
+    /// Sends a client's request to a coordinator on this node. One that changes a queue is checked
+    /// and audited.
     ///
     /// # Errors
     /// `permission_denied`; if the coordinator isn't here. The inner result is its answer.

@@ -12,7 +12,8 @@ use std::time::{Duration, Instant};
 /// A reader that is still here calls [`serves`] within this time.
 const QUIET: Duration = Duration::from_millis(1500);
 
-/// The in-sync follower to which a leader sends a consumer. `None` if the leader is in the rack itself.
+/// The in-sync follower to which a leader sends a consumer. `None` if the leader is in the rack
+/// itself.
 pub fn follower_for(context: &NodeContext, leader: &ReplicaHandle, rack: &str) -> Option<NodeId> {
     let catalogue = context.catalogue();
     if context.config().rack == rack || catalogue.level() < LEVEL_OF_FOLLOWER_FETCHING {
@@ -38,8 +39,8 @@ pub fn serves(context: &NodeContext, follower: &Arc<ReplicaHandle>, rack: &str) 
     is_near && !context.is_stopping() && follower.progress().leader.is_some() && follower.keeps_up()
 }
 
-/// Waits until a stopping node's readers have gone to the leaders. franz-go would stay with a follower that
-/// no longer answers.
+/// Waits until a stopping node's readers have gone to the leaders. franz-go would stay with a
+/// follower that no longer answers.
 pub(crate) async fn send_readers_away(context: &NodeContext) {
     let has_readers = || {
         context

@@ -91,8 +91,8 @@ impl Caller {
         }
         let is_enforced = rules.mode != Mode::Open || permission == Permission::ADMIN;
         if self.is_anonymous() {
-            let text = "this is for admins only, even if authentication is off: use --login with an admin's login \
-                file, which `dlog cert new` creates";
+            let text = "this is for admins only, even if authentication is off: use --login with \
+                        an admin's login file, which `dlog cert new` creates";
             return if is_enforced { Err(self.refuse_login(text.to_owned())) } else { Ok(()) };
         }
         let permission = Permission {
@@ -183,7 +183,8 @@ impl Caller {
         }
     }
 
-    /// Refuses a unary call of a user that is over its quota, since waiting calls would hold memory.
+    /// Refuses a unary call of a user that is over its quota, since waiting calls would hold
+    /// memory.
     ///
     /// # Errors
     /// `overloaded`, with the time to wait.

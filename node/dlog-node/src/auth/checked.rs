@@ -1,5 +1,6 @@
-//! Passwords of gRPC calls. Each call brings its own, and the hash is too slow to be repeated or awaited
-//! there. So the first call starts the check and is told to try again, and later ones find the result.
+//! Passwords of gRPC calls. Each call brings its own, and the hash is too slow to be repeated or
+//! awaited there. So the first call starts the check and is told to try again, and later ones find
+//! the result.
 
 use super::login::Login;
 use super::{Caller, lock, try_again};

@@ -1,4 +1,5 @@
-//! How a [`Caller`] logs in, and when that login ends. Every login but an admin's only names a user.
+//! How a [`Caller`] logs in, and when that login ends. Every login but an admin's only names a
+//! user.
 
 use super::provider::{Claims, EXPIRED, Provider, Refusal};
 use super::refusals::Reason;
@@ -210,7 +211,9 @@ impl Caller {
             Refusal::Invalid(why) => self.refuse_login(format!("the JWT {why}")),
             Refusal::UnknownKey => try_again(
                 self.refuse_login(
-                    "this node lacks the key that the JWT names (kid), and asks the provider for it".to_owned(),
+                    "this node lacks the key that the JWT names (kid), and asks the provider for \
+                     it"
+                    .to_owned(),
                 )
                 .message,
             ),
@@ -223,11 +226,12 @@ impl Caller {
             Some(user) if rules.access.has_user(user) => Ok(()),
             Some(_) if !rules.is_current => Err(not_yet()),
             Some(user) => Err(self.refuse_login(format!(
-                "the {proof} names {user:?}, for whom an admin must run `dlog user create NAME --no-token`"
+                "the {proof} names {user:?}, for whom an admin must run `dlog user create NAME \
+                 --no-token`"
             ))),
-            None => {
-                Err(self.refuse_login(format!("the {proof} names no user: none of --certificate-rules applies to it")))
-            }
+            None => Err(self.refuse_login(format!(
+                "the {proof} names no user: none of --certificate-rules applies to it"
+            ))),
         }
     }
 
@@ -241,7 +245,8 @@ impl Caller {
         let rules = self.auth.rules.borrow();
         if self.is_plain {
             return Err(self.refuse_login(format!(
-                "token {id} was sent without TLS, so others may have read it: dlog token revoke {id}"
+                "token {id} was sent without TLS, so others may have read it: dlog token revoke \
+                 {id}"
             )));
         }
         let needs_current = rules.mode != Mode::Open && !may_be_stale;
@@ -274,29 +279,33 @@ impl Caller {
                 self.check_user(rules, "certificate").map(|()| Some(shown.until_ms))
             }
             Login::Jwt(claims) => match claims.expires_ms.saturating_add(GRACE_MS) {
-                // Idle connections end so as a rule, which is no refusal for the log and the metrics.
+                // Idle connections end so as a rule, which is no refusal for the log and the
+                // metrics.
                 end if end <= wall_clock().0 => Err(unauthenticated(format!("the JWT {EXPIRED}"))),
                 end => self.check_user(rules, "JWT").map(|()| Some(end)),
             },
             Login::AnonymousListener => self.check_anonymous_user(rules).map(|()| None),
             // Whoever has overheard the password could use the role over TLS.
-            Login::Password { name, is_exposed: true, .. } if rules.access.has_role(&name.user) => Err(self
-                .refuse_login(format!(
-                    "{} has a role, so PLAIN needs TLS: use SCRAM or SASL_SSL, and change this password, which others \
-                     may have read",
+            Login::Password { name, is_exposed: true, .. } if rules.access.has_role(&name.user) => {
+                Err(self.refuse_login(format!(
+                    "{} has a role, so PLAIN needs TLS: use SCRAM or SASL_SSL, and change this \
+                     password, which others may have read",
                     name.user
-                ))),
+                )))
+            }
             Login::Password { name, since, .. } => match rules.access.passwords().get(name) {
                 Some(now) if now.since == *since => Ok(None),
                 _ => Err(self.refuse_login("the password was deleted".to_owned())),
             },
-            Login::Token(token) => match rules.access.token(&token.id).filter(|now| now.hash == token.hash) {
-                None => Err(self.refuse_token(&token.id, "is revoked")),
-                Some(now) if now.expires_ms.is_some_and(|end| end <= wall_clock().0) => {
-                    Err(self.refuse_token(&token.id, "has expired"))
+            Login::Token(token) => {
+                match rules.access.token(&token.id).filter(|now| now.hash == token.hash) {
+                    None => Err(self.refuse_token(&token.id, "is revoked")),
+                    Some(now) if now.expires_ms.is_some_and(|end| end <= wall_clock().0) => {
+                        Err(self.refuse_token(&token.id, "has expired"))
+                    }
+                    Some(now) => Ok(now.expires_ms),
                 }
-                Some(now) => Ok(now.expires_ms),
-            },
+            }
         }
     }
 
@@ -328,8 +337,8 @@ impl Caller {
                     ""
                 };
                 let message = format!(
-                    "this cluster requires authentication: set DLOG_LOGIN to a login file{tls}. An admin can create \
-                     one: dlog user create NAME"
+                    "this cluster requires authentication: set DLOG_LOGIN to a login file{tls}. An \
+                     admin can create one: dlog user create NAME"
                 );
                 return Err(ErrorDetail { message, ..self.refuse_login(how.to_owned()) });
             }

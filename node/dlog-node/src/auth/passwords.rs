@@ -1,5 +1,5 @@
-//! Logins with a password, by SCRAM or PLAIN. A name without a password gets a decoy, and so the same
-//! steps, the same budget and the same refusal.
+//! Logins with a password, by SCRAM or PLAIN. A name without a password gets a decoy, and so the
+//! same steps, the same budget and the same refusal.
 
 use super::login::Login;
 use super::{Caller, lock, try_again};
@@ -138,7 +138,8 @@ impl Caller {
             return self.admit(login);
         }
         lock(&self.auth.guesses).failed(&guesser, Instant::now());
-        // Only the log tells them apart. An unknown name stays out of it, since it may be a password.
+        // Only the log tells them apart. An unknown name stays out of it, since it may be a
+        // password.
         let why = if access.has_user(user) {
             format!("wrong password of {user}")
         } else {

@@ -88,7 +88,8 @@ impl<'a> Permission<'a> {
                     grant_with("--transactional-id").map(|command| format!(", or: {command}"));
                 let or_grant = or_grant.unwrap_or_default();
                 return format!(
-                    "{user} may use the transactional ids {user} and {user}.…, not {name}. Rename it{or_grant}"
+                    "{user} may use the transactional ids {user} and {user}.…, not {name}. Rename \
+                     it{or_grant}"
                 );
             }
             (Resource::Group, _) => {
@@ -101,7 +102,8 @@ impl<'a> Permission<'a> {
             }
             _ if user == ANONYMOUS => {
                 return format!(
-                    "this needs a role, which {user} can't have without a login: log in as a user with one"
+                    "this needs a role, which {user} can't have without a login: log in as a user \
+                     with one"
                 );
             }
             (_, Describe | DescribeConfigs) => {

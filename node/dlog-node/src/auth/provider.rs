@@ -93,7 +93,8 @@ impl Provider {
             .filter(|it| it.alg.family() != AlgorithmFamily::Hmac);
         let header = header.ok_or(Refusal::Invalid("isn't signed with RSA, ECDSA or Ed25519"))?;
         require(header.crit.is_none(), "needs extensions that dlog lacks (crit)")?;
-        // The claims come first, so that another issuer's token is refused, and doesn't wait for its key.
+        // The claims come first, so that another issuer's token is refused, and doesn't wait for
+        // its key.
         let claims = jsonwebtoken::dangerous::insecure_decode_claims(jwt)
             .map_err(|_| Refusal::Invalid("is malformed"))?;
         let claims = Arc::new(self.check_claims(&claims, now_ms)?);

@@ -136,12 +136,14 @@ impl Auth {
             return match rules.mode {
                 Mode::Open => Ok(()),
                 Mode::Closed => Err(unauthenticated(
-                    "this is the port for nodes (--peer-listen) of a cluster with authentication: a node needs \
-                     --certs, and clients connect to --listen",
+                    "this is the port for nodes (--peer-listen) of a cluster with authentication: \
+                     a node needs --certs, and clients connect to --listen",
                 )),
                 Mode::Unknown => Err(ErrorDetail {
-                    message: "that node was started with --certs, and doesn't accept nodes without certificates yet"
-                        .to_owned(),
+                    message:
+                        "that node was started with --certs, and doesn't accept nodes without \
+                         certificates yet"
+                            .to_owned(),
                     ..not_yet()
                 }),
             };
@@ -149,7 +151,8 @@ impl Auth {
         shown.check(&rules)?;
         match name {
             _ if shown.holder != Holder::Node => Err(unauthenticated(
-                "this is the port for nodes (--peer-listen), and the certificate isn't that of one node; clients connect to --listen",
+                "this is the port for nodes (--peer-listen), and the certificate isn't that of one \
+                 node; clients connect to --listen",
             )),
             Some(name) if !shown.chain.is_for(&name_of(name)) => Err(unauthenticated(format!(
                 "a node claims to be {}, but its certificate says otherwise",
@@ -159,7 +162,8 @@ impl Auth {
         }
     }
 
-    /// Whether a client is accepted without a token: by its certificate, or because authentication is off.
+    /// Whether a client is accepted without a token: by its certificate, or because authentication
+    /// is off.
     pub fn needs_no_token(&self, transport: &Transport) -> bool {
         let rules = self.rules.borrow();
         let is_known = |shown: &PeerCertificate| {

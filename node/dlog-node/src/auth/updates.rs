@@ -34,7 +34,8 @@ impl Auth {
         }
     }
 
-    /// While this is set, clients are told to try again. It counts from the next catalogue that is taken.
+    /// While this is set, clients are told to try again. It counts from the next catalogue that is
+    /// taken.
     pub(crate) fn set_awaits_users(&self, awaits: bool) {
         self.awaits_users.store(awaits, Ordering::Release);
     }

@@ -88,7 +88,8 @@ impl Files {
             let mode = std::fs::metadata(dir.join(name)).with_context(|| unreadable(name))?.mode();
             ensure!(
                 mode & 0o007 == 0,
-                "--certs: every user of this machine can read {0}: chmod 640 {0} (in Kubernetes, defaultMode: 0440)",
+                "--certs: every user of this machine can read {0}: chmod 640 {0} (in Kubernetes, \
+                 defaultMode: 0440)",
                 dir.join(name).display()
             );
             read(name)
@@ -123,8 +124,8 @@ impl Files {
         let now = Timestamp::now();
         ensure!(
             (from..until).contains(&now),
-            "the certificate is valid from {from} to {until}, but the time here is {now:.0}: check the clock (date \
-             -u)"
+            "the certificate is valid from {from} to {until}, but the time here is {now:.0}: check \
+             the clock (date -u)"
         );
         tls::check(ca, certificate, NODE_NAME)
             .map_err(|error| certificates::explain(error, ca, certificate))?;
@@ -181,7 +182,8 @@ fn check_apart(ca: &[u8], users_ca: &[u8]) -> anyhow::Result<()> {
     };
     ensure!(
         !is_same && !Fields::of_all(users_ca)?.iter().any(is_below),
-        "{CA} trusts one of its CAs too, which could so make admins; give the users or the cluster a CA of their own"
+        "{CA} trusts one of its CAs too, which could so make admins; give the users or the cluster \
+         a CA of their own"
     );
     Ok(())
 }

@@ -47,9 +47,11 @@ pub struct NodeConfig {
     /// Only for a new data directory.
     pub shards: u16,
     pub memory: dlog_memory::Budget,
-    /// If set, topics are created on first use with this many partitions. 0 is the cluster's default.
+    /// If set, topics are created on first use with this many partitions. 0 is the cluster's
+    /// default.
     pub auto_create_topics: Option<u32>,
-    /// The topics that must exist before the node is ready, with their partitions. 0 is the default.
+    /// The topics that must exist before the node is ready, with their partitions. 0 is the
+    /// default.
     pub create_topics: BTreeMap<dlog_core::TopicName, u32>,
     /// The users of `--dev-users`, which are made before any login is judged.
     pub create_users: Option<ChangeAccessRequest>,
@@ -136,7 +138,8 @@ pub struct ClientListener {
     pub without_tls: WithoutTls,
 }
 
-/// How Kafka's clients get in at a listener without TLS. Every listener also takes all logins over TLS.
+/// How Kafka's clients get in at a listener without TLS. Every listener also takes all logins over
+/// TLS.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum WithoutTls {
     #[default]
@@ -166,7 +169,8 @@ pub struct MemberTimes {
     pub session_timeout: Duration,
 }
 
-/// Kafka's defaults. librdkafka closes the connection with its commits if a heartbeat outlasts the interval.
+/// Kafka's defaults. librdkafka closes the connection with its commits if a heartbeat outlasts the
+/// interval.
 pub const KAFKA_MEMBERS: MemberTimes = MemberTimes {
     heartbeat_interval: Duration::from_secs(5),
     session_timeout: Duration::from_secs(45),
@@ -181,7 +185,8 @@ impl MemberTimes {
         );
         ensure!(
             (3 * heartbeat_interval..=Duration::from_secs(1800)).contains(&session_timeout),
-            "--kafka-session-timeout is {session_timeout:?}; it must be between three heartbeat intervals and 30m"
+            "--kafka-session-timeout is {session_timeout:?}; it must be between three heartbeat \
+             intervals and 30m"
         );
         Ok(())
     }
@@ -247,19 +252,21 @@ impl NodeConfig {
             && let Some(open) = listeners.iter().find_map(|listener| listener.beyond_loopback())
         {
             bail!(
-                "{open} can be reached from other machines, and without authentication anyone who reaches it has \
-                 full access: listen on 127.0.0.1, use --certs (`dlog cert new`), or use --insecure if the network \
-                 itself is trusted"
+                "{open} can be reached from other machines, and without authentication anyone who \
+                 reaches it has full access: listen on 127.0.0.1, use --certs (`dlog cert new`), \
+                 or use --insecure if the network itself is trusted"
             );
         }
         if !self.initial_cluster.is_empty() {
             ensure!(
                 self.join.is_empty(),
-                "--initial-cluster forms a new cluster and --join joins an existing one: give only one of them"
+                "--initial-cluster forms a new cluster and --join joins an existing one: give only \
+                 one of them"
             );
             ensure!(
                 self.initial_cluster.contains_key(&self.name),
-                "--initial-cluster doesn't list this node ({}): it must list all initial nodes, including this one",
+                "--initial-cluster doesn't list this node ({}): it must list all initial nodes, \
+                 including this one",
                 self.name
             );
             ensure!(
@@ -300,8 +307,8 @@ impl NodeConfig {
         self.certificates.as_ref().map(|certificates| certificates.connect.clone())
     }
 
-    /// A cluster of one node that other machines can reach takes records only if it was asked for. The
-    /// node may have been started without its `--initial-cluster`.
+    /// A cluster of one node that other machines can reach takes records only if it was asked for.
+    /// The node may have been started without its `--initial-cluster`.
     ///
     /// # Errors
     /// `single_not_allowed`.
@@ -312,8 +319,8 @@ impl NodeConfig {
         Err(ErrorDetail::rejected(
             ErrorCode::SingleNotAllowed,
             Stage::Admission,
-            "this node is a single-node cluster: each record would have one copy; let other nodes --join it, or start \
-             it with --single if one copy is enough",
+            "this node is a single-node cluster: each record would have one copy; let other nodes \
+             --join it, or start it with --single if one copy is enough",
         ))
     }
 

@@ -48,7 +48,8 @@ pub fn no_memory() -> ErrorDetail {
 
 /// The error for a client that has stopped in the middle of a request or an answer.
 pub fn too_slow() -> ErrorDetail {
-    let text = "the client sent its request or read the response too slowly, so the node cancelled it; try again";
+    let text = "the client sent its request or read the response too slowly, so the node cancelled \
+                it; try again";
     ErrorDetail::unknown(ErrorCode::Unavailable, Stage::Connection, text)
 }
 
@@ -87,7 +88,7 @@ pub fn from_storage(error: &StorageError) -> ErrorDetail {
 pub fn out_of_range(from: Offset, log_start: Offset, end: Offset) -> ErrorDetail {
     let text = format!(
         "offset {from} is out of range: the partition begins at {log_start} and ends before {end}; \
-             start at one of these two"
+         start at one of these two"
     );
     ErrorDetail::rejected(ErrorCode::OffsetOutOfRange, Stage::Service, text)
 }

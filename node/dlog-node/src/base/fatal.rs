@@ -10,7 +10,8 @@ pub fn fatal(reason: &str) -> ! {
     tracing::error!(reason, "fatal");
     note(format!("fatal: {reason}"));
     note(
-        "The process exits immediately so that it acknowledges nothing incorrectly; fix the cause, then restart it.",
+        "The process exits immediately so that it acknowledges nothing incorrectly; fix the cause, \
+         then restart it.",
     );
     std::process::abort();
 }

@@ -57,8 +57,8 @@ impl Handles {
         let least = reserved + FILES_PER_SHARD * shards + SHARED_MIN;
         ensure!(
             limit >= least,
-            "a node may have {limit} file handles here and needs {least}: raise the hard limit (`ulimit -Hn`, \
-             LimitNOFILE= for systemd) to 8192 or more"
+            "a node may have {limit} file handles here and needs {least}: raise the hard limit \
+             (`ulimit -Hn`, LimitNOFILE= for systemd) to 8192 or more"
         );
         let shared = limit - reserved;
         let part =
@@ -83,8 +83,8 @@ impl Handles {
     }
 }
 
-/// The number of streams that carry appends to one peer. One core encrypts all that a stream carries,
-/// which is enough for two shards.
+/// The number of streams that carry appends to one peer. One core encrypts all that a stream
+/// carries, which is enough for two shards.
 pub(crate) fn append_streams(limit: u64, shards: usize) -> usize {
     // The peers probably have the same limit, and then accept few connections.
     if limit < HANDLES_WANTED {
@@ -98,8 +98,8 @@ pub(crate) fn warn_if_few(max: u64, handles: &Handles) {
     if max < HANDLES_WANTED {
         let connections = handles.clients;
         let files = handles.files;
-        let advice = "the node has few file handles, which limits connections and open files: raise the hard limit \
-            (ulimit -Hn)";
+        let advice = "the node has few file handles, which limits connections and open files: \
+                      raise the hard limit (ulimit -Hn)";
         tracing::warn!(max, wanted = HANDLES_WANTED, connections, files, "{advice}");
     }
 }

@@ -79,8 +79,9 @@ pub(crate) fn settle(
     // A new directory knows no level yet, and has no older version to go back to.
     if leaves && level < LEVEL_OF_JOURNAL_DIR && !is_shard_empty(disk, ShardId(0))? {
         return Err(StartError::Settings(format!(
-            "--journal-dir needs feature level {LEVEL_OF_JOURNAL_DIR}, and this node knows of level {level}: start it \
-             without the setting, run `dlog cluster finish-upgrade`, and then restart it with the setting"
+            "--journal-dir needs feature level {LEVEL_OF_JOURNAL_DIR}, and this node knows of \
+             level {level}: start it without the setting, run `dlog cluster finish-upgrade`, and \
+             then restart it with the setting"
         ))
         .into());
     }

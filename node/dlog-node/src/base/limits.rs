@@ -1,5 +1,6 @@
 //! What a node takes from its system, apart from disk space and [file descriptors](super::handles).
-//! Where running out ends the process without a message of its own, the limit is named at the start.
+//! Where running out ends the process without a message of its own, the limit is named at the
+//! start.
 
 use anyhow::anyhow;
 use dlog_core::{Inodes, memory_limit, units};
@@ -9,8 +10,9 @@ use std::path::Path;
 use std::sync::RwLock;
 
 /// What to do if a thread can't be started.
-pub const MORE_THREADS: &str = "raise the limit of threads (`ulimit -u`, TasksMax= and LimitNPROC= for systemd, \
-    --pids-limit for a container), or that of memory (`ulimit -v`)";
+pub const MORE_THREADS: &str = "raise the limit of threads (`ulimit -u`, TasksMax= and LimitNPROC= \
+                                for systemd, --pids-limit for a container), or that of memory \
+                                (`ulimit -v`)";
 /// Threads beside those of the shards and the network: for the state store, background work, and
 /// calls that block.
 const THREADS_FIXED: usize = 20;
@@ -54,7 +56,8 @@ pub(crate) fn warn_if_limited(budget: Budget) {
         if let Some(limit) = getrlimit(resource).current {
             tracing::warn!(
                 limit,
-                "the node ends when it reaches its limit of {what}: remove it ({setting} for systemd)"
+                "the node ends when it reaches its limit of {what}: remove it ({setting} for \
+                 systemd)"
             );
         }
     }
@@ -64,7 +67,8 @@ pub(crate) fn warn_if_limited(budget: Budget) {
         tracing::warn!(
             limit,
             wanted,
-            "the system may kill the node for lack of memory: raise its limit (MemoryMax= for systemd, --memory for a container)"
+            "the system may kill the node for lack of memory: raise its limit (MemoryMax= for \
+             systemd, --memory for a container)"
         );
     }
 }

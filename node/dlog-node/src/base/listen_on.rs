@@ -190,7 +190,12 @@ impl ListenOn {
         match refused {
             Some(refused) if listeners.is_empty() => Err(refused),
             Some((address, error)) => {
-                tracing::warn!(flag, %address, %error, "can't listen on one of the host's addresses; using the others");
+                tracing::warn!(
+                    flag,
+                    %address,
+                    %error,
+                    "can't listen on one of the host's addresses; using the others"
+                );
                 Ok(listeners)
             }
             None => Ok(listeners),

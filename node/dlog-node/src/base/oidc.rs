@@ -226,8 +226,8 @@ impl Key {
     }
 }
 
-/// Mends what providers get wrong in a key's numbers: padding, the other alphabet of base64, and the zero
-/// byte that Java puts before an RSA modulus.
+/// Mends what providers get wrong in a key's numbers: padding, the other alphabet of base64, and
+/// the zero byte that Java puts before an RSA modulus.
 fn normalized(described: &Value) -> Value {
     let mut key = described.clone();
     for name in ["n", "e", "x", "y"] {

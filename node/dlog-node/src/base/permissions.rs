@@ -1,4 +1,5 @@
-//! Explains a directory that the process may not write to. In a container, people rarely know its user.
+//! Explains a directory that the process may not write to. In a container, people rarely know its
+//! user.
 
 use anyhow::bail;
 use rustix::fs::{Access, access};
@@ -26,9 +27,10 @@ pub fn check_writable(dir: &Path) -> anyhow::Result<()> {
     let group = getgid().as_raw();
     let shown = dir.display();
     bail!(
-        "can't write to {shown}: Permission denied. This process runs as user {user} and group {group}, and {} belongs \
-         to user {} and group {}, with mode {:04o}\n\
-         next: as root, `install -d -m 0700 -o {user} {shown}` gives it to this user; in Kubernetes, set fsGroup",
+        "can't write to {shown}: Permission denied. This process runs as user {user} and group \
+         {group}, and {} belongs to user {} and group {}, with mode {:04o}\n\
+         next: as root, `install -d -m 0700 -o {user} {shown}` gives it to this user; in \
+         Kubernetes, set fsGroup",
         nearest.display(),
         found.uid(),
         found.gid(),

@@ -1,4 +1,5 @@
-//! [`NodeTimers`]: the node's long waits, shared by the tasks that wait and the one that saves them.
+//! [`NodeTimers`]: the node's long waits, shared by the tasks that wait and the one that saves
+//! them.
 
 use dlog_core::MonotonicTime;
 use dlog_storage::directory::timers::{Timers, Wait};

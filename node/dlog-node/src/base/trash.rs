@@ -35,7 +35,8 @@ impl Trash {
         let trash = Trash { folder: disk.root().join(TRASH), disk, scarce_below };
         trash.remove();
         if let Err(error) = fs::create_dir_all(&trash.folder) {
-            tracing::warn!(%error, "can't create the trash folder: until the next start, deleting large files will delay acks");
+            tracing::warn!(%error, "can't create the trash folder: until the next start, deleting \
+                                    large files will delay acks");
         }
         trash
     }
@@ -47,7 +48,11 @@ impl Trash {
         while pause(PASS_PAUSE) {
             let passed = self.pass(&mut || pause(STEP_PAUSE));
             if let (Err(error), false) = (&passed, failed) {
-                tracing::warn!(%error, folder = %self.folder.display(), "can't empty the trash folder");
+                tracing::warn!(
+                    %error,
+                    folder = %self.folder.display(),
+                    "can't empty the trash folder"
+                );
             }
             failed = passed.is_err();
         }

@@ -48,7 +48,8 @@ impl UserRules {
                         "URI" => (Rule::Uri, after),
                         "DEFAULT" => (Rule::Subject, after),
                         other => bail!(
-                            "{other:?} is no rule: write CN, URI, DEFAULT or RULE:PATTERN/REPLACEMENT/"
+                            "{other:?} is no rule: write CN, URI, DEFAULT or \
+                             RULE:PATTERN/REPLACEMENT/"
                         ),
                     }
                 }

@@ -9,8 +9,9 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub fn too_old(level: u32) -> Option<String> {
     (level > LEVEL).then(|| {
         format!(
-            "the cluster's upgrade was finished: it is at feature level {level}, but dlog {VERSION} supports only \
-             level {LEVEL}. Start this node with the version that the others run"
+            "the cluster's upgrade was finished: it is at feature level {level}, but dlog \
+             {VERSION} supports only level {LEVEL}. Start this node with the version that the \
+             others run"
         )
     })
 }

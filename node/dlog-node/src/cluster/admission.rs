@@ -30,8 +30,8 @@ pub async fn admit(
     let catalogue = context.catalogue();
     if request.level < catalogue.level() {
         let text = format!(
-            "the cluster is at feature level {}, but this node's version supports only level {}: start it with the \
-             version that the others run",
+            "the cluster is at feature level {}, but this node's version supports only level {}: \
+             start it with the version that the others run",
             catalogue.level(),
             request.level
         );
@@ -87,12 +87,13 @@ async fn try_address(context: &NodeContext, request: &JoinRequest) -> Result<(),
     match tried {
         Ok(answer) if answer.directory_id == request.directory_id => Ok(()),
         Ok(answer) => Err(unavailable(format!(
-            "at {address}, {asked} finds node {} instead of this one: set --peer-advertise to this node's own \
-             address",
+            "at {address}, {asked} finds node {} instead of this one: set --peer-advertise to this \
+             node's own address",
             answer.name
         ))),
         Err(why) => Err(unavailable(format!(
-            "{asked} can't reach this node at {address}: {why}; is --peer-advertise right, and the port open?"
+            "{asked} can't reach this node at {address}: {why}; is --peer-advertise right, and the \
+             port open?"
         ))),
     }
 }

@@ -127,7 +127,8 @@ fn questions(context: &NodeContext, reviews: bool) -> Vec<Question> {
         }
         let voters =
             if asks_others { context.voters_of(&handle)? } else { vec![context.node_id()] };
-        // The clean part's end first: a pass that ends in between must make no segment look like a span.
+        // The clean part's end first: a pass that ends in between must make no segment look like a
+        // span.
         let clean_to = handle.reader()?.compaction().to();
         let segments = handle.reader()?.segments()?;
         let mut ends = handle.change_ages(|ages| {

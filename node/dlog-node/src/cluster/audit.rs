@@ -69,8 +69,8 @@ impl Drop for Line {
     }
 }
 
-/// Makes a change outside the catalogue, and records it as `what`, unless it is refused. The entry is written
-/// by a task of its own, so a caller can't avoid it by disconnecting.
+/// Makes a change outside the catalogue, and records it as `what`, unless it is refused. The entry
+/// is written by a task of its own, so a caller can't avoid it by disconnecting.
 pub async fn record<T>(
     context: &Arc<NodeContext>,
     caller: &Caller,

@@ -33,7 +33,11 @@ pub async fn follow_folder(context: Arc<NodeContext>) {
         let before = context.auth.note_certificate_problem(problem.clone());
         match renewed {
             Ok(Some(renewed)) => {
-                tracing::info!(fingerprint = %renewed.chain.fingerprint(), until = %renewed.until, "loaded new certificates");
+                tracing::info!(
+                    fingerprint = %renewed.chain.fingerprint(),
+                    until = %renewed.until,
+                    "loaded new certificates"
+                );
                 context.auth.take_certificates(renewed);
             }
             Err(_) if before.is_none() => {

@@ -171,7 +171,8 @@ fn check_answer(
 ) -> anyhow::Result<Verdict> {
     if answer.name != name {
         bail!(
-            "the node at {address} calls itself {}, not {name}: give each node the name that --initial-cluster gives its address",
+            "the node at {address} calls itself {}, not {name}: give each node the name that \
+             --initial-cluster gives its address",
             answer.name
         );
     }
@@ -188,28 +189,32 @@ fn check_answer(
         }
         let message = if members.iter().any(|(member, _)| *member == state.name) {
             format!(
-                "the cluster that {name} belongs to was formed with another data directory of {0}: this one is wiped \
-                 or new. Put the old directory back; or, if it is lost, remove the node with `{1}`, and start this \
-                 one with --join {address} instead of --initial-cluster",
+                "the cluster that {name} belongs to was formed with another data directory of {0}: \
+                 this one is wiped or new. Put the old directory back; or, if it is lost, remove \
+                 the node with `{1}`, and start this one with --join {address} instead of \
+                 --initial-cluster",
                 state.name,
                 text::command("dlog node remove", &[&state.name], "--force")
             )
         } else {
             format!(
-                "{name} belongs to a cluster that was formed without this node: join it with --join {address} instead of \
-                 --initial-cluster, or start with empty directories on every node to form another"
+                "{name} belongs to a cluster that was formed without this node: join it with \
+                 --join {address} instead of --initial-cluster, or start with empty directories on \
+                 every node to form another"
             )
         };
         return Err(StartError::needs_operator(message));
     }
     if answer.list_hash[..] != state.list_hash[..] {
         bail!(
-            "{name} at {address} was started with another --initial-cluster; give every node the same list"
+            "{name} at {address} was started with another --initial-cluster; give every node the \
+             same list"
         );
     }
     if directory == state.directory {
         bail!(
-            "{name} at {address} has this node's own directory id: one directory is a copy of the other; empty one of them"
+            "{name} at {address} has this node's own directory id: one directory is a copy of the \
+             other; empty one of them"
         );
     }
     Ok(Verdict::Member(directory))

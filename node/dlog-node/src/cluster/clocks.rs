@@ -40,8 +40,8 @@ pub async fn compare(context: Arc<NodeContext>) {
         if let (Verdict::Differs(by_ms), Verdict::Unknown | Verdict::Agrees) = (verdict, before) {
             tracing::warn!(
                 by_ms,
-                "the wall clocks of this node and of others differ: retention by age is suspended on this node until \
-                 they agree; check the clocks"
+                "the wall clocks of this node and of others differ: retention by age is suspended \
+                 on this node until they agree; check the clocks"
             );
         }
         if let (Verdict::Agrees, Verdict::Differs(_)) = (verdict, before) {

@@ -97,7 +97,13 @@ async fn compare_with(
             let names = &context.replicas.names;
             let partition = names.of_log(handle.log);
             let node_name = names.of_node(node);
-            tracing::error!(partition, node = node_name, %same, %differs, "this node's replica and that of another node differ");
+            tracing::error!(
+                partition,
+                node = node_name,
+                %same,
+                %differs,
+                "this node's replica and that of another node differ"
+            );
             return Ok(Some(Difference { node, same, differs }));
         }
     }

@@ -56,13 +56,23 @@ async fn confirm(context: Arc<NodeContext>, confirmation: Confirmation) -> LogId
     let partition = context.replicas.names.of_log(log);
     match context.group_zero.execute(&command, TIMEOUT).await {
         Ok(CommandOutcome::Rejected(rejection)) => {
-            tracing::debug!(partition, %intent, %rejection, "the metadata group rejected a membership confirmation");
+            tracing::debug!(
+                partition,
+                %intent,
+                %rejection,
+                "the metadata group rejected a membership confirmation"
+            );
         }
         Ok(_) => {
             context.grouped_log.note("partitions have moved to the requested nodes", partition)
         }
         Err(error) => {
-            tracing::debug!(partition, %intent, %error, "a membership confirmation failed; it will be retried");
+            tracing::debug!(
+                partition,
+                %intent,
+                %error,
+                "a membership confirmation failed; it will be retried"
+            );
         }
     }
     log

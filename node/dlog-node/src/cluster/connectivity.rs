@@ -15,10 +15,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// A link is cut once a node was missed at this many checks in a row. Peers notice a node's start or
-/// end at different times, and tell of it up to half a second later.
+/// A link is cut once a node was missed at this many checks in a row. Peers notice a node's start
+/// or end at different times, and tell of it up to half a second later.
 const CHECKS_BEFORE_CUT: u32 = 6;
-/// The replicas' statuses are renewed once a second, so transfers are tried at one of this many checks.
+/// The replicas' statuses are renewed once a second, so transfers are tried at one of this many
+/// checks.
 const CHECKS_PER_TRANSFER: u32 = 4;
 
 /// Runs until the node stops.

@@ -35,7 +35,8 @@ impl NodeContext {
                 return Ok(());
             }
         }
-        let text = "this node has just started, and is still catching up with the cluster; try again, or use another";
+        let text = "this node has just started, and is still catching up with the cluster; try \
+                    again, or use another";
         Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text))
     }
 

@@ -76,10 +76,14 @@ fn deletions_wait(context: &NodeContext) -> Option<NodeTrouble> {
     context.replicas.deletions_wait().then(|| NodeTrouble {
         code: "deletions_wait".into(),
         subject: context.config.name.clone(),
-        detail: "the metadata group doesn't confirm the topics' settings, so this node's partitions delete nothing, \
-                 and their disks fill"
-            .into(),
-        next: "give the metadata group a majority, and check the network between its leader and this node".into(),
+        detail:
+            "the metadata group doesn't confirm the topics' settings, so this node's partitions \
+             delete nothing, and their disks fill"
+                .into(),
+        next:
+            "give the metadata group a majority, and check the network between its leader and this \
+             node"
+                .into(),
         warning: true,
     })
 }
@@ -137,7 +141,8 @@ fn compaction_keeps_records(
         }
         (keyless, unreadable) => {
             format!(
-                "{keyless} records without a key, {unreadable} unreadable ones, and all tombstones after those"
+                "{keyless} records without a key, {unreadable} unreadable ones, and all tombstones \
+                 after those"
             )
         }
     };
@@ -145,7 +150,9 @@ fn compaction_keeps_records(
         code: "compaction_keeps_records".into(),
         subject: subject(),
         detail: format!("compaction can't remove {kept}"),
-        next: "correct the producer that wrote them; only `dlog topic trim` or retention deletes such records".into(),
+        next: "correct the producer that wrote them; only `dlog topic trim` or retention deletes \
+               such records"
+            .into(),
         warning: true,
     })
 }
@@ -159,8 +166,8 @@ fn oversized(context: &NodeContext) -> Vec<NodeTrouble> {
             code: "batches_refused".into(),
             subject: format!("{} on {}", topic.name, context.config.name),
             detail: format!(
-                "max.batch.bytes acts as {limit}, so batches that it allows were refused: {count}, the largest of \
-                 at least {largest_bytes} bytes"
+                "max.batch.bytes acts as {limit}, so batches that it allows were refused: {count}, \
+                 the largest of at least {largest_bytes} bytes"
             ),
             next: format!(
                 "keep its producers' batches and records below 16 MiB, then: {}",
@@ -210,7 +217,8 @@ fn bad_certificate(context: &NodeContext) -> Option<NodeTrouble> {
         code: "certificate_bad".into(),
         subject: context.config.name.clone(),
         detail: format!(
-            "it can't load the new certificates, so it keeps its old ones and would fail to restart: {}",
+            "it can't load the new certificates, so it keeps its old ones and would fail to \
+             restart: {}",
             context.auth.certificate_problem()?
         ),
         next: "copy ca.crt, tls.crt and tls.key into its folder again; it needs no restart".into(),
@@ -231,7 +239,8 @@ fn lookups(context: &NodeContext) -> Option<NodeTrouble> {
         code: "name_lookup".into(),
         subject: context.config.name.clone(),
         detail: format!("it has trouble with the name {}{others}: {trouble}", text::escape(name)),
-        next: "check that name, and each name server in /etc/resolv.conf; the node uses the last known addresses"
+        next: "check that name, and each name server in /etc/resolv.conf; the node uses the last \
+               known addresses"
             .into(),
         warning: true,
     })
@@ -245,7 +254,10 @@ fn failed_index(context: &NodeContext) -> Option<NodeTrouble> {
             "it has no index for its tables, so it serves no key or condition: {}",
             context.tables.trouble()?
         ),
-        next: "let the node create and write the folder kv in its data directory; it tries every ten seconds".into(),
+        next:
+            "let the node create and write the folder kv in its data directory; it tries every ten \
+             seconds"
+                .into(),
         warning: false,
     })
 }
@@ -258,7 +270,10 @@ fn unusable_provider(context: &NodeContext) -> Option<NodeTrouble> {
             "it can't read the identity provider's keys, and keeps those of the last answer: {}",
             context.auth.provider_problem()?
         ),
-        next: "check the provider and the node's --oidc settings; a node that restarts now accepts no JWT".into(),
+        next:
+            "check the provider and the node's --oidc settings; a node that restarts now accepts \
+             no JWT"
+                .into(),
         warning: true,
     })
 }
@@ -296,10 +311,12 @@ fn insecure(context: &NodeContext) -> Option<NodeTrouble> {
     (context.config.beyond_loopback() && context.auth.is_open()).then(|| NodeTrouble {
         code: INSECURE.into(),
         subject: context.config.name.clone(),
-        detail: "the node listens on a non-loopback address without authentication, so anyone who reaches it has full \
-             access (--insecure)"
+        detail: "the node listens on a non-loopback address without authentication, so anyone who \
+                 reaches it has full access (--insecure)"
             .into(),
-        next: "keep its ports inside a trusted network, or turn authentication on (dlog cluster close --help)".into(),
+        next: "keep its ports inside a trusted network, or turn authentication on (dlog cluster \
+               close --help)"
+            .into(),
         warning: true,
     })
 }
@@ -310,8 +327,8 @@ fn clock(context: &NodeContext) -> Option<NodeTrouble> {
         code: "clocks_differ".into(),
         subject: context.config.name.clone(),
         detail: format!(
-            "its wall clock and those of other nodes differ by up to {} s; retention by age is suspended for the \
-             partitions that it leads",
+            "its wall clock and those of other nodes differ by up to {} s; retention by age is \
+             suspended for the partitions that it leads",
             by_ms / 1000
         ),
         next: "compare `date -u` on all nodes and set the clock that is wrong".into(),

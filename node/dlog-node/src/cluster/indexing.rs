@@ -1,5 +1,5 @@
-//! Keeps the index of the tables whose replicas are here. The folder `kv` exists only while there are
-//! any. After damage it is removed, and built again from the logs.
+//! Keeps the index of the tables whose replicas are here. The folder `kv` exists only while there
+//! are any. After damage it is removed, and built again from the logs.
 
 mod indexer;
 pub mod leaders;
@@ -30,7 +30,8 @@ const REBUILD_EVERY: Duration = Duration::from_secs(10);
 /// RocksDB names the kind of an error only in its text.
 const SHORTAGES: [&str; 2] = ["No space left on device", "Too many open files"];
 
-/// A task is never aborted: its last write could reach the index after its replica was removed from it.
+/// A task is never aborted: its last write could reach the index after its replica was removed from
+/// it.
 type Tasks = BTreeMap<ReplicaId, (DropGuard, JoinHandle<()>)>;
 
 pub async fn run(context: Arc<NodeContext>) {

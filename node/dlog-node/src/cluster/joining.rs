@@ -98,7 +98,8 @@ pub async fn join(
         }
         if clusters.is_empty() && waits.is_empty() {
             bail!(
-                "--join lists no other node than this one: list nodes of the cluster that it should join"
+                "--join lists no other node than this one: list nodes of the cluster that it \
+                 should join"
             );
         }
         for address in clusters.values().flatten() {
@@ -202,8 +203,8 @@ pub async fn check_cluster(
         _ => "",
     };
     Err(StartError::needs_operator(format!(
-        "the data directory {} belongs to cluster {}{alone}; {} belongs to cluster {other}. Use an empty directory \
-         to join that one, or leave {flag} out to stay in the old one",
+        "the data directory {} belongs to cluster {}{alone}; {} belongs to cluster {other}. Use an \
+         empty directory to join that one, or leave {flag} out to stay in the old one",
         config.data_dir.display(),
         identity.cluster,
         nodes[0],

@@ -1,5 +1,5 @@
-//! The lag of consumer groups: how many records they have yet to read. All partitions of a topic count
-//! once a group has committed an offset in it, and while a member subscribes to it.
+//! The lag of consumer groups: how many records they have yet to read. All partitions of a topic
+//! count once a group has committed an offset in it, and while a member subscribes to it.
 
 mod activity;
 
@@ -55,10 +55,11 @@ type Queues = BTreeMap<(String, TopicId), Vec<Progress>>;
 /// A group's topics, and a queue's state in their partitions.
 type Subscription = (BTreeSet<String>, BTreeMap<Partition, Progress>);
 
-/// Measures the lag of all groups that this node coordinates, by group and topic. Running groups come
-/// first, and then those that have committed last, so that abandoned ones never hide them.
-/// [`Groups::lags`](crate::state::groups::Groups::lags) returns the result until the next measurement.
-/// Beside it are the groups whose topics are unknown, so that their sums may be too low.
+/// Measures the lag of all groups that this node coordinates, by group and topic. Running groups
+/// come first, and then those that have committed last, so that abandoned ones never hide them.
+/// [`Groups::lags`](crate::state::groups::Groups::lags) returns the result until the next
+/// measurement. Beside it are the groups whose topics are unknown, so that their sums may be too
+/// low.
 pub async fn measure(context: &Arc<NodeContext>) -> (Arc<Vec<TopicLag>>, Vec<String>) {
     let states = context.groups.led_states(context);
     let read = move || {

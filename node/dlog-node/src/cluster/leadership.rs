@@ -70,8 +70,8 @@ impl Preferred {
     }
 }
 
-/// The followers that are out of sync. While a node catches up on some logs, its disk has no room for
-/// the acks of others.
+/// The followers that are out of sync. While a node catches up on some logs, its disk has no room
+/// for the acks of others.
 #[derive(Default)]
 struct Lagging {
     matched: BTreeMap<ReplicaId, LogIndex>,
@@ -79,7 +79,8 @@ struct Lagging {
 }
 
 impl Lagging {
-    /// A replica that makes no progress doesn't count, or it would keep its node from leading for good.
+    /// A replica that makes no progress doesn't count, or it would keep its node from leading for
+    /// good.
     fn update(&mut self, matched: BTreeMap<ReplicaId, LogIndex>) {
         let advanced = matched
             .iter()
@@ -149,7 +150,8 @@ fn wanted_transfers(context: &NodeContext) -> Vec<WantedTransfer> {
         for (replica, status) in
             all.iter().filter(|(_, status)| status.progress.role == Role::Leader)
         {
-            // A drained node must hand its partitions to somebody, but it may keep the metadata group.
+            // A drained node must hand its partitions to somebody, but it may keep the metadata
+            // group.
             let must_leave = is_drained && status.log != LogId::GROUP_ZERO;
             let fits = |preferred: ReplicaId| {
                 let mut peers = status.peers.iter().filter(|peer| peer.in_sync && peer.has_room);

@@ -91,7 +91,12 @@ async fn probe_small(context: &NodeContext, node: NodeId, up_since: Instant) -> 
     if let Some(round_trip) = too_long {
         let node = context.replicas.names.of_node(node);
         if context.grouped_log.warns(&format!("{node} is too far away")).is_some() {
-            tracing::warn!(node, ?round_trip, supported = ?ROUND_TRIP_MAX, "a node is too far away, or overloaded");
+            tracing::warn!(
+                node,
+                ?round_trip,
+                supported = ?ROUND_TRIP_MAX,
+                "a node is too far away, or overloaded"
+            );
         }
     }
     true

@@ -1,5 +1,5 @@
-//! Looks for removed nodes at their old addresses, in a cluster that was recovered by force. Survivors
-//! that were recovered apart have one cluster id, and never dial each other.
+//! Looks for removed nodes at their old addresses, in a cluster that was recovered by force.
+//! Survivors that were recovered apart have one cluster id, and never dial each other.
 
 use crate::peer::pool;
 use crate::state::context::NodeContext;
@@ -35,7 +35,8 @@ pub async fn keep_probing(context: Arc<NodeContext>) {
 }
 
 async fn look_for(context: &NodeContext, node: NodeId, address: &str) {
-    // The node's own resolver would warn of a name that is gone, as that of a lost machine should be.
+    // The node's own resolver would warn of a name that is gone, as that of a lost machine should
+    // be.
     for address in tokio::net::lookup_host(address).await.into_iter().flatten() {
         if timeout(PROBE_TIMEOUT, probe(context, node, address))
             .await
@@ -64,7 +65,8 @@ async fn probe(context: &NodeContext, node: NodeId, address: SocketAddr) -> Opti
     Some(())
 }
 
-/// The answer to another node's probe. That may be the only direction in which the two reach each other.
+/// The answer to another node's probe. That may be the only direction in which the two reach each
+/// other.
 pub fn answer(context: &NodeContext, other: &NodeHistory) -> NodeHistory {
     compare(context, other);
     history(context)
@@ -114,10 +116,12 @@ fn issue(context: &NodeContext, (node, found): (NodeId, Found)) -> NodeTrouble {
         Found::RecoveredApart => (
             "recovered_apart",
             format!(
-                "{other} was recovered without this node, so two clusters give the same offsets to different records"
+                "{other} was recovered without this node, so two clusters give the same offsets to \
+                 different records"
             ),
-            "keep one side, and stop the other for good. Save that one with `dlog cluster backup DIR --data-dir DATA`, \
-             and restore what you need with `dlog cluster restore DIR --topic NAME --as NEW`",
+            "keep one side, and stop the other for good. Save that one with `dlog cluster backup \
+             DIR --data-dir DATA`, and restore what you need with `dlog cluster restore DIR \
+             --topic NAME --as NEW`",
         ),
         Found::Running => (
             "lost_node_runs",

@@ -1,5 +1,5 @@
-//! Lets the partitions that are led here forget their silent producers, once group 0 has confirmed the
-//! cluster's `producer.id.expiration.ms`.
+//! Lets the partitions that are led here forget their silent producers, once group 0 has confirmed
+//! the cluster's `producer.id.expiration.ms`.
 
 use crate::shard::inbox::ShardMessage;
 use crate::shard::replicas::Replicas;

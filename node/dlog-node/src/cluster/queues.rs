@@ -101,8 +101,8 @@ pub async fn status(context: &NodeContext, queue: &str) -> Option<Status> {
     Some(status)
 }
 
-/// Since when a partition's oldest ready job has waited: a retry since it became due, and a new one since its time
-/// stamp. `new` is about the records from `progress.next` on.
+/// Since when a partition's oldest ready job has waited: a retry since it became due, and a new one
+/// since its time stamp. `new` is about the records from `progress.next` on.
 pub fn ready_since_ms(progress: &Progress, new: Option<&UnreadRecords>) -> Option<i64> {
     let due_ms = progress.due_for.map(|waited| wall_clock().0 - waited.as_millis() as i64);
     due_ms.into_iter().chain(new.and_then(|new| new.since_ms)).min()
@@ -301,7 +301,8 @@ fn full(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<
         return None;
     }
     let detail = format!(
-        "it hands out only retries, since its coordinator keeps too many unfinished jobs: {delayed} of its own are delayed, and {dying} dying"
+        "it hands out only retries, since its coordinator keeps too many unfinished jobs: \
+         {delayed} of its own are delayed, and {dying} dying"
     );
     let describe = text::command("dlog queue describe", &[queue], "");
     Some((
@@ -320,7 +321,8 @@ fn half_full(
         return None;
     }
     let detail = format!(
-        "half of the room for unfinished jobs is used, and at the limit new jobs wait: {delayed} of its own are delayed, and {dying} dying"
+        "half of the room for unfinished jobs is used, and at the limit new jobs wait: {delayed} \
+         of its own are delayed, and {dying} dying"
     );
     let describe = text::command("dlog queue describe", &[queue], "");
     Some((
@@ -334,7 +336,8 @@ fn deletes_delayed(_: &str, measured: &MeasuredQueue) -> Option<Warning> {
     let (topic, setting) = measured.short_retention.as_ref()?;
     let detail =
         format!("topic {topic} has {setting}, and may delete jobs while they wait for their time");
-    let next = "keep retention.ms at twice the queue's --delay-max or more, and set retention.discard=new beside retention.bytes";
+    let next = "keep retention.ms at twice the queue's --delay-max or more, and set \
+                retention.discard=new beside retention.bytes";
     Some(("queue_retention_short", detail, next.to_owned()))
 }
 
@@ -342,10 +345,12 @@ fn lost(_: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<Warn
     let since_ms = wall_clock().0 - LOSS_SHOWN_MS;
     let topic = &described.partitions.iter().find(|partition| partition.lost_ms > since_ms)?.topic;
     let detail = format!(
-        "records of topic {topic} were deleted before their jobs were finished; it has lost {} in all",
+        "records of topic {topic} were deleted before their jobs were finished; it has lost {} in \
+         all",
         described.jobs?.lost
     );
-    let next = "add workers, increase the retention, or set retention.discard=new; this warning ends a day after the last loss";
+    let next = "add workers, increase the retention, or set retention.discard=new; this warning \
+                ends a day after the last loss";
     Some(("queue_lost_jobs", detail, next.to_owned()))
 }
 
@@ -354,7 +359,8 @@ fn dropped(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
         return None;
     }
     let detail = format!(
-        "{} dead jobs can't be retried: their records or letters were deleted, it had no room for them, or the upgrade to 0.6 wasn't finished",
+        "{} dead jobs can't be retried: their records or letters were deleted, it had no room for \
+         them, or the upgrade to 0.6 wasn't finished",
         measured.dropped
     );
     let settings = &measured.described.definition.as_ref()?.settings;

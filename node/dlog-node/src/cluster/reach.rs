@@ -21,7 +21,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
 pub async fn unreachable(context: &NodeContext) -> BTreeMap<NodeId, Reason> {
     let mut tries = JoinSet::new();
     for info in context.catalogue().nodes().filter(|info| info.is_registered()) {
-        // One of several listeners may serve the host of a container, which can't be tried from here.
+        // One of several listeners may serve the host of a container, which can't be tried from
+        // here.
         let can_try = |address: &&String| {
             info.further_client_addresses.is_empty() || !is_local(host_of(address))
         };
@@ -49,8 +50,8 @@ pub async fn connect(address: &str) -> Result<(), String> {
     }
 }
 
-/// Where the other nodes can reach a listener for clients, whatever it advertises. `None` if the peer
-/// address is itself translated, and so says nothing about the machine's other ports.
+/// Where the other nodes can reach a listener for clients, whatever it advertises. `None` if the
+/// peer address is itself translated, and so says nothing about the machine's other ports.
 pub async fn direct_address(config: &NodeConfig) -> Option<String> {
     let (host, _) = config.peer_advertise.rsplit_once(':')?;
     let mut own = names::resolve(&config.peer_advertise).await.ok()?;
@@ -78,8 +79,8 @@ fn warning(asked: &str, name: &str, address: &str, why: &str) -> Reason {
         "it advertises the address {address} to clients, but {asked} can't connect to it: {why}"
     );
     let next = format!(
-        "if clients can't connect either, restart {name} with --advertise HOST:PORT set to an address that they can \
-         reach"
+        "if clients can't connect either, restart {name} with --advertise HOST:PORT set to an \
+         address that they can reach"
     );
     Reason::new("address_unreachable", name, detail, next)
 }

@@ -18,8 +18,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// How long the files of a new replica may take to appear, and so the pause before held replicas are
-/// tried again.
+/// How long the files of a new replica may take to appear, and so the pause before held replicas
+/// are tried again.
 const CREATION_TIME: Duration = Duration::from_secs(1);
 
 /// The replicas that wait for inodes. A replica in the journal whose files can't be created would

@@ -123,7 +123,8 @@ async fn set_first_defaults(context: &Arc<NodeContext>) {
         .is_some_and(|now| now.changed(set, 1).ok().as_ref() != Some(now))
     {
         tracing::warn!(
-            "--topic-defaults is ignored, since the cluster has others; `dlog cluster defaults` changes those"
+            "--topic-defaults is ignored, since the cluster has others; `dlog cluster defaults` \
+             changes those"
         );
     }
 }

@@ -21,7 +21,8 @@ const LOOKS_PER_STATE_CHECK: usize = 1800;
 const LOOKS_PER_RECHECK: usize = 15;
 /// How long health tells of saved files. The program that removed them will run again.
 const REPORTED_FOR: Duration = Duration::from_secs(24 * 3600);
-const NEXT: &str = "find the program that removes files there, such as tmpfiles or a cron job, and exclude the directory";
+const NEXT: &str = "find the program that removes files there, such as tmpfiles or a cron job, and \
+                    exclude the directory";
 
 /// Runs until the node stops.
 pub async fn keep_looking(context: Arc<NodeContext>, disk: OsDisk) {
@@ -120,7 +121,8 @@ fn check_state(context: &NodeContext, look: usize) {
         code: "state_damaged".into(),
         subject: context.config.name.clone(),
         detail: format!("its state store is damaged, so it may not start again: {error}"),
-        next: "don't restart it: run `dlog cluster backup DIR`, add a new node, and `dlog node decommission` this one"
+        next: "don't restart it: run `dlog cluster backup DIR`, add a new node, and `dlog node \
+               decommission` this one"
             .into(),
         warning: false,
     });

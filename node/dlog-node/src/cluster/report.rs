@@ -19,8 +19,8 @@ use tokio::task::JoinSet;
 
 /// A node that doesn't answer within this counts as down: about the longest election timeout.
 pub const REPORT_TIMEOUT: Duration = Duration::from_millis(1000);
-/// The timeout for a node that has no stream to this one. A command may need several rounds of reports,
-/// and clients give it two seconds before they try another node.
+/// The timeout for a node that has no stream to this one. A command may need several rounds of
+/// reports, and clients give it two seconds before they try another node.
 const ABSENT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// This node's own report. The caller must check the cluster id of `request`.
@@ -60,8 +60,8 @@ pub async fn local_report(
         let shard = &context.shards[shard_of(handle.replica, context.shards.len())];
         let status =
             shard.status.lock().expect("no holder panics").get(&handle.replica).cloned()?;
-        // Before the progress: a leader that is deposed in between must not report that its pass has
-        // ended.
+        // Before the progress: a leader that is deposed in between must not report that its pass
+        // has ended.
         let compaction = compacts(&catalogue, handle.log).then(|| compaction(handle));
         let report = replica_report(
             &status,

@@ -55,7 +55,8 @@ async fn catch_up(context: &NodeContext, index: LogIndex) -> Result<(), ErrorDet
     if matches!(tokio::time::timeout(report::REPORT_TIMEOUT, caught_up).await, Ok(Ok(_))) {
         return Ok(());
     }
-    let text = "this node's cluster metadata is out of date, so its list may be incomplete; ask another node";
+    let text = "this node's cluster metadata is out of date, so its list may be incomplete; ask \
+                another node";
     Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text))
 }
 

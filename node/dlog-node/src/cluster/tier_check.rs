@@ -1,7 +1,7 @@
 //! Checks that all nodes can use the object store, and that it is the same one.
 //!
-//! Every node writes a probe, lists the probes of all, and deletes its own. No node's store counts as
-//! the right one, so the result doesn't depend on which node is asked.
+//! Every node writes a probe, lists the probes of all, and deletes its own. No node's store counts
+//! as the right one, so the result doesn't depend on which node is asked.
 
 mod probe;
 
@@ -86,8 +86,8 @@ impl Check {
             let unseen = Vec::from_iter(unseen.into_iter().map(|other| catalogue.node_name(other)))
                 .join(", ");
             let error = format!(
-                "uses another store: it doesn't find the probes of {unseen}; give all nodes the same bucket and prefix, \
-                 or check that the folder is mounted"
+                "uses another store: it doesn't find the probes of {unseen}; give all nodes the \
+                 same bucket and prefix, or check that the folder is mounted"
             );
             self.errors.insert(node, error);
         }
@@ -153,8 +153,8 @@ async fn ask(
     }
 }
 
-/// The nodes that don't share the store of the majority, each with the nodes whose probes it misses.
-/// Without a majority, these are all nodes.
+/// The nodes that don't share the store of the majority, each with the nodes whose probes it
+/// misses. Without a majority, these are all nodes.
 fn outsiders(seen: &Seen) -> Vec<(NodeId, Vec<NodeId>)> {
     let unseen = |node: &NodeId| {
         Vec::from_iter(seen.keys().copied().filter(|other| !seen[node].contains(other)))

@@ -25,11 +25,13 @@ const CLAIMS_PER_WAIT: u32 = 6;
 /// A folder is noticed by one pass and emptied by a later one, so it goes within two delays.
 const PASSES_PER_DELAY: u32 = 2;
 const PASS_EVERY_MAX: Duration = Duration::from_secs(600);
-/// The pauses between two comparisons of the nodes' stores: at first, while a node fails, and if all pass.
+/// The pauses between two comparisons of the nodes' stores: at first, while a node fails, and if
+/// all pass.
 const COMPARE_SOON: Duration = Duration::from_secs(1);
 const COMPARE_AGAIN: Duration = Duration::from_secs(30);
 const COMPARE_EVERY: Duration = Duration::from_secs(3600);
-/// A node that fails so many comparisons in a row is down or reports its store, so it isn't awaited.
+/// A node that fails so many comparisons in a row is down or reports its store, so it isn't
+/// awaited.
 const COMPARE_TRIES: u32 = 3;
 
 /// Runs until the node stops. It begins anew whenever the catalogue names another store.
@@ -77,7 +79,8 @@ struct Watch<'a> {
 }
 
 impl Watch<'_> {
-    /// Lets health follow the store while nothing else uses it, and logs the failures of all requests.
+    /// Lets health follow the store while nothing else uses it, and logs the failures of all
+    /// requests.
     async fn verify(&self) {
         let mut has_warned = false;
         loop {
@@ -110,7 +113,8 @@ impl Watch<'_> {
             self.remote.set_sharing(claim.is_shared, claim.may_delete && is_alone);
             if matches!(event, Event::ReadOther) && self.warns("the store is shared") {
                 tracing::warn!(
-                    "a copy of this node uses the same store; no object is deleted until it has stopped"
+                    "a copy of this node uses the same store; no object is deleted until it has \
+                     stopped"
                 );
             }
             match event {
@@ -126,7 +130,8 @@ impl Watch<'_> {
         let key = keys::node(self.context.node_id());
         let own = Bytes::from(format!("{:016x}\n", self.context.identity.boot.random));
         if writes {
-            // A value may be missing because the mount is, and then nothing must be written in its place.
+            // A value may be missing because the mount is, and then nothing must be written in its
+            // place.
             self.remote.verify().await?;
             return self.remote.put(&key, own).await.map(|()| Event::Wrote);
         }
@@ -173,7 +178,8 @@ impl Watch<'_> {
         }
     }
 
-    /// The leader of group 0 empties the folders of deleted topics. All nodes time them, for a new leader.
+    /// The leader of group 0 empties the folders of deleted topics. All nodes time them, for a new
+    /// leader.
     async fn clean_up(&self) {
         loop {
             // A failure shows in `trouble`, and the next pass tries again.

@@ -1,5 +1,5 @@
-//! Runs a [`Keeper`] for each replica of a topic that is or was tiered, and proposes what its rounds
-//! return. All of it runs on the store's runtime, so nothing else waits for the store.
+//! Runs a [`Keeper`] for each replica of a topic that is or was tiered, and proposes what its
+//! rounds return. All of it runs on the store's runtime, so nothing else waits for the store.
 
 use super::tier_watch;
 use crate::base::random::{random, random_seed};
@@ -29,7 +29,8 @@ const ROUNDS_AT_ONCE: usize = 4;
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// The pause doubles up to this while the rounds of a log fail and get nothing done.
 const BACK_OFF_MAX: Duration = Duration::from_secs(10);
-/// The longest wait for a round's entries. After it the next round may upload the same frames again.
+/// The longest wait for a round's entries. After it the next round may upload the same frames
+/// again.
 const ENTRY_TIMEOUT: Duration = Duration::from_secs(20);
 /// How often the log's reader is asked whether it shows a committed entry.
 const ENTRY_CHECK_EVERY: Duration = Duration::from_millis(2);
@@ -208,7 +209,12 @@ impl Keepers {
             }
         };
         if let Some(times) = self.context.warns(what) {
-            tracing::warn!(partition = self.context.name_of_log(handle.log), error = %failure, times, "{what}");
+            tracing::warn!(
+                partition = self.context.name_of_log(handle.log),
+                error = %failure,
+                times,
+                "{what}"
+            );
         }
     }
 }

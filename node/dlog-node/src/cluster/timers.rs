@@ -1,5 +1,6 @@
 //! Keeps the timers of this node's replicas: notes how far each has come, tells it which waits are
-//! over, and saves the notes. [`dlog_storage::directory::timers`] says how time counts across a restart.
+//! over, and saves the notes. [`dlog_storage::directory::timers`] says how time counts across a
+//! restart.
 
 use super::producer_expiry::{self, Sweep};
 use crate::shard::inbox::ShardMessage;
@@ -15,7 +16,8 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// For so long after a start it looks more often, because the first requests may depend on the downtime.
+/// For so long after a start it looks more often, because the first requests may depend on the
+/// downtime.
 const EAGER_FOR: Duration = Duration::from_secs(10);
 /// The longest time between two searches for expired producers.
 const SWEEP_EVERY_MAX: Duration = Duration::from_secs(60);
@@ -24,8 +26,8 @@ const SAVED_BYTES_PER_SECOND: usize = 2048;
 const SAVE_EVERY_MIN: Duration = Duration::from_secs(10);
 const SAVE_EVERY_MAX: Duration = Duration::from_secs(600);
 
-/// How long the notes for producers wait for the time of a majority. Without it they get no downtime,
-/// and may replace a note that would.
+/// How long the notes for producers wait for the time of a majority. Without it they get no
+/// downtime, and may replace a note that would.
 const CLOCK_WAIT: Duration = Duration::from_secs(60);
 
 /// For each replica, the index through which it was told that retries have ended.

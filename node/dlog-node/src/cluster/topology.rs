@@ -1,5 +1,5 @@
-//! Tells the shards how far away the other nodes are, which of them should lead, and how fast replicas
-//! may catch up.
+//! Tells the shards how far away the other nodes are, which of them should lead, and how fast
+//! replicas may catch up.
 
 use crate::shard::inbox::ShardMessage;
 use crate::shard::replicator::TICK;
@@ -43,7 +43,8 @@ pub async fn keep_telling(context: Arc<NodeContext>) {
     }
 }
 
-/// A node that is down keeps its last round trip, since it will most likely return to the same place.
+/// A node that is down keeps its last round trip, since it will most likely return to the same
+/// place.
 fn round_trips(context: &NodeContext, mut known: BTreeMap<NodeId, u32>) -> BTreeMap<NodeId, u32> {
     for (node, round_trip) in context.links.round_trips() {
         match round_trip.div_duration_f32(TICK) as u32 {

@@ -14,8 +14,8 @@ use tokio::time::Instant;
 
 /// The longest wait for the object store.
 const WAIT_MAX: Duration = Duration::from_millis(300);
-/// The longest wait until a majority confirms the leader. It is shorter than [`REPORT_TIMEOUT`], after
-/// which the asking node gives up.
+/// The longest wait until a majority confirms the leader. It is shorter than [`REPORT_TIMEOUT`],
+/// after which the asking node gives up.
 const CONFIRMED_WITHIN: Duration = Duration::from_millis(800);
 
 /// A log, and the next offset to read.

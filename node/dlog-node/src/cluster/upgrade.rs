@@ -94,12 +94,13 @@ pub fn finished_level(catalogue: &Catalogue, levels: &Levels) -> Result<u32, Err
     match behind {
         None => Ok(newest),
         Some((info, Some(_))) => refused(format!(
-            "node {} runs dlog {}, which is older than what others run, and would be refused: restart it with their version first",
+            "node {} runs dlog {}, which is older than what others run, and would be refused: \
+             restart it with their version first",
             info.name, info.version
         )),
         Some((info, None)) => refused(format!(
-            "node {0} doesn't answer, and may run the older version: start it with the new one first; if it is lost \
-             permanently, run `{1}`",
+            "node {0} doesn't answer, and may run the older version: start it with the new one \
+             first; if it is lost permanently, run `{1}`",
             info.name,
             text::command("dlog node remove", &[&info.name], "--force")
         )),

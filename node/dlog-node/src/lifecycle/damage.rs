@@ -10,7 +10,8 @@ use dlog_storage::recovery::is_shard_empty;
 use dlog_storage::{Disk, Identity, OsDisk, StorageError};
 use std::path::Path;
 
-/// Fails if a shard is gone, since a new one would give its offsets again. `applied` is the state's index.
+/// Fails if a shard is gone, since a new one would give its offsets again. `applied` is the state's
+/// index.
 ///
 /// # Errors
 /// [`StorageError::Corrupt`], and the disk's errors.
@@ -22,7 +23,8 @@ pub fn check_shards(
     let has_run = applied > LogIndex::ZERO || disk.modified(identity::SPARE_FILE).is_ok();
     for shard in 0..identity.shards {
         if has_run && is_shard_empty(disk, ShardId(shard))? {
-            let detail = "the folder is missing or empty, although the node has run here (is its disk mounted?)";
+            let detail = "the folder is missing or empty, although the node has run here (is its \
+                          disk mounted?)";
             return Err(StorageError::corrupt(&format!("shard-{shard}"), 0, detail));
         }
     }
@@ -34,9 +36,10 @@ pub fn ways_back(data_dir: &Path, name: &str) -> String {
     let dir = text::flag("--data-dir", &data_dir.to_string_lossy());
     let remove = text::command("dlog node remove", &[name], "--force");
     format!(
-        "keep this directory. If a majority of the nodes runs, replace this one: `{remove}`, and `dlog serve --join` \
-         on an empty directory. If not, try `dlog recover {dir} --accept-loss`, with --survivors if other nodes \
-         have their data too. If that refuses, `dlog cluster backup DIR {dir}` saves every intact record"
+        "keep this directory. If a majority of the nodes runs, replace this one: `{remove}`, and \
+         `dlog serve --join` on an empty directory. If not, try `dlog recover {dir} \
+         --accept-loss`, with --survivors if other nodes have their data too. If that refuses, \
+         `dlog cluster backup DIR {dir}` saves every intact record"
     )
 }
 

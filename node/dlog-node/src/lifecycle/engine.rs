@@ -234,7 +234,10 @@ fn open_replicas(
     match timers::load(disk, identity.cluster) {
         Ok(loaded) => *replicas.timers.lock() = loaded,
         Err(error) => {
-            tracing::warn!(%error, "the timers can't be read, so retention may be late by one period")
+            tracing::warn!(
+                %error,
+                "the timers can't be read, so retention may be late by one period"
+            )
         }
     }
     Ok(Arc::new(replicas))
@@ -262,7 +265,8 @@ fn check_catalogue(config: &NodeConfig, catalogue: &Catalogue) -> anyhow::Result
     if catalogue.access().is_closed() && config.certificates.is_none() {
         let dir = config.data_dir.display();
         return Err(StartError::Settings(format!(
-            "{dir} belongs to a closed cluster (authentication is on): start the node with --certs DIR"
+            "{dir} belongs to a closed cluster (authentication is on): start the node with --certs \
+             DIR"
         ))
         .into());
     }

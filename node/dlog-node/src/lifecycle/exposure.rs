@@ -17,8 +17,8 @@ pub fn begin(config: &NodeConfig, auth: &Auth, catalogue: &Catalogue, identity: 
     }
     if auth.is_open() {
         tracing::warn!(
-            "the cluster is open (authentication is off): anyone who reaches it has full access, until you run `dlog \
-             cluster close`"
+            "the cluster is open (authentication is off): anyone who reaches it has full access, \
+             until you run `dlog cluster close`"
         );
     }
     if let Some(issue) = addresses::uncertified(config, certificates) {
@@ -26,7 +26,8 @@ pub fn begin(config: &NodeConfig, auth: &Auth, catalogue: &Catalogue, identity: 
     }
 }
 
-/// A node that was restarted without its usual settings would only say that it waits for the others.
+/// A node that was restarted without its usual settings would only say that it waits for the
+/// others.
 fn warn_if_only_local(config: &NodeConfig, catalogue: &Catalogue) {
     if is_local(host_of(&config.peer_advertise))
         && let Some(other) = catalogue
@@ -34,8 +35,8 @@ fn warn_if_only_local(config: &NodeConfig, catalogue: &Catalogue) {
             .find(|it| it.name != config.name && !is_local(host_of(&it.peer_address)))
     {
         tracing::warn!(
-            "the peer address is {}, which {} at {} can't reach from another machine: is --peer-listen or --config \
-             missing?",
+            "the peer address is {}, which {} at {} can't reach from another machine: is \
+             --peer-listen or --config missing?",
             config.peer_advertise,
             other.name,
             other.peer_address

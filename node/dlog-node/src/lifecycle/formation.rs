@@ -62,11 +62,19 @@ impl Formation {
         match (self.identity.cluster == ClusterId::default(), config.join.is_empty()) {
             (true, true) => {
                 bootstrap::form(&self.state, &mut self.identity, readiness).await?;
-                tracing::info!(cluster = %self.identity.cluster, node = %self.identity.node, "the cluster is formed");
+                tracing::info!(
+                    cluster = %self.identity.cluster,
+                    node = %self.identity.node,
+                    "the cluster is formed"
+                );
             }
             (true, false) => {
                 joining::join(&self.state, config, &mut self.identity, readiness).await?;
-                tracing::info!(cluster = %self.identity.cluster, node = %self.identity.node, "joined the cluster");
+                tracing::info!(
+                    cluster = %self.identity.cluster,
+                    node = %self.identity.node,
+                    "joined the cluster"
+                );
             }
             (false, true) if lists_founders(config, &self.identity) => {}
             // Both flags are allowed after the first start: a service's configuration can keep
@@ -87,7 +95,8 @@ fn check_known(config: &NodeConfig, disk: &OsDisk, identity: &Identity) -> anyho
     let dir = config.data_dir.display();
     if identity.name != config.name {
         return Err(StartError::needs_operator(format!(
-            "the data directory {dir} belongs to node {}, not {}: start it with {} or use another --data-dir",
+            "the data directory {dir} belongs to node {}, not {}: start it with {} or use another \
+             --data-dir",
             identity.name,
             config.name,
             text::flag("--name", &identity.name)
@@ -97,8 +106,9 @@ fn check_known(config: &NodeConfig, disk: &OsDisk, identity: &Identity) -> anyho
     if formed && !lists_founders(config, identity) && !has_grown(disk, identity)? {
         let names: Vec<&str> = identity.bootstrap.iter().map(|m| m.name.as_str()).collect();
         return Err(StartError::needs_operator(format!(
-            "the data directory {dir} belongs to a cluster formed by {}, which isn't the one in --initial-cluster: use the \
-             directory of that cluster, or an empty one. If only addresses have changed, list exactly these nodes",
+            "the data directory {dir} belongs to a cluster formed by {}, which isn't the one in \
+             --initial-cluster: use the directory of that cluster, or an empty one. If only \
+             addresses have changed, list exactly these nodes",
             names.join(", ")
         )));
     }
@@ -134,8 +144,9 @@ fn draw(config: &NodeConfig, disk: &OsDisk) -> anyhow::Result<Identity> {
         entries.iter().map(String::as_str).filter(|name| !expected(name)).collect();
     if !foreign.is_empty() {
         bail!(StartError::needs_operator(format!(
-            "the data directory {} isn't empty ({}) but has no identity file: it is not a dlog data directory, or it \
-             is incomplete. Use an empty directory, or save its records with `dlog cluster backup DIR --data-dir DATA`",
+            "the data directory {} isn't empty ({}) but has no identity file: it is not a dlog \
+             data directory, or it is incomplete. Use an empty directory, or save its records with \
+             `dlog cluster backup DIR --data-dir DATA`",
             config.data_dir.display(),
             foreign.join(", ")
         )));

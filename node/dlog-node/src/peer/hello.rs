@@ -121,8 +121,8 @@ impl HelloCheck {
         v1::Welcome { hello: Some(self.own(priority)), reported, ..v1::Welcome::default() }
     }
 
-    /// Ends this node if it has less than it had reported. Only the node itself can judge that within
-    /// one boot, since a hello may arrive after a later report.
+    /// Ends this node if it has less than it had reported. Only the node itself can judge that
+    /// within one boot, since a hello may arrive after a later report.
     ///
     /// # Errors
     /// The reason.
@@ -135,9 +135,9 @@ impl HelloCheck {
             return Ok(());
         }
         let why = format!(
-            "{peer} knows of writes of this process that it no longer has: its machine was resumed from a snapshot. It \
-             exits, since it has forgotten acks and votes. Replace the node; or, if all nodes were rolled back, stop \
-             them and run `dlog recover --rolled-back`"
+            "{peer} knows of writes of this process that it no longer has: its machine was resumed \
+             from a snapshot. It exits, since it has forgotten acks and votes. Replace the node; \
+             or, if all nodes were rolled back, stop them and run `dlog recover --rolled-back`"
         );
         self.end(why.clone());
         Err(why)
@@ -165,8 +165,8 @@ impl HelloCheck {
         let level = self.level.load(Ordering::Relaxed);
         if hello.level < level {
             let text = format!(
-                "node {} runs dlog {}, which is too old: the cluster is at feature level {level}, but that version \
-                 supports only level {}",
+                "node {} runs dlog {}, which is too old: the cluster is at feature level {level}, \
+                 but that version supports only level {}",
                 hello.name, hello.version, hello.level
             );
             return Err(refuse(text, None));
@@ -299,15 +299,17 @@ impl HelloCheck {
         }
         let reason = if start.removed {
             format!(
-                "{text}. This process exits. If the cluster was recovered without it, `dlog cluster backup DIR \
-                 --data-dir DATA` saves what only it has; otherwise its data directory is no longer needed"
+                "{text}. This process exits. If the cluster was recovered without it, `dlog \
+                 cluster backup DIR --data-dir DATA` saves what only it has; otherwise its data \
+                 directory is no longer needed"
             )
         } else {
             format!(
-                "{peer} refuses this start of the data directory: {text}. This process exits so that no acknowledged \
-                 record is lost; don't start this directory again. If the original directory still exists as the \
-                 node left it, restore that; otherwise replace the node with a new one. If all nodes come from \
-                 snapshots, stop them and run `dlog recover --rolled-back`"
+                "{peer} refuses this start of the data directory: {text}. This process exits so \
+                 that no acknowledged record is lost; don't start this directory again. If the \
+                 original directory still exists as the node left it, restore that; otherwise \
+                 replace the node with a new one. If all nodes come from snapshots, stop them and \
+                 run `dlog recover --rolled-back`"
             )
         };
         self.refused.send_replace(Some(reason));

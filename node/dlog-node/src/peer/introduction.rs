@@ -24,8 +24,9 @@ pub struct Introduction {
 }
 
 impl Introduction {
-    /// Greets the addresses until this node is registered and has found every other one. The catalogue
-    /// doesn't reach a node that has moved and knows none of the new addresses, such as a founder.
+    /// Greets the addresses until this node is registered and has found every other one. The
+    /// catalogue doesn't reach a node that has moved and knows none of the new addresses, such as a
+    /// founder.
     pub async fn run(self, addresses: Vec<String>, mut registered: watch::Receiver<bool>) {
         let mut greetings = JoinSet::new();
         for address in addresses {

@@ -276,7 +276,8 @@ impl Outgoing {
     }
 }
 
-/// A bundle of `first` and further queued messages, up to the size limit. Its `messages` go to `fields`.
+/// A bundle of `first` and further queued messages, up to the size limit. Its `messages` go to
+/// `fields`.
 fn bundle(
     first: OutboxItem,
     queue: &mut OutboxEnd,

@@ -436,7 +436,8 @@ impl PeerPool {
         .await
     }
 
-    /// Awaits a call. Callers choose `timeout` for a near node, so the round trips to a far one are added.
+    /// Awaits a call. Callers choose `timeout` for a near node, so the round trips to a far one are
+    /// added.
     async fn answered<T>(
         &self,
         node: NodeId,

@@ -18,8 +18,9 @@ pub fn refuse(catalogue: &Catalogue, peer: Admitted) -> Result<Admitted, HelloRe
         return Ok(peer);
     };
     let text = format!(
-        "node {name} (id {id}) was decommissioned or removed: it is no longer a node of this cluster. To use the machine again, \
-         start a new node with an empty data directory (dlog serve {named} --data-dir DIR)",
+        "node {name} (id {id}) was decommissioned or removed: it is no longer a node of this \
+         cluster. To use the machine again, start a new node with an empty data directory (dlog \
+         serve {named} --data-dir DIR)",
         named = dlog_core::text::flag("--name", &info.name),
         name = info.name,
         id = info.node

@@ -130,7 +130,10 @@ impl CommitterPort for Port {
             CommitterOutput::CheckpointMade => self.checkpoint_failed = false,
             CommitterOutput::NoCheckpoint(error) => {
                 if !std::mem::replace(&mut self.checkpoint_failed, true) {
-                    tracing::warn!(%error, "not enough disk space for a checkpoint; it will be retried");
+                    tracing::warn!(
+                        %error,
+                        "not enough disk space for a checkpoint; it will be retried"
+                    );
                 }
             }
         }
@@ -178,7 +181,10 @@ fn log_level(before: SpaceLevel, space: Space) {
             tracing::error!(%space, "the disk is full: refusing records from producers")
         }
         SpaceLevel::Exhausted => {
-            tracing::error!(%space, "the disk is exhausted: refusing all records, including replicated ones")
+            tracing::error!(
+                %space,
+                "the disk is exhausted: refusing all records, including replicated ones"
+            )
         }
     }
 }

@@ -28,8 +28,8 @@ struct Seen {
     stuck_for: Duration,
 }
 
-/// One thread's work on a disk. Odd while an operation is in flight, and then a number that identifies
-/// the operation. Even while the thread waits for work.
+/// One thread's work on a disk. Odd while an operation is in flight, and then a number that
+/// identifies the operation. Even while the thread waits for work.
 #[derive(Debug, Default)]
 pub struct Operation(AtomicU64);
 
@@ -74,12 +74,12 @@ impl DiskHealth {
             return Some(HealthIssue {
                 code: "disk_stuck",
                 detail: format!(
-                    "its disk doesn't answer: a write has waited for {} s, and the node leads no partitions until \
-                     the disk recovers",
+                    "its disk doesn't answer: a write has waited for {} s, and the node leads no \
+                     partitions until the disk recovers",
                     stuck_for.as_secs()
                 ),
-                next: "check the kernel log and the disk's health on that machine; if it doesn't recover, replace the \
-                     disk or the node",
+                next: "check the kernel log and the disk's health on that machine; if it doesn't \
+                       recover, replace the disk or the node",
             });
         }
         let refused = match state.space.level {
@@ -90,7 +90,8 @@ impl DiskHealth {
         Some(HealthIssue {
             code: "disk_full",
             detail: format!("its disk is full: {}; {refused}", state.space),
-            next: "free some space on that disk, shorten retention or delete topics; writes then resume automatically",
+            next: "free some space on that disk, shorten retention or delete topics; writes then \
+                   resume automatically",
         })
     }
 
@@ -140,8 +141,8 @@ impl DiskWatch {
             Stall::Well => None,
             Stall::Stuck(busy) => Some(busy),
             Stall::Hopeless(busy) => crate::base::fatal::give_up(&format!(
-                "the disk of the {files} hasn't answered a write for {} s; check the kernel log and the \
-                 disk's health",
+                "the disk of the {files} hasn't answered a write for {} s; check the kernel log \
+                 and the disk's health",
                 busy.as_secs()
             )),
         });

@@ -102,10 +102,14 @@ impl Port {
     fn report(&mut self, report: FlusherReport) {
         match &report {
             FlusherReport::NoRoom(error) if !std::mem::replace(&mut self.is_stuck, true) => {
-                tracing::error!(%error, "segments can't be written; new records stay in the journal until there is space");
+                tracing::error!(%error, "segments can't be written; new records stay in the \
+                                         journal until there is space");
             }
             FlusherReport::NotClosed(error) => {
-                tracing::warn!(%error, "stopping without a last checkpoint; the next start recovers from the journal");
+                tracing::warn!(
+                    %error,
+                    "stopping without a last checkpoint; the next start recovers from the journal"
+                );
             }
             FlusherReport::Written => self.is_stuck = false,
             _ => {}

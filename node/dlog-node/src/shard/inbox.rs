@@ -245,7 +245,8 @@ impl Inbox {
         Inbox::sized(limits::SHARD_INBOX_BYTES_MAX)
     }
 
-    /// A new queue, with its sender and its receiver. Peers wait while `received_max` bytes aren't durable.
+    /// A new queue, with its sender and its receiver. Peers wait while `received_max` bytes aren't
+    /// durable.
     pub fn sized(received_max: usize) -> (Inbox, mpsc::UnboundedReceiver<ShardMessage>) {
         let (sender, receiver) = mpsc::unbounded_channel();
         let (woken, admitted, received, readers) = Default::default();
@@ -289,7 +290,10 @@ impl Inbox {
                 ErrorCode::Overloaded,
                 Stage::Admission,
                 Outcome::Rejected,
-                format!("{before} bytes are waiting for the disk or for other replicas; retry in a moment"),
+                format!(
+                    "{before} bytes are waiting for the disk or for other replicas; retry in a \
+                     moment"
+                ),
             )
             .with_retry_after_ms(20));
         }

@@ -17,8 +17,8 @@ use tokio::sync::mpsc;
 pub const FULL_BUNDLE_BYTES: usize = 128 * limits::KIB;
 const _: () = assert!(FULL_BUNDLE_BYTES <= limits::PEER_BUNDLE_BYTES_MAX);
 
-/// Appends have their own streams to each peer, so that a heartbeat never waits behind a megabyte of
-/// entries. All appends of a group use the same stream, so their order holds.
+/// Appends have their own streams to each peer, so that a heartbeat never waits behind a megabyte
+/// of entries. All appends of a group use the same stream, so their order holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Priority {
     /// Votes, heartbeats, answers.

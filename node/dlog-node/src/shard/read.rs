@@ -1,8 +1,9 @@
-//! [`PartitionReader`]: every read of a replica's records, for all protocols and for the node itself.
+//! [`PartitionReader`]: every read of a replica's records, for all protocols and for the node
+//! itself.
 //!
 //! A read returns batches, or one thing to wait for. `answer` counts it against the node's memory,
-//! and Kafka's clients get it as it is. `records` turns it into what dlog's own readers get. `visible`,
-//! `by_time` and `lag` search with it, and `jobs` reads for queues.
+//! and Kafka's clients get it as it is. `records` turns it into what dlog's own readers get.
+//! `visible`, `by_time` and `lag` search with it, and `jobs` reads for queues.
 //! The pure decisions are in [`dlog_shard::read`].
 
 mod answer;
@@ -109,8 +110,8 @@ impl PartitionReader {
         }
     }
 
-    /// Reads at least one batch of a range, and at most about `bytes_max` bytes. With `is_cached` they
-    /// are expected in memory, and are read on the caller's thread.
+    /// Reads at least one batch of a range, and at most about `bytes_max` bytes. With `is_cached`
+    /// they are expected in memory, and are read on the caller's thread.
     pub(crate) async fn read(
         &self,
         range: Range<Offset>,
@@ -159,7 +160,8 @@ impl PartitionReader {
         hides.then(|| self.replica.aborts())
     }
 
-    /// Runs a read of the segments, and reports the damage that it meets. `None` if there are none yet.
+    /// Runs a read of the segments, and reports the damage that it meets. `None` if there are none
+    /// yet.
     async fn with_segments<T: Send + 'static>(
         &self,
         is_cached: bool,

@@ -76,7 +76,11 @@ pub fn run(
                 let found =
                     replicas.reader(log).map(|reader| reader.faults_in(segment, &mut |_| true));
                 let faults = found.unwrap_or_else(|| Ok(Vec::new())).unwrap_or_else(|error| {
-                    tracing::error!(partition = replicas.names.of_log(log), %error, "can't examine a damaged segment");
+                    tracing::error!(
+                        partition = replicas.names.of_log(log),
+                        %error,
+                        "can't examine a damaged segment"
+                    );
                     Vec::new()
                 });
                 inbox.send(ShardMessage::Repair(RepairMessage::Found { replica, segment, faults }));
@@ -108,7 +112,13 @@ fn fetch(request: &FetchRequest, inbox: &Inbox, replicas: &Arc<Replicas>) -> usi
     };
     if let Err(error) = &frames {
         let partition = replicas.names.of_log(log);
-        tracing::warn!(partition, from = %request.from, to = %request.to, %error, "a read for another replica failed");
+        tracing::warn!(
+            partition,
+            from = %request.from,
+            to = %request.to,
+            %error,
+            "a read for another replica failed"
+        );
     }
     let bytes = frames.iter().flatten().map(Frame::encoded_bytes).sum();
     inbox.send(ShardMessage::EntriesRead { replica, fetch: request.fetch, frames });
@@ -137,7 +147,11 @@ fn load(
     match restore(reader.as_ref(), restored.clone(), states, seed, &replicas.names) {
         Ok(loaded) => Some(loaded),
         Err(error) => {
-            tracing::error!(partition = replicas.names.of_log(log), %error, "a replica can't be loaded after its repair");
+            tracing::error!(
+                partition = replicas.names.of_log(log),
+                %error,
+                "a replica can't be loaded after its repair"
+            );
             // This can only fail if the membership can't be decoded, and that succeeded before.
             DamagedReplica::stuck(restored, error.to_string())
                 .ok()

@@ -68,7 +68,8 @@ pub struct ReplicaHandle {
     ages: Mutex<Arc<Ages>>,
     /// For a table: how far its index goes.
     pub(crate) indexed: LazyLock<watch::Sender<Option<Coverage>>>,
-    /// When the last shared read index was asked for, and its answer. Locked while the next is under way.
+    /// When the last shared read index was asked for, and its answer. Locked while the next is
+    /// under way.
     shared_end: tokio::sync::Mutex<Option<(tokio::time::Instant, Offset)>>,
     /// See [`ReplicaHandle::time_in_term`].
     first_in_term: Mutex<Option<(dlog_core::Term, tokio::time::Instant)>>,
@@ -156,7 +157,8 @@ impl ReplicaHandle {
         self.progress.has_changed().is_err()
     }
 
-    /// Notes that a consumer reads here. A follower then hears of each commit at once, until it restarts.
+    /// Notes that a consumer reads here. A follower then hears of each commit at once, until it
+    /// restarts.
     pub fn note_reader(&self, progress: &ReplicaProgress) {
         if progress.role == Role::Follower && !self.has_readers.swap(true, Ordering::Relaxed) {
             self.inbox.send(ShardMessage::HasReaders { replica: self.replica });

@@ -468,7 +468,11 @@ impl ReplicatorShell {
     }
 
     fn move_log_start(&mut self, replica: ReplicaId, to: Confirmed<LogStart>) {
-        tracing::debug!(partition = self.port.name(replica), to = %to.bound().offset, "retention moves the log start");
+        tracing::debug!(
+            partition = self.port.name(replica),
+            to = %to.bound().offset,
+            "retention moves the log start"
+        );
         let (reply, answer) = oneshot::channel();
         self.retention.asked(replica, answer);
         self.delete_below(replica, to, reply);

@@ -25,6 +25,11 @@ pub fn restore(
     let options =
         RestoreOptions { states, replica: ReplicaOptions::of_node(), read_bytes: REPLAY_BYTES };
     dlog_shard::restore(reader, restored, &options, seed, |error, faults| {
-        tracing::warn!(partition, %error, faults = faults.len(), "a replica is waiting for its log to be repaired from its peers");
+        tracing::warn!(
+            partition,
+            %error,
+            faults = faults.len(),
+            "a replica is waiting for its log to be repaired from its peers"
+        );
     })
 }

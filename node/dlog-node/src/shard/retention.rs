@@ -1,10 +1,11 @@
 //! Retention on a shard. Every few seconds it checks all logs that have limits, a few logs in each
-//! tick, and computes the new log starts of those that are led here. Followers get a new log start as
-//! an entry of the log. They end their own segments, so that they can tell the records' ages.
+//! tick, and computes the new log starts of those that are led here. Followers get a new log start
+//! as an entry of the log. They end their own segments, so that they can tell the records' ages.
 //!
 //! All its inputs are in memory, so it never waits for the disk. [`dlog_storage::log::retention`]
-//! decides what is deleted. A task then has group 0 confirm the limits, and the log is planned again.
-//! In a log with transactions, that task first counts the hidden offsets below the new log start.
+//! decides what is deleted. A task then has group 0 confirm the limits, and the log is planned
+//! again. In a log with transactions, that task first counts the hidden offsets below the new log
+//! start.
 
 use super::inbox::ReplyResult;
 use super::read::PartitionReader;
@@ -154,8 +155,8 @@ impl Retention {
         )
     }
 
-    /// Notes that the search for a planned log start begins. Returns the limits of that plan, and where
-    /// to send the result.
+    /// Notes that the search for a planned log start begins. Returns the limits of that plan, and
+    /// where to send the result.
     pub fn begin_search(
         &mut self,
         replica: ReplicaId,

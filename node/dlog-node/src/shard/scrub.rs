@@ -37,7 +37,8 @@ impl Scrub {
         Scrub { replicas, metrics, stop, shards, every }
     }
 
-    /// Runs until the node stops. A pass may take weeks, so it first completes that of the last run.
+    /// Runs until the node stops. A pass may take weeks, so it first completes that of the last
+    /// run.
     pub fn run(self) {
         let unfinished = self.replicas.timers.lock().scrub;
         if unfinished != START && !self.pass_from(unfinished) {

@@ -241,7 +241,11 @@ fn report_damage(
                 .iter()
                 .find(|found| found.state.replica == replica)
                 .map(|found| found.state.log);
-            tracing::error!(partition = log.map(|log| plan.replicas.names.of_log(log)), %error, "damage was found at the start");
+            tracing::error!(
+                partition = log.map(|log| plan.replicas.names.of_log(log)),
+                %error,
+                "damage was found at the start"
+            );
             inbox.send(ShardMessage::Repair(RepairMessage::Met { replica, segment }));
         } else {
             beyond_repair.entry(replica).or_insert(error);

@@ -36,8 +36,8 @@ impl NodeContext {
         self.links.is_peer_behind(node)
     }
 
-    /// Whether the others may be going on without this node. If they are known to have ended, it is a
-    /// last survivor instead, and clients have nowhere else to go.
+    /// Whether the others may be going on without this node. If they are known to have ended, it is
+    /// a last survivor instead, and clients have nowhere else to go.
     pub fn is_cut_off(&self) -> bool {
         let knows_cluster = !self.catalogue().metadata_voters().intended.is_empty();
         knows_cluster
@@ -55,8 +55,8 @@ impl NodeContext {
                 < majority(voters.len())
     }
 
-    /// Waits until the catalogue has every change that a peer has told of. It sends no message, so it
-    /// also works while group 0 has no majority.
+    /// Waits until the catalogue has every change that a peer has told of. It sends no message, so
+    /// it also works while group 0 has no majority.
     ///
     /// # Errors
     /// `unavailable` if the node is behind. The error names a node that isn't.
@@ -80,14 +80,15 @@ impl NodeContext {
         }
     }
 
-    /// Fails at once where a request for group 0 could only time out, so that the client asks another node.
+    /// Fails at once where a request for group 0 could only time out, so that the client asks
+    /// another node.
     pub(crate) fn check_reaches_metadata(&self) -> Result<(), ErrorDetail> {
         if self.links.is_behind() {
             return Err(self.behind());
         }
         if self.is_cut_off() {
-            let text = "this node reaches no majority of the metadata group; ask another node, or see `dlog cluster \
-                        health`";
+            let text = "this node reaches no majority of the metadata group; ask another node, or \
+                        see `dlog cluster health`";
             return Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text));
         }
         Ok(())
@@ -99,7 +100,8 @@ impl NodeContext {
     }
 
     fn behind(&self) -> ErrorDetail {
-        let text = "this node's cluster metadata is out of date; ask another node, or see `dlog cluster health`";
+        let text = "this node's cluster metadata is out of date; ask another node, or see `dlog \
+                    cluster health`";
         let error = ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text);
         ErrorDetail { leader: self.connectivity().best_peer(), ..error }
     }

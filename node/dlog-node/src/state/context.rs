@@ -170,8 +170,8 @@ impl NodeContext {
         self.replicas.names.of_log(log)
     }
 
-    /// Whether another node has a stream of messages open to this one, or only their link is cut. Just
-    /// after a start, a peer that wasn't heard yet isn't known to be down.
+    /// Whether another node has a stream of messages open to this one, or only their link is cut.
+    /// Just after a start, a peer that wasn't heard yet isn't known to be down.
     pub fn may_be_up(&self, node: NodeId) -> bool {
         let is_expected = || {
             self.running_since.elapsed() < FIRST_MOMENTS
@@ -200,7 +200,8 @@ impl NodeContext {
         let text = match self.replicas.get(log) {
             Some(handle) if !handle.progress().is_stopped => return Ok(handle),
             Some(_) => {
-                "this node's replica of the partition is damaged, and can't start; see `dlog cluster health`"
+                "this node's replica of the partition is damaged, and can't start; see `dlog \
+                 cluster health`"
             }
             None => "this node has no replica of the partition; ask for its leader again",
         };

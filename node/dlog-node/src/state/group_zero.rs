@@ -94,7 +94,8 @@ impl GroupZero {
             None => Err(no_leader("this node knows no leader of the metadata group")),
             Some(leader) if leader == self.node => self.execute_here(command).await,
             Some(leader) => {
-                // Over a cut link no answer comes, and the next leader takes the command just as well.
+                // Over a cut link no answer comes, and the next leader takes the command just as
+                // well.
                 let mut progress = handle.watch();
                 let replaced =
                     progress.wait_for(|now| now.leader.is_some_and(|other| other.node() != leader));
@@ -149,7 +150,8 @@ impl GroupZero {
         self.applied.clone().wait_for(|a| *a >= index).await.map_err(|_| stopped())?;
         let outcome = self.catalogue.borrow().outcome(id).cloned().ok_or_else(|| {
             let text =
-                "the command was applied, but its outcome is no longer known; check the state of the topic or node";
+                "the command was applied, but its outcome is no longer known; check the state of \
+                 the topic or node";
             ErrorDetail::unknown(ErrorCode::Internal, Stage::Service, text)
         })?;
         Ok((index, outcome))
@@ -176,7 +178,8 @@ fn no_leader(message: &str) -> ErrorDetail {
 
 fn gave_up(may_be_applied: bool, timeout: Duration) -> ErrorDetail {
     let text = format!(
-        "the metadata group did not answer within {timeout:?}; `dlog cluster health` shows what is wrong"
+        "the metadata group did not answer within {timeout:?}; `dlog cluster health` shows what is \
+         wrong"
     );
     if may_be_applied {
         ErrorDetail::unknown(ErrorCode::Timeout, Stage::Service, text)
@@ -196,8 +199,8 @@ pub fn check_level(catalogue: &Catalogue, body: &CommandBody) -> Result<(), Erro
     }
     let versions: BTreeSet<&str> = catalogue.nodes().map(|info| info.version.as_str()).collect();
     let text = format!(
-        "this needs formats that older versions don't support, and the upgrade isn't finished (the nodes run {}): \
-         once every node has the new version, run `dlog cluster finish-upgrade`",
+        "this needs formats that older versions don't support, and the upgrade isn't finished (the \
+         nodes run {}): once every node has the new version, run `dlog cluster finish-upgrade`",
         Vec::from_iter(versions).join(" and ")
     );
     Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text))

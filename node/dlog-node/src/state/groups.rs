@@ -81,7 +81,8 @@ pub struct MeasuredQueue {
     pub ready_since_ms: Option<i64>,
     /// Whether it or its coordinator has used half of the room for unfinished jobs.
     pub is_half_full: bool,
-    /// A topic that may delete the jobs that their producers have delayed, and the setting that does it.
+    /// A topic that may delete the jobs that their producers have delayed, and the setting that
+    /// does it.
     pub short_retention: Option<(String, String)>,
 }
 

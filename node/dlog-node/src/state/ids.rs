@@ -41,7 +41,8 @@ struct State {
 }
 
 /// Limits the ids to [`PER_MILLISECOND`], after a [`BURST`]. Without it, one caller could move the
-/// node's ids years ahead. It uses the monotonic clock, so a wall clock that is behind slows nobody.
+/// node's ids years ahead. It uses the monotonic clock, so a wall clock that is behind slows
+/// nobody.
 #[derive(Default)]
 struct Pace {
     /// When the ids that were taken so far will have been earned.
@@ -73,7 +74,8 @@ impl Ids {
     pub async fn next(&self, count: u32) -> Result<Vec<i64>, ErrorDetail> {
         if self.node > NODE_MAX {
             let text = format!(
-                "this node has the id {}, and only nodes up to {NODE_MAX} can give ids; ask an older node",
+                "this node has the id {}, and only nodes up to {NODE_MAX} can give ids; ask an \
+                 older node",
                 self.node
             );
             let error = ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text);
@@ -134,8 +136,8 @@ fn explain(refusal: Refusal, now: TimestampMs) -> ErrorDetail {
             show_time(ceiling.0)
         ),
         Refusal::ClockAhead { ceiling } => format!(
-            "decades after {}: correct the clock; if it is right, stop the node and run `truncate -s {} \
-             {CEILING_FILE}` in its data directory",
+            "decades after {}: correct the clock; if it is right, stop the node and run `truncate \
+             -s {} {CEILING_FILE}` in its data directory",
             show_time(ceiling.0),
             since_epoch_ms(now) / 1000
         ),

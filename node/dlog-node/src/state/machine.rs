@@ -90,7 +90,11 @@ impl<S: StateStore> StateMachine for CatalogueMachine<S> {
             match state.catalogue(index) {
                 Ok((catalogue, entries)) => {
                     self.store.replace(entries, index, origin)?;
-                    tracing::info!(%index, bytes = state.len(), "installed a snapshot of the cluster metadata");
+                    tracing::info!(
+                        %index,
+                        bytes = state.len(),
+                        "installed a snapshot of the cluster metadata"
+                    );
                     self.catalogue = Arc::new(catalogue);
                 }
                 Err(reason) => result = Err(reason),

@@ -1,5 +1,5 @@
-//! Batches that a topic's `max.batch.bytes` allows and dlog refuses. The setting reads back as it was
-//! given, so only the log and health can tell an operator that records are refused.
+//! Batches that a topic's `max.batch.bytes` allows and dlog refuses. The setting reads back as it
+//! was given, so only the log and health can tell an operator that records are refused.
 
 use super::context::NodeContext;
 use dlog_core::TopicId;

@@ -82,7 +82,8 @@ impl ClusterSnapshot {
     }
 }
 
-/// The records of a replica: one for each offset, except where compaction and recoveries have left gaps.
+/// The records of a replica: one for each offset, except where compaction and recoveries have left
+/// gaps.
 fn records(replica: &ReplicaReport, gaps: &RecoveryGaps) -> u64 {
     let (to, kept) = replica.compaction.as_ref().map_or((0, 0), |clean| (clean.to, clean.records));
     let clean = kept.min(to.saturating_sub(replica.log_start));

@@ -141,7 +141,8 @@ impl Parts {
         Ok(batches)
     }
 
-    /// Notes that a reader has got batches of a block. If they were the last ones, the block may go.
+    /// Notes that a reader has got batches of a block. If they were the last ones, the block may
+    /// go.
     pub fn note_read(&self, log: LogId, place: &Place, is_finished: bool) {
         let time = if is_finished { Duration::ZERO } else { BEGUN_KEPT };
         self.cache.keep(&(log, place.object.name, Some(place.number)), time);

@@ -25,7 +25,8 @@ use std::time::{Duration, Instant};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::{Semaphore, oneshot};
 
-/// A verification has less time than other requests, so that health soon notices a store that hangs.
+/// A verification has less time than other requests, so that health soon notices a store that
+/// hangs.
 const VERIFY_WITHIN: Duration = Duration::from_secs(10);
 /// So much unused time counts, so that a reader that pauses briefly still gets the whole rate.
 const RATE_CREDIT: Duration = Duration::from_millis(250);
@@ -125,7 +126,8 @@ impl Remote {
             .await
     }
 
-    /// A range waits for the rate of reads. A whole object is read only after its upload, which has paid.
+    /// A range waits for the rate of reads. A whole object is read only after its upload, which has
+    /// paid.
     pub async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError> {
         let mut _permit = None;
         if let Some(range) = &range {
@@ -173,13 +175,14 @@ impl Remote {
                 Ok(Ok(_)) => Ok(()),
                 Ok(Err(StoreError::NotFound(_))) if id.is_none() => Ok(()),
                 Ok(Err(StoreError::NotFound(_))) => Err(StoreError::Failed(format!(
-                    "{location} isn't this cluster's store, because it has no {key}; give all nodes the same \
-                     bucket and prefix, or check that the folder is mounted; if the store is lost for good, see \
-                     `dlog tier reset --help`"
+                    "{location} isn't this cluster's store, because it has no {key}; give all \
+                     nodes the same bucket and prefix, or check that the folder is mounted; if the \
+                     store is lost for good, see `dlog tier reset --help`"
                 ))),
                 Ok(Err(error)) => Err(error),
                 Err(_) => Err(StoreError::Failed(format!(
-                    "no answer from {location} within {VERIFY_WITHIN:?}; check the store and the network"
+                    "no answer from {location} within {VERIFY_WITHIN:?}; check the store and the \
+                     network"
                 ))),
             }
         };
@@ -191,8 +194,8 @@ impl Remote {
         Ok(())
     }
 
-    /// Succeeds if the store is the right one. It makes a request only at first and after a failure,
-    /// and gives the last error while it backs off.
+    /// Succeeds if the store is the right one. It makes a request only at first and after a
+    /// failure, and gives the last error while it backs off.
     pub async fn usable(&self) -> Result<(), StoreError> {
         if self.is_open()? {
             return Ok(());
@@ -290,8 +293,8 @@ impl Remote {
         }
     }
 
-    /// Runs `work` on the store's runtime, as long as the caller waits for it. Everything that uses a
-    /// timer must go through here: elsewhere, a timer of a stopped runtime panics.
+    /// Runs `work` on the store's runtime, as long as the caller waits for it. Everything that uses
+    /// a timer must go through here: elsewhere, a timer of a stopped runtime panics.
     async fn run<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
@@ -308,7 +311,8 @@ impl Remote {
 }
 
 impl Drop for Remote {
-    /// A runtime that is simply dropped waits for its threads, and panics inside of another runtime.
+    /// A runtime that is simply dropped waits for its threads, and panics inside of another
+    /// runtime.
     fn drop(&mut self) {
         self.stop();
     }

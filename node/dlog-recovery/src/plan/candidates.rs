@@ -13,8 +13,8 @@ use std::collections::BTreeSet;
 pub(super) struct Candidates<'a>(pub(super) Vec<&'a ReplicaReport>);
 
 impl<'a> Candidates<'a> {
-    /// A replica that is aside counts like any that lags. But it may be of a history that was given up, so
-    /// it never wins against a later term.
+    /// A replica that is aside counts like any that lags. But it may be of a history that was given
+    /// up, so it never wins against a later term.
     fn usable(&self) -> impl Iterator<Item = &'a ReplicaReport> + Clone {
         let usable = self.0.iter().copied().filter(|it| it.is_usable());
         let term = usable.clone().filter(|it| !it.is_aside).map(|it| it.term_at(it.last)).max();
@@ -34,8 +34,8 @@ impl<'a> Candidates<'a> {
         }
     }
 
-    /// The replicas with which a forced log goes on: `best`, and those with the same entries. A node has
-    /// one of them at most, and one in use is preferred.
+    /// The replicas with which a forced log goes on: `best`, and those with the same entries. A
+    /// node has one of them at most, and one in use is preferred.
     pub(super) fn equal_to(&self, best: &ReplicaReport) -> Vec<ReplicaId> {
         let mut equal = Vec::from_iter(self.usable().filter(|it| it.equals(best)));
         equal.sort_by_key(|it| (it.id().node(), it.is_aside));
@@ -43,7 +43,8 @@ impl<'a> Candidates<'a> {
         equal.iter().map(|it| it.id()).take(REPLICAS_PER_PARTITION_MAX as usize).collect()
     }
 
-    /// The intact replicas that count, if they are a quorum of every membership that one of them may reach.
+    /// The intact replicas that count, if they are a quorum of every membership that one of them
+    /// may reach.
     pub(super) fn quorum(&self, counts: impl Fn(ReplicaId) -> bool) -> Option<Vec<ReplicaId>> {
         let intact = self.0.iter().filter(|it| it.damage.is_none() && counts(it.id()));
         let ids = BTreeSet::from_iter(intact.clone().map(|it| it.id()));
@@ -69,8 +70,8 @@ mod tests {
     use super::*;
     use dlog_core::NodeId;
 
-    /// The node, the terms of the entries, and how many are committed, such as `1:112:2`. Then come any of
-    /// `damaged`, `aside`, and `forked` for other entries in the same terms.
+    /// The node, the terms of the entries, and how many are committed, such as `1:112:2`. Then come
+    /// any of `damaged`, `aside`, and `forked` for other entries in the same terms.
     fn replica(text: &str) -> ReplicaReport {
         let parts = Vec::from_iter(text.split(':'));
         let [node, commit] =

@@ -7,41 +7,48 @@ use dlog_replication::Catalogue;
 use dlog_replication::catalogue::LoadError;
 use dlog_replication::level::LEVEL_OF_COPIES;
 
-const BACKUP: &str = "save the records with `dlog cluster backup DIR --data-dir DATA`, and restore them into a new cluster";
+const BACKUP: &str = "save the records with `dlog cluster backup DIR --data-dir DATA`, and restore \
+                      them into a new cluster";
 
 #[derive(Debug, thiserror::Error)]
 pub enum Refusal {
     #[error(
-        "the report of {0} was made with other --survivors, --gap, --rolled-back or --discard; run the same command on every survivor, and copy the reports again"
+        "the report of {0} was made with other --survivors, --gap, --rolled-back or --discard; run \
+         the same command on every survivor, and copy the reports again"
     )]
     OtherChoices(String),
     #[error(
-        "the reports are not those of one cluster's survivors; check --data-dir on each, and run the command again with an empty folder for --reports"
+        "the reports are not those of one cluster's survivors; check --data-dir on each, and run \
+         the command again with an empty folder for --reports"
     )]
     OtherNodes,
     #[error("no survivor can read the cluster's metadata; {BACKUP}")]
     NoCatalogue,
-    #[error("the cluster's feature level is {0}, and a recovery needs {LEVEL_OF_COPIES} to {most}; {BACKUP}", most = dlog_replication::LEVEL)]
+    #[error("the cluster's feature level is {0}, and a recovery needs {LEVEL_OF_COPIES} to {most}; \
+             {BACKUP}", most = dlog_replication::LEVEL)]
     Level(u32),
     #[error(
         "{0} was removed from the cluster, or had not joined it yet; leave it out of --survivors"
     )]
     Removed(String),
     #[error(
-        "{0} has less than another survivor has seen of it. If its report is old, copy the present one; if its directory comes from a snapshot or has lost a shard, add --rolled-back"
+        "{0} has less than another survivor has seen of it. If its report is old, copy the present \
+         one; if its directory comes from a snapshot or has lost a shard, add --rolled-back"
     )]
     RolledBack(String),
     #[error(
-        "{0} has missed a recovery that another survivor has been through, so each may have records that the other \
-         lacks. Save each side with `dlog cluster backup DIR --data-dir DATA`, and name only one side as survivors"
+        "{0} has missed a recovery that another survivor has been through, so each may have \
+         records that the other lacks. Save each side with `dlog cluster backup DIR --data-dir \
+         DATA`, and name only one side as survivors"
     )]
     MissedRecovery(String),
     #[error("the cluster's terms are used up; {BACKUP}")]
     TermsUsedUp,
     #[error(
-        "only damaged replicas have some records of {partitions}: {why}. Replicas repair each other while their nodes \
-         run. Otherwise save what is intact with `dlog cluster backup DIR --data-dir DATA`, and add --discard {partitions}. \
-         A partition of __coordinator holds groups and queues, which that backup doesn't save"
+        "only damaged replicas have some records of {partitions}: {why}. Replicas repair each \
+         other while their nodes run. Otherwise save what is intact with `dlog cluster backup DIR \
+         --data-dir DATA`, and add --discard {partitions}. A partition of __coordinator holds \
+         groups and queues, which that backup doesn't save"
     )]
     Damaged { partitions: String, why: String },
     #[error("--discard names {0}, which is no partition; write TOPIC/N")]

@@ -43,7 +43,8 @@ enum Likeness {
 }
 
 impl<D: Disk> Source<D> {
-    /// All that a shard has of a log. With `with_unconfirmed`, records after the commit index count too.
+    /// All that a shard has of a log. With `with_unconfirmed`, records after the commit index count
+    /// too.
     ///
     /// # Errors
     /// The disk's errors.
@@ -74,7 +75,8 @@ impl<D: Disk> Source<D> {
         Ok(all)
     }
 
-    /// Compares all below an offset, by the chain of CRCs. Records in the other's gap collide with nothing.
+    /// Compares all below an offset, by the chain of CRCs. Records in the other's gap collide with
+    /// nothing.
     fn compare(&self, other: &Source<D>, end: Offset) -> Likeness {
         let end = end.min(self.salvage.end()).min(other.salvage.end());
         let gaps = [self, other].into_iter().filter_map(|it| it.salvage.gap_at(end));

@@ -1,8 +1,9 @@
 //! [`Budget`]: chooses the logs that skip the journal while the disk is short of bytes.
 //!
-//! Through the journal, each byte is written twice. Written once, a group needs a sync for each log,
-//! and its writes wait until they are worth those. No disk tells its limits, so this is a trial: it
-//! begins when the disk is saturated, and lasts while more records pass than the journal could take.
+//! Through the journal, each byte is written twice. Written once, a group needs a sync for each
+//! log, and its writes wait until they are worth those. No disk tells its limits, so this is a
+//! trial: it begins when the disk is saturated, and lasts while more records pass than the journal
+//! could take.
 
 use crate::disk_load::{DiskLoad, Effort};
 use dlog_core::{MonotonicTime, ReplicaId};
@@ -11,25 +12,28 @@ use std::time::Duration;
 
 /// Fewer slow syncs in a window are a passing stall.
 const SLOW_SYNCS_MIN: u64 = 4;
-/// The bytes that producers can be expected to have waiting for one round of direct writes. It is low,
-/// so that only a clear gain is tried.
+/// The bytes that producers can be expected to have waiting for one round of direct writes. It is
+/// low, so that only a clear gain is tried.
 const ROUND_BYTES: f64 = 2.6e6;
 /// If the logs of a round need longer than this, the delay is not worth the gain.
 const LOGS_TIME_MAX: Duration = Duration::from_millis(250);
-/// The commit of the file system and the journal's note cost as much as the syncs of this many logs.
+/// The commit of the file system and the journal's note cost as much as the syncs of this many
+/// logs.
 const LOGS_PER_COMMIT: u32 = 10;
 /// A trial ends after this many windows in a row that the journal would have taken too.
 const LOW_WINDOWS_MAX: u32 = 3;
 /// The first and the longest backoff after a trial without gain, in windows.
 const BACKOFF: [u32; 2] = [5, 120];
-/// The same for the time after which the journal is measured again, since the disk may have changed.
+/// The same for the time after which the journal is measured again, since the disk may have
+/// changed.
 const RECHECK: [u32; 2] = [60, 960];
 
 #[derive(Clone, Copy, Debug)]
 pub struct BudgetOptions {
     /// The time over which the disk's load is measured.
     pub window: Duration,
-    /// With smaller groups, a saturated disk is short of operations, and the journal needs the fewest.
+    /// With smaller groups, a saturated disk is short of operations, and the journal needs the
+    /// fewest.
     pub group_bytes_min: u64,
     /// The time in which the disk allows this shard one more direct write.
     pub time_per_log: Duration,

@@ -17,7 +17,8 @@ pub(super) struct Checkpoints {
     ended: Option<MonotonicTime>,
     /// The last checkpoint was given up for lack of room.
     pub(super) failed: bool,
-    /// Retention has ended a segment, which the journal doesn't record. A crash would add later records to it.
+    /// Retention has ended a segment, which the journal doesn't record. A crash would add later
+    /// records to it.
     pub(super) lack_segment_end: bool,
     /// Each checkpoint adds its bytes, and records subtract theirs. `excess_at` also subtracts the
     /// bytes that the rate has allowed since `ended`.

@@ -1,7 +1,8 @@
 //! [`Held`]: durable groups that wait to go to the flusher together.
 //!
-//! Readers get new records from the [`Tail`](crate::Tail), so nothing waits for most groups. Gathered,
-//! they cost one write for each log instead of one for each batch, and wake two threads less often.
+//! Readers get new records from the [`Tail`](crate::Tail), so nothing waits for most groups.
+//! Gathered, they cost one write for each log instead of one for each batch, and wake two threads
+//! less often.
 
 use super::CommitterOptions;
 use dlog_core::{MonotonicTime, ReplicaId};

@@ -1,7 +1,7 @@
 //! [`Pace`]: keeps journal groups short while a quiet log is written beside busy ones.
 //!
-//! A write waits for the group in flight and then for its own, however early it stands in the queue.
-//! Short groups need more syncs, so their length follows what the disk has shown.
+//! A write waits for the group in flight and then for its own, however early it stands in the
+//! queue. Short groups need more syncs, so their length follows what the disk has shown.
 
 use super::CommitterOptions;
 use dlog_core::write::{ReplicaWrite, WriteOp};

@@ -49,8 +49,8 @@ impl WriteQueue {
         WriteQueue { chosen, waiting, gathered, gathered_bytes: 0, batches, next_batch: 0 }
     }
 
-    /// Queues the writes of a message. There must be at least one. Frames of the replicas in `once` wait
-    /// for [`WriteQueue::release`].
+    /// Queues the writes of a message. There must be at least one. Frames of the replicas in `once`
+    /// wait for [`WriteQueue::release`].
     pub(super) fn push(
         &mut self,
         writes: Vec<(WriteId, ReplicaWrite)>,
@@ -98,7 +98,8 @@ impl WriteQueue {
     }
 
     /// Chooses writes until they have `bytes` bytes, and returns the weights of the next group. The
-    /// last write may exceed that, or else a steady stream of small ones would keep a large one out.
+    /// last write may exceed that, or else a steady stream of small ones would keep a large one
+    /// out.
     ///
     /// If it is full, the writes of quiet logs at its front are a group of their own.
     pub(super) fn choose(
@@ -107,7 +108,8 @@ impl WriteQueue {
         quiet: &BTreeSet<LogId>,
     ) -> impl Iterator<Item = GroupWeight> {
         let mut sum: usize = self.chosen.iter().map(|queued| queued.ticket.weight.bytes).sum();
-        // A log's writes stay together, since only much of one log is written to its segment directly.
+        // A log's writes stay together, since only much of one log is written to its segment
+        // directly.
         let mut run = None;
         while sum < bytes
             && let Some(next) =

@@ -11,7 +11,8 @@ const GAIN: f64 = 1.2;
 const BYTES_PER_SECOND_MIN: f64 = 2e6;
 /// A sync also writes some 25 KiB of metadata, so a part has at least ten times that.
 const PART_BYTES_MIN: u64 = 256 << 10;
-/// Above this rate the parts grow quickly, since small ones cost a fast disk a fifth of its throughput.
+/// Above this rate the parts grow quickly, since small ones cost a fast disk a fifth of its
+/// throughput.
 const HEAVY_BYTES_PER_SECOND: f64 = 32e6;
 /// A checkpoint's step takes about eight operations of the disk, however few bytes it has.
 const STEPS_PER_SECOND_MIN: f64 = 100.0;

@@ -1,7 +1,8 @@
 //! The environment variables that each cloud's client gets.
 //!
 //! Without keys, `object_store` asks a metadata service, and some variables make it prefer one. So
-//! it never sees the environment: it gets either one complete set of keys, or the machine's identity.
+//! it never sees the environment: it gets either one complete set of keys, or the machine's
+//! identity.
 
 use crate::location::Credentials;
 
@@ -161,8 +162,8 @@ impl Variables {
             && endpoint.is_some_and(lacks_bucket)
         {
             return Err(
-                "with AWS_VIRTUAL_HOSTED_STYLE_REQUEST, the endpoint's host must begin with the bucket's name, \
-                        as in https://BUCKET.HOST"
+                "with AWS_VIRTUAL_HOSTED_STYLE_REQUEST, the endpoint's host must begin with the \
+                 bucket's name, as in https://BUCKET.HOST"
                     .to_owned(),
             );
         }
@@ -185,7 +186,8 @@ impl Variables {
             }
             Provider::Amazon => (
                 "the instance's metadata service",
-                "check that the instance has a role; a container needs a hop limit of 2 for that service",
+                "check that the instance has a role; a container needs a hop limit of 2 for that \
+                 service",
             ),
             Provider::Azure if has("AZURE_CLIENT_SECRET") || has("AZURE_FEDERATED") => (
                 "Microsoft Entra ID",
@@ -199,8 +201,8 @@ impl Variables {
             }
             Provider::Google => (
                 "Google's metadata service",
-                "check that the machine or pod has a service account; a key in GOOGLE_APPLICATION_CREDENTIALS needs \
-                 --tier-credentials env",
+                "check that the machine or pod has a service account; a key in \
+                 GOOGLE_APPLICATION_CREDENTIALS needs --tier-credentials env",
             ),
         }
     }
@@ -219,7 +221,8 @@ impl Variables {
     }
 }
 
-/// Those of the variables that have a value. One that was made from a file often ends with a newline.
+/// Those of the variables that have a value. One that was made from a file often ends with a
+/// newline.
 fn set(names: Names, environment: &dyn Fn(&str) -> Option<String>) -> Vec<(&'static str, String)> {
     let values =
         names.iter().filter_map(|name| Some((*name, environment(name)?.trim().to_owned())));

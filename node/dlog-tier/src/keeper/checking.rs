@@ -51,8 +51,8 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
         self.keeper.unconfirmed.take_if(|(unconfirmed, _)| unconfirmed.name == object.name);
     }
 
-    /// Checks the objects between the floor and `wanted`, and returns how far the floor may move. One
-    /// with a flaw leaves the chain, so that the next round uploads its frames again.
+    /// Checks the objects between the floor and `wanted`, and returns how far the floor may move.
+    /// One with a flaw leaves the chain, so that the next round uploads its frames again.
     pub(super) fn check_through(&mut self, wanted: Point) -> Point {
         let chain = self.chain();
         let mut allowed = wanted;

@@ -56,7 +56,8 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
             active_ms: self.leader.ages.seen.age_of_first(segments.last(), self.leader.now),
         };
         let plan = plan(&local, self.settings.local, self.leader.wall);
-        // Retention ends a segment only for its own sake, and so may wait much longer than `segment.ms`.
+        // Retention ends a segment only for its own sake, and so may wait much longer than
+        // `segment.ms`.
         let is_old = self.settings.local.segment_ms.is_some_and(|ms| local.active_ms >= ms);
         let has_records = segments.last().is_some_and(|last| !last.ended && last.start < last.end);
         self.round.end_segment = plan.end_segment || (is_old && has_records);

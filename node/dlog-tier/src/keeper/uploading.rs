@@ -12,7 +12,8 @@ use dlog_core::{Frame, LogIndex, Offset, TimestampMs};
 use dlog_storage::Disk;
 use dlog_storage::log::reader::LocalSegment;
 
-/// A round ends after so many objects or bytes, so that the floor follows and other logs get a turn.
+/// A round ends after so many objects or bytes, so that the floor follows and other logs get a
+/// turn.
 pub(super) const ROUND_OBJECTS: usize = 16;
 pub(super) const ROUND_BYTES: u64 = 60 * MIB as u64;
 /// A time that no clock has: storage gives it to a segment whose file's time can't be read.
@@ -31,7 +32,8 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
         if self.next_end(self.state.end).is_none() {
             return Ok(());
         }
-        // Without its mount, a folder is on the node's own disk. So it is verified before and after.
+        // Without its mount, a folder is on the node's own disk. So it is verified before and
+        // after.
         self.store.verify()?;
         let mut uploaded = Vec::new();
         // What was uploaded before a failure counts, or an unreliable store would never get far.

@@ -20,7 +20,8 @@ use datafusion::logical_expr::{Expr, Operator, lit};
 pub const WHOLE: DataType = Decimal128(19, 0);
 
 /// These take decimals as they are.
-const ON_DECIMALS: &str = "abs arrow_cast arrow_typeof ceil coalesce floor greatest least make_array nullif nvl round trunc";
+const ON_DECIMALS: &str = "abs arrow_cast arrow_typeof ceil coalesce floor greatest least \
+                           make_array nullif nvl round trunc";
 /// These return one of their arguments.
 const OF_ONE_TYPE: &str = "coalesce greatest least nullif";
 /// These take only floats.
@@ -50,9 +51,10 @@ impl Dialect {
             ("dlog_summand" | "dlog_real", [Typed(text, Utf8)]) => {
                 let error = Kind::Misfit
                     .error(format!("{} is text, which has no sum or average", text.schema_name()));
-                return Err(
-                    error.with_advice("cast it with ::numeric, or declare its type with topic('NAME', 'FIELD double')")
-                );
+                return Err(error.with_advice(
+                    "cast it with ::numeric, or declare its type with topic('NAME', 'FIELD \
+                     double')",
+                ));
             }
             ("dlog_bound", [bound]) => match udf::literal(&bound.0) {
                 Some(text) if Written::parse(text).is_some() => {

@@ -84,8 +84,10 @@ impl Dialect {
                 udf::literal(&other.0).and_then(Written::parse).is_some_and(|time| time.has_time);
             if is_time && text.1.is_string() && text.0.as_literal().is_none() {
                 let name = text.0.schema_name();
-                self.warnings
-                    .add(format!("{name} is text, and is compared with a time as text; cast it with ::timestamptz"));
+                self.warnings.add(format!(
+                    "{name} is text, and is compared with a time as text; cast it with \
+                     ::timestamptz"
+                ));
             }
         }
         self.align(left, right).map(|(left, right)| binary_expr(left, op, right))

@@ -13,11 +13,13 @@ use datafusion::logical_expr::{Expr, ExprSchemable, cast, lit};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub const NAMES: &str = "current_catalog current_database current_schema current_schemas current_user session_user \
-    current_setting set_config format_type pg_table_is_visible pg_type_is_visible pg_get_userbyid pg_encoding_to_char \
-    pg_get_expr pg_get_constraintdef pg_get_partkeydef obj_description col_description shobj_description \
-    has_table_privilege has_schema_privilege has_database_privilege pg_is_in_recovery \
-    to_regclass to_regtype to_regproc";
+pub const NAMES: &str = "current_catalog current_database current_schema current_schemas \
+                         current_user session_user current_setting set_config format_type \
+                         pg_table_is_visible pg_type_is_visible pg_get_userbyid \
+                         pg_encoding_to_char pg_get_expr pg_get_constraintdef pg_get_partkeydef \
+                         obj_description col_description shobj_description has_table_privilege \
+                         has_schema_privilege has_database_privilege pg_is_in_recovery to_regclass \
+                         to_regtype to_regproc";
 
 #[derive(Debug)]
 pub struct Functions {

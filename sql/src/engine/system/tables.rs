@@ -19,28 +19,30 @@ const FILLED: [(&str, &str); 15] = [
     ("pg_namespace", "oid=0 nspname nspowner=10 nspacl"),
     (
         "pg_class",
-        "oid=0 relname relnamespace=0 reltype=0 reloftype=0 relowner=10 relam=0 relfilenode=0 reltablespace=0 \
-         relpages=0 reltuples=-1 reltoastrelid=0 relhasindex=false relisshared=false relpersistence=p \
-         relkind=r relchecks=0 relhasrules=false relhastriggers=false relhassubclass=false \
-         relrowsecurity=false relforcerowsecurity=false relispopulated=true relreplident=d \
-         relispartition=false relacl reloptions relpartbound",
+        "oid=0 relname relnamespace=0 reltype=0 reloftype=0 relowner=10 relam=0 relfilenode=0 \
+         reltablespace=0 relpages=0 reltuples=-1 reltoastrelid=0 relhasindex=false \
+         relisshared=false relpersistence=p relkind=r relchecks=0 relhasrules=false \
+         relhastriggers=false relhassubclass=false relrowsecurity=false relforcerowsecurity=false \
+         relispopulated=true relreplident=d relispartition=false relacl reloptions relpartbound",
     ),
     (
         "pg_attribute",
         "attrelid=0 attname atttypid=0 attstattarget=-1 attlen=-1 attnum=0 attndims=0 atttypmod=-1 \
          attstorage=p attcompression= attnotnull=false atthasdef=false attidentity= attgenerated= \
-         attisdropped=false attislocal=true attinhcount=0 attcollation=0 attacl attoptions attfdwoptions",
+         attisdropped=false attislocal=true attinhcount=0 attcollation=0 attacl attoptions \
+         attfdwoptions",
     ),
     (
         "pg_type",
-        "oid=0 typname typnamespace=11 typowner=10 typlen=-1 typtype=b typcategory=U typisdefined=true \
-         typdelim=, typrelid=0 typelem=0 typarray=0 typinput= typnotnull=false typbasetype=0 typtypmod=-1 \
-         typndims=0 typcollation=0 typdefault",
+        "oid=0 typname typnamespace=11 typowner=10 typlen=-1 typtype=b typcategory=U \
+         typisdefined=true typdelim=, typrelid=0 typelem=0 typarray=0 typinput= typnotnull=false \
+         typbasetype=0 typtypmod=-1 typndims=0 typcollation=0 typdefault",
     ),
     (
         "pg_database",
-        "oid=1 datname=dlog datdba=10 encoding=6 datlocprovider=c datistemplate=false datallowconn=true \
-         datconnlimit=-1 dattablespace=0 datcollate=C datctype=C daticulocale daticurules datacl",
+        "oid=1 datname=dlog datdba=10 encoding=6 datlocprovider=c datistemplate=false \
+         datallowconn=true datconnlimit=-1 dattablespace=0 datcollate=C datctype=C daticulocale \
+         daticurules datacl",
     ),
     (
         "pg_roles",
@@ -50,7 +52,8 @@ const FILLED: [(&str, &str); 15] = [
     ("pg_settings", "name setting unit category short_desc context=user vartype=string"),
     (
         "pg_tables",
-        "schemaname tablename tableowner=dlog tablespace hasindexes=false hasrules=false hastriggers=false",
+        "schemaname tablename tableowner=dlog tablespace hasindexes=false hasrules=false \
+         hastriggers=false",
     ),
     ("pg_am", "oid=2 amname=heap amtype=t"),
     ("pg_cursors", "name statement"),
@@ -62,9 +65,10 @@ const FILLED: [(&str, &str); 15] = [
     (
         "columns",
         "table_catalog=dlog table_schema table_name column_name ordinal_position=0 column_default \
-         is_nullable=YES data_type character_maximum_length# character_octet_length# numeric_precision# \
-         numeric_precision_radix# numeric_scale# datetime_precision# collation_name domain_name \
-         udt_catalog=dlog udt_schema=pg_catalog udt_name is_identity=NO is_generated=NEVER is_updatable=NO",
+         is_nullable=YES data_type character_maximum_length# character_octet_length# \
+         numeric_precision# numeric_precision_radix# numeric_scale# datetime_precision# \
+         collation_name domain_name udt_catalog=dlog udt_schema=pg_catalog udt_name is_identity=NO \
+         is_generated=NEVER is_updatable=NO",
     ),
     ("pg_user", "usename=dlog usesysid=10 usesuper=false usecreatedb=false"),
     ("character_sets", "character_set_name=UTF8"),
@@ -77,7 +81,8 @@ const EMPTY: [(&str, &str); 28] = [
     ("pg_shdescription", "objoid# classoid# description"),
     (
         "pg_constraint",
-        "oid# conname connamespace# contype conrelid# contypid# conindid# confrelid# conkey confkey",
+        "oid# conname connamespace# contype conrelid# contypid# conindid# confrelid# conkey \
+         confkey",
     ),
     ("pg_index", "indexrelid# indrelid# indisunique=false indisprimary=false indkey"),
     ("pg_indexes", "schemaname tablename indexname tablespace indexdef"),
@@ -102,13 +107,13 @@ const EMPTY: [(&str, &str); 28] = [
     ("views", "table_catalog table_schema table_name view_definition"),
     (
         "table_constraints",
-        "constraint_catalog constraint_schema constraint_name table_catalog table_schema table_name \
-         constraint_type",
+        "constraint_catalog constraint_schema constraint_name table_catalog table_schema \
+         table_name constraint_type",
     ),
     (
         "key_column_usage",
-        "constraint_catalog constraint_schema constraint_name table_catalog table_schema table_name \
-         column_name ordinal_position#",
+        "constraint_catalog constraint_schema constraint_name table_catalog table_schema \
+         table_name column_name ordinal_position#",
     ),
     (
         "referential_constraints",

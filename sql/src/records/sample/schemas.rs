@@ -64,7 +64,8 @@ impl Seen {
 }
 
 impl Inference {
-    /// Adds the fields of the records' schemas, of their newest versions, and of the topic's newest.
+    /// Adds the fields of the records' schemas, of their newest versions, and of the topic's
+    /// newest.
     pub(super) async fn add_decoded(
         &mut self,
         decoder: &Decoder,

@@ -347,7 +347,10 @@ impl<'a> Connection<'a> {
         let zone = self.session.settings.get(TIME_ZONE)?.to_owned();
         let tag = match command {
             Command::Empty => {
-                return self.wire.send(Backend::EmptyQueryResponse(EmptyQueryResponse::new())).await;
+                return self
+                    .wire
+                    .send(Backend::EmptyQueryResponse(EmptyQueryResponse::new()))
+                    .await;
             }
             Command::Begin(is_isolated) => {
                 if *is_isolated {

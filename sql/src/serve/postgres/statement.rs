@@ -16,10 +16,12 @@ use datafusion::sql::sqlparser::tokenizer::Token;
 
 /// What asyncpg learns of array types with a recursive query. It reads `kind` and `elemdelim` as
 /// bytes.
-const ARRAY_TYPES: &str = "select t.oid, 'pg_catalog' as ns, t.typname as name, 'b'::bytea as kind, null as basetype, \
-    t.typelem as elemtype, ','::bytea as elemdelim, null as range_subtype, null as attrtypoids, null as attrnames, \
-    0 as depth, null as basetype_name, format_type(t.typelem, -1) as elemtype_name, null as range_subtype_name \
-    from pg_catalog.pg_type t where t.oid = any($1::oid[])";
+const ARRAY_TYPES: &str = "select t.oid, 'pg_catalog' as ns, t.typname as name, 'b'::bytea as \
+                           kind, null as basetype, t.typelem as elemtype, ','::bytea as elemdelim, \
+                           null as range_subtype, null as attrtypoids, null as attrnames, 0 as \
+                           depth, null as basetype_name, format_type(t.typelem, -1) as \
+                           elemtype_name, null as range_subtype_name from pg_catalog.pg_type t \
+                           where t.oid = any($1::oid[])";
 
 #[derive(Clone)]
 pub enum Statement {

@@ -182,7 +182,8 @@ impl Brokers {
         );
     }
 
-    /// Waits until the files of deleted topics are gone: freeing them would slow the next load down.
+    /// Waits until the files of deleted topics are gone: freeing them would slow the next load
+    /// down.
     pub fn wait_empty(&self) {
         wait::until("deleted topics are gone", TIMEOUT, || {
             let disks = self.brokers.iter().map(|broker| usage::Disk::of(&broker.data));

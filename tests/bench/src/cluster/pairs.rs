@@ -145,8 +145,8 @@ pub fn kafka(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result<(
     Ok(())
 }
 
-/// One producer with batches of 16 KiB, on nodes whose syncs are slow: librdkafka with five requests
-/// in flight and with one, and dlog's client with the records of five.
+/// One producer with batches of 16 KiB, on nodes whose syncs are slow: librdkafka with five
+/// requests in flight and with one, and dlog's client with the records of five.
 pub fn overlap(scratch: &Scratch, scale: Scale, samples: &mut Samples) -> Result<()> {
     /// The records of 1 KiB that fit into a batch.
     const RECORDS: usize = 15;

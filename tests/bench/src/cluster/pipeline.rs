@@ -198,7 +198,8 @@ impl Pipeline<'_> {
         Ok(())
     }
 
-    /// Warms Kafka up with these loads at full speed. Each counts alike, whatever its records' size.
+    /// Warms Kafka up with these loads at full speed. Each counts alike, whatever its records'
+    /// size.
     pub fn until_steady(&self, brokers: &Brokers, loads: &[Load]) -> Result<()> {
         warm_up::until_steady(self.bench.scale, || {
             let rates =

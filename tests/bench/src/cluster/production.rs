@@ -1,4 +1,5 @@
-//! Loads as production has them: small and compressed batches, retention and a backlog, all over TLS.
+//! Loads as production has them: small and compressed batches, retention and a backlog, all over
+//! TLS.
 
 use super::brokers::Brokers;
 use super::pipeline::{self, Load, Neighbour, Pipeline, Systems};
@@ -31,7 +32,8 @@ const FLIGHTS: Load = Load {
 const STEADY_FLIGHTS: Load = Load {
     name: "steady-flights",
     label: "CPU for one of them at 20,000/s, 4 producers, 2 consumers",
-    flags: "-batch-bytes 16384 -linger 5ms -flights -lz4 -in-flight 32768 -rate 20000 -producers 4 -readers 2",
+    flags: "-batch-bytes 16384 -linger 5ms -flights -lz4 -in-flight 32768 -rate 20000 -producers 4 \
+            -readers 2",
     figure: ("cpu_us", "µs"),
     goal: AtMost(0.5),
     ..FLIGHTS
@@ -215,7 +217,8 @@ mod tests {
 
     #[test]
     fn a_report_after_a_stall_counts_by_its_time() {
-        let reports = "170 records sent, 34.0 records/sec (0.1 MB/sec)\n30 records sent, 2.0 records/sec (0.0 MB/sec)";
+        let reports = "170 records sent, 34.0 records/sec (0.1 MB/sec)\n30 records sent, 2.0 \
+                       records/sec (0.0 MB/sec)";
         assert_eq!(overall_rate(reports), Some(10.0));
         assert_eq!(overall_rate("usage: producer-performance"), None);
     }

@@ -1,4 +1,5 @@
-//! Programs that the harness compiles or fetches: loads by librdkafka and franz-go, slow syncs, and Kafka.
+//! Programs that the harness compiles or fetches: loads by librdkafka and franz-go, slow syncs, and
+//! Kafka.
 
 use crate::Result;
 use crate::scratch::Scratch;
@@ -52,7 +53,8 @@ pub fn pipeline(scratch: &Scratch) -> Result<PathBuf> {
     }
 }
 
-/// The environment of a process whose syncs take [`SYNC_DELAY_MS`] longer while the file `switch` exists.
+/// The environment of a process whose syncs take [`SYNC_DELAY_MS`] longer while the file `switch`
+/// exists.
 pub fn slow_syncs(scratch: &Scratch, switch: &Path) -> Result<Vec<(String, String)>> {
     let library =
         compile(scratch, "slow_sync", include_str!("slow_sync.c"), &["-shared", "-fPIC"])?;
@@ -73,7 +75,8 @@ pub fn java_arguments() -> Result<Vec<String>> {
         return Err("this part needs Java and Maven to fetch Kafka; --only can leave it out".into());
     }
     // As Kafka's start scripts set them.
-    let flags = "-Xms1G -Xmx1G -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 \
+    let flags = "-Xms1G -Xmx1G -XX:+UseG1GC -XX:MaxGCPauseMillis=20 \
+                 -XX:InitiatingHeapOccupancyPercent=35 \
                  -Dorg.slf4j.simpleLogger.defaultLogLevel=warn \
                  -Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info -cp";
     Ok(flags.split(' ').map(str::to_owned).chain([format!("{}/*", folder.display())]).collect())

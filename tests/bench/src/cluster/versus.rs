@@ -197,7 +197,8 @@ impl<'a> Versus<'a> {
             self.clusters[system.cluster].create_topic("idle", load.idle_partitions, &[]);
         }
         self.clusters[system.cluster].create_topic(system.name, load.partitions, system.settings);
-        // Kafka calls replicas in sync before it has created their logs, and a reader needs records.
+        // Kafka calls replicas in sync before it has created their logs, and a reader needs
+        // records.
         let ms = if load.client.reads() { RATE_ROUND_MS } else { FIRST_WRITES_MS };
         self.run("first writes", system, &loads::BULK, loads::TO_ALL_PARTITIONS, ms).map(drop)
     }
@@ -244,7 +245,8 @@ impl<'a> Versus<'a> {
     }
 }
 
-/// Waits up to a second until less than half a core is busy. A JVM goes on compiling after its load.
+/// Waits up to a second until less than half a core is busy. A JVM goes on compiling after its
+/// load.
 fn wait_for_quiet() -> Result<()> {
     const STEP: Duration = Duration::from_millis(100);
     let quiet = STEP.mul_f64(std::thread::available_parallelism()?.get() as f64 - 0.5);

@@ -215,7 +215,8 @@ impl Run<'_> {
     fn load(&self, Load { rate, partitions, .. }: &Load, ms: u64, more: &str) -> Value {
         let [warm_up, round] = [4000, ms].map(|ms| self.pipeline.bench.scale.flag(ms));
         let flags = format!(
-            "-partitions {partitions} -rate {rate} -linger 5ms -warm-up {warm_up} -for {round}{more}"
+            "-partitions {partitions} -rate {rate} -linger 5ms -warm-up {warm_up} -for \
+             {round}{more}"
         );
         self.pipeline.run(&self.brokers, "measured", &flags)
     }

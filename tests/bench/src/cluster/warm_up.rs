@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 const ROUND: Duration = Duration::from_secs(60);
 const ROUNDS_MAX: usize = 10;
 
-/// Repeats a load at full speed, which returns its rate, until two rounds in a row agree within a tenth.
+/// Repeats a load at full speed, which returns its rate, until two rounds in a row agree within a
+/// tenth.
 pub fn until_steady(scale: Scale, mut load: impl FnMut() -> Result<f64>) -> Result<()> {
     if scale == Scale::Tiny {
         return load().map(drop);

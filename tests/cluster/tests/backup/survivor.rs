@@ -44,7 +44,8 @@ fn create_on(cluster: &Cluster, topic: &str, node: &str) {
     dlog(cluster, &format!("partition move {topic}/0 --replicas {node} --wait")).ok();
 }
 
-/// A backup lacks `elsewhere`, which only n2 holds, until it is saved from there or from its leader.
+/// A backup lacks `elsewhere`, which only n2 holds, until it is saved from there or from its
+/// leader.
 fn assert_later_runs_fill_a_gap(cluster: &Cluster, dir: &Path) {
     let after = |flags: &[&str]| {
         run(cluster, "backup", dir, &[flags, &["--topic", "elsewhere"][..]].concat())
@@ -217,8 +218,9 @@ mod slow {
         cluster.assert_no_panic();
     }
 
-    /// A killed node forgets the commits of its last moments, and without a majority nobody tells it again. It
-    /// then serves the records from before the compaction. A stop puts all commits on its disk.
+    /// A killed node forgets the commits of its last moments, and without a majority nobody tells
+    /// it again. It then serves the records from before the compaction. A stop puts all commits on
+    /// its disk.
     fn store_compaction(cluster: &mut Cluster, node: usize) {
         let read = format!("compacted --node {}", cluster.nodes[node].name());
         wait::until("the node has compacted", wait::LONG, || {

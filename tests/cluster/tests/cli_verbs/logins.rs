@@ -126,8 +126,8 @@ const REMOTE: &[&str] = &[
     "bench consume --duration 2s --topic ME",
 ];
 
-/// Commands that the cluster judges and refuses as unsafe: it has only one node, and the transaction
-/// is committed.
+/// Commands that the cluster judges and refuses as unsafe: it has only one node, and the
+/// transaction is committed.
 const UNSAFE: [&str; 4] = [
     "node drain n1",
     "node decommission n1",

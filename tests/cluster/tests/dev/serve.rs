@@ -19,7 +19,8 @@ fn keeps_its_records_and_stays_away_from_other_directories() {
     let turn = Turn::take("serve-dev");
     let mut node = Node::new(NodeOptions::new(turn.dir(), "n1"));
     let options = node.options().clone();
-    // As in a container, commands know only the data directory, and can't reach the advertised port.
+    // As in a container, commands know only the data directory, and can't reach the advertised
+    // port.
     let inside =
         |line: &str| Verb::new("", line.split_whitespace()).env("DLOG_DATA_DIR", &options.data_dir);
     for declared in ["orders:6,jobs", "orders:2,jobs"] {

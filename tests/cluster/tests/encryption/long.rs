@@ -86,7 +86,8 @@ fn rates_with_and_without_encryption() {
             Vec::from_iter(rounds.iter().map(|[plain, encrypted]| encrypted[at] / plain[at]));
         let ratio = median(each.iter().copied());
         println!(
-            "{what} 1 KiB: {plain:.0} records/s plain, {encrypted:.0} encrypted; ratio {ratio:.2} of {each:.2?}"
+            "{what} 1 KiB: {plain:.0} records/s plain, {encrypted:.0} encrypted; ratio {ratio:.2} \
+             of {each:.2?}"
         );
     }
 }

@@ -6,7 +6,12 @@ use serde_json::json;
 
 /// Ten records with `{"n":OFFSET}` and the keys `even` and `odd`, then a tombstone.
 fn write(shell: &Shell, topic: &str, flags: &str) {
-    let record = |n: usize| json!({"key": if n.is_multiple_of(2) { "even" } else { "odd" }, "value": json!({"n": n}).to_string()});
+    let record = |n: usize| {
+        json!({
+            "key": if n.is_multiple_of(2) { "even" } else { "odd" },
+            "value": json!({"n": n}).to_string(),
+        })
+    };
     let records = (0..10).map(record).chain([json!({"key": "gone", "value": null})]);
     shell.text(&format!("topic create {topic}"));
     let lines = String::from_iter(records.map(|record| format!("{record}\n")));

@@ -19,7 +19,8 @@ fn load(cluster: &Cluster, topic: &str, input: &Input, codec: &str) {
         .ok();
 }
 
-/// Reads a topic through a relay. Returns its records, and the bytes of TCP payload in both directions.
+/// Reads a topic through a relay. Returns its records, and the bytes of TCP payload in both
+/// directions.
 async fn on_the_wire(node: &str, topic: &str, selection: &Selection) -> (u64, u64) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound").to_string();
@@ -47,7 +48,8 @@ fn one_match_in_a_hundred_takes_few_bytes() {
         let (share, of_bytes) =
             (100.0 * matches as f64 / all as f64, 100.0 * bytes as f64 / all_bytes as f64);
         eprintln!(
-            "compression {codec}: {share:.2} % of {all} records match, and take {of_bytes:.2} % of {all_bytes} bytes"
+            "compression {codec}: {share:.2} % of {all} records match, and take {of_bytes:.2} % of \
+             {all_bytes} bytes"
         );
         // Single matches travel uncompressed, so beside compressed batches their share is greater.
         assert!((0.8..1.3).contains(&share) && (codec != "none" || of_bytes <= 3.0));
@@ -103,7 +105,8 @@ fn time_of_a_condition_on_json_beside_jq() {
     cluster.finish();
 }
 
-/// The p99 of a producer's acks in milliseconds, while `dlog consume` reads the flights again and again.
+/// The p99 of a producer's acks in milliseconds, while `dlog consume` reads the flights again and
+/// again.
 fn p99_beside(cluster: &Cluster, flags: &[&str]) -> f64 {
     let duration = short_or_full("500ms", "4s");
     let line = format!(
@@ -136,7 +139,8 @@ fn latency_of_acks_beside_a_filtered_reader() {
         (0..short_or_full(1, 5)).map(|_| (p99_beside(&cluster, &[]), p99_beside(&cluster, &LATE)));
     let (plain, filtered): (Vec<f64>, Vec<f64>) = rounds.unzip();
     eprintln!(
-        "p99 of acks in ms, by round: {plain:.1?} beside an unfiltered reader, {filtered:.1?} beside a filtered one"
+        "p99 of acks in ms, by round: {plain:.1?} beside an unfiltered reader, {filtered:.1?} \
+         beside a filtered one"
     );
     let ratio = median(filtered) / median(plain);
     eprintln!("the median is {ratio:.2} times as long beside the filtered reader");

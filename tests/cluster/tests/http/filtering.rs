@@ -12,8 +12,16 @@ const TIME: u64 = 4_000_000_000_000;
 /// Writes these numbers to two partitions in turn, 100 to each. Each is its record's key and time.
 fn write(node: &Node, numbers: std::ops::Range<u64>) {
     let record = |number: u64| {
-        let flight = json!({"late": number % 100, "from": if number.is_multiple_of(2) { "JFK" } else { "EWR" }});
-        json!({"partition": number / 100 % 2, "key": number.to_string(), "json": flight, "timestamp": TIME + number})
+        let flight = json!({
+            "late": number % 100,
+            "from": if number.is_multiple_of(2) { "JFK" } else { "EWR" },
+        });
+        json!({
+            "partition": number / 100 % 2,
+            "key": number.to_string(),
+            "json": flight,
+            "timestamp": TIME + number,
+        })
     };
     json_of(
         node,

@@ -34,7 +34,13 @@ fn records_come_back_by_their_time_in_both_directions() {
     let value = |number: usize| {
         number.to_string() + &" ".repeat(if number % 50 == 3 { 900_000 } else { 0 })
     };
-    let record = |number| json!({"key": format!("k{}", number % 50), "value": value(number), "timestamp": 4_000_000_000_000 + number});
+    let record = |number| {
+        json!({
+            "key": format!("k{}", number % 50),
+            "value": value(number),
+            "timestamp": 4_000_000_000_000 + number,
+        })
+    };
     json_of(
         &nodes[1],
         "POST /v1/topics/t/records",

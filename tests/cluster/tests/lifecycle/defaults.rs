@@ -50,7 +50,9 @@ pub fn set_short_retention(life: &mut Life) {
         );
     }
     life.step(
-        "cluster defaults --config retention.ms= --config partitions= --config offsets.retention.minutes=".into(),
+        "cluster defaults --config retention.ms= --config partitions= --config \
+         offsets.retention.minutes="
+            .into(),
     );
     life.step(
         "cluster defaults --config replication.throttled.rate= --config leader.racks=".into(),

@@ -1,5 +1,5 @@
-//! Lives in which faults last while operations and other people's clients go on, in the manner of Jepsen.
-//! `scripts/test/faults.sh` brings the clients, and runs these tests.
+//! Lives in which faults last while operations and other people's clients go on, in the manner of
+//! Jepsen. `scripts/test/faults.sh` brings the clients, and runs these tests.
 //!
 //! | variable | means |
 //! |---|---|

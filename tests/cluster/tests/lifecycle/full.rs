@@ -1,5 +1,6 @@
 //! `retention.discard=new` for any topic that was never compacted or tiered. A partition is full
-//! only within [`fill`]. Afterwards the topic keeps the setting, with a bound that it never reaches.
+//! only within [`fill`]. Afterwards the topic keeps the setting, with a bound that it never
+//! reaches.
 
 use super::kafka::Client;
 use super::life::Life;

@@ -1,5 +1,5 @@
-//! A queue that lasts for the whole life. It has ready, locked and delayed jobs at every kill, backup
-//! and upgrade.
+//! A queue that lasts for the whole life. It has ready, locked and delayed jobs at every kill,
+//! backup and upgrade.
 
 use super::life::Life;
 use dlog_cluster_tests::{Cluster, Verb, wait};
@@ -144,7 +144,8 @@ pub fn count(life: &mut Life) {
     let [ready, locked, delayed, dead] = [State::Ready, State::Locked, State::Delayed, State::Dead]
         .map(|state| offsets_in(&life.jobs, state).len());
     let scheduled = offsets_in(&life.jobs, State::Scheduled).len();
-    // A leader whose clock wasn't confirmed yet has asked for a short wait, after which the job counts as ready.
+    // A leader whose clock wasn't confirmed yet has asked for a short wait, after which the job
+    // counts as ready.
     let allowed = (0..=scheduled)
         .map(|early| json!([ready + early, locked, delayed + scheduled - early, dead, 0, 0]));
     let wanted = Vec::from_iter(allowed);
@@ -161,7 +162,8 @@ pub fn start(jobs: &[Job]) -> usize {
     jobs.iter().take_while(|job| matches!(job.state, State::Accepted | State::Dead)).count()
 }
 
-/// A restored queue delivers every due job from its start offset on. It is then deleted for the next restore.
+/// A restored queue delivers every due job from its start offset on. It is then deleted for the
+/// next restore.
 pub fn assert_restored(cluster: &Cluster, saved: &[Job]) {
     if saved.is_empty() {
         return;

@@ -61,7 +61,8 @@ pub fn fail(life: &mut Life) {
     if count == 0 {
         life.step(format!("topic create {TOPIC} {LETTER_TOPIC} --partitions 1 --replicas 3"));
         life.step(format!(
-            "queue create {QUEUE} --topic {TOPIC} --dead-letter {LETTER_TOPIC} --lock 12h --timeout 60s"
+            "queue create {QUEUE} --topic {TOPIC} --dead-letter {LETTER_TOPIC} --lock 12h \
+             --timeout 60s"
         ));
         [TOPIC, LETTER_TOPIC].into_iter().for_each(|topic| life.cluster().wait_in_sync(topic));
     }

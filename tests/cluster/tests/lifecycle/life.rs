@@ -244,10 +244,17 @@ impl Life {
                     0 => None,
                     1 => Some(text),
                     _ => Some(
-                        json!({"text": text, "is_even": number % 2 == 0, "modulo": {"11": number % 11}}).to_string(),
+                        json!({
+                            "text": text,
+                            "is_even": number % 2 == 0,
+                            "modulo": {"11": number % 11},
+                        })
+                        .to_string(),
                     ),
                 },
-                headers: Vec::from_iter((number % 4 == 0).then(|| ("number".to_owned(), number.to_string()))),
+                headers: Vec::from_iter(
+                    (number % 4 == 0).then(|| ("number".to_owned(), number.to_string())),
+                ),
             }
         }));
         self.partition(name, partition).rows.extend(rows.iter().cloned());

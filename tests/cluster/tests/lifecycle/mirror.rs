@@ -25,7 +25,8 @@ pub fn copy(life: &mut Life) {
     let Standby { cluster, copied } = life.standby.get_or_insert_with(start);
     let mirror = |names: &[&str]| {
         // The model knows only what the first cluster's retention and compaction remove.
-        let keep = "--config retention.ms=unlimited --config retention.bytes=unlimited --config cleanup.policy=delete";
+        let keep = "--config retention.ms=unlimited --config retention.bytes=unlimited --config \
+                    cleanup.policy=delete";
         let line = format!(
             "mirror run --once --accept-loss --timeout 60s --source {source} {keep} --topic {}",
             names.join(" --topic ")

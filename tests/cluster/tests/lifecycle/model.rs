@@ -106,7 +106,13 @@ impl Row {
             self.headers.iter().map(|(key, value)| json!({"key": key, "value": value})),
         );
         let Row { partition, timestamp, key, value, .. } = self;
-        json!({"partition": partition, "timestamp": timestamp, "key": key, "value": value, "headers": headers})
+        json!({
+            "partition": partition,
+            "timestamp": timestamp,
+            "key": key,
+            "value": value,
+            "headers": headers,
+        })
     }
 }
 

@@ -129,7 +129,8 @@ pub fn kill_all(life: &mut Life) {
     life.start_all();
 }
 
-/// From the last release to this build, node by node. The first one also moves, and outlives the others.
+/// From the last release to this build, node by node. The first one also moves, and outlives the
+/// others.
 pub fn upgrade(life: &mut Life) {
     for node in 0..NODES {
         life.note(format!("upgrade n{}", node + 1));

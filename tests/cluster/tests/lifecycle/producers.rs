@@ -62,7 +62,8 @@ pub fn by_kafka_overlapping(life: &mut Life) {
 fn by_kafka_in_requests(life: &mut Life, requests: usize) {
     let (codec, without_greatest_time) = (life.pick(&Codec::ALL), life.pick(&[false, true]));
     let how = format!(
-        "Kafka with {codec}, {requests} in flight, without the greatest timestamp: {without_greatest_time}"
+        "Kafka with {codec}, {requests} in flight, without the greatest timestamp: \
+         {without_greatest_time}"
     );
     let name = life.some_topic().name;
     let rows = new_rows(life, name, &how);

@@ -109,8 +109,15 @@ pub fn seeks_by_time(life: &mut Life) {
     for topic in life.available() {
         let time = life.some_time(&topic);
         let wanted = Value::from_iter(topic.numbered().map(|(number, partition)| {
-            let (log_start, end, at) = (partition.log_start, partition.end(), partition.offset_at(time));
-            json!({"partition": number, "log_start": log_start, "high_watermark": end, "last_stable": end, "at": at})
+            let (log_start, end, at) =
+                (partition.log_start, partition.end(), partition.offset_at(time));
+            json!({
+                "partition": number,
+                "log_start": log_start,
+                "high_watermark": end,
+                "last_stable": end,
+                "at": at,
+            })
         }));
         let line = format!("offsets {} --at {time} -o json", topic.name);
         assert_eq!(life.user(&line).ok().json(), wanted, "{line}");

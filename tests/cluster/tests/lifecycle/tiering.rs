@@ -1,4 +1,5 @@
-//! Tiered storage for any topic that was never compacted. It must change nothing that a reader sees.
+//! Tiered storage for any topic that was never compacted. It must change nothing that a reader
+//! sees.
 
 use super::life::Life;
 use super::model::Topic;

@@ -30,8 +30,8 @@ fn create_named(life: &mut Life, name: &'static str) {
     let (setting, value) = life.pick(&SETTINGS);
     let codec = if name == NAMES[0] { "zstd" } else { "producer" };
     life.step(format!(
-        "topic create {name} --partitions {partitions} --replicas {replicas} --config {setting}={value} \
-         --config compression.type={codec}"
+        "topic create {name} --partitions {partitions} --replicas {replicas} --config \
+         {setting}={value} --config compression.type={codec}"
     ));
     life.cluster().wait_in_sync(name);
     let id = life.cluster().describe(name)["id"].as_u64().expect("an id");

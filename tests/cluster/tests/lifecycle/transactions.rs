@@ -24,7 +24,8 @@ const EVENTS: [Action; 7] = [
     replicas::change,
 ];
 
-/// An open transaction of Kafka's old protocol. It commits the group to where it began in partition 0.
+/// An open transaction of Kafka's old protocol. It commits the group to where it began in
+/// partition 0.
 pub struct Open {
     /// Its topic, without its records.
     pub before: Topic,

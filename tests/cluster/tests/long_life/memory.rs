@@ -29,8 +29,14 @@ fn stays_within(budget_mib: u64, shards: u32, bytes: u64) {
         )
     });
     while records(&cluster) * RECORD_BYTES < bytes {
-        dlog(&cluster, &format!("bench produce --topic t --record-bytes {RECORD_BYTES} --spread record --duration 1s"))
-            .ok();
+        dlog(
+            &cluster,
+            &format!(
+                "bench produce --topic t --record-bytes {RECORD_BYTES} --spread record --duration \
+                 1s"
+            ),
+        )
+        .ok();
     }
     assert!(readers.iter_mut().all(|reader| reader.ended().is_none()));
     let peak_mib = Memory::of(cluster.nodes[0].process().pid()).peak >> 20;

@@ -110,7 +110,8 @@ impl Year {
             let status = dlog(cluster, "tier status tiered -o json").ok().json();
             month - status[0]["local_start"].as_u64().unwrap_or(0)
         };
-        // A new leader may upload records again, so the oldest offset in a name counts, and not the objects.
+        // A new leader may upload records again, so the oldest offset in a name counts, and not the
+        // objects.
         let first_offset = |file: PathBuf| {
             file.file_name()?.to_str()?.strip_suffix(".dlog")?.split('-').nth(3)?.parse().ok()
         };

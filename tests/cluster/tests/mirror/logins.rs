@@ -28,7 +28,10 @@ fn a_standby_logs_in_by_either_file_and_takes_over_from_a_lost_source() {
     let mirror = |command: &str, file: &str| {
         fs::write(standby.path("source.properties"), file).expect("our own folder");
         let ran = standby
-            .dlog(&format!("mirror {command} -o json --source-config ./source.properties --login ./mirror.login"))
+            .dlog(&format!(
+                "mirror {command} -o json --source-config ./source.properties --login \
+                 ./mirror.login"
+            ))
             .run();
         assert!(!ran.to_string().contains(&token[16..50]), "{ran}");
         ran
@@ -54,8 +57,10 @@ fn a_standby_logs_in_by_either_file_and_takes_over_from_a_lost_source() {
         mirror("verify", &java).expect_code(1).expect_says(&["unreadable", "no permission"]).json();
     assert_eq!(verified["topics"][0]["records"], 9, "one topic stops no other");
     standby.user("watcher", "--role viewer --read * --group *");
-    let watched =
-        standby.dlog("mirror status -o json --topic t --source-config ./source.properties --login ./watcher.login");
+    let watched = standby.dlog(
+        "mirror status -o json --topic t --source-config ./source.properties --login \
+         ./watcher.login",
+    );
     assert_eq!(states(&watched.ok()), ["mirroring"]);
 
     source.user("blind", "--read t");

@@ -1,4 +1,5 @@
-//! A standby has its source's settings, knows its own age, and takes over only from the source that is lost.
+//! A standby has its source's settings, knows its own age, and takes over only from the source that
+//! is lost.
 
 use super::{codes, mirror, offsets, produce, single, start_mirror, states};
 use crate::gaps::run;

@@ -1,5 +1,5 @@
-//! What version 0.6 made: a recovered cluster with a journal in a folder of its own, topic defaults,
-//! a record of 12 MB, dead jobs and a backup.
+//! What version 0.6 made: a recovered cluster with a journal in a folder of its own, topic
+//! defaults, a record of 12 MB, dead jobs and a backup.
 
 use super::{digest, expectations, finish_and_verify, lock_ports, released_node, sha256, unpack};
 use crate::gaps::run;

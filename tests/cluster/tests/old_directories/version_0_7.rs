@@ -1,5 +1,5 @@
-//! What version 0.7 made: nodes with two shards, an inherited retention, a schema registry, dead jobs
-//! with letters, and a backup.
+//! What version 0.7 made: nodes with two shards, an inherited retention, a schema registry, dead
+//! jobs with letters, and a backup.
 
 use super::{digest, expectations, finish_and_verify, lock_ports, sha256, start_released, unpack};
 use crate::gaps::run;

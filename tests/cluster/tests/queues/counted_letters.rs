@@ -11,7 +11,8 @@ use dlog_cluster_tests::{Cluster, Turn, wait};
 /// Turns the cluster into one whose queue `q` doesn't remember its dead jobs.
 type Forget = fn(&Turn, Cluster) -> Cluster;
 
-/// The jobs 0 to 5 of `q` have the letters 0 to 2 and 4 to 6. The letter between is another queue's.
+/// The jobs 0 to 5 of `q` have the letters 0 to 2 and 4 to 6. The letter between is another
+/// queue's.
 fn with_letters(turn: &Turn) -> Cluster {
     let cluster = with_queue(turn, 6, "--dead-letter failed --lock 1h");
     ok(

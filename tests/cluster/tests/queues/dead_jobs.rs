@@ -107,7 +107,8 @@ fn in_a_topic_open_and_go_back_to_their_partitions_once_these_take_them() {
         ok(
             &cluster,
             &format!(
-                "queue create {queue} --topic t --dead-letter failed --remember-dead false --lock 1h"
+                "queue create {queue} --topic t --dead-letter failed --remember-dead false --lock \
+                 1h"
             ),
         );
     }

@@ -102,7 +102,8 @@ fn outlast_a_failover_a_seek_a_restore_and_a_mirror() {
     for (number, lines) in copies.iter().enumerate() {
         let target = Cluster::start_in(&turn.dir().join(format!("target-{number}")), 1, &[]);
         for line in lines {
-            // A promotion is refused while a coordinator of the source has no leader, and changes nothing then.
+            // A promotion is refused while a coordinator of the source has no leader, and changes
+            // nothing then.
             wait::until_ok(line, wait::LONG, || {
                 let ran = dlog(&target, line);
                 if ran.code == Some(0) { Ok(()) } else { Err(ran.stderr) }
@@ -220,7 +221,8 @@ fn of_a_file_are_checked_before_anything_is_applied() {
     let cluster = Cluster::start(&turn, 1);
     let apply = |retention: &str, settings: &str| {
         let text = format!(
-            "[topics.t]\nconfig.retention.ms = '{retention}'\n[queues.q]\ntopics = ['t']\n{settings}"
+            "[topics.t]\nconfig.retention.ms = '{retention}'\n[queues.q]\ntopics = ['t']\n\
+             {settings}"
         );
         let file = turn.dir().join("dlog.toml");
         std::fs::write(&file, text).expect("a small file");

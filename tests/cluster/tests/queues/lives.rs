@@ -14,7 +14,8 @@ enum Letters {
     Shared,
 }
 
-/// The queue `q` of the topic `t`, in which job N has the value N. The queue `other` has handled all.
+/// The queue `q` of the topic `t`, in which job N has the value N. The queue `other` has handled
+/// all.
 struct World {
     cluster: Cluster,
     letters: Letters,

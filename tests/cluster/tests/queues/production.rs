@@ -50,7 +50,11 @@ fn sigterm_has_no_deadline_and_a_second_one_costs_no_delivery() {
 fn a_command_has_its_whole_job_also_after_its_worker_has_died() {
     let turn = Turn::take("queue-whole");
     let cluster = with_queue(&turn, 0, "");
-    let job = serde_json::json!({"key": "k 1", "headers": [{"key": "trace-id", "value": "7"}], "value": "x".repeat(500_000)});
+    let job = serde_json::json!({
+        "key": "k 1",
+        "headers": [{"key": "trace-id", "value": "7"}],
+        "value": "x".repeat(500_000),
+    });
     cluster.dlog(["produce", "t", "--format", "json"]).stdin(job.to_string()).ok();
     let script =
         format!("echo $DLOG_JOB_KEY/$DLOG_JOB_HEADER_TRACE_ID >log; {AWAIT_GATE}; wc -c >>log");
@@ -68,7 +72,8 @@ fn a_slow_last_delivery_holds_up_no_job_and_no_orphan_stays() {
     let cluster = with_queue(&turn, 1, "--deliveries 2 --retry-delay 0s");
     let orphan = "(sleep 0.1 & echo $! >orphan); echo quick >>log";
     let script = format!(
-        "read n; case $n:$DLOG_JOB_DELIVERY in 0:1) exit 1;; 0:2) echo last >>log; {AWAIT_GATE};; *) {orphan};; esac"
+        "read n; case $n:$DLOG_JOB_DELIVERY in 0:1) exit 1;; 0:2) echo last >>log; {AWAIT_GATE};; \
+         *) {orphan};; esac"
     );
     let mut worker = work(&turn, &cluster, "--jobs 2", &script);
     await_file(&turn, "log", "last");

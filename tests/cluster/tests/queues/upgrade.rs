@@ -1,4 +1,5 @@
-//! The steps of the tests of upgrades for dead letters. Version 0.6 notes its retries in a second queue.
+//! The steps of the tests of upgrades for dead letters. Version 0.6 notes its retries in a second
+//! queue.
 
 use super::{ok, produce, receipts};
 use dlog_cluster_tests::{Cluster, Ran, Verb, wait};
@@ -27,7 +28,8 @@ fn create(cluster: &Cluster, binary: &Path, jobs: u64) {
     produce(cluster, "mails --timeout 60s", 0..jobs);
 }
 
-/// Each version's command lets one of two jobs die. The queues have the newest settings that the old nodes know.
+/// Each version's command lets one of two jobs die. The queues have the newest settings that the
+/// old nodes know.
 pub fn let_jobs_die(cluster: &Cluster, old: &Path, new: &Path) {
     create(cluster, old, 2);
     run(cluster, new, "queue alter mail --delay-max 1h");
@@ -36,8 +38,8 @@ pub fn let_jobs_die(cluster: &Cluster, old: &Path, new: &Path) {
     reject(cluster, new);
 }
 
-/// Retries the jobs of [`let_jobs_die`] in place, and lets them die again. An election can make a node
-/// write a second letter, which is sent back as a further job.
+/// Retries the jobs of [`let_jobs_die`] in place, and lets them die again. An election can make a
+/// node write a second letter, which is sent back as a further job.
 pub fn retry_and_reject(cluster: &Cluster, binary: &Path) {
     let report = run(cluster, binary, "queue retry mail --dead -o json").json();
     assert!(report["in_place"].as_u64() >= Some(2), "{report}");

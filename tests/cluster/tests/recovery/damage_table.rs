@@ -1,5 +1,6 @@
-//! Each kind of file, damaged in each way. The cluster heals, or gives advice that the test follows. Then
-//! every intact record must be read. `DLOG_TEST_FULL=1` runs all cells, and `DLOG_TEST_CELLS` names some.
+//! Each kind of file, damaged in each way. The cluster heals, or gives advice that the test
+//! follows. Then every intact record must be read. `DLOG_TEST_FULL=1` runs all cells, and
+//! `DLOG_TEST_CELLS` names some.
 
 use super::file_kinds::{self, How, KINDS};
 use super::{add_nodes, copy_folder, find, in_segment, kill_all, put, recover, restored, start};

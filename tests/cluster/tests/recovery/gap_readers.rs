@@ -1,5 +1,5 @@
-//! All that counts, compares, resumes or walks offsets, on a recovered cluster. Each goes on if it has seen
-//! no lost record, and says so if it has. A new reader of offsets gets a row here.
+//! All that counts, compares, resumes or walks offsets, on a recovered cluster. Each goes on if it
+//! has seen no lost record, and says so if it has. A new reader of offsets gets a row here.
 
 use super::{in_segment, kill_all, put, recover};
 use crate::gaps::run;

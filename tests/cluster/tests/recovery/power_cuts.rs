@@ -1,5 +1,5 @@
-//! Nodes on real file systems that are shut down without a flush. That loses the page cache and the file
-//! system's own unwritten journal. It tears no sector, which the simulator does.
+//! Nodes on real file systems that are shut down without a flush. That loses the page cache and the
+//! file system's own unwritten journal. It tears no sector, which the simulator does.
 
 use super::{kill_all, saturated, start};
 use dlog_cluster_tests::{Cluster, NodeOptions, Random, Turn, Verb, full, hosts, skip, wait};
@@ -96,7 +96,8 @@ fn lose_nothing_that_was_acknowledged() {
         );
         let count = cut_under_load(form(&turn, &volumes, nodes), &volumes, &mut random);
         eprintln!(
-            "{kind}, {nodes} nodes, {disks} disks each: {CUTS} power cuts, none lost of {count} acknowledged writes"
+            "{kind}, {nodes} nodes, {disks} disks each: {CUTS} power cuts, none lost of {count} \
+             acknowledged writes"
         );
     }
     for kind in ["ext4", "xfs"] {

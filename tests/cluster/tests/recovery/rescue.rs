@@ -6,7 +6,8 @@ use crate::transactions::Writer;
 use dlog_cluster_tests::{Cluster, Ran, Scrape, Turn, Verb, wait};
 use std::path::Path;
 
-/// Batches of this size go to their segment and not to the journal, so a start after a kill needs them.
+/// Batches of this size go to their segment and not to the journal, so a start after a kill needs
+/// them.
 fn with_large_batches(turn: &Turn, nodes: usize) -> Cluster {
     let mut cluster = Cluster::start(turn, nodes);
     cluster.create_topic("t", 1, &[]);

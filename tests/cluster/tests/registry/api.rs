@@ -32,7 +32,14 @@ fn a_schema_has_one_id_in_every_spelling_and_subject() {
         with(with(json!({"schema": "\"int\""}), "metadata", json!(null)), "ruleSet", json!({}));
     let first = api.send("POST /subjects/a%2Fb/versions?normalize=False&new=1", &of_dotnet);
     let guid = "ef524ea1-b91e-7317-3d93-8ade36c1db32";
-    let wanted = json!({"subject": "a/b", "version": 1, "id": 1, "guid": guid, "schemaType": "AVRO", "schema": "\"int\""});
+    let wanted = json!({
+        "subject": "a/b",
+        "version": 1,
+        "id": 1,
+        "guid": guid,
+        "schemaType": "AVRO",
+        "schema": "\"int\"",
+    });
     assert_eq!(first, wanted);
     let respelled = json!({"schema": "// a licence\n{\"type\": \"int\"}", "id": -1, "version": 0});
     assert_eq!(api.send("POST /subjects/a%2Fb", &respelled), wanted);
@@ -155,7 +162,12 @@ fn each_level_compares_its_versions_in_its_directions() {
     assert_eq!(api.call("GET /subjects/s/versions"), json!([1, 2]));
     add("").expect_code(0).expect_says(&["warning", "/c"]);
 
-    let object = |properties| json!({"schemaType": "JSON", "schema": json!({"properties": properties}).to_string()});
+    let object = |properties| {
+        json!({
+            "schemaType": "JSON",
+            "schema": json!({"properties": properties}).to_string(),
+        })
+    };
     api.register("open", &object(json!({})));
     api.refuses(
         "POST /subjects/open/versions",
@@ -174,7 +186,10 @@ fn no_deletion_frees_an_id_or_a_reference() {
     let mut cluster = Cluster::start(&turn, 3);
     let [mut api, mut idle] = [0, 1].map(|node| Api::of(&cluster.nodes[node]));
     assert_eq!(api.register("part", &avro("Part", &[])), 1);
-    let whole = json!({"schema": "[\"Part\"]", "references": [{"name": "Part", "subject": "part", "version": 1}]});
+    let whole = json!({
+        "schema": "[\"Part\"]",
+        "references": [{"name": "Part", "subject": "part", "version": 1}],
+    });
     assert_eq!(api.register("whole", &whole), 2);
     api.refuses("DELETE /subjects/part", NONE, 42206, "version 1 of subject whole");
     api.refuses("DELETE /subjects/whole?permanent=true", NONE, 40405, "softly first");

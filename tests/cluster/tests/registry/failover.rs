@@ -106,7 +106,8 @@ fn a_known_id_needs_no_other_node_for_a_second() {
     let mut cluster = Cluster::start(&turn, 3);
     let mut api = Api::of(&cluster.nodes[0]);
     assert_eq!(api.register("a", &avro("A", &[])), 1);
-    // A lookup that asks the others waits a second for them. A slow machine may need several attempts.
+    // A lookup that asks the others waits a second for them. A slow machine may need several
+    // attempts.
     wait::until("a lookup doesn't wait", wait::LONG, || {
         api.call("GET /subjects");
         cluster.nodes[1..].iter_mut().for_each(Node::pause);

@@ -9,7 +9,8 @@ use dlog_cluster_tests::{Cluster, Verb, verb, wait};
 use serde_json::Value;
 use std::path::Path;
 
-/// They run in this order. `./` is the test's folder, and `RECEIPT` that of a job that is taken for it.
+/// They run in this order. `./` is the test's folder, and `RECEIPT` that of a job that is taken for
+/// it.
 const COMMANDS: &[&str] = &[
     "cluster defaults --config retention.ms=30d -o json",
     "topic create events --partitions 2 --config protected=true --config compression.type=lz4",

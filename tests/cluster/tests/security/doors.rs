@@ -1,4 +1,5 @@
-//! A change needs the same permissions, and leaves the same audit entry, by gRPC, HTTP and Kafka's protocol.
+//! A change needs the same permissions, and leaves the same audit entry, by gRPC, HTTP and Kafka's
+//! protocol.
 
 mod requests;
 
@@ -79,11 +80,14 @@ const OF_GROUPS: &[Change] = &[
         kafka: Some(requests::delete_group),
         user: "lead", entry: None },
     Change { before: &[], command: QUEUE, http: Some(("PUT /v1/queues/NAME", r#"{"topics":["x-jobs"]}"#)), kafka: None,
-        user: "worker", entry: Some("create queue NAME of x-jobs share.auto.offset.reset=earliest") },
+        user: "worker", entry: Some("create queue NAME of x-jobs \
+                                     share.auto.offset.reset=earliest") },
     Change { before: &[GROUP], command: QUEUE, http: Some(("PUT /v1/queues/NAME", r#"{"topics":["x-jobs"]}"#)),
-        kafka: None, user: "lead", entry: Some("create queue NAME of x-jobs share.auto.offset.reset=earliest") },
+        kafka: None, user: "lead", entry: Some("create queue NAME of x-jobs \
+             share.auto.offset.reset=earliest") },
     // A worker declares its queue as it is.
-    Change { before: &[WITH_LETTERS], command: "queue alter NAME --topic x-jobs --dead-letter x-failed --lock 30s",
+    Change { before: &[WITH_LETTERS], command: "queue alter NAME --topic x-jobs --dead-letter \
+         x-failed --lock 30s",
         http: Some(("PUT /v1/queues/NAME", r#"{"topics":["x-jobs"],"settings":{"dead_letter":"x-failed"}}"#)),
         kafka: Some(requests::subscribe), user: "worker", entry: None },
     Change { before: &[WITH_LETTERS], command: "queue alter NAME --dead-letter=",
@@ -128,7 +132,8 @@ impl Change {
         [Some(Door::Grpc), http, self.kafka.map(Door::Kafka)].into_iter().flatten()
     }
 
-    /// Whether the user has made the change. It fails for any other refusal than a missing permission.
+    /// Whether the user has made the change. It fails for any other refusal than a missing
+    /// permission.
     fn is_allowed(
         &self,
         secured: &Secured,

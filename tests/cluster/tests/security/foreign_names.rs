@@ -25,8 +25,9 @@ fn each_login_takes_such_names_also_after_a_restart() {
     let keys = turn.dir().join("keys");
     std::fs::write(&keys, signer.jwks()).expect("our own folder");
     let provider = format!(
-        "--oidc-issuer {} --oidc-jwks {} --oidc-audience {AUDIENCE} --oidc-audience-claim client_id \
-         --oidc-user-claim /pod/account --certificate-rules RULE:CN=(.*),CN=Users,.*/$1/L,DEFAULT",
+        "--oidc-issuer {} --oidc-jwks {} --oidc-audience {AUDIENCE} --oidc-audience-claim \
+         client_id --oidc-user-claim /pod/account --certificate-rules \
+         RULE:CN=(.*),CN=Users,.*/$1/L,DEFAULT",
         signer.issuer,
         keys.display()
     );

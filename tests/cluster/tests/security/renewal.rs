@@ -145,17 +145,20 @@ fn a_bad_folder_leaves_the_old_certificates_in_use() {
         ("20", 0, "WARNING certificate_expires"),
     ] {
         assert!(openssl(&format!(
-            "x509 -req -in own.csr -copy_extensions copy -CA ca.crt -CAkey ca.key -set_serial 5 -out n1/tls.crt -days {days}"
+            "x509 -req -in own.csr -copy_extensions copy -CA ca.crt -CAkey ca.key -set_serial 5 \
+             -out n1/tls.crt -days {days}"
         )));
         health_says(code, says);
     }
     wait_served(&secured);
     // The node's own certificate has a year, but its issuer has only two days.
     assert!(openssl(
-        "req -x509 -key n2/tls.key -subj /CN=between -CA ca.crt -CAkey ca.key -out between.crt -days 2"
+        "req -x509 -key n2/tls.key -subj /CN=between -CA ca.crt -CAkey ca.key -out between.crt \
+         -days 2"
     ));
     assert!(openssl(
-        "x509 -req -in own.csr -copy_extensions copy -CA between.crt -CAkey n2/tls.key -out leaf.crt -days 365"
+        "x509 -req -in own.csr -copy_extensions copy -CA between.crt -CAkey n2/tls.key -out \
+         leaf.crt -days 365"
     ));
     let chain = ["leaf.crt", "between.crt"].map(|name| fs::read(file(name)).expect("just made"));
     fs::write(file("n1/tls.crt"), chain.concat()).expect("our own file");

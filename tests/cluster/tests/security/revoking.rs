@@ -97,7 +97,8 @@ fn streams_end_with_their_token_certificate_or_right() {
         );
         secured
             .dlog(&format!(
-                "consume t --node {name} --read committed -s {address} --timeout 3s --login ./{login}.login"
+                "consume t --node {name} --read committed -s {address} --timeout 3s --login \
+                 ./{login}.login"
             ))
             .run()
     };

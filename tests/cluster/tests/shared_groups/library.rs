@@ -11,7 +11,8 @@ fn produce(cluster: &Cluster, topic: &str, partition: u32, lines: &str) {
     cluster.dlog(["produce", topic, "-p", &partition.to_string()]).stdin(lines).ok();
 }
 
-/// Checks the next events, in any order: a record's value, or `+` or `-` with a topic and a partition.
+/// Checks the next events, in any order: a record's value, or `+` or `-` with a topic and a
+/// partition.
 async fn expect(consumer: &mut SharedConsumer, expected: &str) {
     let mut seen = Vec::new();
     while seen.len() < expected.split(' ').count() {

@@ -23,7 +23,8 @@ async fn connect(servers: &str) -> Result<Client, Error> {
     Client::connect(ClientOptions::new([servers]).with_timeout(wait::LONG)).await
 }
 
-/// Notes each record in a file just before it is done. A few take much longer than the commit interval.
+/// Notes each record in a file just before it is done. A few take much longer than the commit
+/// interval.
 async fn work(servers: &str, finished: &str) -> Result<(), Error> {
     let file =
         std::fs::OpenOptions::new().append(true).open(finished).expect("the test has made it");

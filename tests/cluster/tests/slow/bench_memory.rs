@@ -92,7 +92,8 @@ fn stays_bounded_at_full_speed() {
             let disk = assert_disk(&cluster, node, data);
             let name = cluster.nodes[node].name();
             eprintln!(
-                "{name}: resident at most {} MiB then {} MiB; data {} MiB, logs {} MiB, journal {} MiB in {} files, the newest is number {}, rest {} MiB",
+                "{name}: resident at most {} MiB then {} MiB; data {} MiB, logs {} MiB, journal {} \
+                 MiB in {} files, the newest is number {}, rest {} MiB",
                 halves[0] / MIB,
                 halves[1] / MIB,
                 data / MIB,

@@ -54,7 +54,8 @@ fn partitions_cost_little() {
     let resident: Vec<u64> = pids.iter().map(|pid| Memory::of(*pid).resident).collect();
     let health = cluster.dlog(["cluster", "health"]).ok().took;
     eprintln!(
-        "idle: {partitions} partitions: {shares:.3?} of a core, {resident:?} bytes resident, health in {health:?}"
+        "idle: {partitions} partitions: {shares:.3?} of a core, {resident:?} bytes resident, \
+         health in {health:?}"
     );
     assert!(resident.iter().all(|bytes| *bytes <= RESIDENT_MAX), "{resident:?} bytes resident");
     assert!(health <= short_or_full(wait::LONG, HEALTH_MAX), "health took {health:?}");

@@ -110,8 +110,9 @@ pub fn judge(turn: &Turn, load: &Load) -> Vec<Stale> {
     let (stale, stale_committed) =
         (stale_reads(&acks, &linearizable), stale_reads(&acks, &committed));
     eprintln!(
-        "linearizable: {} acks; {:?} linearizable reads of each node (the longest took {} ms), {} stale; {:?} committed reads \
-         of each node, {} stale, by at most {:?} (records, ms); failed instead: {:?}",
+        "linearizable: {} acks; {:?} linearizable reads of each node (the longest took {} ms), {} \
+         stale; {:?} committed reads of each node, {} stale, by at most {:?} (records, ms); failed \
+         instead: {:?}",
         acks.len(),
         count_by_node(&linearizable),
         longest_ms(&linearizable),

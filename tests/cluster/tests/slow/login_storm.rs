@@ -1,4 +1,5 @@
-//! A crowd logs in at once, as after an outage of a network, or guesses passwords, while a program writes.
+//! A crowd logs in at once, as after an outage of a network, or guesses passwords, while a program
+//! writes.
 
 use crate::security::{Secured, runtime};
 use dlog_client::{Client, ClientOptions, Producer, ProducerOptions, Record, TimestampMs};
@@ -119,7 +120,8 @@ fn all_of_a_crowd_get_in_and_others_go_on() {
     let during = runtime.block_on(p99(&producer, || crowd.is_finished()));
     let took = crowd.join().expect("all get in");
     eprintln!(
-        "{count} logins took {took:.1?}; p99 of another's acks: {before:.1?} before, {during:.1?} meanwhile"
+        "{count} logins took {took:.1?}; p99 of another's acks: {before:.1?} before, {during:.1?} \
+         meanwhile"
     );
     secured.finish();
 }
@@ -152,7 +154,8 @@ fn others_go_on_beside_wrong_passwords() {
         let during = runtime.block_on(p99(&producer, || crowd.is_finished()));
         let count = crowd.join().expect("none gets in");
         eprintln!(
-            "{count} guesses for {names} names; p99 of acks: {before:.1?} before, {during:.1?} meanwhile"
+            "{count} guesses for {names} names; p99 of acks: {before:.1?} before, {during:.1?} \
+             meanwhile"
         );
     }
     runtime.block_on(log_in(&addresses[0], &tls, "\0shop\0right")).expect("the right password");

@@ -1,5 +1,5 @@
-//! Networks in which the address that a node binds is not the one that others use. In each, every kind
-//! of client writes and reads. A new kind of network is one more row.
+//! Networks in which the address that a node binds is not the one that others use. In each, every
+//! kind of client writes and reads. A new kind of network is one more row.
 
 mod clients;
 mod machines;
@@ -62,7 +62,8 @@ networks! {
         ..TWO_LISTENERS
     };
     the_outer_listener_first_in_kafkas_spelling: Network {
-        flags: Some("--listen OUTER://:9092,PLAINTEXT://:7411 --advertise PLAINTEXT://db#:7411,OUTER://localhost:3277#"),
+        flags: Some("--listen OUTER://:9092,PLAINTEXT://:7411 --advertise \
+                     PLAINTEXT://db#:7411,OUTER://localhost:3277#"),
         ..TWO_LISTENERS
     };
 }

@@ -1,5 +1,5 @@
-//! A node that the metadata group's leader doesn't reach keeps its partitions, and misses all changes
-//! of their settings. It must delete nothing by the old ones.
+//! A node that the metadata group's leader doesn't reach keeps its partitions, and misses all
+//! changes of their settings. It must delete nothing by the old ones.
 
 use crate::gaps::run;
 use crate::tier::{self, Folder};

@@ -78,8 +78,8 @@ pub fn restart_one(cluster: &mut Cluster, node: usize, random: &mut Random, load
 fn tell(began: Instant, restarts: usize, last: &str, load: &Load, samples: &Samples) {
     let count = |counter: &AtomicUsize| counter.load(Ordering::Relaxed);
     eprintln!(
-        "soak {:>5}s: {restarts} restarts (last: {last}), {} acked, {} followed, {} tails, {} of them linearizable, {} topics \
-         came and went, {} errors; {samples}",
+        "soak {:>5}s: {restarts} restarts (last: {last}), {} acked, {} followed, {} tails, {} of \
+         them linearizable, {} topics came and went, {} errors; {samples}",
         began.elapsed().as_secs(),
         count(&load.acked),
         count(&load.followed),

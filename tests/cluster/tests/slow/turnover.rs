@@ -125,7 +125,8 @@ fn of_all_machines_loses_nothing() {
         let mut meanwhile = timed.join().expect("acked");
         let (before_ms, meanwhile_ms) = (p99_ms(&mut before), p99_ms(&mut meanwhile));
         eprintln!(
-            "turnover {round}: {dies} died in the middle; p99 of acks {meanwhile_ms:.1} ms, {before_ms:.1} before"
+            "turnover {round}: {dies} died in the middle; p99 of acks {meanwhile_ms:.1} ms, \
+             {before_ms:.1} before"
         );
         quiet.append(&mut before);
         busy.append(&mut meanwhile);

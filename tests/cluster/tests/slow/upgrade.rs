@@ -248,7 +248,11 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     let plan = cluster.dlog(["cluster", "finish-upgrade", "--dry-run", "-o", "json"]).ok().json();
     let version = env!("CARGO_PKG_VERSION");
     let wanted = json!({
-        "level_before": before, "level": before + 1, "versions": [version], "changed": false, "compacted_topics": []
+        "level_before": before,
+        "level": before + 1,
+        "versions": [version],
+        "changed": false,
+        "compacted_topics": [],
     });
     assert_eq!(plan, wanted);
     assert_eq!(level(&cluster), before);

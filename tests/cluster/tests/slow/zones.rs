@@ -47,7 +47,8 @@ fn wait_spread(cluster: &Cluster) {
     cluster.wait_healthy();
 }
 
-/// Kills each rack in turn under load, and prints how long after the kill each kind of client had gone on.
+/// Kills each rack in turn under load, and prints how long after the kill each kind of client had
+/// gone on.
 fn lose_each_rack(mut cluster: Cluster, racks: &str) {
     let line = |number: usize| format!("order {number}");
     let mut load = Producing::lines(
@@ -123,7 +124,8 @@ fn a_cluster_that_grows_from_one_zone_spreads_over_three() {
     lose_each_rack(cluster, "aaabbcc");
 }
 
-/// Repeats a change while it is refused, as it is for a moment whenever the balance moves something.
+/// Repeats a change while it is refused, as it is for a moment whenever the balance moves
+/// something.
 fn change(cluster: &Cluster, line: &str) -> Ran {
     wait::until_ok(line, wait::LONG, || {
         let ran = cluster.dlog(line.split(' ')).args(["--timeout", "60s"]).run();

@@ -16,7 +16,8 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 
 const CLIENTS: u64 = 8;
-/// Three keys are in use at a time, for so many operations. A search couldn't judge longer histories.
+/// Three keys are in use at a time, for so many operations. A search couldn't judge longer
+/// histories.
 const OPERATIONS_PER_ROUND: u64 = 3_000;
 
 /// The id of the next operation. A put's value is its id.
@@ -150,8 +151,15 @@ fn line(key: u64, (Operation { write, began, ended, told }, value): Done) -> Str
     };
     let value = signed(write.map_or(value, |write| write.is_put.then_some(write.id)).map(Offset));
     let line = json!({
-        "key": key, "began": began, "ended": ended, "writes": write.is_some(), "value": value,
-        "condition": condition, "wanted": signed(wanted), "told": told, "revision": signed(revision),
+        "key": key,
+        "began": began,
+        "ended": ended,
+        "writes": write.is_some(),
+        "value": value,
+        "condition": condition,
+        "wanted": signed(wanted),
+        "told": told,
+        "revision": signed(revision),
     });
     format!("{line}\n")
 }
@@ -221,7 +229,8 @@ fn histories_are_linearizable() {
         (count(|it| matches!(it.told, Told::Written(_))), count(|it| it.told == Told::Unknown));
     let conflicts = count(|it| it.write.is_some() && matches!(it.told, Told::Saw(_)));
     eprintln!(
-        "{} operations under {faults} faults: {written} written, {conflicts} conflicts, {unknown} unknown",
+        "{} operations under {faults} faults: {written} written, {conflicts} conflicts, {unknown} \
+         unknown",
         all.len()
     );
     assert!(written > 0 && conflicts > 0);

@@ -51,7 +51,8 @@ fn old_records_leave_the_disks_and_every_reader_gets_them() {
     cluster.finish();
 }
 
-/// Followers drop their segments later than the leader, and serve reads that the leader fails until then.
+/// Followers drop their segments later than the leader, and serve reads that the leader fails until
+/// then.
 pub fn wait_small_disks(cluster: &Cluster) {
     let bound = LOCAL_BYTES + 2 * (SEGMENT_BYTES + BATCH_BYTES);
     wait::until_ok(&format!("no replica has more than {bound} bytes"), wait::LONG, || {

@@ -217,7 +217,14 @@ fn damage(lost: &mut Lost, target: &Cluster, records: &[Value]) {
     let ran =
         lost.recover(&["--topic", TOPIC]).expect_code(1).expect_says(&["flights/0", "checksum"]);
     let gaps = [&changed.offsets, &removed.offsets];
-    let line = |gap: &Range<u64>| json!({"topic": TOPIC, "partition": 0, "from": gap.start, "to": gap.end});
+    let line = |gap: &Range<u64>| {
+        json!({
+            "topic": TOPIC,
+            "partition": 0,
+            "from": gap.start,
+            "to": gap.end,
+        })
+    };
     assert_eq!(ran.json()["missing"], json!(gaps.map(line)));
     target.dlog(["topic", "delete", TOPIC, "--yes"]).ok();
     restore(target, &lost.backup(), &[]);

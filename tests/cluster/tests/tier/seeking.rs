@@ -75,7 +75,8 @@ fn the_newest_records_of_many_cold_partitions_are_fetched_side_by_side() {
     run(
         &cluster,
         &format!(
-            "topic create {TOPIC} --partitions 64 --config remote.storage.enable=true --config segment.ms=1s"
+            "topic create {TOPIC} --partitions 64 --config remote.storage.enable=true --config \
+             segment.ms=1s"
         ),
     );
     tier::produce(&cluster, TOPIC, &Input::sample().first(3_000));

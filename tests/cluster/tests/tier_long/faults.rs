@@ -71,8 +71,8 @@ fn a_failing_store_delays_no_ack_and_loses_nothing() {
     let [healthy, failing, catching_up] = [healthy, failing, catching_up].map(p99);
     let ratio = failing.div_duration_f64(healthy);
     eprintln!(
-        "faults: p99 of acks {healthy:.1?} with a healthy store, {failing:.1?} in {:.0?} of faults ({ratio:.2} times), \
-         {catching_up:.1?} in the {caught_up:.0?} of catching up; {} MB",
+        "faults: p99 of acks {healthy:.1?} with a healthy store, {failing:.1?} in {:.0?} of faults \
+         ({ratio:.2} times), {catching_up:.1?} in the {caught_up:.0?} of catching up; {} MB",
         5 * minute,
         load.bytes() / MB
     );
@@ -125,7 +125,8 @@ fn uploads_and_old_reads_delay_no_ack() {
     let (ratio, after) = (tiered.div_duration_f64(local), cloud.proxy.traffic());
     let downloaded = after.downloaded_bytes - before.downloaded_bytes;
     eprintln!(
-        "acks: p99 {local:.1?} without tiering, {tiered:.1?} beside {} uploads and {} MB of downloads ({ratio:.2} times)",
+        "acks: p99 {local:.1?} without tiering, {tiered:.1?} beside {} uploads and {} MB of \
+         downloads ({ratio:.2} times)",
         after.uploads - before.uploads,
         downloaded / MB
     );

@@ -100,8 +100,8 @@ fn disks_stay_small_and_nothing_is_lost() {
         });
     let objects = tier::wait_tiered(&cluster, TOPIC)[0].objects.expect("the store can be listed");
     eprintln!(
-        "kills: {} MB at {} MB/s, {blows} leaders killed or paused in uploads, {} PUTs for {objects} objects; \
-         largest replica {} MiB at its peak, {} MiB at the end, bound {} MiB",
+        "kills: {} MB at {} MB/s, {blows} leaders killed or paused in uploads, {} PUTs for \
+         {objects} objects; largest replica {} MiB at its peak, {} MiB at the end, bound {} MiB",
         load.bytes() / MB,
         rate / MB,
         cloud.proxy.traffic().uploads,

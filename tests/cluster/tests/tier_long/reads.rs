@@ -63,8 +63,8 @@ fn many_readers_share_the_cache() {
     let tiered = memory_for_reading(&mut cluster, &load);
     let ratio = (cloud.proxy.traffic().downloaded_bytes - before) as f64 / stored as f64;
     eprintln!(
-        "{READERS} readers: fetched {ratio:.2} times the objects' {} MB; memory grew by {} MiB with a cache of {} MiB, \
-         and by {} MiB for the same records on disk",
+        "{READERS} readers: fetched {ratio:.2} times the objects' {} MB; memory grew by {} MiB \
+         with a cache of {} MiB, and by {} MiB for the same records on disk",
         stored / MB,
         tiered / MIB,
         CACHE / MIB,

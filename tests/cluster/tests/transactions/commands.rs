@@ -160,9 +160,14 @@ fn an_operator_lists_describes_and_aborts_them() {
     let described = describe(&cluster, "stuck");
     let (producer_id, age_ms) = (described["producer_id"].as_u64(), described["age_ms"].as_u64());
     let expected = json!({
-        "id": "stuck", "producer_id": producer_id.expect("a number"), "epoch": 0, "state": "open",
-        "age_ms": age_ms.expect("a number"), "timeout_ms": 600_000,
-        "partitions": [{"topic": "t", "partition": 0}, {"topic": "t", "partition": 1}], "groups": [],
+        "id": "stuck",
+        "producer_id": producer_id.expect("a number"),
+        "epoch": 0,
+        "state": "open",
+        "age_ms": age_ms.expect("a number"),
+        "timeout_ms": 600_000,
+        "partitions": [{"topic": "t", "partition": 0}, {"topic": "t", "partition": 1}],
+        "groups": [],
     });
     assert_eq!(described, expected);
 

@@ -1,4 +1,5 @@
-//! `TransactionalProducer`: every way in which a transaction ends, and what its producer can do next.
+//! `TransactionalProducer`: every way in which a transaction ends, and what its producer can do
+//! next.
 
 use super::{Writer, committed, describe, records, wait_for_state};
 use crate::wire;

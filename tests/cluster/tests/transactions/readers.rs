@@ -28,7 +28,13 @@ pub fn records(offsets: Range<u64>) -> Vec<Record> {
 }
 
 fn write_plain(cluster: &Cluster, topic: &str, offsets: Range<u64>) {
-    let line = |at: u64| json!({"key": (at % 3).to_string(), "value": at.to_string(), "timestamp": TIME + at as i64});
+    let line = |at: u64| {
+        json!({
+            "key": (at % 3).to_string(),
+            "value": at.to_string(),
+            "timestamp": TIME + at as i64,
+        })
+    };
     let lines = String::from_iter(offsets.map(|at| format!("{}\n", line(at))));
     cluster.dlog(["produce", topic, "--format", "json"]).stdin(lines).ok();
 }

@@ -11,8 +11,8 @@ const AVRO: &str = r#"{"type":"record","name":"A","fields":[{"name":"n","type":[
 {"name":"m","type":{"type":"map","values":["long","double",{"type":"array","items":"string"}]}},
 {"name":"d","type":{"type":"bytes","logicalType":"decimal","precision":9,"scale":2}},
 {"name":"t","type":{"type":"long","logicalType":"timestamp-micros"}}]}"#;
-const PROTOBUF: &str = "syntax='proto3';message A{A n=1;map<string,sint64> m=2;repeated float f=3;bytes b=4;\
-    enum E{X=0;Y=1;}oneof o{E e=5;string s=6;}}";
+const PROTOBUF: &str = "syntax='proto3';message A{A n=1;map<string,sint64> m=2;repeated float \
+                        f=3;bytes b=4;enum E{X=0;Y=1;}oneof o{E e=5;string s=6;}}";
 
 fn compile(text: &str) -> Option<Codec> {
     let kind = if text.starts_with('s') { Kind::Protobuf } else { Kind::Avro };

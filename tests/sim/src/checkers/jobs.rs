@@ -37,7 +37,8 @@ impl Jobs {
     /// A holder has got or renewed a lock, which lasts at least for `lock` from when it `asked`.
     ///
     /// # Errors
-    /// If another holder's lock is valid too, the job was accepted before the request, or it is out of order.
+    /// If another holder's lock is valid too, the job was accepted before the request, or it is out
+    /// of order.
     pub fn locked(
         &mut self,
         job: Job,

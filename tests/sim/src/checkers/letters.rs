@@ -1,5 +1,5 @@
-//! A dead job's letter waits until it is sent back or discarded, and is not sent once it is settled.
-//! Times are in nanoseconds.
+//! A dead job's letter waits until it is sent back or discarded, and is not sent once it is
+//! settled. Times are in nanoseconds.
 
 use super::jobs::Job;
 use std::collections::BTreeSet;
@@ -62,7 +62,8 @@ impl Letters {
         self.all[letter as usize].settled_at.get_or_insert(now);
     }
 
-    /// The coordinator lists the letters that may wait. The `dead` jobs were finished before it was asked.
+    /// The coordinator lists the letters that may wait. The `dead` jobs were finished before it was
+    /// asked.
     ///
     /// # Errors
     /// If no retry could find one of those.

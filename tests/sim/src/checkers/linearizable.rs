@@ -67,7 +67,8 @@ pub fn check(log: &[Logged], operations: &[Operation]) -> Result<(), String> {
             Told::Written(offset) => {
                 Some(2 * log.partition_point(|record| record.offset <= offset))
             }
-            // A key may be absent many times. The earliest leaves the most room for later operations.
+            // A key may be absent many times. The earliest leaves the most room for later
+            // operations.
             Told::Saw(seen) => (least / 2..=log.len())
                 .find(|count| revision(&log[..*count]) == seen)
                 .map(|count| 2 * count + 1),

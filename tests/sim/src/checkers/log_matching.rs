@@ -22,8 +22,8 @@ struct Committed {
 
 /// The log of one partition as far as any replica has committed it.
 ///
-/// Invariants: indexes are contiguous after `base`, offsets from 0; terms don't go back. `unseen` are
-/// indexes of `frames`.
+/// Invariants: indexes are contiguous after `base`, offsets from 0; terms don't go back. `unseen`
+/// are indexes of `frames`.
 #[derive(Debug, Default)]
 pub struct CommittedLog {
     base: LogIndex,

@@ -1,4 +1,5 @@
-//! The owners of a group's partitions: none reads after its successor, or commits after its removal.
+//! The owners of a group's partitions: none reads after its successor, or commits after its
+//! removal.
 
 use std::collections::BTreeMap;
 

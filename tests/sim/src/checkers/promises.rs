@@ -63,7 +63,8 @@ impl Promises {
         }
         match self.votes.get(&replica) {
             Some((term, candidate)) if *term == found && vote != Some(*candidate) => Err(format!(
-                "replica {replica} voted for {candidate} in term {term}, but came back with vote {vote:?}"
+                "replica {replica} voted for {candidate} in term {term}, but came back with vote \
+                 {vote:?}"
             )),
             _ => Ok(()),
         }

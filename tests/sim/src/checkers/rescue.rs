@@ -1,5 +1,5 @@
-//! A recovery gives up no intact copy. Whatever a survivor had committed before it, the offline rescue
-//! gets afterwards, although each other survivor is lost or has flipped bits.
+//! A recovery gives up no intact copy. Whatever a survivor had committed before it, the offline
+//! rescue gets afterwards, although each other survivor is lost or has flipped bits.
 
 use crate::decay::{Reach, decay};
 use crate::harness::SHARD;
@@ -11,7 +11,8 @@ use dlog_storage::inspect::ShardRemains;
 use dlog_storage::{SimDisk, StorageError};
 use std::collections::BTreeMap;
 
-/// The CRCs of batches, by their last offsets. The log start or a compaction may cut one, which changes its CRC.
+/// The CRCs of batches, by their last offsets. The log start or a compaction may cut one, which
+/// changes its CRC.
 type Batches = BTreeMap<Offset, u32>;
 
 /// What each survivor had of each log.
@@ -62,7 +63,8 @@ impl Rescue {
             let sources = sources(&shards, *log, true).map_err(|error| failed(&error))?;
             let merged = Merged::of(sources).map_err(|error| failed(&error))?;
             let saved = batches(&merged);
-            // Compaction may have got further in another replica, or in entries that weren't confirmed.
+            // Compaction may have got further in another replica, or in entries that weren't
+            // confirmed.
             let from = merged.start().max(merged.highest(Salvage::compacted_end));
             let is_cut =
                 |last: &Offset| had.range(from..).next().is_some_and(|(first, _)| first == last);

@@ -111,7 +111,8 @@ impl Tiering {
             || limits.bytes.is_some_and(|least| bytes >= least);
         if !is_allowed && to > self.allowed_start {
             return Err(format!(
-                "retention expires offset {to} after {age_ms} ms and keeps {bytes} bytes: {limits:?}"
+                "retention expires offset {to} after {age_ms} ms and keeps {bytes} bytes: \
+                 {limits:?}"
             ));
         }
         self.trimmed(to);

@@ -1,7 +1,7 @@
 //! Transactions are whole, happen once, and only committed ones are read.
 //!
-//! Each transaction is a *transfer*: it takes the next input of its transactional id, writes a debit
-//! to one topic and the credits to another, and commits the offset after that input.
+//! Each transaction is a *transfer*: it takes the next input of its transactional id, writes a
+//! debit to one topic and the credits to another, and commits the offset after that input.
 
 use crate::clients::batches::key_of;
 use dlog_core::transaction::{Abort, Marker};
@@ -105,7 +105,8 @@ impl Transactions {
                 "transaction {number} of id {id} is torn: it has both committed and aborted"
             )),
             None if commits && !transfer.may_commit => Err(format!(
-                "transaction {number} of id {id} is torn: it has committed before its producer asked"
+                "transaction {number} of id {id} is torn: it has committed before its producer \
+                 asked"
             )),
             None if commits && !self.ids.entry(id).or_default().moved.insert(input) => Err(
                 format!("transaction {number} of id {id} has moved input {input} a second time"),
@@ -143,7 +144,8 @@ impl Transactions {
             (progress.known.max(offset), progress.fetched.max(offset));
         match offset < least {
             true => Err(format!(
-                "a transaction of id {id} has committed offset {least}, and a fetch returns {offset}"
+                "a transaction of id {id} has committed offset {least}, and a fetch returns \
+                 {offset}"
             )),
             false => Ok(()),
         }
@@ -281,8 +283,8 @@ impl Transactions {
     }
 }
 
-/// How Kafka's clients use the aborts of an answer: a producer's batches are dropped from an abort's
-/// first offset until they see its marker.
+/// How Kafka's clients use the aborts of an answer: a producer's batches are dropped from an
+/// abort's first offset until they see its marker.
 struct KafkaFilter<'a> {
     aborts: std::iter::Peekable<std::slice::Iter<'a, Abort>>,
     dropped: BTreeSet<ProducerId>,

@@ -59,7 +59,8 @@ pub fn key_of_copy(batch: &[u8]) -> u64 {
     key_of(batch) ^ fingerprint(&batch[..8])
 }
 
-/// Places a batch in a copy that ends at `end`, and moves that. Some get a gap, and some become markers.
+/// Places a batch in a copy that ends at `end`, and moves that. Some get a gap, and some become
+/// markers.
 pub fn copied(random: &mut fastrand::Rng, made: Made, end: &mut Offset) -> Made {
     let base = end.plus(if random.u8(0..4) == 0 { random.u64(1..20) } else { 0 });
     let (bytes, records) = match random.u8(0..10) {

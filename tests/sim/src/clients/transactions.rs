@@ -153,7 +153,8 @@ impl Instance {
         InTransaction { id: name_of(self.id).into(), registers: !self.is_old }
     }
 
-    /// The next batch for a log. It books `amount` to one of `keys` accounts, and may delete another.
+    /// The next batch for a log. It books `amount` to one of `keys` accounts, and may delete
+    /// another.
     pub fn batch(
         &mut self,
         random: &mut fastrand::Rng,

@@ -1,5 +1,6 @@
-//! [`Cluster`]: the replicas of one log, each on a node of its own. Nothing happens until the caller
-//! says which disk syncs, which message arrives and whose clock ticks, or lets a seed say it.
+//! [`Cluster`]: the replicas of one log, each on a node of its own. Nothing happens until the
+//! caller says which disk syncs, which message arrives and whose clock ticks, or lets a seed say
+//! it.
 //!
 //! The rules of `cluster/checks.rs` are asserted after every turn, so any call may panic.
 

@@ -1,5 +1,5 @@
-//! [`PeerCheck`]: each start of a node begins a boot, and its peers judge that boot, as the server's
-//! peer streams judge hellos.
+//! [`PeerCheck`]: each start of a node begins a boot, and its peers judge that boot, as the
+//! server's peer streams judge hellos.
 
 use super::SHARD;
 use dlog_consensus::PeerMessage;

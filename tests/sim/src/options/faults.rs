@@ -28,8 +28,8 @@ pub enum Fault {
     FullDisk,
     /// A node's wall clock jumps, back or forth, by up to hours.
     ClockJump,
-    /// One node starts with a wall clock that is wrong by up to a month, or right again. Only tiered
-    /// runs draw it, since only they expire records by age.
+    /// One node starts with a wall clock that is wrong by up to a month, or right again. Only
+    /// tiered runs draw it, since only they expire records by age.
     WrongClock,
     /// The sync of a segment fails, as checkpoints make them. Not drawn: mixed runs have
     /// [`Fault::DiskError`].

@@ -98,7 +98,8 @@ impl Script {
 mod tests {
     use super::*;
 
-    const TEXT: &str = "A title\n\nWhat it is.\nAnd more.\n\n> nodes 3\nsaid\nmore\n\n-- A remark.\n> tick 1\n> check x\nok\n";
+    const TEXT: &str = "A title\n\nWhat it is.\nAnd more.\n\n> nodes 3\nsaid\nmore\n\n-- A \
+                        remark.\n> tick 1\n> check x\nok\n";
 
     #[test]
     fn a_script_is_rendered_as_it_was_read() {

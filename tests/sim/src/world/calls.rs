@@ -194,7 +194,8 @@ pub(super) fn check_not_deposed(asker: Asker, leads: Option<Term>) -> Result<(),
     match (asker, leads) {
         (Asker::Node { to, term, .. }, Some(leads)) if leads < term => {
             Err(Failure::correctness(format!(
-                "node {to} has answered about a transaction in term {leads}, though term {term} had committed before"
+                "node {to} has answered about a transaction in term {leads}, though term {term} \
+                 had committed before"
             )))
         }
         _ => Ok(()),

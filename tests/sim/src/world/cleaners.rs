@@ -66,7 +66,8 @@ impl World {
         // Slow enough for faults to meet passes.
         let pause =
             if is_busy { self.random.u64(100..8_000) * MICROSECOND } else { 40 * MILLISECOND };
-        // A pass with a small key map needs many steps. Shorter pauses let it end before the timeout.
+        // A pass with a small key map needs many steps. Shorter pauses let it end before the
+        // timeout.
         let is_late = self.phase == Phase::Healed
             && self.schedule.now() > self.phase_since + 20_000 * MILLISECOND;
         self.schedule.after(if is_late { pause / 20 } else { pause }, Event::Clean);

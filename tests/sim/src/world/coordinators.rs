@@ -165,7 +165,8 @@ impl World {
         }
     }
 
-    /// Whether a node is paused but for its coordinators, which then don't learn that they are deposed.
+    /// Whether a node is paused but for its coordinators, which then don't learn that they are
+    /// deposed.
     fn outruns_shard(&self, node: usize) -> bool {
         matches!(
             self.options.shape,
@@ -173,7 +174,8 @@ impl World {
         ) && self.nodes[node].paused_until > self.schedule.now()
     }
 
-    /// Gives the tasks of a node their turn soon. Every tick does so too, which serves their timers.
+    /// Gives the tasks of a node their turn soon. Every tick does so too, which serves their
+    /// timers.
     pub(crate) fn want_coordinate(&mut self, node: usize) {
         let life = self.nodes[node].life;
         let Some(process) = &mut self.nodes[node].process else { return };

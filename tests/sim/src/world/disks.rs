@@ -149,7 +149,8 @@ impl World {
     fn commit(&mut self, node: usize, process: &mut Process) -> Result<(), StorageError> {
         self.interrupt_cut(node, process)?;
         let (now, ballast) = (self.nodes[node].clock(self.schedule.now()), self.has_ballast(node));
-        // In a quarter of the runs the disks seem saturated, so that small writes skip the journal too.
+        // In a quarter of the runs the disks seem saturated, so that small writes skip the journal
+        // too.
         if self.options.store.state_logs.group_zero.kept_entries.is_multiple_of(4) {
             process.shard.store.group_time =
                 Duration::from_millis(25) * (!process.disk.synced.0.is_multiple_of(8)).into();

@@ -84,7 +84,8 @@ impl World {
         let most = if pauses { 3 * LOCK_NS } else { 60 * MILLISECOND };
         self.schedule.after(self.client_random.u64(MILLISECOND..most), Event::Work { worker });
         self.produce_job();
-        // Each retry takes several of the small entries here, so quick ones can delay every answer for good.
+        // Each retry takes several of the small entries here, so quick ones can delay every answer
+        // for good.
         let patience = if self.phase == Phase::Safety { PATIENCE } else { 10 * PATIENCE };
         if self.jobs.workers[worker].awaits.is_some_and(|(_, asked)| now < asked + patience) {
             return;
@@ -97,7 +98,8 @@ impl World {
     }
 
     fn produce_job(&mut self) {
-        // An ordered or delayed job takes more steps, and the backlog must be finished in the same time.
+        // An ordered or delayed job takes more steps, and the backlog must be finished in the same
+        // time.
         let turns_per_job = match (self.jobs.checker.is_ordered, self.jobs.has_delays) {
             (true, _) => 40,
             (_, true) => 16,
@@ -240,7 +242,8 @@ impl World {
         }
         for job in answer.locks.iter().flat_map(|lock| jobs_of(lock.span)) {
             checker.locked(job, exchange.holder, asked, LOCK_NS, now)?;
-            // The time is drawn at the first read, so that no backlog lets it pass. Some exceed the limit.
+            // The time is drawn at the first read, so that no backlog lets it pass. Some exceed the
+            // limit.
             let random = &mut self.client_random;
             let draw = || {
                 (*has_delays && random.bool())

@@ -1,4 +1,5 @@
-//! Clients that get and swap the keys which the producers write too, and the nodes' side of their calls.
+//! Clients that get and swap the keys which the producers write too, and the nodes' side of their
+//! calls.
 
 use super::clocks::wants_append_time;
 use super::key_indexes::KeyIndex;
@@ -50,7 +51,8 @@ struct History {
     known: Option<Offset>,
 }
 
-/// One operation. `told` is what its attempts so far amount to, and `ended` the end of its patience.
+/// One operation. `told` is what its attempts so far amount to, and `ended` the end of its
+/// patience.
 #[derive(Clone)]
 struct Client {
     key: Key,

@@ -1,5 +1,5 @@
-//! A forced recovery: all processes die, some disks are lost, and production code recovers the others.
-//! A new world then begins on those disks. Its checkers inherit what must still hold.
+//! A forced recovery: all processes die, some disks are lost, and production code recovers the
+//! others. A new world then begins on those disks. Its checkers inherit what must still hold.
 
 use super::World;
 use crate::checkers::LogChecks;

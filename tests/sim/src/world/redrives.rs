@@ -154,7 +154,8 @@ impl World {
         checked.map_err(|what| Failure::correctness(what).about(self.groups[0].log))
     }
 
-    /// Begins a batch. The records of remembered jobs count as deleted, so their letters are sent too.
+    /// Begins a batch. The records of remembered jobs count as deleted, so their letters are sent
+    /// too.
     fn letters_listed(&mut self, operator: usize, page: &LetterPage) -> Result<(), String> {
         let Redrives { operators, checker, .. } = &mut self.redrives;
         let tail =

@@ -18,8 +18,8 @@ impl World {
         )
     }
 
-    /// Keeps a read for later if the checkers can't judge it yet, and judges the kept ones that they
-    /// can. So a crash or a new leader that takes such a record back fails the run.
+    /// Keeps a read for later if the checkers can't judge it yet, and judges the kept ones that
+    /// they can. So a crash or a new leader that takes such a record back fails the run.
     pub(super) fn is_read_early(
         &mut self,
         log: LogId,

@@ -457,7 +457,8 @@ impl World {
             self.schedule.now(),
             self.directory.log_of(message.to),
             format_args!(
-                "node {from} -> node {to}: {kind:?} term {} index {} commit {} entries {} reject {reject}, to {}",
+                "node {from} -> node {to}: {kind:?} term {} index {} commit {} entries {} reject \
+                 {reject}, to {}",
                 term.0,
                 index.0,
                 commit.0,
@@ -520,7 +521,8 @@ impl World {
                 if known.is_some_and(|known| known < high_watermark) =>
             {
                 let text = format!(
-                    "replica {replica} says that the log ends at {high_watermark}, and knows {known:?}"
+                    "replica {replica} says that the log ends at {high_watermark}, and knows \
+                     {known:?}"
                 );
                 return Err(Failure::correctness(text));
             }

@@ -1,5 +1,5 @@
-//! The rules of `dlog-consensus`, on the harness's `Cluster`. `chaos.rs` lets seeds choose the steps;
-//! a test that aims at one rule chooses them itself.
+//! The rules of `dlog-consensus`, on the harness's `Cluster`. `chaos.rs` lets seeds choose the
+//! steps; a test that aims at one rule chooses them itself.
 
 mod acks;
 mod bounds;

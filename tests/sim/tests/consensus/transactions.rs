@@ -1,4 +1,5 @@
-//! Transactions in one partition. The tests play the coordinator: they answer checks and send markers.
+//! Transactions in one partition. The tests play the coordinator: they answer checks and send
+//! markers.
 
 use crate::cluster::{others, three, three_at_rest};
 use crate::retention::{drop_segments, move_log_start};

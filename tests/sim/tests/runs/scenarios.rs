@@ -36,8 +36,8 @@ fn look_at(path: &Path, update: bool) -> Result<(), String> {
     if !update && now != text {
         let changed = difference(&text, &now);
         wrong.push(format!(
-            "it prints something else (-: expected, +: now):\n{changed}If that is right: DLOG_SCENARIO_UPDATE=1 make check \
-             CRATE=dlog-sim TEST=scenarios::"
+            "it prints something else (-: expected, +: now):\n{changed}If that is right: \
+             DLOG_SCENARIO_UPDATE=1 make check CRATE=dlog-sim TEST=scenarios::"
         ));
     }
     if wrong.is_empty() { Ok(()) } else { Err(format!("{name}: {}", wrong.join("\n"))) }
@@ -88,7 +88,8 @@ fn a_script_that_expects_something_else_is_told_so() {
 
 #[test]
 fn a_check_that_does_not_hold_fails_whatever_is_expected() {
-    let script = "Title\n\nAbout.\n\n> cluster voters 1\n> check leader 1\nFAILED: 1 follows nobody, term 0\n";
+    let script = "Title\n\nAbout.\n\n> cluster voters 1\n> check leader 1\nFAILED: 1 follows \
+                  nobody, term 0\n";
     let played = play(script).expect("a script");
     assert_eq!(played.failures, ["`check leader 1`: 1 follows nobody, term 0"]);
     assert_eq!(played.unchecked, ["cluster voters 1"]);

@@ -1,4 +1,5 @@
-//! Attributes that switch a check off: a lint needs a reason, and a test a make target that runs it.
+//! Attributes that switch a check off: a lint needs a reason, and a test a make target that runs
+//! it.
 
 use crate::Violation;
 use crate::rust::RustFile;
@@ -49,7 +50,8 @@ mod tests {
     fn reasons_are_asked_for() {
         assert_eq!(
             lines(
-                "#![allow(x)]\n#[allow(y, reason = \"z\")]\n#[expect(x)]\n#[cfg_attr(a, allow(b))]\n"
+                "#![allow(x)]\n#[allow(y, reason = \"z\")]\n#[expect(x)]\n#[cfg_attr(a, \
+                 allow(b))]\n"
             ),
             [1, 3, 4]
         );
@@ -67,7 +69,8 @@ mod tests {
     fn ignored_tests_are_found() {
         assert_eq!(
             lines(
-                "#[test]\n#[ignore]\nfn a() {}\n#[ignore = \"slow\"]\nfn b() {}\n#[cfg_attr(c, ignore)]\nfn d() {}\n"
+                "#[test]\n#[ignore]\nfn a() {}\n#[ignore = \"slow\"]\nfn b() {}\n#[cfg_attr(c, \
+                 ignore)]\nfn d() {}\n"
             ),
             [2, 4, 6]
         );

@@ -1,13 +1,15 @@
 //! No program relies on the folder in which it was compiled.
 //!
-//! CI takes over the builds of another clone. A test with that clone's path in it would check the wrong files.
+//! CI takes over the builds of another clone. A test with that clone's path in it would check the
+//! wrong files.
 
 use crate::Violation;
 use crate::tree::TextFile;
 
 const VARIABLES: [&str; 3] = ["CARGO_MANIFEST_", "CARGO_BIN_EXE_", "CARGO_TARGET_TMPDIR"];
 
-/// Finds those paths, unless the line only falls back to one where the variable is not set at run time.
+/// Finds those paths, unless the line only falls back to one where the variable is not set at run
+/// time.
 pub fn check(files: &[&TextFile]) -> Vec<Violation> {
     let mut violations = Vec::new();
     for file in files {
@@ -15,7 +17,8 @@ pub fn check(files: &[&TextFile]) -> Vec<Violation> {
             if line.contains("env!(")
                 && VARIABLES.iter().any(|name| is_only_compiled_in(line, name))
             {
-                let message = "has the path of its build: use a relative path, or read the variable at run time";
+                let message = "has the path of its build: use a relative path, or read the \
+                               variable at run time";
                 violations.push(Violation::new(&file.path, index + 1, message));
             }
         }

@@ -69,8 +69,9 @@ mod tests {
 
     #[test]
     fn undocumented_limits_are_found() {
-        let text = "/// Doc.\npub const A: u8 = 1;\n\npub const B: u8 = 2;\nconst _: () = assert!(A < B);\n///\nconst C: u8 = 1;\nconst fn d() {}\n\
-                    /// Doc.\n#[rustfmt::skip]\nconst E: u8 = 1;\n";
+        let text = "/// Doc.\npub const A: u8 = 1;\n\npub const B: u8 = 2;\nconst _: () = \
+                    assert!(A < B);\n///\nconst C: u8 = 1;\nconst fn d() {}\n/// Doc.\n\
+                    #[rustfmt::skip]\nconst E: u8 = 1;\n";
         let lines: Vec<usize> = check_limits(&[RustFile::scan("a/src/limits.rs", text)])
             .iter()
             .map(|v| v.line)

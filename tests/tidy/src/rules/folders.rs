@@ -155,8 +155,8 @@ mod tests {
 
     #[test]
     fn earlier_folders_comments_and_tests_pass() {
-        let text = "use crate::low::{a, high};\nuse crate::{low::{a, high}};\nuse super::high;\n// crate::high\n\
-                    #[cfg(test)]\nmod tests {\n    use crate::high;\n}\n";
+        let text = "use crate::low::{a, high};\nuse crate::{low::{a, high}};\nuse super::high;\n// \
+                    crate::high\n#[cfg(test)]\nmod tests {\n    use crate::high;\n}\n";
         assert_eq!(lines("middle/a.rs", text), [0; 0]);
     }
 

@@ -103,7 +103,8 @@ fn is_for_users(path: &str) -> bool {
         || (path.starts_with("docs/") && !path.starts_with("docs/developers/"))
 }
 
-/// The anchors that GitHub gives to the headings of a page. A repeated one gets `-1`, `-2` and so on.
+/// The anchors that GitHub gives to the headings of a page. A repeated one gets `-1`, `-2` and so
+/// on.
 fn anchors(text: &str) -> BTreeSet<String> {
     let mut anchors = BTreeSet::new();
     for (_, line) in prose_lines(text).into_iter().filter(|(_, line)| line.starts_with('#')) {
@@ -193,7 +194,8 @@ mod tests {
     fn dead_links_are_found() {
         let paths =
             ["docs/a.md", "docs/b.md", "README.md", "docs/decisions/0001-x.md"].map(String::from);
-        let good = "# A\n[b](b.md) [r](../README.md) [d](decisions) [w](https://example.org/x#y)\n```\n[x](y)\n```\n";
+        let good = "# A\n[b](b.md) [r](../README.md) [d](decisions) [w](https://example.org/x#y)\n\
+                    ```\n[x](y)\n```\n";
         assert_eq!(check_links(&[&file(good)], &paths), []);
         assert_eq!(lines(&check_links(&[&file("# A\n\n[b](b.md) [c](c.md)\n")], &paths)), [3]);
     }
@@ -202,13 +204,15 @@ mod tests {
     fn an_anchor_must_name_a_heading() {
         let paths = ["docs/a.md", "docs/b.md", "docs/c.rs"].map(String::from);
         let other = page("docs/b.md", "# B\n## A part\n```sh\n# comment\n```\n");
-        let text = "# A\n[x](#a) [x](b.md#a-part) [x](c.rs#L3)\n[x](#a-part)\n[x](b.md#comment)\n[x](b.md#A-part)\n";
+        let text = "# A\n[x](#a) [x](b.md#a-part) [x](c.rs#L3)\n[x](#a-part)\n[x](b.md#comment)\n\
+                    [x](b.md#A-part)\n";
         assert_eq!(lines(&check_links(&[&file(text), &other], &paths)), [3, 4, 5]);
     }
 
     #[test]
     fn anchors_follow_the_rule_of_github() {
-        let text = "# It's `dlog_x`, größer\n## [0.3.0] - New\n## See [b](b.md)\n## Again\n### Again\n#none\n";
+        let text = "# It's `dlog_x`, größer\n## [0.3.0] - New\n## See [b](b.md)\n## Again\n### \
+                    Again\n#none\n";
         let expected = ["its-dlog_x-größer", "030---new", "see-b", "again", "again-1"];
         assert_eq!(anchors(text), BTreeSet::from(expected.map(String::from)));
     }

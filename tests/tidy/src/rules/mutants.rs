@@ -30,7 +30,8 @@ pub fn check(manifests: &[&TextFile]) -> Vec<Violation> {
                 && text == SWITCHED;
             if !may {
                 let message = format!(
-                    "{place} switches `{text}` on: only {SWITCHES:?} may, by their feature {FEATURE}"
+                    "{place} switches `{text}` on: only {SWITCHES:?} may, by their feature \
+                     {FEATURE}"
                 );
                 violations.push(Violation::new(&manifest.path, 0, message));
             }

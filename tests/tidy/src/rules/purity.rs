@@ -1,6 +1,6 @@
-//! Pure code uses no clock, file, socket, thread, lock or unseeded randomness, so that the simulator
-//! can run it deterministically. This is the only list of what is pure: add a new crate or module
-//! to [`BANS`].
+//! Pure code uses no clock, file, socket, thread, lock or unseeded randomness, so that the
+//! simulator can run it deterministically. This is the only list of what is pure: add a new crate
+//! or module to [`BANS`].
 
 use crate::Violation;
 use crate::rust::{RustFile, find_word, matching};
@@ -48,7 +48,8 @@ const BANS: &[Ban] = &[
         ],
         tests_may: false,
         except: &[],
-        why: "this crate is pure: take the time, a seed or bytes as arguments, and use ordered collections",
+        why: "this crate is pure: take the time, a seed or bytes as arguments, and use ordered \
+              collections",
     },
     Ban {
         crates: &[
@@ -83,7 +84,8 @@ const BANS: &[Ban] = &[
                 "RocksDB's own files, which no Disk holds",
             ),
         ],
-        why: "dlog-storage reaches files and their clock through the Disk trait, so that the simulator can stand in for them",
+        why: "dlog-storage reaches files and their clock through the Disk trait, so that the \
+              simulator can stand in for them",
     },
     Ban {
         crates: &["dlog-storage"],
@@ -118,7 +120,8 @@ const BANS: &[Ban] = &[
         ],
         tests_may: false,
         except: &[],
-        why: "a shard's loops are stepped by their caller, which has the threads, the clocks and the log",
+        why: "a shard's loops are stepped by their caller, which has the threads, the clocks and \
+              the log",
     },
     Ban {
         crates: &["tests/sim"],

@@ -3,8 +3,8 @@
 use crate::Violation;
 use crate::tree::TextFile;
 
-/// A file counts as run if the Makefile or a script has a pattern for it outside of its comments, or if
-/// another file imports its tests.
+/// A file counts as run if the Makefile or a script has a pattern for it outside of its comments,
+/// or if another file imports its tests.
 pub fn check(files: &[TextFile]) -> Vec<Violation> {
     let runners =
         files.iter().filter(|file| file.path == "Makefile" || file.path.starts_with("scripts/"));

@@ -29,8 +29,8 @@ const WAIT_MAX: &str = "7d";
 #[derive(clap::Args, Debug, Clone)]
 pub struct ClientArgs {
     /// Addresses of one or more nodes, separated by commas; the other nodes are discovered
-    /// automatically [default: the addresses in the login file, the node of DLOG_LISTEN or DLOG_DEV,
-    /// or 127.0.0.1:7411]
+    /// automatically [default: the addresses in the login file, the node of DLOG_LISTEN or
+    /// DLOG_DEV, or 127.0.0.1:7411]
     #[arg(short, long, env = "DLOG_SERVER", value_name = "HOST:PORT")]
     #[arg(value_delimiter = ',', value_parser = server)]
     pub server: Option<Vec<String>>,
@@ -62,7 +62,8 @@ impl ClientArgs {
         Client::routed(options, login, router)
     }
 
-    /// Reads the login file, if one is given, or if the command is for a development broker beside it.
+    /// Reads the login file, if one is given, or if the command is for a development broker beside
+    /// it.
     ///
     /// # Errors
     /// As [`login_file::read`].
@@ -71,8 +72,8 @@ impl ClientArgs {
         self.login.clone().or_else(of_local_node).as_deref().map(login_file::read).transpose()
     }
 
-    /// A script may start a development broker and a command at once. Without the login, that command
-    /// would be refused for good.
+    /// A script may start a development broker and a command at once. Without the login, that
+    /// command would be refused for good.
     async fn wait_for_local_login(&self, timeout: Duration) {
         let began = Instant::now();
         while self.login.is_none()
@@ -220,7 +221,8 @@ pub fn transactional_id(text: &str) -> Result<String, String> {
     }
 }
 
-/// `host:port`, `1.2.3.4:port` or `[::1]:port`. As Kafka's clients do, it ignores a listener's name.
+/// `host:port`, `1.2.3.4:port` or `[::1]:port`. As Kafka's clients do, it ignores a listener's
+/// name.
 pub fn server(text: &str) -> Result<String, String> {
     let is_url = |address: &Address| matches!(address.listener, Some("http" | "https"));
     match Address::split(text) {

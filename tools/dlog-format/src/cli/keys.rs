@@ -10,11 +10,12 @@ use std::path::PathBuf;
 #[derive(clap::Args, Debug)]
 pub struct DecryptArgs {
     /// Decrypt and verify each record with one of these private keys. A record that is plain,
-    /// changed, misplaced, repeated or behind a gap is not printed, and ends the command with code 1
+    /// changed, misplaced, repeated or behind a gap is not printed, and ends the command with code
+    /// 1
     #[arg(long, value_name = "FILE", num_args = 1..)]
     decrypt_with: Vec<PathBuf>,
-    /// Accept only records that one of these producers has signed. PUBLIC is a public key from `dlog
-    /// key`, or a file with one per line [default: accept any producer]
+    /// Accept only records that one of these producers has signed. PUBLIC is a public key from
+    /// `dlog key`, or a file with one per line [default: accept any producer]
     #[arg(long, value_name = "PUBLIC", num_args = 1.., requires = "decrypt_with")]
     trust: Vec<String>,
     /// Accept that encrypted records are missing, as they are in a compacted topic

@@ -67,7 +67,8 @@ impl LocalNode {
 
     /// The router of a client that begins at these `servers`.
     pub fn into_router(self, servers: &[String]) -> Router {
-        // A node with --dev is alone, so whatever it advertises means itself. Its flags may not be known.
+        // A node with --dev is alone, so whatever it advertises means itself. Its flags may not be
+        // known.
         let is_only_node = is_dev() && servers == [self.address.clone()];
         Router::new(move |to| {
             let is_this_node = is_only_node || self.advertised.contains(&to);

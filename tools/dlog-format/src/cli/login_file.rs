@@ -27,8 +27,8 @@ pub fn read(path: &Path) -> anyhow::Result<Login> {
         );
         ensure!(
             (from..until).contains(&now),
-            "{path} is valid from {from} to {until}, but the time on this machine is {now:.0}: compare date \
-             -u with a correct clock; {renew}"
+            "{path} is valid from {from} to {until}, but the time on this machine is {now:.0}: \
+             compare date -u with a correct clock; {renew}"
         );
         // A node refuses a certificate with an alert that names no cause. This is only a warning,
         // because the nodes may trust a CA that the login lacks.

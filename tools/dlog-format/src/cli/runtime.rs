@@ -15,7 +15,8 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 /// How long a command may take to end after SIGTERM. Kubernetes waits 30 s.
 const TERMINATE_WITHIN: Duration = Duration::from_secs(25);
 
-/// The functions below box their commands, or tokio's `block_on` would be compiled for each of them.
+/// The functions below box their commands, or tokio's `block_on` would be compiled for each of
+/// them.
 type Command<'a> = Pin<Box<dyn Future<Output = anyhow::Result<Exit>> + 'a>>;
 
 /// Runs a command that handles Ctrl-C itself. Unless `RUST_LOG` asks for more, its only traces are
@@ -66,8 +67,8 @@ fn cancel_at_interrupt(command: Command<'_>, note: Option<String>) -> anyhow::Re
     })
 }
 
-/// Runs a command that doesn't connect to a cluster. Ctrl-C sets `stop`. If the command `cleans_up`,
-/// it checks `stop`, and this waits for its cleanup. Any other command is abandoned.
+/// Runs a command that doesn't connect to a cluster. Ctrl-C sets `stop`. If the command
+/// `cleans_up`, it checks `stop`, and this waits for its cleanup. Any other command is abandoned.
 pub fn run_local(
     cleans_up: bool,
     command: impl FnOnce(&AtomicBool) -> anyhow::Result<Exit> + Send + 'static,

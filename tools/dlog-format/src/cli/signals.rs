@@ -74,7 +74,8 @@ impl StopSignals {
         tokio::select! {
             stopped = stopping => stopped.map(|()| Exit::Done),
             _ = self.interrupt.recv() => {
-                out::note("exiting before the graceful shutdown has finished; acknowledged records are safe");
+                out::note("exiting before the graceful shutdown has finished; acknowledged records \
+                           are safe");
                 Ok(Exit::Interrupted)
             }
         }

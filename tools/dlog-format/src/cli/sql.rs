@@ -88,7 +88,8 @@ pub struct MemoryArgs {
 
 #[derive(clap::Args, Debug)]
 #[command(mut_arg("login", |login| login.env(None::<&str>).hide(true)))]
-#[command(mut_arg("server", |server| server.help("Addresses of one or more nodes [default: 127.0.0.1:7411]")))]
+#[command(mut_arg("server", |server| server.help("Addresses of one or more nodes [default: \
+     127.0.0.1:7411]")))]
 pub struct ServeArgs {
     /// Address for PostgreSQL's protocol
     #[arg(

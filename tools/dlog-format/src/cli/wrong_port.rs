@@ -23,7 +23,8 @@ pub async fn explain(servers: &[String], error: &Error) -> Option<String> {
     for server in servers {
         if matches!(tokio::time::timeout(CHECK_TIMEOUT, speaks_http(server)).await, Ok(Ok(true))) {
             return Some(format!(
-                "{server} answers plain HTTP: it is a node's --ops-listen, or not a dlog node; {where_clients_go}"
+                "{server} answers plain HTTP: it is a node's --ops-listen, or not a dlog node; \
+                 {where_clients_go}"
             ));
         }
     }

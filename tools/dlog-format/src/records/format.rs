@@ -222,7 +222,8 @@ pub struct RecordJson<'a> {
     #[schema(nullable = false)]
     value: Option<Field>,
     headers: Vec<HeaderJson>,
-    /// With value_max or no_values: the size of the whole value. With no_values, a tombstone has null
+    /// With value_max or no_values: the size of the whole value. With no_values, a tombstone has
+    /// null
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<usize>)]
     value_bytes: Option<Option<usize>>,
@@ -297,8 +298,7 @@ mod tests {
         assert_eq!(print("%t %p %o %T\\t%k=%v %h %%\\n", b"v"), "t 2 3 4\tk=v h=1,g= %\n");
         assert_eq!(
             print("json", b"v"),
-            "{\"topic\":\"t\",\"partition\":2,\"offset\":3,\"timestamp\":4,\"key\":\"k\",\"value\":\"v\",\
-             \"headers\":[{\"key\":\"h\",\"value\":\"1\"},{\"key\":\"g\",\"value\":null}]}\n"
+            "{\"topic\":\"t\",\"partition\":2,\"offset\":3,\"timestamp\":4,\"key\":\"k\",\"value\":\"v\",\"headers\":[{\"key\":\"h\",\"value\":\"1\"},{\"key\":\"g\",\"value\":null}]}\n"
         );
         assert!(print("json", b"\xff\x00").contains("{\"base64\":\"/wA=\"}"));
     }

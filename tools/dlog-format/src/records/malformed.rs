@@ -53,7 +53,8 @@ pub fn explain(error: &serde_json::Error, line: &[u8]) -> String {
         }
         _ if what == "trailing characters" && matches!(rest.first(), Some(b'{' | b'[')) => {
             format!(
-                "malformed JSON: a second value at column {column}; `jq -c .` writes each value on one line"
+                "malformed JSON: a second value at column {column}; `jq -c .` writes each value on \
+                 one line"
             )
         }
         _ => {

@@ -55,7 +55,8 @@ impl From {
         };
         parsed.ok_or_else(|| {
             format!(
-                "{text:?} is not a valid start: write earliest, latest, an offset, -N for the last N, or @ and a time, like @-1h"
+                "{text:?} is not a valid start: write earliest, latest, an offset, -N for the last \
+                 N, or @ and a time, like @-1h"
             )
         })
     }

@@ -36,7 +36,8 @@ impl Ranges {
         for part in text.split(',') {
             let bad = || {
                 format!(
-                    "{part:?} is not a range of lines: write 1000-1999,2500, or 7- for all from line 7 on"
+                    "{part:?} is not a range of lines: write 1000-1999,2500, or 7- for all from \
+                     line 7 on"
                 )
             };
             let (first, last) = part.split_once('-').unwrap_or((part, part));

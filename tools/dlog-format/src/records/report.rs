@@ -118,8 +118,8 @@ pub struct Report {
     seconds: f64,
     #[schema(inline)]
     partitions: Vec<PartitionReport>,
-    /// Lines that are certainly not in the log, as pairs of first and last line. A last line of null
-    /// is the end of the input
+    /// Lines that are certainly not in the log, as pairs of first and last line. A last line of
+    /// null is the end of the input
     #[schema(value_type = Vec<Vec<Option<u64>>>)]
     missing: Ranges,
     /// Lines that may be in the log, in the same form
@@ -177,9 +177,7 @@ mod tests {
             serde_json::to_string(&tally().report(Duration::from_millis(500))).expect("JSON");
         assert_eq!(
             json,
-            "{\"records\":3,\"unknown\":1,\"rejected\":1,\"bytes\":21,\"seconds\":0.5,\"partitions\":[\
-             {\"partition\":0,\"first_offset\":5,\"last_offset\":5},{\"partition\":2,\"first_offset\":6,\"last_offset\":7}],\
-             \"missing\":[[5,9]],\"unknown_lines\":[[4,4]]}"
+            "{\"records\":3,\"unknown\":1,\"rejected\":1,\"bytes\":21,\"seconds\":0.5,\"partitions\":[{\"partition\":0,\"first_offset\":5,\"last_offset\":5},{\"partition\":2,\"first_offset\":6,\"last_offset\":7}],\"missing\":[[5,9]],\"unknown_lines\":[[4,4]]}"
         );
     }
 

@@ -33,14 +33,15 @@ impl Move {
     }
 }
 
-/// The most finished jobs from an offset on, which must be at or before the queue's start. Retries that are due can't
-/// be told from them, nor can offsets without records.
+/// The most finished jobs from an offset on, which must be at or before the queue's start. Retries
+/// that are due can't be told from them, nor can offsets without records.
 pub fn finished_from(partition: &QueuePartition, offset: u64) -> u64 {
     let unfinished = partition.jobs.locked + partition.jobs.delayed + partition.jobs.dying;
     partition.next.0.saturating_sub(offset).saturating_sub(unfinished)
 }
 
-/// The moves in these partitions, or in all if there are none. Each is limited to the existing records.
+/// The moves in these partitions, or in all if there are none. Each is limited to the existing
+/// records.
 ///
 /// # Errors
 /// `group_in_use` while the group has members, and those of the cluster.
@@ -60,7 +61,8 @@ pub async fn plan(
         let client = escape(&member.client);
         let host = escape(&member.host);
         let text = format!(
-            "the group has an active member: {client} at {host} reads as it; stop that consumer first"
+            "the group has an active member: {client} at {host} reads as it; stop that consumer \
+             first"
         );
         return Err(ErrorDetail::rejected(ErrorCode::GroupInUse, Stage::Client, text).into());
     }

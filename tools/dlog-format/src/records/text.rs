@@ -17,7 +17,8 @@ const MAGIC_BYTES: [(&[u8], Encoded); 9] = [
     (b"PK\x03\x04", Encoded::Zip),
     (b"Obj\x01", Encoded::Avro),
 ];
-/// The bytes by which UTF-16 without a mark is known, and after which no magic bytes are incomplete.
+/// The bytes by which UTF-16 without a mark is known, and after which no magic bytes are
+/// incomplete.
 const START_BYTES: usize = 10;
 /// How far the first newline is looked for. By default no longer line fits into a batch.
 const FIRST_LINE_BYTES_MAX: usize = MIB;
@@ -152,8 +153,9 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    /// A decoder that never holds back a line that has its newline. So it keeps the carriage returns
-    /// of a text to which an editor has added a last newline, and its caller must point them out.
+    /// A decoder that never holds back a line that has its newline. So it keeps the carriage
+    /// returns of a text to which an editor has added a last newline, and its caller must point
+    /// them out.
     pub fn prompt() -> Decoder {
         Decoder { is_prompt: true, ..Decoder::default() }
     }

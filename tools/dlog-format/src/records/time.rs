@@ -73,9 +73,9 @@ impl Unit {
     }
 }
 
-/// Reads the field `timestamp` of a whole record. Without a unit it is in milliseconds, and must not
-/// look like another unit. A record that `was_read` from a topic keeps whatever time it had there,
-/// so that every topic can be copied.
+/// Reads the field `timestamp` of a whole record. Without a unit it is in milliseconds, and must
+/// not look like another unit. A record that `was_read` from a topic keeps whatever time it had
+/// there, so that every topic can be copied.
 ///
 /// # Errors
 /// What is wrong with the number. A unit's name completes `option`.
@@ -94,7 +94,8 @@ pub fn of_record(
         (None, Some(other)) => {
             let advice = other.advice(number, option);
             return Err(format!(
-                "timestamp is {number}, which should be milliseconds; {advice}, otherwise {option}ms"
+                "timestamp is {number}, which should be milliseconds; {advice}, otherwise \
+                 {option}ms"
             ));
         }
     };

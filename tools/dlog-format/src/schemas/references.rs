@@ -1,5 +1,5 @@
-//! [`References`]: collects all that a schema refers to. Its caller looks each name up, in memory or
-//! at a registry.
+//! [`References`]: collects all that a schema refers to. Its caller looks each name up, in memory
+//! or at a registry.
 
 use super::{Name, Registered};
 use dlog_schema::{Schema, limits};

@@ -190,7 +190,8 @@ impl Registered {
         object["schema"] = json!(self.schema);
     }
 
-    /// With this header, readers of the same version of dlog needn't parse the schema to compare it.
+    /// With this header, readers of the same version of dlog needn't parse the schema to compare
+    /// it.
     pub fn fingerprint_header(&self) -> Option<Header> {
         let value = json!([env!("CARGO_PKG_VERSION"), (*self.fingerprint.get()?)?]);
         Some(Header { key: FINGERPRINT_HEADER.to_owned(), value: Some(value.to_string().into()) })

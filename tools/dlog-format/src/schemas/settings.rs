@@ -121,7 +121,8 @@ impl RegistryArgs {
         )?;
         if !url.username().is_empty() || url.password().is_some() {
             bail!(
-                "--schema-registry must not have a user or a password; --schema-registry-login FILE takes them"
+                "--schema-registry must not have a user or a password; --schema-registry-login \
+                 FILE takes them"
             );
         }
         ensure!(

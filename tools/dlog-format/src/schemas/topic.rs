@@ -113,7 +113,8 @@ impl SchemaTopic {
         Ok(view)
     }
 
-    /// Takes the records that a majority has acknowledged at this offset, so that they needn't be read.
+    /// Takes the records that a majority has acknowledged at this offset, so that they needn't be
+    /// read.
     pub fn note_appended(&self, topic: TopicId, first: Offset, records: Vec<Record>) {
         // A reading that is under way may deliver them too.
         let Ok(_alone) = self.last_read.try_lock() else { return };
@@ -218,20 +219,30 @@ impl SchemaTopic {
         let name = &self.name;
         match error.code() {
             ErrorCode::UnknownTopic => Cause::MissingTopic.error(format!(
-                "there is no topic {name} with schemas\nnext: `dlog schema add` creates it; --schema-registry takes \
-                 another topic:NAME, or a URL"
+                "there is no topic {name} with schemas\n\
+                 next: `dlog schema add` creates it; --schema-registry takes another topic:NAME, \
+                 or a URL"
             )),
             ErrorCode::PermissionDenied => {
-                let user = client.security().who_am_i().await.map_or_else(|_| "USER".to_owned(), |me| me.user);
+                let user = client
+                    .security()
+                    .who_am_i()
+                    .await
+                    .map_or_else(|_| "USER".to_owned(), |me| me.user);
                 let grant = text::command("dlog user grant", &[&user], &text::flag("--read", name));
                 let refusal = format!("{user} may not read the schemas in topic {name}");
                 Cause::Forbidden.error(format!("{refusal}\nnext: an admin can allow it: {grant}"))
             }
             code => {
-                let is_final =
-                    matches!(code, ErrorCode::Unauthenticated | ErrorCode::CorruptData | ErrorCode::InvalidBatch);
+                let is_final = matches!(
+                    code,
+                    ErrorCode::Unauthenticated | ErrorCode::CorruptData | ErrorCode::InvalidBatch
+                );
                 let cause = if is_final { Cause::Other } else { Cause::Outage };
-                cause.error(format!("can't read the schemas in topic {name}: {:#}", anyhow::Error::from(error)))
+                cause.error(format!(
+                    "can't read the schemas in topic {name}: {:#}",
+                    anyhow::Error::from(error)
+                ))
             }
         }
     }

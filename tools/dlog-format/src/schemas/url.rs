@@ -102,7 +102,8 @@ impl Api {
         Ok(subjects)
     }
 
-    /// The status and the body of any request's answer, unless the registry is down or refuses the login.
+    /// The status and the body of any request's answer, unless the registry is down or refuses the
+    /// login.
     pub async fn call(
         &self,
         method: Method,

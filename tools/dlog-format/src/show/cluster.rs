@@ -222,9 +222,9 @@ mod tests {
     fn the_keys_of_health_are_the_contract() {
         assert_eq!(
             health_json(&health()).to_string(),
-            "{\"healthy\":false,\"reasons\":[{\"code\":\"node_down\",\"subject\":\"n3\",\"detail\":\"does not answer\",\
-             \"next\":\"start it\"}],\"nodes\":[{\"name\":\"n1\",\"id\":1,\"alive\":true,\"role\":\"leader\",\
-             \"address\":\"a:1\",\"rack\":\"\"}],\"partitions\":{\"total\":6,\"without_leader\":0,\"under_replicated\":6}}"
+            "{\"healthy\":false,\"reasons\":[{\"code\":\"node_down\",\"subject\":\"n3\",\"detail\":\"does \
+             not answer\",\"next\":\"start \
+             it\"}],\"nodes\":[{\"name\":\"n1\",\"id\":1,\"alive\":true,\"role\":\"leader\",\"address\":\"a:1\",\"rack\":\"\"}],\"partitions\":{\"total\":6,\"without_leader\":0,\"under_replicated\":6}}"
         );
     }
 

@@ -85,8 +85,7 @@ mod tests {
         let partitions = BTreeMap::from([(3, state)]);
         assert_eq!(
             json(&partitions).to_string(),
-            "[{\"partition\":3,\"compaction\":{\"to\":9,\"records\":2,\"dirty_bytes\":70,\"tombstones_below\":4,\
-             \"running\":true}}]"
+            "[{\"partition\":3,\"compaction\":{\"to\":9,\"records\":2,\"dirty_bytes\":70,\"tombstones_below\":4,\"running\":true}}]"
         );
         assert!(text(&partitions).ends_with("  stalled: n2 has no room\n"));
     }

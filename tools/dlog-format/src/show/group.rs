@@ -379,8 +379,7 @@ mod tests {
         );
         assert_eq!(
             json["positions"][0].to_string(),
-            "{\"topic\":\"t\",\"partition\":0,\"committed\":8,\"log_start\":5,\"high_watermark\":9,\"lag\":1,\
-             \"lag_seconds\":3,\"lost\":0,\"member\":\"m\"}"
+            "{\"topic\":\"t\",\"partition\":0,\"committed\":8,\"log_start\":5,\"high_watermark\":9,\"lag\":1,\"lag_seconds\":3,\"lost\":0,\"member\":\"m\"}"
         );
         assert_eq!(
             json["members"].to_string(),

@@ -73,7 +73,8 @@ fn writes(health: &HealthResponse) -> String {
     } else if has("metadata_without_leader") && total == 0 {
         "Whether writes go on is unknown."
     } else if has("metadata_without_leader") {
-        "Running producers go on, but new ones may not start, and topics can't be created or changed."
+        "Running producers go on, but new ones may not start, and topics can't be created or \
+         changed."
     } else if has("recovered_apart") {
         "Writes go on, but in two clusters that give out the same offsets."
     } else if under_replicated > 0 {
@@ -160,10 +161,10 @@ mod tests {
         let health = health(&[&[("node_down", "n3")][..], &thin, &damaged].concat(), 0, 38);
         assert_eq!(
             summary(&health),
-            "UNHEALTHY\nWrites go on; one more failure may stop them.\nREASON node_down n3: why; next: do\n\
-             REASON under_replicated t/0 (one of 38 among 38 partitions): why; next: do\n\
-             REASON replica_damaged a/0 (also a/1, a/2 and over 1 more): why; next: do\n\
-             --verbose shows each of them\n"
+            "UNHEALTHY\nWrites go on; one more failure may stop them.\nREASON node_down n3: why; \
+             next: do\nREASON under_replicated t/0 (one of 38 among 38 partitions): why; next: do\n\
+             REASON replica_damaged a/0 (also a/1, a/2 and over 1 more): why; next: do\n--verbose \
+             shows each of them\n"
         );
         assert_eq!(verbose(&health).matches(": why\n  next: do\n").count(), 10);
     }
@@ -177,7 +178,8 @@ mod tests {
             (
                 "metadata_without_leader",
                 0,
-                "Running producers go on, but new ones may not start, and topics can't be created or changed.",
+                "Running producers go on, but new ones may not start, and topics can't be created \
+                 or changed.",
             ),
             ("move_under_way", 0, "Writes go on."),
         ] {

@@ -5,7 +5,8 @@ use utoipa::ToSchema;
 
 #[derive(Serialize, ToSchema)]
 pub struct IdsJson {
-    /// Positive 64-bit integers in rising order. They are strings, since JavaScript would round them.
+    /// Positive 64-bit integers in rising order. They are strings, since JavaScript would round
+    /// them.
     #[schema(value_type = Vec<String>)]
     #[serde(serialize_with = "as_strings")]
     pub ids: Vec<i64>,

@@ -52,8 +52,8 @@ fn next_for(cause: &(dyn std::error::Error + 'static)) -> Option<&'static str> {
 pub fn next_step(detail: &ErrorDetail) -> Option<&'static str> {
     match detail.reason {
         Some(ErrorReason::TopicFull) => Some(
-            "make room with `dlog topic trim NAME --to OFFSET`, raise retention.bytes with `dlog topic alter`, or wait \
-             for retention.ms to delete old records",
+            "make room with `dlog topic trim NAME --to OFFSET`, raise retention.bytes with `dlog \
+             topic alter`, or wait for retention.ms to delete old records",
         ),
         Some(ErrorReason::MirrorTopic) => {
             Some("write to its source, or end the move with `dlog mirror promote`")
@@ -69,7 +69,8 @@ pub fn next_step(detail: &ErrorDetail) -> Option<&'static str> {
         }
         // The codes of these errors are those of a damaged disk, and of a node that is down.
         Some(ErrorReason::TieredStorage) => Some(
-            "`dlog tier check` tests the store from every node, and `dlog tier status` shows what it should have",
+            "`dlog tier check` tests the store from every node, and `dlog tier status` shows what \
+             it should have",
         ),
         _ => next_command(detail.code),
     }
@@ -83,7 +84,8 @@ pub fn next_command(code: ErrorCode) -> Option<&'static str> {
         }
         ErrorCode::UnknownPartition => "`dlog topic describe NAME` shows its partitions",
         ErrorCode::TopicExists => {
-            "`dlog topic describe NAME` shows it; `topic create --if-not-exists` accepts an existing topic"
+            "`dlog topic describe NAME` shows it; `topic create --if-not-exists` accepts an \
+             existing topic"
         }
         ErrorCode::OffsetOutOfRange => {
             "`dlog offsets TOPIC` shows where each partition begins and ends"
@@ -95,18 +97,20 @@ pub fn next_command(code: ErrorCode) -> Option<&'static str> {
         | ErrorCode::Timeout
         | ErrorCode::DiskFull => "`dlog cluster health` says what is wrong and what helps",
         ErrorCode::Unavailable | ErrorCode::ShuttingDown => {
-            "`dlog cluster health -s HOST:PORT` with a node that runs (`dlog serve --dev` is at localhost:9092); \
-             `dlog dev` starts a cluster to try things out"
+            "`dlog cluster health -s HOST:PORT` with a node that runs (`dlog serve --dev` is at \
+             localhost:9092); `dlog dev` starts a cluster to try things out"
         }
         ErrorCode::Overloaded => "try again a little later, or send more slowly",
         ErrorCode::BatchTooLarge => {
-            "`dlog topic describe NAME` shows max.batch.bytes; `dlog topic alter NAME --config max.batch.bytes=16MiB` raises it to the most"
+            "`dlog topic describe NAME` shows max.batch.bytes; `dlog topic alter NAME --config \
+             max.batch.bytes=16MiB` raises it to the most"
         }
         ErrorCode::CorruptData => {
             "stop the node that is named and run `dlog verify --data-dir DIR` on its data"
         }
         ErrorCode::WrongCluster => {
-            "give -s the address of a node of the cluster that you mean; if it is one, check its nodes' --advertise"
+            "give -s the address of a node of the cluster that you mean; if it is one, check its \
+             nodes' --advertise"
         }
         ErrorCode::SingleNotAllowed => {
             "`dlog serve --single` lets a single-node cluster accept records"
@@ -141,7 +145,8 @@ mod tests {
         let error = Err::<(), _>(detail).context("can't create topic t").expect_err("an error");
         assert_eq!(
             text(&error),
-            "error: can't create topic t: no answer (timeout at replication of node n2, may have been applied)\n\
+            "error: can't create topic t: no answer (timeout at replication of node n2, may have \
+             been applied)\n\
              next: `dlog cluster health` says what is wrong and what helps"
         );
         assert_eq!(tell(&error), Exit::OutcomeUnknown);

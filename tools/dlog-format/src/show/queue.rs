@@ -339,7 +339,8 @@ pub fn describe_text(queue: &QueueDescription) -> String {
         sums[4].insert_str(0, "at least ");
     }
     let mut text = format!(
-        "{}  {}\nlock {}, deliveries {}, max locked {}, retry delay {}, dead letter {}, isolation {}{}\n",
+        "{}  {}\nlock {}, deliveries {}, max locked {}, retry delay {}, dead letter {}, isolation \
+         {}{}\n",
         escape(&queue.queue),
         sums.join(", "),
         exactly(queue.lock),

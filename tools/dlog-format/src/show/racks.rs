@@ -89,7 +89,8 @@ pub fn in_words(logs: &Logs) -> Option<String> {
     Some(if parts.is_empty() { last } else { format!("{} and {last}", parts.join(", ")) })
 }
 
-/// The warning that a change deserves. A layout that is unknown deserves one too, but refuses no change.
+/// The warning that a change deserves. A layout that is unknown deserves one too, but refuses no
+/// change.
 pub fn warning(
     layout: &Result<Layout, Error>,
     of_change: impl FnOnce(&Layout) -> Option<String>,
@@ -112,7 +113,8 @@ pub fn warning_of_drain(layout: &Layout, node: &str) -> Option<String> {
 pub fn warning_of_leaving(layout: &Layout, node: &str) -> Option<String> {
     let logs = in_words(&layout.exposed_without(node))?;
     Some(format!(
-        "without {node}, the loss of one rack would stop {logs}; `dlog placement` then says what to add"
+        "without {node}, the loss of one rack would stop {logs}; `dlog placement` then says what \
+         to add"
     ))
 }
 

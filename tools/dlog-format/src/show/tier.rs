@@ -139,8 +139,7 @@ mod tests {
         };
         assert_eq!(
             to_value(TierJson::new(&tier)).to_string(),
-            "{\"topic\":\"t\",\"partition\":1,\"enabled\":true,\"log_start\":2,\"local_start\":3,\"tiered_end\":4,\
-             \"high_watermark\":5,\"objects\":null,\"bytes\":null,\"behind_bytes\":6}"
+            "{\"topic\":\"t\",\"partition\":1,\"enabled\":true,\"log_start\":2,\"local_start\":3,\"tiered_end\":4,\"high_watermark\":5,\"objects\":null,\"bytes\":null,\"behind_bytes\":6}"
         );
     }
 }

@@ -349,9 +349,7 @@ mod tests {
     fn the_keys_of_describe_are_the_contract() {
         assert_eq!(
             describe_json(&topic()).to_string(),
-            "{\"name\":\"t\",\"id\":4,\"config\":{\"a\":\"1\",\"b\":\"2\"},\"partitions\":[{\"partition\":0,\"leader\":null,\
-             \"replicas\":[\"n1\",\"n2\"],\"in_sync\":[],\"log_start\":1,\"high_watermark\":9,\"term\":3,\"bytes\":77,\
-             \"compaction\":null}]}"
+            "{\"name\":\"t\",\"id\":4,\"config\":{\"a\":\"1\",\"b\":\"2\"},\"partitions\":[{\"partition\":0,\"leader\":null,\"replicas\":[\"n1\",\"n2\"],\"in_sync\":[],\"log_start\":1,\"high_watermark\":9,\"term\":3,\"bytes\":77,\"compaction\":null}]}"
         );
         assert!(describe_text(&topic()).contains("\n0          -       n1,n2"));
         let mut compacted = topic();

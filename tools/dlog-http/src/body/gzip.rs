@@ -43,7 +43,8 @@ pub async fn unpack(packed: Bytes, memory: &mut Reservation) -> Result<Bytes, Pr
         }
         if plain.len() > BYTES_MAX {
             return Err(Problem::too_large(
-                "a compressed request unpacks to at most 16 MiB; send several, or lines without compression",
+                "a compressed request unpacks to at most 16 MiB; send several, or lines without \
+                 compression",
             ));
         }
         // One byte more than is allowed shows that there is too much.

@@ -17,7 +17,8 @@ use tokio::sync::Semaphore;
 pub const WATCHED_PARTITIONS_MAX: u32 = 256;
 /// How many pages of up to 4 MiB all watches hold together.
 pub const WATCH_TURNS: usize = 6;
-/// How long a client may leave an event unread while others wait for a turn. It can resume by its last id.
+/// How long a client may leave an event unread while others wait for a turn. It can resume by its
+/// last id.
 const UNREAD_MAX: Duration = Duration::from_secs(1);
 /// The id of an event without a cursor. A client that comes back with it has a part of the entries.
 const UNSYNCED: &str = "unsynced";

@@ -296,9 +296,9 @@ pub fn read_records(mut call: Operation) -> Operation {
 pub fn write_records(mut call: Operation) -> Operation {
     let record = call.reference::<NewRecordJson>();
     let records = ArrayBuilder::new().items(record.clone()).max_items(Some(RECORDS_MAX));
-    let other_types = "application/x-ndjson and the other types of JSON lines have one record per line, and get a \
-                       Report. So does a body with ?lines. A body of any other type is the value of one record. \
-                       Content-Encoding may be gzip";
+    let other_types = "application/x-ndjson and the other types of JSON lines have one record per \
+                       line, and get a Report. So does a body with ?lines. A body of any other \
+                       type is the value of one record. Content-Encoding may be gzip";
     let result =
         OneOfBuilder::new().item(call.reference::<WrittenJson>()).item(call.reference::<Report>());
     let parameters = [
@@ -316,7 +316,8 @@ pub fn write_records(mut call: Operation) -> Operation {
         number("timestamp", -1, None, "Milliseconds since 1970, if the body has only values"),
         text(
             "delay",
-            "Queues with delay_max_ms deliver the records only after this time, like 10m; at most 7d",
+            "Queues with delay_max_ms deliver the records only after this time, like 10m; at most \
+             7d",
         ),
         text("deliver_at", "The same with a point in time: RFC 3339, or milliseconds since 1970"),
         switch("lines", "Store each line that isn't blank as one value, whatever the type"),

@@ -15,7 +15,8 @@ use tokio::net::unix::pipe;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
-/// It is above the child's limit on CPU time. So only a busy machine reaches it, and no schema is blamed.
+/// It is above the child's limit on CPU time. So only a busy machine reaches it, and no schema is
+/// blamed.
 const JOB_TIME_MAX: Duration = Duration::from_secs(15);
 const IDLE_MAX: Duration = Duration::from_secs(5);
 

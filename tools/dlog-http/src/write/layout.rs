@@ -27,8 +27,8 @@ const WRAPPING_TYPES: [(&str, &str); 2] = [
     ("multipart/form-data", "send the file itself as the body, as `curl --data-binary @FILE` does"),
     (
         "application/vnd.kafka.",
-        "send the list in `records` as application/json, with `json` in place of `value` for JSON, and \
-         {\"base64\":…} for bytes",
+        "send the list in `records` as application/json, with `json` in place of `value` for JSON, \
+         and {\"base64\":…} for bytes",
     ),
 ];
 

@@ -33,7 +33,8 @@ pub fn translate(access: &Access) -> (Vec<String>, Vec<Finding>) {
     ];
     for (what, error) in unknown.into_iter().filter_map(|(what, error)| Some((what, error?))) {
         let next = if matches!(error, Error::Denied { .. }) {
-            "check again with a login that has Describe and DescribeConfigs on the cluster, or list them by hand"
+            "check again with a login that has Describe and DescribeConfigs on the cluster, or \
+             list them by hand"
         } else {
             "list them by hand"
         };
@@ -73,8 +74,8 @@ pub fn translate(access: &Access) -> (Vec<String>, Vec<Finding>) {
     (users.into_iter().filter_map(create).chain(later).collect(), findings)
 }
 
-/// The permissions that the source gives without ACLs. A broker says that these settings are set, and hides their
-/// values. `denies_by_default` says that it has refused a name without ACLs.
+/// The permissions that the source gives without ACLs. A broker says that these settings are set,
+/// and hides their values. `denies_by_default` says that it has refused a name without ACLs.
 pub fn of_authorizer(
     broker: &BTreeMap<String, Option<String>>,
     denies_by_default: bool,
@@ -85,8 +86,8 @@ pub fn of_authorizer(
     if broker.get(ALLOWS_EVERYONE).is_some_and(may_allow) {
         let detail =
             format!("the source sets {ALLOWS_EVERYONE}, and dlog denies all that is not granted");
-        let next = "if it is true, grant each application the names that it uses; `dlog cluster close --dry-run` \
-                    lists who would be refused";
+        let next = "if it is true, grant each application the names that it uses; `dlog cluster \
+                    close --dry-run` lists who would be refused";
         findings.push(Finding::new("acl_default", Severity::Obstacle, detail, next));
     }
     if broker.contains_key("super.users") {
@@ -128,7 +129,8 @@ impl Translation {
 
     fn acl(&mut self, acl: &Acl, all: &[Acl]) {
         if !acl.allows {
-            let next = "grant only what each user may use; the commands leave out the ACLs that it restricts";
+            let next = "grant only what each user may use; the commands leave out the ACLs that it \
+                        restricts";
             return self.obstacle("acl_deny", format!("dlog has no DENY: {acl}"), next);
         }
         if let Some(denial) = all.iter().find(|other| !other.allows && restricts(other, acl)) {
@@ -170,7 +172,8 @@ impl Translation {
             |other: &Acl| other.allows && other.principal == acl.principal && covers(other, acl);
         if !is_exact && !all.iter().any(is_implied) {
             let detail = format!("no flag of `dlog user grant` gives just this: {acl}");
-            let next = "if it is needed, add the same ACL to dlog with kafka-acls, or grant --admin or a --role";
+            let next = "if it is needed, add the same ACL to dlog with kafka-acls, or grant \
+                        --admin or a --role";
             self.findings.push(Finding::new("acl_by_hand", Severity::Warning, detail, next));
         }
     }

@@ -8,8 +8,8 @@ use dlog_replication::command::SetTopicDefaults;
 use dlog_replication::settings::Setting;
 use std::collections::BTreeMap;
 
-/// What decides which records a topic takes and keeps. Of the three units of retention, Kafka uses the
-/// last that has a value.
+/// What decides which records a topic takes and keeps. Of the three units of retention, Kafka uses
+/// the last that has a value.
 const KEYS: [&str; 14] = [
     "num.partitions",
     "default.replication.factor",
@@ -27,7 +27,8 @@ const KEYS: [&str; 14] = [
     "compression.type",
 ];
 
-/// The command, unless dlog's own defaults do the same, and a warning for each value that it leaves out.
+/// The command, unless dlog's own defaults do the same, and a warning for each value that it leaves
+/// out.
 pub fn translate(broker: &BTreeMap<String, String>) -> (Option<String>, Vec<Finding>) {
     let mut config = BTreeMap::new();
     let mut findings = Vec::new();

@@ -179,8 +179,8 @@ impl Kafka {
         Ok(all)
     }
 
-    /// Those of these topics that the login may not describe, whether they exist or not. Lists leave them out in
-    /// silence.
+    /// Those of these topics that the login may not describe, whether they exist or not. Lists
+    /// leave them out in silence.
     ///
     /// # Errors
     /// If the broker doesn't answer.

@@ -217,7 +217,8 @@ impl Kafka {
         Ok(found)
     }
 
-    /// The settings of the first broker. Those that are set to a secret or by a plug-in have no value.
+    /// The settings of the first broker. Those that are set to a secret or by a plug-in have no
+    /// value.
     ///
     /// # Errors
     /// If it doesn't answer, or the login may not see them.
@@ -308,7 +309,8 @@ impl Kafka {
         routes.iter().map(bounds).collect()
     }
 
-    /// For each of the [`QUESTIONS`], the error code and the offset of each of one leader's partitions.
+    /// For each of the [`QUESTIONS`], the error code and the offset of each of one leader's
+    /// partitions.
     async fn offsets(
         &self,
         routes: &[&Route],
@@ -333,7 +335,8 @@ impl Kafka {
         };
         let link = self.link(&routes[0].leader);
         let mut found = Vec::new();
-        // One after the other, because not every broker answers the requests of a connection in turn.
+        // One after the other, because not every broker answers the requests of a connection in
+        // turn.
         for question in QUESTIONS {
             let answer = link.ask(4..=7, &request(question)).await?;
             let all = answer.topics.iter().flat_map(|topic| {

@@ -23,7 +23,8 @@ use tokio::time::Instant;
 const ANSWER_BYTES_MAX: usize = 256 * MIB;
 /// The first bytes of other protocols read as a greater length.
 const FIRST_ANSWER_BYTES_MAX: usize = 64 * KIB;
-/// The most requests in flight. They fit into a socket's buffer, so that neither side waits for the other.
+/// The most requests in flight. They fit into a socket's buffer, so that neither side waits for the
+/// other.
 const IN_FLIGHT_MAX: usize = 32;
 
 pub struct Link {
@@ -135,7 +136,8 @@ impl Link {
             io::ErrorKind::InvalidData => Error::Refused(format!("{at}: {error}")),
             io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
                 Error::Transient(format!(
-                    "{at} has closed the connection; if it always does, check security.protocol in --source-config"
+                    "{at} has closed the connection; if it always does, check security.protocol in \
+                     --source-config"
                 ))
             }
             _ => Error::Transient(format!("{at}: {error}")),
@@ -155,8 +157,9 @@ fn explain_tls(error: io::Error) -> io::Error {
     match error.kind() {
         io::ErrorKind::InvalidData if error.to_string().contains("UnsupportedCertVersion") => {
             refused(
-                "TLS: its certificate is of X.509 version 1, which dlog can't check. Issue it again with an extension \
-             (`openssl x509 -req -extfile`), use another listener, or copy with MirrorMaker",
+                "TLS: its certificate is of X.509 version 1, which dlog can't check. Issue it \
+                 again with an extension (`openssl x509 -req -extfile`), use another listener, or \
+                 copy with MirrorMaker",
             )
         }
         io::ErrorKind::InvalidData => {
@@ -172,7 +175,8 @@ fn refused(why: impl ToString) -> io::Error {
 
 fn not_kafka() -> io::Error {
     refused(
-        "its answer isn't in Kafka's protocol; check the port, and security.protocol in --source-config",
+        "its answer isn't in Kafka's protocol; check the port, and security.protocol in \
+         --source-config",
     )
 }
 

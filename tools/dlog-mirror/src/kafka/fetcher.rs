@@ -26,7 +26,8 @@ const POLL_BYTES: usize = MIB;
 const PARTITION_BYTES: i32 = 2 * MIB as i32;
 /// How long a broker holds a poll.
 const POLL: Duration = Duration::from_millis(100);
-/// How long a broker may take for a backlog. It answers at once, unless it reads from an object store.
+/// How long a broker may take for a backlog. It answers at once, unless it reads from an object
+/// store.
 const BACKLOG_WAIT: Duration = Duration::from_secs(5);
 /// The time in which the partitions that a poll has served can join the next one.
 const REJOIN: Duration = Duration::from_millis(2);
@@ -222,7 +223,8 @@ impl FetchLoop {
         ))
     }
 
-    /// Returns the partitions that go on waiting: for new records, for room in an answer, or for a quota.
+    /// Returns the partitions that go on waiting: for new records, for room in an answer, or for a
+    /// quota.
     fn hand_out(
         &self,
         waiting: Vec<Wanted>,
@@ -233,7 +235,8 @@ impl FetchLoop {
         let mut unserved = Vec::new();
         let is_full = is_throttled || answers.iter().any(|data| bytes_of(data) > 0);
         for (wanted, data) in waiting.into_iter().zip(answers) {
-            // A poll may never have room for a large batch, so its partition moves to the other loop.
+            // A poll may never have room for a large batch, so its partition moves to the other
+            // loop.
             let may_wait = if self.polls {
                 data.last_stable_offset <= wanted.offset.0 as i64
             } else {

@@ -68,8 +68,9 @@ impl Fetched {
 impl Kafka {
     /// The wanted groups by name, and the errors of the brokers whose groups are missing.
     ///
-    /// The `named` ones are asked for even if no list has them, since lists leave out those that the login
-    /// may not see. If the offsets must be `stable`, a group with some in an open transaction is an error.
+    /// The `named` ones are asked for even if no list has them, since lists leave out those that
+    /// the login may not see. If the offsets must be `stable`, a group with some in an open
+    /// transaction is an error.
     pub async fn groups(
         &self,
         metadata: &Metadata,

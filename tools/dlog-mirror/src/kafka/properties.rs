@@ -3,7 +3,8 @@
 use anyhow::Context;
 use std::collections::BTreeMap;
 
-/// The keys and values of a file. As in Kafka's clients, values are trimmed and the last one counts.
+/// The keys and values of a file. As in Kafka's clients, values are trimmed and the last one
+/// counts.
 pub fn parse(file: &[u8]) -> anyhow::Result<BTreeMap<String, String>> {
     let text = decode(file).replace("\r\n", "\n").replace('\u{feff}', "");
     anyhow::ensure!(!text.contains('\0'), "it is no text file");
@@ -98,7 +99,8 @@ mod tests {
     fn a_file_as_people_save_it_equals_a_clean_one() {
         let clean = parse("servers=a:1,b:2\npass word=é=\\\\\nempty=\n".as_bytes()).expect("valid");
         assert_eq!(Vec::from_iter(clean.values()), ["", "word=é=\\", "a:1,b:2"]);
-        let saved = "\u{feff}servers : a\\:1,\\\r\n    b:2 \r\n# a comment \\\r\n  pass\t=word\\=\\u00e9=\\\\\r!x\nempty";
+        let saved = "\u{feff}servers : a\\:1,\\\r\n    b:2 \r\n# a comment \\\r\n  \
+                     pass\t=word\\=\\u00e9=\\\\\r!x\nempty";
         let utf16 = Vec::from_iter(saved.encode_utf16().flat_map(u16::to_le_bytes));
         for file in [
             saved.as_bytes(),

@@ -1,4 +1,5 @@
-//! [`Settings`]: how to reach a Kafka cluster, from the properties of Java's client or of librdkafka.
+//! [`Settings`]: how to reach a Kafka cluster, from the properties of Java's client or of
+//! librdkafka.
 
 use super::properties::{self, jaas_option};
 use anyhow::{Context, bail, ensure};
@@ -130,14 +131,15 @@ impl Properties {
             _ if str::from_utf8(&file).is_ok() => return Ok(Some(file)),
             TRUSTSTORE => format!("keytool -list -rfc -keystore {path} > ca.pem"),
             KEYSTORE if file.starts_with(&JKS_MAGIC) => format!(
-                "keytool -importkeystore -srckeystore {path} -destkeystore own.p12 -deststoretype PKCS12 && \
-                 openssl pkcs12 -in own.p12 -nodes -out own.pem"
+                "keytool -importkeystore -srckeystore {path} -destkeystore own.p12 -deststoretype \
+                 PKCS12 && openssl pkcs12 -in own.p12 -nodes -out own.pem"
             ),
             KEYSTORE => format!("openssl pkcs12 -in {path} -nodes -out own.pem"),
             _ => return Ok(Some(file)),
         };
         bail!(
-            "{key} names a JKS or PKCS#12 file; convert it to PEM, and name the result\nnext: {command}"
+            "{key} names a JKS or PKCS#12 file; convert it to PEM, and name the result\n\
+             next: {command}"
         )
     }
 }

@@ -1,5 +1,5 @@
-//! Plans committed offsets. They need no translation, but must not pass the copy's end, nor undo what
-//! somebody else has committed in dlog.
+//! Plans committed offsets. They need no translation, but must not pass the copy's end, nor undo
+//! what somebody else has committed in dlog.
 
 use super::{Options, Plan, Purpose, Step};
 use crate::facts::{Committed, Facts, Group, GroupCopy, History, State, Topic};
@@ -101,7 +101,8 @@ fn dead_jobs(group: &Group) -> Option<Finding> {
     let settings = &group.queue.as_ref()?.settings;
     let detail = match settings.get(DEAD_LETTER).filter(|topic| !topic.is_empty()) {
         Some(topic) => format!(
-            "the dead jobs of queue {name} will be its letters in {topic}, even those that were retried or discarded"
+            "the dead jobs of queue {name} will be its letters in {topic}, even those that were \
+             retried or discarded"
         ),
         // Only dlog has this setting, and Kafka keeps no dead jobs.
         None if settings.contains_key(RETRY_DELAY) => {
@@ -127,7 +128,8 @@ pub fn differences(group: &Group) -> impl Iterator<Item = Finding> {
         group.queue.as_ref().map(|queue| queue.redelivered).filter(|count| *count > 0)
     {
         let detail = format!(
-            "queue {name} will redeliver up to {count} finished jobs, which follow an unfinished one"
+            "queue {name} will redeliver up to {count} finished jobs, which follow an unfinished \
+             one"
         );
         let next = "let its workers finish all jobs at the source before the promotion";
         findings.push(Finding::new("jobs_redelivered", Severity::Warning, detail, next));
@@ -136,8 +138,8 @@ pub fn differences(group: &Group) -> impl Iterator<Item = Finding> {
         group.queue.as_ref().map(|queue| &queue.unstarted).filter(|all| !all.is_empty())
     {
         let detail = format!(
-            "share group {name} has acknowledged nothing in {}, so it begins there by its share.auto.offset.reset: \
-             at the end with latest, and otherwise at the first record",
+            "share group {name} has acknowledged nothing in {}, so it begins there by its \
+             share.auto.offset.reset: at the end with latest, and otherwise at the first record",
             list(partitions)
         );
         let next = "if jobs wait there, move its start with `dlog queue seek` after the promotion";
@@ -193,8 +195,8 @@ impl<'a> Pair<'a> {
         }
     }
 
-    /// Whether dlog's offset follows the source's. One of unknown origin only moves forward: a mirror
-    /// of version 0.4 or a restore may have committed it.
+    /// Whether dlog's offset follows the source's. One of unknown origin only moves forward: a
+    /// mirror of version 0.4 or a restore may have committed it.
     fn follows(&self) -> bool {
         self.known.is_none_or(|known| match known.copied {
             Some(copied) => copied == known.offset,
@@ -246,15 +248,16 @@ impl<'a> Pair<'a> {
                 let reset = command("dlog group delete", &[group], &flag("--topic", topic));
                 let keep = flag("--exclude-group", group);
                 let next = format!(
-                    "it has committed on both sides: take the source's offsets after `{reset}`, or keep dlog's with {keep}"
+                    "it has committed on both sides: take the source's offsets after `{reset}`, or \
+                     keep dlog's with {keep}"
                 );
                 ("group_conflict", Severity::Obstacle, next)
             }
             GroupState::Ahead
                 if keeps_notes && self.known.is_some_and(|known| known.copied.is_none()) =>
             {
-                let next = "it began in dlog without a copied offset, and may have skipped the records in between; \
-                            `dlog group seek` moves it back";
+                let next = "it began in dlog without a copied offset, and may have skipped the \
+                            records in between; `dlog group seek` moves it back";
                 ("group_uncopied", Severity::Warning, next.to_owned())
             }
             // A group that has moved goes its own way, which only a promotion needs to mention.

@@ -177,8 +177,8 @@ fn expiring(facts: &Facts, topic: &Topic, number: usize, options: &Options) -> O
     Some(Finding::new("expiring", severity, detail, next).of_offsets(&topic.name, number, range))
 }
 
-/// The offsets that the source has deleted behind the copy's end. An empty copy that was never complete
-/// simply begins at the source's log start.
+/// The offsets that the source has deleted behind the copy's end. An empty copy that was never
+/// complete simply begins at the source's log start.
 fn expired(topic: &Topic, partition: &Partition) -> Option<Range<u64>> {
     let end = partition.copy.as_ref().map_or(0, |copy| copy.end);
     let was_complete = topic.own_notes().is_some_and(|notes| notes.current_ms != 0);
@@ -237,7 +237,8 @@ fn loss_finding(topic: &str, loss: &CopyLoss) -> Finding {
     finding.of_offsets(topic, loss.partition as usize, range)
 }
 
-/// Whether the source may have removed a tombstone before it was copied, so that its key is still there.
+/// Whether the source may have removed a tombstone before it was copied, so that its key is still
+/// there.
 pub fn may_lack_tombstones(facts: &Facts, topic: &Topic) -> bool {
     let settings = topic.source_settings();
     let longest_wait_ms = topic
@@ -261,7 +262,8 @@ fn differences(facts: &Facts, topic: &Topic, options: &Options) -> Option<Findin
             );
             let delete = command("dlog topic delete", &[name], "");
             let next = format!(
-                "{verify} lists more; copy the topic again after `{delete}`, or promote it with --accept-loss"
+                "{verify} lists more; copy the topic again after `{delete}`, or promote it with \
+                 --accept-loss"
             );
             Finding::new("records_differ", Severity::Loss, detail, next)
         }
@@ -274,7 +276,8 @@ fn differences(facts: &Facts, topic: &Topic, options: &Options) -> Option<Findin
         None if !may_lack_tombstones(facts, topic) => return None,
         None => {
             let detail = format!(
-                "topic {name} may have keys whose tombstones expired at the source before they were copied"
+                "topic {name} may have keys whose tombstones expired at the source before they \
+                 were copied"
             );
             let severity = match options.purpose {
                 Purpose::Promote => Severity::Unknown,
@@ -324,8 +327,8 @@ pub fn after_promotion(facts: &Facts, topic: &Topic, plan: &mut Plan) {
             detail += &format!("; it has deleted those below {}", source.log_start);
         }
         let next = format!(
-            "stop the producers that still write there, and send those records to dlog (markers and aborted \
-             ones need nothing); then delete the topic at the source, or give {}",
+            "stop the producers that still write there, and send those records to dlog (markers \
+             and aborted ones need nothing); then delete the topic at the source, or give {}",
             flag("--exclude", name)
         );
         plan.find(
@@ -344,7 +347,8 @@ pub fn after_promotion(facts: &Facts, topic: &Topic, plan: &mut Plan) {
     }
     if topic.promoted_end(0).is_none() {
         let detail = format!(
-            "dlog doesn't know where {name} ended when it was promoted, so late records may go unnoticed"
+            "dlog doesn't know where {name} ended when it was promoted, so late records may go \
+             unnoticed"
         );
         plan.find(Finding::new("ends_unknown", Severity::Warning, detail, "").of_topic(name));
     }

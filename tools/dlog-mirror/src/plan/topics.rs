@@ -53,7 +53,8 @@ fn ways_out(facts: &Facts, topic: &Topic, state: State) -> String {
         State::Conflict => {
             let exclude = flag("--exclude", &topic.name);
             let mut next = format!(
-                "leave it out with {exclude}, or give up dlog's records for a new copy with `{delete}`"
+                "leave it out with {exclude}, or give up dlog's records for a new copy with \
+                 `{delete}`"
             );
             if let Some(source) = facts.source_of(topic)
                 && topic.mirrors().is_none()
@@ -173,7 +174,8 @@ fn alter(
         // A difference may be stale, or may be what `run --config` has asked for.
         let retention_differs = keys.iter().any(|key| RETENTION.contains(&key.as_str()));
         let severity = if retention_differs { Severity::Obstacle } else { Severity::Warning };
-        let next = "run `dlog mirror run --once` to take the source's, or give `promote` the --config that you want";
+        let next = "run `dlog mirror run --once` to take the source's, or give `promote` the \
+                    --config that you want";
         if !keys.is_empty() {
             plan.find(
                 Finding::new("settings_differ", severity, detail, next).of_topic(&topic.name),
@@ -243,7 +245,8 @@ fn warn_of_settings(topic: &Topic, changes: &Changes, source_hides_its_own: bool
         && (settings.cleanup_policy().compacts() || settings.size_limit().is_some())
     {
         let detail = format!(
-            "the source is a dlog before 0.5, and doesn't say whether {name} has kv.partitioner or retention.discard"
+            "the source is a dlog before 0.5, and doesn't say whether {name} has kv.partitioner or \
+             retention.discard"
         );
         warn("settings_unknown", detail, "upgrade the source, or set them with `dlog topic alter`");
     }

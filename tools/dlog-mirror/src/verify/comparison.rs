@@ -1,5 +1,5 @@
-//! [`Comparison`]: decides which differences between two logs count. Each side compacts at its own time,
-//! so one may lack a tombstone, or a record whose key comes again.
+//! [`Comparison`]: decides which differences between two logs count. Each side compacts at its own
+//! time, so one may lack a tombstone, or a record whose key comes again.
 
 use crate::reader::Digest;
 use std::collections::HashMap;

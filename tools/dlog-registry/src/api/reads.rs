@@ -16,7 +16,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// After this, a known id is served although the topic can't be read. Ids never change their schema.
+/// After this, a known id is served although the topic can't be read. Ids never change their
+/// schema.
 const OUTAGE_WAIT: Duration = Duration::from_secs(1);
 /// For this long after the topic was read, a known id is served without reading it again.
 const FRESH_FOR: Duration = Duration::from_secs(1);
@@ -30,7 +31,13 @@ const ANY_CONTEXT: &str = ":*:";
 fn stored_json(version: &Registered) -> Value {
     let kind = version.kind().map(|kind| kind.name().to_uppercase()).ok();
     let guid = SchemaId::Guid(version.guid()).to_string();
-    let mut json = json!({"subject": version.subject, "version": version.version, "id": version.id, "guid": guid, "schemaType": kind});
+    let mut json = json!({
+        "subject": version.subject,
+        "version": version.version,
+        "id": version.id,
+        "guid": guid,
+        "schemaType": kind,
+    });
     version.write_members(&mut json);
     if version.is_deleted() {
         json["deleted"] = json!(true);
@@ -102,8 +109,8 @@ async fn view_for(call: &Call<'_>, id: SchemaId) -> Result<View> {
     }
 }
 
-/// Whether no new schema can change the answer for an id. Each context has its own ids, so one that is
-/// known only in another context, or under another subject, may just have been given again.
+/// Whether no new schema can change the answer for an id. Each context has its own ids, so one that
+/// is known only in another context, or under another subject, may just have been given again.
 fn is_settled(call: &Call<'_>, state: &State, id: SchemaId) -> bool {
     let subject = call.subject(call.parameter("subject").unwrap_or_default());
     let (context, name) = subject::split(&subject);

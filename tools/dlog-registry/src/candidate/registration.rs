@@ -95,8 +95,8 @@ impl SchemaRegistry {
     }
 }
 
-/// The feature that keeps an adopted subject from getting new versions. In Confluent's registry those
-/// would inherit its rules, which may encrypt fields.
+/// The feature that keeps an adopted subject from getting new versions. In Confluent's registry
+/// those would inherit its rules, which may encrypt fields.
 pub fn unsupported_in(state: &State, subject: &str) -> Option<&'static str> {
     if subject::split(subject).0 != subject::DEFAULT_CONTEXT {
         return Some("contexts");
@@ -210,7 +210,8 @@ impl Candidate {
         let command =
             text::command("dlog schema config", &[&self.subject], "--compatibility LEVEL");
         Code::Incompatible.refuse(format!(
-            "the schema is incompatible at the level {level}: {}\nnext: change the schema, or run `{command}`",
+            "the schema is incompatible at the level {level}: {}\n\
+             next: change the schema, or run `{command}`",
             differences.join("; ")
         ))
     }
@@ -264,8 +265,9 @@ impl Candidate {
         );
         if options.guid.is_some_and(|guid| guid != new.guid()) {
             return Code::NotPermitted.refuse(
-                "the schema would get another GUID, which is a hash of its text\nnext: send the text as the old \
-                 registry stores it; or leave guid out, if no record has it",
+                "the schema would get another GUID, which is a hash of its text\n\
+                 next: send the text as the old registry stores it; or leave guid out, if no \
+                 record has it",
             );
         }
         match state.version(&self.subject, version) {

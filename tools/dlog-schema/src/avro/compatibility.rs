@@ -1,5 +1,5 @@
-//! Whether one schema reads the data of another, by the specification's rules of resolution. As in Java,
-//! logical types and namespaces don't count.
+//! Whether one schema reads the data of another, by the specification's rules of resolution. As in
+//! Java, logical types and namespaces don't count.
 
 use super::{Avro, Field, Id, Type, Width};
 use crate::compatibility::{Pairs, Verdict, Walk, fits, incompatible, within};

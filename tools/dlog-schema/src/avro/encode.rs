@@ -110,7 +110,8 @@ fn uuid_text(value: &Value) -> Result<&str> {
 fn time_units(value: &Value, temporal: Temporal, width: Width, unit: i128) -> Result<i64> {
     if value.is_number() {
         let units = integer(value, width)?;
-        // Readers fail at other dates and times of day. A timestamp far away often stands for "never".
+        // Readers fail at other dates and times of day. A timestamp far away often stands for
+        // "never".
         if matches!(temporal, Temporal::Utc | Temporal::Local)
             || temporal.show(i128::from(units) * unit).is_some()
         {

@@ -1,4 +1,5 @@
-//! Judges a schema as Java's Avro does, and writes it in the standard form that other clients need too.
+//! Judges a schema as Java's Avro does, and writes it in the standard form that other clients need
+//! too.
 //!
 //! [`parse`](super::parse) takes more, because the records of stored schemas must stay readable.
 
@@ -20,7 +21,8 @@ pub struct Validity {
     pub unparsable: Option<String>,
     /// Why Java's validation refuses it. Consumers don't validate.
     pub invalid: Option<String>,
-    /// The text without what only Java parses, if it has any: a repeated definition, or `{"type":"Name"}`.
+    /// The text without what only Java parses, if it has any: a repeated definition, or
+    /// `{"type":"Name"}`.
     pub standard_text: Option<String>,
 }
 

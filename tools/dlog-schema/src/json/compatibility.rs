@@ -1,6 +1,6 @@
-//! Whether one JSON Schema accepts the data of another. As other registries do, it compares keyword by
-//! keyword, so it refuses some changes that are harmless. It passes over `format`, `if`, `contains`,
-//! `propertyNames`, and the patterns of properties that neither schema names.
+//! Whether one JSON Schema accepts the data of another. As other registries do, it compares keyword
+//! by keyword, so it refuses some changes that are harmless. It passes over `format`, `if`,
+//! `contains`, `propertyNames`, and the patterns of properties that neither schema names.
 
 mod containers;
 

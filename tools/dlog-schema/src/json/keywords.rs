@@ -30,7 +30,8 @@ thread_local! {
 pub struct Rules {
     /// Each with the value of its keyword, and in the order of [`FORMATS`].
     own: Vec<(Value, Rule)>,
-    /// The texts of the values that the library checks. To find that out takes long for some patterns.
+    /// The texts of the values that the library checks. To find that out takes long for some
+    /// patterns.
     left: BTreeSet<String>,
 }
 

@@ -93,9 +93,9 @@ fn of_google(name: &str) -> Option<String> {
         ),
         "postal_address" => message(
             "PostalAddress",
-            "int32 revision|string region_code|string language_code|string postal_code|string sorting_code|\
-             string administrative_area|string locality|string sublocality|repeated string address_lines|\
-             repeated string recipients|string organization",
+            "int32 revision|string region_code|string language_code|string postal_code|string \
+             sorting_code|string administrative_area|string locality|string sublocality|repeated \
+             string address_lines|repeated string recipients|string organization",
         ),
         "quaternion" => message("Quaternion", "double x|double y|double z|double w"),
         "timeofday" => message("TimeOfDay", TIME),

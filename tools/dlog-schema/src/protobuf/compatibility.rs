@@ -1,4 +1,5 @@
-//! Whether one `.proto` file reads the data of another. Messages are matched by name, and fields by number.
+//! Whether one `.proto` file reads the data of another. Messages are matched by name, and fields by
+//! number.
 
 use super::{Field, Id, Kind, Message, Protobuf};
 use crate::compatibility::{Verdict, incompatible, within};

@@ -1,5 +1,6 @@
 //! Makes the table of messages from parsed files. It refuses only what leaves the data's layout
-//! open. Registries hold files that `protoc` refuses, for their options or for names that are alike.
+//! open. Registries hold files that `protoc` refuses, for their options or for names that are
+//! alike.
 
 use super::files::{File, Files, Origin};
 use super::forms::Form;
@@ -260,7 +261,8 @@ impl<'a> Linker<'a> {
             (Some(kinds), []) => only(kinds),
             (None, []) => Err(Error::new(format!("there is no type {name}"))),
             (_, missing) => Err(Error::new(format!(
-                "there is no type {name:.100}, and no file {:.200}; --proto-path names a folder with imports",
+                "there is no type {name:.100}, and no file {:.200}; --proto-path names a folder \
+                 with imports",
                 missing.join(", ")
             ))),
         }
@@ -292,7 +294,8 @@ fn finish(message: &mut Message) -> Result<()> {
     if message.form == Form::Plain {
         message.form = Form::of_other(&message.name, &message.fields);
     }
-    // Any other entry is an ordinary repeated message, as in a map of Kafka Connect with other keys.
+    // Any other entry is an ordinary repeated message, as in a map of Kafka Connect with other
+    // keys.
     let is_key = |kind| matches!(kind, Kind::Scalar(it) if !matches!(it, Type::Float | Type::Double | Type::Bytes));
     message.is_entry &= matches!(
         &message.fields[..],

@@ -40,7 +40,8 @@ impl Protobuf {
             }
             for pair in message.adopt_names(wanted, is_by_name) {
                 match pair {
-                    // Connect numbers the names of nested messages, so a field says more than a name.
+                    // Connect numbers the names of nested messages, so a field says more than a
+                    // name.
                     (Kind::Message(own), Kind::Message(other)) => waiting.push_front((own, other)),
                     (Kind::Enum(own), Kind::Enum(other)) if enums.insert(own) => {
                         let symbols = &mut table.enums[own].symbols;

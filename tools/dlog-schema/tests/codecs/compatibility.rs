@@ -14,7 +14,8 @@ const STRICTER: &[(&str, &[usize], &[usize])] = &[
     (PROTOBUF, &[7, 8, 9, 10], &[3]),
     (PROTOBUF, &[5, 6, 7, 8, 9, 10, 11, 12], &[30, 31]),
     (PROTOBUF, &[30, 31], &[5, 6, 7, 8, 9, 10, 11, 12]),
-    // An open object gains a property that none of its patterns covers, so old records may have any value there.
+    // An open object gains a property that none of its patterns covers, so old records may have any
+    // value there.
     ("JSON Schema: objects", &[3], &[19]),
 ];
 const PROTOBUF: &str = "Protobuf: structure";
@@ -149,7 +150,10 @@ fn too_much_work_is_no_verdict() {
     let link = |number: usize| {
         (number.to_string(), json!({"items": {"$ref": format!("#/definitions/{}", number + 1)}}))
     };
-    let deep = json!({"$ref": "#/definitions/0", "definitions": serde_json::Map::from_iter((0..5_000).map(link))});
+    let deep = json!({
+        "$ref": "#/definitions/0",
+        "definitions": serde_json::Map::from_iter((0..5_000).map(link)),
+    });
     for schema in [wide, deep] {
         assert_eq!(verdict(Kind::Json, &schema, &schema), Err(Mismatch::TooComplex));
     }

@@ -155,7 +155,8 @@ fn deep_schemas_and_data_are_refused() {
 #[test]
 fn of_two_messages_that_fit_javas_is_read_and_the_other_is_named() {
     let codec = of_fields(
-        "map<string, string> m = 1; message Paid { int64 p = 1; } message Refunded { int64 r = 1; }",
+        "map<string, string> m = 1; message Paid { int64 p = 1; } message Refunded { int64 r = 1; \
+         }",
     );
     let decoded = codec
         .decode(
@@ -210,7 +211,8 @@ fn a_descriptor_has_the_same_limit_of_declarations_as_text() {
         prost::encoding::bytes::encode(*number, &content, &mut outer);
         outer
     };
-    // These lead to messages, nested fields, values of enums, methods, options and places of tokens.
+    // These lead to messages, nested fields, values of enums, methods, options and places of
+    // tokens.
     for path in [&[4][..], &[4, 3, 2], &[5, 2], &[6, 2], &[4, 2, 8, 999], &[9, 1]] {
         let (last, outer) = path.split_last().expect("a number");
         let file = outer.iter().rfold(within(Vec::new(), last).repeat(200_001), within);

@@ -4,8 +4,8 @@ use super::assert_refused;
 use dlog_schema::{Codec, Kind, Schema};
 
 const VERDICTS: &str = include_str!("../../../../tests/data/avro-validity.txt");
-/// Java takes these, and dlog doesn't: a name that is used before its definition, which Java before 1.12
-/// refuses too, and a number in hexadecimal.
+/// Java takes these, and dlog doesn't: a name that is used before its definition, which Java before
+/// 1.12 refuses too, and a number in hexadecimal.
 const STRICTER: [&str; 2] =
     [r#"{"name":"a","type":"E"},{"name":"b","type":{"type":"enum""#, "0x1p3"];
 

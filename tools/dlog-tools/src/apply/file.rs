@@ -1,4 +1,5 @@
-//! Reads TOML so that every error names its line. No error quotes the line, which may hold a password.
+//! Reads TOML so that every error names its line. No error quotes the line, which may hold a
+//! password.
 
 use anyhow::Context;
 use dlog_core::text::escape;
@@ -110,7 +111,8 @@ impl<'a> Entry<'a> {
         Fields::new(self.table()?, known, Some(&self.key))
     }
 
-    /// The values below this entry. TOML reads `retention.ms` without quotes as a table with the key `ms`.
+    /// The values below this entry. TOML reads `retention.ms` without quotes as a table with the
+    /// key `ms`.
     pub fn flattened(self) -> Vec<Entry<'a>> {
         match self.value {
             DeValue::Table(table) if !table.is_empty() => {

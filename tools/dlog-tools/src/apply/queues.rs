@@ -87,7 +87,8 @@ impl Queue {
         let cannot = || format!("{}: can't apply {object}", self.place);
         let found = match admin.describe_queue(&self.name).await {
             Ok(found) => Some(found),
-            // A group of this name is an error, because its consumers would be locked out of a queue.
+            // A group of this name is an error, because its consumers would be locked out of a
+            // queue.
             Err(error) if error.code() == ErrorCode::UnknownGroup => None,
             Err(error) => return Err(error).with_context(cannot),
         };
@@ -165,7 +166,8 @@ impl Queue {
             if config.is_ok_and(|config| queue_losses::is_retention_short(delay_max, &config)) {
                 let least = 2 * delay_max.as_millis();
                 bail!(
-                    "topic {name} could delete jobs while they wait; it needs retention.ms = {least} or more"
+                    "topic {name} could delete jobs while they wait; it needs retention.ms = \
+                     {least} or more"
                 );
             }
         }

@@ -35,9 +35,8 @@ fn a_setting_is_the_same_however_it_is_written() {
 #[test]
 fn values_are_read_as_those_of_flags() {
     let text = "[queues.q]\ntopics = 'a'\nlock = 90\nretry-delay = '1m30s'\nremember_dead = 'no'\n\
-                ordered = false\ndelay-max = '90s'\n\
-                [users.'a.b']\nrole = 'viewer'\nread = ['a*', 'a*']\ngroup-admin = 'g'\nproduce = '1MiB/s'\n\
-                password_file = 'secret'";
+                ordered = false\ndelay-max = '90s'\n[users.'a.b']\nrole = 'viewer'\nread = ['a*', \
+                'a*']\ngroup-admin = 'g'\nproduce = '1MiB/s'\npassword_file = 'secret'";
     let Declared { queues, users, .. } = parse(text).expect("valid");
     let (settings, time) = (&queues[0].settings, Some(Duration::from_secs(90)));
     assert_eq!(

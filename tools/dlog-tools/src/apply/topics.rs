@@ -75,7 +75,8 @@ impl Topic {
         })
     }
 
-    /// The file sets the longest delay of the `delaying` queues, so they check the retention themselves.
+    /// The file sets the longest delay of the `delaying` queues, so they check the retention
+    /// themselves.
     pub async fn compare(
         &self,
         client: &Client,
@@ -170,7 +171,8 @@ impl Topic {
         let mut details = Vec::new();
         let mut after = found.config.clone();
         let mut replicas = None;
-        // The description has the present replicas, which differ from the intended number during a move.
+        // The description has the present replicas, which differ from the intended number during a
+        // move.
         let intended = listed.iter().find(|topic| topic.id == found.id).map(|topic| topic.replicas);
         if let Some(count) = self.replicas.filter(|count| Some(*count) != intended) {
             let plan = admin.change_replicas(name, count, self.config.clone(), true).await?;
@@ -205,7 +207,8 @@ impl Topic {
             admin.add_partitions(name, count, true).await?;
             details.push(setting("partitions", &count.to_string(), Some(&present.to_string())));
             out::note(format!(
-                "warning: with more partitions in topic {name}, a key's new records may go to another one"
+                "warning: with more partitions in topic {name}, a key's new records may go to \
+                 another one"
             ));
         }
         let change = Change::Alter { topic: self, id, has_settings, replicas, partitions };

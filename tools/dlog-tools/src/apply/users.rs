@@ -185,7 +185,8 @@ impl PasswordSource {
     }
 }
 
-/// Compares all users. The caller's own comes last, because it may lose the right to change the others.
+/// Compares all users. The caller's own comes last, because it may lose the right to change the
+/// others.
 pub async fn compare(
     client: &Client,
     declared: &[User],
@@ -195,7 +196,8 @@ pub async fn compare(
     let access = security.describe().await.context("nothing was changed: can't list the users")?;
     if !access.closed {
         out::note(
-            "warning: authentication is off, so no grant is enforced: see `dlog cluster close --dry-run`",
+            "warning: authentication is off, so no grant is enforced: see `dlog cluster close \
+             --dry-run`",
         );
     }
     let all = show::User::all(&access);

@@ -193,8 +193,8 @@ impl Archive {
                     let dir = dir.display();
                     let other = known.cluster_id;
                     bail!(
-                        "{dir} has a backup of cluster {other}, but this is cluster {cluster_id}; use \
-                         another directory"
+                        "{dir} has a backup of cluster {other}, but this is cluster {cluster_id}; \
+                         use another directory"
                     );
                 }
                 known.contents
@@ -202,7 +202,8 @@ impl Archive {
             None => {
                 if let Some(foreign) = first_file(dir)? {
                     bail!(
-                        "{} has no backup and isn't empty: it contains {foreign}; use another directory",
+                        "{} has no backup and isn't empty: it contains {foreign}; use another \
+                         directory",
                         dir.display()
                     );
                 }
@@ -365,7 +366,8 @@ fn lock(dir: &Path, take: impl Fn(&File) -> Result<(), TryLockError>) -> anyhow:
 fn check_version(path: &Path, version: u32) -> anyhow::Result<()> {
     if version != VERSION {
         bail!(
-            "{} has format version {version}, but this dlog supports version {VERSION}; use a newer dlog",
+            "{} has format version {version}, but this dlog supports version {VERSION}; use a \
+             newer dlog",
             path.display()
         );
     }

@@ -47,11 +47,12 @@ pub struct BackupArgs {
     /// survivors without this first
     #[arg(long, requires = "node")]
     with_unconfirmed: bool,
-    /// Save the intact records in the data directory of a node that doesn't start; needs no cluster.
-    /// Can be repeated, so that directories fill each other's gaps
+    /// Save the intact records in the data directory of a node that doesn't start; needs no
+    /// cluster. Can be repeated, so that directories fill each other's gaps
     #[arg(long, value_name = "DIR", conflicts_with = "node")]
     pub data_dir: Vec<PathBuf>,
-    /// Directory of such a node's journals, if that is no longer where the node had it. Can be repeated
+    /// Directory of such a node's journals, if that is no longer where the node had it. Can be
+    /// repeated
     #[arg(long, value_name = "DIR", requires = "data_dir")]
     pub journal_dir: Vec<PathBuf>,
     #[command(flatten)]
@@ -170,7 +171,8 @@ impl Backup {
         );
         if !sees_all {
             out::note(
-                "left out, because this login has no role: the topics and groups that it may not see",
+                "left out, because this login has no role: the topics and groups that it may not \
+                 see",
             );
         }
         left_out.extend(results.deleted.iter().cloned());
@@ -236,8 +238,8 @@ impl Backup {
         };
         let now = self.source.topics().await.with_context(|| {
             format!(
-                "topic {name} isn't backed up ({error:#}), and the cluster is unreachable; run the same command \
-                 again later to resume"
+                "topic {name} isn't backed up ({error:#}), and the cluster is unreachable; run the \
+                 same command again later to resume"
             )
         })?;
         let why = match now.get(&name) {
@@ -255,7 +257,8 @@ impl Backup {
         let dir = self.args.dir.display().to_string();
         let command = text::command("dlog cluster backup", &[dir], &text::flag("--node", &node));
         let message = format!(
-            "{error:#}; if a majority of the nodes is lost (see `dlog cluster health`), save what a survivor has: {command}"
+            "{error:#}; if a majority of the nodes is lost (see `dlog cluster health`), save what \
+             a survivor has: {command}"
         );
         ExitError { exit: Exit::Failed, message }.into()
     }
@@ -270,8 +273,11 @@ impl Backup {
         }
         if self.args.output.is_json() {
             let mut report = json!({
-                "topics": Value::from_iter(done.iter().map(topic_json)), "new_records": new, "left_out": left_out,
-                "failed": failed, "limited_by_login": !sees_all,
+                "topics": Value::from_iter(done.iter().map(topic_json)),
+                "new_records": new,
+                "left_out": left_out,
+                "failed": failed,
+                "limited_by_login": !sees_all,
                 "held_back": Vec::from_iter(done.iter().flat_map(|one| &one.held_back)),
             });
             if let Some(node) = &self.args.node {
@@ -290,7 +296,8 @@ impl Backup {
             None => "the end it had when the copy of its topic began".to_owned(),
         };
         out::note(format!(
-            "backed up {} into {}: {records} records ({bytes}), {new} of them new; each partition is saved up to {end}",
+            "backed up {} into {}: {records} records ({bytes}), {new} of them new; each partition \
+             is saved up to {end}",
             selection::topics(done.len()),
             self.args.dir.display(),
         ));
@@ -320,7 +327,10 @@ pub async fn sees_all(client: &Client) -> anyhow::Result<bool> {
 fn topic_json(one: &TopicResult) -> Value {
     let TopicResult { topic, new, .. } = one;
     json!({
-        "name": topic.name, "partitions": topic.partitions.len(), "records": topic.records(), "new_records": new,
+        "name": topic.name,
+        "partitions": topic.partitions.len(),
+        "records": topic.records(),
+        "new_records": new,
         "bytes": topic.bytes(),
     })
 }

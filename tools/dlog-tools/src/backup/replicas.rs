@@ -1,4 +1,5 @@
-//! [`Replicas`]: reads and writes the raw batches of one partition. A backup keeps them byte for byte.
+//! [`Replicas`]: reads and writes the raw batches of one partition. A backup keeps them byte for
+//! byte.
 
 use bytes::Bytes;
 use dlog_client::{BatchStream, Client, Error, ErrorCode, OffsetsQuery, Stage};

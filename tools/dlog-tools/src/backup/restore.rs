@@ -97,7 +97,8 @@ async fn restore(args: RestoreArgs) -> anyhow::Result<Exit> {
     tokio::select! {
         result = restore.run() => result,
         () = runtime::interrupted() => {
-            out::note(if dry_run { "interrupted" } else { "interrupted; run the same command again to resume" });
+            out::note(if dry_run { "interrupted" } else { "interrupted; run the same command again \
+                 to resume" });
             Ok(Exit::Interrupted)
         }
     }
@@ -141,9 +142,9 @@ impl Restore {
             0 => Ok(Exit::Done),
             files if self.args.dry_run => bail!("damaged files in the backup: {files}"),
             files => bail!(
-                "damaged files in the backup: {files}; the records before the damage and all other files \
-                 were restored. Replace the damaged files with intact copies, then run the same command \
-                 again to resume"
+                "damaged files in the backup: {files}; the records before the damage and all other \
+                 files were restored. Replace the damaged files with intact copies, then run the \
+                 same command again to resume"
             ),
         }
     }
@@ -206,8 +207,9 @@ impl Restore {
         }
         // No advice to delete the topic: it may have the only copy of its records.
         let message = format!(
-            "nothing was restored: {}\nnext: restore under another name with --topic NAME --as NEW, or into another \
-             cluster, or name the other topics with --topic",
+            "nothing was restored: {}\n\
+             next: restore under another name with --topic NAME --as NEW, or into another cluster, \
+             or name the other topics with --topic",
             refused.join("; ")
         );
         Err(ExitError { exit: Exit::Unsafe, message }.into())

@@ -101,9 +101,10 @@ fn measure_all(args: &DiskArgs, stop: &AtomicBool) -> anyhow::Result<Exit> {
             .collect();
         table::print(&["FILE", "4KIB+FDATASYNC_P50_MS", "P99_MS", "1MIB_MB_PER_S"], &rows)?;
         out::note(format!(
-            "A node on this disk carries about {calm:.0} MB/s of records with short delays, twice that with a second \
-             such disk for --journal-dir, and {most:.0} MB/s at most.\nThat counts all its replicas, after compression. \
-             A volume with burst credits sustains less; measure it with a longer --duration."
+            "A node on this disk carries about {calm:.0} MB/s of records with short delays, twice \
+             that with a second such disk for --journal-dir, and {most:.0} MB/s at most.\nThat \
+             counts all its replicas, after compression. A volume with burst credits sustains \
+             less; measure it with a longer --duration."
         ));
     }
     Ok(Exit::Done)

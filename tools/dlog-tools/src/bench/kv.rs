@@ -1,4 +1,5 @@
-//! The benchmark of a table: clients that each put, swap or get their own keys, one after the other.
+//! The benchmark of a table: clients that each put, swap or get their own keys, one after the
+//! other.
 
 use super::closed_loop::{ClosedLoop, Worker};
 use super::figures::Figures;

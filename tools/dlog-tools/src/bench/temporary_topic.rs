@@ -30,7 +30,8 @@ impl TemporaryTopic {
         let name = self.name;
         if let Err(error) = self.admin.delete_topic(&name, false).await {
             out::note(format!(
-                "topic {name} is left behind ({error}); delete it with: dlog topic delete {name} --yes"
+                "topic {name} is left behind ({error}); delete it with: dlog topic delete {name} \
+                 --yes"
             ));
         }
     }

@@ -80,8 +80,8 @@ impl Folder {
         Ok(Folder { dir: dir.to_owned(), authority: Authority::read(&read(CA_KEY)?, read(CA)?)? })
     }
 
-    /// Gives a node without peers a new certificate for these hosts, and returns its directory. The CA
-    /// is created if there is none.
+    /// Gives a node without peers a new certificate for these hosts, and returns its directory. The
+    /// CA is created if there is none.
     ///
     /// # Errors
     /// If the directory can't be written, or a name can't stand in a certificate.

@@ -91,8 +91,8 @@ impl Authority {
         let subject = format!("CN={}", authority_name(&key));
         ensure!(
             Fields::of_all(certificate_pem.as_bytes())?.iter().any(|ca| ca.subject == subject),
-            "ca.key and ca.crt aren't a pair that `dlog cert new` has created; with a CA of your own, issue \
-             certificates with its tools"
+            "ca.key and ca.crt aren't a pair that `dlog cert new` has created; with a CA of your \
+             own, issue certificates with its tools"
         );
         Ok(Authority { issuer: Issuer::new(authority(&key), key), certificate_pem })
     }
@@ -173,8 +173,8 @@ impl Authority {
         let certificate = pem("CERTIFICATE", params.signed_by(&key, &self.issuer)?.der());
         ensure!(
             Chain::from_pem(certificate.as_bytes())?.covers(&hosts[1]),
-            "{holder:?} is not a valid name for a certificate: use 1 to 63 of A-Z a-z 0-9 _ -, without - at \
-             either end"
+            "{holder:?} is not a valid name for a certificate: use 1 to 63 of A-Z a-z 0-9 _ -, \
+             without - at either end"
         );
         Ok(Issued { certificate, key: pem("PRIVATE KEY", &key.serialize_der()) })
     }

@@ -46,7 +46,12 @@ pub async fn show(of: &str, output: Output) -> anyhow::Result<Exit> {
         text += &format!(
             "for          {shown}\nvalid        {from} to {until}\nfingerprint  {fingerprint}\n"
         );
-        documents.push(json!({"names": names, "from": from.as_millisecond(), "until": until.as_millisecond(), "fingerprint": fingerprint}));
+        documents.push(json!({
+            "names": names,
+            "from": from.as_millisecond(),
+            "until": until.as_millisecond(),
+            "fingerprint": fingerprint,
+        }));
     }
     if output.is_json() {
         out::json(&json!({"certificates": documents}))?

@@ -43,9 +43,11 @@ pub async fn bundle(args: BundleArgs) -> anyhow::Result<Exit> {
     }
     let Some(path) = path.map(|path| path.display().to_string()) else { return Ok(Exit::Done) };
     if args.output.is_json() {
-        out::json(
-            &json!({"file": path, "files": Vec::from_iter(bundle.files.keys()), "missing": bundle.missing}),
-        )?;
+        out::json(&json!({
+            "file": path,
+            "files": Vec::from_iter(bundle.files.keys()),
+            "missing": bundle.missing,
+        }))?;
     } else {
         out::line(&path)?;
         out::note("it has names and addresses, but no records and no secrets");
@@ -59,7 +61,8 @@ fn destination(args: &BundleArgs, name: &str) -> anyhow::Result<Option<PathBuf>>
     let path = match &args.file {
         Some(file) if file == Path::new("-") => {
             if args.output.is_json() || std::io::stdout().is_terminal() {
-                let message = "- writes the archive itself to standard output: redirect that, and omit --output json";
+                let message = "- writes the archive itself to standard output: redirect that, and \
+                               omit --output json";
                 return Err(ExitError::usage(message));
             }
             return Ok(None);

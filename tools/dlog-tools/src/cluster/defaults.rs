@@ -17,8 +17,8 @@ const SHORT_RETENTION_MS: u64 = 1000;
 pub struct DefaultsArgs {
     /// Default to change; can be repeated. Keys: partitions, replicas, the settings of `dlog topic
     /// create`, and Kafka's broker settings such as log.retention.hours. offsets.retention.minutes,
-    /// producer.id.expiration.ms, leader.racks and replication.throttled.rate also apply to what exists.
-    /// KEY= removes a default
+    /// producer.id.expiration.ms, leader.racks and replication.throttled.rate also apply to what
+    /// exists. KEY= removes a default
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<(String, String)>,
     /// Show the defaults after the change, without changing anything
@@ -51,7 +51,8 @@ pub async fn run(args: DefaultsArgs) -> anyhow::Result<Exit> {
             );
         } else if is_for_topics {
             out::note(
-                "changed the defaults of new topics; existing ones keep their settings (`dlog topic alter`)",
+                "changed the defaults of new topics; existing ones keep their settings (`dlog \
+                 topic alter`)",
             );
         }
         let retention = changed.config.get("retention.ms").and_then(|ms| ms.parse::<u64>().ok());
@@ -74,7 +75,8 @@ pub async fn run(args: DefaultsArgs) -> anyhow::Result<Exit> {
         out::json(&json!({"config": defaults.config, "notes": defaults.notes}))?;
     } else if defaults.config.is_empty() {
         out::note(
-            "no defaults are set: a new topic has one partition and up to three replicas, and keeps all records",
+            "no defaults are set: a new topic has one partition and up to three replicas, and \
+             keeps all records",
         );
     } else {
         for (key, value) in &defaults.config {

@@ -47,17 +47,17 @@ fn summary(answer: &FinishUpgradeResponse, dry_run: bool) -> String {
     let mut text = match (level > before, dry_run) {
         (false, _) => {
             format!(
-                "there is no upgrade to finish: the nodes run dlog {versions}, and the cluster is at \
-                 feature level {level}"
+                "there is no upgrade to finish: the nodes run dlog {versions}, and the cluster is \
+                 at feature level {level}"
             )
         }
         (true, true) => format!(
-            "every node runs dlog {versions}: the cluster would go from feature level {before} to {level}, \
-             and a downgrade would no longer be possible"
+            "every node runs dlog {versions}: the cluster would go from feature level {before} to \
+             {level}, and a downgrade would no longer be possible"
         ),
         (true, false) => format!(
-            "the upgrade is finished: every node runs dlog {versions}, the cluster is at feature level \
-             {level}, and a downgrade is no longer possible"
+            "the upgrade is finished: every node runs dlog {versions}, the cluster is at feature \
+             level {level}, and a downgrade is no longer possible"
         ),
     };
     if !compacted_topics.is_empty() {

@@ -74,8 +74,8 @@ impl Conditions {
         self.fields.iter().any(|field| differs(&field.path))
     }
 
-    /// `record` is as it would be printed. A decoded key that is a string matches without its quotes
-    /// too.
+    /// `record` is as it would be printed. A decoded key that is a string matches without its
+    /// quotes too.
     pub fn hold(&self, record: &Record, has_decoded_key: bool, typed: Option<&Typed<'_>>) -> bool {
         let unquoted = || {
             let text: String = serde_json::from_slice(record.key.as_deref()?).ok()?;
@@ -91,7 +91,8 @@ impl Conditions {
 }
 
 impl OnField {
-    /// `None` leaves it to the JSON that is printed, which also has the fields under their old names.
+    /// `None` leaves it to the JSON that is printed, which also has the fields under their old
+    /// names.
     fn holds(&self, Typed { resolved, message, json }: &Typed<'_>) -> Option<bool> {
         let mut codecs = [&resolved.codec].into_iter().chain(&resolved.newest);
         let kind = codecs.find_map(|codec| codec.type_at(*message, &self.path, Forms::TYPED))?;

@@ -41,7 +41,9 @@ impl FileSchema {
             registry.proto_path.clone().or_else(|| Some(Path::new(".").join(path.parent()?)));
         anyhow::ensure!(
             path == "-" || !matches!(path.try_exists(), Ok(false)),
-            "there is no file {}\nnext: --schema takes the file of a schema here; `--decode` finds schemas in the registry",
+            "there is no file {}\n\
+             next: --schema takes the file of a schema here; `--decode` finds schemas in the \
+             registry",
             path.display()
         );
         let compiled =

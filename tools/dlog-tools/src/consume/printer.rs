@@ -120,7 +120,8 @@ impl<W: Write> Printer<W> {
         if !self.has_met_sealed && is_sealed(record) {
             self.has_met_sealed = true;
             out::note(format!(
-                "warning: records of {topic} are encrypted, and stay sealed without --decrypt-with FILE"
+                "warning: records of {topic} are encrypted, and stay sealed without --decrypt-with \
+                 FILE"
             ));
         }
         if self.hints_at_decoding

@@ -34,8 +34,8 @@ pub struct SourceArgs {
     /// Properties file of a Java or librdkafka client, with TLS and login for the source
     #[arg(long, value_name = "FILE")]
     source_config: Option<PathBuf>,
-    /// Only this topic, or those with a prefix, like 'orders*'; can be repeated [default: all that don't
-    /// begin with __]
+    /// Only this topic, or those with a prefix, like 'orders*'; can be repeated
+    /// [default: all that don't begin with __]
     #[arg(long, value_name = "PATTERN", value_parser = Pattern::parse_topic)]
     topic: Vec<Pattern>,
     /// Leave these topics out; can be repeated
@@ -86,8 +86,8 @@ pub struct RunArgs {
     /// Stop when all is copied that the source has now
     #[arg(long)]
     pub(super) once: bool,
-    /// Skip records that dlog can't take, and list them. With --once, also stop reporting those that
-    /// the source has deleted before they were copied
+    /// Skip records that dlog can't take, and list them. With --once, also stop reporting those
+    /// that the source has deleted before they were copied
     #[arg(long)]
     pub(super) accept_loss: bool,
     /// Also copy the topics that were promoted and then deleted in dlog
@@ -155,7 +155,8 @@ impl SourceArgs {
             || settings.servers.iter().any(|address| server(address).is_err())
         {
             return Err(ExitError::usage(
-                "name the source as HOST:PORT, with --source or with bootstrap.servers in --source-config",
+                "name the source as HOST:PORT, with --source or with bootstrap.servers in \
+                 --source-config",
             ));
         }
         Ok(settings)

@@ -58,9 +58,12 @@ pub fn print(output: Output, Report { facts, verdict }: &Report) -> anyhow::Resu
                 .map(|(name, state)| json!({ "group": name, "state": state.name() })),
         );
         let findings = findings_json(&verdict.findings);
-        return out::json(
-            &json!({ "topics": topics, "groups": groups, "verdict": verdict.name(), "findings": findings }),
-        );
+        return out::json(&json!({
+            "topics": topics,
+            "groups": groups,
+            "verdict": verdict.name(),
+            "findings": findings,
+        }));
     }
     // Beside a lag, the age would say nothing new.
     let shows_age = facts.cluster.is_none();
@@ -104,14 +107,21 @@ fn topic_json(topic: &Topic, state: State, verdict: &Verdict) -> Value {
         let copy = partition.copy.as_ref();
         let source = partition.source;
         json!({
-            "partition": number, "log_start": copy.map(|it| it.start), "end": copy.map(|it| it.end),
-            "source_log_start": source.map(|it| it.log_start), "source_end": source.map(|it| it.last_stable),
-            "source_high_watermark": source.map(|it| it.high_watermark), "lag": topic.lag(number, state),
+            "partition": number,
+            "log_start": copy.map(|it| it.start),
+            "end": copy.map(|it| it.end),
+            "source_log_start": source.map(|it| it.log_start),
+            "source_end": source.map(|it| it.last_stable),
+            "source_high_watermark": source.map(|it| it.high_watermark),
+            "lag": topic.lag(number, state),
         })
     });
     let mut findings = verdict.findings.iter().filter(|it| it.topic.as_ref() == Some(&topic.name));
     json!({
-        "name": topic.name, "state": state.name(), "current_ms": topic.current_ms(), "partitions": Value::from_iter(partitions),
+        "name": topic.name,
+        "state": state.name(),
+        "current_ms": topic.current_ms(),
+        "partitions": Value::from_iter(partitions),
         "detail": findings.find_map(|it| it.cause.as_ref()),
     })
 }
@@ -119,9 +129,15 @@ fn topic_json(topic: &Topic, state: State, verdict: &Verdict) -> Value {
 fn findings_json(findings: &[Finding]) -> Value {
     Value::from_iter(findings.iter().map(|it| {
         json!({
-            "code": it.code, "severity": it.severity.name(), "topic": it.topic, "partition": it.partition, "group": it.group,
-            "from": it.offsets.as_ref().map(|range| range.start), "to": it.offsets.as_ref().map(|range| range.end),
-            "detail": it.detail, "next": it.next,
+            "code": it.code,
+            "severity": it.severity.name(),
+            "topic": it.topic,
+            "partition": it.partition,
+            "group": it.group,
+            "from": it.offsets.as_ref().map(|range| range.start),
+            "to": it.offsets.as_ref().map(|range| range.end),
+            "detail": it.detail,
+            "next": it.next,
         })
     }))
 }
@@ -142,9 +158,11 @@ pub fn print_verified(
             |(name, records, all)| json!({ "name": name, "records": records, "differences": all }),
         );
         let findings = findings_json(&verdict.findings);
-        out::json(
-            &json!({ "topics": Value::from_iter(topics), "verdict": verdict.name(), "findings": findings }),
-        )
+        out::json(&json!({
+            "topics": Value::from_iter(topics),
+            "verdict": verdict.name(),
+            "findings": findings,
+        }))
     } else {
         let rows = compared.iter().map(|(name, records, all)| {
             vec![(*name).clone(), records.to_string(), all.len().to_string()]
@@ -188,7 +206,8 @@ pub fn print_check(output: Output, checked: &Checked) -> anyhow::Result<Exit> {
         }
         if !commands.is_empty() {
             text += &format!(
-                "\nThese commands give dlog the source's users, permissions, quotas and defaults:\n\n{}\n",
+                "\nThese commands give dlog the source's users, permissions, quotas and defaults:\n\
+                 \n{}\n",
                 commands.join("\n")
             );
         }

@@ -86,8 +86,8 @@ pub async fn change(args: LongArgs, change: NodeChange) -> anyhow::Result<Exit> 
     out::note(summary(&name, change, &answer));
     if change == NodeChange::Remove && client_args.login.is_some() {
         out::note(format!(
-            "its certificate stays valid; if someone else may have access to the machine, run: dlog cert \
-             revoke DIR/{name}/tls.crt"
+            "its certificate stays valid; if someone else may have access to the machine, run: \
+             dlog cert revoke DIR/{name}/tls.crt"
         ));
     }
     if wait {
@@ -98,7 +98,8 @@ pub async fn change(args: LongArgs, change: NodeChange) -> anyhow::Result<Exit> 
 
 type Warning = fn(&Layout, &str) -> Option<String>;
 
-/// `None` if the change can't make the loss of a rack worse. A node that is removed is lost already.
+/// `None` if the change can't make the loss of a rack worse. A node that is removed is lost
+/// already.
 fn warning_of(change: NodeChange) -> Option<Warning> {
     match change {
         NodeChange::Drain => Some(warning_of_drain),
@@ -128,8 +129,8 @@ fn planned(step: &NodeChangeStep) -> String {
         (true, false) => format!("{topic}/{partition}: leadership would go from {from} to {to}"),
         (true, true) => {
             format!(
-                "{topic}/{partition}: {from} stays the leader, because no other node can take over; while \
-                 it is stopped, the partition accepts no writes"
+                "{topic}/{partition}: {from} stays the leader, because no other node can take \
+                 over; while it is stopped, the partition accepts no writes"
             )
         }
         (false, false) => {
@@ -140,7 +141,8 @@ fn planned(step: &NodeChangeStep) -> String {
         }
         (false, true) => {
             format!(
-                "{topic}/{partition}: the replica on {from} would be rebuilt once there is a node that can take it"
+                "{topic}/{partition}: the replica on {from} would be rebuilt once there is a node \
+                 that can take it"
             )
         }
     }
@@ -159,8 +161,8 @@ fn summary(name: &str, change: NodeChange, answer: &ChangeNodeResponse) -> Strin
     match change {
         NodeChange::Drain if stay > 0 => {
             format!(
-                "{name} is drained: {go} leaderships go to other nodes, {stay} stay, because no other node \
-                 could take them"
+                "{name} is drained: {go} leaderships go to other nodes, {stay} stay, because no \
+                 other node could take them"
             )
         }
         NodeChange::Drain => format!("{name} is drained: {go} leaderships go to other nodes"),
@@ -170,15 +172,16 @@ fn summary(name: &str, change: NodeChange, answer: &ChangeNodeResponse) -> Strin
         }
         NodeChange::Remove if stay > 0 => {
             format!(
-                "{name} is removed: {go} replicas are rebuilt on other nodes, {stay} wait for a node that can take them"
+                "{name} is removed: {go} replicas are rebuilt on other nodes, {stay} wait for a \
+                 node that can take them"
             )
         }
         NodeChange::Remove => {
             format!("{name} is removed: {go} replicas ({bytes}) are rebuilt on other nodes")
         }
         NodeChange::Decommission | NodeChange::Unspecified => format!(
-            "{name} is being decommissioned: {go} replicas ({bytes}) go to other nodes, then it is removed; \
-             `{}` cancels this",
+            "{name} is being decommissioned: {go} replicas ({bytes}) go to other nodes, then it is \
+             removed; `{}` cancels this",
             dlog_core::text::command("dlog node recommission", &[name], "")
         ),
     }

@@ -52,8 +52,8 @@ pub async fn until_complete(
         }
         NodeChange::Undrain => "leads its partitions again",
         NodeChange::Decommission => {
-            "holds no more replicas and was let go from the cluster: its process exits, and its data \
-             directory can be deleted"
+            "holds no more replicas and was let go from the cluster: its process exits, and its \
+             data directory can be deleted"
         }
         _ => "is replaced: all its replicas are rebuilt and in sync on other nodes",
     };

@@ -59,7 +59,8 @@ pub async fn relocate(args: MoveArgs) -> anyhow::Result<Exit> {
             format!("{place}: its replicas are on {after} already")
         } else {
             format!(
-                "{place}: its replicas would go from {before} to {after}; each new replica copies {}",
+                "{place}: its replicas would go from {before} to {after}; each new replica copies \
+                 {}",
                 units::show_bytes(answer.bytes)
             )
         })?;

@@ -58,7 +58,8 @@ pub async fn transfer(args: TransferArgs) -> anyhow::Result<Exit> {
             format!("{place}: {to} leads already, and would stay the preferred leader")
         } else {
             format!(
-                "{place}: leadership would go from {from} to {to}, the preferred leader from then on"
+                "{place}: leadership would go from {from} to {to}, the preferred leader from then \
+                 on"
             )
         })?;
         out::note("nothing was changed");
@@ -100,8 +101,8 @@ async fn wait(
         };
         if began.elapsed() >= timeout {
             let text = format!(
-                "{to} doesn't lead {topic}/{partition} after {timeout:?} ({state}); it is the preferred leader and \
-                 gets leadership when it is in sync"
+                "{to} doesn't lead {topic}/{partition} after {timeout:?} ({state}); it is the \
+                 preferred leader and gets leadership when it is in sync"
             );
             return Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text).into());
         }

@@ -44,9 +44,8 @@ impl Invocation<'_> {
             look.extend(self.servers.iter().flat_map(|servers| ["-s".to_owned(), servers.clone()]));
             let lines = shown(unknown);
             text.push_str(&format!(
-                "\n\
-                 lines that may or may not be in the topic: {lines}; to find out, check the end of each \
-                 partition:"
+                "\nlines that may or may not be in the topic: {lines}; to find out, check the end \
+                 of each partition:"
             ));
             text.push_str(&format!("\n  {}", shell_line(&look)));
         }

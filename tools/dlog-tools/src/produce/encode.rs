@@ -86,7 +86,8 @@ impl EncodeArgs {
                 let subject = part.subject(topic);
                 let add = dlog_core::text::command("dlog schema add", &[&subject, file], "");
                 anyhow::bail!(
-                    "{flag} takes a subject, and {file} is a file\nnext: run `{add}`, and give {flag} {subject}"
+                    "{flag} takes a subject, and {file} is a file\n\
+                     next: run `{add}`, and give {flag} {subject}"
                 );
             }
             let encoder = compiled?
@@ -119,8 +120,8 @@ fn encoder(
         let name = dlog_core::text::escape(rule.name.as_deref().unwrap_or_default());
         if rule.encrypts() {
             return Err(format!(
-                "the rule {name} of schema {id} encrypts data, which dlog would store in plain text; write with \
-                 Confluent's serializers, or copy records without --decode"
+                "the rule {name} of schema {id} encrypts data, which dlog would store in plain \
+                 text; write with Confluent's serializers, or copy records without --decode"
             ));
         }
         out::note(format!("warning: the rule {name} of schema {id} is not applied"));

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 #[derive(clap::Args, Debug)]
 pub struct EncryptArgs {
-    /// Encrypt each value so that only these readers can open it, 16 at most. PUBLIC is a public key
-    /// from `dlog key`, or a file with one per line. Name input files before this option
+    /// Encrypt each value so that only these readers can open it, 16 at most. PUBLIC is a public
+    /// key from `dlog key`, or a file with one per line. Name input files before this option
     #[arg(long, value_name = "PUBLIC", num_args = 1..)]
     encrypt_to: Vec<String>,
     /// Sign with this private key, so that readers can verify the producer with --trust

@@ -37,7 +37,8 @@ pub struct InputOptions {
 pub enum InputError {
     /// The line doesn't fit into any batch.
     #[error(
-        "line {line} is longer than {LINE_BYTES_MAX} bytes, the most that a batch can hold; the lines before it were sent"
+        "line {line} is longer than {LINE_BYTES_MAX} bytes, the most that a batch can hold; the \
+         lines before it were sent"
     )]
     TooLong { line: u64 },
     #[error("the input is {}, not lines of text", what.facts().0)]
@@ -55,7 +56,8 @@ pub enum InputError {
 }
 
 /// Cuts what a reader gives into lines. A newline ends a line, with a carriage return before it or
-/// without; neither is part of it. The last line needs none. [`Decoder`] deals with other line ends.
+/// without; neither is part of it. The last line needs none. [`Decoder`] deals with other line
+/// ends.
 ///
 /// Invariant: `buffer` holds no newline before `searched`.
 pub struct Lines<R> {
@@ -211,7 +213,8 @@ impl<R: Read> Lines<R> {
             self.has_warned = true;
             let line = first_line + at as u64;
             out::note(format!(
-                "line {line} has carriage returns inside; if they are line endings, use `tr '\\r' '\\n'`"
+                "line {line} has carriage returns inside; if they are line endings, use `tr '\\r' \
+                 '\\n'`"
             ));
         }
         (!lines.is_empty()).then_some(Chunk { first_line, lines })

@@ -83,8 +83,8 @@ fn too_large(topic: &str, bytes: usize, limit: usize) -> Error {
         shown
     };
     let text = format!(
-        "its record is {size}, but topic {topic} accepts batches of at most {limit} (max.batch.bytes); \
-         raise the limit with `dlog topic alter`, or use --compression"
+        "its record is {size}, but topic {topic} accepts batches of at most {limit} \
+         (max.batch.bytes); raise the limit with `dlog topic alter`, or use --compression"
     );
     ErrorDetail::rejected(ErrorCode::BatchTooLarge, Stage::Client, text).into()
 }

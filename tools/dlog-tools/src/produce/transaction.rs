@@ -165,7 +165,8 @@ async fn abort(id: &str, transaction: Transaction<'_>, mut interrupts: Interrupt
     if may_be_open {
         let command = text::command("dlog transaction abort", &[id], "");
         out::note(format!(
-            "the abort wasn't confirmed, so readers may wait for the transaction's timeout, or: {command}"
+            "the abort wasn't confirmed, so readers may wait for the transaction's timeout, or: \
+             {command}"
         ));
     }
     State::Aborted
@@ -204,7 +205,8 @@ impl Ended {
             State::Committed => format!("\n{name} is committed"),
             State::Aborted => format!("\n{name} is aborted: readers get none of the lines"),
             State::Unknown => format!(
-                "\n{name} may or may not be committed: readers get all lines or none; to find out:\n  {}",
+                "\n{name} may or may not be committed: readers get all lines or none; to find \
+                 out:\n  {}",
                 text::command("dlog transaction describe", &[id], "")
             ),
         }

@@ -26,7 +26,8 @@ const PREFIX: &str = "DLOG_JOB_";
 /// The most bytes of key and headers in the environment. With too many, no command could start.
 const VARIABLE_BYTES_MAX: usize = 64 * 1024;
 
-/// Who waits for each running command. A start holds the lock, so that no command is reaped before it is known.
+/// Who waits for each running command. A start holds the lock, so that no command is reaped before
+/// it is known.
 pub struct Commands(Arc<Mutex<HashMap<Pid, oneshot::Sender<ExitStatus>>>>);
 
 pub struct Running {
@@ -44,7 +45,8 @@ pub enum Stop {
 
 impl Commands {
     pub fn new() -> io::Result<Commands> {
-        // Orphans come here as they do to a container's first process. Where that is refused, init has them.
+        // Orphans come here as they do to a container's first process. Where that is refused, init
+        // has them.
         let _ = process::set_child_subreaper(Some(process::getpid()));
         let mut ended = signal(SignalKind::child())?;
         let commands = Commands(Arc::default());
@@ -63,7 +65,8 @@ impl Commands {
     }
 
     pub fn start(&self, words: &[OsString], job: &Job, errors: Stdio) -> io::Result<Running> {
-        // A pipe would end early if this process dies, and the command would take a part for the whole.
+        // A pipe would end early if this process dies, and the command would take a part for the
+        // whole.
         let input = File::from(memfd_create("job", MemfdFlags::CLOEXEC)?);
         input.write_all_at(job.record.value.as_deref().unwrap_or_default(), 0)?;
         let mut command = Command::new(&words[0]);
@@ -78,7 +81,8 @@ impl Commands {
             .envs(variables(&job.record))
             .stdin(input)
             .stderr(errors)
-            // A terminal sends Ctrl-C to a whole process group, and the command shall finish its job.
+            // A terminal sends Ctrl-C to a whole process group, and the command shall finish its
+            // job.
             .process_group(0);
         let mut waiting = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let group = Pid::from_child(&command.spawn()?);

@@ -1,4 +1,5 @@
-//! [`Descendants`]: all processes of a job's command. Some leave its process group, as `timeout` does.
+//! [`Descendants`]: all processes of a job's command. Some leave its process group, as `timeout`
+//! does.
 
 use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,5 @@
-//! [`LastLine`]: passes on a command's standard error, and keeps its last line as the reason of a failure.
+//! [`LastLine`]: passes on a command's standard error, and keeps its last line as the reason of a
+//! failure.
 
 use dlog_core::queue::REASON_BYTES_MAX;
 use std::io::{self, PipeWriter, Read, Write};
@@ -6,7 +7,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How long the output may go on after the command. A process that it has left behind keeps the pipe open.
+/// How long the output may go on after the command. A process that it has left behind keeps the
+/// pipe open.
 const END_WITHIN: Duration = Duration::from_secs(1);
 
 pub struct LastLine {

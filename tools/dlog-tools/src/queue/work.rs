@@ -30,12 +30,12 @@ const LOOK_AFTER_MAX: Duration = Duration::from_secs(1);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(1);
 
 #[derive(clap::Args, Debug)]
-#[command(
-    after_help = "COMMAND gets the job's value on standard input, and DLOG_JOB_TOPIC, DLOG_JOB_PARTITION, \
-DLOG_JOB_OFFSET, DLOG_JOB_DELIVERY, DLOG_JOB_KEY and DLOG_JOB_HEADER_NAME in its environment. Exit code 0 accepts the \
-job, 65 rejects it, and any other releases it for a retry. The lock is renewed while it runs. Ctrl-C and SIGTERM wait \
-for running commands; a second one ends them, and gives their jobs back."
-)]
+#[command(after_help = "COMMAND gets the job's value on standard input, and DLOG_JOB_TOPIC, \
+                        DLOG_JOB_PARTITION, DLOG_JOB_OFFSET, DLOG_JOB_DELIVERY, DLOG_JOB_KEY and \
+                        DLOG_JOB_HEADER_NAME in its environment. Exit code 0 accepts the job, 65 \
+                        rejects it, and any other releases it for a retry. The lock is renewed \
+                        while it runs. Ctrl-C and SIGTERM wait for running commands; a second one \
+                        ends them, and gives their jobs back.")]
 pub struct WorkArgs {
     #[command(flatten)]
     taker: TakerArgs,
@@ -296,8 +296,8 @@ impl Task {
         settled.map(|settled| (verdict, settled, is_last))
     }
 
-    /// A lock outlasts an outage of the cluster, so the verdict is repeated: with `--follow` until an interrupt, and
-    /// otherwise for the time of a lock.
+    /// A lock outlasts an outage of the cluster, so the verdict is repeated: with `--follow` until
+    /// an interrupt, and otherwise for the time of a lock.
     async fn settle(
         &mut self,
         job: Job,

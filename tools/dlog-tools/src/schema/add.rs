@@ -99,7 +99,13 @@ pub fn run(
             ));
         }
         if common.output.is_json() {
-            let mut json = json!({"id": id, "subject": subject, "version": version, "type": kind, "added": is_new});
+            let mut json = json!({
+                "id": id,
+                "subject": subject,
+                "version": version,
+                "type": kind,
+                "added": is_new,
+            });
             if dry_run {
                 json["dry_run"] = json!(true);
             }
@@ -132,8 +138,8 @@ impl Adding<'_> {
         Ok(pinned)
     }
 
-    /// First adds the imports that are in `--proto-path`, each to the subject of its name, as serializers
-    /// do. `importers` are the files that have led to this one.
+    /// First adds the imports that are in `--proto-path`, each to the subject of its name, as
+    /// serializers do. `importers` are the files that have led to this one.
     async fn add(
         &self,
         subject: &str,
@@ -156,7 +162,8 @@ impl Adding<'_> {
                 let added = added.with_context(|| format!("its import {}", escape(&name)))?;
                 if self.is_dry_run && added.is_new {
                     bail!(
-                        "it can't be checked, since its import {} is new or changed\nnext: add that first",
+                        "it can't be checked, since its import {} is new or changed\n\
+                         next: add that first",
                         escape(&name)
                     );
                 }
@@ -181,8 +188,9 @@ impl Adding<'_> {
             .await;
         let dlog_registry::Added { version, is_new, warnings } = added.map_err(|mut refusal| {
             if refusal.code == Code::InvalidSchema {
-                refusal.message +=
-                    "\nnext: correct the file; if it uses other schemas, give --reference or --proto-path";
+                refusal.message += "\n\
+                                    next: correct the file; if it uses other schemas, give \
+                                    --reference or --proto-path";
             }
             error_of(refusal)
         })?;

@@ -91,7 +91,8 @@ pub fn delete(DeleteArgs { schema, permanent, yes, common }: DeleteArgs) -> anyh
             };
             let before = versions().await?;
             out::note(format!(
-                "Records that were written with {schema} may become undecodable. Type its name to confirm:"
+                "Records that were written with {schema} may become undecodable. Type its name to \
+                 confirm:"
             ));
             confirm::typed(&schema, &schema).await?;
             if versions().await? != before {
@@ -196,13 +197,14 @@ pub fn adopt(AdoptArgs { next_id, common }: AdoptArgs) -> anyhow::Result<Exit> {
         for (subject, feature) in &frozen {
             let subject = escape(subject);
             out::note(format!(
-                "warning: subject {subject} takes no new versions, since dlog doesn't support {feature}"
+                "warning: subject {subject} takes no new versions, since dlog doesn't support \
+                 {feature}"
             ));
         }
         for (id, versions) in &conflicts {
             out::note(format!(
-                "warning: different schemas have the id {id}, so its records may be misread: {}\nnext: delete all but \
-                 one of them permanently, and register those again",
+                "warning: different schemas have the id {id}, so its records may be misread: {}\n\
+                 next: delete all but one of them permanently, and register those again",
                 escape(&versions.join(", "))
             ));
         }
@@ -215,7 +217,12 @@ pub fn adopt(AdoptArgs { next_id, common }: AdoptArgs) -> anyhow::Result<Exit> {
         let topic = registry.topic().name();
         if common.output.is_json() {
             out::json(&json!({
-                "topic": topic, "adopted": is_new, "subjects": subjects, "next_id": next_id, "mode": mode, "unsupported": frozen,
+                "topic": topic,
+                "adopted": is_new,
+                "subjects": subjects,
+                "next_id": next_id,
+                "mode": mode,
+                "unsupported": frozen,
                 "conflicts": conflicts,
             }))?;
         } else {

@@ -1,4 +1,5 @@
-//! `dlog topic alter`: changes the settings of topics or their number of replicas, or adds partitions.
+//! `dlog topic alter`: changes the settings of topics or their number of replicas, or adds
+//! partitions.
 
 use super::{replicas, setting, settings, tables};
 use crate::confirm;
@@ -23,9 +24,10 @@ pub struct AlterArgs {
     #[arg(value_name = "NAME", required = true)]
     names: Vec<TopicName>,
     /// Topic setting to change; can be repeated. An empty value (KEY=) restores dlog's default, and
-    /// KEY=inherit the cluster's as of the topic's creation. Keys: retention.bytes, retention.ms (counted from when a record was appended), retention.discard,
-    /// segment.bytes, segment.ms, max.batch.bytes, timestamp.type, cleanup.policy, kv.partitioner,
-    /// protected, leader.racks, and all topic settings of Kafka
+    /// KEY=inherit the cluster's as of the topic's creation. Keys: retention.bytes, retention.ms
+    /// (counted from when a record was appended), retention.discard, segment.bytes, segment.ms,
+    /// max.batch.bytes, timestamp.type, cleanup.policy, kv.partitioner, protected, leader.racks,
+    /// and all topic settings of Kafka
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     #[arg(required_unless_present_any = ["partitions", "replicas"])]
     config: Vec<(String, String)>,

@@ -154,7 +154,8 @@ impl Passes {
 mod tests {
     use super::*;
 
-    /// Whether a pass that was requested in term 5 up to offset 100 is pending, and whether it is lost.
+    /// Whether a pass that was requested in term 5 up to offset 100 is pending, and whether it is
+    /// lost.
     fn seen(leader: Option<&str>, term: u64, compaction: Option<(u64, bool)>) -> (bool, bool) {
         let asked = CompactPartitionResponse { compaction: None, term: 5, high_watermark: 100 };
         let mut passes =

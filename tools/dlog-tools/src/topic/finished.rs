@@ -14,7 +14,8 @@ type Starts = BTreeMap<u32, u64>;
 /// The queues and groups of a topic, by their names in messages.
 pub struct Readers {
     starts: BTreeMap<String, Starts>,
-    /// The groups with unread records and no members. They hold those only until their offsets expire.
+    /// The groups with unread records and no members. They hold those only until their offsets
+    /// expire.
     pub paused: Vec<String>,
 }
 

@@ -42,8 +42,10 @@ pub async fn warn_of_conversion(client: &Client, topic: &TopicDescription, asked
     match misplaced(client, name, |key| partitioner.partition(key, partitions)).await {
         Ok(0) => {}
         Ok(count) => out::note(format!(
-            "warning: {setting} hides {count} keys of {name}, which are in other partitions than it gives them\nnext: \
-             murmur2 fits Java, crc32 librdkafka, and fnv1a sarama; {PARTITIONER}=none ends the table"
+            "warning: {setting} hides {count} keys of {name}, which are in other partitions than \
+             it gives them\n\
+             next: murmur2 fits Java, crc32 librdkafka, and fnv1a sarama; {PARTITIONER}=none ends \
+             the table"
         )),
         Err(error) => out::note(format!(
             "warning: {setting} may hide keys of {name}, which can't be read: {error}"

@@ -45,8 +45,8 @@ pub struct TrimArgs {
 fn to(text: &str) -> Result<From, String> {
     match From::parse(text, units::now_ms()) {
         Ok(From::Earliest) | Err(_) => Err(format!(
-            "{text:?} is not a valid start: write an offset, -N to keep the last N records, a time like \
-                 @-1h, or latest"
+            "{text:?} is not a valid start: write an offset, -N to keep the last N records, a time \
+             like @-1h, or latest"
         )),
         place => place,
     }
@@ -60,7 +60,8 @@ struct Cut {
     to: u64,
     /// Fewer than the offsets if the partition is compacted or was recovered.
     records: u64,
-    /// Whether `records` may include markers and aborted records. An exact count would read them all.
+    /// Whether `records` may include markers and aborted records. An exact count would read them
+    /// all.
     has_transactions: bool,
 }
 
@@ -176,8 +177,8 @@ async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
     }
     if let Some(Readers { paused, .. }) = readers.filter(|readers| !readers.paused.is_empty()) {
         out::note(format!(
-            "warning: no consumer runs in {}; once the offsets of such a group expire (offsets.retention.minutes), \
-             --finished deletes its unread records",
+            "warning: no consumer runs in {}; once the offsets of such a group expire \
+             (offsets.retention.minutes), --finished deletes its unread records",
             paused.join(", ")
         ));
     }
@@ -192,8 +193,8 @@ fn cut(name: &str, marks: &PartitionOffsets, to: From) -> Result<Cut, ErrorDetai
         From::Offset(offset) if offset > end => {
             let text = if end < marks.uncommitted_end {
                 format!(
-                    "an open transaction begins at offset {end} of {name}/{partition}, so the partition can't begin \
-                     at {offset} yet; see `dlog transaction list`"
+                    "an open transaction begins at offset {end} of {name}/{partition}, so the \
+                     partition can't begin at {offset} yet; see `dlog transaction list`"
                 )
             } else {
                 format!("{name}/{partition} ends at {end}, so it can't begin at {offset}")

@@ -51,7 +51,9 @@ impl User {
     pub fn json(&self) -> Value {
         let grant = |grant: &Grant| {
             json!({
-                "operation": grant.operation().name(), "resource": grant.resource().name(), "pattern": grant.pattern(),
+                "operation": grant.operation().name(),
+                "resource": grant.resource().name(),
+                "pattern": grant.pattern(),
                 "role": grant.role(),
             })
         };

@@ -1,4 +1,5 @@
-//! Copies the records of one log into its file in the backup, from whichever object has them intact.
+//! Copies the records of one log into its file in the backup, from whichever object has them
+//! intact.
 
 use super::logs::{StoredLog, Unusable};
 use bytes::Bytes;

@@ -1,6 +1,6 @@
 //! Tells the histories of a log apart. A cluster that is started from snapshots of its disks writes
-//! other records at the same offsets, and its folder then has the objects of both. After a forced recovery
-//! the earlier history's records lie in a gap of the later one, and collide with nothing.
+//! other records at the same offsets, and its folder then has the objects of both. After a forced
+//! recovery the earlier history's records lie in a gap of the later one, and collide with nothing.
 
 use super::logs::{StoredLog, Unusable, span};
 use super::order::{History, HistoryId};
@@ -23,8 +23,8 @@ struct Gap {
     after: Point,
 }
 
-/// Divides the abandoned objects into those that fill the gaps of the `kept` ones, in the order of their
-/// offsets, and the offsets that are left out.
+/// Divides the abandoned objects into those that fill the gaps of the `kept` ones, in the order of
+/// their offsets, and the offsets that are left out.
 pub async fn fill_gaps(
     log: &StoredLog,
     kept: &[Object],
@@ -118,7 +118,8 @@ pub struct Abandoned {
     pub undecided: Vec<History>,
 }
 
-/// Removes the objects that only an earlier history has, or one that isn't `chosen`. `objects` is sorted.
+/// Removes the objects that only an earlier history has, or one that isn't `chosen`. `objects` is
+/// sorted.
 pub async fn split_off_abandoned(
     log: &StoredLog,
     objects: &mut Vec<Object>,
@@ -128,7 +129,8 @@ pub async fn split_off_abandoned(
     let tips = &BTreeSet::from_iter(objects.iter().map(|object| object.name.last)) - &continued;
     let arrival =
         |tip: Point| ancestors(objects, [tip]).iter().map(|object| object.name.arrival).max();
-    // Most tips are no history of their own, but the upload of a deposed leader. This one is none of those.
+    // Most tips are no history of their own, but the upload of a deposed leader. This one is none
+    // of those.
     let Some(first) = tips.iter().copied().max_by_key(|tip| (arrival(*tip), *tip)) else {
         return Ok(Abandoned::default());
     };

@@ -40,7 +40,8 @@ pub struct StoredLog {
     pub chain: Vec<Object>,
     /// The other objects. Most are uploads of leaders that were deposed.
     pub spares: Vec<Object>,
-    /// What earlier histories have in the gaps of recoveries. One that lies in another comes after it.
+    /// What earlier histories have in the gaps of recoveries. One that lies in another comes after
+    /// it.
     pub fillings: Vec<Filling>,
     /// The offsets of the objects that are left out, because a later history has replaced them.
     pub abandoned: Option<Range<Offset>>,
@@ -50,7 +51,8 @@ pub struct StoredLog {
     pub refused: Arc<Mutex<BTreeSet<String>>>,
 }
 
-/// Repeats a request while the store is busy. If the store `has_worked`, it does so after any failure.
+/// Repeats a request while the store is busy. If the store `has_worked`, it does so after any
+/// failure.
 async fn patiently<T, F>(has_worked: bool, request: impl Fn() -> F) -> Result<T, StoreError>
 where
     F: Future<Output = Result<T, StoreError>>,
@@ -196,7 +198,8 @@ impl StoredLog {
                 .is_ok_and(|all| all.contains(&self.cluster));
         if !is_of_object {
             bail!(
-                "the store has failed: {error}\nnext: when it works again, recover into an empty directory"
+                "the store has failed: {error}\n\
+                 next: when it works again, recover into an empty directory"
             );
         }
         if matches!(error, StoreError::Refused(_)) {

@@ -95,7 +95,8 @@ impl fmt::Display for History {
         let newest = units::show_time(self.0[0].name.greatest_time.0);
         write!(
             f,
-            "--history {id}: ends at offset {end}; the greatest timestamp of its last object is {newest}"
+            "--history {id}: ends at offset {end}; the greatest timestamp of its last object is \
+             {newest}"
         )
     }
 }

@@ -4,8 +4,8 @@ use super::*;
 
 const OTHER: Partition = (TopicId(4), PartitionIndex(0));
 
-/// Asks to delete the committed offsets of the topics `t` and `u`, while a member of this kind reads
-/// `t`. Returns the answer, and the partitions that still have one.
+/// Asks to delete the committed offsets of the topics `t` and `u`, while a member of this kind
+/// reads `t`. Returns the answer, and the partitions that still have one.
 fn delete_beside(kind: &str) -> (Result<Answer, GroupError>, Vec<Partition>) {
     let mut world = World::new();
     let positions =

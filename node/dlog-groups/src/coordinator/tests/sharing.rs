@@ -195,7 +195,8 @@ fn a_member_that_sends_only_changes_may_miss_answers() {
     assert_eq!([world.beat(&mut a), world.beat(&mut b)], [[0, 1, 2, 3], [4, 5, 6, 7]]);
 }
 
-/// Members on a network that delays, repeats and loses calls, with coordinators that die within a step.
+/// Members on a network that delays, repeats and loses calls, with coordinators that die within a
+/// step.
 struct Storm {
     world: World,
     random: fastrand::Rng,

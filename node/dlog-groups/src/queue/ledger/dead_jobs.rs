@@ -1,4 +1,5 @@
-//! Keeps, lists and retries the dead jobs that no topic gets. They are finished, so they hold no start.
+//! Keeps, lists and retries the dead jobs that no topic gets. They are finished, so they hold no
+//! start.
 
 use super::Ledger;
 use crate::message::{Fate, Message};
@@ -12,7 +13,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 impl Ledger {
-    /// Follows the loading of the runs. A job that a half-written step has left in both is not dead.
+    /// Follows the loading of the runs. A job that a half-written step has left in both is not
+    /// dead.
     pub(in crate::queue) fn load_dead(
         &mut self,
         step: &mut Step<'_>,

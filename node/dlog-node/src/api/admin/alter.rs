@@ -29,7 +29,8 @@ pub async fn alter(
     if !request.dry_run
         && (is_unknown || request.config.contains_key(dlog_core::table::PARTITIONER))
     {
-        // A node that lags may not know the topic or its settings yet, which decide the values it can have.
+        // A node that lags may not know the topic or its settings yet, which decide the values it
+        // can have.
         barrier(context, COMMAND_TIMEOUT).await?;
     }
     let catalogue = context.catalogue();

@@ -74,7 +74,8 @@ async fn execute_all(
             match prepared {
                 Err(error) => outcomes.push((at, Err(error))),
                 Ok(_) if has_timed_out => {
-                    let text = "the metadata group does not answer; `dlog cluster health` shows what is wrong";
+                    let text = "the metadata group does not answer; `dlog cluster health` shows \
+                                what is wrong";
                     outcomes.push((
                         at,
                         Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Service, text)),

@@ -21,11 +21,12 @@ use dlog_replication::{AlterTopic, Catalogue, CommandBody, SettingChanges};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Changes the number of replicas of a topic, and returns the plan. With `dry_run`, only returns it.
+/// Changes the number of replicas of a topic, and returns the plan. With `dry_run`, only returns
+/// it.
 ///
 /// # Errors
-/// The rejection by the catalogue; `unsupported` until the upgrade is finished; `unsafe_refused` and
-/// `no_leader` if the cluster's state doesn't allow the change; those of group 0.
+/// The rejection by the catalogue; `unsupported` until the upgrade is finished; `unsafe_refused`
+/// and `no_leader` if the cluster's state doesn't allow the change; those of group 0.
 pub async fn change_replicas(
     context: &Arc<NodeContext>,
     caller: &Caller,

@@ -66,14 +66,14 @@ fn check(level: u32, topic: &TopicInfo) -> Result<(), ErrorDetail> {
             "--config cleanup.policy=compact",
         );
         return Err(invalid_argument(format!(
-            "topic {} has cleanup.policy={policy}, which doesn't compact; to keep only the newest record of each \
-             key, run `{alter}`",
+            "topic {} has cleanup.policy={policy}, which doesn't compact; to keep only the newest \
+             record of each key, run `{alter}`",
             topic.name
         )));
     }
     if level < LEVEL_OF_COMPACTION {
-        let text = "older versions can't store a compacted log, and the upgrade isn't finished: once every node has \
-            the new version, run `dlog cluster finish-upgrade`";
+        let text = "older versions can't store a compacted log, and the upgrade isn't finished: \
+                    once every node has the new version, run `dlog cluster finish-upgrade`";
         return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
     }
     Ok(())

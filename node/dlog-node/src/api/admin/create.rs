@@ -204,7 +204,8 @@ pub(super) async fn wait_for_leaders(context: &Arc<NodeContext>, mut topics: Vec
     }
 }
 
-/// Whether a new partition has a leader, and every replica is in sync whose node answers and can follow.
+/// Whether a new partition has a leader, and every replica is in sync whose node answers and can
+/// follow.
 fn is_settled(partition: &PartitionInfo, view: &ClusterView, connectivity: &Connectivity) -> bool {
     let Some(leader) = view.leader(partition.log) else { return false };
     let is_awaited = |node| {

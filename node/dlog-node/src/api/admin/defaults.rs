@@ -25,7 +25,8 @@ pub async fn describe(
 }
 
 /// # Errors
-/// If no topic could be created with the new defaults, or the upgrade isn't finished; those of group 0.
+/// If no topic could be created with the new defaults, or the upgrade isn't finished; those of
+/// group 0.
 pub async fn alter(
     context: &Arc<NodeContext>,
     caller: &Caller,

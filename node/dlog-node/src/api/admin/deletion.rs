@@ -48,7 +48,8 @@ pub async fn describe(
     let deadline = Instant::now() + SEGMENTS_WITHIN;
     let end = handle.ask_for_end()?.answer(deadline).await?;
     handle.in_segments(end, deadline).await?;
-    // Only a pass over all keys could tell what compaction removes, and only the store knows its objects.
+    // Only a pass over all keys could tell what compaction removes, and only the store knows its
+    // objects.
     let local = if compacts { None } else { expired_below(context, &handle, &after) };
     let start = handle.log_start();
     let to = local.unwrap_or(end).max(handle.local_start()).min(end);

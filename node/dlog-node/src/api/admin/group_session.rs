@@ -25,10 +25,12 @@ pub fn of(context: &NodeContext, group: &str) -> Duration {
     own.unwrap_or(context.config().kafka_members.session_timeout)
 }
 
-/// Sets a group's timeout, or restores the default. The caller has checked the name and the permission.
+/// Sets a group's timeout, or restores the default. The caller has checked the name and the
+/// permission.
 ///
 /// # Errors
-/// `invalid_argument` for a timeout out of range, `unsupported` below level 6, and those of group 0.
+/// `invalid_argument` for a timeout out of range, `unsupported` below level 6, and those of
+/// group 0.
 pub async fn set(
     context: &Arc<NodeContext>,
     caller: &Caller,
@@ -42,7 +44,8 @@ pub async fn set(
         return Err(invalid_argument(format!("a group's session timeout is {least} to {most} ms")));
     }
     if !Metadata::new(Arc::clone(context)).has_level(LEVEL_OF_GROUP_SESSIONS).await? {
-        let text = "a group's settings need version 0.5 on all nodes; then run `dlog cluster finish-upgrade`";
+        let text = "a group's settings need version 0.5 on all nodes; then run `dlog cluster \
+                    finish-upgrade`";
         return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
     }
     let session_ms = timeout.map_or(0, |timeout| timeout.as_millis() as u32);

@@ -20,7 +20,8 @@ pub(super) fn refuse_unfit(
         CommandBody::AddPartitions(add) => add.partitions.into(),
         _ => 0,
     });
-    // A node gets at most one replica of each. Mostly that shows enough, without a copy of the catalogue.
+    // A node gets at most one replica of each. Mostly that shows enough, without a copy of the
+    // catalogue.
     let at_most: u64 = partitions.sum();
     room.retain(|_, room| *room < at_most);
     if room.is_empty() {
@@ -39,8 +40,8 @@ pub(super) fn refuse_unfit(
             continue;
         };
         let text = format!(
-            "{} would get {} replicas, and its disk has free inodes for {room} (see `df -i`); use fewer partitions, \
-             or a file system with more inodes",
+            "{} would get {} replicas, and its disk has free inodes for {room} (see `df -i`); use \
+             fewer partitions, or a file system with more inodes",
             catalogue.node_name(*node),
             added(*node)
         );

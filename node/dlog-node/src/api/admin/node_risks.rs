@@ -54,8 +54,9 @@ pub(super) fn check_stop(
         Ok(())
     } else {
         Err(refuse(format!(
-            "node {} can't be spared now: without it {} could not accept writes, because other replicas are not in \
-             sync; start the nodes that are down, or wait for them (dlog cluster health --wait)",
+            "node {} can't be spared now: without it {} could not accept writes, because other \
+             replicas are not in sync; start the nodes that are down, or wait for them (dlog \
+             cluster health --wait)",
             node.name,
             listed(stopped)
         )))
@@ -78,8 +79,8 @@ pub(super) fn check_destinations(
         Ok(())
     } else {
         Err(refuse(format!(
-            "no available node can take the replicas that node {} holds of {}, or those partitions have no leader; \
-             start the nodes that are down, or add a new one",
+            "no available node can take the replicas that node {} holds of {}, or those partitions \
+             have no leader; start the nodes that are down, or add a new one",
             node.name,
             listed(stuck)
         )))
@@ -115,9 +116,10 @@ pub(super) fn check_dead(
         Ok(())
     } else {
         Err(refuse(format!(
-            "without node {name} there is no leader for {}: records may be lost permanently if it is removed. \
-             Restart it or the other nodes that are down. If they are lost, stop all others, and run `dlog recover`; \
-             or delete the topic, if it is one of yours and you don't need its records",
+            "without node {name} there is no leader for {}: records may be lost permanently if it \
+             is removed. Restart it or the other nodes that are down. If they are lost, stop all \
+             others, and run `dlog recover`; or delete the topic, if it is one of yours and you \
+             don't need its records",
             listed(without)
         )))
     }

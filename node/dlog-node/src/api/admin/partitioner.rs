@@ -1,4 +1,5 @@
-//! Keeps a table's keys visible when its settings change. The catalogue can't, since it knows no offsets.
+//! Keeps a table's keys visible when its settings change. The catalogue can't, since it knows no
+//! offsets.
 
 use super::delete::view_of;
 use crate::state::context::NodeContext;

@@ -1,6 +1,6 @@
 //! Moves many partitions at once, and chooses their leaders. The commands are those of
-//! [`relocate`](super::relocate()) and [`transfer`](super::transfer()), but all partitions share one
-//! round of reports.
+//! [`relocate`](super::relocate()) and [`transfer`](super::transfer()), but all partitions share
+//! one round of reports.
 
 use super::relocate::check_alive;
 use super::{execute, rejection};

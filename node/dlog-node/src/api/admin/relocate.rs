@@ -71,8 +71,8 @@ fn nodes(
     let replicas = catalogue.replicas_wanted(topic);
     if nodes.len() != replicas as usize {
         return Err(invalid_argument(format!(
-            "topic {} has {replicas} replicas, so list that many nodes, not {}; `dlog topic alter --replicas` changes \
-             the number",
+            "topic {} has {replicas} replicas, so list that many nodes, not {}; `dlog topic alter \
+             --replicas` changes the number",
             topic.name,
             nodes.len()
         )));
@@ -107,7 +107,8 @@ pub(super) fn check_alive(
     let answer = nodes.iter().filter(|node| alive.contains(node)).count();
     if answer < dlog_replication::quorum::majority(nodes.len()) {
         let text = format!(
-            "only {answer} of these {} nodes are up: {partition_name} could not accept writes there",
+            "only {answer} of these {} nodes are up: {partition_name} could not accept writes \
+             there",
             nodes.len()
         );
         return refuse(text);

@@ -19,8 +19,8 @@ use std::time::Duration;
 /// The longest wait for the list of nodes. Without a majority, the known ones are checked.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Checks the store on every node, and perhaps accepts a new one. The caller's role is checked by the
-/// protocol.
+/// Checks the store on every node, and perhaps accepts a new one. The caller's role is checked by
+/// the protocol.
 ///
 /// # Errors
 /// `unsafe_refused` for a reset, if this node can't use its store.

@@ -99,8 +99,8 @@ fn check_rack(
     let name = catalogue.node_name(target.node());
     let better = catalogue.node_name(preferred);
     Err(invalid_argument(format!(
-        "node {name} can't lead {partition_name}: leader.racks={} prefers {better}; give the topic other racks, or \
-         none, with `dlog topic alter`",
+        "node {name} can't lead {partition_name}: leader.racks={} prefers {better}; give the topic \
+         other racks, or none, with `dlog topic alter`",
         racks.as_str()
     )))
 }
@@ -127,8 +127,8 @@ fn check_in_sync(
             .map(|replica| catalogue.node_name(ReplicaId(*replica).node()))
             .collect();
         let text = format!(
-            "the replica of {partition_name} on node {} is not in sync: as the leader it would block writes until it has \
-             caught up; the in-sync replicas are on {}",
+            "the replica of {partition_name} on node {} is not in sync: as the leader it would \
+             block writes until it has caught up; the in-sync replicas are on {}",
             catalogue.node_name(target.node()),
             in_sync.join(", ")
         );

@@ -63,7 +63,8 @@ pub struct Trimming {
 }
 
 /// Asks a leader to delete the records below `to`, without waiting for the result. Without `to`, it
-/// deletes all records below the last stable offset. Wait for [`ReplicaHandle::leader_progress`] first.
+/// deletes all records below the last stable offset. Wait for [`ReplicaHandle::leader_progress`]
+/// first.
 ///
 /// # Errors
 /// `unsafe_refused` for a table or a protected topic.
@@ -153,8 +154,8 @@ impl Trimming {
             }
             Ok(Err(_)) => Err(ErrorDetail { outcome: Outcome::Unknown, ..shutting_down() }),
             Err(_) => {
-                let text = "no majority confirmed the new log start in time; `dlog cluster health` shows which \
-                    replicas are missing";
+                let text = "no majority confirmed the new log start in time; `dlog cluster health` \
+                            shows which replicas are missing";
                 Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text))
             }
         }

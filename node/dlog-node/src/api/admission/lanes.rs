@@ -1,4 +1,5 @@
-//! [`Lanes`]: validates and compresses the records of batches on separate threads, with bounded memory.
+//! [`Lanes`]: validates and compresses the records of batches on separate threads, with bounded
+//! memory.
 //!
 //! A lane is a limit on the decompressed size, and a number of checks that may run at once. A batch
 //! begins in the lane of its expected size, and moves to the next one if it turns out larger. So a
@@ -149,7 +150,8 @@ impl Lane {
         let Ok(permit) =
             tokio::time::timeout_at(deadline, Arc::clone(&self.running).acquire_owned()).await
         else {
-            let text = "the node was busy with other compressed batches until the deadline; retry, or send smaller batches";
+            let text = "the node was busy with other compressed batches until the deadline; retry, \
+                        or send smaller batches";
             return Err(NotAdmitted::Unchecked(ErrorDetail::rejected(
                 ErrorCode::Timeout,
                 Stage::Admission,

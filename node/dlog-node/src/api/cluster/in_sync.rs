@@ -188,8 +188,8 @@ fn state(
     PartitionState { leader, replicas, in_sync, offline }
 }
 
-/// The nodes that should hold a partition, beginning with the preferred leader. During a move, those
-/// that it leaves follow.
+/// The nodes that should hold a partition, beginning with the preferred leader. During a move,
+/// those that it leaves follow.
 pub fn replica_nodes(catalogue: &Catalogue, partition: &PartitionInfo) -> Vec<NodeId> {
     let preferred = leadership::preferred(catalogue, partition);
     let mut nodes: Vec<NodeId> = partition.intended.iter().map(|replica| replica.node()).collect();

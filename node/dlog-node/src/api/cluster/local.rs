@@ -171,7 +171,8 @@ pub async fn positions(
     let catalogue = context.catalogue();
     let log = log_of(coordinator);
     let handle = context.find_replica(log);
-    // The state of a replica that can't start may be old. The log doesn't exist before the first group does.
+    // The state of a replica that can't start may be old. The log doesn't exist before the first
+    // group does.
     let lacked = if handle.as_ref().is_none_or(|it| it.progress().is_stopped) {
         catalogue.partition_of_log(log)
     } else {

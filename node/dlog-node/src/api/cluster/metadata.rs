@@ -128,8 +128,8 @@ impl Metadata {
         Leaders { metadata: self, view }
     }
 
-    /// As [`Metadata::leaders`], but waits for the elections after a node was just lost. A Kafka client
-    /// that is told the dead leader, or none, asks again only up to a second later.
+    /// As [`Metadata::leaders`], but waits for the elections after a node was just lost. A Kafka
+    /// client that is told the dead leader, or none, asks again only up to a second later.
     async fn leaders_after_failover(
         &self,
         catalogue: &Catalogue,

@@ -265,15 +265,17 @@ pub(super) async fn stable(
         catalogue.topic(*topic).is_some_and(|it| topics.contains(&it.name.to_string()))
     };
     if unstable.iter().any(is_read) {
-        let text = "the group has offsets in a transaction that hasn't ended; `dlog transaction list` shows it";
+        let text = "the group has offsets in a transaction that hasn't ended; `dlog transaction \
+                    list` shows it";
         return Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Service, text));
     }
     let offsets = offsets.into_iter().filter(|(partition, _)| is_read(partition)).collect();
     Ok(named(&catalogue, offsets).into_iter().map(|(position, ..)| position).collect())
 }
 
-/// The committed offsets in some partitions, and which of them a transaction may still change. Unlike
-/// [`stable`] it refuses nothing: other members of a shared group may always have a transaction open.
+/// The committed offsets in some partitions, and which of them a transaction may still change.
+/// Unlike [`stable`] it refuses nothing: other members of a shared group may always have a
+/// transaction open.
 pub(super) async fn fetch(
     service: &GroupApi,
     group: &str,

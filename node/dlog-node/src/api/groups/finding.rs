@@ -24,8 +24,8 @@ const WAIT: Duration = Duration::from_secs(2);
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// How long a list waits for coordinators without a leader. It is enough for an election.
 const LEADERS_WAIT: Duration = Duration::from_secs(2);
-/// For this long, a coordinator that a client may have missed is listed by both of its nodes. Then the
-/// client gets an error instead, since duplicates break exporters of metrics.
+/// For this long, a coordinator that a client may have missed is listed by both of its nodes. Then
+/// the client gets an error instead, since duplicates break exporters of metrics.
 const LISTED_TWICE_FOR: Duration = Duration::from_millis(750);
 const LIST_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
@@ -49,7 +49,8 @@ pub async fn node_of(
             return Ok(node);
         }
         if Instant::now() >= deadline || context.is_cut_off() {
-            let text = "the group has no coordinator at the moment; `dlog cluster health` shows which nodes are missing";
+            let text = "the group has no coordinator at the moment; `dlog cluster health` shows \
+                        which nodes are missing";
             return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text));
         }
         tokio::time::sleep(LOOK_EVERY).await;

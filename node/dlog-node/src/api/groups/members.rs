@@ -31,7 +31,8 @@ impl GroupApi {
     /// Lets a member join a shared group, stay in it, or leave it.
     ///
     /// # Errors
-    /// `permission_denied`, `unsupported` during an upgrade, `group_in_use`, and those of the coordinator.
+    /// `permission_denied`, `unsupported` during an upgrade, `group_in_use`, and those of the
+    /// coordinator.
     pub async fn heartbeat(
         &self,
         caller: &Caller,

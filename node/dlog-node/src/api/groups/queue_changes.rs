@@ -1,5 +1,5 @@
-//! Who may change a queue, and what the audit says of it. The node that receives a request decides, for all
-//! protocols, by the definition that it gets from the queue's coordinator.
+//! Who may change a queue, and what the audit says of it. The node that receives a request decides,
+//! for all protocols, by the definition that it gets from the queue's coordinator.
 //!
 //! | change | needs, beside `read` on the group and on the named topics |
 //! |---|---|
@@ -66,7 +66,8 @@ impl GroupApi {
         Ok(definition(name, known))
     }
 
-    /// The definition if the name is a queue's. A request that another node has forwarded was decided there.
+    /// The definition if the name is a queue's. A request that another node has forwarded was
+    /// decided there.
     async fn queue_to_decide_on(&self, name: &str) -> Result<Option<QueueDefinition>, ErrorDetail> {
         if self.passes_on
             && let Named::Queue(known) = self.named(name).await?
@@ -76,8 +77,8 @@ impl GroupApi {
         Ok(None)
     }
 
-    /// Checks offsets that are committed from outside a group, since a queue gains their topics. A mirror moves
-    /// starts all the time, so only the topics that it adds are audited.
+    /// Checks offsets that are committed from outside a group, since a queue gains their topics. A
+    /// mirror moves starts all the time, so only the topics that it adds are audited.
     pub(in crate::api) async fn allow_seek(
         &self,
         caller: &Caller,
@@ -142,8 +143,8 @@ impl GroupApi {
         Ok((ConfigureQueueRequest { keeps_group, ..request }, Some(what)))
     }
 
-    /// Checks a change of a queue. A worker's declaration loses its settings, so that it can't undo a change that is
-    /// made meanwhile, nor take over the dead letters.
+    /// Checks a change of a queue. A worker's declaration loses its settings, so that it can't undo
+    /// a change that is made meanwhile, nor take over the dead letters.
     pub(in crate::api) fn allow_change(
         &self,
         caller: &Caller,
@@ -209,7 +210,8 @@ fn applied(request: &ConfigureQueueRequest, known: &Texts) -> (Texts, Texts) {
     (wanted, changed)
 }
 
-/// Checks those of `topics` that the queue would gain. Returns the words for them, if there are any.
+/// Checks those of `topics` that the queue would gain. Returns the words for them, if there are
+/// any.
 fn allow_topics(
     caller: &Caller,
     known: &QueueDefinition,
@@ -221,7 +223,8 @@ fn allow_topics(
     if added.is_empty() {
         return Ok(None);
     }
-    // A share group has the topics to which its consumers subscribe. Only dlog's own clients set all of these.
+    // A share group has the topics to which its consumers subscribe. Only dlog's own clients set
+    // all of these.
     let has_own_defaults =
         settings::SAFE.iter().all(|(name, _)| known.settings.contains_key(*name));
     if has_own_defaults && !known.topics.is_empty() {

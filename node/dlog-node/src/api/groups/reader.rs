@@ -48,7 +48,8 @@ pub(super) async fn join(
     let group = first.group.clone();
     let topics = first.topics.clone();
     committed_offsets::confirm_ids(service, &group, &first.topic_ids).await?;
-    // Asked before the join too, so that a reader that is refused doesn't keep the group from others.
+    // Asked before the join too, so that a reader that is refused doesn't keep the group from
+    // others.
     committed_offsets::stable(service, &group, &topics).await?;
     let membership = enter(service, first).await?;
     let positions = committed_offsets::stable(service, &group, &topics).await?;

@@ -141,8 +141,8 @@ pub(super) async fn describe(
     Ok(v1::DescribeGroupResponse { summary: Some(summary), members, positions, unstarted })
 }
 
-/// The lag in each partition of a group's topics: those with a committed offset, and those without. A queue's finished
-/// `jobs` count as removed.
+/// The lag in each partition of a group's topics: those with a committed offset, and those without.
+/// A queue's finished `jobs` count as removed.
 async fn lags(
     service: &GroupApi,
     known: Vec<(GroupPosition, Partition, i64)>,

@@ -15,8 +15,8 @@ use dlog_core::{BatchHeader, Codec, Offset};
 use std::sync::Arc;
 use tokio::time::{Instant, timeout_at};
 
-/// Appends a batch if the condition holds, and otherwise returns what is there instead. No proposal is
-/// made after `decide_by`, so that a write that has only waited is known to be rejected.
+/// Appends a batch if the condition holds, and otherwise returns what is there instead. No proposal
+/// is made after `decide_by`, so that a write that has only waited is known to be rejected.
 ///
 /// # Errors
 /// Those of any append, and for a key those of [`get`](super::get).

@@ -1,7 +1,7 @@
 //! Describes a change of the schema registry for the audit.
 //!
-//! The registry's API and its commands both append at a known end, with their caller's login. So the
-//! topic's leader sees every change, and takes the words from the records themselves.
+//! The registry's API and its commands both append at a known end, with their caller's login. So
+//! the topic's leader sees every change, and takes the words from the records themselves.
 
 use bytes::Bytes;
 use dlog_core::Record;

@@ -50,8 +50,8 @@ impl QueueApi {
         Ok(definition)
     }
 
-    /// As [`QueueApi::configure`], for a caller who may use the queue and read the request's topics. What else it
-    /// needs depends on the change.
+    /// As [`QueueApi::configure`], for a caller who may use the queue and read the request's
+    /// topics. What else it needs depends on the change.
     ///
     /// # Errors
     /// `invalid_argument`, `unknown_topic`, `unknown_group`, `group_in_use`, `unsupported`,
@@ -191,7 +191,8 @@ impl QueueApi {
                 .and_then(|name| catalogue.topic_by_name(name.as_str()));
             change.former_dead_letter = former.map(|topic| topic.topic);
         }
-        // A copy must work, and a consumer's subscription can't choose the limit. Health warns of both.
+        // A copy must work, and a consumer's subscription can't choose the limit. Health warns of
+        // both.
         if !request.copied
             && (!request.kafka_defaults || request.settings.contains_key(settings::DELAY_MAX))
         {
@@ -212,7 +213,8 @@ impl QueueApi {
         Ok(change)
     }
 
-    /// Where a queue whose coordinator is here would begin in those of `topics` that it doesn't have.
+    /// Where a queue whose coordinator is here would begin in those of `topics` that it doesn't
+    /// have.
     ///
     /// # Errors
     /// Those of the coordinator and the partitions' leaders.
@@ -355,8 +357,8 @@ impl QueueApi {
 fn check_retention(topic: &TopicInfo, settings: &settings::Settings) -> Result<(), ErrorDetail> {
     let Some(retention_ms) = short_retention_ms(topic, settings) else { return Ok(()) };
     Err(invalid_argument(format!(
-        "topic {} has retention.ms={retention_ms}, and could delete jobs while they wait; raise that to {}, or lower \
-         --delay-max to half of it",
+        "topic {} has retention.ms={retention_ms}, and could delete jobs while they wait; raise \
+         that to {}, or lower --delay-max to half of it",
         topic.name,
         2 * settings.delay_max.as_millis(),
     )))

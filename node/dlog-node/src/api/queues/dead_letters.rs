@@ -234,7 +234,8 @@ impl QueueApi {
         }
     }
 
-    /// Appends dead letters to a partition that this node leads, and returns the first one's offset.
+    /// Appends dead letters to a partition that this node leads, and returns the first one's
+    /// offset.
     ///
     /// # Errors
     /// As for a producer's batch.

@@ -28,7 +28,8 @@ impl Part {
     }
 }
 
-/// The consecutive parts of an uncompressed batch. They end before the first due job beyond `wanted`.
+/// The consecutive parts of an uncompressed batch. They end before the first due job beyond
+/// `wanted`.
 pub(super) fn examine(
     examiner: &Examiner,
     holder: u64,

@@ -1,4 +1,5 @@
-//! Lists jobs, and changes dead and delayed ones. Any node forwards these calls to the coordinator's.
+//! Lists jobs, and changes dead and delayed ones. Any node forwards these calls to the
+//! coordinator's.
 
 use super::QueueApi;
 use super::dead_letters::no_leader;
@@ -22,7 +23,8 @@ impl QueueApi {
     /// A page of the jobs in a state, without those of topics that the caller may not see.
     ///
     /// # Errors
-    /// `permission_denied`, `invalid_argument`, `unknown_group`, `unsupported`, and those of the coordinator.
+    /// `permission_denied`, `invalid_argument`, `unknown_group`, `unsupported`, and those of the
+    /// coordinator.
     pub async fn list_jobs(
         &self,
         caller: &Caller,
@@ -93,7 +95,8 @@ impl QueueApi {
         })
     }
 
-    /// Retries, discards or restores dead jobs. A worker may retry them, since it could also seek back.
+    /// Retries, discards or restores dead jobs. A worker may retry them, since it could also seek
+    /// back.
     ///
     /// # Errors
     /// As [`QueueApi::list_jobs`], and `unknown_topic`.
@@ -163,8 +166,8 @@ impl QueueApi {
         audit::record(self.context(), caller, what, carry_out, |answer| answer.discarded > 0).await
     }
 
-    /// Checks that offsets exist, since a queue that passes others would skip the jobs that get them
-    /// later. Returns their topics.
+    /// Checks that offsets exist, since a queue that passes others would skip the jobs that get
+    /// them later. Returns their topics.
     async fn check_written(
         &self,
         spans: &[Span],
@@ -215,7 +218,8 @@ impl QueueApi {
 
     async fn check_lists_jobs(&self, queue: &str) -> Result<(), ErrorDetail> {
         if !self.groups.metadata().has_level(LEVEL_OF_DEAD_JOBS).await? {
-            let text = "lists of jobs need version 0.6 on all nodes; then run `dlog cluster finish-upgrade`";
+            let text = "lists of jobs need version 0.6 on all nodes; then run `dlog cluster \
+                        finish-upgrade`";
             return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
         }
         self.check_may_exist(queue).await

@@ -1,4 +1,5 @@
-//! Lists and changes the dead jobs that have letters. Any node forwards these calls to the coordinator's.
+//! Lists and changes the dead jobs that have letters. Any node forwards these calls to the
+//! coordinator's.
 
 use super::QueueApi;
 use super::configure::hide_topics;
@@ -25,11 +26,13 @@ use dlog_replication::level::LEVEL_OF_LETTERS;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// How long a description or a list waits for letters to be counted. The rest follows in the background.
+/// How long a description or a list waits for letters to be counted. The rest follows in the
+/// background.
 const COUNT_WAIT: Duration = Duration::from_millis(300);
 
 pub(super) fn before_upgrade() -> ErrorDetail {
-    let text = "queues remember the jobs of their letters once all nodes run version 0.7; then run `dlog cluster finish-upgrade`";
+    let text = "queues remember the jobs of their letters once all nodes run version 0.7; then run \
+                `dlog cluster finish-upgrade`";
     ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text)
 }
 

@@ -41,7 +41,8 @@ impl QueueApi {
         self.ask(request).await.map(drop)
     }
 
-    /// The letters before the starts. Retention moves a start too, and what it has deleted was never sent.
+    /// The letters before the starts. Retention moves a start too, and what it has deleted was
+    /// never sent.
     async fn sent_letters(
         &self,
         partitions: &[QueuePartition],

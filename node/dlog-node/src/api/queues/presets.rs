@@ -67,7 +67,8 @@ impl QueueApi {
             return Err(invalid_argument("only a queue has topics"));
         }
         if !self.groups.metadata().has_level(LEVEL_OF_PRESETS).await? {
-            let text = "settings without a queue need version 0.6 on all nodes; then run `dlog cluster finish-upgrade`";
+            let text = "settings without a queue need version 0.6 on all nodes; then run `dlog \
+                        cluster finish-upgrade`";
             return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
         }
         let mut what = None;

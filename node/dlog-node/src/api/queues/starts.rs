@@ -82,7 +82,8 @@ impl QueueApi {
             if Instant::now() >= deadline {
                 let name = self.context().name_of_log(info.log);
                 let text = format!(
-                    "the leader of {name} didn't say where the queue begins there, so nothing was changed"
+                    "the leader of {name} didn't say where the queue begins there, so nothing was \
+                     changed"
                 );
                 return Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Service, text));
             }

@@ -30,7 +30,8 @@ const READ_WITHIN: Duration = Duration::from_secs(2);
 const ASK_EVERY: Duration = Duration::from_millis(100);
 /// How long a take goes on if all that it locks turns out to be no job.
 const SEARCH_FOR: Duration = Duration::from_secs(3);
-/// How long a take waits for acknowledged records that can't be read yet. Other nodes may have jobs.
+/// How long a take waits for acknowledged records that can't be read yet. Other nodes may have
+/// jobs.
 const READABLE_WITHIN: Duration = Duration::from_millis(100);
 /// How long a take that has found no job waits until a majority confirms the end of a log.
 const CONFIRMED_WITHIN: Duration = Duration::from_secs(2);
@@ -89,8 +90,9 @@ impl Source {
         }
     }
 
-    /// Waits until it can offer all records that are acknowledged now, and returns their end. It may lack
-    /// some if it is a new or a deposed leader, or if its followers have synced them first.
+    /// Waits until it can offer all records that are acknowledged now, and returns their end. It
+    /// may lack some if it is a new or a deposed leader, or if its followers have synced them
+    /// first.
     async fn catch_up(&self) -> Result<u64, ErrorDetail> {
         let end = self.replica.confirmed_end(Instant::now() + CONFIRMED_WITHIN).await?;
         self.replica.readable(end, Instant::now() + READABLE_WITHIN).await.map(|()| end.0)
@@ -287,7 +289,8 @@ impl QueueApi {
         let mut answer = self.exchange(exchange).await?;
         answer.locks.sort_unstable_by_key(|lock| lock.span);
 
-        // If the queue has just stopped delaying jobs, nothing would cut the locks to the wanted count.
+        // If the queue has just stopped delaying jobs, nothing would cut the locks to the wanted
+        // count.
         let mut has_room = count == take.count || answer.delay_max_ms > 0;
         let mut taken = Taken {
             answer,

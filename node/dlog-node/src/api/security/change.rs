@@ -120,12 +120,14 @@ async fn check_nodes(
     match caller.fingerprint() {
         None if closes => {
             return Err(refused(
-                "turning authentication on requires an admin's certificate, so that you can't lock yourself out",
+                "turning authentication on requires an admin's certificate, so that you can't lock \
+                 yourself out",
             ));
         }
         Some(own) if revokes(&own.0) => {
             return Err(refused(
-                "this is the certificate that you are using; revoke it as another admin: dlog cert admin DIR NAME",
+                "this is the certificate that you are using; revoke it as another admin: dlog cert \
+                 admin DIR NAME",
             ));
         }
         _ => {}
@@ -139,8 +141,8 @@ async fn check_nodes(
     if shut_out.contains(&context.node_id()) {
         // The other nodes would disconnect this one before it learns the outcome. The client
         // retries at another node.
-        let text = "a node can't revoke the certificate that it uses: send the request to another node, or give it a \
-            new certificate first";
+        let text = "a node can't revoke the certificate that it uses: send the request to another \
+                    node, or give it a new certificate first";
         return Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text));
     }
     Ok(shut_out)

@@ -40,7 +40,8 @@ impl TransactionApi {
     /// Takes over a transactional id, or a new one if the request has none.
     ///
     /// # Errors
-    /// Here and in all other calls: `unsupported`, `permission_denied`, and those of the coordinator.
+    /// Here and in all other calls: `unsupported`, `permission_denied`, and those of the
+    /// coordinator.
     pub async fn init(
         &self,
         caller: &Caller,

@@ -43,8 +43,8 @@ pub(super) async fn check_here(
     })
 }
 
-/// Finds a registered partition with the target's number whose topic is deleted. A client of the old
-/// protocol registers each name only once, even if the topic is created again.
+/// Finds a registered partition with the target's number whose topic is deleted. A client of the
+/// old protocol registers each name only once, even if the topic is created again.
 async fn deleted_predecessor(
     context: &NodeContext,
     id: &str,

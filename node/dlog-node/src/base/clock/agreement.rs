@@ -53,8 +53,8 @@ impl ClockAgreement {
         self.judge(|| (wall_clock(), self.monotonic.now().0 / 1_000_000))
     }
 
-    /// The same time for what deletes nothing. After a jump it is back with the next comparison, whereas
-    /// [`ClockAgreement::wall_clock`] waits for an hour.
+    /// The same time for what deletes nothing. After a jump it is back with the next comparison,
+    /// whereas [`ClockAgreement::wall_clock`] waits for an hour.
     pub fn confirmed_clock(&self) -> Option<TimestampMs> {
         self.confirm(wall_clock())
     }
@@ -82,7 +82,8 @@ impl ClockAgreement {
             tracing::warn!(
                 by_ms,
                 settle_s = SETTLE_MS / 1000,
-                "the wall clock jumped: retention by age is suspended until it is stable again; check the clock"
+                "the wall clock jumped: retention by age is suspended until it is stable again; \
+                 check the clock"
             );
         }
         (verdict == ClockVerdict::Steady)

@@ -142,13 +142,19 @@ impl Led {
             all_in_sync: peers.iter().all(|peer| peer.in_sync || peer.replica == handle.replica),
         };
         let passes = self.cleaner.passes();
-        let step = self.cleaner.step(&leader, &Spare { turn, peers: &peers }).unwrap_or_else(|error| {
-            handle.report(&error);
-            if let Some(times) = context.warns(&error.to_string()) {
-                tracing::warn!(partition = context.name_of_log(handle.log), %error, times, "compaction can't read the log");
-            }
-            Step::Idle
-        });
+        let step =
+            self.cleaner.step(&leader, &Spare { turn, peers: &peers }).unwrap_or_else(|error| {
+                handle.report(&error);
+                if let Some(times) = context.warns(&error.to_string()) {
+                    tracing::warn!(
+                        partition = context.name_of_log(handle.log),
+                        %error,
+                        times,
+                        "compaction can't read the log"
+                    );
+                }
+                Step::Idle
+            });
         if was_idle && self.pass_bytes().is_some() {
             self.own_bytes = handle.stored_bytes();
             tracing::debug!(

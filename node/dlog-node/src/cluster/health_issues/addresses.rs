@@ -78,7 +78,8 @@ fn different_listeners(config: &NodeConfig, catalogue: &Catalogue) -> Option<Nod
         code: "listeners_differ".into(),
         subject: config.name.clone(),
         detail: format!(
-            "its listeners don't match those of {}, so clients of {} are sent to {}, which they may not reach",
+            "its listeners don't match those of {}, so clients of {} are sent to {}, which they \
+             may not reach",
             other.name,
             text::escape(other.client_address_at(listener)),
             text::escape(own.get(listener).unwrap_or(&own[0]))

@@ -25,9 +25,10 @@ fn damaged(context: &NodeContext, status: &Status) -> Option<NodeTrouble> {
     let node = &context.config.name;
     let copy = || {
         format!(
-            "stop the producers, and run `dlog cluster backup DIR --node {node} --topic NAME --with-unconfirmed`, \
-             also for each other node that has a partition of the topic. If `dlog cluster restore DIR --check` then \
-             names no other gap, run `dlog topic delete NAME` and `dlog cluster restore DIR --keep-offsets`"
+            "stop the producers, and run `dlog cluster backup DIR --node {node} --topic NAME \
+             --with-unconfirmed`, also for each other node that has a partition of the topic. If \
+             `dlog cluster restore DIR --check` then names no other gap, run `dlog topic delete \
+             NAME` and `dlog cluster restore DIR --keep-offsets`"
         )
     };
     let (detail, next) = if let Some(reason) = &status.stuck {
@@ -49,15 +50,16 @@ fn damaged(context: &NodeContext, status: &Status) -> Option<NodeTrouble> {
             "wait; if it persists, start the nodes that are down, and check the disk".to_owned()
         } else if status.log.has_state() {
             format!(
-                "{START} stop all nodes, and run `dlog recover`, which begins this log anew from its state; name \
-                 all of them in --survivors"
+                "{START} stop all nodes, and run `dlog recover`, which begins this log anew from \
+                 its state; name all of them in --survivors"
             )
         } else if status.progress.is_stopped {
             format!("{START} {}", copy())
         } else {
             format!(
-                "{START} they are lost, and reading them returns corrupt_data. To keep all other records, {}. Or delete \
-                 the earlier ones too: `dlog topic trim NAME --partition N --to {end}`",
+                "{START} they are lost, and reading them returns corrupt_data. To keep all other \
+                 records, {}. Or delete the earlier ones too: `dlog topic trim NAME --partition N \
+                 --to {end}`",
                 copy()
             )
         };
@@ -79,13 +81,14 @@ fn forked(context: &NodeContext, handle: &ReplicaHandle) -> Option<NodeTrouble> 
         code: "replicas_differ".into(),
         subject: context.name_of_log(handle.log),
         detail: format!(
-            "the history has forked: {own} has committed entry {index}, and {} leads with another one. A disk was \
-             rolled back, and each side may have records that the other lacks",
+            "the history has forked: {own} has committed entry {index}, and {} leads with another \
+             one. A disk was rolled back, and each side may have records that the other lacks",
             context.catalogue().node_name(leader)
         ),
-        next: "stop all nodes, save each side with `dlog cluster backup DIR --data-dir DATA`, and go on with one side \
-               only: `dlog recover --rolled-back`"
-            .into(),
+        next:
+            "stop all nodes, save each side with `dlog cluster backup DIR --data-dir DATA`, and go \
+             on with one side only: `dlog recover --rolled-back`"
+                .into(),
         warning: false,
     })
 }
@@ -100,11 +103,13 @@ fn different(context: &NodeContext) -> Vec<NodeTrouble> {
             code: "replicas_differ".into(),
             subject: name_of_log(&catalogue, handle.log),
             detail: format!(
-                "{} and {other} have different entries between {same} and {differs}, although both pass their \
-                 checksums",
+                "{} and {other} have different entries between {same} and {differs}, although both \
+                 pass their checksums",
                 context.config.name
             ),
-            next: "compare `dlog inspect log` on all replicas, then move the one that differs to another node".into(),
+            next: "compare `dlog inspect log` on all replicas, then move the one that differs to \
+                   another node"
+                .into(),
             warning: false,
         })
     };

@@ -80,12 +80,14 @@ fn journal_disk(context: &NodeContext) -> Option<NodeTrouble> {
         code: "journal_disk_full".into(),
         subject: context.config.name.clone(),
         detail: format!(
-            "{} has {} MiB free, and the journal may need {} MiB more; without them, writes wait and a start may fail",
+            "{} has {} MiB free, and the journal may need {} MiB more; without them, writes wait \
+             and a start may fail",
             dir.display(),
             free >> 20,
             wanted >> 20
         ),
-        next: "enlarge that volume to 1 GiB for each shard, or remove what else is on it; never remove journal files"
+        next: "enlarge that volume to 1 GiB for each shard, or remove what else is on it; never \
+               remove journal files"
             .into(),
         warning: free >= JOURNAL_FILE_BYTES,
     })
@@ -117,10 +119,12 @@ fn saturated(context: &NodeContext) -> Option<NodeTrouble> {
         code: "disk_saturated".into(),
         subject: context.config.name.clone(),
         detail: format!(
-            "its disk's throughput is the limit at {mb_per_second:.1} MB/s of records, so acks are delayed"
+            "its disk's throughput is the limit at {mb_per_second:.1} MB/s of records, so acks are \
+             delayed"
         ),
         next: format!(
-            "turn on compression in the producers{journal}, or use a larger volume with more throughput and IOPS"
+            "turn on compression in the producers{journal}, or use a larger volume with more \
+             throughput and IOPS"
         ),
         warning: true,
     })

@@ -1,4 +1,5 @@
-//! Warnings for the consumer groups that this node coordinates, by its last measurement of their lag.
+//! Warnings for the consumer groups that this node coordinates, by its last measurement of their
+//! lag.
 
 use crate::base::clock::show_time;
 use crate::state::context::NodeContext;
@@ -15,7 +16,8 @@ pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
     );
     // So each is named before its time.
     expiring.sort_by_key(|lag| lag.expires_ms);
-    // The nodes share the limit, so that the abandoned groups of one don't hide the running ones of another.
+    // The nodes share the limit, so that the abandoned groups of one don't hide the running ones of
+    // another.
     let most = (REASONS_PER_CODE_MAX / context.catalogue().nodes().count().max(1)).max(1);
     [first(&lost, most, lost_records), first(&expiring, most, expires)].concat()
 }
@@ -49,8 +51,8 @@ fn lost_records(lag: &TopicLag) -> NodeTrouble {
             "retention deleted {lost} records of topic {topic} before the group read them"
         ),
         next: format!(
-            "start its consumers, add more of them, or increase the retention; while it has no consumers, `{seek}` \
-             skips to the oldest remaining record; {}",
+            "start its consumers, add more of them, or increase the retention; while it has no \
+             consumers, `{seek}` skips to the oldest remaining record; {}",
             if_abandoned(lag)
         ),
         warning: true,
@@ -66,7 +68,8 @@ fn expires(lag: &TopicLag) -> NodeTrouble {
         code: "group_expires".into(),
         subject: format!("group {}", text::escape(&lag.group)),
         detail: format!(
-            "it {unread} unread records in topic {topic} and no consumer, so its offsets expire at {at}"
+            "it {unread} unread records in topic {topic} and no consumer, so its offsets expire at \
+             {at}"
         ),
         next: format!(
             "start a consumer, or raise the time with `dlog cluster defaults --config \

@@ -34,8 +34,10 @@ fn behind(context: &NodeContext) -> NodeTrouble {
     NodeTrouble {
         code: "metadata_behind".into(),
         subject: context.config.name.clone(),
-        detail: "its cluster metadata is out of date, so it acknowledges no commit and sends clients to other nodes"
-            .into(),
+        detail:
+            "its cluster metadata is out of date, so it acknowledges no commit and sends clients \
+             to other nodes"
+                .into(),
         next: "check its disk, and the network between it and the metadata group's leader".into(),
         warning: false,
     }

@@ -30,11 +30,14 @@ fn scram(node: &str, listener: &ClientListener) -> NodeTrouble {
         code: "sasl_plaintext".into(),
         subject: node.to_owned(),
         detail: format!(
-            "{} takes SCRAM logins without TLS, so others on that network can read and change records, and guess weak \
-             passwords",
+            "{} takes SCRAM logins without TLS, so others on that network can read and change \
+             records, and guess weak passwords",
             listener.advertise
         ),
-        next: "move its clients to SASL_SSL, which the same port takes, then rename the listener in --listen".into(),
+        next:
+            "move its clients to SASL_SSL, which the same port takes, then rename the listener in \
+             --listen"
+                .into(),
         warning: true,
     }
 }
@@ -47,7 +50,10 @@ fn plain(subject: String, listener: &ClientListener) -> NodeTrouble {
             "{} takes PLAIN logins without TLS, so others on that network can read the passwords",
             listener.advertise
         ),
-        next: "move its clients to SCRAM or SASL_SSL, remove --plain-without-tls, and change their passwords".into(),
+        next:
+            "move its clients to SCRAM or SASL_SSL, remove --plain-without-tls, and change their \
+             passwords"
+                .into(),
         warning: true,
     }
 }

@@ -1,5 +1,5 @@
-//! How old each mirrored topic is, and what it has lost. The notes are in the catalogue, so they are
-//! known while the mirror or its source is down.
+//! How old each mirrored topic is, and what it has lost. The notes are in the catalogue, so they
+//! are known while the mirror or its source is down.
 
 use crate::base::clock::wall_clock;
 use crate::state::context::NodeContext;
@@ -36,7 +36,8 @@ pub fn led_here(context: &NodeContext) -> Vec<Mirrored> {
             let losses = info.iter().flat_map(|info| &info.losses);
             Mirrored {
                 topic: topic.name.clone(),
-                // A time in the future comes from a wrong clock, and must not pass for a young copy.
+                // A time in the future comes from a wrong clock, and must not pass for a young
+                // copy.
                 age_ms: now_ms.abs_diff(current_ms.unwrap_or(topic.requested_at.0)),
                 has_caught_up: current_ms.is_some(),
                 lost_offsets: losses

@@ -17,13 +17,16 @@ pub fn issue(context: &NodeContext) -> Option<NodeTrouble> {
     let subject =
         if logs.len() > 1 { format!("{first} and {} more", logs.len() - 1) } else { first };
     let detail = format!(
-        "more than {PRODUCERS_PER_PARTITION_MAX} producers have written within {} minutes, so the oldest are \
-         forgotten early: their batches may be refused, or stored twice",
+        "more than {PRODUCERS_PER_PARTITION_MAX} producers have written within {} minutes, so the \
+         oldest are forgotten early: their batches may be refused, or stored twice",
         RETRIES_END_AFTER.as_secs() / 60
     );
     if let Some(times) = context.warns("too many producers") {
         tracing::warn!(partition = subject, times, "{detail}");
     }
-    let next = "let programs reuse their producers, or set enable.idempotence=false in the short-lived ones".into();
+    let next =
+        "let programs reuse their producers, or set enable.idempotence=false in the short-lived \
+         ones"
+            .into();
     Some(NodeTrouble { code: "too_many_producers".into(), subject, detail, next, warning: true })
 }

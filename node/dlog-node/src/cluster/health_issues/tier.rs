@@ -56,7 +56,10 @@ fn unusable(node: &str, trouble: Option<(Duration, String)>) -> Option<NodeTroub
         code: "tier_unusable".into(),
         subject: node.into(),
         detail: format!("its object store has failed for {} s: {error}", since.as_secs()),
-        next: "run `dlog tier check`; until the store works, old records can't be read and the disks fill up".into(),
+        next:
+            "run `dlog tier check`; until the store works, old records can't be read and the disks \
+             fill up"
+                .into(),
         warning: false,
     })
 }
@@ -88,8 +91,10 @@ fn damaged(context: &NodeContext, log: LogId, damage: &str) -> NodeTrouble {
         code: "tier_damaged".into(),
         subject: context.name_of_log(log),
         detail: format!("{damage} (found by {})", context.config.name),
-        next: "put the object back from the store's versions or backups, or give its records up with `dlog topic trim`"
-            .into(),
+        next:
+            "put the object back from the store's versions or backups, or give its records up with \
+             `dlog topic trim`"
+                .into(),
         warning: false,
     }
 }
@@ -98,8 +103,14 @@ fn behind(node: &str, partition: &str, waited: Duration) -> Option<NodeTrouble> 
     (waited >= BEHIND_AFTER).then(|| NodeTrouble {
         code: "tier_behind".into(),
         subject: node.into(),
-        detail: format!("an ended segment of {partition} has waited for its upload for {} min", waited.as_secs() / 60),
-        next: "see `dlog tier status`; check the store, --tier-rate, and whether a transaction stays open".into(),
+        detail: format!(
+            "an ended segment of {partition} has waited for its upload for {} min",
+            waited.as_secs() / 60
+        ),
+        next:
+            "see `dlog tier status`; check the store, --tier-rate, and whether a transaction stays \
+             open"
+                .into(),
         warning: true,
     })
 }

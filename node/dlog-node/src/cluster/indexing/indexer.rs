@@ -22,8 +22,8 @@ use tokio_util::sync::CancellationToken;
 const READ_BYTES: usize = 256 * KIB;
 /// The bytes of one write to the index. Compressed batches may need several.
 const WRITE_BYTES: usize = 4 * MIB;
-/// What all indexes may add on a full disk, so that their tables stay readable. It covers the two write
-/// buffers that a crash loses.
+/// What all indexes may add on a full disk, so that their tables stay readable. It covers the two
+/// write buffers that a crash loses.
 const BYTES_ON_FULL_DISK_MAX: usize = 40 * MIB;
 /// The pause after a failed read, and on a full disk.
 const RETRY_AFTER: Duration = Duration::from_secs(1);

@@ -1,4 +1,5 @@
-//! Keeps the leadership of tables away from nodes without an index, since only a leader decides conditions.
+//! Keeps the leadership of tables away from nodes without an index, since only a leader decides
+//! conditions.
 
 use crate::cluster::health_issues::INDEX_FAILED;
 use crate::cluster::report;
@@ -11,8 +12,8 @@ use dlog_replication::leadership::WantedTransfer;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Removes the transfers of tables to nodes without an index. If this node has none, it adds those away from
-/// here, and returns their logs.
+/// Removes the transfers of tables to nodes without an index. If this node has none, it adds those
+/// away from here, and returns their logs.
 pub async fn prefer_indexed(
     context: &Arc<NodeContext>,
     wanted: &mut Vec<WantedTransfer>,

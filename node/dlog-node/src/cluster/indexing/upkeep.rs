@@ -1,4 +1,5 @@
-//! Writes the index to its files in time, and erases from them what compaction has removed from the logs.
+//! Writes the index to its files in time, and erases from them what compaction has removed from the
+//! logs.
 
 use super::replicas_of_tables;
 use crate::state::context::NodeContext;
@@ -12,7 +13,8 @@ use tokio::time::Instant;
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// A crash loses no more of the index than the changes of this time.
 const FLUSH_EVERY: Duration = Duration::from_secs(60);
-/// The least time between two rewrites of a replica's files. It is well within the manual's 15 minutes.
+/// The least time between two rewrites of a replica's files. It is well within the manual's 15
+/// minutes.
 const ERASE_EVERY: Duration = Duration::from_secs(300);
 
 /// Runs while the index is open.

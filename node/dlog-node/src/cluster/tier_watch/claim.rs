@@ -1,4 +1,5 @@
-//! [`Claim`]: finds out whether a copy of this node uses the same store. It has no clock and does no I/O.
+//! [`Claim`]: finds out whether a copy of this node uses the same store. It has no clock and does
+//! no I/O.
 //!
 //! A cluster that was started from snapshots of another's disks has the same ids, and would delete
 //! that one's history. So each node keeps the random value of its boot in the store, and writes it
@@ -29,8 +30,8 @@ impl Claim {
         Claim { delay, written: None, is_shared: false, may_delete: false }
     }
 
-    /// Whether the next step is a write, and not a read. The first one is, because the store has the
-    /// value of the boot before.
+    /// Whether the next step is a write, and not a read. The first one is, because the store has
+    /// the value of the boot before.
     pub fn must_write(&self) -> bool {
         self.written.is_none()
     }

@@ -1,8 +1,8 @@
 //! [`History`]: lets a stream say "the same heartbeats as before".
 //!
 //! Idle logs send the same heartbeats in the same order, several times a second. So both ends of a
-//! stream remember each log's last heartbeat, and which log followed it. A *run* names a first log and
-//! a length, and stands for that many heartbeats along these links.
+//! stream remember each log's last heartbeat, and which log followed it. A *run* names a first log
+//! and a length, and stands for that many heartbeats along these links.
 
 use super::Heartbeat;
 use dlog_core::{LogId, limits};

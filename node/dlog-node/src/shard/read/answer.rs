@@ -34,8 +34,9 @@ impl<'a> Answer<'a> {
         self.bytes
     }
 
-    /// Reads at most about `bytes_max` bytes of a range that ends at the reader's bound; fewer if memory
-    /// is short. `None` if there is no memory for one batch. Only an empty answer waits for it.
+    /// Reads at most about `bytes_max` bytes of a range that ends at the reader's bound; fewer if
+    /// memory is short. `None` if there is no memory for one batch. Only an empty answer waits for
+    /// it.
     ///
     /// # Errors
     /// If the log can't be read.

@@ -23,8 +23,8 @@ pub enum TimeQuery {
 }
 
 impl PartitionReader {
-    /// Finds a record below `end` by its timestamp, once all of them are readable here. It is no marker.
-    /// The one with the greatest timestamp may be aborted, whatever the isolation.
+    /// Finds a record below `end` by its timestamp, once all of them are readable here. It is no
+    /// marker. The one with the greatest timestamp may be aborted, whatever the isolation.
     ///
     /// # Errors
     /// If the log can't be read, or isn't readable up to `end` at the deadline.
@@ -165,7 +165,8 @@ impl PartitionReader {
         self.replica.reader().map(|reader| reader.tier().floor.next_offset).unwrap_or_default()
     }
 
-    /// No record below the floor has a greater timestamp. Read it after the floor, which only rises.
+    /// No record below the floor has a greater timestamp. Read it after the floor, which only
+    /// rises.
     fn greatest_tiered_time(&self) -> TimestampMs {
         let tier = self.replica.reader().map(|reader| reader.tier());
         tier.map_or(TimestampMs::NONE, |tier| tier.floor_time.unwrap_or(tier.greatest_time))

@@ -30,8 +30,8 @@ static LANES: LazyLock<[(usize, Semaphore); 2]> = LazyLock::new(|| {
     ]
 });
 
-/// A request's `max_bytes` bounds only what is read. A result that ends inside a batch makes the next
-/// scan decompress that batch again, so a small bound would multiply the work.
+/// A request's `max_bytes` bounds only what is read. A result that ends inside a batch makes the
+/// next scan decompress that batch again, so a small bound would multiply the work.
 const RESULT_BYTES_MAX: usize = CONSUME_ANSWER_BYTES_MAX;
 
 /// What one stream selects.
@@ -53,11 +53,12 @@ impl Filtering {
         Some(Filtering { selection: Arc::new(selection), stop_at: input.stop_at })
     }
 
-    /// The selected records of a chunk that was read from `from`. The result may end before the chunk
-    /// does. If the first batch can't be split, the result is that batch, for the client to filter.
+    /// The selected records of a chunk that was read from `from`. The result may end before the
+    /// chunk does. If the first batch can't be split, the result is that batch, for the client to
+    /// filter.
     ///
-    /// The work is a task of its own, so a caller that stops polling holds up no other scan. Dropping
-    /// the future ends it.
+    /// The work is a task of its own, so a caller that stops polling holds up no other scan.
+    /// Dropping the future ends it.
     ///
     /// # Errors
     /// If there is no memory for the result in time, or the node stops.

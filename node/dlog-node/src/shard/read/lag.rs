@@ -12,7 +12,8 @@ use std::ops::Range;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The most hidden bytes that a measurement passes. The rest counts as lag until a later one has gone on.
+/// The most hidden bytes that a measurement passes. The rest counts as lag until a later one has
+/// gone on.
 const LAG_BYTES_MAX: usize = 64 * MIB;
 /// How many long runs of hidden offsets a replica remembers.
 const RUNS_MAX: usize = 16;
@@ -41,7 +42,8 @@ impl Search {
 
 impl PartitionReader {
     /// Starts to pass the hidden offsets from `offset` on, if that one is only in the store. The
-    /// future gives the offset after them, or `offset` if the store hasn't answered by the deadline.
+    /// future gives the offset after them, or `offset` if the store hasn't answered by the
+    /// deadline.
     pub(crate) fn pass_hidden_tiered(
         &self,
         offset: Offset,

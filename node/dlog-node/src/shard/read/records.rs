@@ -49,10 +49,11 @@ impl Chunk {
 }
 
 impl PartitionReader {
-    /// Reads the next chunk of a range that ends at the bound, without the batches from `until` on. A
-    /// chunk that ends at the range's start means: read again.
+    /// Reads the next chunk of a range that ends at the bound, without the batches from `until` on.
+    /// A chunk that ends at the range's start means: read again.
     ///
-    /// The returned future does what may take long on a healthy node: a scan, or a [`Wait`](super::Wait).
+    /// The returned future does what may take long on a healthy node: a scan, or a
+    /// [`Wait`](super::Wait).
     ///
     /// # Errors
     /// `offset_out_of_range` if records are deleted; if the log can't be read, or memory is short.
@@ -95,7 +96,8 @@ impl PartitionReader {
         })
     }
 
-    /// Counts batches that are sent, and their records from `from` on, for the replica and in `total`.
+    /// Counts batches that are sent, and their records from `from` on, for the replica and in
+    /// `total`.
     pub fn count_sent(&self, batches: &[Bytes], from: Offset, total: &Traffic) {
         let (count, bytes) = stored(batches);
         let records = gaps::records_from(batches, from);

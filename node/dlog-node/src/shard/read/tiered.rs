@@ -49,8 +49,8 @@ impl PartitionReader {
         if offset < log_start { Ok(Found::Nothing(log_start)) } else { found }
     }
 
-    /// Reads from one block of the store, if that is in the cache. Otherwise a fetch goes on without the
-    /// reader, and its error waits for the next read of the offset.
+    /// Reads from one block of the store, if that is in the cache. Otherwise a fetch goes on
+    /// without the reader, and its error waits for the next read of the offset.
     pub(super) fn read_tiered(
         &self,
         range: Range<Offset>,

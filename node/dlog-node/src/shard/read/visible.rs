@@ -1,4 +1,5 @@
-//! Counts and finds the records that a reader gets. Only a log that has had transactions is read for this.
+//! Counts and finds the records that a reader gets. Only a log that has had transactions is read
+//! for this.
 
 use super::{PartitionReader, Read};
 use dlog_consensus::LogStart;
@@ -116,8 +117,8 @@ impl PartitionReader {
         LogStart { offset, hidden: offset.0.saturating_sub(hidden_from.0) }
     }
 
-    /// Reads the first batches of a range. Returns the offsets that the reader gets of them, and the
-    /// offset after them, which is above the range's start.
+    /// Reads the first batches of a range. Returns the offsets that the reader gets of them, and
+    /// the offset after them, which is above the range's start.
     pub(super) async fn read_visible(
         &self,
         range: Range<Offset>,

@@ -52,8 +52,9 @@ impl Default for CatalogueReads {
 }
 
 impl Replicas {
-    /// The catalogue with all changes that were acknowledged before `asked`. It costs a read index of
-    /// group 0, and an entry only after an election. Callers that wait together share a round, also one that fails.
+    /// The catalogue with all changes that were acknowledged before `asked`. It costs a read index
+    /// of group 0, and an entry only after an election. Callers that wait together share a round,
+    /// also one that fails.
     ///
     /// # Errors
     /// `timeout` if group 0 has no majority, or its leader doesn't reach this node.
@@ -66,15 +67,16 @@ impl Replicas {
             _ => *last.insert(self.round().await),
         };
         if let Round::Failed { .. } = round {
-            let text = "the metadata group did not confirm this node's copy of the metadata in time; `dlog cluster \
-                        health` shows what is wrong";
+            let text = "the metadata group did not confirm this node's copy of the metadata in \
+                        time; `dlog cluster health` shows what is wrong";
             return Err(ErrorDetail::rejected(ErrorCode::Timeout, Stage::Service, text));
         }
         Ok(Arc::clone(&self.catalogue_reads.catalogue.borrow()))
     }
 
-    /// Waits until a round needs a command after its read index. The catalogue never gets the entries of
-    /// an election or of a change of voters, so only a later command shows that it is past them.
+    /// Waits until a round needs a command after its read index. The catalogue never gets the
+    /// entries of an election or of a change of voters, so only a later command shows that it is
+    /// past them.
     pub(crate) async fn command_needed(&self) {
         self.catalogue_reads.needs_command.notified().await;
     }

@@ -1,8 +1,8 @@
 //! [`Confirmed`]: a shard takes a deletion only once a current catalogue has allowed it.
 //!
 //! A deletion fixes its bound, and then asks for the catalogue. So a change of settings that was
-//! acknowledged before is seen, and a later one finds the deletion already decided: none of the records
-//! below the bound was written under it.
+//! acknowledged before is seen, and a later one finds the deletion already decided: none of the
+//! records below the bound was written under it.
 
 use super::Replicas;
 use bytes::Bytes;
@@ -67,7 +67,8 @@ pub(super) struct Failures {
 }
 
 impl Replicas {
-    /// Confirms a deletion up to `bound`, if `check` passes on a catalogue that is newer than the bound.
+    /// Confirms a deletion up to `bound`, if `check` passes on a catalogue that is newer than the
+    /// bound.
     ///
     /// # Errors
     /// If group 0 doesn't answer, or `check` fails.
@@ -87,7 +88,8 @@ impl Replicas {
         Ok(Confirmed(bound))
     }
 
-    /// As [`Replicas::confirm`], for a bound that follows from settings which must be the same still.
+    /// As [`Replicas::confirm`], for a bound that follows from settings which must be the same
+    /// still.
     ///
     /// # Errors
     /// If group 0 doesn't answer, or `read` gives another value than `used`.

@@ -38,7 +38,8 @@ impl EndAsked {
             Ok(Ok(Ok(Reply::ReadIndex { high_watermark, .. }))) => Ok(high_watermark),
             Ok(Ok(Ok(other))) => {
                 let text = format!(
-                    "unexpected reply from the shard to a read index: {other:?}; this is a bug in dlog"
+                    "unexpected reply from the shard to a read index: {other:?}; this is a bug in \
+                     dlog"
                 );
                 Err(ErrorDetail::rejected(ErrorCode::Internal, Stage::Replication, text))
             }
@@ -50,7 +51,8 @@ impl EndAsked {
 }
 
 fn unconfirmed() -> ErrorDetail {
-    let text = "no majority confirmed the leader in time; `dlog cluster health` shows which replicas are missing";
+    let text = "no majority confirmed the leader in time; `dlog cluster health` shows which \
+                replicas are missing";
     ErrorDetail::rejected(ErrorCode::Timeout, Stage::Replication, text)
 }
 
@@ -78,8 +80,8 @@ impl ReplicaHandle {
         self.ask_for_end()?.answer(deadline).await
     }
 
-    /// Waits for the answer to `asked`. A new leader refuses until its first entry is committed, and
-    /// is asked again, because Kafka's requests have no error for that in all versions.
+    /// Waits for the answer to `asked`. A new leader refuses until its first entry is committed,
+    /// and is asked again, because Kafka's requests have no error for that in all versions.
     ///
     /// # Errors
     /// As [`Self::read_index`].
@@ -102,8 +104,9 @@ impl ReplicaHandle {
         }
     }
 
-    /// A leader's progress, once its high watermark includes what earlier leaders have acknowledged.
-    /// Unlike [`Self::read_index`], it sends no message, so a deposed leader may still answer.
+    /// A leader's progress, once its high watermark includes what earlier leaders have
+    /// acknowledged. Unlike [`Self::read_index`], it sends no message, so a deposed leader may
+    /// still answer.
     ///
     /// # Errors
     /// `not_leader` or `no_leader`; `not_yet_available` at the deadline.
@@ -130,8 +133,8 @@ impl ReplicaHandle {
         self.end_once_known(self.ask_for_end()?, deadline).await
     }
 
-    /// As [`Self::end_once_known`], if this replica still leads in `term`. A deposed one gets the end
-    /// from its successor, but knows neither that one's epoch nor its log start.
+    /// As [`Self::end_once_known`], if this replica still leads in `term`. A deposed one gets the
+    /// end from its successor, but knows neither that one's epoch nor its log start.
     ///
     /// # Errors
     /// As [`Self::read_index`].
@@ -150,7 +153,8 @@ impl ReplicaHandle {
         if progress.term == term { Ok(()) } else { Err(not_leader(self.replica.node(), &progress)) }
     }
 
-    /// The log start with all committed moves that are applied here. The segments follow a write later.
+    /// The log start with all committed moves that are applied here. The segments follow a write
+    /// later.
     pub fn committed_log_start(&self) -> Offset {
         self.log_start().max(self.progress().log_start)
     }
@@ -212,20 +216,21 @@ impl ReplicaHandle {
         }
         let has = bound(&self.progress());
         let text = format!(
-            "the partition ends at {end}, but this replica has only reached {has}; try again in a moment, or ask the \
-             partition's leader"
+            "the partition ends at {end}, but this replica has only reached {has}; try again in a \
+             moment, or ask the partition's leader"
         );
         Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Storage, text))
     }
 
-    /// Waits until the segments have all records that were acked before the call, and returns their end.
+    /// Waits until the segments have all records that were acked before the call, and returns their
+    /// end.
     pub(crate) async fn catch_up(&self, deadline: Instant) -> Result<Offset, ErrorDetail> {
         let end = self.read_index(deadline).await?;
         self.in_segments(end, deadline).await.map(|()| end)
     }
 
-    /// Whether no recent check has found this replica behind its leader. A follower hears only of commits
-    /// that it has itself, so calls start a check in the background that asks the leader.
+    /// Whether no recent check has found this replica behind its leader. A follower hears only of
+    /// commits that it has itself, so calls start a check in the background that asks the leader.
     pub(crate) fn keeps_up(self: &Arc<Self>) -> bool {
         let now = Instant::now();
         let mut check = self.lag_check.lock().expect("no holder panics");

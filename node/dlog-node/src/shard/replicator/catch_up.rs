@@ -1,4 +1,5 @@
-//! [`CatchUp`]: holds back the reads for replicas that catch up, for the node's limit and for full links.
+//! [`CatchUp`]: holds back the reads for replicas that catch up, for the node's limit and for full
+//! links.
 //!
 //! They wait here and not in the read thread, because only a replica knows whether acknowledgements
 //! wait for its peer, and that can change at any time.
@@ -11,7 +12,8 @@ use dlog_core::{MonotonicTime, NodeId, ReplicaId};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// The most reads in the read thread that could have waited. One that can't wait queues behind them.
+/// The most reads in the read thread that could have waited. One that can't wait queues behind
+/// them.
 const READING_MAX: usize = 16;
 /// With more bytes queued for a node, its link is full, and new records go first.
 const QUEUED_BYTES_MAX: usize = MIB;

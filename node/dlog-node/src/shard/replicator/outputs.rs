@@ -128,7 +128,13 @@ impl Port {
             }
             Output::Progress(now) => self.publish(replica, now),
             Output::Role(now) => {
-                tracing::debug!(partition = self.name(replica), term = %now.term, role = ?now.role, leader = ?now.leader, "role");
+                tracing::debug!(
+                    partition = self.name(replica),
+                    term = %now.term,
+                    role = ?now.role,
+                    leader = ?now.leader,
+                    "role"
+                );
                 self.count_role(replica, now);
                 self.publish(replica, now);
                 if let Some(log) = self
@@ -177,7 +183,12 @@ impl Port {
             Output::Refused { from, refusal } if is_usual(&refusal) => {
                 let partition = self.name(replica);
                 let peer = self.replicas.names.of_node(from.node());
-                tracing::debug!(partition, peer, %refusal, "a peer's message came too early or too late");
+                tracing::debug!(
+                    partition,
+                    peer,
+                    %refusal,
+                    "a peer's message came too early or too late"
+                );
             }
             Output::Refused { from, refusal: Refusal::Committed(index) } => {
                 self.note_fork(replica, from, index)
@@ -198,7 +209,12 @@ impl Port {
         if handle.is_some_and(|handle| handle.fork.set((leader.node(), index)).is_ok()) {
             let partition = self.name(replica);
             let peer = self.replicas.names.of_node(leader.node());
-            tracing::error!(partition, peer, %index, "the history has forked: a leader lacks a committed entry");
+            tracing::error!(
+                partition,
+                peer,
+                %index,
+                "the history has forked: a leader lacks a committed entry"
+            );
         }
     }
 

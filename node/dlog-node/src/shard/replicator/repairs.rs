@@ -51,7 +51,12 @@ impl ReplicatorShell {
                     self.repairs.known.remove(&(replica, SegmentName::from(&fault)));
                 }
                 if result == Ok(dlog_core::Repaired::Intact) {
-                    tracing::info!(partition = self.port.name(replica), %first, last = %fault.last, "repaired damaged frames");
+                    tracing::info!(
+                        partition = self.port.name(replica),
+                        %first,
+                        last = %fault.last,
+                        "repaired damaged frames"
+                    );
                     self.port.channels.metrics.faults_repaired.add(1);
                 }
                 self.step(replica, Input::Repaired { fault: Box::new(fault), result });

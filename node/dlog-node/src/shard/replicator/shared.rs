@@ -65,8 +65,9 @@ impl SharedReplicator {
         }
     }
 
-    /// Lets the other ready tasks run while they bring more messages. tokio runs a woken task first, so
-    /// each request would otherwise get its own turn, its own messages to peers, and often its own sync.
+    /// Lets the other ready tasks run while they bring more messages. tokio runs a woken task
+    /// first, so each request would otherwise get its own turn, its own messages to peers, and
+    /// often its own sync.
     async fn gather(&self) {
         let mut queued = self.lock().queue.len();
         go_to_back().await;
@@ -80,8 +81,8 @@ impl SharedReplicator {
     }
 }
 
-/// Puts this task behind those that are ready. Unlike `yield_now`, this doesn't poll the sockets, so a
-/// lone request pays no system call for it.
+/// Puts this task behind those that are ready. Unlike `yield_now`, this doesn't poll the sockets,
+/// so a lone request pays no system call for it.
 async fn go_to_back() {
     let mut is_back = false;
     std::future::poll_fn(|context| {

@@ -135,7 +135,8 @@ impl Task {
                         // An error means that the client has disconnected.
                         let _ = waiting.0.send(answer);
                     }
-                    // Heartbeats need no commit, so a stream of them would never let other tasks run.
+                    // Heartbeats need no commit, so a stream of them would never let other tasks
+                    // run.
                     tokio::task::coop::consume_budget().await;
                 }
                 Action::Send(messages) => {

@@ -27,11 +27,12 @@ pub(super) fn read_by(answer: &Answer) -> Vec<TopicId> {
     }
 }
 
-/// Call it after the answer. A majority has confirmed that, and has meanwhile told of its catalogues.
+/// Call it after the answer. A majority has confirmed that, and has meanwhile told of its
+/// catalogues.
 ///
 /// # Errors
-/// `no_leader`, on which the client asks again, if this node is behind, or has lost one of these topics
-/// since `before`.
+/// `no_leader`, on which the client asks again, if this node is behind, or has lost one of these
+/// topics since `before`.
 pub(super) async fn check(
     context: &NodeContext,
     before: &Catalogue,

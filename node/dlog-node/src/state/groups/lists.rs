@@ -16,8 +16,8 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
-/// Kafka's clients ask each node for its part of a list, and would miss a coordinator that moves to a
-/// node which has answered. So its last node feels responsible for this long.
+/// Kafka's clients ask each node for its part of a list, and would miss a coordinator that moves to
+/// a node which has answered. So its last node feels responsible for this long.
 const OVERLAP: Duration = Duration::from_secs(5);
 
 /// The logs that this node has led.
@@ -55,8 +55,8 @@ impl Led {
 }
 
 impl Groups {
-    /// The coordinators that belong in this node's answer to a Kafka client that asked at `asked`, with
-    /// their states if these still exist.
+    /// The coordinators that belong in this node's answer to a Kafka client that asked at `asked`,
+    /// with their states if these still exist.
     pub(crate) fn lately_led(&self, asked: MonotonicTime) -> BTreeMap<u32, Option<Arc<LogState>>> {
         let Logs { led, listed } = &mut *self.led.0.lock().expect("no holder panics");
         *listed = Some(asked).max(*listed);

@@ -1,6 +1,6 @@
-//! [`OffsetExpiry`]: a coordinator deletes expired offsets only once group 0 has confirmed the cluster's
-//! `offsets.retention.minutes`. Its search finds them, keeps them, and runs again after the answer, so
-//! no request waits for group 0.
+//! [`OffsetExpiry`]: a coordinator deletes expired offsets only once group 0 has confirmed the
+//! cluster's `offsets.retention.minutes`. Its search finds them, keeps them, and runs again after
+//! the answer, so no request waits for group 0.
 
 use crate::shard::replicas::Replicas;
 use crate::shard::replicas::deletions::Confirmed;
@@ -33,7 +33,8 @@ enum State {
 }
 
 impl OffsetExpiry {
-    /// Whether what has expired at `expires_ms` by this `retention` may go. If not, group 0 is asked.
+    /// Whether what has expired at `expires_ms` by this `retention` may go. If not, group 0 is
+    /// asked.
     pub fn allows(
         self: &Arc<Self>,
         replicas: &Arc<Replicas>,

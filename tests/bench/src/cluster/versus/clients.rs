@@ -59,7 +59,8 @@ impl Clients {
             }
             Client::Consumer => librdkafka("consume", time, 0, CONSUMER),
             Client::Failover => {
-                // librdkafka has timers of one second, so the kill may come at any point of their period.
+                // librdkafka has timers of one second, so the kill may come at any point of their
+                // period.
                 let now = std::time::UNIX_EPOCH.elapsed()?;
                 let after = Duration::from_millis((1500 + now.subsec_micros() % 1000).into());
                 brokers.kill_leader_during(run.topic, after, || {
@@ -91,9 +92,11 @@ impl Clients {
         let cores = (usage::children_cpu_time() - cpu).div_duration_f64(began.elapsed());
         let rate = records_per_second(ran.text())
             .ok_or_else(|| format!("Kafka's tool printed no rate: {ran}"))?;
-        Ok(
-            json!({"records_per_s": rate, "mb_per_s": rate * KIB as f64 / 1e6, "client_cores": cores}),
-        )
+        Ok(json!({
+            "records_per_s": rate,
+            "mb_per_s": rate * KIB as f64 / 1e6,
+            "client_cores": cores,
+        }))
     }
 }
 
@@ -108,7 +111,8 @@ mod tests {
 
     #[test]
     fn the_rate_is_taken_from_the_last_line_of_either_tool() {
-        let producer = "9 records sent, 4.5 records/sec (0.1 MB/sec)\n5 steady state records sent, 7.5 records/sec (0.2";
+        let producer = "9 records sent, 4.5 records/sec (0.1 MB/sec)\n5 steady state records sent, \
+                        7.5 records/sec (0.2";
         assert_eq!(records_per_second(producer), Some(7.5));
         assert_eq!(
             records_per_second("fetch.MB.sec, fetch.nMsg.sec\n1.5, 1536.25\n"),

@@ -112,7 +112,8 @@ fn protect(life: &mut Life, fault: &Fault, history: &History) {
     step(
         life,
         format!(
-            "topic alter {PROTECTED} --config retention.bytes=unlimited --config protected=true --yes"
+            "topic alter {PROTECTED} --config retention.bytes=unlimited --config protected=true \
+             --yes"
         ),
     );
     let partitions = 0..life.topics[PROTECTED].partitions.len() as u32;

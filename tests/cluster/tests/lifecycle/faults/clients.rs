@@ -1,5 +1,5 @@
-//! Other people's clients, which produce, consume in a group, and copy in transactions for a whole life.
-//! `tests/interop/kafka/fault_client.py` describes what they do and print.
+//! Other people's clients, which produce, consume in a group, and copy in transactions for a whole
+//! life. `tests/interop/kafka/fault_client.py` describes what they do and print.
 
 use super::history::{History, Mark};
 use super::program::{self, Program};
@@ -166,7 +166,8 @@ impl Clients {
         }
     }
 
-    /// The log has each of a client's records once, in order, and at the offset that was acknowledged.
+    /// The log has each of a client's records once, in order, and at the offset that was
+    /// acknowledged.
     fn assert_written(&self, client: &Client, events: &[Row]) {
         let prefix = format!("{} ", client.name);
         let number = |row: &Row| row.value.as_ref()?.strip_prefix(&prefix)?.parse::<u64>().ok();

@@ -133,7 +133,8 @@ impl History {
     }
 }
 
-/// Prints the first violations and the last events if it is dropped by a failure, whichever check has failed.
+/// Prints the first violations and the last events if it is dropped by a failure, whichever check
+/// has failed.
 pub struct Report(pub History);
 
 impl Drop for Report {

@@ -1,5 +1,5 @@
-//! Asks every node for offsets, all the time. Whoever answers must give no lower one than was known when
-//! the request began.
+//! Asks every node for offsets, all the time. Whoever answers must give no lower one than was known
+//! when the request began.
 
 use super::history::{History, Mark};
 use super::{changes, clients};

@@ -1,8 +1,8 @@
-//! Measures for how long each client stands still under each fault, on dlog and on Kafka. Each client
-//! writes ten records a second to a partition that the faulty node leads, and reads them.
+//! Measures for how long each client stands still under each fault, on dlog and on Kafka. Each
+//! client writes ten records a second to a partition that the faulty node leads, and reads them.
 //!
-//! `DLOG_FAULT_KAFKA` is the script that runs a broker. Without it, dlog is measured, and must let every
-//! client go on within [`CUT_OFF_PAUSE_MAX`] of a cut.
+//! `DLOG_FAULT_KAFKA` is the script that runs a broker. Without it, dlog is measured, and must let
+//! every client go on within [`CUT_OFF_PAUSE_MAX`] of a cut.
 
 use super::fault::{Fault, Kind};
 use super::offsets;
@@ -95,7 +95,8 @@ fn write_next(pairs: &mut [Pair], number: &mut u64) {
     std::thread::sleep(WRITE_EVERY);
 }
 
-/// Three brokers with Kafka's default timeouts. Each is also a controller, as each of dlog's nodes is.
+/// Three brokers with Kafka's default timeouts. Each is also a controller, as each of dlog's nodes
+/// is.
 fn start_kafka(script: &str, dir: &Path, hosts: &Hosts) -> Vec<Process> {
     let voters =
         Vec::from_iter((0..NODES).map(|host| format!("{}@{}:9093", host + 1, hosts.address(host))))
@@ -124,7 +125,8 @@ fn start_kafka(script: &str, dir: &Path, hosts: &Hosts) -> Vec<Process> {
     (0..NODES).map(start).collect()
 }
 
-/// Creates the topics at a node that doesn't lead the metadata. Returns that node, and the one that does.
+/// Creates the topics at a node that doesn't lead the metadata. Returns that node, and the one that
+/// does.
 fn create_topics(addresses: &[String], names: &[&str]) -> (usize, usize) {
     let topic = TopicData::default().with_topic_name(text("__cluster_metadata").into());
     let quorum = DescribeQuorumRequest::default()

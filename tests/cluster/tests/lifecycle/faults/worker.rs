@@ -1,4 +1,5 @@
-//! A queue's producer and worker, by dlog's own commands. Every job that was acknowledged must be worked on.
+//! A queue's producer and worker, by dlog's own commands. Every job that was acknowledged must be
+//! worked on.
 
 use super::history::History;
 use crate::lifecycle::life::Life;

@@ -1,5 +1,5 @@
-//! [`Machines`]: `db1` to `db3`, each with its own `/etc/hosts`, and with its port 9092 published as an
-//! engine of containers does that.
+//! [`Machines`]: `db1` to `db3`, each with its own `/etc/hosts`, and with its port 9092 published
+//! as an engine of containers does that.
 
 use dlog_cluster_tests::process::Process;
 use dlog_cluster_tests::{Hosts, Ran, Turn, Verb, binary, hosts, verb, wait};
@@ -73,10 +73,12 @@ impl Machines {
         certs
     }
 
-    /// What a command line begins with to run on a machine. As in the image, a variable names its data.
+    /// What a command line begins with to run on a machine. As in the image, a variable names its
+    /// data.
     fn prefix(&self, machine: usize) -> Vec<String> {
         let enter = format!(
-            "cd \"$0\" && mount --bind hosts-{machine} /etc/hosts && exec env DLOG_DATA_DIR=data-{machine} \"$@\""
+            "cd \"$0\" && mount --bind hosts-{machine} /etc/hosts && exec env \
+             DLOG_DATA_DIR=data-{machine} \"$@\""
         );
         let inner = ["unshare", "--mount", "sh", "-c", &enter, &self.turn.dir().to_string_lossy()]
             .map(str::to_owned);

@@ -28,7 +28,8 @@ fn a_lone_node_is_ready_only_once_it_takes_records() {
     }
     let (mut machines, clients) =
         (Machines::new(Names::Ipv4), Clients { server: "db1:9092", certs: None });
-    let alone = "--name n1 --listen :9092 --advertise db1:9092 --peer-listen db1:7412 --ops-listen db1:7413 --insecure";
+    let alone = "--name n1 --listen :9092 --advertise db1:9092 --peer-listen db1:7412 --ops-listen \
+                 db1:7413 --insecure";
     let readyz = || {
         Verb::of(
             "curl".as_ref(),

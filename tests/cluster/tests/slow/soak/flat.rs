@@ -73,8 +73,9 @@ impl Samples {
         let own = |of: fn(&Sample) -> u64| (most(first, of), most(last, of));
         let (own, own_handles) = (own(|s| s.own), own(|s| s.own_handles));
         eprintln!(
-            "soak: greatest in the first and in the last third: {} and {} MiB resident, {} and {} file handles, {} and {} \
-             MiB of disk (a node); {} and {} MiB resident, {} and {} file handles (the clients)",
+            "soak: greatest in the first and in the last third: {} and {} MiB resident, {} and {} \
+             file handles, {} and {} MiB of disk (a node); {} and {} MiB resident, {} and {} file \
+             handles (the clients)",
             resident.0 / MIB,
             resident.1 / MIB,
             handles.0,
@@ -125,7 +126,8 @@ pub fn assert_disks(cluster: &Cluster) {
                 {
                     true => Ok(()),
                     false => Err(format!(
-                        "{disk:?}; at most {logs_max} of logs, {journal_max} of journal, {REST_MAX} of rest"
+                        "{disk:?}; at most {logs_max} of logs, {journal_max} of journal, \
+                         {REST_MAX} of rest"
                     )),
                 }
             },

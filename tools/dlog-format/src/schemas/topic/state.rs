@@ -278,7 +278,8 @@ impl State {
         self.has_moved_records
     }
 
-    /// The versions that the name may mean. Only an id has several, whose texts should be one schema.
+    /// The versions that the name may mean. Only an id has several, whose texts should be one
+    /// schema.
     pub fn find(&self, name: &Name, with_deleted: bool) -> Vec<&Arc<Registered>> {
         match name {
             Name::Id(SchemaId::Guid(guid), subject) => chosen(

@@ -93,7 +93,8 @@ fn changes_dead_jobs(call: Operation, summary: &'static str) -> Operation {
         query("job", "TOPIC:PARTITION:OFFSET of a job, or of its letter", Array::new(string()));
     let planned = switch(
         "planned",
-        "A dry run also answers with a plan. Otherwise that answer is the body, and only its jobs are changed",
+        "A dry run also answers with a plan. Otherwise that answer is the body, and only its jobs \
+         are changed",
     );
     let all = switch("all", "All jobs, in place of job");
     let reason = text("reason", "With all: only the dead jobs with this reason");

@@ -1,4 +1,5 @@
-//! DescribeShareGroupOffsets. Its answer is decoded by hand, since `kafka-protocol` lacks the version with the lag.
+//! DescribeShareGroupOffsets. Its answer is decoded by hand, since `kafka-protocol` lacks the
+//! version with the lag.
 
 use crate::kafka::text;
 use anyhow::{Result, bail, ensure};

@@ -35,8 +35,8 @@ pub enum Event {
     Round(Faults, u64),
 }
 
-/// Whether these fail: the source's offsets, dlog's, the settings, the check of histories, the group's
-/// offsets, and the steps.
+/// Whether these fail: the source's offsets, dlog's, the settings, the check of histories, the
+/// group's offsets, and the steps.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Faults(pub [bool; 6]);
 

@@ -81,8 +81,8 @@ impl Archive {
         let why = match self.topic(name)? {
             Some(topic) if topic.backed_up_at.is_some() => return Ok(Some(topic)),
             None if is_saved && !self.topic_dir(name).exists() => {
-                "the topic's directory is missing; if you removed it, back up again or remove its name from \
-                 cluster.json"
+                "the topic's directory is missing; if you removed it, back up again or remove its \
+                 name from cluster.json"
             }
             None if is_saved || self.has_records(name)? => "the file is missing",
             _ if is_saved || is_expected => {

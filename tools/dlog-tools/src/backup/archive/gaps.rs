@@ -27,7 +27,8 @@ impl Gap {
             };
             if self.why == Why::Unreadable {
                 return format!(
-                    "its end is unknown, because a journal or its checkpoints are damaged; the backup may lack {saved}"
+                    "its end is unknown, because a journal or its checkpoints are damaged; the \
+                     backup may lack {saved}"
                 );
             }
             return format!(
@@ -37,7 +38,8 @@ impl Gap {
         let cause = match self.why {
             Why::OpenTransaction => {
                 return format!(
-                    "between offsets {start} and {end}, the backup lacks transactions whose end is unknown"
+                    "between offsets {start} and {end}, the backup lacks transactions whose end is \
+                     unknown"
                 );
             }
             Why::InStore => "they were only in the object store",
@@ -59,8 +61,8 @@ impl Archive {
         let names = Vec::from_iter(lacking.map(|topic| topic.name.clone()));
         if !names.is_empty() {
             let detail = format!(
-                "no survivor that was saved has some of the logs that keep committed offsets, so those in these \
-                 topics may be old or missing: {}",
+                "no survivor that was saved has some of the logs that keep committed offsets, so \
+                 those in these topics may be old or missing: {}",
                 selection::list(&names)
             );
             all.push(Missing { subject: "groups".to_owned(), why: Why::NotHeld, detail });

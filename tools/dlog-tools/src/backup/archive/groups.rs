@@ -231,8 +231,8 @@ fn merged(
         positions.retain(is_other);
         positions.extend(group.positions.iter().filter_map(with_id));
     }
-    // A queue has no start in a topic that was made again, until its first take. The jobs of a deleted
-    // topic may have letters.
+    // A queue has no start in a topic that was made again, until its first take. The jobs of a
+    // deleted topic may have letters.
     let reads_saved = |queue: &QueueFile| {
         queue
             .topics

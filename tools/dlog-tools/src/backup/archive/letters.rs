@@ -46,7 +46,8 @@ impl LettersFile {
             .collect()
     }
 
-    /// Read it before the starts and the records. Then no job is missed that dies or is retried meanwhile.
+    /// Read it before the starts and the records. Then no job is missed that dies or is retried
+    /// meanwhile.
     pub async fn read(admin: &Admin, queue: &str) -> Result<LettersFile, Error> {
         let mut page = match admin.list_letters(queue, None).await {
             Err(error)

@@ -1,4 +1,5 @@
-//! `users.json`: users with their grants and quotas. It has no token, no password, and no hash of one.
+//! `users.json`: users with their grants and quotas. It has no token, no password, and no hash of
+//! one.
 
 use super::{Archive, BadFile, read_json, write_json};
 use crate::backup::selection;

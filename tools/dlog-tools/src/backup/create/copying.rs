@@ -110,8 +110,8 @@ impl PartitionBackup {
         })
     }
 
-    /// Adds the records of a survivor that an ordinary read doesn't give: all of a replica that can't
-    /// start, and perhaps the unconfirmed ones.
+    /// Adds the records of a survivor that an ordinary read doesn't give: all of a replica that
+    /// can't start, and perhaps the unconfirmed ones.
     async fn salvage(
         &mut self,
         file: &mut BatchWriter,
@@ -137,7 +137,8 @@ impl PartitionBackup {
             } else if part.is_unreadable {
                 skipped.push(offsets.clone());
                 let cause = if offsets.start < local_start {
-                    "the node's replica is damaged; if the topic is tiered, the object store has its older records"
+                    "the node's replica is damaged; if the topic is tiered, the object store has \
+                     its older records"
                 } else {
                     "they aren't intact on the node's disk"
                 };
@@ -168,14 +169,16 @@ impl PartitionBackup {
         stored.await.context("can't store a gap")
     }
 
-    /// Moves behind damage. The gap is stored first: a run that resumes can't tell what this one skipped.
+    /// Moves behind damage. The gap is stored first: a run that resumes can't tell what this one
+    /// skipped.
     async fn skip(&mut self, Damage { offsets, cause }: Damage) -> anyhow::Result<Missing> {
         let partition = self.known.partition;
         let why = Why::Unreadable;
         self.store(Gap { partition, why, offsets: Some(offsets.clone()) }).await?;
         self.position = offsets.end;
         let detail = format!(
-            "offsets {} to {} are left out: {cause}; if they become readable, back up into a new directory",
+            "offsets {} to {} are left out: {cause}; if they become readable, back up into a new \
+             directory",
             offsets.start,
             offsets.end - 1
         );
@@ -220,8 +223,9 @@ impl PartitionBackup {
                     if has_code(&error, ErrorCode::OffsetOutOfRange)
                         && tried != Some(log_start) =>
                 {
-                    // It may even have passed the end, while the partition waited behind other topics.
-                    // The end moves only once, or a copy that is slower than the writers would never end.
+                    // It may even have passed the end, while the partition waited behind other
+                    // topics. The end moves only once, or a copy that is slower than the writers
+                    // would never end.
                     self.origin.refresh(tried.is_none()).await?;
                     tried = Some(log_start);
                 }
@@ -251,8 +255,8 @@ impl PartitionBackup {
                 reading.seek(reading.request.from, Some(marks.compacted_to));
             }
             batches.retain(|(header, _)| !self.origin.is_open(header));
-            // A batch may hold the log start. And a replica that hasn't applied a compaction yet has
-            // a whole batch where another one had runs of its records.
+            // A batch may hold the log start. And a replica that hasn't applied a compaction yet
+            // has a whole batch where another one had runs of its records.
             let from = Offset(self.position);
             if let Some((header, bytes)) =
                 batches.first().filter(|(header, _)| header.base_offset < from)
@@ -261,8 +265,8 @@ impl PartitionBackup {
                     let Replicas { topic, partition, .. } = &self.origin.replicas;
                     let end = header.next_offset();
                     format!(
-                        "{topic}/{partition} begins inside a batch that can't be decoded; the next begins at \
-                         offset {end}"
+                        "{topic}/{partition} begins inside a batch that can't be decoded; the next \
+                         begins at offset {end}"
                     )
                 })?;
                 batches.splice(..1, rest);
@@ -283,9 +287,10 @@ impl PartitionBackup {
             let next = has.next_offset;
             let folder = self.path.parent().unwrap_or(&self.path).display();
             bail!(
-                "the backup of {topic}/{partition} ends at offset {next}, and compaction has since removed \
-                 tombstones after it, so a restore could bring deleted keys back; move {folder} away and back up \
-                 again. To prevent this, raise the topic's delete.retention.ms above the time between two backups"
+                "the backup of {topic}/{partition} ends at offset {next}, and compaction has since \
+                 removed tombstones after it, so a restore could bring deleted keys back; move \
+                 {folder} away and back up again. To prevent this, raise the topic's \
+                 delete.retention.ms above the time between two backups"
             );
         }
         Ok(())

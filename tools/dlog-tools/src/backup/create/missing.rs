@@ -53,8 +53,8 @@ impl Held {
         let from = has.next_offset.max(log_start).max(self.skipped_below());
         let mut detail = format!("the records from offset {from} on aren't saved: {error:#}");
         if from < local_start {
-            detail += "; run this again when the object store works, or, if it is lost, with --without-store to save \
-                       those on the node's disk";
+            detail += "; run this again when the object store works, or, if it is lost, with \
+                       --without-store to save those on the node's disk";
         }
         Missing { subject: subject.to_owned(), why: Why::Unreadable, detail }
     }
@@ -94,8 +94,8 @@ fn beyond(
     if replica.log_end > last {
         let to = replica.log_end - 1;
         let detail = format!(
-            "offsets {last} to {to} are left out, because {node} doesn't know that they are committed; \
-             --with-unconfirmed adds them"
+            "offsets {last} to {to} are left out, because {node} doesn't know that they are \
+             committed; --with-unconfirmed adds them"
         );
         causes.push((Why::Unconfirmed, detail));
     }
@@ -106,8 +106,8 @@ fn beyond(
 pub fn print(all: &[Missing], node: &str) {
     missing::warn(all);
     out::note(format!(
-        "warning: what {node} hasn't received may be missing: the last records, committed offsets, settings and \
-         users; add every other survivor to the same directory"
+        "warning: what {node} hasn't received may be missing: the last records, committed offsets, \
+         settings and users; add every other survivor to the same directory"
     ));
 }
 

@@ -99,8 +99,9 @@ impl Origin {
         }
     }
 
-    /// Learns how far retention and compaction have come since. With `moves_end`, a leader is read up
-    /// to its present end. A survivor's end stays, because its open transactions are as of that end.
+    /// Learns how far retention and compaction have come since. With `moves_end`, a leader is read
+    /// up to its present end. A survivor's end stays, because its open transactions are as of that
+    /// end.
     pub async fn refresh(&mut self, moves_end: bool) -> anyhow::Result<()> {
         let now = match &self.held {
             Some(held) => held.survivor.offsets(self.replicas.id, self.replicas.partition).await?,

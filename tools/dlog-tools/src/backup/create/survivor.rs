@@ -124,8 +124,8 @@ impl Survivor {
             let name = &self.name;
             let holders = selection::list(&Vec::from_iter(holders));
             let detail = format!(
-                "{name} has no working replica of {count} of the {COORDINATORS} logs that keep committed offsets and \
-                 queues; they are on {holders}"
+                "{name} has no working replica of {count} of the {COORDINATORS} logs that keep \
+                 committed offsets and queues; they are on {holders}"
             );
             Missing { subject: "groups".to_owned(), why: Why::NotHeld, detail }
         });
@@ -258,7 +258,10 @@ impl Survivor {
         let name = &self.name;
         self.call(message, call).await.map_err(|error| {
             if error.code() == ErrorCode::Unsupported {
-                anyhow!("node {name} runs an older version; start it with this one, on the same data directory")
+                anyhow!(
+                    "node {name} runs an older version; start it with this one, on the same data \
+                     directory"
+                )
             } else {
                 anyhow!("can't read the {what} of {name}: {error}")
             }

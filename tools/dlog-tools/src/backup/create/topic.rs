@@ -208,14 +208,16 @@ fn report_unsaved(name: &str, copied: &[PartitionResult]) -> Vec<String> {
         let missed = one.missed;
         let up_to = if one.may_have_gaps { "up to " } else { "" };
         out::note(format!(
-            "{name}/{partition}: retention or a trim deleted {up_to}{missed} records before they could be backed up"
+            "{name}/{partition}: retention or a trim deleted {up_to}{missed} records before they \
+             could be backed up"
         ));
     }
     let held_back = copied.iter().filter(|one| one.is_held_back);
     let held_back = Vec::from_iter(held_back.map(|one| format!("{name}/{}", one.has.partition)));
     if !held_back.is_empty() {
         out::note(format!(
-            "warning: an open transaction holds back the last records of {}; a backup after its end will add them",
+            "warning: an open transaction holds back the last records of {}; a backup after its \
+             end will add them",
             selection::list(&held_back)
         ));
     }

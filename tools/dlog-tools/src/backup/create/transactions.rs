@@ -38,8 +38,9 @@ pub async fn left_out(
             let ended = Vec::from_iter(passed.extract_if(.., |it| has_ended(it)));
             if let Some(offset) = first_committed(origin, &ended, next).await? {
                 bail!(
-                    "a transaction at offset {offset} of {} was committed after a backup with --node had left its \
-                     records out; use another directory, or move {} out of this one and back up again",
+                    "a transaction at offset {offset} of {} was committed after a backup with \
+                     --node had left its records out; use another directory, or move {} out of \
+                     this one and back up again",
                     origin.name(),
                     archive.topic_dir(&topic.name).display()
                 );

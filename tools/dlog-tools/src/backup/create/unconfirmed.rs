@@ -1,5 +1,6 @@
-//! `--with-unconfirmed`. Another replica may have other records at those offsets, and backup files are
-//! append-only. So a file has the unconfirmed records of one survivor at most, and ends with them.
+//! `--with-unconfirmed`. Another replica may have other records at those offsets, and backup files
+//! are append-only. So a file has the unconfirmed records of one survivor at most, and ends with
+//! them.
 
 use super::origin::Origin;
 use crate::backup::archive::{TopicFile, Unconfirmed};
@@ -15,8 +16,9 @@ pub fn plan(topic: &mut TopicFile, origins: &mut [Origin]) -> anyhow::Result<()>
         if let Some(Unconfirmed { node, from }) = topic.unconfirmed.get(&known.partition) {
             ensure!(
                 end <= *from,
-                "the backup of {} has unconfirmed records of {node} from offset {from} on, and others may be committed \
-                 there; use another directory, and give --with-unconfirmed only after all survivors are saved",
+                "the backup of {} has unconfirmed records of {node} from offset {from} on, and \
+                 others may be committed there; use another directory, and give --with-unconfirmed \
+                 only after all survivors are saved",
                 origin.name()
             );
         }

@@ -17,9 +17,12 @@ pub fn check(args: &RestoreArgs) -> anyhow::Result<Exit> {
     survey.damaged = survey::check_records(&archive, &Vec::from_iter(&survey.topics))?;
     let printed = if args.output.is_json() {
         out::json(&json!({
-            "topics": Value::from_iter(survey.topics.iter().map(topic_json)), "left_out": survey.left_out,
-            "damaged": report::damaged_json(&survey), "cluster_id": archive.cluster_id,
-            "may_be_missing": survey.may_be_missing, "survivors": survey.survivors,
+            "topics": Value::from_iter(survey.topics.iter().map(topic_json)),
+            "left_out": survey.left_out,
+            "damaged": report::damaged_json(&survey),
+            "cluster_id": archive.cluster_id,
+            "may_be_missing": survey.may_be_missing,
+            "survivors": survey.survivors,
         }))
     } else {
         let rows = Vec::from_iter(survey.topics.iter().map(row));
@@ -53,7 +56,10 @@ fn row(topic: &TopicFile) -> Vec<String> {
 
 fn topic_json(topic: &TopicFile) -> Value {
     json!({
-        "name": topic.name, "partitions": topic.partitions.len(), "records": topic.records(), "bytes": topic.bytes(),
+        "name": topic.name,
+        "partitions": topic.partitions.len(),
+        "records": topic.records(),
+        "bytes": topic.bytes(),
         "backed_up_at": topic.backed_up_at,
     })
 }

@@ -20,8 +20,8 @@ enum Outcome {
     InUse,
 }
 
-/// Sets the starts of the queues that already have a topic of this name, before it gets its records. Their workers
-/// would otherwise get the finished jobs at once.
+/// Sets the starts of the queues that already have a topic of this name, before it gets its
+/// records. Their workers would otherwise get the finished jobs at once.
 pub async fn start_queues(
     client: &Client,
     archive: &Archive,
@@ -46,8 +46,9 @@ pub async fn start_queues(
         };
         if restore_one(client, archive, group, &plans).await? == Outcome::InUse {
             bail!(
-                "queue {} has locked jobs or members, so its start can't be set, and its workers would repeat finished \
-                 jobs\nnext: stop its workers, and run the same command again",
+                "queue {} has locked jobs or members, so its start can't be set, and its workers \
+                 would repeat finished jobs\n\
+                 next: stop its workers, and run the same command again",
                 escape(&group.group)
             );
         }
@@ -56,8 +57,9 @@ pub async fn start_queues(
     Ok(())
 }
 
-/// The saved starts that a queue which exists has not reached by itself. In the other partitions it knows better
-/// which jobs are finished or dead. Its start says nothing there, since a retry moves that back.
+/// The saved starts that a queue which exists has not reached by itself. In the other partitions it
+/// knows better which jobs are finished or dead. Its start says nothing there, since a retry moves
+/// that back.
 async fn ahead_of_queue(
     client: &Client,
     archive: &Archive,
@@ -88,7 +90,8 @@ async fn ahead_of_queue(
     }
     if left_dead > 0 {
         out::note(format!(
-            "queue {} keeps its own dead jobs; to get the backup's {left_dead} instead, delete it and restore again",
+            "queue {} keeps its own dead jobs; to get the backup's {left_dead} instead, delete it \
+             and restore again",
             escape(&group.group)
         ));
     }

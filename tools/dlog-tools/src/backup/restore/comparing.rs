@@ -75,7 +75,8 @@ pub async fn compare(
     })
 }
 
-/// The batch that has the record for this offset in the cluster, and the offset of its first record there.
+/// The batch that has the record for this offset in the cluster, and the offset of its first record
+/// there.
 fn saved_batch(
     path: &Path,
     has: Extent,
@@ -110,8 +111,8 @@ async fn first_and_last(
         return Ok(None);
     };
     let first = (header.base_offset.0.max(offsets.start), header, bytes);
-    // Logs are read forwards only, so this is a binary search. It tries the last offset first, which
-    // has a record unless compaction has removed it.
+    // Logs are read forwards only, so this is a binary search. It tries the last offset first,
+    // which has a record unless compaction has removed it.
     let mut last = first.clone();
     let mut end = offsets.end;
     let mut tried = offsets.end - 1;

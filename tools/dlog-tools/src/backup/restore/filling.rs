@@ -64,7 +64,8 @@ impl PartitionRestore {
             } else if stuck.1.elapsed() > self.replicas.timeout {
                 let Replicas { topic, partition, .. } = &self.replicas;
                 bail!(
-                    "another producer writes to {topic}/{partition}; stop it, and run the same command again"
+                    "another producer writes to {topic}/{partition}; stop it, and run the same \
+                     command again"
                 );
             }
             match self.fill(end).await {
@@ -104,7 +105,8 @@ impl PartitionRestore {
             if offset != at {
                 let Replicas { topic, partition, .. } = &self.replicas;
                 bail!(
-                    "another producer writes to {topic}/{partition}: record {at} got offset {offset}"
+                    "another producer writes to {topic}/{partition}: record {at} got offset \
+                     {offset}"
                 );
             }
             sequence.base_sequence = ProducerSequence::advance(sequence.base_sequence, records);

@@ -1,5 +1,5 @@
-//! Tells a restored queue which of its letters wait. Without that it takes all for waiting, and would
-//! send them back to their topics.
+//! Tells a restored queue which of its letters wait. Without that it takes all for waiting, and
+//! would send them back to their topics.
 
 use super::queues::{Plans, restored_ranges};
 use crate::backup::archive::Archive;
@@ -35,7 +35,8 @@ pub async fn restore(
                 .any(|topic| plans.get(topic).is_some_and(|plan| !plan.is_original)) =>
         {
             out::note(format!(
-                "warning: queue {} keeps its own dead jobs, and takes added letters for further ones; {START_OVER}",
+                "warning: queue {} keeps its own dead jobs, and takes added letters for further \
+                 ones; {START_OVER}",
                 escape(queue)
             ));
             return Ok(());

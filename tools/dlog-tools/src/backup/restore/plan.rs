@@ -45,8 +45,8 @@ pub struct TopicPlan {
     pub unfinished: bool,
     /// The names of the settings that the cluster's topic has.
     pub settings_there: Vec<String>,
-    /// Whether the cluster's topic is this table already, and has records. The rest were then written to a
-    /// table, so none of their keys is misplaced.
+    /// Whether the cluster's topic is this table already, and has records. The rest were then
+    /// written to a table, so none of their keys is misplaced.
     pub stays_table: bool,
     /// How many replicas each partition gets.
     pub replicas: u32,
@@ -157,7 +157,8 @@ impl Planner {
             };
             ensure!(
                 !tried.is_err_and(is_too_old),
-                "--keep-offsets needs version 0.4 on all nodes; then run `dlog cluster finish-upgrade`"
+                "--keep-offsets needs version 0.4 on all nodes; then run `dlog cluster \
+                 finish-upgrade`"
             );
         }
         if plan.new_partitions > 0 {
@@ -203,7 +204,9 @@ impl Planner {
             && marks.iter().any(|marks| marks.high_watermark > 0);
         if has(PROTECTED, "true") && !plan.is_done() {
             return Ok(Some(
-                "it is protected, so a restore can't change its settings; set protected=false first".to_owned(),
+                "it is protected, so a restore can't change its settings; set protected=false \
+                 first"
+                    .to_owned(),
             ));
         }
         plan.settings_there = config.into_keys().collect();
@@ -334,7 +337,8 @@ impl Planner {
                 .await?;
             if first.is_some_and(|(header, _)| filling::after(&header).is_some()) {
                 return Ok(Some(format!(
-                    "partition {partition} was restored from an earlier topic of this name, or from another backup"
+                    "partition {partition} was restored from an earlier topic of this name, or \
+                     from another backup"
                 )));
             }
         }
@@ -364,8 +368,8 @@ impl TopicPlan {
         own
     }
 
-    /// The topic's settings during the restore: no retention, no bound, no compaction, no table, original
-    /// timestamps, and the largest batch size.
+    /// The topic's settings during the restore: no retention, no bound, no compaction, no table,
+    /// original timestamps, and the largest batch size.
     pub fn restore_settings(&self) -> BTreeMap<String, String> {
         // The topic may have taken large batches before its limit was lowered.
         let largest =
@@ -408,8 +412,8 @@ impl TopicPlan {
             .collect()
     }
 
-    /// The topic's limits that would delete restored records before anybody could use them. Their age
-    /// counts from the restore.
+    /// The topic's limits that would delete restored records before anybody could use them. Their
+    /// age counts from the restore.
     pub fn withheld_retention(&self) -> BTreeMap<String, String> {
         let mut own = self.topic.own_settings();
         let TopicFile { partitions, log_starts, .. } = &self.topic;
@@ -470,8 +474,8 @@ fn explain_original(topic: &TopicFile, marks: &[PartitionOffsets]) {
         .any(|(has, marks)| has.records > 0 && has.first_offset < marks.log_start)
     {
         out::note(format!(
-            "topic {name} is the one that was backed up; to recover its trimmed or expired records, restore \
-             into another cluster, or with --topic {name} --as NEW"
+            "topic {name} is the one that was backed up; to recover its trimmed or expired \
+             records, restore into another cluster, or with --topic {name} --as NEW"
         ));
     }
 }
@@ -489,8 +493,8 @@ fn warn_of_first_records(
         .any(|(has, marks)| has.records > 0 && first(has) < marks.log_start)
     {
         out::note(format!(
-            "warning: topic {name} lacks the first records of this backup, because it begins after them; restore them \
-             with --topic {} --as NEW",
+            "warning: topic {name} lacks the first records of this backup, because it begins after \
+             them; restore them with --topic {} --as NEW",
             topic.name
         ));
     }

@@ -51,11 +51,12 @@ pub fn warn_of_finished_jobs(
     match starts.map(|at| at.finished).sum() {
         Some(0) => {}
         Some(count) => out::note(format!(
-            "warning: queue {name} will redeliver up to {count} finished jobs, which follow an unfinished one"
+            "warning: queue {name} will redeliver up to {count} finished jobs, which follow an \
+             unfinished one"
         )),
         None => out::note(format!(
-            "warning: queue {name} will redeliver the finished jobs that follow an unfinished one; this backup doesn't \
-             count them"
+            "warning: queue {name} will redeliver the finished jobs that follow an unfinished one; \
+             this backup doesn't count them"
         )),
     }
 }

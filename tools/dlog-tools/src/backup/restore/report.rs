@@ -18,16 +18,16 @@ pub fn warn(plans: &[TopicPlan]) {
     let fewer = names(|plan| plan.there.is_none() && plan.replicas < plan.topic.replicas);
     if !fewer.is_empty() {
         out::note(format!(
-            "these topics get fewer replicas than before, because the cluster has too few nodes: {}; once more \
-             nodes have joined: dlog topic alter NAME --replicas N",
+            "these topics get fewer replicas than before, because the cluster has too few nodes: \
+             {}; once more nodes have joined: dlog topic alter NAME --replicas N",
             selection::list(&fewer)
         ));
     }
     for plan in plans {
         if let Some(count @ 1..) = plan.deleted_records {
             out::note(format!(
-                "topic {}: {count} records that were trimmed or had expired come back, because an earlier \
-                 backup saved them; retention counts their age from now",
+                "topic {}: {count} records that were trimmed or had expired come back, because an \
+                 earlier backup saved them; retention counts their age from now",
                 plan.name
             ));
         }
@@ -39,8 +39,8 @@ pub fn warn(plans: &[TopicPlan]) {
                     &format!("--config {key}={value}"),
                 );
                 out::note(format!(
-                    "warning: topic {} gets no limit, because its {key}={value} would delete restored records again; if that \
-                 setting is right, run later: {set}",
+                    "warning: topic {} gets no limit, because its {key}={value} would delete \
+                     restored records again; if that setting is right, run later: {set}",
                     plan.name
                 ));
             }
@@ -49,8 +49,8 @@ pub fn warn(plans: &[TopicPlan]) {
     let unknown = names(|plan| plan.deleted_records.is_none());
     if !unknown.is_empty() {
         out::note(format!(
-            "trimmed or expired records may come back, because the backup doesn't have the start offsets of \
-             these topics: {}",
+            "trimmed or expired records may come back, because the backup doesn't have the start \
+             offsets of these topics: {}",
             selection::list(&unknown)
         ));
     }
@@ -61,8 +61,8 @@ pub fn warn_of_gaps(survey: &Inventory) {
     missing::warn(&survey.may_be_missing);
     if !survey.survivors.is_empty() {
         out::note(format!(
-            "warning: this backup was made from survivors ({}), so what they hadn't received may be missing: the \
-             last records, committed offsets, settings and users",
+            "warning: this backup was made from survivors ({}), so what they hadn't received may \
+             be missing: the last records, committed offsets, settings and users",
             selection::list(&Vec::from_iter(survey.survivors.iter().cloned()))
         ));
     }
@@ -130,6 +130,10 @@ pub fn damaged_json(survey: &Inventory) -> Value {
 
 fn damage_json(path: &str, intact: Extent, why: &str) -> Value {
     json!({
-        "file": path, "byte": intact.bytes, "records": intact.records, "next_offset": intact.next_offset, "why": why,
+        "file": path,
+        "byte": intact.bytes,
+        "records": intact.records,
+        "next_offset": intact.next_offset,
+        "why": why,
     })
 }

@@ -40,10 +40,11 @@ pub async fn check(
         return Ok(());
     };
     let message = format!(
-        "nothing was restored: the ids of schemas in topic {} may mean other schemas in this cluster, since {why}\n\
-         next: restore into another cluster; or, if no record needs this cluster's schemas, run `dlog topic alter \
-         {TOPIC} --config protected=false` and `dlog topic delete {TOPIC} --yes`, and restore {TOPIC} too; or accept \
-         wrong values with --ignore-schemas",
+        "nothing was restored: the ids of schemas in topic {} may mean other schemas in this \
+         cluster, since {why}\n\
+         next: restore into another cluster; or, if no record needs this cluster's schemas, run \
+         `dlog topic alter {TOPIC} --config protected=false` and `dlog topic delete {TOPIC} \
+         --yes`, and restore {TOPIC} too; or accept wrong values with --ignore-schemas",
         user.name
     );
     Err(ExitError { exit: Exit::Unsafe, message }.into())

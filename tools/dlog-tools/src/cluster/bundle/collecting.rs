@@ -134,7 +134,8 @@ async fn diagnose(client: &Client, node: &v1::Node) -> anyhow::Result<DiagnoseRe
     match service.diagnose(client.direct().request(DiagnoseRequest {})).await {
         Ok(answer) => Ok(answer.into_inner()),
         Err(failure) if failure.code() == tonic::Code::Unimplemented => Err(anyhow!(
-            "the node's version is too old to send them; add its /metrics and its configuration by hand"
+            "the node's version is too old to send them; add its /metrics and its configuration by \
+             hand"
         )),
         Err(failure) => Err(Error::from(status::from_status(&failure)).into()),
     }
@@ -150,14 +151,24 @@ fn versions_json(nodes: &[v1::Node], now: Timestamp) -> Value {
 
 fn stall_json(stall: &RecentStall) -> Value {
     let RecentStall { ended_at_ms, duration_ms, cause, beside } = stall;
-    json!({"ended_at": units::show_time(*ended_at_ms), "duration_ms": duration_ms, "cause": cause, "beside": beside})
+    json!({
+        "ended_at": units::show_time(*ended_at_ms),
+        "duration_ms": duration_ms,
+        "cause": cause,
+        "beside": beside,
+    })
 }
 
 fn figures_json(figures: &RecentFigures) -> Value {
     json!({
-        "records_in": figures.records_in, "records_out": figures.records_out,
-        "bytes_in": figures.bytes_in, "bytes_out": figures.bytes_out,
-        "ack_p99_us": figures.ack_p99_us, "sync_p99_us": figures.sync_p99_us, "errors": figures.errors,
-        "memory_bytes": figures.memory_bytes, "disk_free_bytes": figures.disk_free_bytes,
+        "records_in": figures.records_in,
+        "records_out": figures.records_out,
+        "bytes_in": figures.bytes_in,
+        "bytes_out": figures.bytes_out,
+        "ack_p99_us": figures.ack_p99_us,
+        "sync_p99_us": figures.sync_p99_us,
+        "errors": figures.errors,
+        "memory_bytes": figures.memory_bytes,
+        "disk_free_bytes": figures.disk_free_bytes,
     })
 }

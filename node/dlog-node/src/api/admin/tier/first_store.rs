@@ -1,8 +1,8 @@
 //! Chooses the object store before the first topic is tiered.
 //!
-//! Once all nodes have passed the check, this node marks the store with a random id and puts that id
-//! into the catalogue. Nodes use a store only while it has the mark, which catches a wrong bucket or
-//! a missing mount later on.
+//! Once all nodes have passed the check, this node marks the store with a random id and puts that
+//! id into the catalogue. Nodes use a store only while it has the mark, which catches a wrong
+//! bucket or a missing mount later on.
 
 use crate::api::admin::batch::{Prepared, try_out};
 use crate::api::admin::{COMMAND_TIMEOUT, barrier, execute};
