@@ -6,6 +6,7 @@ pub mod built_paths;
 pub mod docs;
 pub mod features;
 pub mod folders;
+pub mod idioms;
 pub mod markdown;
 pub mod mutants;
 pub mod named_files;

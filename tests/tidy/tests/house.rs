@@ -3,8 +3,8 @@
 use dlog_tidy::assert_none;
 use dlog_tidy::rules::sizes::Ratchet;
 use dlog_tidy::rules::{
-    arrows, attributes, built_paths, docs, features, folders, markdown, mutants, named_files,
-    paths, purity, runners, sizes, wings, words,
+    arrows, attributes, built_paths, docs, features, folders, idioms, markdown, mutants,
+    named_files, paths, purity, runners, sizes, wings, words,
 };
 use dlog_tidy::tree::Tree;
 
@@ -85,6 +85,11 @@ fn files_and_functions_are_short() {
     let ratchet =
         Ratchet::parse(&ratchet.text).unwrap_or_else(|e| panic!("tests/tidy/ratchet.toml {e}"));
     assert_none("sizes", &sizes::check(&tree.rust(), &ratchet));
+}
+
+#[test]
+fn conditions_are_ifs_and_each_variable_has_its_own_let() {
+    assert_none("idioms", &idioms::check(&Tree::load().rust()));
 }
 
 #[test]
