@@ -1,4 +1,4 @@
-"""A client of dlog in Python, made from the published .proto files alone: see docs/other-languages.md.
+"""A client of dlog in Python, made from the published .proto files alone: see docs/grpc.md.
 
 Makes a topic, writes structured records and a batch, reads both back, and shows what an error says.
 

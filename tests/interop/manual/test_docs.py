@@ -1,4 +1,4 @@
-"""The commands and programs of docs/other-languages.md, kafka.md and operating/mirror-maker.md do what they say."""
+"""The commands and programs of docs/grpc.md, kafka.md and operating/mirror-maker.md do what they say."""
 
 import os
 import re
@@ -25,7 +25,7 @@ def whole(program):
 
 class Docs(unittest.TestCase):
     def test_every_command_prints_what_stands_there(self):
-        commands, printed = blocks("other-languages.md", "sh interop"), blocks("other-languages.md", "text")
+        commands, printed = blocks("grpc.md", "sh interop"), blocks("grpc.md", "text")
         self.assertEqual((len(commands), len(printed)), (2, 1))
         cluster = nodes.Nodes(1)
         try:
