@@ -236,8 +236,10 @@ fn every_reason_of_health_is_explained() {
         "node/dlog-node/src/shard/disk_health.rs",
     ];
     for text in parts.chain(others.map(str::to_string)).map(|path| read(&path)) {
-        let code = text.split("#[cfg(test)]").next().unwrap_or_default().to_string();
-        for before in ["Reason::new(\"", "code: \"", "INSECURE: &str = \"", "Some((\""] {
+        let product = text.split("#[cfg(test)]").next().unwrap_or_default();
+        // rustfmt may break a line before the code.
+        let code: String = product.split_whitespace().collect();
+        for before in ["Reason::new(\"", "code:\"", "INSECURE:&str=\"", "Some((\""] {
             let found = code.match_indices(before).map(|(at, _)| &code[at + before.len()..]);
             codes.extend(found.filter_map(|rest| rest.split('"').next()).map(str::to_string));
         }

@@ -169,7 +169,7 @@ impl Candidate {
     fn note_one(&mut self, work: &Work, outcome: Outcome) {
         match (work, outcome) {
             (Work::Fingerprint(version), Outcome::Fingerprint(found)) => {
-                drop(version.fingerprint.set(Some(found)))
+                let _ = version.fingerprint.set(Some(found));
             }
             // Only the identical text finds such a version.
             (Work::Fingerprint(version), _) => drop(version.fingerprint.set(None)),
