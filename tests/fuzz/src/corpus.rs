@@ -1,5 +1,5 @@
-//! The corpus: `corpus/<target>/seed-<number>` are valid inputs, made anew by `dlog-fuzz corpus`;
-//! `found-<checksum>` are inputs that once showed a bug.
+//! The corpus: valid inputs that a target's encoders make for each run, and the files
+//! `corpus/<target>/found-<checksum>`, which once showed a bug.
 
 use crate::target::Target;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ pub const MEMBER_BYTES_MAX: usize = 4 << 10;
 
 /// One input and its name.
 pub struct Member {
-    /// The file's name.
+    /// `seed-<number>`, or the file's name.
     pub name: String,
     /// Its bytes.
     pub bytes: Vec<u8>,
@@ -23,44 +23,35 @@ impl Member {
     }
 }
 
-/// Where a target's corpus stands.
-pub fn folder(target: &Target) -> PathBuf {
+/// Where a target's found inputs stand.
+fn folder(target: &Target) -> PathBuf {
     // The fuzzer also runs without cargo.
     let package =
         std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
     PathBuf::from(package).join("corpus").join(target.name)
 }
 
-/// All members, by name.
+/// The seeds, and then the found inputs by name. Making them allocates, so the caller holds
+/// [`turn`](crate::bound::turn).
 ///
 /// # Errors
 /// If the folder or a file in it can't be read.
 pub fn load(target: &Target) -> io::Result<Vec<Member>> {
     let mut members = Vec::new();
-    for entry in fs::read_dir(folder(target))? {
-        let entry = entry?;
-        let name = entry.file_name().to_string_lossy().into_owned();
-        members.push(Member { name, bytes: fs::read(entry.path())? });
+    for (number, bytes) in (target.seeds)().into_iter().enumerate() {
+        members.push(Member { name: format!("seed-{number:02}"), bytes });
     }
-    members.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(members)
-}
-
-/// Writes the seeds anew; what was found stays.
-///
-/// # Errors
-/// If the folder can't be written.
-pub fn make(target: &Target) -> io::Result<usize> {
     let folder = folder(target);
-    fs::create_dir_all(&folder)?;
-    for old in load(target)?.into_iter().filter(Member::is_seed) {
-        fs::remove_file(folder.join(old.name))?;
+    if !folder.exists() {
+        return Ok(members);
     }
-    let seeds = (target.seeds)();
-    for (number, seed) in seeds.iter().enumerate() {
-        fs::write(folder.join(format!("seed-{number:02}")), seed)?;
+    let mut found = fs::read_dir(folder)?.collect::<io::Result<Vec<_>>>()?;
+    found.sort_by_key(fs::DirEntry::file_name);
+    for file in found {
+        let name = file.file_name().to_string_lossy().into_owned();
+        members.push(Member { name, bytes: fs::read(file.path())? });
     }
-    Ok(seeds.len())
+    Ok(members)
 }
 
 /// Keeps an input that shows a bug, and says under which name.
@@ -68,6 +59,7 @@ pub fn make(target: &Target) -> io::Result<usize> {
 /// # Errors
 /// If the folder can't be written.
 pub fn keep(target: &Target, bytes: &[u8]) -> io::Result<PathBuf> {
+    fs::create_dir_all(folder(target))?;
     let path = folder(target).join(format!("found-{:08x}", crc32c::crc32c(bytes)));
     fs::write(&path, bytes)?;
     Ok(path)

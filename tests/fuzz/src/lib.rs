@@ -3,7 +3,7 @@
 //!
 //! A [`Target`] is one decoder with what must hold for any bytes: no panic, no more memory than it
 //! may have, an end within a bounded time, and whatever is taken is written and read again as the
-//! same. Inputs come from a corpus of valid encodings in `corpus/<target>/`; [`mutate`] damages
+//! same. Inputs come from a corpus of valid encodings; [`mutate`] damages
 //! them, the target *fixes* their checksums, since behind a checksum that doesn't match nothing is
 //! reached, and [`run`] does so a given number of times from a seed.
 

@@ -1,9 +1,8 @@
-//! The verbs: a long run, the corpus made anew, and one input checked.
+//! The commands: a long run, and the check of one input.
 //!
 //! ```text
-//! dlog-fuzz run [TARGET…]      random inputs, round by round, until DLOG_FUZZ_SECONDS are over (60); a failing one is kept in the corpus
-//! dlog-fuzz corpus             writes the seeds of every target's corpus
-//! dlog-fuzz check TARGET FILE  checks one input, also with its checksums fixed: for a fuzzer that runs programs, and for debugging
+//! dlog-fuzz run [TARGET…]      random inputs for DLOG_FUZZ_SECONDS (60); a failing one is kept
+//! dlog-fuzz check TARGET FILE  checks one input, also with its checksums fixed
 //! ```
 //!
 //! `DLOG_FUZZ_SEED` (1) is where a run begins: each round takes the next seed.
@@ -17,9 +16,8 @@ fn main() -> ExitCode {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let done = match words[..] {
         ["run", ref names @ ..] => run(names),
-        ["corpus"] => make_corpus(),
         ["check", name, file] => check(name, file),
-        _ => Err("usage: dlog-fuzz run [TARGET…] | corpus | check TARGET FILE".to_string()),
+        _ => Err("usage: dlog-fuzz run [TARGET…] | check TARGET FILE".to_string()),
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,
@@ -82,14 +80,6 @@ fn run(names: &[&str]) -> Result<(), String> {
             return Ok(());
         }
     }
-}
-
-fn make_corpus() -> Result<(), String> {
-    for target in TARGETS {
-        let count = corpus::make(target).map_err(|error| format!("{}: {error}", target.name))?;
-        println!("{}: {count} seeds", target.name);
-    }
-    Ok(())
 }
 
 fn check(name: &str, file: &str) -> Result<(), String> {

@@ -68,7 +68,7 @@ pub fn replay(target: &Target, members: &[Member]) -> Result<(), Failure> {
         let [taken, _] = check(target, &member.bytes)?;
         if member.is_seed() && !taken {
             let reason = format!(
-                "{} is no longer valid; if the format changed, `dlog-fuzz corpus`",
+                "{} is no longer valid: the decoder refuses what the encoder made",
                 member.name
             );
             return Err(Failure { target: target.name, input: member.bytes.clone(), reason });

@@ -13,8 +13,8 @@ fn number(variable: &str, otherwise: u64) -> u64 {
 
 fn short_run(name: &str) {
     let target = targets::named(name).expect("a target");
-    let members = corpus::load(target).expect("each target has a corpus; dlog-fuzz corpus");
     let _turn = bound::turn();
+    let members = corpus::load(target).expect("a corpus");
     replay(target, &members).unwrap_or_else(|failure| panic!("{failure}"));
     let runs = target.runs * number("DLOG_FUZZ_RUNS", 1) as u32;
     let report = random(target, &members, number("DLOG_FUZZ_SEED", 1), runs)
@@ -36,6 +36,7 @@ macro_rules! short_runs {
             let tested = [$(stringify!($name)),*];
             let targets: Vec<&str> = TARGETS.iter().map(|target| target.name).collect();
             assert_eq!(tested.to_vec(), targets);
+            let _turn = bound::turn();
             for target in TARGETS {
                 let members = corpus::load(target).expect("a corpus");
                 assert!(members.iter().any(corpus::Member::is_seed), "{} has no seed", target.name);
