@@ -1,10 +1,11 @@
 //! [`Cluster`]: nodes as processes, formed with `--initial-cluster`.
 
-use crate::{Node, NodeOptions, Ran, Turn, Verb, ports, wait};
+use crate::{Input, Node, NodeOptions, Ran, Turn, Verb, ports, wait};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -187,6 +188,24 @@ impl Cluster {
             .args(flags)
             .ok();
         self.wait_in_sync(name);
+    }
+
+    /// Writes a record for each line. Flags may follow the topic, as in `orders -p 1`.
+    #[track_caller]
+    pub fn produce(&self, topic: &str, lines: impl Into<Vec<u8>>) {
+        self.dlog(["produce"]).args(topic.split(' ')).stdin(lines).ok();
+    }
+
+    /// As [`Cluster::produce`], with a record for each number.
+    #[track_caller]
+    pub fn produce_numbers(&self, topic: &str, numbers: Range<u64>) {
+        self.produce(topic, String::from_iter(numbers.map(|number| format!("{number}\n"))));
+    }
+
+    /// As [`Cluster::produce`], with the keys and times that the flights have.
+    #[track_caller]
+    pub fn produce_flights(&self, topic: &str, input: &Input) {
+        self.produce(&format!("{topic} --key-json /tailnum --timestamp-json /time"), input.bytes());
     }
 
     /// `topic describe -o json`, or what it said instead.

@@ -13,11 +13,6 @@ const SLACK: Duration = Duration::from_secs(10);
 /// Records that are written while a follower sleeps.
 const BATCH: usize = 200;
 
-fn produce(cluster: &Cluster, count: usize) {
-    let lines: String = (0..count).map(|number| format!("{number}\n")).collect();
-    cluster.dlog(["produce", TOPIC]).stdin(lines).ok();
-}
-
 fn consume(cluster: &Cluster, flags: &[&str]) -> Ran {
     cluster.dlog(["consume", TOPIC, "--read", "linearizable"]).args(flags).run()
 }
@@ -36,11 +31,11 @@ fn sees_all_that_was_acked_from_any_replica() {
     let mut acked = 0;
     for _ in 0..4 {
         for node in NODES {
-            produce(&cluster, 1);
+            cluster.produce_numbers(TOPIC, 0..1);
             acked += 1;
             assert_all(consume(&cluster, &["--node", node]), acked);
         }
-        produce(&cluster, 1);
+        cluster.produce_numbers(TOPIC, 0..1);
         acked += 1;
         assert_all(consume(&cluster, &[]), acked);
     }
@@ -52,7 +47,7 @@ fn sees_all_that_was_acked_from_any_replica() {
         .position(|node| !leaders.contains_key(*node))
         .expect("two partitions, three nodes");
     cluster.nodes[asleep].pause();
-    produce(&cluster, BATCH);
+    cluster.produce_numbers(TOPIC, 0..BATCH as u64);
     acked += BATCH;
     cluster.nodes[asleep].resume();
     assert_all(consume(&cluster, &["--node", NODES[asleep]]), acked);
@@ -75,7 +70,7 @@ fn without_a_quorum_it_is_an_error_and_a_committed_read_is_not() {
     let turn = Turn::take("consume-no-quorum");
     let mut cluster = Cluster::start(&turn, NODES.len());
     cluster.create_topic(TOPIC, 2, &["--replicas", "3"]);
-    produce(&cluster, 10);
+    cluster.produce_numbers(TOPIC, 0..10);
     // The survivor knows that all of it is committed before the others go.
     assert_all(consume(&cluster, &["--node", "n3"]), 10);
     cluster.nodes[0].kill();
@@ -107,7 +102,7 @@ fn right_after_a_leaders_death_a_node_answers_within_the_timeout() {
     let turn = Turn::take("consume-after-death");
     let mut cluster = Cluster::start(&turn, NODES.len());
     cluster.create_topic(TOPIC, 3, &["--replicas", "3"]);
-    produce(&cluster, BATCH);
+    cluster.produce_numbers(TOPIC, 0..BATCH as u64);
     for death in 0..3 {
         let leader = cluster.leader_of(TOPIC, death);
         let dead = cluster.index_of(&leader);

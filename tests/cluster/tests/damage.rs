@@ -46,11 +46,6 @@ fn spoil(file: &Path, bytes: usize) {
     open.write_all_at(&old, at).expect("written");
 }
 
-fn produce(cluster: &Cluster, topic: &str, input: &Input) {
-    let args = ["produce", topic, "-", "--key-json", "/tailnum", "--timestamp-json", "/time"];
-    cluster.dlog(args).stdin(input.bytes()).ok();
-}
-
 /// All of a topic as n3 has it; an error while something can't be read there.
 fn read_at_victim(cluster: &Cluster, topic: &str) -> Result<Vec<u8>, String> {
     let ran = cluster.dlog(["consume", topic, "--node", "n3", "-o", "json"]).run();
@@ -64,7 +59,7 @@ fn spoiled_segments_are_mended_from_other_replicas() {
     let mut cluster = Cluster::start(&turn, 3);
     let config = format!("segment.bytes={SEGMENT_BYTES}");
     cluster.create_topic(TOPIC, 1, &["--replicas", "3", "--config", &config]);
-    produce(&cluster, TOPIC, &input);
+    cluster.produce_flights(TOPIC, &input);
     cluster.wait_in_sync(TOPIC);
     // What was just written is in memory: a restart reads the disk.
     cluster.nodes[VICTIM].terminate();
@@ -113,7 +108,7 @@ fn what_one_replica_alone_had_is_told_as_lost() {
     let mut cluster = Cluster::start(&turn, 1);
     let config = format!("segment.bytes={SEGMENT_BYTES}");
     cluster.create_topic(ALONE, 1, &["--replicas", "1", "--config", &config]);
-    produce(&cluster, ALONE, &input);
+    cluster.produce_flights(ALONE, &input);
     cluster.nodes[0].terminate();
     let victim = cluster.data_dir(0).to_path_buf();
     let dirs = cluster.log_dirs().into_values().flatten().filter(|dir| dir.starts_with(&victim));
@@ -134,7 +129,7 @@ fn what_one_replica_alone_had_is_told_as_lost() {
         health.to_string().contains("replica_damaged") && health.to_string().contains(ALONE),
         "{health}"
     );
-    produce(&cluster, ALONE, &input);
+    cluster.produce_flights(ALONE, &input);
     let rows = cluster.dlog(["consume", ALONE, "--from=-1000", "-o", "json"]).ok();
     assert_eq!(rows.json_lines().len(), 1000, "the newest are read");
     cluster.finish();

@@ -44,10 +44,7 @@ fn makes_a_cluster_of_one_a_cluster_of_three() {
         Cluster { nodes: vec![Node::new(NodeOptions::new(turn.dir(), "n1"))], login: None };
     cluster.restart(0);
     let produce = |cluster: &Cluster, topic: &str| {
-        cluster
-            .dlog(["produce", topic, "--key-json", "/tailnum", "--timestamp-json", "/time"])
-            .stdin(input.bytes())
-            .ok();
+        cluster.produce_flights(topic, &input);
     };
     cluster.create_topic("before", 1, &[]);
     produce(&cluster, "before");

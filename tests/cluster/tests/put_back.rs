@@ -25,11 +25,6 @@ pub fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-fn produce(cluster: &Cluster, topic: &str, input: &Input) {
-    let args = ["produce", topic, "-", "--key-json", "/tailnum", "--timestamp-json", "/time"];
-    cluster.dlog(args).stdin(input.bytes()).ok();
-}
-
 #[test]
 fn within_a_boot_is_refused_and_a_restart_is_not() {
     let turn = Turn::take("put-back");
@@ -38,7 +33,7 @@ fn within_a_boot_is_refused_and_a_restart_is_not() {
     for topic in [BEFORE, AFTER] {
         cluster.create_topic(topic, PARTITIONS, &["--replicas", "3"]);
     }
-    produce(&cluster, BEFORE, &input);
+    cluster.produce_flights(BEFORE, &input);
     // A restart is no copy, though the process lost all that it had in memory.
     cluster.nodes[2].kill();
     cluster.restart(2);
@@ -53,7 +48,7 @@ fn within_a_boot_is_refused_and_a_restart_is_not() {
         let _ = std::fs::remove_dir_all(&taken);
         copy(&dir, &taken).map_err(|error| error.to_string())
     });
-    produce(&cluster, AFTER, &input);
+    cluster.produce_flights(AFTER, &input);
     cluster.wait_in_sync(AFTER);
     cluster.nodes[2].kill();
     std::fs::rename(&dir, &kept).expect("kept");

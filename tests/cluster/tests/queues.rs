@@ -25,7 +25,6 @@ use dlog_cluster_tests::{Cluster, Ran, Turn, verb, wait};
 use kafka_protocol::messages::FindCoordinatorRequest;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -39,17 +38,11 @@ fn ok(cluster: &Cluster, line: &str) -> Ran {
     dlog(cluster, line).expect_code(0)
 }
 
-/// Writes numbers to a topic, with the flags that follow its name.
-fn produce(cluster: &Cluster, topic: &str, numbers: Range<u64>) {
-    let lines = String::from_iter(numbers.map(|number| format!("{number}\n")));
-    cluster.dlog(["produce"]).args(topic.split(' ')).stdin(lines).ok();
-}
-
 /// A node with the topic `t` of so many numbers, and the queue `q` of it.
 fn with_queue(turn: &Turn, numbers: u64, flags: &str) -> Cluster {
     let cluster = Cluster::start(turn, 1);
     ok(&cluster, "topic create t failed");
-    produce(&cluster, "t", 0..numbers);
+    cluster.produce_numbers("t", 0..numbers);
     ok(&cluster, format!("queue create q --topic t {flags}").trim());
     cluster
 }
@@ -180,7 +173,7 @@ fn eight_workers_share_a_partition_while_its_leader_and_the_coordinator_die() {
     cluster.create_topic("t", 1, &[]);
     ok(&cluster, "queue create q --topic t --lock 3s --deliveries 100 --retry-delay 10ms");
     ok(&cluster, "queue create held --topic t --lock 1h");
-    produce(&cluster, "t", 0..JOBS as u64 / 3);
+    cluster.produce_numbers("t", 0..JOBS as u64 / 3);
     let held = ok(&cluster, "queue take held").json_lines();
 
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
@@ -203,8 +196,7 @@ fn eight_workers_share_a_partition_while_its_leader_and_the_coordinator_die() {
         };
         await_accepts(JOBS * round / 3 - 250);
         cluster.nodes[dead].kill();
-        produce(
-            &cluster,
+        cluster.produce_numbers(
             "t --timeout 60s",
             (JOBS * round / 3) as u64..(JOBS * (round + 1) / 3) as u64,
         );
@@ -231,7 +223,7 @@ fn a_partition_without_a_leader_stops_no_other_and_is_never_shown_as_empty() {
     cluster.create_topic("t", 3, &["--replicas", "1"]);
     ok(&cluster, "queue create q --topic t");
     (0..3).for_each(|partition| {
-        produce(&cluster, &format!("t -p {partition}"), partition..partition + 1)
+        cluster.produce_numbers(&format!("t -p {partition}"), partition..partition + 1)
     });
     let dead = cluster.index_of(&cluster.leader_of("t", 0));
     cluster.nodes[dead].kill();

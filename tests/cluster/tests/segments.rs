@@ -28,10 +28,7 @@ fn roll_at_the_topics_size() {
         1,
         &["--replicas", "3", "--config", &format!("segment.bytes={SEGMENT_BYTES}")],
     );
-    cluster
-        .dlog(["produce", TOPIC, "-", "--key-json", "/tailnum", "--timestamp-json", "/time"])
-        .stdin(input.bytes())
-        .ok();
+    cluster.produce_flights(TOPIC, &input);
     for node in ["n1", "n2", "n3"] {
         input.assert_exact(&format!("what {node} gives"), &cluster.consume(TOPIC, Some(node)));
     }

@@ -26,8 +26,7 @@ fn two_a_node_carry_what_one_does() {
     let leaders = cluster.leaders(TOPIC);
     assert_eq!(leaders.len(), 3, "leadership is spread over the nodes: {leaders:?}");
 
-    let args = ["produce", TOPIC, "-", "--key-json", "/tailnum", "--timestamp-json", "/time"];
-    cluster.dlog(args).stdin(input.bytes()).ok();
+    cluster.produce_flights(TOPIC, &input);
     for node in ["n1", "n2", "n3"] {
         input.assert_exact(&format!("what {node} gives"), &cluster.consume(TOPIC, Some(node)));
     }
@@ -84,8 +83,7 @@ fn the_last_release_takes_appends_on_several_streams() {
     // The streams break, and each must then carry what its shards' replicas have missed.
     cluster.nodes[2].kill();
     let input = Input::sample();
-    let args = ["produce", TOPIC, "-", "--key-json", "/tailnum", "--timestamp-json", "/time"];
-    cluster.dlog(args).stdin(input.bytes()).ok();
+    cluster.produce_flights(TOPIC, &input);
     cluster.restart(2);
     cluster.wait_in_sync(TOPIC);
     input.assert_exact("what n3 gives", &cluster.consume(TOPIC, Some("n3")));

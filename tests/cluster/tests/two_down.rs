@@ -17,8 +17,7 @@ fn stops_writes_but_not_reads_until_one_returns() {
     let input = Input::sample().first(3_000);
     let mut cluster = Cluster::start(&turn, 3);
     cluster.create_topic(TOPIC, PARTITIONS, &["--replicas", "3"]);
-    let args = ["produce", TOPIC, "-", "--key-json", "/tailnum", "--timestamp-json", "/time"];
-    cluster.dlog(args).stdin(input.bytes()).ok();
+    cluster.produce_flights(TOPIC, &input);
     // The survivor knows that all of it is committed before the others go.
     input.assert_exact("what n3 gives", &cluster.consume(TOPIC, Some("n3")));
     cluster.nodes[0].kill();

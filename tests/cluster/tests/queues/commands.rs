@@ -1,8 +1,6 @@
 //! The verbs of `dlog queue` and their routes, with good and bad input.
 
-use super::{
-    await_counts, coordinator, describe, dlog, numbers, ok, produce, receipts, take, with_queue,
-};
+use super::{await_counts, coordinator, describe, dlog, numbers, ok, receipts, take, with_queue};
 use dlog_cluster_tests::http::{Http, JSON};
 use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::{Cluster, Turn, wait};
@@ -112,9 +110,9 @@ fn bad_input_changes_nothing() {
 fn a_queue_begins_where_its_topic_ended_when_it_was_added() {
     let turn = Turn::take("queue-starts");
     let cluster = with_queue(&turn, 3, "--from latest");
-    produce(&cluster, "t", 3..4);
+    cluster.produce_numbers("t", 3..4);
     ok(&cluster, "topic alter t --partitions 2");
-    produce(&cluster, "t -p 1", 4..5);
+    cluster.produce_numbers("t -p 1", 4..5);
     let mut jobs = numbers(&take(&cluster, "-n 9 --timeout 60s"));
     jobs.extend(numbers(&take(&cluster, "-n 9")));
     jobs.sort_unstable();
@@ -126,7 +124,7 @@ fn a_queue_begins_where_its_topic_ended_when_it_was_added() {
             && ok(&cluster, "queue describe q").text().contains("topic t doesn't exist")
     );
     ok(&cluster, "topic create t");
-    produce(&cluster, "t", 7..9);
+    cluster.produce_numbers("t", 7..9);
     assert_eq!(numbers(&take(&cluster, "-n 9")), [7, 8]);
 
     let lines = [1_700_000_000_000_u64, 1_700_000_060_000]
@@ -144,7 +142,7 @@ fn kafkas_seek_in_one_partition_leaves_the_others_of_a_new_topic_at_their_end() 
     let cluster = Cluster::start(&turn, 1);
     cluster.create_topic("t", 2, &[]);
     (0..2).for_each(|partition| {
-        produce(&cluster, &format!("t -p {partition}"), partition..partition + 1)
+        cluster.produce_numbers(&format!("t -p {partition}"), partition..partition + 1)
     });
     let topic = Topic::default()
         .with_topic_name(text("t").into())
@@ -202,7 +200,7 @@ fn curl_is_a_worker() {
     // A take whose client has left uses up no delivery.
     http.send("POST /v1/queues/q/take?max_wait=20s", "", "");
     drop(http);
-    produce(&cluster, "t", 0..1);
+    cluster.produce_numbers("t", 0..1);
     let jobs = wait::until("the job is ready", wait::LONG, || {
         Some(take(&cluster, "")).filter(|jobs| !jobs.is_empty())
     });

@@ -1,6 +1,6 @@
 //! Backups and mirrors keep a queue's settings and start. Jobs behind the start come again.
 
-use super::{describe, dlog, numbers, ok, produce, receipts, take, with_queue};
+use super::{describe, dlog, numbers, ok, receipts, take, with_queue};
 use dlog_cluster_tests::process::Process;
 use dlog_cluster_tests::{Cluster, Turn, verb, wait};
 
@@ -8,7 +8,7 @@ use dlog_cluster_tests::{Cluster, Turn, verb, wait};
 fn source(turn: &Turn) -> Cluster {
     let cluster =
         with_queue(turn, 0, "--from latest --lock 7m --deliveries 9 --dead-letter failed");
-    produce(&cluster, "t", 0..8);
+    cluster.produce_numbers("t", 0..8);
     let mut jobs = take(&cluster, "-n 6");
     ok(&cluster, &format!("queue release q {} --delay 1h", receipts(&[jobs.remove(4)])));
     ok(&cluster, &format!("queue accept q {}", receipts(&jobs)));
@@ -60,7 +60,7 @@ fn a_restore_under_a_queue_that_exists_sets_its_start_first_or_refuses() {
     ok(&cluster, &format!("cluster backup {folder}"));
     ok(&cluster, "queue create later --topic t");
     ok(&cluster, "queue alter q --topic failed");
-    produce(&cluster, "failed", 0..1);
+    cluster.produce_numbers("failed", 0..1);
     ok(&cluster, "topic delete t --yes");
 
     let held = take(&cluster, "");
@@ -78,7 +78,7 @@ fn a_restore_under_a_queue_that_exists_sets_its_start_first_or_refuses() {
     let _worker = Process::start(&mut command, &turn.dir().join("worker"));
     ok(&cluster, &restore)
         .expect_says(&["no start for queue later, which gets all 300 records of t"]);
-    produce(&cluster, "t", 300..301);
+    cluster.produce_numbers("t", 300..301);
     let ran = || std::fs::read_to_string(&done).ok().filter(|text| text.contains("300\n"));
     assert_eq!(wait::until("the new job is done", wait::LONG, ran), "300\n");
     cluster.finish();

@@ -1,8 +1,7 @@
 //! Letters whose jobs a queue doesn't remember are counted, and none expires without a warning.
 
 use super::{
-    await_dead_waiting, client, coordinator, describe, numbers, ok, produce, reject_next, take,
-    with_queue,
+    await_dead_waiting, client, coordinator, describe, numbers, ok, reject_next, take, with_queue,
 };
 use crate::tier;
 use dlog_client::{Record, TimestampMs, TransactionOptions};
@@ -112,7 +111,7 @@ fn write_letters(cluster: &Cluster, queue: &str, flags: &str, count: u64) {
         "message=m",
     ];
     let headers = origin.map(|it| format!(" -H __dlq.errors.{it}")).concat();
-    produce(cluster, &format!("failed {flags} --timeout 60s{headers}"), 0..count);
+    cluster.produce_numbers(&format!("failed {flags} --timeout 60s{headers}"), 0..count);
 }
 
 #[test]
@@ -219,7 +218,7 @@ fn a_worker_needs_no_access_to_the_letters_and_a_second_copy_is_no_second_job() 
     let admin = cluster.login.replace(login.clone());
     ok(&cluster, "queue discard q --dead --yes").expect_says(&["discarded 1"]);
     cluster.login = admin;
-    produce(&cluster, "t", 0..1);
+    cluster.produce_numbers("t", 0..1);
     reject_next(&cluster, "q", 1);
     write_letters(&cluster, "q", "-p 0", 1);
     assert_eq!(ok(&cluster, "queue jobs q --state dead -o json").json_lines().len(), 1);

@@ -1,6 +1,6 @@
 //! A failed job is never gone in silence: it is shown, listed and retried.
 
-use super::{await_counts, coordinator, dlog, numbers, ok, produce, receipts, take, with_queue};
+use super::{await_counts, coordinator, dlog, numbers, ok, receipts, take, with_queue};
 use dlog_cluster_tests::process::Process;
 use dlog_cluster_tests::{Cluster, Scrape, Turn, verb, wait};
 use serde_json::Value;
@@ -20,7 +20,7 @@ fn are_kept_over_a_failover_and_a_restore_and_come_again_by_one_command() {
     let turn = Turn::take("queue-dead");
     let mut cluster = Cluster::start(&turn, 3);
     cluster.create_topic("t", 1, &[]);
-    produce(&cluster, "t", 0..9);
+    cluster.produce_numbers("t", 0..9);
     // The restored records get other offsets.
     ok(&cluster, "topic trim t --to 1 --yes");
     ok(&cluster, "queue create q --topic t --lock 1h --timeout 60s");
@@ -102,7 +102,7 @@ fn in_a_topic_open_and_go_back_to_their_partitions_once_these_take_them() {
     ok(&cluster, "topic create failed --partitions 1");
     let key = turn.dir().join("worker.key").display().to_string();
     let public = ok(&cluster, &format!("key new {key}")).text().trim().to_owned();
-    produce(&cluster, &format!("t -p 1 --encrypt-to {public}"), 0..3);
+    cluster.produce_numbers(&format!("t -p 1 --encrypt-to {public}"), 0..3);
     for queue in ["q", "other"] {
         ok(
             &cluster,
@@ -152,7 +152,7 @@ fn of_a_compacted_topic_replace_no_newer_value_unasked() {
     let turn = Turn::take("queue-overwrite");
     let cluster = with_queue(&turn, 0, "--dead-letter failed --remember-dead false --lock 1h");
     ok(&cluster, "topic alter t --config cleanup.policy=compact");
-    produce(&cluster, "t --key k", 0..1);
+    cluster.produce_numbers("t --key k", 0..1);
     settle(&cluster, "reject", &take(&cluster, ""));
     await_counts(&cluster, &[("dead", 1)]);
     ok(&cluster, "topic trim failed --to 1 --dry-run").expect_says(&["never retried"]);
@@ -169,8 +169,7 @@ fn in_a_topic_are_sent_once_although_their_retry_is_interrupted() {
     let turn = Turn::take("queue-interrupted");
     let cluster = with_queue(&turn, 0, "--dead-letter failed");
     let origin = ["topic=t", "partition=0", "offset=0", "group=q", "delivery.count=1", "message=m"];
-    produce(
-        &cluster,
+    cluster.produce_numbers(
         &format!("failed{}", origin.map(|it| format!(" -H __dlq.errors.{it}")).concat()),
         0..20_000,
     );

@@ -1,6 +1,6 @@
 //! A dead job is finished only once the dead-letter topic has it.
 
-use super::{await_counts, client, describe, dlog, ok, produce, receipts, take, with_queue};
+use super::{await_counts, client, describe, dlog, ok, receipts, take, with_queue};
 use dlog_client::queue::Verdict;
 use dlog_cluster_tests::{Cluster, Turn, wait};
 use std::time::Duration;
@@ -51,7 +51,8 @@ fn a_topic_that_is_deleted_and_made_again_gets_all() {
     ok(&cluster, "queue create q --topic t --dead-letter failed");
     ok(&cluster, "topic delete failed --yes");
     (0..3).for_each(|partition| {
-        produce(&cluster, &format!("t -p {partition}"), 300 * partition..300 * (partition + 1))
+        cluster
+            .produce_numbers(&format!("t -p {partition}"), 300 * partition..300 * (partition + 1))
     });
     while let jobs @ [_, ..] = &take(&cluster, "-n 1000")[..] {
         ok(&cluster, &format!("queue reject q {}", receipts(jobs)));
@@ -94,7 +95,7 @@ fn each_copy_needs_the_grants_of_who_chose_the_topic() {
     }
     ok(cluster, "user grant ann --write failed");
     as_ann("queue create q --topic t --dead-letter failed").expect_code(0);
-    produce(cluster, "t", 0..1);
+    cluster.produce_numbers("t", 0..1);
     ok(cluster, "user revoke ann --write failed");
     as_ann(&format!("queue reject q {}", receipts(&as_ann("queue take q").json_lines())))
         .expect_code(0);
@@ -104,7 +105,7 @@ fn each_copy_needs_the_grants_of_who_chose_the_topic() {
 
     // A topic that an admin adds doesn't drain into hers, and she learns that she misses jobs.
     ok(cluster, "queue alter q --topic secret");
-    produce(cluster, "secret", 1..2);
+    cluster.produce_numbers("secret", 1..2);
     let refused = as_ann("queue take q").expect_code(1).expect_says(&["permission_denied"]);
     assert!(
         !refused.stderr.contains("secret") && !as_ann("queue describe q").text().contains("secret")

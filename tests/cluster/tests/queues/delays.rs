@@ -1,8 +1,6 @@
 //! A job that its producer has delayed is never early, and waiting costs it no delivery.
 
-use super::{
-    await_counts, client, coordinator, describe, dlog, numbers, ok, produce, take, with_queue,
-};
+use super::{await_counts, client, coordinator, describe, dlog, numbers, ok, take, with_queue};
 use crate::clocks;
 use dlog_client::ErrorCode;
 use dlog_client::v1::JobRange;
@@ -36,21 +34,21 @@ fn take_due(cluster: &Cluster, count: usize) -> Vec<u64> {
 fn of_each_door_hold_up_no_other_job_and_wrong_ones_die_with_their_reasons() {
     let turn = Turn::take("queue-delays");
     let cluster = with_queue(&turn, 0, "--delay-max 1h --lock 1h --deliveries 2");
-    produce(&cluster, "t --delay 1h --compression zstd", 1_000..4_000);
-    produce(&cluster, "t --delay 2s", 0..1);
-    produce(&cluster, &format!("t --deliver-at {}", now_ms() + 1_500), 1..2);
+    cluster.produce_numbers("t --delay 1h --compression zstd", 1_000..4_000);
+    cluster.produce_numbers("t --delay 2s", 0..1);
+    cluster.produce_numbers(&format!("t --deliver-at {}", now_ms() + 1_500), 1..2);
     let mut http = Http::to(&cluster.nodes[0]);
     http.ask("POST /v1/topics/t/records?delay=2s", JSON, r#"{"value":"2"}"#).json(200);
     http.ask("POST /v1/topics/t/records?lines&delay=1s", "", "3\n").json(200);
     http.ask("POST /v1/topics/t/records?lines&delay=1h", "", "4000\n").json(200);
     http.ask("POST /v1/topics/t/records?delay=8d", "", "x").json(400);
-    produce(&cluster, "t -H dlog.deliver.at=soon", 5_000..5_001);
+    cluster.produce_numbers("t -H dlog.deliver.at=soon", 5_000..5_001);
     cluster
         .dlog(["produce", "t", "--delay", "2h"])
         .stdin("5001\n")
         .ok()
         .expect_says(&["queue q allows less"]);
-    produce(&cluster, "t", 4..6);
+    cluster.produce_numbers("t", 4..6);
     assert_eq!(take_due(&cluster, 6), [0, 1, 2, 3, 4, 5]);
     await_counts(&cluster, &[("delayed", 3_001), ("locked", 6), ("dead", 2)]);
     let listed = ok(&cluster, "queue jobs q --state dead").text().to_string();
@@ -75,7 +73,7 @@ fn outlast_a_failover_a_seek_a_restore_and_a_mirror() {
     let mut cluster = Cluster::start(&turn, 3);
     cluster.create_topic("t", 1, &[]);
     ok(&cluster, "queue create q --topic t --delay-max 1d --timeout 60s");
-    produce(&cluster, "t --delay 1h --timeout 60s", 0..3);
+    cluster.produce_numbers("t --delay 1h --timeout 60s", 0..3);
     let assert_waits = |cluster: &Cluster| {
         wait::until("the jobs are examined", wait::LONG, || {
             assert_eq!(take(cluster, "-n 9 --timeout 60s"), [] as [Value; 0]);
@@ -132,8 +130,8 @@ fn are_not_shortened_by_a_leader_whose_clock_is_ahead() {
     cluster.create_topic("t", 1, &["--replicas", "1"]);
     ok(&cluster, "queue create q --topic t --delay-max 1d --lock 1h --timeout 60s");
     clocks::set_clock(&files[cluster.index_of(&cluster.leader_of("t", 0))], "+7200");
-    produce(&cluster, "t --delay 1h --timeout 60s", 0..1);
-    produce(&cluster, "t --timeout 60s", 1..2);
+    cluster.produce_numbers("t --delay 1h --timeout 60s", 0..1);
+    cluster.produce_numbers("t --timeout 60s", 1..2);
     assert_eq!(take_due(&cluster, 1), [1]);
     assert_eq!(take(&cluster, "--max-wait 3s --timeout 60s"), [] as [Value; 0]);
     cluster.finish();
@@ -172,7 +170,7 @@ fn are_listed_and_discarded_before_any_worker_has_asked() {
     for (number, flags) in
         (0..).zip(["--delay 1h", "", "--delay 1h", "", "--delay 1h", "--delay 1h", ""])
     {
-        produce(&cluster, format!("t {flags}").trim(), number..number + 1);
+        cluster.produce_numbers(format!("t {flags}").trim(), number..number + 1);
     }
     let delayed = || {
         let jobs = ok(&cluster, "queue jobs q --state delayed -o json").json_lines();
@@ -207,7 +205,7 @@ fn are_listed_and_discarded_before_any_worker_has_asked() {
         .block_on(discard)
         .expect_err("it ends at 7");
     assert_eq!(refused.code(), ErrorCode::InvalidArgument);
-    produce(&cluster, "t --delay 1h", 7..8);
+    cluster.produce_numbers("t --delay 1h", 7..8);
     ok(&cluster, "queue alter q --delay-max 0s --ordered")
         .expect_says(&["may come before their time"]);
     ok(&cluster, "topic alter t --partitions 2 --dry-run")

@@ -1,6 +1,6 @@
 //! A dead job has one life: without a dead-letter topic, with one, and with one that is shared.
 
-use super::{coordinator, describe, dlog, numbers, ok, produce, receipts, take};
+use super::{coordinator, describe, dlog, numbers, ok, receipts, take};
 use dlog_client::queue::Verdict;
 use dlog_cluster_tests::http::{Http, JSON};
 use dlog_cluster_tests::{Cluster, Turn, wait};
@@ -39,8 +39,9 @@ impl World {
                 ),
             );
         }
-        (0..JOBS)
-            .for_each(|job| produce(&cluster, &format!("t --key k{}", job.min(10)), job..job + 1));
+        (0..JOBS).for_each(|job| {
+            cluster.produce_numbers(&format!("t --key k{}", job.min(10)), job..job + 1)
+        });
         let theirs = ok(&cluster, "queue take other -n 99 --timeout 60s").json_lines();
         ok(&cluster, &format!("queue reject other {}", receipts(&theirs[..1])));
         ok(&cluster, &format!("queue accept other {}", receipts(&theirs[1..])));

@@ -1,6 +1,6 @@
 //! What a log may hold besides plain records: gaps, transactions, large and encrypted records.
 
-use super::{await_counts, client, dlog, numbers, ok, produce, receipts, take, with_queue};
+use super::{await_counts, client, dlog, numbers, ok, receipts, take, with_queue};
 use dlog_client::{Record, TimestampMs, TransactionOptions};
 use dlog_cluster_tests::{Cluster, Turn};
 
@@ -17,7 +17,7 @@ fn a_delayed_job_holds_up_none_of_five_thousand() {
     await_counts(&cluster, &[("delayed", 1)]);
 
     // Nobody has to ask for jobs before a loss is counted.
-    produce(&cluster, "t", 5_001..5_011);
+    cluster.produce_numbers("t", 5_001..5_011);
     ok(&cluster, "topic trim t --to 5005 --yes");
     await_counts(&cluster, &[("ready", 6), ("lost", 5)]);
     assert_eq!(numbers(&take(&cluster, "")), [5_005]);
@@ -87,7 +87,7 @@ fn encrypted_jobs_open_in_any_order_and_a_plain_one_is_released() {
     let cluster = with_queue(&turn, 1, "--retry-delay 1h");
     let key = turn.dir().join("worker.key").display().to_string();
     let public = ok(&cluster, &format!("key new {key}")).text().trim().to_owned();
-    produce(&cluster, &format!("t --encrypt-to {public}"), 1..4);
+    cluster.produce_numbers(&format!("t --encrypt-to {public}"), 1..4);
     let jobs = dlog(&cluster, &format!("queue take q -n 3 --decrypt-with {key}")).expect_code(1);
     let jobs = jobs.expect_says(&["a job was released"]).json_lines();
     assert_eq!(numbers(&jobs), [1, 2]);

@@ -1,6 +1,6 @@
 //! An ordered queue has one job in flight for each partition.
 
-use super::{coordinator, describe, numbers, ok, produce, receipts, take};
+use super::{coordinator, describe, numbers, ok, receipts, take};
 use dlog_cluster_tests::http::{Http, JSON};
 use dlog_cluster_tests::{Cluster, Turn};
 
@@ -10,8 +10,8 @@ fn a_retry_holds_back_only_its_partition_over_a_failover_and_a_restore() {
     let mut cluster = Cluster::start(&turn, 3);
     cluster.create_topic("t", 2, &[]);
     // The marker of the first transaction lies between two jobs.
-    produce(&cluster, "t -p 0 --transaction --timeout 60s", 0..1);
-    produce(&cluster, "t -p 0 --timeout 60s", 1..3);
+    cluster.produce_numbers("t -p 0 --transaction --timeout 60s", 0..1);
+    cluster.produce_numbers("t -p 0 --timeout 60s", 1..3);
     ok(&cluster, "queue create q --topic t --ordered --lock 1h --timeout 60s");
     let next = |cluster: &Cluster| take(cluster, "-n 9 --max-wait 20s --timeout 60s");
     let settle = |cluster: &Cluster, verb: &str, jobs: &[_], wanted: &[u64]| {
@@ -25,7 +25,7 @@ fn a_retry_holds_back_only_its_partition_over_a_failover_and_a_restore() {
 
     let killed = coordinator(&cluster);
     cluster.nodes[killed].kill();
-    produce(&cluster, "t -p 1 --timeout 60s", 10..12);
+    cluster.produce_numbers("t -p 1 --timeout 60s", 10..12);
     settle(&cluster, "reject", &next(&cluster), &[10]);
     settle(&cluster, "accept", &next(&cluster), &[11]);
     assert!(take(&cluster, "--timeout 60s").is_empty());

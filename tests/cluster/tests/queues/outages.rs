@@ -1,6 +1,6 @@
 //! Dead jobs whose partitions have no leader, or have lost records in a forced recovery.
 
-use super::{await_dead_waiting, describe, dlog, numbers, ok, produce, reject_next, take};
+use super::{await_dead_waiting, describe, dlog, numbers, ok, reject_next, take};
 use crate::recovery::{kill_all, recover};
 use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::{Cluster, Turn, wait};
@@ -19,8 +19,8 @@ fn a_partition_without_a_leader_stops_no_other_retry_and_no_list() {
     let mut cluster = Cluster::start(&turn, 3);
     place(&cluster, &[("t", "n1"), ("away", "n3"), ("failed", "n3")]);
     ok(&cluster, "queue create q --topic t --topic away --lock 1h --timeout 60s");
-    produce(&cluster, "t --timeout 60s", 0..1);
-    produce(&cluster, "away --timeout 60s", 1..2);
+    cluster.produce_numbers("t --timeout 60s", 0..1);
+    cluster.produce_numbers("away --timeout 60s", 1..2);
     reject_next(&cluster, "q", 2);
     ok(&cluster, "queue alter q --dead-letter failed --timeout 60s");
     cluster.nodes[2].kill();
@@ -52,7 +52,7 @@ fn a_job_whose_record_a_recovery_has_lost_goes_back_from_its_letter() {
     let mut cluster = Cluster::start(&turn, 3);
     place(&cluster, &[("t", "n2"), ("failed", "n1")]);
     ok(&cluster, "queue create q --topic t --dead-letter failed --lock 1h --timeout 60s");
-    produce(&cluster, "t --timeout 60s", 0..2);
+    cluster.produce_numbers("t --timeout 60s", 0..2);
     // With one node down, the survivor has all that is acknowledged.
     cluster.nodes[2].kill();
     reject_next(&cluster, "q", 2);

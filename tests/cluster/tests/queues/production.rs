@@ -1,6 +1,6 @@
 //! `dlog queue work` through deployments, outages, and commands that hang.
 
-use super::{await_counts, dlog, ok, produce, take, with_queue};
+use super::{await_counts, dlog, ok, take, with_queue};
 use dlog_cluster_tests::process::Process;
 use dlog_cluster_tests::{Cluster, Turn, verb, wait};
 use rustix::process::Signal;
@@ -77,7 +77,7 @@ fn a_slow_last_delivery_holds_up_no_job_and_no_orphan_stays() {
     );
     let mut worker = work(&turn, &cluster, "--jobs 2", &script);
     await_file(&turn, "log", "last");
-    produce(&cluster, "t", 1..2);
+    cluster.produce_numbers("t", 1..2);
     await_file(&turn, "log", "quick");
     let orphan = std::fs::read_to_string(turn.dir().join("orphan")).expect("its id");
     let entry = std::path::Path::new("/proc").join(orphan.trim());
@@ -148,7 +148,7 @@ fn an_accept_outlasts_an_outage_and_an_encrypted_job_needs_a_key() {
         .text()
         .trim()
         .to_owned();
-    produce(&cluster, &format!("t --encrypt-to {public}"), 1..2);
+    cluster.produce_numbers(&format!("t --encrypt-to {public}"), 1..2);
     assert_eq!(worker.wait("it ends", wait::LONG).code(), Some(1));
     await_file(&turn, "worker", "job 1 of t/0 is encrypted");
     await_file(&turn, "worker", "1 accepted");

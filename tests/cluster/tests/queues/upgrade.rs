@@ -1,7 +1,7 @@
 //! The steps of the tests of upgrades for dead letters. Version 0.6 notes its retries in a second
 //! queue.
 
-use super::{ok, produce, receipts};
+use super::{ok, receipts};
 use dlog_cluster_tests::{Cluster, Ran, Verb, wait};
 use std::path::Path;
 
@@ -25,7 +25,7 @@ fn reject(cluster: &Cluster, binary: &Path) {
 fn create(cluster: &Cluster, binary: &Path, jobs: u64) {
     run(cluster, binary, "topic create mails mails-failed --partitions 1");
     run(cluster, binary, "queue create mail --topic mails --dead-letter mails-failed --lock 1h");
-    produce(cluster, "mails --timeout 60s", 0..jobs);
+    cluster.produce_numbers("mails --timeout 60s", 0..jobs);
 }
 
 /// Each version's command lets one of two jobs die. The queues have the newest settings that the

@@ -7,10 +7,6 @@ use dlog_client::{
 };
 use dlog_cluster_tests::{Cluster, Turn, wait};
 
-fn produce(cluster: &Cluster, topic: &str, partition: u32, lines: &str) {
-    cluster.dlog(["produce", topic, "-p", &partition.to_string()]).stdin(lines).ok();
-}
-
 /// Checks the next events, in any order: a record's value, or `+` or `-` with a topic and a
 /// partition.
 async fn expect(consumer: &mut SharedConsumer, expected: &str) {
@@ -38,24 +34,24 @@ async fn expect(consumer: &mut SharedConsumer, expected: &str) {
 
 async fn topics_change(cluster: &Cluster, client: &Client) -> Result<(), Error> {
     ["a", "b"].into_iter().for_each(|topic| cluster.create_topic(topic, 1, &[]));
-    produce(cluster, "a", 0, "old");
+    cluster.produce("a -p 0", "old");
     let mut options = SharedOptions::new(["a", "b"]);
     options.from = Start::Latest;
     let mut first = client.shared_consumer("changes", options.clone()).await?;
     expect(&mut first, "+a0 +b0").await;
     first.close().await?;
-    produce(cluster, "b", 0, "meanwhile");
+    cluster.produce("b -p 0", "meanwhile");
     let mut consumer = client.shared_consumer("changes", options).await?;
     expect(&mut consumer, "+a0 +b0 meanwhile").await;
 
     client.admin().add_partitions("a", 2, false).await?;
-    produce(cluster, "a", 1, "added");
+    cluster.produce("a -p 1", "added");
     expect(&mut consumer, "+a1 added").await;
-    produce(cluster, "b", 0, "uncommitted");
+    cluster.produce("b -p 0", "uncommitted");
     expect(&mut consumer, "uncommitted").await;
     cluster.dlog(["topic", "delete", "b", "--yes"]).ok();
     cluster.create_topic("b", 1, &[]);
-    produce(cluster, "b", 0, "reborn");
+    cluster.produce("b -p 0", "reborn");
     expect(&mut consumer, "+b0 -b0 reborn").await;
     consumer.close().await
 }
@@ -65,7 +61,7 @@ async fn only_marked_records_are_handed_over(
     client: &Client,
 ) -> Result<(), Error> {
     cluster.create_topic("m", 2, &[]);
-    produce(cluster, "m", 1, "marked\nunmarked");
+    cluster.produce("m -p 1", "marked\nunmarked");
     let join = || client.shared_consumer("marks", SharedOptions::new(["m"]));
     let mut first = join().await?.by_hand();
     expect(&mut first, "+m0 +m1 marked").await;
@@ -73,12 +69,12 @@ async fn only_marked_records_are_handed_over(
     expect(&mut first, "unmarked").await;
     let mut second = join().await?;
     expect(&mut first, "-m1").await;
-    produce(cluster, "m", 0, "stays");
+    cluster.produce("m -p 0", "stays");
     expect(&mut first, "stays").await;
     first.commit().await?;
     expect(&mut second, "+m1 unmarked").await;
     drop(first);
-    produce(cluster, "m", 0, "next");
+    cluster.produce("m -p 0", "next");
     expect(&mut second, "+m0 next").await;
     second.close().await
 }
@@ -88,8 +84,8 @@ async fn a_staged_offset_holds_back_only_its_partition(
     client: &Client,
 ) -> Result<(), Error> {
     cluster.create_topic("s", 2, &[]);
-    produce(cluster, "s", 0, "copied\nwaits");
-    produce(cluster, "s", 1, "free");
+    cluster.produce("s -p 0", "copied\nwaits");
+    cluster.produce("s -p 1", "free");
     let mut node = TransactionsClient::connect(format!("http://{}", cluster.servers()))
         .await
         .expect("connected");
@@ -126,7 +122,7 @@ async fn offsets_count_only_with_their_transaction(
     client: &Client,
 ) -> Result<(), Error> {
     cluster.create_topic("x", 2, &[]);
-    produce(cluster, "x", 1, "one");
+    cluster.produce("x -p 1", "one");
     let mut producer = client.unnamed_transactional_producer(Default::default()).await?;
     let mut options = SharedOptions::new(["x"]);
     options.transactional = true;
@@ -138,9 +134,9 @@ async fn offsets_count_only_with_their_transaction(
     expect(&mut first, "+x0 +x1 one").await;
     let mut second = client.shared_consumer("once", options).await?;
     expect(&mut first, "-x1").await;
-    produce(cluster, "x", 0, "two");
+    cluster.produce("x -p 0", "two");
     expect(&mut first, "two").await;
-    produce(cluster, "x", 1, "three");
+    cluster.produce("x -p 1", "three");
     first.commit_in(producer.begin()).await?;
     expect(&mut second, "+x1 three").await;
     second.close().await?;

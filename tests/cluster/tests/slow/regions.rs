@@ -9,10 +9,6 @@ fn dlog(cluster: &Cluster, line: &str) -> Ran {
     cluster.dlog(line.split(' ')).args(["--timeout", "60s"]).ok()
 }
 
-fn produce(cluster: &Cluster, topic: &str, lines: &str) {
-    cluster.dlog(["produce", topic, "--timeout", "60s"]).stdin(lines).ok();
-}
-
 #[test]
 fn nodes_that_are_400_ms_apart_form_a_cluster_with_tls_and_replace_a_leader() {
     const ROUND_TRIP: Duration = Duration::from_millis(400);
@@ -22,10 +18,10 @@ fn nodes_that_are_400_ms_apart_form_a_cluster_with_tls_and_replace_a_leader() {
     nodes.iter_mut().zip(&relays).for_each(|(node, relay)| node.relay = Some(relay.port()));
     let mut cluster = Cluster::form_closed(turn.dir(), nodes.into());
     cluster.create_topic("orders", 1, &["--timeout", "60s"]);
-    produce(&cluster, "orders", "first\n");
+    cluster.produce("orders --timeout 60s", "first\n");
     let leader = cluster.index_of(&cluster.leader_of("orders", 0));
     cluster.nodes[leader].kill();
-    produce(&cluster, "orders", "second\n");
+    cluster.produce("orders --timeout 60s", "second\n");
     cluster.nodes[leader].start();
     cluster.nodes[leader].wait_ready();
     cluster.wait_healthy();
@@ -77,7 +73,7 @@ fn leaders_stay_in_the_preferred_rack_while_it_can_lead() {
     cluster.create_topic("own", 3, &["--config", "leader.racks=far"]);
     wait_leads(&cluster, 0, 3);
     cluster.nodes[0].kill();
-    produce(&cluster, "own", "without its rack\n");
+    cluster.produce("own --timeout 60s", "without its rack\n");
     cluster.nodes[0].start();
     cluster.nodes[0].wait_ready();
     wait_leads(&cluster, 0, 3);
@@ -109,13 +105,13 @@ fn the_limit_for_catching_up_holds_back_no_acknowledgement_and_can_be_raised() {
     };
 
     cluster.nodes[2].kill();
-    produce(&cluster, "orders", &backlog);
+    cluster.produce("orders --timeout 60s", backlog.as_str());
     cluster.nodes[2].start();
     cluster.nodes[2].wait_ready();
     cluster.nodes[1].kill();
-    produce(&cluster, "orders", "only n3 can acknowledge this\n");
+    cluster.produce("orders --timeout 60s", "only n3 can acknowledge this\n");
 
-    produce(&cluster, "orders", &backlog);
+    cluster.produce("orders --timeout 60s", backlog.as_str());
     let before = sent(&cluster, "n2");
     cluster.nodes[1].start();
     cluster.nodes[1].wait_ready();
@@ -125,7 +121,7 @@ fn the_limit_for_catching_up_holds_back_no_acknowledgement_and_can_be_raised() {
             Verb::new(&cluster.nodes[1].options().client_address(), ["topic", "list"]).run();
         listed.text().contains("news").then_some(())
     });
-    produce(&cluster, "orders", "n3 acknowledges this\n");
+    cluster.produce("orders --timeout 60s", "n3 acknowledges this\n");
     let held = sent(&cluster, "n2") - before;
     assert!(held < BACKLOG_BYTES / 2.0, "n2 has got {held} bytes");
     dlog(&cluster, "cluster defaults --config replication.throttled.rate=10MiB");
