@@ -2,6 +2,7 @@
 //! parts, its functions.
 
 use crate::tree::stem;
+use proc_macro2::{Span, TokenStream, TokenTree};
 
 /// A function with a body.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,7 +25,7 @@ pub struct RustFile {
     pub path: String,
     /// The text as it stands.
     pub text: String,
-    /// The text with comments and the insides of literals blanked.
+    /// The text with comments and literals blanked.
     pub code: String,
     /// The text with comments blanked.
     pub uncommented: String,
@@ -39,7 +40,7 @@ pub struct RustFile {
 impl RustFile {
     /// Scans a file.
     pub fn scan(path: &str, text: &str) -> RustFile {
-        let (code, uncommented) = blank(text);
+        let (code, uncommented) = blank(path, text);
         let (test_ranges, test_files) = test_parts(path, &code, text);
         let is_test =
             path.starts_with("tests/") || path.contains("/tests/") || path.ends_with("tests.rs");
@@ -108,9 +109,8 @@ impl RustFile {
         functions
     }
 
-    /// The attributes `#[name(…)]`, also inside `cfg_attr`: the byte of the name and what stands in
-    /// its brackets.
-    pub fn attributes(&self, name: &str) -> Vec<(usize, String)> {
+    /// Where a name stands in an attribute, also inside `cfg_attr`.
+    pub fn attributes(&self, name: &str) -> Vec<usize> {
         let bytes = self.code.as_bytes();
         let mut found = Vec::new();
         for (start, _) in self.code.match_indices('#') {
@@ -119,16 +119,7 @@ impl RustFile {
                 continue;
             }
             let Some(close) = matching(bytes, open) else { continue };
-            for at in find_word(&self.code[open..close], name) {
-                let after = open + at + name.len();
-                let inside = match bytes.get(after) {
-                    Some(b'(') => {
-                        matching(bytes, after).map(|end| self.code[after + 1..end].to_string())
-                    }
-                    _ => Some(String::new()),
-                };
-                found.push((open + at, inside.unwrap_or_default()));
-            }
+            found.extend(find_word(&self.code[open..close], name).iter().map(|at| open + at));
         }
         found
     }
@@ -234,118 +225,33 @@ fn module_paths(path: &str, name: &str, named: Option<&str>) -> Vec<String> {
     vec![format!("{base}/{name}.rs"), format!("{base}/{name}/mod.rs")]
 }
 
-/// The text with comments and the insides of literals blanked, and the text with only comments
-/// blanked.
-fn blank(text: &str) -> (String, String) {
-    let bytes = text.as_bytes();
-    let mut code = bytes.to_vec();
-    let mut uncommented = bytes.to_vec();
-    let mut at = 0;
-    while at < bytes.len() {
-        let rest = &bytes[at..];
-        let before = at.checked_sub(1).map(|i| bytes[i]);
-        let (length, is_comment) = match rest[0] {
-            b'/' if rest.starts_with(b"//") => (line_comment(rest), true),
-            b'/' if rest.starts_with(b"/*") => (block_comment(rest), true),
-            b'"' => (quoted(rest, b'"'), false),
-            b'\'' => (char_literal(rest), false),
-            b'r' | b'b' | b'c'
-                if !before.is_some_and(|b| b.is_ascii_alphanumeric() || b == b'_') =>
-            {
-                (prefixed(rest), false)
-            }
-            _ => (0, false),
-        };
-        if length == 0 {
-            at += 1;
+/// The text with comments and literals blanked, and the text with only comments blanked.
+fn blank(path: &str, text: &str) -> (String, String) {
+    let tokens: TokenStream = text.parse().unwrap_or_else(|error| panic!("{path}: {error}"));
+    let mut code = Vec::from_iter(text.bytes().map(|byte| if byte == b'\n' { byte } else { b' ' }));
+    let mut uncommented = code.clone();
+    let mut pending = Vec::from_iter(tokens);
+    while let Some(token) = pending.pop() {
+        let mut spans = vec![token.span()];
+        if let TokenTree::Group(group) = &token {
+            pending.extend(group.stream());
+            spans = vec![group.span_open(), group.span_close()];
+        }
+        let source = &text[token.span().byte_range()];
+        // The lexer makes an attribute of a doc comment, and all its tokens span the comment.
+        if source.starts_with("//") || source.starts_with("/*") {
             continue;
         }
-        for i in at..at + length {
-            if bytes[i] != b'\n' {
-                code[i] = b' ';
-                if is_comment {
-                    uncommented[i] = b' ';
-                }
+        for range in spans.iter().map(Span::byte_range) {
+            let bytes = &text.as_bytes()[range.clone()];
+            uncommented[range.clone()].copy_from_slice(bytes);
+            if !matches!(token, TokenTree::Literal(_)) {
+                code[range].copy_from_slice(bytes);
             }
         }
-        at += length;
     }
-    let utf8 = |bytes| String::from_utf8(bytes).expect("only whole characters are blanked");
+    let utf8 = |bytes| String::from_utf8(bytes).expect("only whole tokens are copied");
     (utf8(code), utf8(uncommented))
-}
-
-fn line_comment(rest: &[u8]) -> usize {
-    rest.iter().position(|b| *b == b'\n').unwrap_or(rest.len())
-}
-
-fn block_comment(rest: &[u8]) -> usize {
-    let mut depth = 0;
-    let mut at = 0;
-    while at < rest.len() {
-        if rest[at..].starts_with(b"/*") {
-            depth += 1;
-            at += 2;
-        } else if rest[at..].starts_with(b"*/") {
-            depth -= 1;
-            at += 2;
-            if depth == 0 {
-                return at;
-            }
-        } else {
-            at += 1;
-        }
-    }
-    rest.len()
-}
-
-fn quoted(rest: &[u8], quote: u8) -> usize {
-    let mut at = 1;
-    while at < rest.len() {
-        match rest[at] {
-            b'\\' => at += 2,
-            b if b == quote => return at + 1,
-            _ => at += 1,
-        }
-    }
-    rest.len()
-}
-
-/// A character, or nothing if this quote begins a lifetime.
-fn char_literal(rest: &[u8]) -> usize {
-    if rest.get(1) == Some(&b'\\') {
-        return quoted(rest, b'\'');
-    }
-    // One character of up to four bytes, then the quote.
-    let width = match rest.get(1) {
-        Some(b) if *b < 0x80 => 1,
-        Some(b) if *b >= 0xf0 => 4,
-        Some(b) if *b >= 0xe0 => 3,
-        Some(_) => 2,
-        None => return 0,
-    };
-    if rest.get(1 + width) == Some(&b'\'') { width + 2 } else { 0 }
-}
-
-/// A literal that begins with `r`, `b`, `br`, `c` or `cr`; nothing if it is only an identifier.
-fn prefixed(rest: &[u8]) -> usize {
-    let letters = rest.iter().take(2).take_while(|b| b"rbc".contains(b)).count();
-    let raw = rest[..letters].contains(&b'r');
-    let hashes = rest[letters..].iter().take_while(|b| **b == b'#').count();
-    match rest.get(letters + hashes) {
-        Some(b'"') if raw => {
-            let mut end = vec![b'"'];
-            end.extend(std::iter::repeat_n(b'#', hashes));
-            let from = letters + hashes + 1;
-            let found = rest[from..].windows(end.len()).position(|w| w == end.as_slice());
-            found.map_or(rest.len(), |i| from + i + end.len())
-        }
-        Some(b'"') if hashes == 0 => letters + quoted(&rest[letters..], b'"'),
-        Some(b'\'') if rest[0] == b'b' && letters == 1 => match char_literal(&rest[1..]) {
-            0 => 0,
-            length => 1 + length,
-        },
-        _ => 0,
-    }
 }
 
 #[cfg(test)]

@@ -63,12 +63,8 @@ fn words_are_whole() {
 }
 
 #[test]
-fn attributes_are_found_with_what_they_hold() {
-    let file = RustFile::scan(
-        "a/src/b.rs",
-        "#![allow(x)]\n#[cfg_attr(y, allow(z, reason = \"w\"))]\nfn f() { allow(1) }",
-    );
-    let inside: Vec<String> =
-        file.attributes("allow").into_iter().map(|(_, inside)| inside).collect();
-    assert_eq!(inside, ["x", "z, reason =    "]);
+fn attributes_are_found_also_inside_others() {
+    let file =
+        RustFile::scan("a/src/b.rs", "#![allow(x)]\n#[cfg_attr(y, allow(z))]\nfn f() { allow(1) }");
+    assert_eq!(file.attributes("allow"), [3, 27]);
 }

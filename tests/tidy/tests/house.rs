@@ -1,12 +1,16 @@
 //! Runs every house rule over the repository.
 
 use dlog_tidy::assert_none;
-use dlog_tidy::rules::sizes::Ratchet;
 use dlog_tidy::rules::{
     arrows, attributes, built_paths, docs, features, folders, idioms, markdown, mutants,
     named_files, paths, purity, runners, sizes, wings, words,
 };
+use dlog_tidy::rust::RustFile;
 use dlog_tidy::tree::Tree;
+use std::sync::LazyLock;
+
+/// Scanning takes a second, so the rules share it.
+static RUST: LazyLock<Vec<RustFile>> = LazyLock::new(|| Tree::load().rust());
 
 #[test]
 fn the_tree_has_this_crate_and_no_build_output() {
@@ -62,14 +66,13 @@ fn one_crate_is_tested_with_the_features_of_all() {
 
 #[test]
 fn folders_use_each_other_in_one_direction() {
-    let files = Tree::load().rust();
-    assert_none("order of folders", &folders::check_order(&files));
-    assert_none("cycles of folders", &folders::check_cycles(&files));
+    assert_none("order of folders", &folders::check_order(&RUST));
+    assert_none("cycles of folders", &folders::check_cycles(&RUST));
 }
 
 #[test]
 fn no_crate_outgrows_the_others() {
-    assert_none("shares", &folders::check_shares(&Tree::load().rust()));
+    assert_none("shares", &folders::check_shares(&RUST));
 }
 
 #[test]
@@ -79,43 +82,34 @@ fn nothing_is_done_wrong_unless_the_simulator_is_asked_to() {
 
 #[test]
 fn files_and_functions_are_short() {
-    let tree = Tree::load();
-    let ratchet =
-        tree.file("tests/tidy/ratchet.toml").expect("the ratchet stands beside this crate");
-    let ratchet =
-        Ratchet::parse(&ratchet.text).unwrap_or_else(|e| panic!("tests/tidy/ratchet.toml {e}"));
-    assert_none("sizes", &sizes::check(&tree.rust(), &ratchet));
+    assert_none("sizes", &sizes::check(&RUST));
 }
 
 #[test]
 fn conditions_are_ifs_and_each_variable_has_its_own_let() {
-    assert_none("idioms", &idioms::check(&Tree::load().rust()));
+    assert_none("idioms", &idioms::check(&RUST));
 }
 
 #[test]
 fn modules_and_limits_are_documented() {
-    let files = Tree::load().rust();
-    assert_none("module docs", &docs::check_modules(&files));
-    assert_none("limit docs", &docs::check_limits(&files));
+    assert_none("module docs", &docs::check_modules(&RUST));
+    assert_none("limit docs", &docs::check_limits(&RUST));
 }
 
 #[test]
 fn nothing_is_left_for_later() {
-    let tree = Tree::load();
-    assert_none("macros", &words::check_macros(&tree.rust()));
-    assert_none("marks", &words::check_marks(&tree.files));
+    assert_none("marks", &words::check_marks(&Tree::load().files));
 }
 
 #[test]
 fn nothing_is_switched_off_without_a_reason() {
-    assert_none("attributes", &attributes::check(&Tree::load().rust()));
+    assert_none("attributes", &attributes::check(&RUST));
 }
 
 #[test]
 fn pure_crates_are_pure_and_files_are_opened_in_one_place() {
-    let files = Tree::load().rust();
-    assert_none("purity", &purity::check(&files));
-    assert_none("pure places", &purity::check_places(&files));
+    assert_none("purity", &purity::check(&RUST));
+    assert_none("pure places", &purity::check_places(&RUST));
 }
 
 #[test]

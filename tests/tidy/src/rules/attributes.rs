@@ -1,24 +1,13 @@
-//! Attributes that switch a check off: a lint needs a reason, and a test a make target that runs
-//! it.
+//! An ignored test needs a make target that runs it.
 
 use crate::Violation;
 use crate::rust::RustFile;
 
-/// Finds `#[allow]` and `#[expect]` without `reason`, and `#[ignore]` without a make target.
+/// Finds `#[ignore]` without a make target.
 pub fn check(files: &[RustFile]) -> Vec<Violation> {
     let mut violations = Vec::new();
     for file in files {
-        for name in ["allow", "expect"] {
-            for (at, inside) in file.attributes(name) {
-                if !inside.contains("reason") {
-                    let message = format!(
-                        "`{name}` without a reason: say why the lint is wrong here, or obey it"
-                    );
-                    violations.push(Violation::new(&file.path, file.line_at(at), message));
-                }
-            }
-        }
-        for (at, _) in file.attributes("ignore") {
+        for at in file.attributes("ignore") {
             let line = file.line_at(at);
             if !file
                 .text
@@ -44,17 +33,6 @@ mod tests {
             check(&[RustFile::scan("a/src/b.rs", text)]).iter().map(|v| v.line).collect();
         lines.sort_unstable();
         lines
-    }
-
-    #[test]
-    fn reasons_are_asked_for() {
-        assert_eq!(
-            lines(
-                "#![allow(x)]\n#[allow(y, reason = \"z\")]\n#[expect(x)]\n#[cfg_attr(a, \
-                 allow(b))]\n"
-            ),
-            [1, 3, 4]
-        );
     }
 
     #[test]
