@@ -187,7 +187,7 @@ fn a_version_that_does_not_say_what_it_recovered_is_not_checked() {
 }
 
 #[test]
-fn what_another_boot_says_is_nothing() {
+fn a_sync_is_noted_only_for_the_boot_that_was_admitted() {
     let mut table = PeerTable::default();
     let (node, boot, shard) = (NodeId(2), Boot { number: 2, random: 7 }, ShardId(0));
     assert!(!table.synced(node, boot, shard, GroupNumber(1)), "never seen");

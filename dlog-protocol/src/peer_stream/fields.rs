@@ -28,13 +28,13 @@ pub struct Fields {
 impl Fields {
     /// Adds a number, unless it is 0, which a reader assumes anyway.
     #[inline]
-    pub fn number(&mut self, tag: u8, value: u64) {
+    pub fn number(&mut self, tag: u64, value: u64) {
         self.optional_number(tag, (value != 0).then_some(value));
     }
 
     /// Adds a number that is `optional` in the .proto file.
     #[inline]
-    pub fn optional_number(&mut self, tag: u8, value: Option<u64>) {
+    pub fn optional_number(&mut self, tag: u64, value: Option<u64>) {
         if let Some(value) = value {
             self.key(tag, NUMBER);
             self.varint(value);
@@ -42,7 +42,7 @@ impl Fields {
     }
 
     /// Adds bytes, even if there are none.
-    pub fn bytes(&mut self, tag: u8, value: Bytes) {
+    pub fn bytes(&mut self, tag: u64, value: Bytes) {
         self.key(tag, BYTES);
         self.varint(value.len() as u64);
         if value.len() < SHARED_BYTES_MIN {
@@ -58,7 +58,7 @@ impl Fields {
     /// # Panics
     /// If it has 256 MiB or more.
     #[inline]
-    pub fn nested(&mut self, tag: u8, fill: impl FnOnce(&mut Fields)) {
+    pub fn nested(&mut self, tag: u64, fill: impl FnOnce(&mut Fields)) {
         self.key(tag, BYTES);
         let at = self.copied.len();
         self.copied.extend_from_slice(&[0; NESTED_LENGTH_BYTES]);
@@ -77,9 +77,9 @@ impl Fields {
     }
 
     #[inline]
-    fn key(&mut self, tag: u8, wire_type: u8) {
+    fn key(&mut self, tag: u64, wire_type: u8) {
         debug_assert!(tag < 16, "the key has one byte");
-        self.copied.push(tag << 3 | wire_type);
+        self.copied.push((tag as u8) << 3 | wire_type);
     }
 
     #[inline]

@@ -79,7 +79,8 @@ fn settle_logins(config: &NodeConfig, address: &str) -> anyhow::Result<()> {
         );
         return Ok(());
     }
-    // A start with users that failed has left them. They would later pass for a sign of logins.
+    // A failed start with `--dev-users` left certificates. Remove them, or the next start assumes
+    // that authentication is on.
     if certs.exists() {
         fs::remove_dir_all(&certs).with_context(|| format!("can't remove {}", certs.display()))?;
     }

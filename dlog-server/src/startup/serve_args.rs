@@ -26,7 +26,7 @@ use dlog_http::settings::{HttpConfig, HttpMode, Origins};
 use dlog_metrics::process;
 use dlog_node::base::certificates::Certificates;
 use dlog_node::base::config::{
-    DISK_STALL, EXPIRY_CHECK_INTERVAL, KAFKA_MEMBERS, MemberTimes, NodeConfig, SHARDS_MAX,
+    DISK_STALL, EXPIRY_CHECK_INTERVAL, KAFKA_MEMBERS, MemberTimes, NodeConfig, SHARDS_SETTING_MAX,
 };
 use dlog_node::base::user_rules::UserRules;
 use dlog_replication::command::SetTopicDefaults;
@@ -281,8 +281,8 @@ impl ServeArgs {
 
 /// Parses `--shards`.
 fn parse_shards(text: &str) -> Result<u16, String> {
-    let number = text.parse().ok().filter(|number| (1..=SHARDS_MAX).contains(number));
-    number.ok_or_else(|| format!("it must be a number from 1 to {SHARDS_MAX}"))
+    let number = text.parse().ok().filter(|number| (1..=SHARDS_SETTING_MAX).contains(number));
+    number.ok_or_else(|| format!("it must be a number from 1 to {SHARDS_SETTING_MAX}"))
 }
 
 /// Parses an optional value with a unit, and adds the flag to the error.

@@ -111,10 +111,8 @@ fn a_recorded_commit_index_outlives_a_power_loss_without_a_checkpoint() {
             .expect("durable");
         store.note_commit(id(1), LogIndex(1)).expect("noted");
         if records {
-            assert_eq!(
-                [(); 2].map(|()| store.journal.record_commits().expect("durable").is_some()),
-                [true, false]
-            );
+            assert!(store.journal.record_commits().expect("durable").is_some());
+            assert!(store.journal.record_commits().expect("durable").is_none(), "nothing is left");
         }
         disk.crash();
         assert_eq!(open(&disk).1[0].state.commit, LogIndex(records.into()));
@@ -275,7 +273,7 @@ impl Driver {
             75..82 => store.seal()?,
             82..88 => drop(store.prepare(16 << 10)?),
             88..94 if store.is_checkpointing() => {
-                drop(store.checkpoint_slice(self.random.usize(1..4))?)
+                store.checkpoint_slice(self.random.usize(1..4))?;
             }
             88..94 => store.begin_checkpoint(self.tables())?,
             _ => store.checkpoint(self.tables())?,

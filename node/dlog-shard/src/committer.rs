@@ -137,6 +137,17 @@ enum Group {
     NoRoom,
 }
 
+/// How a turn ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TurnEnd {
+    /// More is queued, so the next turn follows at once.
+    Busy,
+    /// The next turn comes after a pause, unless there is a message.
+    Paused,
+    /// As `Paused`, and a group waits for the flusher.
+    WaitsForFlusher,
+}
+
 /// The journal of a shard, and the writes and requests that wait for it.
 ///
 /// Invariant: while a stop waits as the `barrier`, no message is taken.
@@ -150,6 +161,7 @@ pub struct Committer<D: Disk> {
     budget: Budget,
     barrier: Option<Barrier>,
     held: Held,
+    /// No seal follows the last group yet.
     unsealed: bool,
     /// The next journal file isn't ready yet.
     preparing: bool,
@@ -162,10 +174,7 @@ pub struct Committer<D: Disk> {
     checkpoints: Checkpoints,
     /// When the journal's files are to be replaced.
     erase_at: Option<MonotonicTime>,
-    /// The next turn comes after a pause, unless there is a message.
-    pauses: bool,
-    /// A group waits for the flusher.
-    waits: bool,
+    last_turn: TurnEnd,
     closed: bool,
 }
 
@@ -195,8 +204,7 @@ impl<D: Disk> Committer<D> {
             flusher_stuck: false,
             checkpoints: Checkpoints::new(options.idle_checkpoint_rate),
             erase_at: None,
-            pauses: false,
-            waits: false,
+            last_turn: TurnEnd::Busy,
             closed: false,
         }
     }
@@ -211,7 +219,7 @@ impl<D: Disk> Committer<D> {
         now: MonotonicTime,
         port: &mut impl CommitterPort,
     ) -> Result<Next, StorageError> {
-        if !self.waits {
+        if self.last_turn != TurnEnd::WaitsForFlusher {
             // While a group waits for segments, the disk is as slow as they are.
             port.send(CommitterOutput::Begins(Work::JournalFile));
         }
@@ -221,12 +229,11 @@ impl<D: Disk> Committer<D> {
         }
         let is_gathering = self.queue.gathered().is_some();
         let round_pause = self.follow_budget(now, port);
-        if self.pauses && !came && !self.waits && !is_gathering {
+        if self.last_turn == TurnEnd::Paused && !came && !is_gathering {
             self.idle(now, port)?;
         }
         let group = self.commit_group(now, port)?;
         self.erase(now, port)?;
-        self.waits = group == Group::Waits;
         if group == Group::NoRoom {
             self.ask_for_checkpoint(now, true, port);
         }
@@ -238,12 +245,16 @@ impl<D: Disk> Committer<D> {
         self.backlog.set_unpaced(is_short || self.options.budget.has_journal_disk);
         self.ask_for_checkpoint(now, false, port);
         self.look_at_room(now, port)?;
-        self.pauses = group != Group::Durable || (self.queue.is_empty() && self.barrier.is_none());
-        if !self.pauses {
-            return Ok(Next::Now);
-        }
-        if !self.waits {
-            port.send(CommitterOutput::Rests);
+        let has_more = !self.queue.is_empty() || self.barrier.is_some();
+        self.last_turn = match group {
+            Group::Durable if has_more => TurnEnd::Busy,
+            Group::Waits => TurnEnd::WaitsForFlusher,
+            Group::Durable | Group::Empty | Group::NoRoom => TurnEnd::Paused,
+        };
+        match self.last_turn {
+            TurnEnd::Busy => return Ok(Next::Now),
+            TurnEnd::Paused => port.send(CommitterOutput::Rests),
+            TurnEnd::WaitsForFlusher => {}
         }
         match group {
             Group::Waits => port.send(CommitterOutput::Waits(Work::SegmentsBehind)),

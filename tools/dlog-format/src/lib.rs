@@ -1,4 +1,5 @@
-//! How records, results, errors and units are read from people and shown to them.
+//! What the commands, the HTTP gateway and SQL share: how records, results, errors and units are
+//! read and shown, and also retries, the analysis of racks, and the state of a schema registry.
 
 pub mod addresses;
 pub mod base64;

@@ -87,7 +87,7 @@ impl FromStr for Plan {
             })
         };
         let ranges: Option<Vec<JobRange>> = text.split_terminator(',').map(range).collect();
-        ranges.map(Plan).ok_or("it isn't the plan of a dry run")
+        ranges.map(Plan).ok_or("send the value from the answer of a dry run unchanged")
     }
 }
 

@@ -295,3 +295,40 @@ pub fn delete_mode(state: &State, subject: Option<&str>) -> Result<(Vec<Edit>, S
         mode(state, subject).to_owned(),
     ))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What is stored of a request, or the status of its refusal.
+    fn checked(request: Value) -> std::result::Result<Value, u16> {
+        let request = request.as_object().expect("an object");
+        checked_config(request).map(Value::from).map_err(|refusal| refusal.status())
+    }
+
+    #[test]
+    fn a_level_is_stored_in_capitals_under_one_name() {
+        let full = Ok(json!({"compatibility": "FULL"}));
+        assert_eq!(checked(json!({"compatibility": "full", "unknown": 1})), full);
+        assert_eq!(checked(json!({"compatibilityLevel": "FULL", "compatibility": null})), full);
+        assert_eq!(checked(json!({"compatibility": "FULL", "compatibilityLevel": "NONE"})), full);
+    }
+
+    #[test]
+    fn a_request_with_a_wrong_value_or_without_any_is_refused() {
+        assert_eq!(checked(json!({"compatibility": "SIDEWAYS"})), Err(422));
+        assert_eq!(checked(json!({"compatibility": null})), Err(422));
+        assert!(checked(json!({"compatibility": "FULL", "normalize": "yes"})).is_err());
+    }
+
+    #[test]
+    fn a_feature_that_dlog_lacks_is_refused_only_if_it_is_used() {
+        for (name, _) in UNSUPPORTED {
+            assert!(
+                checked(json!({"compatibility": "FULL", name: {"rules": []}})).is_ok(),
+                "{name}"
+            );
+            assert!(checked(json!({"compatibility": "FULL", name: "used"})).is_err(), "{name}");
+        }
+    }
+}

@@ -319,7 +319,7 @@ pub(super) async fn warn_of_topics(
 ) {
     for topic in topics {
         if admin.describe_topic(topic).await.is_ok_and(|it| dlog_jobs::compacts(&it.config)) {
-            out::note(queue_losses::of_replaced_jobs(queue, topic));
+            out::note(queue_losses::warning_of_replaced_jobs(queue, topic));
         }
     }
     note_retention(admin, dead_letter.unwrap_or_default()).await;

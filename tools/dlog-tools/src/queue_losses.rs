@@ -71,7 +71,7 @@ impl Queues {
     }
 
     /// The warnings for a topic that loses these offsets of its partitions.
-    pub fn of_trim(&self, topic: &str, cuts: &BTreeMap<u32, Range<u64>>) -> Vec<String> {
+    pub fn warnings_of_trim(&self, topic: &str, cuts: &BTreeMap<u32, Range<u64>>) -> Vec<String> {
         let unfinished = self.warnings(topic, |queue| {
             let lost = queue.partitions.iter().filter(|one| one.topic == topic).filter_map(|one| {
                 let cut = cuts.get(&one.partition)?;
@@ -92,13 +92,15 @@ impl Queues {
         });
         [
             unfinished,
-            self.of_dead_jobs(topic, |partition| cuts.get(&partition).cloned().unwrap_or_default()),
+            self.warnings_of_dead_jobs(topic, |partition| {
+                cuts.get(&partition).cloned().unwrap_or_default()
+            }),
         ]
         .concat()
     }
 
     /// The warnings for a topic that is about to be deleted.
-    pub async fn of_deletion(&self, client: &Client, topic: &str) -> Vec<String> {
+    pub async fn warnings_of_deletion(&self, client: &Client, topic: &str) -> Vec<String> {
         let unfinished = self.warnings(topic, |queue| {
             let name = escape(&queue.queue);
             if queue.dead_letter.as_deref() == Some(topic) {
@@ -111,14 +113,14 @@ impl Queues {
         });
         [
             unfinished,
-            self.of_dead_jobs(topic, |_| 0..u64::MAX),
-            self.of_letters(client, topic, |_| 0..u64::MAX).await,
+            self.warnings_of_dead_jobs(topic, |_| 0..u64::MAX),
+            self.warnings_of_letters(client, topic, |_| 0..u64::MAX).await,
         ]
         .concat()
     }
 
     /// The warnings for the waiting letters among the offsets that each partition loses.
-    pub async fn of_letters(
+    pub async fn warnings_of_letters(
         &self,
         client: &Client,
         topic: &str,
@@ -148,7 +150,7 @@ impl Queues {
     }
 
     /// The warnings for a topic whose retention becomes shorter.
-    pub fn of_retention(&self, topic: &str) -> Vec<String> {
+    pub fn warnings_of_retention(&self, topic: &str) -> Vec<String> {
         let count = |known: &Known| {
             known
                 .dead
@@ -178,7 +180,7 @@ impl Queues {
 
     /// The warnings for a topic that gets these settings. Health warns of the queues that are
     /// unknown here. The `excepted` queues are about to get another limit.
-    pub fn of_delays(
+    pub fn warnings_of_delays(
         &self,
         topic: &str,
         config: &BTreeMap<String, String>,
@@ -186,11 +188,11 @@ impl Queues {
     ) -> Vec<String> {
         let queues =
             self.0.iter().flatten().filter(|known| !excepted.contains(&known.queue.queue.as_str()));
-        queues.filter_map(|known| of_delays(&known.queue, topic, config)).collect()
+        queues.filter_map(|known| warning_of_delays(&known.queue, topic, config)).collect()
     }
 
     /// The warnings for a topic that gets more partitions.
-    pub fn of_added_partitions(&self, topic: &str) -> Vec<String> {
+    pub fn warnings_of_added_partitions(&self, topic: &str) -> Vec<String> {
         let queues = self.0.iter().flatten().map(|known| &known.queue);
         let ordered =
             queues.filter(|queue| queue.is_ordered && queue.topics.iter().any(|own| own == topic));
@@ -205,7 +207,7 @@ impl Queues {
     }
 
     /// The warnings for the dead jobs among the offsets that each partition loses.
-    fn of_dead_jobs(&self, topic: &str, cut: impl Fn(u32) -> Range<u64>) -> Vec<String> {
+    fn warnings_of_dead_jobs(&self, topic: &str, cut: impl Fn(u32) -> Range<u64>) -> Vec<String> {
         let in_cut = |jobs: &JobRange| {
             let cut = cut(jobs.partition);
             cut.end.min(jobs.end).saturating_sub(cut.start.max(jobs.first))
@@ -221,10 +223,10 @@ impl Queues {
     }
 
     /// The warnings for a topic that is compacted from now on.
-    pub fn of_compaction(&self, topic: &str) -> Vec<String> {
+    pub fn warnings_of_compaction(&self, topic: &str) -> Vec<String> {
         self.warnings(topic, |queue| {
             if queue.topics.iter().any(|own| own == topic) {
-                return Some(of_replaced_jobs(&queue.queue, topic));
+                return Some(warning_of_replaced_jobs(&queue.queue, topic));
             }
             let name = escape(&queue.queue);
             (queue.dead_letter.as_deref() == Some(topic)).then(|| {
@@ -238,7 +240,7 @@ impl Queues {
 
     /// The warnings for a topic that gets so many records from a backup, which `has_start` for some
     /// queues.
-    pub fn of_restore(
+    pub fn warnings_of_restore(
         &self,
         topic: &str,
         records: u64,
@@ -278,7 +280,7 @@ pub async fn warn_of_delays(admin: &Admin, queue: &str) {
     }
     for topic in &queue.topics {
         if let Ok(described) = admin.describe_topic(topic).await {
-            of_delays(&queue, topic, &described.config)
+            warning_of_delays(&queue, topic, &described.config)
                 .into_iter()
                 .for_each(dlog_format::out::note);
         }
@@ -318,7 +320,7 @@ fn deletes(config: &BTreeMap<String, String>) -> bool {
     config.get("cleanup.policy").is_none_or(|policy| policy.contains("delete"))
 }
 
-fn of_delays(
+fn warning_of_delays(
     queue: &QueueDescription,
     topic: &str,
     config: &BTreeMap<String, String>,
@@ -435,7 +437,7 @@ pub fn unfinished(
     (count > 0 || !is_known).then(|| Unfinished { count, dying: sum(|jobs| jobs.dying), is_known })
 }
 
-pub fn of_replaced_jobs(queue: &str, topic: &str) -> String {
+pub fn warning_of_replaced_jobs(queue: &str, topic: &str) -> String {
     format!(
         "warning: compaction of {topic} removes a job of queue {} once its key has a newer record, \
          and the queue doesn't count that as lost",
@@ -453,7 +455,9 @@ mod tests {
         let options = ClientOptions::new(["127.0.0.1:1"]).with_timeout(Duration::from_millis(50));
         let client = Client::lazy(options, None).expect("it has a server");
         let queues = Queues::find(&client).await;
-        for warnings in [queues.of_deletion(&client, "t").await, queues.of_compaction("t")] {
+        for warnings in
+            [queues.warnings_of_deletion(&client, "t").await, queues.warnings_of_compaction("t")]
+        {
             assert!(
                 warnings.concat().contains("it is unknown whether a queue uses t"),
                 "{warnings:?}"

@@ -252,7 +252,7 @@ fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
                     &client.admin(),
                     name.as_str(),
                     args.dry_run,
-                    queues.of_deletion(&client, name.as_str()).await,
+                    queues.warnings_of_deletion(&client, name.as_str()).await,
                 )
                 .await
             })
@@ -277,7 +277,7 @@ async fn ask_and_delete(client: &Client, name: &str) -> anyhow::Result<()> {
         .with_context(|| format!("can't delete topic {name}"))?;
     queue_losses::Queues::find(client)
         .await
-        .of_deletion(client, name)
+        .warnings_of_deletion(client, name)
         .await
         .into_iter()
         .for_each(out::note);

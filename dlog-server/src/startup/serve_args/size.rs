@@ -4,7 +4,7 @@ use super::ServeArgs;
 use dlog_format::units;
 use dlog_memory::Budget;
 use dlog_memory::budget::BYTES_MIN;
-use dlog_node::base::config::SHARDS_MAX;
+use dlog_node::base::config::SHARDS_SETTING_MAX;
 use dlog_node::base::limits::memory_of_process;
 use dlog_storage::OsDisk;
 use dlog_storage::directory::identity;
@@ -60,8 +60,10 @@ fn disk_bytes(dir: &Path) -> u64 {
 
 fn fitting_shards(cores: usize, memory: Budget, journal_bytes: u64) -> u16 {
     let journals = usize::try_from(journal_bytes / JOURNAL_BYTES).unwrap_or(usize::MAX);
-    (cores / CORES_PER_SHARD).min(memory.shards_max()).min(journals).clamp(1, SHARDS_MAX.into())
-        as u16
+    (cores / CORES_PER_SHARD)
+        .min(memory.shards_max())
+        .min(journals)
+        .clamp(1, SHARDS_SETTING_MAX.into()) as u16
 }
 
 #[cfg(test)]
@@ -75,7 +77,7 @@ mod tests {
             (64, 64, 4, 4),
             (64, 64, 100, 16),
             (2, 0, 0, 1),
-            (512, 512, 512, SHARDS_MAX),
+            (512, 512, 512, SHARDS_SETTING_MAX),
         ] {
             assert_eq!(
                 fitting_shards(cores, Budget::new(memory_gib << 30), journal_gib << 30),

@@ -151,8 +151,9 @@ pub enum WithoutTls {
     Anonymous,
 }
 
-/// The limit of `--shards`. More journals on one disk would only compete for its syncs.
-pub const SHARDS_MAX: u16 = 64;
+/// The limit of `--shards`. More journals on one disk would only compete for its syncs. The
+/// formats allow more: [`dlog_core::limits::SHARDS_MAX`].
+pub const SHARDS_SETTING_MAX: u16 = 64;
 /// The default disk timeouts. They are longer than the usual pauses of cloud disks, but short
 /// enough for clients.
 pub const DISK_STALL: StallBounds =
@@ -219,8 +220,8 @@ impl NodeConfig {
             }
         }
         ensure!(
-            (1..=SHARDS_MAX).contains(&self.shards),
-            "--shards is {}; it must be between 1 and {SHARDS_MAX}",
+            (1..=SHARDS_SETTING_MAX).contains(&self.shards),
+            "--shards is {}; it must be between 1 and {SHARDS_SETTING_MAX}",
             self.shards
         );
         let StallBounds { stuck_after, hopeless_after } = self.disk_stall;

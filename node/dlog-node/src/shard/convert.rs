@@ -1,4 +1,4 @@
-//! Writes and reads consensus messages as the `RaftMessage`s of `peer.proto`, whose tags these are.
+//! Writes and reads consensus messages as the `RaftMessage`s of `peer.proto`.
 //! Their content is validated by `dlog-consensus`.
 
 use bytes::Bytes;
@@ -9,7 +9,35 @@ use dlog_protocol::v1;
 use prost::Message;
 
 /// The tag of a bundle's `messages`.
-const MESSAGES: u8 = 2;
+const MESSAGES: u64 = 2;
+
+/// The tags of `RaftMessage`.
+mod message_tag {
+    pub const LOG: u64 = 1;
+    pub const FROM: u64 = 2;
+    pub const TO: u64 = 3;
+    pub const KIND: u64 = 4;
+    pub const TERM: u64 = 5;
+    pub const LOG_TERM: u64 = 6;
+    pub const INDEX: u64 = 7;
+    pub const COMMIT: u64 = 8;
+    pub const COMMIT_TERM: u64 = 9;
+    pub const ENTRIES: u64 = 10;
+    pub const REJECT: u64 = 11;
+    pub const REJECT_HINT: u64 = 12;
+    pub const CONTEXT: u64 = 13;
+    pub const PRIORITY: u64 = 14;
+    pub const SNAPSHOT: u64 = 15;
+}
+
+/// The tags of `RaftEntry`.
+mod entry_tag {
+    pub const TERM: u64 = 1;
+    pub const INDEX: u64 = 2;
+    pub const KIND: u64 = 3;
+    pub const PAYLOAD: u64 = 4;
+    pub const BASE_OFFSET: u64 = 5;
+}
 
 /// Why one message of a bundle can't be read.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -27,29 +55,32 @@ pub enum Unreadable {
 /// Adds a message to the fields of a bundle.
 pub fn write(message: PeerMessage, bundle: &mut Fields) {
     bundle.nested(MESSAGES, |fields| {
-        fields.number(1, message.log.0);
-        fields.number(2, message.from.0);
-        fields.number(3, message.to.0);
-        fields.number(4, message.kind.number().into());
-        fields.number(5, message.term.0);
-        fields.number(6, message.log_term.0);
-        fields.number(7, message.index.0);
-        fields.number(8, message.commit.0);
-        fields.number(9, message.commit_term.0);
+        fields.number(message_tag::LOG, message.log.0);
+        fields.number(message_tag::FROM, message.from.0);
+        fields.number(message_tag::TO, message.to.0);
+        fields.number(message_tag::KIND, message.kind.number().into());
+        fields.number(message_tag::TERM, message.term.0);
+        fields.number(message_tag::LOG_TERM, message.log_term.0);
+        fields.number(message_tag::INDEX, message.index.0);
+        fields.number(message_tag::COMMIT, message.commit.0);
+        fields.number(message_tag::COMMIT_TERM, message.commit_term.0);
         for entry in message.entries {
-            fields.nested(10, |fields| write_entry(entry, fields));
+            fields.nested(message_tag::ENTRIES, |fields| write_entry(entry, fields));
         }
-        fields.number(11, message.reject.into());
-        fields.number(12, message.reject_hint.0);
+        fields.number(message_tag::REJECT, message.reject.into());
+        fields.number(message_tag::REJECT_HINT, message.reject_hint.0);
         if !message.context.is_empty() {
-            fields.bytes(13, message.context.into());
+            fields.bytes(message_tag::CONTEXT, message.context.into());
         }
         // An `sint64` has its sign in the lowest bit.
-        fields.number(14, u64::from(((message.priority << 1) ^ (message.priority >> 31)) as u32));
+        fields.number(
+            message_tag::PRIORITY,
+            u64::from(((message.priority << 1) ^ (message.priority >> 31)) as u32),
+        );
         if let Some(snapshot) = message.snapshot {
             let WireSnapshot { index, term, membership, data } = *snapshot;
             let snapshot = v1::RaftSnapshot { index: index.0, term: term.0, membership, data };
-            fields.bytes(15, snapshot.encode_to_vec().into());
+            fields.bytes(message_tag::SNAPSHOT, snapshot.encode_to_vec().into());
         }
     });
 }
@@ -60,11 +91,11 @@ fn write_entry(entry: WireEntry, fields: &mut Fields) {
     } else {
         None
     };
-    fields.number(1, entry.term.0);
-    fields.number(2, entry.index.0);
-    fields.number(3, entry.kind as u64);
-    fields.bytes(4, entry.payload);
-    fields.optional_number(5, base_offset);
+    fields.number(entry_tag::TERM, entry.term.0);
+    fields.number(entry_tag::INDEX, entry.index.0);
+    fields.number(entry_tag::KIND, entry.kind as u64);
+    fields.bytes(entry_tag::PAYLOAD, entry.payload);
+    fields.optional_number(entry_tag::BASE_OFFSET, base_offset);
 }
 
 /// Passes each message of a bundle to `take`, or else its log and why it can't be read. Returns the
@@ -81,7 +112,7 @@ pub fn read_bundle(
     while !rest.is_empty() {
         let before = rest;
         match take_field(&mut rest)? {
-            (tag, Value::Bytes(fields)) if tag == u64::from(MESSAGES) => {
+            (MESSAGES, Value::Bytes(fields)) => {
                 let nobody = (LogId(0), ReplicaId(0), ReplicaId(0));
                 let mut message =
                     PeerMessage::blank(MessageKind::Append, nobody, Term::ZERO, LogIndex::ZERO);
@@ -100,25 +131,33 @@ fn read(mut rest: &[u8], bundle: &Bytes, message: &mut PeerMessage) -> Result<()
     let mut kind = 0;
     while !rest.is_empty() {
         match take_field(&mut rest)? {
-            (1, Value::Number(log)) => message.log = LogId(log),
-            (2, Value::Number(from)) => message.from = ReplicaId(from),
-            (3, Value::Number(to)) => message.to = ReplicaId(to),
-            (4, Value::Number(number)) => kind = number,
-            (5, Value::Number(term)) => message.term = Term(term),
-            (6, Value::Number(term)) => message.log_term = Term(term),
-            (7, Value::Number(index)) => message.index = LogIndex(index),
-            (8, Value::Number(index)) => message.commit = LogIndex(index),
-            (9, Value::Number(term)) => message.commit_term = Term(term),
-            (10, Value::Bytes(fields)) => message.entries.push(read_entry(fields, bundle)?),
-            (11, Value::Number(reject)) => message.reject = reject != 0,
-            (12, Value::Number(index)) => message.reject_hint = LogIndex(index),
-            (13, Value::Bytes(context)) => message.context = Bytes::copy_from_slice(context).into(),
-            (14, Value::Number(signed)) => {
+            (message_tag::LOG, Value::Number(log)) => message.log = LogId(log),
+            (message_tag::FROM, Value::Number(from)) => message.from = ReplicaId(from),
+            (message_tag::TO, Value::Number(to)) => message.to = ReplicaId(to),
+            (message_tag::KIND, Value::Number(number)) => kind = number,
+            (message_tag::TERM, Value::Number(term)) => message.term = Term(term),
+            (message_tag::LOG_TERM, Value::Number(term)) => message.log_term = Term(term),
+            (message_tag::INDEX, Value::Number(index)) => message.index = LogIndex(index),
+            (message_tag::COMMIT, Value::Number(index)) => message.commit = LogIndex(index),
+            (message_tag::COMMIT_TERM, Value::Number(term)) => message.commit_term = Term(term),
+            (message_tag::ENTRIES, Value::Bytes(fields)) => {
+                message.entries.push(read_entry(fields, bundle)?)
+            }
+            (message_tag::REJECT, Value::Number(reject)) => message.reject = reject != 0,
+            (message_tag::REJECT_HINT, Value::Number(index)) => {
+                message.reject_hint = LogIndex(index)
+            }
+            (message_tag::CONTEXT, Value::Bytes(context)) => {
+                message.context = Bytes::copy_from_slice(context).into()
+            }
+            (message_tag::PRIORITY, Value::Number(signed)) => {
                 message.priority =
                     i32::try_from(signed >> 1).map_err(|_| Malformed)? ^ -((signed & 1) as i32);
             }
-            (15, Value::Bytes(fields)) => message.snapshot = Some(read_snapshot(fields)?),
-            (0..=15, _) => return Err(Malformed.into()),
+            (message_tag::SNAPSHOT, Value::Bytes(fields)) => {
+                message.snapshot = Some(read_snapshot(fields)?)
+            }
+            (0..=message_tag::SNAPSHOT, _) => return Err(Malformed.into()),
             _ => {}
         }
     }
@@ -139,12 +178,12 @@ fn read_entry(mut rest: &[u8], bundle: &Bytes) -> Result<WireEntry, Unreadable> 
     let (mut term, mut index, mut kind, mut payload, mut base_offset) = Default::default();
     while !rest.is_empty() {
         match take_field(&mut rest)? {
-            (1, Value::Number(number)) => term = Term(number),
-            (2, Value::Number(number)) => index = LogIndex(number),
-            (3, Value::Number(number)) => kind = number,
-            (4, Value::Bytes(bytes)) => payload = bytes,
-            (5, Value::Number(number)) => base_offset = Some(number),
-            (0..=5, _) => return Err(Malformed.into()),
+            (entry_tag::TERM, Value::Number(number)) => term = Term(number),
+            (entry_tag::INDEX, Value::Number(number)) => index = LogIndex(number),
+            (entry_tag::KIND, Value::Number(number)) => kind = number,
+            (entry_tag::PAYLOAD, Value::Bytes(bytes)) => payload = bytes,
+            (entry_tag::BASE_OFFSET, Value::Number(number)) => base_offset = Some(number),
+            (0..=entry_tag::BASE_OFFSET, _) => return Err(Malformed.into()),
             _ => {}
         }
     }

@@ -192,6 +192,6 @@ fn unknown_kinds_are_refused_and_unknown_fields_skipped() {
     // The tags 16 to 19, with a varint, eight bytes, a length and four bytes.
     let newer = [&[0x80, 1, 5, 0x89, 1][..], &[0; 8], &[0x92, 1, 1, 0, 0x9d, 1], &[0; 4]].concat();
     let fields = [generated(&append([])).encode_to_vec(), newer].concat();
-    let bundle = [vec![MESSAGES << 3 | 2, fields.len() as u8], fields].concat();
+    let bundle = [vec![(MESSAGES as u8) << 3 | 2, fields.len() as u8], fields].concat();
     assert_eq!(read_all(&bundle.into()).expect("a bundle").0, [Ok(append([]))]);
 }

@@ -94,14 +94,12 @@ fn a_nested_message_is_found_whether_its_writer_has_counted_map_entries_or_not()
         "map<string, int32> m = 1; message A { int32 a = 1; } message B { string b = 2; }",
     );
     let nested = |index: u8, data: &[u8]| decode(&codec, &[&[4, 0, 2 * index], data].concat());
-    assert_eq!(
-        [nested(0, b"\x08\x01"), nested(1, b"\x08\x01")],
-        [(); 2].map(|()| Ok(r#"{"a":1}"#.to_owned()))
-    );
-    assert_eq!(
-        [nested(1, b"\x12\x01x"), nested(2, b"\x12\x01x")],
-        [(); 2].map(|()| Ok(r#"{"b":"x"}"#.to_owned()))
-    );
+    for index in [0, 1] {
+        assert_eq!(nested(index, b"\x08\x01"), Ok(r#"{"a":1}"#.to_owned()));
+    }
+    for index in [1, 2] {
+        assert_eq!(nested(index, b"\x12\x01x"), Ok(r#"{"b":"x"}"#.to_owned()));
+    }
     assert_refused(nested(3, b""), "no message at the path [0, 3]");
     let written =
         codec.encoder(7, Some("M.B")).expect("a message").encode(&serde_json::json!({}), b"");

@@ -254,12 +254,12 @@ async fn warn_of_losses(
     }
     let queues = Queues::find(client).await;
     if dlog_jobs::compacts(changed) {
-        queues.of_compaction(name).into_iter().for_each(out::note);
+        queues.warnings_of_compaction(name).into_iter().for_each(out::note);
     }
-    queues.of_delays(name, after, delaying).into_iter().for_each(out::note);
+    queues.warnings_of_delays(name, after, delaying).into_iter().for_each(out::note);
     let Some(deletion) = deletion else { return false };
     out::note(deletion.warning(name));
-    queues.of_retention(name).into_iter().for_each(out::note);
+    queues.warnings_of_retention(name).into_iter().for_each(out::note);
     true
 }
 

@@ -162,7 +162,7 @@ impl Restore {
                 })
             };
             queues
-                .of_restore(&plan.name, plan.missing_records(), has_start)
+                .warnings_of_restore(&plan.name, plan.missing_records(), has_start)
                 .into_iter()
                 .for_each(out::note);
         }

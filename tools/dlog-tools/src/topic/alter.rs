@@ -95,7 +95,7 @@ async fn add_partitions(
     if before != partitions {
         queue_losses::Queues::find(client)
             .await
-            .of_added_partitions(name)
+            .warnings_of_added_partitions(name)
             .into_iter()
             .for_each(out::note);
     }
@@ -134,7 +134,7 @@ async fn alter_one(
     if queue_losses::changes_retention(&config)
         && let Ok(after) = admin.alter_topic(name, config.clone(), true).await
     {
-        queues().await.of_delays(name, &after, &[]).into_iter().for_each(out::note);
+        queues().await.warnings_of_delays(name, &after, &[]).into_iter().for_each(out::note);
     }
     if let Some(deletion) = DeletionJson::of(&admin, name, &config).await {
         // A change that the cluster refuses deletes nothing.
@@ -147,7 +147,7 @@ async fn alter_one(
         };
         let after = after.with_context(cannot)?;
         out::note(deletion.warning(name));
-        queues().await.of_retention(name).into_iter().for_each(out::note);
+        queues().await.warnings_of_retention(name).into_iter().for_each(out::note);
         // Scripts that were written for earlier versions have no --yes.
         if !dry_run && !args.yes && confirm::has_terminal() {
             confirm::agreed(&format!("Set {}?", changes(&before.config, &after).join(", ")))
@@ -168,7 +168,7 @@ async fn alter_one(
     }
     tables::warn_of_retention(name, &asked, &after);
     if dlog_jobs::compacts(&asked) {
-        queues().await.of_compaction(name).into_iter().for_each(out::note);
+        queues().await.warnings_of_compaction(name).into_iter().for_each(out::note);
     }
     let changes = changes(&before.config.into_iter().collect(), &after);
     if dry_run {

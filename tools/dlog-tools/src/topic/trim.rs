@@ -101,9 +101,9 @@ async fn trim_now(args: TrimArgs) -> anyhow::Result<Exit> {
         );
         let queues = Queues::find(&client).await;
         let of_letters = queues
-            .of_letters(&client, name, |it| offsets.get(&it).cloned().unwrap_or_default())
+            .warnings_of_letters(&client, name, |it| offsets.get(&it).cloned().unwrap_or_default())
             .await;
-        queues.of_trim(name, &offsets).into_iter().chain(of_letters).for_each(out::note);
+        queues.warnings_of_trim(name, &offsets).into_iter().chain(of_letters).for_each(out::note);
     }
     if args.dry_run {
         for Cut { partition, log_start, to, records, has_transactions } in cuts {

@@ -1,4 +1,4 @@
-//! Creates, alters and describes queues. Any node forwards these calls to the coordinator's.
+//! Creates, alters and describes queues. Any node forwards these calls to the queue's coordinator.
 
 use super::{QueueApi, dead_letters, unknown_queue};
 use crate::api::groups::finding::catalogue_for;
