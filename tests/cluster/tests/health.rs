@@ -112,3 +112,20 @@ fn warns_of_a_slow_disk() {
     producing.finish(Duration::from_secs(120)).assert_all_acked(4_000);
     cluster.finish();
 }
+
+#[test]
+fn does_not_warn_of_the_address_that_the_node_had_before_its_start() {
+    let turn = Turn::take("health-moved");
+    let mut cluster = Cluster::start(&turn, 3);
+    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    // Without a majority, the node can't register its new address.
+    let mut options = cluster.nodes[0].options().clone();
+    options.client = cluster.nodes[1].options().client;
+    cluster.nodes[0] = dlog_cluster_tests::Node::new(options);
+    cluster.nodes[0].start();
+    let health = wait::until("the node answers", wait::LONG, || {
+        let ran = cluster.dlog(["cluster", "health"]).run();
+        ran.text().contains("node_down").then_some(ran)
+    });
+    assert!(!health.text().contains("address_unreachable"), "{health}");
+}

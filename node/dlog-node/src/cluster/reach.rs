@@ -21,6 +21,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
 pub async fn unreachable(context: &NodeContext) -> BTreeMap<NodeId, Reason> {
     let mut tries = JoinSet::new();
     for info in context.catalogue().nodes().filter(|info| info.is_registered()) {
+        if context.may_have_moved(info) {
+            continue;
+        }
         // One of several listeners may serve the host of a container, which can't be tried from
         // here.
         let can_try = |address: &&String| {

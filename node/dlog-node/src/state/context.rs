@@ -24,6 +24,7 @@ use dlog_memory::Memory;
 use dlog_metrics::Metrics;
 use dlog_protocol::{status, v1};
 use dlog_replication::Catalogue;
+use dlog_replication::catalogue::NodeInfo;
 use dlog_storage::{ClusterId, Identity};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -287,13 +288,18 @@ impl NodeContext {
         error
     }
 
+    /// Whether an entry is of this node, but from before its start. Registering a new address takes
+    /// a moment, and a majority.
+    pub(crate) fn may_have_moved(&self, info: &NodeInfo) -> bool {
+        info.node == self.node_id() && info.boot < self.identity.boot.number
+    }
+
     /// The address of a node for clients of this listener; `None` until the node has registered.
     pub fn client_address(&self, node: NodeId) -> Option<String> {
         let catalogue = self.catalogue();
         let info = catalogue.node(node).filter(|info| !info.client_address.is_empty())?;
-        // This node may have moved, and can't register its new address without a majority.
-        let is_outdated = node == self.node_id() && info.boot < self.identity.boot.number;
-        let own = if is_outdated { self.config.clients.get(self.listener) } else { None };
+        let own =
+            if self.may_have_moved(info) { self.config.clients.get(self.listener) } else { None };
         Some(
             own.map_or(info.client_address_at(self.listener), |own| own.advertise.as_str())
                 .to_string(),
