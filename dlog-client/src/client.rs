@@ -47,6 +47,7 @@ pub struct Client {
     inner: Arc<Inner>,
     pub(crate) isolation: Isolation,
     pub(crate) selection: Arc<crate::Selection>,
+    pub(crate) has_strict_timeout: bool,
 }
 
 #[derive(Debug)]
@@ -185,6 +186,7 @@ impl Client {
             inner: Arc::new(inner),
             isolation: Isolation::Committed,
             selection: Arc::default(),
+            has_strict_timeout: false,
         }
     }
 
@@ -235,6 +237,15 @@ impl Client {
     /// [`idempotent`](ProducerOptions::idempotent).
     pub fn fail_stop_producer(&self, options: ProducerOptions) -> Result<Producer, Error> {
         Producer::new(self.clone(), options, true)
+    }
+
+    /// Makes producers that stop at a failure give up at their timeout, and not ask for an unknown
+    /// outcome after it. It isn't part of the stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_strict_timeout(mut self) -> Client {
+        self.has_strict_timeout = true;
+        self
     }
 
     /// Creates a consumer of a topic. Returns once it is known where each partition's reading

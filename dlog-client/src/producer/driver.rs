@@ -23,6 +23,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
@@ -129,6 +130,8 @@ impl Driver {
         let topic_bytes =
             if topic.max_batch_bytes == 0 { usize::MAX } else { topic.max_batch_bytes };
         let options = &shared.options;
+        let overtime =
+            if shared.client.has_strict_timeout { Duration::ZERO } else { options.timeout };
         let queue = PartitionQueue::new(PartitionQueueOptions {
             place: format!("{}/{partition}", topic.name),
             codec: options.codec,
@@ -137,7 +140,7 @@ impl Driver {
             idempotent: options.idempotent,
             own_id,
             seed: random_seed(),
-            stops: shared.stops.then_some(options.timeout),
+            stops: shared.stops.then_some(overtime),
         });
         let stopped = shared.stopped.subscribe();
         let sealer = shared

@@ -6,10 +6,7 @@ use std::time::Duration;
 
 const TOPIC: &str = "flights";
 const PARTITIONS: u32 = 3;
-const TIMEOUT: Duration = Duration::from_secs(4);
-/// What a process needs beside its deadline, on a loaded machine: this asks for "within", not for a
-/// speed.
-const SLACK: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 #[test]
 fn stops_writes_but_not_reads_until_one_returns() {
@@ -20,6 +17,8 @@ fn stops_writes_but_not_reads_until_one_returns() {
     cluster.produce_flights(TOPIC, &input);
     // The survivor knows that all of it is committed before the others go.
     input.assert_exact("what n3 gives", &cluster.consume(TOPIC, Some("n3")));
+    // It still takes the first write below, whose outcome is then unknown.
+    cluster.dlog(["partition", "transfer", "flights/0", "--to", "n3", "--wait"]).ok();
     cluster.nodes[0].kill();
     cluster.nodes[1].kill();
 
@@ -28,7 +27,7 @@ fn stops_writes_but_not_reads_until_one_returns() {
         let args =
             ["produce", TOPIC, "-p", &partition.to_string(), "--timeout", &timeout, "-o", "json"];
         let ran = cluster.dlog(args).stdin("lost?\n").run().expect_codes(&[1, 3]);
-        assert!(ran.took < TIMEOUT + SLACK, "a write without a quorum ends in time: {ran}");
+        assert!(ran.took < 2 * TIMEOUT, "a write without a quorum waits for one timeout: {ran}");
         assert!(
             !ran.stderr.trim().is_empty(),
             "a write without a quorum says why it failed: {ran}"

@@ -4,6 +4,7 @@
 
 use dlog_cluster_tests::{Cluster, Turn, Verb, verb, wait};
 use rustix::process::{Pid, Signal, kill_process};
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, channel};
@@ -58,6 +59,7 @@ impl Load {
         let status =
             wait::until("the produce ends", wait::LONG, || self.child.try_wait().expect("a child"));
         drop(self.acks);
+        self.writer.join().expect("the input was read to its end");
         (status.code(), self.stderr.join().expect("it doesn't panic"))
     }
 }
@@ -75,40 +77,37 @@ fn a_node_that_stands_still_leaves_no_line_unaccounted_for() {
     cluster.create_topic("three", 3, &[]);
     let loads = ["one", "three"].map(|topic| (topic, Load::start(&cluster, topic)));
     cluster.nodes[0].pause();
-    // Both have given up sending when they take the rest of their input; they still ask what became
-    // of what was sent.
-    let loads = loads.map(|(topic, load)| {
-        wait::until("the rest of the input is read", wait::LONG, || {
-            load.writer.is_finished().then_some(())
-        });
-        (topic, load)
-    });
+    let ended = loads.map(|(topic, load)| (topic, load.end()));
     cluster.nodes[0].resume();
 
-    for (topic, load) in loads {
-        let (code, said) = load.end();
-        assert_eq!(code, Some(1), "all is known: {said}");
+    for (topic, (code, said)) in ended {
+        assert_eq!(code, Some(3), "what was in flight is unknown: {said}");
         let command = said.lines().last().expect("a command").trim();
         let lines = command.rsplit_once("--lines ").expect("the missing lines").1;
-        let missing: Vec<u32> = lines.split(',').flat_map(range).collect();
+        let missing = BTreeSet::from_iter(lines.split(',').flat_map(range));
+        let lines = said.split_once("may or may not be in the topic: ").expect("unknown lines").1;
+        let lines = lines.split_once(';').expect("advice follows").0;
+        let unknown = BTreeSet::from_iter(lines.split(',').flat_map(range));
+        let is_known = |line: &u32| !unknown.contains(line);
         let mut there = values(&cluster, topic);
         if topic == "one" {
             assert!(there.iter().copied().eq(1..=there.len() as u32), "no gap, and in order");
         }
+        there.retain(is_known);
         there.extend(missing);
         there.sort_unstable();
-        assert!(there.into_iter().eq(1..=LINES), "each line is there or missing: {said}");
+        assert!(
+            there.into_iter().eq((1..=LINES).filter(is_known)),
+            "each line is there, missing or unknown: {said}"
+        );
 
         let args: Vec<&str> = command.split(' ').skip(1).filter(|arg| *arg != "-v").collect();
         Verb::new(&cluster.servers(), args).stdin(input()).ok();
         let mut all = values(&cluster, topic);
-        if topic == "three" {
-            all.sort_unstable();
-        }
-        assert!(
-            all.into_iter().eq(1..=LINES),
-            "the command completes {topic}, without a double: {command}"
-        );
+        all.sort_unstable();
+        assert!(all.is_sorted_by(|one, next| one < next), "{topic} has no line twice: {command}");
+        all.retain(is_known);
+        assert!(all.into_iter().eq((1..=LINES).filter(is_known)), "{command} completes {topic}");
     }
     cluster.finish();
 }
