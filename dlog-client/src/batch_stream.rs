@@ -32,6 +32,8 @@ const OPENING: Duration = Duration::from_secs(2);
 const FINDING: Duration = Duration::from_secs(3);
 /// Each of these three waits, for a patient stream.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// How long a following stream looks for a current replica before its reader is told.
+const BEHIND_AFTER: Duration = Duration::from_secs(5);
 /// How long a stream may fail without a warning.
 const WARN_AFTER: Duration = Duration::from_secs(30);
 
@@ -67,6 +69,8 @@ pub struct BatchStream {
     stale_since: Option<Instant>,
     /// The first failure since the last response or warning.
     failing_since: Option<Instant>,
+    /// The first failure since the last response.
+    outage_since: Option<Instant>,
     open: Option<(NodeInfo, Streaming<v1::ConsumeResponse>, StreamPermit)>,
 }
 
@@ -104,6 +108,7 @@ impl BatchStream {
             tries: Tries::new(Retry::Always, random_seed()),
             stale_since: None,
             failing_since: None,
+            outage_since: None,
             open: None,
         }
     }
@@ -180,6 +185,12 @@ impl BatchStream {
         self.open.as_ref().is_none_or(|(_, _, permit)| permit.is_wanted())
     }
 
+    /// Whether a following stream has found only replicas without a leader, or none, for a while.
+    pub(crate) fn may_be_behind(&self) -> bool {
+        self.request.follow
+            && self.outage_since.is_some_and(|since| since.elapsed() >= BEHIND_AFTER)
+    }
+
     /// Whether a replica outside the preferred rack has been read for this long.
     pub(crate) fn returns_to_rack(&mut self, after: Duration) -> bool {
         self.turns.goes_back(self.clock.now(), after)
@@ -199,6 +210,7 @@ impl BatchStream {
                 if is_unbounded { Deadline::never() } else { Deadline::after(self.timeout) };
             self.tries.reset();
             self.turns.succeeded();
+            self.outage_since = None;
             self.failing_since = None;
         }
         (self.request.from, self.idle_since) =
@@ -211,11 +223,17 @@ impl BatchStream {
         if self.is_patient && self.deadline == Deadline::never() {
             self.deadline = Deadline::after(self.timeout);
         }
+        if self.request.follow && error.code() == ErrorCode::NoLeader && self.open.is_some() {
+            // The replica took the stream, so a reader at the end of a last survivor goes on
+            // trying.
+            self.deadline = Deadline::never();
+        }
         // Another replica may have an intact copy of a damaged batch, or may repair it.
         self.tries.set_elsewhere(self.node.is_none() || self.is_patient);
         if error.code() == ErrorCode::WrongCluster && self.client.view().is_replaced {
             return Err(error.of_read());
         }
+        self.outage_since.get_or_insert_with(Instant::now);
         self.warn_of_outage(&error);
         let error = match error.code() {
             _ if self.is_patient && self.deadline.has_passed() => return Err(error),

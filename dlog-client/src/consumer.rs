@@ -23,7 +23,7 @@ use crate::metadata::{NodeInfo, Topic};
 pub(crate) use decrypting::check_decryption;
 use dlog_core::limits::{CONSUME_ANSWER_BYTES_MAX, PARTITIONS_PER_TOPIC_MAX};
 use dlog_core::{ErrorCode, NodeId, Offset, PartitionIndex, TimestampMs, TopicId};
-use reader::Chunk;
+use reader::{Chunk, Outages};
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -178,6 +178,7 @@ pub struct Consumer {
     chunks: mpsc::Receiver<Result<Chunk, Error>>,
     current: VecDeque<ConsumedRecord>,
     pub(crate) warnings: Vec<String>,
+    outages: Outages,
     failed: bool,
     /// The next offset of each partition, as of the chunk before the current one.
     positions: BTreeMap<u32, Offset>,
@@ -264,6 +265,7 @@ impl Consumer {
             chunks,
             current: VecDeque::new(),
             warnings,
+            outages: Outages::default(),
             failed: false,
             positions,
             chunk_end: None,
@@ -326,8 +328,9 @@ impl Stream for Consumer {
                 return Poll::Ready(None);
             }
             match ready!(self.chunks.poll_recv(context)) {
-                Some(Ok(chunk)) => {
-                    self.warnings.extend(chunk.warning);
+                Some(Ok(mut chunk)) => {
+                    let warning = self.outages.take_warning(&mut chunk);
+                    self.warnings.extend(warning);
                     self.note_move(chunk.moved);
                     let end =
                         chunk.records.back().map(|last| (last.partition, last.offset.plus(1)));

@@ -20,9 +20,12 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
+use tokio::time::Instant;
 
 /// How long records may wait for the caller before the reader considers ending their stream.
 const UNREAD: Duration = Duration::from_secs(1);
+/// The readers of a consumer notice one outage within this time of each other.
+const SAME_OUTAGE: Duration = Duration::from_secs(30);
 /// Bytes of decoded records after which they are passed on before the next batch is decoded. A
 /// response may have thousands of batches that each decompress to megabytes.
 const CHUNK_BYTES: usize = 8 * MIB;
@@ -33,6 +36,8 @@ pub(crate) struct Chunk {
     pub(crate) records: VecDeque<ConsumedRecord>,
     /// A warning for the caller's user about an event before these records.
     pub(crate) warning: Option<String>,
+    /// Whether the warning says that the reader may be behind.
+    pub(crate) is_outage: bool,
     /// Only without records: a partition, and the offset to which a gap or a filter has moved its
     /// position.
     pub(crate) passed: Option<(u32, Offset)>,
@@ -47,6 +52,26 @@ pub(crate) struct Chunk {
     pub(crate) until: Option<(u32, Offset)>,
     /// Only without records.
     pub(crate) added: Option<NewPartitions>,
+}
+
+/// Passes on one warning of an outage, although the readers of all partitions notice it.
+#[derive(Debug, Default)]
+pub(crate) struct Outages {
+    warned_at: Option<Instant>,
+}
+
+impl Outages {
+    /// The warning of a chunk, unless it repeats another reader's.
+    pub(crate) fn take_warning(&mut self, chunk: &mut Chunk) -> Option<String> {
+        let warning = chunk.warning.take()?;
+        if chunk.is_outage {
+            if self.warned_at.is_some_and(|at| at.elapsed() < SAME_OUTAGE) {
+                return None;
+            }
+            self.warned_at = Some(Instant::now());
+        }
+        Some(warning)
+    }
 }
 
 /// Partitions that were added to a topic, with its newer metadata.
@@ -112,6 +137,7 @@ impl Reader {
         ahead: &Arc<Semaphore>,
         chunks: &Chunks,
     ) -> Result<(), Error> {
+        let mut has_warned = false;
         while !self.position.is_at_end() && !chunks.is_closed() {
             let recovered = match self.read_call(ahead, chunks).await {
                 Err(error) if error.code() == ErrorCode::OffsetOutOfRange => {
@@ -121,8 +147,23 @@ impl Reader {
                 Ok(()) => Ok(()),
             };
             recovered.map_err(Error::of_read)?;
+            let may_be_behind = self.stream.may_be_behind();
+            if may_be_behind && !has_warned {
+                self.warn_of_outage(chunks).await;
+            }
+            has_warned = may_be_behind;
         }
         Ok(())
+    }
+
+    async fn warn_of_outage(&self, chunks: &Chunks) {
+        let warning = format!(
+            "no replica of {}/{} that has a leader can be read, so this reader may be behind; it \
+             keeps trying",
+            self.topic.name, self.partition
+        );
+        let chunk = Chunk { warning: Some(warning), is_outage: true, ..Chunk::default() };
+        chunks.send(Ok(Chunk { reader: self.number, ..chunk })).await.unwrap_or(());
     }
 
     /// Handles a next offset that can't be read: continues where [`OnGap`] says, with a warning.

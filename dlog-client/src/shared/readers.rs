@@ -4,7 +4,7 @@ use super::member::TopicPartition;
 use super::starts::Beginning;
 use crate::client::Client;
 use crate::consumer::range::Range;
-use crate::consumer::reader::{Chunk, Reader};
+use crate::consumer::reader::{Chunk, Outages, Reader};
 use crate::consumer::{CHUNKS_AHEAD, ConsumerOptions, PARTITIONS_AHEAD};
 use crate::encryption::{Decryption, Opener};
 use crate::error::Error;
@@ -23,6 +23,7 @@ pub(super) struct Readers {
     options: Arc<ConsumerOptions>,
     pub(super) decryption: Option<Decryption>,
     pub(super) warnings: Vec<String>,
+    outages: Outages,
     ahead: Arc<Semaphore>,
     sender: mpsc::Sender<Result<Chunk, Error>>,
     chunks: mpsc::Receiver<Result<Chunk, Error>>,
@@ -66,6 +67,7 @@ impl Readers {
             options,
             decryption,
             warnings,
+            outages: Outages::default(),
             ahead,
             sender,
             chunks,
@@ -171,7 +173,7 @@ impl Readers {
         if task.is_none() {
             return Ok(None);
         }
-        self.warnings.extend(chunk.warning.take());
+        self.warnings.extend(self.outages.take_warning(chunk));
         if let (Some(opener), Some((partition, next))) = (opener.as_mut(), chunk.moved.take()) {
             opener.goes_on_at(partition, next);
         }

@@ -5,7 +5,8 @@
 //! Each stream is a task that reads a chunk, sends it, and reads the next. At the end of the log it
 //! waits for the replica's progress. It does so only if it has read everything up to the last bound
 //! that it saw, so it misses no record. The task ends when the client disconnects, loses its
-//! permission or leaves a chunk unread for too long, the node stops, or the replica is deleted.
+//! permission or leaves a chunk unread for too long, the node stops, or the replica is deleted. A
+//! following stream also ends when it has sent all, and its replica reaches no leader.
 
 mod encoding;
 mod outgoing;
@@ -38,6 +39,10 @@ const JUST_COMMITTED: Duration = Duration::from_millis(20);
 
 /// The longest silence of a stream that waits for its quota, for the object store or for a scan.
 const SILENCE_MAX: Duration = Duration::from_millis(500);
+
+/// How long a following stream waits for an election before it ends. With the wait for records
+/// before it, that is less than the silence after which clients give up.
+const ELECTION_WAIT: Duration = Duration::from_secs(2);
 
 /// The request of one stream, and the replica that it reads.
 struct Consumer {
@@ -235,6 +240,9 @@ impl Consumer {
                         Ok(Ok(())) => {}
                         Ok(Err(_)) => return Err(self.gone().into()),
                         Err(_) if self.input.follow || outgoing.is_holding() => {
+                            if !outgoing.is_holding() {
+                                self.check_reaches_leader(&mut watch).await?;
+                            }
                             self.send_marks(
                                 outgoing.complete(self.answer(Vec::new(), next)),
                                 answers,
@@ -250,6 +258,19 @@ impl Consumer {
                 }
             }
         }
+    }
+
+    /// Call it before an empty answer, which says that there are no new records. A replica without
+    /// a leader can't know that. It sends no such answer on a new stream either, because a client
+    /// that gets one begins its search for another replica anew.
+    async fn check_reaches_leader(&self, watch: &mut Progress) -> Result<(), ErrorDetail> {
+        let patience = if self.context.is_cut_off() { Duration::ZERO } else { ELECTION_WAIT };
+        let elected = watch.wait_for(|progress| self.context.reaches_leader(progress));
+        if tokio::time::timeout(patience, elected).await.is_ok() {
+            return Ok(());
+        }
+        let text = "this replica reaches no leader, so it may be behind; continue at another node";
+        Err(ErrorDetail::rejected(ErrorCode::NoLeader, Stage::Replication, text))
     }
 
     /// The offset at which the stream's reads must stop.

@@ -64,6 +64,7 @@ pub async fn answer(
     address: Option<IpAddr>,
     request: Request,
 ) -> Result<Option<(EncodedResponse, Reservation)>, Fault> {
+    session.referrals.note_request(broker);
     super::elsewhere::check_current(broker, request.key()).await?;
     let mut memory = broker.context().memory().answers.reservation();
     loop {

@@ -8,7 +8,9 @@ use super::Broker;
 use super::metadata::broker_id;
 use super::request::Fault;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
+use kafka_protocol::messages::metadata_response::{
+    MetadataResponsePartition, MetadataResponseTopic,
+};
 use kafka_protocol::messages::{ApiKey, BrokerId, MetadataResponse};
 
 /// A connection gets this many answers that point elsewhere. With three replicas, they name both
@@ -19,6 +21,8 @@ const ANSWERS_MAX: usize = 2;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trouble {
     CutOff,
+    /// Most other nodes refuse connections. They have ended, or a firewall rejects this node.
+    Alone,
     Behind,
 }
 
@@ -32,24 +36,37 @@ pub struct Referral {
 /// The referrals that one connection has got in a row.
 #[derive(Debug, Default)]
 pub struct Referrals {
+    /// Whether the connection had a request while the node was current.
+    was_served: bool,
     count: usize,
     turn: usize,
 }
 
 impl Referrals {
+    /// Call it for each request.
+    pub fn note_request(&mut self, broker: &Broker) {
+        self.was_served = self.was_served || !broker.context().may_be_outdated();
+    }
+
     /// Call it before a Metadata request is answered. Returns `None` if the node can answer as
     /// usual.
     ///
     /// # Errors
-    /// If the client has ignored the earlier referrals.
+    /// If the client has ignored the earlier referrals, or has better metadata than this node.
     pub async fn next(&mut self, broker: &Broker) -> Result<Option<Referral>, Fault> {
         let trouble = match broker.context().until_current().await {
+            // An error for a whole topic would make Java forget its partitions, and its group
+            // rebalance. Only a new client needs the list of the other nodes that comes with it.
+            Err(_) if self.was_served => {
+                return Err(Fault::Later("the node's cluster metadata is out of date"));
+            }
             Err(_) => Trouble::Behind,
-            Ok(()) if broker.context().is_cut_off() => Trouble::CutOff,
-            Ok(()) => {
+            Ok(()) if !broker.context().is_cut_off() => {
                 self.count = 0;
                 return Ok(None);
             }
+            Ok(()) if broker.context().majority_has_ended() => Trouble::Alone,
+            Ok(()) => Trouble::CutOff,
         };
         // Some clients open a new connection for each request, so the first turn must vary too.
         self.turn = if self.count == 0 {
@@ -63,11 +80,27 @@ impl Referrals {
         }
         Ok(Some(Referral { trouble, turn: self.turn }))
     }
+
+    /// Call it with the answer. A last survivor keeps the clients whose partitions all have
+    /// leaders.
+    pub fn note(&mut self, referral: Option<Referral>, answer: &MetadataResponse) {
+        let is_led = |topic: &MetadataResponseTopic| {
+            topic.error_code == 0 && topic.partitions.iter().all(|it| it.leader_id != BrokerId(-1))
+        };
+        let is_alone = referral.is_some_and(|referral| referral.trouble == Trouble::Alone);
+        if is_alone && !answer.topics.is_empty() && answer.topics.iter().all(is_led) {
+            self.count = 0;
+        }
+    }
 }
 
 impl Referral {
-    /// Changes an answer so that the client turns to other nodes.
+    /// Changes an answer so that the client turns to other nodes. A node that may be the last one
+    /// tells the truth instead, and only ends the connection later.
     pub fn apply(self, broker: &Broker, answer: &mut MetadataResponse) {
+        if self.trouble == Trouble::Alone {
+            return;
+        }
         let own = broker_id(broker.context().node_id());
         let Some(other) = answer.brokers.iter().map(|node| node.node_id).find(|node| *node != own)
         else {

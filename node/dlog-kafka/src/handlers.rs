@@ -56,7 +56,11 @@ pub async fn handle(
         ApiKey::Metadata => {
             let client = api_versions::printable(request.client_id().unwrap_or_default());
             let referral = session.referrals.next(broker).await?;
-            reply!(request, it.distinct => metadata::answer(broker, it, version, &client, referral).await)
+            reply!(request, it.distinct => {
+                let answer = metadata::answer(broker, it, version, &client, referral).await;
+                session.referrals.note(referral, &answer);
+                answer
+            })
         }
         ApiKey::InitProducerId => reply!(request, it => {
             let answer = steps::init(&call, &it).await;

@@ -149,6 +149,15 @@ impl Hosts {
             .rules(&format!("add rule ip cuts heard ip saddr {} drop", self.hosts[from].address));
     }
 
+    /// As [`Hosts::cut`], but a firewall answers, so that `to` looks like a host without processes.
+    #[track_caller]
+    pub fn reject(&self, from: usize, to: usize) {
+        let from = &self.hosts[from].address;
+        // The resets of the other host's firewall must pass.
+        let rule = "tcp flags & rst == 0 reject with tcp reset";
+        self.hosts[to].rules(&format!("add rule ip cuts heard ip saddr {from} {rule}"));
+    }
+
     /// Packets above 1,400 bytes from `from` don't reach `to` any more, as in a tunnel with a wrong
     /// MTU.
     #[track_caller]

@@ -14,6 +14,7 @@ mod half_broken;
 mod held_back;
 mod http_load;
 mod idle;
+mod isolation;
 mod linearizable;
 mod login_storm;
 mod memory;

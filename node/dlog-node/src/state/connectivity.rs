@@ -1,6 +1,7 @@
 //! Whether this node may answer clients from its own catalogue, by what its peers have told it.
 
 use super::context::{FIRST_MOMENTS, NodeContext};
+use dlog_consensus::ReplicaProgress;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogId, NodeId, ReplicaId};
 use dlog_replication::connectivity::{BEHIND_AFTER, Connectivity, PeerState};
@@ -36,18 +37,29 @@ impl NodeContext {
         self.links.is_peer_behind(node)
     }
 
-    /// Whether the others may be going on without this node. If they are known to have ended, it is
-    /// a last survivor instead, and clients have nowhere else to go.
+    /// Whether a replica leads, or has a leader to which this node is connected. Otherwise it may
+    /// lack any number of records.
+    pub fn reaches_leader(&self, progress: &ReplicaProgress) -> bool {
+        let leader = progress.leader.map(ReplicaId::node);
+        leader.is_some_and(|node| node == self.node_id() || self.links.round_trip(node).is_some())
+    }
+
+    /// Whether this node's catalogue may lack changes that were made seconds ago.
+    pub fn may_be_outdated(&self) -> bool {
+        self.links.is_behind() || self.is_cut_off()
+    }
+
+    /// Whether the others may be going on without this node. That also holds if their ports refuse
+    /// connections, since a firewall's reject looks like an ended process.
     pub fn is_cut_off(&self) -> bool {
         let knows_cluster = !self.catalogue().metadata_voters().intended.is_empty();
         knows_cluster
             && self.running_since.elapsed() >= FIRST_MOMENTS
             && self.connectivity().is_in_minority()
-            && !self.majority_has_ended()
     }
 
-    /// Whether so many of group 0's voters are known not to run that no majority is left.
-    pub(crate) fn majority_has_ended(&self) -> bool {
+    /// Whether so many of group 0's voters refuse connections that no majority seems to be left.
+    pub fn majority_has_ended(&self) -> bool {
         let catalogue = self.catalogue();
         let voters = &catalogue.metadata_voters().intended;
         !voters.is_empty()

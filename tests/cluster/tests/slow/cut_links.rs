@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 const NO_LEADER: i16 = 5;
 
-fn start(turn: &Turn, count: u8) -> (Hosts, Cluster) {
+pub(super) fn start(turn: &Turn, count: u8) -> (Hosts, Cluster) {
     let hosts = Hosts::new(turn.dir(), count);
     let cluster =
         Cluster::form((0..count.into()).map(|host| hosts.node_options(turn.dir(), host)).collect());
@@ -47,7 +47,7 @@ fn reasons_at(node: &Node) -> Vec<Value> {
     reasons.filter(|reason| reason["warning"] != true).cloned().collect()
 }
 
-fn metadata_of(topic: &str) -> MetadataRequest {
+pub(super) fn metadata_of(topic: &str) -> MetadataRequest {
     let named = MetadataRequestTopic::default().with_name(Some(text(topic).into()));
     MetadataRequest::default().with_topics(Some(vec![named])).with_allow_auto_topic_creation(false)
 }
@@ -191,6 +191,10 @@ fn a_node_that_stays_behind_sends_its_clients_elsewhere() {
     }
     let turn = Turn::take("stays-behind");
     let (hosts, cluster) = start(&turn, 4);
+    let mut earlier = Vec::from_iter(cluster.nodes.iter().map(Kafka::to));
+    for kafka in &mut earlier {
+        assert_eq!(kafka.ask(12, &metadata_of("orders")).topics[0].error_code, 0);
+    }
     // Whoever leads the metadata group misses one node.
     cut(&hosts, 0, 1);
     cut(&hosts, 2, 3);
@@ -208,6 +212,8 @@ fn a_node_that_stays_behind_sends_its_clients_elsewhere() {
         (!cluster.leaders("orders").contains_key(behind.name())).then_some(())
     });
 
+    let running = &mut earlier[cluster.index_of(behind.name())];
+    assert!(running.try_ask(12, &metadata_of("orders")).is_err(), "this client keeps its metadata");
     let mut kafka = Kafka::to(behind);
     for topic in ["orders", "news"] {
         let answer = kafka.ask(12, &metadata_of(topic));

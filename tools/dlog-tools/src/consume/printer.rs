@@ -12,8 +12,12 @@ use dlog_format::records::framing::{Part, UsedSchemas, binary_format};
 use std::io::Write;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 use tokio_stream::{Stream, StreamExt};
 use tokio_util::sync::CancellationToken;
+
+/// How often a command that waits for records looks for warnings.
+const WARNINGS_EVERY: Duration = Duration::from_secs(1);
 
 pub struct Printer<W: Write> {
     format: Format,
@@ -76,6 +80,7 @@ impl<W: Write> Printer<W> {
                     warn(consumer);
                     tokio::select! {
                         next = consumer.next() => next,
+                        () = tokio::time::sleep(WARNINGS_EVERY) => continue,
                         ended = &mut interrupted => return ended,
                     }
                 }
