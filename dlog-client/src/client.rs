@@ -47,6 +47,7 @@ pub struct Client {
     inner: Arc<Inner>,
     pub(crate) isolation: Isolation,
     pub(crate) selection: Arc<crate::Selection>,
+    pub(crate) needs_confirmed: bool,
     pub(crate) has_strict_timeout: bool,
 }
 
@@ -186,6 +187,7 @@ impl Client {
             inner: Arc::new(inner),
             isolation: Isolation::Committed,
             selection: Arc::default(),
+            needs_confirmed: false,
             has_strict_timeout: false,
         }
     }
@@ -417,8 +419,14 @@ impl Client {
             for address in &addresses {
                 // A call that is slow, or must not be repeated, gets all of the remaining time.
                 let bound = if retry == Retry::Always { ATTEMPT } else { LONGEST_CALL };
-                let within = deadline.remaining(bound);
-                match self.call(address, within, |connection| call(connection, within)).await {
+                let attempt = async {
+                    if self.needs_confirmed {
+                        self.confirm_at(address, deadline).await?;
+                    }
+                    let within = deadline.remaining(bound);
+                    self.call(address, within, |connection| call(connection, within)).await
+                };
+                match attempt.await {
                     Ok(answer) => return Ok(answer),
                     Err(error) => {
                         if error.code() == ErrorCode::Unavailable {
@@ -613,8 +621,9 @@ impl Client {
 
     /// Every known address once. The servers of the options come first, in their order, then the
     /// other nodes; the list is then rotated to begin at index `first`. Addresses that failed
-    /// recently come last, the latest failure at the very end. So with `first` 0, a program that
-    /// names one server gets that node's view of the cluster, as long as the node answers.
+    /// recently come last, the latest failure at the very end, and before them nodes that are cut
+    /// off. So with `first` 0, a program that names one server gets that node's view of the
+    /// cluster, as long as the node answers and is current.
     pub(crate) fn addresses(&self, first: usize) -> Vec<String> {
         let mut seen = BTreeSet::new();
         let mut addresses: Vec<String> = {
@@ -631,7 +640,10 @@ impl Client {
         };
         let first = first % addresses.len().max(1);
         addresses.rotate_left(first);
-        addresses.sort_by_key(|address| self.connections().avoided_since(address));
+        let cut_off = self.view().cut_off.clone();
+        addresses.sort_by_key(|address| {
+            (self.connections().avoided_since(address), cut_off.contains(address))
+        });
         addresses
     }
 }

@@ -40,6 +40,12 @@ pub(crate) struct Connection {
     number: u64,
 }
 
+impl Connection {
+    pub(crate) fn address(&self) -> &str {
+        &self.target.address
+    }
+}
+
 /// All connections of a client.
 ///
 /// Invariant: each channel in a slot was connected at least once.

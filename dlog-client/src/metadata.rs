@@ -6,7 +6,7 @@ use crate::error::Error;
 use dlog_core::partitioner::Partitioner;
 use dlog_core::{ErrorCode, NodeId, PartitionIndex, TopicId, TopicName};
 use dlog_protocol::{ClusterId, v1};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -57,6 +57,8 @@ pub(crate) struct View {
     pub(crate) is_replaced: bool,
     /// When the client last found no other node than one that is cut off.
     pub(crate) alone_at: Option<Instant>,
+    /// The addresses whose last metadata said that their node is cut off or behind.
+    pub(crate) cut_off: BTreeSet<String>,
 }
 
 impl Topic {

@@ -56,5 +56,6 @@ macro_rules! message {
 
 /// The header in which the answer to `WhoAmI` has the cluster's feature level.
 pub const FEATURE_LEVEL_HEADER: &str = "dlog-feature-level";
-/// The header that marks the answer to `Metadata` of a node which is cut off from most others.
+/// The header that marks the answer to `Metadata` of a node which is cut off from most others, or
+/// whose catalogue stays behind.
 pub const CUT_OFF_HEADER: &str = "dlog-cut-off";

@@ -220,7 +220,7 @@ impl Services {
                 let level = self.context().catalogue().level();
                 response.headers_mut().insert(dlog_protocol::FEATURE_LEVEL_HEADER, level.into());
             }
-            if method_of(head) == "Metadata" && self.context().is_cut_off() {
+            if method_of(head) == "Metadata" && self.context().may_be_outdated() {
                 response.headers_mut().insert(dlog_protocol::CUT_OFF_HEADER, 1.into());
             }
             return Ok(response);

@@ -55,14 +55,10 @@ impl Alteration {
         })?;
         // Resets and appends depend on the present settings and defaults, which this node may not
         // have yet.
-        broker
-            .metadata
-            .catch_up_for_change(asked)
-            .await
-            .map_err(|error| to_kafka(broker, error))?;
-        let begin = |target, held| Ok(Alteration { target, held, config: BTreeMap::new() });
         let context = broker.context();
-        let catalogue = context.catalogue();
+        let catalogue =
+            context.confirmed_catalogue(asked).await.map_err(|error| to_kafka(broker, error))?;
+        let begin = |target, held| Ok(Alteration { target, held, config: BTreeMap::new() });
         let is_node = || catalogue.nodes().any(|info| name.parse() == Ok(info.node.0));
         match resource_type {
             configs::TOPIC => match catalogue.topic_by_name(name) {

@@ -1,9 +1,9 @@
 //! CreatePartitions: adds partitions to existing topics.
 
+use super::Broker;
 use super::errors::KafkaError;
 use super::request::Fault;
 use super::topic_list::{each_once, node_set, refused};
-use super::{Broker, metadata};
 use dlog_core::TopicName;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_node::api::admin::add_partitions::{NewPartitions, add_to_all};
@@ -20,8 +20,6 @@ pub async fn answer(
     broker: &Broker,
     request: CreatePartitionsRequest,
 ) -> Result<CreatePartitionsResponse, Fault> {
-    metadata::catch_up_if_missing(broker, request.topics.iter().map(|topic| topic.name.as_str()))
-        .await?;
     let add = |wanted| add_to_all(broker.context(), &broker.caller, wanted, request.validate_only);
     let results = each_once(
         request.topics,

@@ -4,7 +4,7 @@
 
 use super::Broker;
 use super::errors::KafkaError;
-use super::metadata::{catch_up_if_missing, find_partition};
+use super::metadata::find_partition;
 use super::request::Fault;
 use dlog_node::api::cluster::in_sync::PartitionState;
 use dlog_node::auth::Permission;
@@ -106,7 +106,7 @@ pub async fn answer(
     let is_for_all = request.topic_partitions.is_none();
     let topics =
         request.topic_partitions.unwrap_or_else(|| all_partitions(&broker.context().catalogue()));
-    catch_up_if_missing(broker, topics.iter().map(|asked| asked.topic.as_str())).await?;
+
     let timeout =
         Duration::from_millis(request.timeout_ms.clamp(0, TIMEOUT_MS_MAX).unsigned_abs().into());
     let mut elections =

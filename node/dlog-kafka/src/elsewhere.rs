@@ -12,6 +12,7 @@ use kafka_protocol::messages::metadata_response::{
     MetadataResponsePartition, MetadataResponseTopic,
 };
 use kafka_protocol::messages::{ApiKey, BrokerId, MetadataResponse};
+use tokio::time::Instant;
 
 /// A connection gets this many answers that point elsewhere. With three replicas, they name both
 /// others.
@@ -129,11 +130,36 @@ impl Referral {
     }
 }
 
-/// Lets a request that any node answers from its catalogue wait until that is current.
+/// Whether a request asks for a change of the catalogue. It may find that nothing matches or has to
+/// change, and that answer is as binding as a change.
+fn changes_catalogue(key: ApiKey) -> bool {
+    matches!(
+        key,
+        ApiKey::CreateTopics
+            | ApiKey::CreatePartitions
+            | ApiKey::DeleteTopics
+            | ApiKey::AlterConfigs
+            | ApiKey::IncrementalAlterConfigs
+            | ApiKey::CreateAcls
+            | ApiKey::DeleteAcls
+            | ApiKey::AlterClientQuotas
+            | ApiKey::AlterUserScramCredentials
+            | ApiKey::AlterPartitionReassignments
+            | ApiKey::ElectLeaders
+    )
+}
+
+/// Lets a request that any node answers from its catalogue wait until that is current. One that
+/// asks for a change waits until group 0 has confirmed that.
 ///
 /// # Errors
-/// If the node is behind. Few of these requests have an error on which clients ask another node.
+/// If the node is behind, or gets no confirmation. Few of these requests have an error on which
+/// clients ask another node.
 pub async fn check_current(broker: &Broker, key: ApiKey) -> Result<(), Fault> {
+    if changes_catalogue(key) && broker.context().confirmed_catalogue(Instant::now()).await.is_err()
+    {
+        return Err(Fault::Later("the node can't confirm its cluster metadata"));
+    }
     let reads_catalogue = matches!(
         key,
         ApiKey::FindCoordinator
@@ -164,4 +190,31 @@ pub fn check_repeatable(broker: &Broker, error: i16) -> Result<(), Fault> {
         return Err(Fault::Later("the node is cut off from the others"));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::apis::APIS;
+
+    #[test]
+    fn every_request_for_a_change_needs_a_confirmed_catalogue() {
+        // Their coordinator or their partition's leader decides, and has its own log confirm that.
+        let decided_elsewhere = [
+            ApiKey::DeleteGroups,
+            ApiKey::DeleteRecords,
+            ApiKey::AlterShareGroupOffsets,
+            ApiKey::DeleteShareGroupOffsets,
+        ];
+        for key in APIS.iter().map(|api| api.key) {
+            let name = format!("{key:?}");
+            let verbs = ["Create", "Delete", "Alter", "Incremental", "Elect", "Update"];
+            let is_change = verbs.iter().any(|verb| name.starts_with(verb));
+            assert_eq!(
+                changes_catalogue(key),
+                is_change && !decided_elsewhere.contains(&key),
+                "{name}"
+            );
+        }
+    }
 }

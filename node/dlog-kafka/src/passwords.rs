@@ -22,7 +22,6 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
-use tokio::time::Instant;
 
 /// A mechanism's number, with the new credential unless it is deleted.
 type Alteration<'a> = (i8, Option<&'a ScramCredentialUpsertion>);
@@ -108,16 +107,11 @@ pub async fn alter(
         .upsertions
         .iter()
         .for_each(|it| by_user.entry(&it.name).or_default().push((it.mechanism, Some(it))));
-    let arrived = Instant::now();
+
     for (user, alterations) in by_user {
         let altering = async {
             broker.may(Permission::ADMIN)?;
-            // A node that lags would take a password for deleted.
-            broker
-                .metadata
-                .catch_up(arrived)
-                .await
-                .map_err(|error| (broker.number(&error), error.message))?;
+
             acls::apply(broker, change_of(broker, user, &alterations)?).await
         };
         let (error, text) = broker.code_and_text(ApiKey::AlterUserScramCredentials, altering.await);

@@ -44,7 +44,7 @@ pub async fn alter(
     let deadline = Instant::now() + timeout;
     let answer = AlterPartitionReassignmentsResponse::default()
         .with_allow_replication_factor_change(request.allow_replication_factor_change);
-    if let refused @ Err(_) = prepare(broker).await {
+    if let refused @ Err(_) = broker.may(Permission::OPERATOR) {
         let (error, text) = broker.code_and_text(KEY, refused);
         let topics = responses(request.topics, std::iter::repeat((error, None)));
         return answer.with_error_code(error).with_error_message(text).with_responses(topics);
@@ -84,14 +84,6 @@ fn responses(
         ReassignableTopicResponse::default().with_name(topic.name).with_partitions(partitions)
     };
     topics.into_iter().map(topic).collect()
-}
-
-/// Checks the permission, and updates the catalogue: a move that was started through another node
-/// can be cancelled at once.
-async fn prepare(broker: &Broker) -> Result<(), KafkaError> {
-    broker.may(Permission::OPERATOR)?;
-    let caught_up = broker.metadata.catch_up(Instant::now()).await;
-    caught_up.map_err(|error| (ResponseError::RequestTimedOut.code(), error.message))
 }
 
 /// Returns the nodes that a partition should be on. Cancelling means those that it had before.

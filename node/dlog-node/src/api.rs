@@ -27,5 +27,6 @@ pub use crate::cluster::readiness::Readiness;
 pub use crate::shard::read;
 pub use crate::shard::replicas::ends::EndAsked;
 pub use crate::shard::replicas::{CompactionStatus, ReplicaHandle, ReplicaProgress};
+pub use crate::state::confirmed::ConfirmedCatalogue;
 pub use crate::state::context::NodeContext;
 pub use dlog_consensus::ProducerStatus;

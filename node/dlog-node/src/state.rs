@@ -1,6 +1,7 @@
 //! The state that the tasks and the API of a node share ([`context`]), with the state machines of
 //! the catalogue and of consumer groups.
 
+pub mod confirmed;
 mod connectivity;
 pub mod context;
 pub mod group_zero;

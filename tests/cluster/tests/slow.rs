@@ -22,6 +22,7 @@ mod moves;
 mod networks;
 mod node_changes;
 mod old_catalogue;
+mod old_copies;
 mod overtaken_reads;
 mod produce_ends;
 mod regions;

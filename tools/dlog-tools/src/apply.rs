@@ -161,7 +161,11 @@ impl<'a> Plan<'a> {
 
 async fn apply(args: &ApplyArgs, declared: &Declared) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
-    let Plan { differences, errors } = Plan::new(&client, declared, args).await?;
+    // An old copy of the metadata could look as the file says.
+    let confirmed = client.clone().with_confirmed_metadata().found().await;
+    let confirmed =
+        confirmed.context("can't compare the file with the cluster; nothing was changed")?;
+    let Plan { differences, errors } = Plan::new(&confirmed, declared, args).await?;
     if args.dry_run {
         out::print(&String::from_iter(
             differences.iter().flat_map(Difference::lines).map(|line| line + "\n"),

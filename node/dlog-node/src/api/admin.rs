@@ -39,6 +39,8 @@ use crate::auth::Caller;
 use crate::base::errors::invalid_argument;
 use crate::cluster::audit;
 use crate::cluster::registration::command;
+pub(super) use crate::state::confirmed::COMMAND_TIMEOUT;
+use crate::state::confirmed::ConfirmedCatalogue;
 use crate::state::context::NodeContext;
 use dlog_core::ProducerId;
 use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, Stage};
@@ -51,8 +53,6 @@ use dlog_replication::{
 };
 use std::time::Duration;
 
-/// Longest wait for group 0, whatever the caller's own deadline.
-pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause after a failed request for the reserve of producer ids.
 const RESERVE_BACKOFF: Duration = Duration::from_secs(2);
 
@@ -78,7 +78,14 @@ pub(super) fn unexpected(outcome: &CommandOutcome) -> ErrorDetail {
 
 /// Applies a command to a copy of the catalogue. So a dry run is rejected for the same reasons as
 /// the real command.
-pub(super) fn dry_run(catalogue: &Catalogue, body: CommandBody) -> (CommandOutcome, Catalogue) {
+pub(super) fn dry_run(
+    catalogue: &ConfirmedCatalogue,
+    body: CommandBody,
+) -> (CommandOutcome, Catalogue) {
+    apply_to_copy(catalogue, body)
+}
+
+fn apply_to_copy(catalogue: &Catalogue, body: CommandBody) -> (CommandOutcome, Catalogue) {
     let mut copy = catalogue.clone();
     let outcome = copy.apply(catalogue.applied().next(), &command(body).encode()).outcome;
     (outcome, copy)
@@ -223,10 +230,10 @@ mod tests {
         let delete = |name: &str| {
             CommandBody::DeleteTopic(DeleteTopic { name: name.into(), ..DeleteTopic::default() })
         };
-        let (outcome, after) = dry_run(&before, delete("a"));
+        let (outcome, after) = apply_to_copy(&before, delete("a"));
         assert!(matches!(outcome, CommandOutcome::TopicDeleted { .. }), "{outcome:?}");
         assert!(after.topic_by_name("a").is_none() && before.topic_by_name("a").is_some());
-        let (outcome, _) = dry_run(&before, delete("b"));
+        let (outcome, _) = apply_to_copy(&before, delete("b"));
         let CommandOutcome::Rejected(why) = outcome else { panic!("{outcome:?}") };
         assert_eq!(rejection(&why).code, ErrorCode::UnknownTopic);
     }
@@ -247,7 +254,8 @@ mod tests {
     #[test]
     fn the_barrier_changes_nothing() {
         let before = catalogue();
-        let (outcome, after) = dry_run(&before, CommandBody::DeleteTopic(DeleteTopic::default()));
+        let (outcome, after) =
+            apply_to_copy(&before, CommandBody::DeleteTopic(DeleteTopic::default()));
         assert!(matches!(outcome, CommandOutcome::Rejected(_)), "{outcome:?}");
         assert!(after.topics().eq(before.topics()) && after.partitions().eq(before.partitions()));
     }

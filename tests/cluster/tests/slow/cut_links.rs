@@ -243,6 +243,8 @@ fn a_node_that_is_cut_off_names_the_others() {
     dlog_at(alone, "produce orders -p 0").stdin("one\n").ok();
     cut(&hosts, 0, 1);
     cut(&hosts, 0, 2);
+    // The node relies for 200 ms on the confirmation that it got for the topic's creation.
+    std::thread::sleep(Duration::from_millis(250));
     let began = Instant::now();
     let mut connections = Vec::from_iter((0..16).map(|_| Kafka::to(alone)));
     connections.iter_mut().for_each(|kafka| kafka.send(12, &metadata_of("unknown")));

@@ -100,7 +100,14 @@ impl ClientArgs {
 
     /// Like [`ClientArgs::connect`], with a different timeout for this and all later requests.
     pub async fn connect_within(&self, timeout: Duration) -> anyhow::Result<Client> {
-        self.first_request(timeout, "no cluster at", Client::found).await
+        let client = self.first_request(timeout, "no cluster at", Client::found).await?;
+        if client.may_be_outdated() {
+            out::note(
+                "warning: only nodes that are cut off or behind answer, so their metadata may be \
+                 out of date; see `dlog cluster health`",
+            );
+        }
+        Ok(client)
     }
 
     /// Makes a command's first request, says so if it takes long, and explains a wrong port. The

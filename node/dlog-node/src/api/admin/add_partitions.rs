@@ -13,6 +13,7 @@ use dlog_protocol::v1::{AddPartitionsRequest, AddPartitionsResponse};
 use dlog_replication::command::{AddPartitions, NodeSet};
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome};
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// Partitions to add to one topic.
 pub struct NewPartitions {
@@ -52,11 +53,14 @@ pub async fn add_to_all(
     wanted: Vec<NewPartitions>,
     is_dry_run: bool,
 ) -> Vec<Result<AddPartitionsResponse, ErrorDetail>> {
-    let catalogue = context.catalogue();
+    let catalogue = match context.confirmed_catalogue(Instant::now()).await {
+        Ok(catalogue) => catalogue,
+        Err(error) => return wanted.iter().map(|_| Err(error.clone())).collect(),
+    };
     let mut commands =
         Vec::from_iter(wanted.into_iter().map(|new| prepare(&catalogue, caller, new)));
     avoid_silent_nodes(context, &mut commands).await;
-    let (outcomes, after) = batch::run(context, caller, commands, is_dry_run).await;
+    let (outcomes, after) = batch::run(context, caller, &catalogue, commands, is_dry_run).await;
     let outcomes = Vec::from_iter(outcomes.into_iter().map(|done| added(done?)));
     if !is_dry_run {
         let has_grown = |(topic, before): &&(TopicId, u32)| {

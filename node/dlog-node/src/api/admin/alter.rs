@@ -1,6 +1,6 @@
 //! Changes the settings of topics.
 
-use super::{COMMAND_TIMEOUT, barrier, batch, refuse_setting, request_id, unexpected};
+use super::{batch, refuse_setting, request_id, unexpected};
 use crate::api::lookup;
 use crate::auth::{Caller, Operation};
 use crate::state::context::NodeContext;
@@ -12,6 +12,7 @@ use dlog_replication::catalogue::TopicInfo;
 use dlog_replication::command::AlterTopic;
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, SettingChanges};
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// Changes the settings of a topic. With `dry_run`, only returns the settings after the change.
 ///
@@ -25,15 +26,7 @@ pub async fn alter(
     let id = request_id(request.request_id.as_deref())?;
     let wanted = TopicRef::try_from(request.topic.clone())?;
     lookup::check_permission(caller, Operation::AlterConfigs, &context.catalogue(), &wanted)?;
-    let is_unknown = lookup::topic(&context.catalogue(), &wanted).is_err();
-    if !request.dry_run
-        && (is_unknown || request.config.contains_key(dlog_core::table::PARTITIONER))
-    {
-        // A node that lags may not know the topic or its settings yet, which decide the values it
-        // can have.
-        barrier(context, COMMAND_TIMEOUT).await?;
-    }
-    let catalogue = context.catalogue();
+    let catalogue = context.confirmed_catalogue(Instant::now()).await?;
     let info = lookup::topic(&catalogue, &wanted)?;
     let Some(alter) = to_command(info, catalogue.level(), &request)? else {
         return response(&catalogue, info.topic);
@@ -45,7 +38,7 @@ pub async fn alter(
         ..alter
     });
     let (outcomes, after) =
-        batch::run(context, caller, vec![Ok((id, body))], request.dry_run).await;
+        batch::run(context, caller, &catalogue, vec![Ok((id, body))], request.dry_run).await;
     response(&after, altered(batch::only(outcomes)?)?)
 }
 

@@ -4,6 +4,7 @@ use super::tier::first_store;
 use super::{execute, rejection};
 use crate::auth::Caller;
 use crate::cluster::registration::command;
+use crate::state::confirmed::ConfirmedCatalogue;
 use crate::state::context::NodeContext;
 use crate::state::group_zero::check_level;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -24,12 +25,13 @@ pub(super) type Done = Result<CommandOutcome, ErrorDetail>;
 pub(super) async fn run(
     context: &Arc<NodeContext>,
     caller: &Caller,
+    catalogue: &ConfirmedCatalogue,
     mut commands: Vec<Prepared>,
     is_dry_run: bool,
 ) -> (Vec<Done>, Arc<Catalogue>) {
     first_store::prepare(context, caller, &mut commands, is_dry_run).await;
     if is_dry_run {
-        let mut copy = first_store::copy_for(&context.catalogue(), &commands);
+        let mut copy = first_store::copy_for(catalogue, &commands);
         let mut outcomes = Vec::new();
         for prepared in commands {
             outcomes.push(prepared.and_then(|(_, body)| try_out(&mut copy, body)));

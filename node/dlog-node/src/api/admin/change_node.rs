@@ -20,6 +20,7 @@ use dlog_replication::planner::{Forecast, forecast};
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, NodeState, SetNodeState};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// Changes a node's state. With `dry_run`, only returns the consequences.
 ///
@@ -32,7 +33,7 @@ pub async fn change(
     request: ChangeNodeRequest,
 ) -> Result<ChangeNodeResponse, ErrorDetail> {
     let id = request_id(request.request_id.as_deref())?;
-    let catalogue = context.catalogue();
+    let catalogue = context.confirmed_catalogue(Instant::now()).await?;
     if let Some(CommandOutcome::NodeStateSet { state, .. }) =
         id.and_then(|id| catalogue.outcome(id))
     {

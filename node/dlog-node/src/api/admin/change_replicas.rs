@@ -1,7 +1,7 @@
 //! Changes the number of a topic's replicas. The catalogue stores the number, and the planner
 //! carries it out. A change that couldn't be completed now is refused.
 
-use super::{COMMAND_TIMEOUT, barrier, batch, invalid_argument, refuse_setting, request_id};
+use super::{batch, invalid_argument, refuse_setting, request_id};
 use crate::api::lookup;
 use crate::auth::{Caller, Operation};
 use crate::cluster::report;
@@ -20,6 +20,7 @@ use dlog_replication::settings::MIN_IN_SYNC;
 use dlog_replication::{AlterTopic, Catalogue, CommandBody, SettingChanges};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// Changes the number of replicas of a topic, and returns the plan. With `dry_run`, only returns
 /// it.
@@ -45,16 +46,12 @@ pub async fn change_replicas(
         );
         return Err(invalid_argument(text));
     }
-    if !request.dry_run {
-        // The checks depend on the present number, which a node that lags may not know.
-        barrier(context, COMMAND_TIMEOUT).await?;
-    }
-    let catalogue = context.catalogue();
+    let catalogue = context.confirmed_catalogue(Instant::now()).await?;
     let topic = lookup::topic(&catalogue, &wanted)?;
     let body = to_command(topic, catalogue.level(), &request)?;
     super::partitioner::check_change(context, &catalogue, topic, &request.config).await?;
     let (outcomes, altered) =
-        batch::run(context, caller, vec![Ok((None, body.clone()))], true).await;
+        batch::run(context, caller, &catalogue, vec![Ok((None, body.clone()))], true).await;
     batch::only(outcomes)?;
     let logs = catalogue.partitions_of(topic.topic).map(|partition| partition.log.0).collect();
     let reports =
@@ -62,7 +59,7 @@ pub async fn change_replicas(
     let view = ClusterView::new(reports, &catalogue);
     let plan = plan(&altered, &view, topic)?;
     if !request.dry_run {
-        batch::only(batch::run(context, caller, vec![Ok((id, body))], false).await.0)?;
+        batch::only(batch::run(context, caller, &catalogue, vec![Ok((id, body))], false).await.0)?;
     }
     Ok(plan)
 }

@@ -1,6 +1,6 @@
 //! Asks a partition's leader for a compaction pass now.
 
-use super::{COMMAND_TIMEOUT, barrier};
+use super::COMMAND_TIMEOUT;
 use crate::api::lookup;
 use crate::auth::{Caller, Operation};
 use crate::base::errors::invalid_argument;
@@ -25,14 +25,7 @@ pub async fn compact_partition(
     request: CompactPartitionRequest,
 ) -> Result<CompactPartitionResponse, ErrorDetail> {
     let wanted = TopicRef::try_from(request.topic)?;
-    let mut catalogue = context.catalogue();
-    if check(catalogue.level(), lookup::topic_for(caller, Operation::Delete, &catalogue, &wanted)?)
-        .is_err()
-    {
-        // Another node may have changed the policy or finished the upgrade a moment ago.
-        barrier(context, COMMAND_TIMEOUT).await?;
-        catalogue = context.catalogue();
-    }
+    let catalogue = context.confirmed_catalogue(Instant::now()).await?;
     let topic = lookup::topic_for(caller, Operation::Delete, &catalogue, &wanted)?;
     check(catalogue.level(), topic)?;
     let partition = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;

@@ -69,11 +69,14 @@ pub async fn create_all(
     topics: Vec<NewTopic>,
     is_dry_run: bool,
 ) -> Vec<Result<Created, ErrorDetail>> {
-    let before = context.catalogue();
+    let before = match context.confirmed_catalogue(Instant::now()).await {
+        Ok(catalogue) => catalogue,
+        Err(error) => return topics.iter().map(|_| Err(error.clone())).collect(),
+    };
     let mut commands =
         Vec::from_iter(topics.into_iter().map(|topic| prepare(&before, caller, topic)));
     avoid_silent_nodes(context, &mut commands).await;
-    let (outcomes, after) = batch::run(context, caller, commands, is_dry_run).await;
+    let (outcomes, after) = batch::run(context, caller, &before, commands, is_dry_run).await;
     let outcomes = Vec::from_iter(outcomes.into_iter().map(|done| made(done?)));
     if !is_dry_run {
         let new = outcomes.iter().flatten().filter(|(_, is_new)| *is_new);
@@ -225,6 +228,10 @@ pub async fn create_missing(
     caller: &Caller,
     names: &[TopicName],
 ) -> Result<(), ErrorDetail> {
+    // Producers ask for this with every refresh, and must not depend on group 0.
+    if names.is_empty() {
+        return Ok(());
+    }
     let results = create_unless_there(context, caller, names).await;
     // For a caller that may only use a topic, it stays unknown.
     let mut errors = results.into_iter().filter_map(Result::err);

@@ -1,6 +1,6 @@
 //! Reads and changes the cluster's defaults for new topics, for every protocol.
 
-use super::{COMMAND_TIMEOUT, barrier, batch, refuse_setting, request_id};
+use super::{batch, refuse_setting, request_id};
 use crate::auth::{Caller, Permission};
 use crate::base::errors::invalid_argument;
 use crate::state::context::NodeContext;
@@ -11,6 +11,7 @@ use dlog_replication::leader_racks::LeaderRacks;
 use dlog_replication::settings::LEADER_RACKS;
 use dlog_replication::{Catalogue, CommandBody};
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// # Errors
 /// Those of group 0, unless the request is local.
@@ -18,10 +19,11 @@ pub async fn describe(
     context: &Arc<NodeContext>,
     request: v1::DescribeDefaultsRequest,
 ) -> Result<v1::TopicDefaults, ErrorDetail> {
-    if !request.local {
-        barrier(context, COMMAND_TIMEOUT).await?;
+    if request.local {
+        return Ok(message(&context.catalogue()));
     }
-    Ok(message(&context.catalogue()))
+    let catalogue = context.confirmed_catalogue(Instant::now()).await?;
+    Ok(message(&catalogue))
 }
 
 /// # Errors
@@ -34,13 +36,13 @@ pub async fn alter(
 ) -> Result<v1::TopicDefaults, ErrorDetail> {
     caller.may(Permission::OPERATOR)?;
     if request.config.is_empty() {
-        return Ok(message(&context.catalogue()));
+        return describe(context, v1::DescribeDefaultsRequest::default()).await;
     }
     let id = request_id(request.request_id.as_deref())?;
     let set = SetTopicDefaults::requested(&request.config).map_err(refuse_setting)?;
     // This node may not know yet of a new node, or of the end of an upgrade.
-    barrier(context, COMMAND_TIMEOUT).await?;
-    let nodes = context.catalogue().nodes().filter(|info| info.takes_replicas()).count();
+    let catalogue = context.confirmed_catalogue(Instant::now()).await?;
+    let nodes = catalogue.nodes().filter(|info| info.takes_replicas()).count();
     let refused =
         |text: String| Err(invalid_argument(text).with_reason(ErrorReason::InvalidSetting));
     if let Some(replicas) = set.replicas.filter(|replicas| *replicas as usize > nodes) {
@@ -52,7 +54,8 @@ pub async fn alter(
         );
     }
     let commands = vec![Ok((id, CommandBody::SetTopicDefaults(set)))];
-    let (outcomes, after) = batch::run(context, caller, commands, request.dry_run).await;
+    let (outcomes, after) =
+        batch::run(context, caller, &catalogue, commands, request.dry_run).await;
     batch::only(outcomes)?;
     Ok(message(&after))
 }

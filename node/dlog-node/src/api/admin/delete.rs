@@ -1,7 +1,7 @@
 //! Deletes topics.
 
 use super::batch::{self, Prepared};
-use super::{COMMAND_TIMEOUT, barrier, request_id, unexpected};
+use super::{request_id, unexpected};
 use crate::api::lookup;
 use crate::auth::{Caller, Operation};
 use crate::cluster::report;
@@ -14,6 +14,7 @@ use dlog_protocol::v1::{DeleteTopicRequest, DeleteTopicResponse};
 use dlog_replication::command::DeleteTopic;
 use dlog_replication::{Catalogue, CommandBody, CommandId, CommandOutcome};
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// Deletes a topic.
 ///
@@ -46,18 +47,10 @@ async fn run(
     let find = |catalogue: &Catalogue, topic: &TopicRef| {
         lookup::topic_for(caller, Operation::Delete, catalogue, topic).map(|info| info.topic)
     };
-    let is_unknown = |topic| {
-        find(&context.catalogue(), topic)
-            .is_err_and(|e| matches!(e.code, ErrorCode::UnknownTopic | ErrorCode::NotLeader))
+    let catalogue = match context.confirmed_catalogue(Instant::now()).await {
+        Ok(catalogue) => catalogue,
+        Err(error) => return wanted.iter().map(|_| Err(error.clone())).collect(),
     };
-    // A node that lags may not know a topic yet, and so can't ask its replicas for their terms.
-    if !is_dry_run
-        && wanted.iter().any(|(_, topic)| is_unknown(topic))
-        && let Err(error) = barrier(context, COMMAND_TIMEOUT).await
-    {
-        return vec![Err(error); wanted.len()];
-    }
-    let catalogue = context.catalogue();
     let known = Vec::from_iter(wanted.iter().map(|(_, topic)| find(&catalogue, topic)));
     let view = view_of(context, &catalogue, known.iter().flatten().copied()).await;
     let prepare = |((id, topic), known): (
@@ -89,7 +82,7 @@ async fn run(
         Ok((*id, CommandBody::DeleteTopic(delete)))
     };
     let commands = wanted.iter().zip(known).map(prepare).collect();
-    let (outcomes, _) = batch::run(context, caller, commands, is_dry_run).await;
+    let (outcomes, _) = batch::run(context, caller, &catalogue, commands, is_dry_run).await;
     let response = |(done, (_, wanted)): (batch::Done, &(_, TopicRef))| match done? {
         CommandOutcome::TopicDeleted { topic } => {
             let info = catalogue.topic(topic);

@@ -11,6 +11,7 @@ use dlog_replication::level::LEVEL_OF_COMPACTION;
 use dlog_replication::{CommandBody, CommandOutcome, RaiseLevel};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// Finishes the upgrade. With `dry_run`, only returns the new level.
 ///
@@ -21,8 +22,8 @@ pub async fn finish(
     caller: &Caller,
     request: FinishUpgradeRequest,
 ) -> Result<FinishUpgradeResponse, ErrorDetail> {
+    let catalogue = context.confirmed_catalogue(Instant::now()).await?;
     let levels = levels(context).await;
-    let catalogue = context.catalogue();
     let before = catalogue.level();
     let level = finished_level(&catalogue, &levels)?;
     if level > before && !request.dry_run {

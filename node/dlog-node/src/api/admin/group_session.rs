@@ -12,6 +12,7 @@ use dlog_replication::level::LEVEL_OF_GROUP_SESSIONS;
 use dlog_replication::{CommandBody, CommandOutcome};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// A member survives two lost heartbeats.
 fn shortest(context: &NodeContext) -> Duration {
@@ -52,7 +53,7 @@ pub async fn set(
     let body =
         CommandBody::SetGroupSession(SetGroupSession { group: group.to_owned(), session_ms });
     let outcome = if is_dry {
-        dry_run(&context.catalogue(), body).0
+        dry_run(&context.confirmed_catalogue(Instant::now()).await?, body).0
     } else {
         execute(context, caller, None, body).await?
     };

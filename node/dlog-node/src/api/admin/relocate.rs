@@ -14,6 +14,7 @@ use dlog_protocol::v1::{MovePartitionRequest, MovePartitionResponse, NodeReportR
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, SetReplicas};
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// Moves a partition. With `dry_run`, only returns the planned move.
 ///
@@ -27,7 +28,7 @@ pub async fn relocate(
     request: MovePartitionRequest,
 ) -> Result<MovePartitionResponse, ErrorDetail> {
     let id = request_id(request.request_id.as_deref())?;
-    let catalogue = context.catalogue();
+    let catalogue = context.confirmed_catalogue(Instant::now()).await?;
     let topic = lookup::topic(&catalogue, &TopicRef::try_from(request.topic)?)?;
     let info = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
     let nodes = nodes(&catalogue, topic, &request.nodes)?;

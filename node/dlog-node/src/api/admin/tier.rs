@@ -15,6 +15,7 @@ use dlog_protocol::v1::{CheckTierRequest, CheckTierResponse};
 use dlog_tier::{StoreError, keys};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// The longest wait for the list of nodes. Without a majority, the known ones are checked.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -28,7 +29,11 @@ pub async fn check(
     context: &Arc<NodeContext>,
     request: CheckTierRequest,
 ) -> Result<CheckTierResponse, ErrorDetail> {
-    let _ = barrier(context, CATCH_UP_TIMEOUT).await;
+    if request.reset {
+        context.confirmed_catalogue(Instant::now()).await?;
+    } else {
+        let _ = barrier(context, CATCH_UP_TIMEOUT).await;
+    }
     let catalogue = context.catalogue();
     let mark = if request.reset && catalogue.has_tiered_topics() {
         catalogue.tier_store().map(keys::store)

@@ -20,6 +20,7 @@ use dlog_replication::command::PreferLeader;
 use dlog_replication::leader_racks::LeaderRacks;
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, leadership};
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// Transfers the leadership. With `dry_run`, only returns the planned transfer.
 ///
@@ -32,7 +33,7 @@ pub async fn transfer(
     request: TransferLeadershipRequest,
 ) -> Result<TransferLeadershipResponse, ErrorDetail> {
     let id = request_id(request.request_id.as_deref())?;
-    let catalogue = context.catalogue();
+    let catalogue = context.confirmed_catalogue(Instant::now()).await?;
     let topic = lookup::topic(&catalogue, &TopicRef::try_from(request.topic)?)?;
     let info = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
     let partition_name = format!("{}/{}", topic.name, info.index);

@@ -204,20 +204,6 @@ impl Metadata {
         self.context.replicas.current_catalogue(asked).await.map(drop)
     }
 
-    /// As [`Metadata::catch_up`], but waits as long as the change that follows would.
-    ///
-    /// # Errors
-    /// `timeout`; `unavailable` if this node is behind or cut off.
-    pub async fn catch_up_for_change(&self, asked: Instant) -> Result<(), ErrorDetail> {
-        let mut caught_up = self.catch_up(asked).await;
-        while caught_up.is_err() && asked.elapsed() < admin::COMMAND_TIMEOUT {
-            // Such a node fails without waiting, so the loop must end here.
-            self.context.check_reaches_metadata()?;
-            caught_up = self.catch_up(Instant::now()).await;
-        }
-        caught_up
-    }
-
     /// Whether the cluster has this level. A node that is behind catches up before it says no.
     ///
     /// # Errors

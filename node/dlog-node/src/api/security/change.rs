@@ -40,11 +40,12 @@ pub async fn change(
     request.set_passwords.iter().try_for_each(|new| new.check()).map_err(invalid_argument)?;
     let change = convert::command(request, wall_clock().0);
     let body = CommandBody::ChangeAccess(change.clone());
-    check_level(&context.catalogue(), &body)?;
+    let confirmed = context.confirmed_catalogue(Instant::now()).await?;
+    check_level(&confirmed, &body)?;
     let shut_out = check_nodes(context, caller, &change).await?;
     let what = audit::describe(&context.catalogue(), &body);
     let outcome = if is_dry {
-        dry_run(&context.catalogue(), body).0
+        dry_run(&confirmed, body).0
     } else {
         execute(context, caller, id, body).await?
     };
