@@ -74,5 +74,5 @@ pub use ids::{
 pub use offset::Offset;
 pub use record::{Header, Record, RecordError};
 pub use size_class::SizeClass;
-pub use time::{MonotonicTime, TimestampMs};
+pub use time::{AgreedTime, MonotonicTime, TimestampMs};
 pub use topic_name::{TopicName, TopicNameError};

@@ -31,6 +31,34 @@ impl TimestampMs {
     pub const NONE: TimestampMs = TimestampMs(-1);
 }
 
+/// The time on which the clocks of most nodes agree. A future time that a node stores or sends on
+/// counts from this one, since another node's clock will judge it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct AgreedTime(TimestampMs);
+
+impl AgreedTime {
+    /// Only the comparison of the nodes' clocks may call this, which `tests/tidy` checks.
+    pub fn of_majority(time: TimestampMs) -> AgreedTime {
+        AgreedTime(time)
+    }
+
+    /// The time itself.
+    pub fn time(self) -> TimestampMs {
+        self.0
+    }
+
+    /// The time at which a delay ends that begins now.
+    pub fn plus(self, delay: Duration) -> TimestampMs {
+        let delay_ms = u64::try_from(delay.as_millis()).unwrap_or(u64::MAX);
+        TimestampMs(self.0.0.saturating_add_unsigned(delay_ms))
+    }
+
+    /// How long it is until `end`; zero if that has passed.
+    pub fn until(self, end: TimestampMs) -> Duration {
+        Duration::from_millis(end.0.saturating_sub(self.0.0).try_into().unwrap_or(0))
+    }
+}
+
 impl fmt::Display for TimestampMs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ms", self.0)

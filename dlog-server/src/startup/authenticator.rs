@@ -21,6 +21,7 @@ pub fn gateway(
     closing: CancellationToken,
 ) -> Gateway {
     let node = Arc::clone(context);
+    let clocks = Arc::clone(context.clock_agreement());
     let routes = DirectRoutes::new(Arc::clone(context));
     let host = Host {
         address: context.config().clients[0].advertise.clone(),
@@ -34,6 +35,10 @@ pub fn gateway(
         cluster: ClusterId(context.cluster_id().0),
         cluster_name: context.config().cluster_name.clone(),
         level: Box::new(move || node.catalogue().level()),
+        clock: Box::new(move || {
+            let clocks = Arc::clone(&clocks);
+            Box::pin(async move { clocks.agreed_time().await })
+        }),
         memory: Arc::clone(context.memory()),
         child_memory: context.config().memory.of_child_process(),
         closing,

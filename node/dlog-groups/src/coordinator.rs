@@ -167,7 +167,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             Request::Marker { group, marker } => {
                 answers.push((caller, Ok(Answer::Done)));
                 self.touch(&group);
-                self.staging.end(&group, &marker, now.wall_ms, &mut outcome.changes);
+                self.staging.end(&group, &marker, now.wall_ms(), &mut outcome.changes);
                 // A newer coordinator may have staged offsets.
                 outcome.reads = true;
             }

@@ -368,7 +368,7 @@ impl<M: Machine> Leader<M> {
         }
         if now.monotonic >= *expire_at {
             *expire_at = now.monotonic.plus(options.expire_every);
-            if now.is_wall_trusted {
+            if now.is_wall_trusted() {
                 machine.expire(now, node, &mut outcome);
             }
         }

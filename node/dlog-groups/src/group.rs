@@ -131,7 +131,7 @@ impl<C: Caller> Group<C> {
     pub(crate) fn take_changed(&mut self, now: Now) -> Option<GroupValue> {
         // An offset that was just committed may have a time in the past, so the group's must cover
         // it.
-        if self.members.is_empty() && !now.is_wall_trusted {
+        if self.members.is_empty() && !now.is_wall_trusted() {
             self.set_empty_since(now.expiry_base_ms());
         }
         if !std::mem::take(&mut self.is_changed) {
@@ -140,7 +140,7 @@ impl<C: Caller> Group<C> {
         self.empty_since_ms = if !self.members.is_empty() {
             0
         } else if self.empty_since_ms == 0 {
-            now.wall_ms
+            now.wall_ms()
         } else {
             self.empty_since_ms
         };

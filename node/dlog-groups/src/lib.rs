@@ -38,7 +38,7 @@ pub use changes::Change;
 pub use coordinator::Coordinator;
 pub use error::GroupError;
 pub use group::Caller;
-pub use machine::{Now, StateView};
+pub use machine::{Now, StateView, WallClock};
 pub use request::{Answer, Request};
 
 /// The partition of the topic `__coordinator` that stores the group, or the transactional id, of

@@ -4,7 +4,7 @@
 use crate::changes::Change;
 use crate::message::Message;
 use bytes::Bytes;
-use dlog_core::{MonotonicTime, TopicId};
+use dlog_core::{AgreedTime, MonotonicTime, TimestampMs, TopicId};
 use std::time::Duration;
 
 /// The least time that a new coordinator leaves of a stored timeout. Its client has to find it
@@ -16,30 +16,60 @@ const RESUMED_MIN: Duration = Duration::from_secs(10);
 pub struct Now {
     /// The clock of all timeouts.
     pub monotonic: MonotonicTime,
-    /// The time that is stored, in milliseconds since the Unix epoch.
-    pub wall_ms: i64,
-    /// Whether that time agrees with those of the other nodes. Otherwise nothing expires.
-    pub is_wall_trusted: bool,
+    /// The clock of the times that are stored.
+    pub wall: WallClock,
+}
+
+/// The wall time, and how far a coordinator may rely on it.
+#[derive(Clone, Copy, Debug)]
+pub enum WallClock {
+    /// No majority confirms it, so it only dates what happens.
+    Own(TimestampMs),
+    /// It has jumped lately. It may end a delay, but nothing expires by it.
+    Confirmed(AgreedTime),
+    Settled(AgreedTime),
 }
 
 impl Now {
+    /// The best guess of the time, in milliseconds since the Unix epoch. No future time counts from
+    /// it.
+    pub(crate) fn wall_ms(self) -> i64 {
+        match self.wall {
+            WallClock::Own(time) => time.0,
+            WallClock::Confirmed(agreed) | WallClock::Settled(agreed) => agreed.time().0,
+        }
+    }
+
+    /// The time from which delays count.
+    pub(crate) fn agreed(self) -> Option<AgreedTime> {
+        match self.wall {
+            WallClock::Own(_) => None,
+            WallClock::Confirmed(agreed) | WallClock::Settled(agreed) => Some(agreed),
+        }
+    }
+
+    /// Whether anything may expire.
+    pub(crate) fn is_wall_trusted(self) -> bool {
+        matches!(self.wall, WallClock::Settled(_))
+    }
+
     /// The time to store for something that expires. If the clock may be wrong, it lies in the far
     /// future, and the next check for expiry replaces it with the time of that check.
     pub(crate) fn expiry_base_ms(self) -> i64 {
-        if self.is_wall_trusted { self.wall_ms } else { i64::MAX }
+        if self.is_wall_trusted() { self.wall_ms() } else { i64::MAX }
     }
 
     /// The end of a timeout, to be stored. `None` if the clock may be wrong.
     pub(crate) fn stored_end(self, end: MonotonicTime) -> Option<i64> {
-        let rest_ms = end.since(self.monotonic).as_millis() as u64;
-        self.is_wall_trusted.then(|| self.wall_ms.saturating_add_unsigned(rest_ms))
+        let WallClock::Settled(agreed) = self.wall else { return None };
+        Some(agreed.plus(end.since(self.monotonic)).0)
     }
 
     /// When a stored timeout ends here. It is never later than `restarted`, its end if it began
     /// again.
     pub(crate) fn resumed_end(self, stored_ms: i64, restarted: MonotonicTime) -> MonotonicTime {
         let rest =
-            Duration::from_millis(stored_ms.saturating_sub(self.wall_ms).try_into().unwrap_or(0));
+            Duration::from_millis(stored_ms.saturating_sub(self.wall_ms()).try_into().unwrap_or(0));
         self.monotonic.plus(rest.max(RESUMED_MIN).min(restarted.since(self.monotonic)))
     }
 }

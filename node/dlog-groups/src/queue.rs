@@ -105,6 +105,8 @@ pub(crate) struct Queue {
     pub(crate) stores_lock_ends: bool,
     /// Its locks have begun again at its load, and wait for a wall clock that can be trusted.
     has_restarted_locks: bool,
+    /// Some delays may have been loaded or begun without the agreed time.
+    has_unagreed_delays: bool,
     /// Whether the coordinator lets it keep further dead jobs.
     pub(crate) may_keep_dead: bool,
     /// The ledgers that may have changed in this step.
@@ -184,6 +186,7 @@ impl Queue {
             may_keep_deaths: false,
             stores_lock_ends: false,
             has_restarted_locks: false,
+            has_unagreed_delays: false,
             may_keep_dead: false,
             touched: BTreeSet::new(),
             next_tick: None,
@@ -519,8 +522,16 @@ impl Queue {
     /// marks.
     pub(crate) fn finish(&mut self, turn: &mut Turn<'_>, pause: Option<Duration>) {
         let now = turn.now.monotonic;
-        if turn.now.is_wall_trusted && std::mem::take(&mut self.has_restarted_locks) {
+        if turn.now.is_wall_trusted() && std::mem::take(&mut self.has_restarted_locks) {
             self.with_each(turn, |ledger, step| ledger.runs.resume_locks(step));
+        }
+        match turn.now.agreed() {
+            None => self.has_unagreed_delays = true,
+            Some(agreed) if self.has_unagreed_delays => {
+                self.has_unagreed_delays = false;
+                self.with_each(turn, |ledger, step| ledger.runs.resume_delays(step, agreed));
+            }
+            Some(_) => {}
         }
         if let Some(pause) = pause
             && self.next_tick.is_some()

@@ -16,6 +16,7 @@ mod reasons;
 mod restored_letters;
 pub mod upgrade;
 mod workers;
+mod wrong_clock;
 
 use dlog_client::queue::Verdict;
 use dlog_client::{Client, ClientOptions};

@@ -55,6 +55,7 @@ use callers::Callers;
 use dlog_client::{Client, ClientOptions, ClusterId, Error};
 use dlog_core::error::ErrorCode;
 use dlog_core::limits::LOGIN_REFUSAL_DELAY;
+use dlog_core::{AgreedTime, ErrorDetail};
 use dlog_format::schemas::Registry;
 use dlog_format::schemas::settings::RegistryConfig;
 use dlog_memory::Memory;
@@ -68,6 +69,7 @@ use registry::parser::ChildParser;
 use response::{HttpResponse, HttpResult};
 use routes::Call;
 use session::Cookie;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -95,6 +97,11 @@ pub const TIMEOUT: Duration = Duration::from_secs(10);
 /// Returns the cluster's feature level.
 type Level = Box<dyn Fn() -> u32 + Send + Sync>;
 
+/// Gives the time on which the nodes agree, or the error for a node without it.
+pub type Clock = Box<
+    dyn Fn() -> Pin<Box<dyn Future<Output = Result<AgreedTime, ErrorDetail>> + Send>> + Send + Sync,
+>;
+
 /// The node in which a gateway runs.
 pub struct Host {
     /// Where the gateway's clients reach it.
@@ -106,6 +113,7 @@ pub struct Host {
     pub cluster: ClusterId,
     pub cluster_name: String,
     pub level: Level,
+    pub clock: Clock,
     pub memory: Arc<Memory>,
     /// The bytes that each child process may use.
     pub child_memory: u64,
@@ -120,6 +128,8 @@ pub struct Gateway {
     callers: Callers,
     /// The feature level of everything that may get a caller's next request.
     level: Level,
+    /// The gateway of `dlog console` has none: like every client, it uses its machine's clock.
+    clock: Option<Clock>,
     cookie: Cookie,
     cluster_name: String,
     closing: CancellationToken,
@@ -155,6 +165,7 @@ impl Gateway {
             cluster,
             cluster_name,
             level,
+            clock,
             memory,
             child_memory,
             closing,
@@ -172,7 +183,7 @@ impl Gateway {
             registry.clone(),
             child_memory,
         );
-        Gateway { mode: *mode, guard, level, closing, memory, ..gateway }
+        Gateway { mode: *mode, guard, level, clock: Some(clock), closing, memory, ..gateway }
     }
 
     /// Creates the gateway of `dlog console` at this port, which acts as `client`.
@@ -210,6 +221,7 @@ impl Gateway {
             guard: Guard::default(),
             callers,
             level: Box::new(|| u32::MAX),
+            clock: None,
             cookie,
             cluster_name,
             closing: CancellationToken::new(),

@@ -144,6 +144,7 @@ impl Progress {
         text: &[u8],
         common: write::Common,
     ) -> Result<(), Problem> {
+        let common = common.timed(call).await?;
         let mut given = Vec::new();
         let mut numbers = Vec::new();
         let mut wrong = None;

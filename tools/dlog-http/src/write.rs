@@ -33,6 +33,16 @@ pub struct Common {
 }
 
 impl Common {
+    /// Turns a delay into a point in time, for the records that are appended next.
+    pub async fn timed(self, call: &Call) -> Result<Common, Problem> {
+        let (Some(Schedule::After(delay)), Some(clock)) = (self.schedule, &call.gateway.clock)
+        else {
+            return Ok(self);
+        };
+        let now = clock().await.map_err(Error::new)?;
+        Ok(Common { schedule: Some(Schedule::At(now.plus(delay))), ..self })
+    }
+
     pub fn apply(self, given: &mut [NewRecord]) {
         for (partition, record) in given {
             *partition = self.partition.or(*partition);
@@ -139,7 +149,7 @@ async fn append_body(
         Layout::Document(unit) => input::document(&body, unit)?,
         Layout::Lines(format) => format.records(&body)?,
     };
-    common.apply(&mut given);
+    common.timed(call).await?.apply(&mut given);
     if let Some(place) = if_end {
         return answer(
             &append_if(call, given, place, sequence.map(|(_, sequence)| sequence)).await?,

@@ -28,7 +28,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         outcome: &mut Outcome<C>,
     ) {
         let changed = outcome.changes.iter().map(|(key, _)| key.clone()).collect();
-        let search = Search { wall_ms: now.wall_ms, node, changed };
+        let search = Search { wall_ms: now.wall_ms(), node, changed };
         let classic = self.groups.iter().map(|(name, group)| (name.clone(), readers_of(group)));
         let shared =
             self.shared.iter().map(|(name, group)| (name.clone(), Readers::Of(group.topics())));
@@ -42,10 +42,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             if self.touched.contains(&name) || self.staging.has(&name) {
                 continue;
             }
-            if since > now.wall_ms
+            if since > now.wall_ms()
                 && let Some(group) = self.touch(&name)
             {
-                group.set_empty_since(now.wall_ms);
+                group.set_empty_since(now.wall_ms());
             }
             let is_left = search.expire_offsets(&name, &readers, outcome);
             if !is_left

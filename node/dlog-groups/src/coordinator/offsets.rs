@@ -23,7 +23,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             None => self.group_of(&commit.from)?.check_commit(now.monotonic, &commit.from)?,
         }
         let Commit { from, positions } = commit;
-        let (offsets, answer) = accept(positions, now.wall_ms);
+        let (offsets, answer) = accept(positions, now.wall_ms());
         for (partition, offset) in offsets {
             changes.push((offset_key(&from.group, partition), Some(encode_offset(&offset))));
             // The later request wins, as in Kafka.
@@ -52,7 +52,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
                 None => self.group_of(&commit.from)?.check_stage(now.monotonic, &commit.from)?,
             }
             let Commit { from, positions } = commit;
-            let (offsets, answer) = accept(positions, now.wall_ms);
+            let (offsets, answer) = accept(positions, now.wall_ms());
             self.staging.stage(&from.group, (held.producer, number), offsets, &mut outcome.changes);
             Ok(answer)
         });

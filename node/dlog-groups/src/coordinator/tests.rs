@@ -11,8 +11,10 @@ mod timeouts;
 mod transactions;
 
 use super::*;
+use crate::WallClock;
 use crate::request::{Commit, CommittedOffset, Joined, Leaver, Sync};
 use bytes::Bytes;
+use dlog_core::{AgreedTime, TimestampMs};
 use dlog_core::{PartitionIndex, TopicId};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -74,9 +76,23 @@ struct World {
     messages: Vec<crate::message::Message>,
 }
 
+fn wall(ms: i64, is_agreed: bool) -> WallClock {
+    let time = TimestampMs(ms);
+    if is_agreed { WallClock::Settled(AgreedTime::of_majority(time)) } else { WallClock::Own(time) }
+}
+
+fn moved(now: Now, by_ms: i64) -> WallClock {
+    let time = TimestampMs(now.wall_ms() + by_ms);
+    match now.wall {
+        WallClock::Own(_) => WallClock::Own(time),
+        WallClock::Confirmed(_) => WallClock::Confirmed(AgreedTime::of_majority(time)),
+        WallClock::Settled(_) => WallClock::Settled(AgreedTime::of_majority(time)),
+    }
+}
+
 impl World {
     fn new() -> World {
-        let now = Now { monotonic: MonotonicTime(1), wall_ms: 1_000_000, is_wall_trusted: true };
+        let now = Now { monotonic: MonotonicTime(1), wall: wall(1_000_000, true) };
         let coordinator = Coordinator::load(now.monotonic, &Map::default()).expect("empty");
         let (gone, answers) = Default::default();
         World {
@@ -134,7 +150,7 @@ impl World {
                 .unwrap_or(end)
                 .max(MonotonicTime(self.now.monotonic.0 + 1))
                 .min(end);
-            self.now.wall_ms += next.since(self.now.monotonic).as_millis() as i64;
+            self.now.wall = moved(self.now, next.since(self.now.monotonic).as_millis() as i64);
             self.now.monotonic = next;
             let mut outcome = Outcome::default();
             self.coordinator.finish(self.now, &mut outcome);
@@ -470,7 +486,7 @@ fn what_nobody_reads_any_more_is_forgotten() {
     world.commit(outside("g"), 1).expect("kept");
     let day = 24 * 3600 * 1000;
     for (days, exists, left) in [(6, true, 2), (1, true, 0)] {
-        world.now.wall_ms += days * day;
+        world.now.wall = moved(world.now, days * day);
         let mut outcome = Outcome::default();
         world.coordinator.expire(world.now, &Node { state: &world.state, exists }, &mut outcome);
         world.keep(outcome);
@@ -512,7 +528,7 @@ fn a_position_does_not_expire_in_the_step_that_commits_it() {
         world.coordinator.finish(world.now, &mut outcome);
         world.keep(outcome);
         assert_eq!(world.state.0.len(), 2, "the group and its position");
-        world.now.wall_ms += KEPT_MS;
+        world.now.wall = moved(world.now, KEPT_MS);
     }
 }
 

@@ -144,11 +144,13 @@ impl World {
 
     fn poll(&mut self) -> ActionOf<Store> {
         let replica = ReplicaStatus { leads: self.leads, applied: LogIndex(self.applied as u64) };
-        let now = Now {
-            monotonic: self.now,
-            wall_ms: 0,
-            is_wall_trusted: !self.node.distrusts_wall_clock,
+        let time = dlog_core::TimestampMs(0);
+        let wall = if self.node.distrusts_wall_clock {
+            crate::WallClock::Own(time)
+        } else {
+            crate::WallClock::Settled(dlog_core::AgreedTime::of_majority(time))
         };
+        let now = Now { monotonic: self.now, wall };
         self.driver.poll(now, replica, &self.node)
     }
 

@@ -26,7 +26,7 @@ impl Dropped {
 impl Queue {
     /// Counts and logs dead jobs that have lost their letters.
     pub(super) fn drop_jobs(&mut self, turn: &mut Turn<'_>, span: Span, reason: &str) {
-        self.add_dropped(turn, Dropped { count: span.end - span.first, at_ms: turn.now.wall_ms });
+        self.add_dropped(turn, Dropped { count: span.end - span.first, at_ms: turn.now.wall_ms() });
         let fate = Fate::Dead { reason: reason.to_owned(), is_kept: false };
         turn.messages.push(Message::GivenUp { queue: self.name.clone(), span, fate });
     }
@@ -38,8 +38,9 @@ impl Queue {
         is_deleted: impl Fn(TopicId) -> bool,
     ) {
         let ledgers = self.ledgers.iter().filter(|((topic, _), _)| is_deleted(*topic));
-        let each = ledgers
-            .map(|(_, it)| Dropped::with_topic(&it.progress(turn.now.monotonic), turn.now.wall_ms));
+        let each = ledgers.map(|(_, it)| {
+            Dropped::with_topic(&it.progress(turn.now.monotonic), turn.now.wall_ms())
+        });
         let dropped = each.fold(Dropped::default(), Dropped::plus);
         if self.stores_letters && dropped.count > 0 {
             self.add_dropped(turn, dropped);

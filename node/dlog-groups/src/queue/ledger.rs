@@ -70,7 +70,7 @@ impl Ledger {
             offset: self.saved.1 as i64,
             epoch: -1,
             metadata,
-            at_ms: step.now.wall_ms,
+            at_ms: step.now.wall_ms(),
             ..Default::default()
         };
         step.changes
@@ -213,7 +213,7 @@ impl Ledger {
             jobs,
             deliveries,
             reason: reason.to_owned(),
-            at_ms: step.now.wall_ms,
+            at_ms: step.now.wall_ms(),
         });
         if step.settings.dead_letter.is_some() {
             let dying = Jobs {
@@ -232,7 +232,7 @@ impl Ledger {
             return;
         }
         self.marks.lost += offsets.end - offsets.start;
-        self.marks.lost_ms = step.now.wall_ms;
+        self.marks.lost_ms = step.now.wall_ms();
         let span = Span::new(self.runs.partition, offsets);
         step.messages.push(Message::GivenUp {
             queue: step.queue.to_owned(),
@@ -405,11 +405,7 @@ impl Ledger {
 }
 
 fn waiting(step: &Step<'_>, deliveries: u32, delay: Duration) -> Jobs {
-    let length_ms = delay.as_millis() as u64;
-    let state = State::Waiting(Delay {
-        until_ms: step.now.wall_ms.saturating_add_unsigned(length_ms),
-        length_ms,
-    });
+    let state = State::Waiting(Delay::new(step.now.agreed(), delay));
     Jobs { deliveries, state, due: step.now.monotonic.plus(delay) }
 }
 

@@ -122,6 +122,7 @@ impl Stored {
             queue.letters.load(turn.changes, self.letters.remove(&name).unwrap_or_default());
             queue.forget_revived(turn);
             queue.has_restarted_locks = true;
+            queue.has_unagreed_delays = true;
             queue.touched.extend(queue.ledgers.keys());
             queues.insert(name, queue);
         }

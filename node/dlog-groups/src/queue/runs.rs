@@ -4,8 +4,10 @@
 //! of a split run is written first, and [`Runs::load`] cuts each run at the following one.
 
 use super::Step;
+use super::stored::Delay;
 use super::stored::{Held, RunValue, State, run_key};
 use crate::request::Partition;
+use dlog_core::AgreedTime;
 use dlog_core::MonotonicTime;
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
@@ -97,11 +99,7 @@ impl Runs {
             };
             let due = match &state {
                 State::Locked(_) => step.now.monotonic.plus(step.settings.lock),
-                State::Waiting(delay) => {
-                    let rest =
-                        u64::try_from(delay.until_ms.saturating_sub(step.now.wall_ms)).unwrap_or(0);
-                    step.now.monotonic.plus(Duration::from_millis(rest.min(delay.length_ms)))
-                }
+                State::Waiting(delay) => step.now.monotonic.plus(delay.rest(step.now.agreed())),
                 State::Dying(_) => MonotonicTime::default(),
             };
             let jobs = Jobs { deliveries, state, due };
@@ -123,6 +121,26 @@ impl Runs {
             ) = self.get(first)
             {
                 self.postpone(step, offsets, step.now.resumed_end(end, due));
+            }
+        }
+    }
+
+    /// Ends the delays at their stored times, if they began again for want of the agreed time, and
+    /// stores the times that are missing.
+    pub(super) fn resume_delays(&mut self, step: &mut Step<'_>, agreed: AgreedTime) {
+        let now = step.now.monotonic;
+        for first in Vec::from_iter(self.waiting.all()) {
+            let (offsets, &Jobs { state: State::Waiting(delay), deliveries, due }) =
+                self.get(first)
+            else {
+                unreachable!("the index has only waiting jobs");
+            };
+            let stored_due = now.plus(delay.rest(Some(agreed)));
+            if !delay.has_end() {
+                let state = State::Waiting(Delay::new(Some(agreed), due.since(now)));
+                self.replace(step, offsets, Some(Jobs { deliveries, state, due }));
+            } else if stored_due < due {
+                self.postpone(step, offsets, stored_due);
             }
         }
     }

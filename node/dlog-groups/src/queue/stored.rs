@@ -18,8 +18,10 @@ use crate::machine::StateView;
 use crate::request::Partition;
 use crate::state::{OFFSETS, offset_key, offsets_prefix, partition_of, split_name};
 use dlog_core::queue::Settings;
+use dlog_core::{AgreedTime, TimestampMs};
 use prost::Message as _;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 const QUEUES: &[u8] = b"queue/";
 pub(super) const PRESETS: &[u8] = b"preset/";
@@ -147,12 +149,31 @@ pub(super) struct Held {
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub(super) struct Delay {
-    /// The wall time at which it ends.
+    /// The agreed time at which it ends, or the maximum if there was none. Version 0.8 would take
+    /// an absent time for the past.
     #[prost(int64, tag = "1")]
-    pub(super) until_ms: i64,
-    /// Its length, which bounds the rest if a clock was wrong.
+    until_ms: i64,
+    /// Its length, which bounds the rest.
     #[prost(uint64, tag = "2")]
-    pub(super) length_ms: u64,
+    length_ms: u64,
+}
+
+impl Delay {
+    /// A delay that begins now.
+    pub(super) fn new(now: Option<AgreedTime>, length: Duration) -> Delay {
+        let until_ms = now.map_or(i64::MAX, |now| now.plus(length).0);
+        Delay { until_ms, length_ms: length.as_millis() as u64 }
+    }
+
+    pub(super) fn has_end(self) -> bool {
+        self.until_ms != i64::MAX
+    }
+
+    /// Without an agreed time, at its beginning or now, it is the whole length.
+    pub(super) fn rest(self, now: Option<AgreedTime>) -> Duration {
+        let length = Duration::from_millis(self.length_ms);
+        now.map_or(length, |now| now.until(TimestampMs(self.until_ms)).min(length))
+    }
 }
 
 pub(super) fn queue_key(queue: &str) -> Vec<u8> {

@@ -209,7 +209,7 @@ impl<C> Active<C> {
         targets: &[Target],
     ) -> Result<Answer, TransactionError> {
         self.id.check(producer, self.epoch_max)?;
-        if self.id.register(targets, now.wall_ms)? {
+        if self.id.register(targets, now.wall_ms())? {
             self.deadline.get_or_insert(now.monotonic.plus(self.id.timeout));
             self.changed(now);
         }
@@ -260,7 +260,7 @@ impl<C> Active<C> {
         outcome: &mut Outcome<C>,
     ) {
         let was_open = self.id.open.is_some();
-        self.id.decide(last, fences, now.wall_ms, self.epoch_max);
+        self.id.decide(last, fences, now.wall_ms(), self.epoch_max);
         self.changed(now);
         if was_open {
             self.deadline = None;
@@ -341,11 +341,11 @@ impl<C> Active<C> {
             return;
         };
         match open.deadline_ms {
-            Some(end) if resumes && now.is_wall_trusted => {
+            Some(end) if resumes && now.is_wall_trusted() => {
                 self.deadline = Some(now.resumed_end(end, deadline))
             }
             Some(_) if resumes => self.resume_at = Some(now.monotonic.plus(REPEAT_AFTER)),
-            None if now.is_wall_trusted => {
+            None if now.is_wall_trusted() => {
                 open.deadline_ms = now.stored_end(deadline);
                 self.store_at.get_or_insert(now.monotonic.plus(STORE_WITHIN));
             }

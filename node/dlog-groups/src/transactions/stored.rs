@@ -125,10 +125,10 @@ pub(super) fn idle_id(state: &impl StateView, name: &str) -> Option<Id> {
 /// The change that deletes an idle id, unless it was used after `used_ms`. An id whose last use
 /// lies in the future stays, and counts as used now.
 pub(super) fn forget(state: &impl StateView, name: &str, used_ms: i64, now: Now) -> Option<Change> {
-    let id = idle_id(state, name).filter(|id| id.used_ms == used_ms && now.is_wall_trusted)?;
+    let id = idle_id(state, name).filter(|id| id.used_ms == used_ms && now.is_wall_trusted())?;
     Some((
         key(IDLE, name),
-        (used_ms > now.wall_ms).then(|| encode(&Id { used_ms: now.wall_ms, ..id })),
+        (used_ms > now.wall_ms()).then(|| encode(&Id { used_ms: now.wall_ms(), ..id })),
     ))
 }
 

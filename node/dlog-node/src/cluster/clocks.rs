@@ -40,15 +40,27 @@ pub async fn compare(context: Arc<NodeContext>) {
         if let (Verdict::Differs(by_ms), Verdict::Unknown | Verdict::Agrees) = (verdict, before) {
             tracing::warn!(
                 by_ms,
-                "the wall clocks of this node and of others differ: retention by age is suspended \
-                 on this node until they agree; check the clocks"
+                "the wall clocks of this node and of others differ: until they agree, this node \
+                 deletes nothing by age and computes no delay; check the clocks"
             );
         }
         if let (Verdict::Agrees, Verdict::Differs(_)) = (verdict, before) {
             tracing::info!("the wall clocks of this node and of others agree again");
         }
-        tokio::time::sleep(if verdict == Verdict::Agrees { COMPARE_EVERY } else { COMPARE_AGAIN })
-            .await;
+        until_next_comparison(&context).await;
+    }
+}
+
+/// A jump of the clock ends the wait, since it voids the last comparison.
+async fn until_next_comparison(context: &NodeContext) {
+    let compared = tokio::time::Instant::now();
+    loop {
+        tokio::time::sleep(COMPARE_AGAIN).await;
+        if compared.elapsed() >= COMPARE_EVERY
+            || context.clock_agreement.confirmed_clock().is_none()
+        {
+            return;
+        }
     }
 }
 

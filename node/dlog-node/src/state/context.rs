@@ -288,6 +288,10 @@ impl NodeContext {
         error
     }
 
+    pub fn clock_agreement(&self) -> &Arc<ClockAgreement> {
+        &self.clock_agreement
+    }
+
     /// Whether an entry is of this node, but from before its start. Registering a new address takes
     /// a moment, and a majority.
     pub(crate) fn may_have_moved(&self, info: &NodeInfo) -> bool {

@@ -10,8 +10,10 @@ use crate::report::Failure;
 use crate::schedule::{MICROSECOND, MILLISECOND};
 use bytes::Bytes;
 use dlog_consensus::Role;
+use dlog_core::AgreedTime;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogId, ReplicaId, TopicId};
+use dlog_groups::WallClock;
 use dlog_groups::driver::{Action, Cause, Driver, DriverOptions, Environment, ReplicaStatus};
 use dlog_groups::{Caller, Coordinator, Now, Request, StateView};
 use dlog_storage::StateStore;
@@ -227,8 +229,7 @@ impl World {
         // A simulated clock jumps by hours, and committed offsets are kept for days.
         let now = Now {
             monotonic: self.nodes[node].clock(time),
-            wall_ms: self.wall_clock(node).0,
-            is_wall_trusted: true,
+            wall: WallClock::Settled(AgreedTime::of_majority(self.wall_clock(node))),
         };
         let leader =
             process.progress.get(&replica).filter(|progress| progress.role == Role::Leader);

@@ -8,7 +8,7 @@ const RIGHT_MS: i64 = 1_800_000_000_000;
 
 /// Checks for expiry at a time that all nodes agree on. Returns the number of stored keys.
 fn keys_left_at(world: &mut World, wall_ms: i64) -> usize {
-    world.now = Now { wall_ms, is_wall_trusted: true, ..world.now };
+    world.now = Now { wall: wall(wall_ms, true), ..world.now };
     let mut outcome = Outcome::default();
     world.coordinator.expire(world.now, &Node { state: &world.state, exists: true }, &mut outcome);
     world.coordinator.finish(world.now, &mut outcome);
@@ -22,7 +22,7 @@ fn an_offset_counts_from_the_next_agreement() {
         [(-5 * KEPT_MS, false), (5 * KEPT_MS, false), (5 * KEPT_MS, true)]
     {
         let mut world = World::new();
-        world.now = Now { wall_ms: RIGHT_MS + wrong_by_ms, is_wall_trusted, ..world.now };
+        world.now = Now { wall: wall(RIGHT_MS + wrong_by_ms, is_wall_trusted), ..world.now };
         let mut outcome = step_with_commit(&mut world);
         world.coordinator.finish(world.now, &mut outcome);
         world.keep(outcome);
@@ -40,7 +40,7 @@ fn an_offset_counts_from_the_next_agreement() {
 /// A group with an offset in each of the topics 1 and 2.
 fn with_offsets(retentions_ms: [Option<u64>; 2]) -> World {
     let mut world = World::new();
-    world.now.wall_ms = RIGHT_MS;
+    world.now.wall = wall(RIGHT_MS, true);
     let offset = |(topic, retention_ms)| {
         (
             (TopicId(topic), PartitionIndex(0)),
@@ -75,7 +75,7 @@ fn offsets_and_their_group_stay_until_the_node_allows_their_expiry() {
     for (later_ms, asked) in [(KEPT_MS - 1, None), (KEPT_MS + 1, Some(RIGHT_MS + KEPT_MS))] {
         let (node, mut outcome) = (Doubting(&world.state, Cell::default()), Outcome::default());
         world.coordinator.expire(
-            Now { wall_ms: RIGHT_MS + later_ms, ..world.now },
+            Now { wall: wall(RIGHT_MS + later_ms, true), ..world.now },
             &node,
             &mut outcome,
         );

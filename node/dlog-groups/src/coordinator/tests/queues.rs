@@ -139,16 +139,70 @@ fn a_repeated_take_gives_back_only_what_its_earlier_attempts_got() {
 fn a_delay_survives_a_failover_and_a_clock_that_was_ahead() {
     for ahead_ms in [0, 1_000_000_000] {
         let mut world = World::with_queue(&[(RETRY_DELAY, "10000")]);
-        world.now.wall_ms += ahead_ms;
+        world.now.wall = moved(world.now, ahead_ms);
         world.exchange(take(1, 1, 0..1));
         world.exchange(settle(1, 0..1, Verdict::Release));
-        world.now.wall_ms -= ahead_ms;
+        world.now.wall = moved(world.now, -ahead_ms);
         world.fail_over();
         world.pass(9_000);
         assert_eq!(locks(&world.exchange(take(2, 1, 0..1))), []);
         world.pass(1_001);
         assert_eq!(locks(&world.exchange(take(2, 1, 0..1))), [(0..1, 2)]);
     }
+}
+
+/// A job is released for 100 s. Each life of a coordinator is the error of its clock, which is
+/// agreed only at 0, and the seconds that it lasts.
+#[test]
+fn a_wrong_clock_never_shortens_a_delay_and_the_agreed_time_ends_it() {
+    const HOUR: i64 = 3_600_000;
+    // The last column says whether the coordinators fail over, or one corrects its clock.
+    for (lives, due_after_s, fails_over) in [
+        (&[(0, 30), (0, 0)][..], 70, true),
+        (&[(-HOUR, 30), (0, 0)], 100, true),
+        (&[(HOUR, 30), (0, 0)], 100, true),
+        (&[(0, 30), (HOUR, 0)], 100, true),
+        (&[(0, 30), (-HOUR, 0)], 100, true),
+        (&[(0, 30), (HOUR, 10), (0, 0)], 60, true),
+        (&[(-HOUR, 30), (0, 10), (0, 10), (0, 0)], 80, true),
+        (&[(-HOUR, 30), (0, 0)], 70, false),
+    ] {
+        let mut world = World::with_queue(&[(RETRY_DELAY, "100000")]);
+        let mut right_ms = world.now.wall_ms();
+        for (life, (wrong_by_ms, lasts_s)) in lives.iter().enumerate() {
+            world.now.wall = wall(right_ms + wrong_by_ms, *wrong_by_ms == 0);
+            if life == 0 {
+                world.exchange(take(1, 1, 0..1));
+                world.exchange(settle(1, 0..1, Verdict::Release));
+            } else if fails_over {
+                world.fail_over();
+            }
+            assert_eq!(locks(&world.exchange(take(2, 1, 0..1))), [], "{lives:?}");
+            world.pass(lasts_s * 1_000);
+            right_ms += *lasts_s as i64 * 1_000;
+        }
+        world.pass(due_after_s * 1_000 - 1_000);
+        assert_eq!(locks(&world.exchange(take(2, 1, 0..1))), [], "{lives:?}");
+        world.pass(1_100);
+        assert_eq!(locks(&world.exchange(take(2, 1, 0..1))), [(0..1, 2)], "{lives:?}");
+    }
+}
+
+#[test]
+fn a_coordinator_that_gets_the_agreed_time_after_its_start_ends_a_delay_on_time() {
+    let mut world = World::with_queue(&[(RETRY_DELAY, "100000")]);
+    world.exchange(take(1, 1, 0..1));
+    world.exchange(settle(1, 0..1, Verdict::Release));
+    world.pass(90_000);
+    world.now.wall = wall(world.now.wall_ms(), false);
+    world.fail_over();
+    assert_eq!(locks(&world.exchange(take(2, 1, 0..1))), []);
+    // The clock need not have settled, as it must for what expires.
+    world.now.wall =
+        WallClock::Confirmed(AgreedTime::of_majority(TimestampMs(world.now.wall_ms())));
+    assert_eq!(locks(&world.exchange(take(2, 1, 0..1))), []);
+    world.pass(10_001);
+    assert_eq!(locks(&world.exchange(take(2, 1, 0..1))), [(0..1, 2)]);
 }
 
 #[test]

@@ -280,10 +280,10 @@ fn a_transaction_is_limited_and_the_largest_fits_into_an_entry() {
 #[test]
 fn an_idle_id_expires_unless_it_is_used_meanwhile() {
     let mut world = World::with_producer();
-    let week_later = world.now.wall_ms + transactions::IDLE_KEPT.as_millis() as i64;
+    let week_later = world.now.wall_ms() + transactions::IDLE_KEPT.as_millis() as i64;
     assert_eq!(transactions::expired(&world.state, week_later - 1), []);
     assert_eq!(
-        transactions::expired(&world.state, world.now.wall_ms - 1),
+        transactions::expired(&world.state, world.now.wall_ms() - 1),
         [],
         "it was used during the search"
     );
@@ -303,11 +303,11 @@ fn an_idle_id_expires_unless_it_is_used_meanwhile() {
 #[test]
 fn an_id_that_was_used_by_a_wrong_clock_counts_from_the_next_agreement() {
     let mut world = World::new();
-    world.now.is_wall_trusted = false;
+    world.now.wall = wall(world.now.wall_ms(), false);
     assert_eq!(world.ask(init(None, 7)).map(drop), Ok(()));
     let kept_ms = transactions::IDLE_KEPT.as_millis() as i64;
     for (wall_ms, ids) in [(5 * kept_ms, 1), (6 * kept_ms - 1, 1), (6 * kept_ms, 0)] {
-        world.now = Now { wall_ms, is_wall_trusted: true, ..world.now };
+        world.now = Now { wall: wall(wall_ms, true), ..world.now };
         world.send(Request::Transaction(Ask::Forget(transactions::expired(&world.state, wall_ms))));
         assert_eq!(transactions::idle(&world.state).len(), ids, "at {wall_ms}");
     }
@@ -318,10 +318,10 @@ fn a_timeout_goes_on_at_each_new_coordinator_but_not_by_a_wrong_clock() {
     let mut world = World::with_producer();
     world.ask(register(0, 0, NEW)).expect("it is open");
     let right = world.now;
-    world.now = Now { wall_ms: right.wall_ms + 1_000_000, is_wall_trusted: false, ..right };
+    world.now = Now { wall: wall(right.wall_ms() + 1_000_000, false), ..right };
     world.fail_over();
     world.pass(20_000);
-    world.now = Now { wall_ms: right.wall_ms + 20_000, is_wall_trusted: true, ..world.now };
+    world.now = Now { wall: wall(right.wall_ms() + 20_000, true), ..world.now };
     for (ms, state) in [(15_000, State::Open), (14_000, State::Open), (12_000, State::Aborting)] {
         world.fail_over();
         world.pass(ms);

@@ -94,7 +94,7 @@ impl Ledger {
     fn count_dropped(&mut self, step: &Step<'_>, count: u64) {
         if count > 0 {
             self.marks.dropped += count;
-            self.marks.dropped_ms = step.now.wall_ms;
+            self.marks.dropped_ms = step.now.wall_ms();
         }
     }
 

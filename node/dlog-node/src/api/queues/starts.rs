@@ -4,7 +4,6 @@
 use super::{CALL_TIMEOUT, QueueApi, in_time};
 use crate::api::each_partition;
 use crate::api::groups::forwarded;
-use crate::base::clock::wall_clock;
 use crate::shard::read::{PartitionReader, TimeQuery};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::queue::{Begin, Settings};
@@ -33,7 +32,9 @@ impl QueueApi {
         let at_ms = match settings.from {
             Begin::At(time) => Some(time.0),
             Begin::Before(age) => {
-                Some(wall_clock().0.saturating_sub(age.as_millis().try_into().unwrap_or(i64::MAX)))
+                // A clock that is ahead would skip jobs for good.
+                let now = self.context().clock_agreement.agreed_time().await?.time();
+                Some(now.0.saturating_sub(age.as_millis().try_into().unwrap_or(i64::MAX)))
             }
             Begin::Earliest | Begin::Latest => None,
         };

@@ -418,7 +418,7 @@ impl QueueApi {
         let confirmed = self.context().clock_agreement.confirmed_clock();
         let examiner = Examiner {
             delay_max: Duration::from_millis(taken.answer.delay_max_ms.into()),
-            now: confirmed.unwrap_or_else(wall_clock),
+            now: confirmed.map_or_else(wall_clock, dlog_core::AgreedTime::time),
             is_clock_confirmed: confirmed.is_some(),
         };
         examine(

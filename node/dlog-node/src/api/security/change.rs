@@ -3,7 +3,6 @@
 use super::{Reports, convert, gather};
 use crate::api::admin::{dry_run, execute, rejection, request_id, unexpected};
 use crate::auth::Caller;
-use crate::base::clock::wall_clock;
 use crate::base::errors::invalid_argument;
 use crate::cluster::audit;
 use crate::cluster::report::REPORT_TIMEOUT;
@@ -38,7 +37,12 @@ pub async fn change(
     let id = request_id(request.request_id.as_deref())?;
     let is_dry = request.dry_run;
     request.set_passwords.iter().try_for_each(|new| new.check()).map_err(invalid_argument)?;
-    let change = convert::command(request, wall_clock().0);
+    let agreed = if convert::has_durations(&request) {
+        Some(context.clock_agreement.agreed_time().await?)
+    } else {
+        None
+    };
+    let change = convert::command(request, agreed);
     let body = CommandBody::ChangeAccess(change.clone());
     let confirmed = context.confirmed_catalogue(Instant::now()).await?;
     check_level(&confirmed, &body)?;

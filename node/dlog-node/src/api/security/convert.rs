@@ -1,11 +1,14 @@
 //! Converts between the messages of `security.proto` and the catalogue's types.
 
+use crate::base::clock::wall_clock;
+use dlog_core::AgreedTime;
 use dlog_core::LogIndex;
 use dlog_protocol::{scram, v1};
 use dlog_replication::access::{
     ChangeAccess, EndToken, Grant, Password, PasswordName, Quota, Secret, SetQuota, TokenInfo,
 };
 use dlog_replication::catalogue::AuditEntry;
+use std::time::Duration;
 
 /// `None` if neither limit is set.
 pub(super) fn quota_message(user: &str, quota: Quota) -> Option<v1::Quota> {
@@ -35,9 +38,19 @@ pub(super) fn audit_message(
     v1::AuditEntry { index: index.0, at_ms, user, login, node, what }
 }
 
-/// The command for a request. Its durations count from `now_ms`.
-pub(super) fn command(request: v1::ChangeAccessRequest, now_ms: i64) -> ChangeAccess {
-    let after = |ms| now_ms.saturating_add_unsigned(ms);
+/// Whether a request lets a token expire later. A revocation without a delay needs no clock.
+pub(super) fn has_durations(request: &v1::ChangeAccessRequest) -> bool {
+    request.create_tokens.iter().any(|new| new.life_ms.is_some())
+        || request.revoke_tokens.iter().any(|revocation| revocation.after_ms > 0)
+}
+
+/// The command for a request. If that [has durations](has_durations), they count from `agreed`.
+pub(super) fn command(
+    request: v1::ChangeAccessRequest,
+    agreed: Option<AgreedTime>,
+) -> ChangeAccess {
+    let now_ms = agreed.map_or_else(wall_clock, AgreedTime::time).0;
+    let after = |ms| agreed.expect("durations have a time").plus(Duration::from_millis(ms)).0;
     let token = |new: v1::NewToken| TokenInfo {
         id: new.id,
         user: new.user,

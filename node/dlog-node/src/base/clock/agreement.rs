@@ -1,16 +1,22 @@
-//! [`ClockAgreement`]: decides whether anything may expire by this node's wall clock.
+//! [`ClockAgreement`]: decides whether this node's wall clock may end a delay, or let anything
+//! expire.
 //!
 //! A majority of the nodes, including this one, must have the same time. Otherwise a leader whose
 //! clock is years ahead would delete all records. Nodes compare their clocks only now and then, so
 //! a [`ClockGuard`] detects the jumps in between.
 
 use super::{Clock, wall_clock};
-use dlog_core::TimestampMs;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::{AgreedTime, TimestampMs};
 use dlog_storage::log::retention::{ClockGuard, ClockVerdict, SETTLE_MS};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 /// A smaller step of the wall clock leaves the last comparison valid.
 const STEP_MS_MAX: u64 = 1_000;
+/// A node without a confirmed clock compares again within this time. Clients wait two seconds for
+/// an answer.
+const COMPARISON_WAIT: Duration = Duration::from_millis(1500);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Verdict {
@@ -55,8 +61,28 @@ impl ClockAgreement {
 
     /// The same time for what deletes nothing. After a jump it is back with the next comparison,
     /// whereas [`ClockAgreement::wall_clock`] waits for an hour.
-    pub fn confirmed_clock(&self) -> Option<TimestampMs> {
-        self.confirm(wall_clock())
+    pub fn confirmed_clock(&self) -> Option<AgreedTime> {
+        self.confirm(wall_clock()).map(AgreedTime::of_majority)
+    }
+
+    /// The confirmed time for a request. It waits for a comparison, which a node that has just
+    /// started lacks.
+    ///
+    /// # Errors
+    /// `unavailable`, so that the client asks another node.
+    pub async fn agreed_time(&self) -> Result<AgreedTime, ErrorDetail> {
+        let began = tokio::time::Instant::now();
+        loop {
+            if let Some(time) = self.confirmed_clock() {
+                return Ok(time);
+            }
+            if began.elapsed() >= COMPARISON_WAIT {
+                let text = "no majority of the nodes confirms this node's clock, so it can't tell \
+                            when a duration ends; ask another node, or see `dlog cluster health`";
+                return Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text));
+            }
+            tokio::time::sleep(COMPARISON_WAIT / 30).await;
+        }
     }
 
     fn confirm(&self, wall: TimestampMs) -> Option<TimestampMs> {

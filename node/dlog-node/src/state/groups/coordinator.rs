@@ -14,6 +14,7 @@ use bytes::Bytes;
 use dlog_consensus::{ReplicaProgress, Reply, Role};
 use dlog_core::error::ErrorDetail;
 use dlog_core::{LogIndex, MonotonicTime, Term, TopicId};
+use dlog_groups::WallClock;
 use dlog_groups::driver::{Action, Cause, Driver, DriverOptions, Environment, ReplicaStatus, Wake};
 use dlog_groups::{Answer, Caller, Coordinator, GroupError, Now, Request, StateView};
 use dlog_replication::Catalogue;
@@ -93,6 +94,16 @@ impl Environment for Task {
 }
 
 impl Task {
+    fn wall_clock(&self) -> WallClock {
+        match self.clock_agreement.confirmed_clock() {
+            None => WallClock::Own(wall_clock()),
+            Some(agreed) if self.clock_agreement.wall_clock().is_some() => {
+                WallClock::Settled(agreed)
+            }
+            Some(agreed) => WallClock::Confirmed(agreed),
+        }
+    }
+
     /// Runs until the replica is deleted or the node stops.
     pub async fn run(self, mut queue: mpsc::UnboundedReceiver<Asked>) {
         let mut progress = self.handle.watch();
@@ -107,10 +118,7 @@ impl Task {
                 driver.expire_now();
             }
             let leads = leading_term(&progress.borrow());
-            let agreed = self.clock_agreement.wall_clock();
-            let wall_ms = agreed.unwrap_or_else(wall_clock).0;
-            let now =
-                Now { monotonic: self.clock.now(), wall_ms, is_wall_trusted: agreed.is_some() };
+            let now = Now { monotonic: self.clock.now(), wall: self.wall_clock() };
             match (std::mem::replace(&mut led_term, leads), leads) {
                 (None, Some(_)) => self.led.begins(self.handle.log, &self.state),
                 (Some(_), None) => self.led.ends(self.handle.log, now.monotonic, false),

@@ -98,8 +98,7 @@ impl Groups {
                     Err(_) => {
                         let now = Now {
                             monotonic: asked?,
-                            wall_ms: wall_clock().0,
-                            is_wall_trusted: false,
+                            wall: dlog_groups::WallClock::Own(wall_clock()),
                         };
                         let nobody = Waiting(oneshot::channel().0);
                         let read = move || {
