@@ -4,6 +4,7 @@
 use super::cursor::ReadOptions;
 use super::ends::Ends;
 use super::header;
+use super::outage::Outage;
 use super::page::{Page, Ranges, left};
 use super::problem::Problem;
 use super::recoveries::Recoveries;
@@ -245,6 +246,7 @@ impl Stream {
         // A browser needs an id before it loses its connection, so the first is due at once.
         let mut sent = None;
         let mut extended_at = None;
+        let mut outage = Outage::new(self.call.caller.client.clone());
         let mut next = self.next_event().await;
         loop {
             let mut text = match next {
@@ -267,6 +269,11 @@ impl Stream {
                 sent = Some((id.clone(), Instant::now()));
             }
             if !sink.send(text).await {
+                return;
+            }
+            if let Some(warning) = outage.warning()
+                && !sink.send(warning).await
+            {
                 return;
             }
             if self.count == 0 {

@@ -22,6 +22,7 @@ mod jobs;
 mod keys;
 mod lines;
 mod openapi;
+mod outage;
 mod page;
 mod problem;
 mod query;

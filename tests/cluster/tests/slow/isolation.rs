@@ -116,6 +116,9 @@ fn a_last_survivor_stays_readable_and_its_reader_is_warned_once() {
     };
     let earlier = follow(&cluster, "--node n1", "earlier");
     earlier.wait_for("before");
+    let mut events = Http::to(&cluster.nodes[0]);
+    events.send("GET /v1/topics/orders/records?partition=3", EVENTS, "");
+    assert_eq!(events.head().status, 200);
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
 
@@ -131,12 +134,17 @@ fn a_last_survivor_stays_readable_and_its_reader_is_warned_once() {
     let leaders = described.topics[0].partitions.iter().map(|partition| partition.leader_id.0);
     assert!(leaders.eq([-1; 4]), "it guesses no leader: {described:?}");
 
+    wait::until("the event stream is warned", wait::LONG, || {
+        events.event().1.to_string().contains("this stream may be behind").then_some(())
+    });
+
     cluster.restart(1);
     cluster.produce("orders -p 3 --timeout 60s", "after\n");
     for follower in [&earlier, &later] {
         follower.wait_for("after");
         assert_eq!(follower.process.stderr().matches(WARNING).count(), 1);
     }
+    assert_eq!(next_value(&mut events), "after", "no second warning comes");
     cluster.restart(2);
     cluster.finish();
 }

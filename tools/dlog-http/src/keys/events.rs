@@ -3,6 +3,7 @@
 use super::with_table;
 use crate::follow::HEARTBEAT_INTERVAL;
 use crate::header;
+use crate::outage::Outage;
 use crate::problem::Problem;
 use crate::response::{EVENTS, HttpResponse, HttpResult, Sink, json_line};
 use crate::routes::Call;
@@ -52,6 +53,7 @@ pub async fn watch(mut call: Call, prefix: Bytes) -> HttpResult {
     let (_, watch) = with_table(&call, open).await?;
     let (answer, sink) = HttpResponse::stream(EVENTS, &call.gateway.memory);
     let closing = call.gateway.closing.clone();
+    let outage = Outage::new(call.caller.client.clone());
     let reset_partitions = if resets { 0..partitions } else { 0..0 };
     let resets = reset_partitions.map(|partition| text(Event::Reset(partition), None)).collect();
     tokio::spawn(async move {
@@ -59,7 +61,7 @@ pub async fn watch(mut call: Call, prefix: Bytes) -> HttpResult {
         tokio::select! {
             () = sink.closed() => {}
             () = closing.cancelled() => {}
-            () = send(watch, resets, &sink, &turns) => {}
+            () = send(watch, outage, resets, &sink, &turns) => {}
         }
     });
     Ok(answer)
@@ -82,7 +84,13 @@ async fn is_taken(text: String, sink: &Sink, turns: &Semaphore) -> bool {
     }
 }
 
-async fn send(mut watch: Watch, mut next: String, sink: &Sink, turns: &Semaphore) {
+async fn send(
+    mut watch: Watch,
+    mut outage: Outage,
+    mut next: String,
+    sink: &Sink,
+    turns: &Semaphore,
+) {
     while is_taken(next, sink, turns).await {
         next = match tokio::time::timeout(HEARTBEAT_INTERVAL, watch.next()).await {
             Ok(Ok(event)) => text(event, watch.cursor()),
@@ -96,5 +104,6 @@ async fn send(mut watch: Watch, mut next: String, sink: &Sink, turns: &Semaphore
             }
             Err(_) => watch.cursor().map_or(":\n".to_owned(), |cursor| format!("id: {cursor}\n\n")),
         };
+        next.extend(outage.warning());
     }
 }
