@@ -26,6 +26,7 @@ pub use quotas::Direction;
 pub use transport::Transport;
 
 use crate::base::certificates::Certificates;
+use crate::base::clock::agreement::ClockAgreement;
 use crate::base::oidc::OidcConfig;
 use crate::base::user_rules::UserRules;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
@@ -73,6 +74,8 @@ struct Rules {
 #[derive(Debug)]
 pub struct Auth {
     rules: watch::Sender<Rules>,
+    /// The comparison of the nodes' clocks, by which logins expire.
+    pub(crate) clocks: Arc<ClockAgreement>,
     /// Whether the users of `--dev-users` are still to be made. Clients give up after a refused
     /// login.
     awaits_users: AtomicBool,
@@ -111,6 +114,7 @@ impl Auth {
         };
         Arc::new(Auth {
             rules: watch::Sender::new(rules),
+            clocks: Arc::default(),
             awaits_users: AtomicBool::new(false),
             quotas: Mutex::default(),
             refusals: Mutex::default(),

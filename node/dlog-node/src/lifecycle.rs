@@ -12,6 +12,7 @@ use crate::api::queues::monitor;
 use crate::api::transactions::courier;
 use crate::auth::Auth;
 use crate::base::clock::Clock;
+use crate::base::clock::agreement::ClockAgreement;
 use crate::base::config::NodeConfig;
 use crate::base::{handles, journal_dir};
 use crate::cluster::cleaner::CleanerThread;
@@ -130,7 +131,9 @@ impl Starting {
         let identity = formation.finish(&config, &disk, &readiness).await?;
         let seen = PeerTable::new(boots::load(&disk, "")?);
         readiness.waits("the node is recovering its data directory".to_string());
-        let engine = start_engine(&config, &identity, &disk, clock, &metrics).await?;
+        let engine =
+            start_engine(&config, &identity, &disk, clock, Arc::clone(&auth.clocks), &metrics)
+                .await?;
         let Engine {
             clock_agreement,
             replicas,
@@ -343,6 +346,7 @@ async fn start_engine(
     identity: &Identity,
     disk: &OsDisk,
     clock: Clock,
+    clock_agreement: Arc<ClockAgreement>,
     metrics: &Arc<Metrics>,
 ) -> anyhow::Result<Engine> {
     let config = config.clone();
@@ -350,7 +354,7 @@ async fn start_engine(
     let disk = disk.clone();
     let metrics = Arc::clone(metrics);
     let start = move || {
-        engine::start(&config, &identity, &disk, clock, &metrics)
+        engine::start(&config, &identity, &disk, clock, clock_agreement, &metrics)
             .map_err(|it| damage::explain(it, &config))
     };
     let engine = tokio::task::spawn_blocking(start).await??;

@@ -86,6 +86,10 @@ fn correction(own: (TimestampMs, TimestampMs), others: &[Option<TimestampMs>]) -
     let mut ahead =
         Vec::from_iter(others.iter().flatten().map(|other| ahead_ms(own, *other)).chain([0]));
     ahead.sort_unstable();
+    if matches!(ahead[..], [one, other] if one.abs_diff(other) > SAME_MS) {
+        // Either of the two may be the wrong one.
+        return 0;
+    }
     ahead[(ahead.len() - 1) / 2]
 }
 
@@ -119,6 +123,8 @@ mod tests {
             [[0, YEARS], [-50_000, -50_000], [50_000, 50_001]].map(corrected),
             [0, -50_000, 50_000]
         );
+        let own = (TimestampMs(NOW), TimestampMs(NOW));
+        assert_eq!(correction(own, &[Some(TimestampMs(NOW - YEARS)), None]), 0);
     }
 
     #[test]

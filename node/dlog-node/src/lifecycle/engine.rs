@@ -129,6 +129,7 @@ pub fn start(
     identity: &Identity,
     disk: &OsDisk,
     clock: Clock,
+    clock_agreement: Arc<ClockAgreement>,
     metrics: &Arc<Metrics>,
 ) -> anyhow::Result<Engine> {
     let outboxes = Arc::<Outboxes>::default();
@@ -157,7 +158,6 @@ pub fn start(
     let apply = ApplySenders { catalogue: catalogue_sender, coordinators: coordinators_sender };
     let (confirmations, confirmed) = tokio::sync::mpsc::channel(confirmations::QUEUE_MAX);
 
-    let clock_agreement = Arc::<ClockAgreement>::default();
     let synced = Arc::new(SyncedGroups::new(identity.shards));
     let plan = start::Plan {
         identity,

@@ -88,6 +88,35 @@ fn every_duration_counts_from_the_agreed_time_or_is_refused() {
 }
 
 #[test]
+fn a_token_expires_by_the_clocks_of_the_majority() {
+    let turn = Turn::take("wrong-clock-tokens");
+    let form = |options| Cluster::form_closed(turn.dir(), options);
+    let Some((cluster, files)) = start(&turn, form) else { return };
+    let [short, long] = [("short", "1s"), ("long", "1h")].map(|(user, life)| {
+        let saved = turn.dir().join(user);
+        ok(
+            &cluster,
+            &format!(
+                "user create {user} --read t --expires {life} --save {} --timeout 60s",
+                saved.display()
+            ),
+        );
+        dlog_client::Login::read(&saved).expect("a login")
+    });
+    let status = |login| {
+        Http::with_login(&cluster.nodes[0], Some(login)).ask("GET /v1/topics", "", "").status
+    };
+    wait::until("the short token expires", wait::LONG, || (status(&short) == 401).then_some(()));
+    for off in ["-300", "+7200"] {
+        clocks::set_clock(&files[0], off);
+        wait::until(&format!("the node has compared its clock of {off}"), wait::LONG, || {
+            ((status(&short), status(&long)) == (401, 200)).then_some(())
+        });
+    }
+    cluster.finish();
+}
+
+#[test]
 fn a_release_is_taken_by_a_coordinator_whose_clock_is_behind_and_keeps_its_delay() {
     let turn = Turn::take("wrong-clock-release");
     let Some((mut cluster, files)) = start(&turn, Cluster::form) else { return };

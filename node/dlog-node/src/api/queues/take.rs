@@ -3,7 +3,6 @@
 
 use super::QueueApi;
 use super::examining::{Part, examine};
-use crate::base::clock::wall_clock;
 use crate::base::errors::{no_memory, shutting_down};
 use crate::shard::read::{Content, PartitionReader, Wanted};
 use crate::shard::replicas::ReplicaHandle;
@@ -415,10 +414,11 @@ impl QueueApi {
         if taken.answer.delay_max_ms == 0 {
             return vec![Part::Due(span, batch)];
         }
-        let confirmed = self.context().clock_agreement.confirmed_clock();
+        let clocks = self.context().clock_agreement();
+        let confirmed = clocks.confirmed_clock();
         let examiner = Examiner {
             delay_max: Duration::from_millis(taken.answer.delay_max_ms.into()),
-            now: confirmed.map_or_else(wall_clock, dlog_core::AgreedTime::time),
+            now: confirmed.map_or_else(|| clocks.best_guess(), dlog_core::AgreedTime::time),
             is_clock_confirmed: confirmed.is_some(),
         };
         examine(

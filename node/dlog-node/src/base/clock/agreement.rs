@@ -65,6 +65,12 @@ impl ClockAgreement {
         self.confirm(wall_clock()).map(AgreedTime::of_majority)
     }
 
+    /// The median of the clocks that have answered, even if this node's own differs from it. It is
+    /// for what must be judged in any case, such as whether a token has expired.
+    pub fn best_guess(&self) -> TimestampMs {
+        TimestampMs(wall_clock().0.saturating_add(self.state().correction_ms))
+    }
+
     /// The confirmed time for a request. It waits for a comparison, which a node that has just
     /// started lacks.
     ///
