@@ -85,6 +85,20 @@ impl Connectivity {
         !self.is_behind(node) && !self.is_cut(node, leader)
     }
 
+    /// The pairs of running nodes that don't reach each other, apart from those with `spared`.
+    pub fn cut_links_without(&self, spared: NodeId) -> Vec<(NodeId, NodeId)> {
+        let runs =
+            |node: &NodeId| self.own.reaches.contains(node) || self.relay_to(*node).is_some();
+        let others =
+            Vec::from_iter(self.nodes.iter().copied().filter(runs).filter(|node| *node != spared));
+        let mut cut = Vec::new();
+        for (at, one) in others.iter().enumerate() {
+            let missed = others[at + 1..].iter().filter(|other| self.is_cut(*one, **other));
+            cut.extend(missed.map(|other| (*one, *other)));
+        }
+        cut
+    }
+
     fn is_cut(&self, one: NodeId, other: NodeId) -> bool {
         let misses =
             |from, to| self.state_of(from).is_some_and(|state| !state.reaches.contains(&to));
@@ -181,6 +195,16 @@ mod tests {
         }
         let between = seen_by(2, 3, &[(1, 3)]);
         assert!(between.missed().is_empty() && !between.can_follow(NodeId(1), NodeId(3)));
+    }
+
+    #[test]
+    fn only_an_end_of_a_cut_link_can_be_spared() {
+        for asked in 1..=3 {
+            let cut = |spared| seen_by(asked, 3, &[(1, 3)]).cut_links_without(NodeId(spared));
+            assert_eq!([1, 2, 3].map(cut), [vec![], vec![(NodeId(1), NodeId(3))], vec![]]);
+        }
+        let one_is_down = seen_by(1, 4, &[(1, 4), (2, 4), (3, 4)]);
+        assert_eq!(one_is_down.cut_links_without(NodeId(2)), []);
     }
 
     #[test]

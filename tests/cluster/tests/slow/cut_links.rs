@@ -129,6 +129,11 @@ fn one_cut_link_loses_no_commit_and_health_names_it() {
             && cluster.leaders("orders").keys().eq([nodes[between].name()]);
         if told.iter().all(is_link) && has_moved { Ok(()) } else { Err(format!("{told:?}")) }
     });
+    // Each node knows that the one between holds the cluster together.
+    for (node, line) in nodes.iter().zip(["drain", "drain --dry-run", "decommission --dry-run"]) {
+        let refused = dlog_at(node, &format!("node {line} {}", nodes[between].name())).run();
+        refused.expect_code(11).expect_says(&[&link]);
+    }
     for (partitions, node) in (4..).zip(nodes) {
         dlog_at(node, &format!("topic alter orders --partitions {partitions}")).ok();
         let id =

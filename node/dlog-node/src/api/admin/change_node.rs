@@ -1,7 +1,7 @@
 //! Changes the state of a node in the cluster, and forecasts the consequences. The planner and the
 //! leaders then move replicas and leaderships.
 
-use super::node_risks::{check_dead, check_destinations, check_stop};
+use super::node_risks::{check_dead, check_destinations, check_links, check_stop};
 use super::{dry_run, execute, invalid_argument, rejection, request_id, unexpected};
 use crate::api::lookup;
 use crate::auth::Caller;
@@ -45,6 +45,9 @@ pub async fn change(
     let node = lookup::node(&catalogue, &request.node)?;
     let change = request.change();
     let state = target(node, change)?;
+    if matches!(change, NodeChange::Drain | NodeChange::Decommission) && node.state != state {
+        check_links(context, node).await?;
+    }
     let view =
         ClusterView::new(report::gather(context, &NodeReportRequest::default()).await, &catalogue);
     match (change, node.state == state) {

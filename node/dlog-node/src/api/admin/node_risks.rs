@@ -1,6 +1,7 @@
 //! Refuses a change of a node's state that would stop writes, lose the last replicas or remove a
 //! node that is alive. The decision is based on the reports of all nodes.
 
+use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogId, ReplicaId, text};
@@ -8,9 +9,14 @@ use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{NodeInfo, PartitionInfo};
 use dlog_replication::planner::{Forecast, Move};
 use dlog_replication::quorum::{Quorum, Subject, may_lose};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// The most partitions that a message names. For further ones it has only their number.
 const NAMED_MAX: usize = 5;
+/// Peers notice a node's start or end at different times, so a link looks cut for up to this long.
+/// Clients wait two seconds for the answer.
+const LINKS_SETTLE: Duration = Duration::from_secs(1);
 
 fn refuse(text: String) -> ErrorDetail {
     ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text)
@@ -60,6 +66,30 @@ pub(super) fn check_stop(
             node.name,
             listed(stopped)
         )))
+    }
+}
+
+/// Checks that the other running nodes reach each other. Being in sync only says that they reach
+/// the present leaders, which may all be on this node.
+pub(super) async fn check_links(context: &NodeContext, node: &NodeInfo) -> Result<(), ErrorDetail> {
+    let began = Instant::now();
+    loop {
+        let cut = context.connectivity().cut_links_without(node.node);
+        if cut.is_empty() {
+            return Ok(());
+        }
+        if began.elapsed() >= LINKS_SETTLE {
+            let catalogue = context.catalogue();
+            let name = |(one, other)| {
+                format!("{} and {}", catalogue.node_name(one), catalogue.node_name(other))
+            };
+            return Err(refuse(format!(
+                "node {} can't be spared now, because other nodes don't reach each other: {}; repair the network between them first (dlog cluster health)",
+                node.name,
+                listed(cut.into_iter().map(name).collect())
+            )));
+        }
+        tokio::time::sleep(LINKS_SETTLE / 10).await;
     }
 }
 
