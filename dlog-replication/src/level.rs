@@ -79,6 +79,9 @@
 //! - copysets with the best spread over racks, and the moves that get there
 //! - the setting `leader.racks`, and
 //!   [`ReplicationSettings`](crate::settings::replication::ReplicationSettings)
+//!
+//! Level 10 allows:
+//! - the rests of locks that have outlived a coordinator, in the states of coordinators
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -177,6 +180,8 @@ pub const LEVEL_OF_SCHEDULING: u32 = 9;
 /// A node that supports this level takes runs of repeated heartbeats, whatever the cluster's level
 /// is.
 pub const LEVEL_OF_HEARTBEAT_RUNS: u32 = 9;
+/// The level from which a coordinator stores how much is left of the locks that it has taken over.
+pub const LEVEL_OF_LOCK_RESTS: u32 = 10;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

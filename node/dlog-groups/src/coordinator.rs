@@ -47,6 +47,7 @@ pub struct Coordinator<C, const EPOCH_MAX: i16 = { transactions::EPOCH_MAX }> {
     dead_ranges: usize,
     allows_dead_jobs: bool,
     allows_lock_ends: bool,
+    allows_lock_rests: bool,
     allows_letters: bool,
     /// The reasons of deaths that all queues keep.
     deaths: usize,
@@ -82,6 +83,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             dead_ranges: 0,
             allows_dead_jobs: false,
             allows_lock_ends: false,
+            allows_lock_rests: false,
             allows_letters: false,
             deaths: 0,
             touched: BTreeSet::new(),
@@ -108,6 +110,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
 
     fn allow_lock_ends(&mut self) {
         self.allows_lock_ends = true;
+    }
+
+    fn allow_lock_rests(&mut self) {
+        self.allows_lock_rests = true;
     }
 
     fn take(

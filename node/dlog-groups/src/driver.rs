@@ -361,6 +361,9 @@ impl<M: Machine> Leader<M> {
         if node.allows_lock_ends() {
             machine.allow_lock_ends();
         }
+        if node.allows_lock_rests() {
+            machine.allow_lock_rests();
+        }
         let mut outcome = Outcome::default();
         while outcome.changes.iter().map(size_of_change).sum::<usize>() < options.entry_bytes {
             let Some((request, caller)) = queue.pop_front() else { break };

@@ -111,6 +111,10 @@ pub trait Environment {
     fn allows_lock_ends(&self) -> bool {
         true
     }
+    /// Whether every node removes the stored rest of a lock at its renewal.
+    fn allows_lock_rests(&self) -> bool {
+        true
+    }
 }
 
 /// The result of a step. The answers may be sent once the changes are committed.
@@ -157,6 +161,8 @@ pub trait Machine: Sized {
 
     /// Comes before a step once every node stores the ends of long locks.
     fn allow_lock_ends(&mut self) {}
+    /// Lets it store how much is left of the locks that it has taken over.
+    fn allow_lock_rests(&mut self) {}
     /// Lets it store which letters wait, and why jobs died.
     fn allow_letters(&mut self) {}
 

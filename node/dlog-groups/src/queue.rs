@@ -11,6 +11,7 @@
 //!        waiting
 //! ```
 
+mod countdown;
 mod dead;
 mod deaths;
 mod dropped;
@@ -40,6 +41,7 @@ use crate::machine::Now;
 use crate::message::Message;
 use crate::request::{CommittedOffset, Described, Partition, PhaseName};
 use crate::shared::LEAVES;
+use countdown::Countdown;
 use deaths::Deaths;
 use dlog_core::limits::MIB;
 use dlog_core::queue::settings::DEAD_LETTER;
@@ -103,6 +105,9 @@ pub(crate) struct Queue {
     /// Whether the coordinator lets it keep the reasons of further deaths.
     pub(crate) may_keep_deaths: bool,
     pub(crate) stores_lock_ends: bool,
+    pub(crate) stores_lock_rests: bool,
+    /// It runs from the load until no lock of that time is left.
+    countdown: Option<Countdown>,
     /// Its locks have begun again at its load, and wait for a wall clock that can be trusted.
     has_restarted_locks: bool,
     /// Some delays may have been loaded or begun without the agreed time.
@@ -185,6 +190,8 @@ impl Queue {
             stores_letters: false,
             may_keep_deaths: false,
             stores_lock_ends: false,
+            stores_lock_rests: false,
+            countdown: None,
             has_restarted_locks: false,
             has_unagreed_delays: false,
             may_keep_dead: false,
@@ -339,7 +346,7 @@ impl Queue {
             }
         };
         let mut take = Take {
-            held: Held { holder, round, until_ms: None },
+            held: Held { holder, round, until_ms: None, rest_ms: None },
             wanted: exchange.count.into(),
             locks: Vec::new(),
         };
@@ -546,6 +553,7 @@ impl Queue {
                 ledger.bury(step);
             });
         }
+        self.count_down(turn);
         for partition in std::mem::take(&mut self.touched) {
             self.with(turn, partition, |ledger, step| {
                 ledger.bury(step);
@@ -553,6 +561,23 @@ impl Queue {
             });
         }
         self.touched.clear();
+    }
+
+    fn count_down(&mut self, turn: &mut Turn<'_>) {
+        let now = turn.now.monotonic;
+        if let Some(countdown) = self.countdown.take_if(|countdown| countdown.store_at <= now)
+            && self.stores_lock_rests
+        {
+            let mut has_locks = false;
+            self.with_each(turn, |ledger, step| {
+                has_locks |= ledger.runs.store_lock_rests(step, countdown.loaded_at);
+            });
+            self.countdown = has_locks.then(|| countdown.after_store(now));
+        }
+        // A queue that has locks has a next tick.
+        if let (Some(countdown), Some(tick)) = (self.countdown, &mut self.next_tick) {
+            *tick = countdown.store_at.min(*tick);
+        }
     }
 
     fn is_full(&self) -> bool {

@@ -234,6 +234,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             (queue.stores_letters, queue.may_keep_deaths) =
                 (self.allows_letters, self.deaths < COORDINATOR_DEATHS_MAX);
             queue.stores_lock_ends = self.allows_lock_ends;
+            queue.stores_lock_rests = self.allows_lock_rests;
             queue.finish(&mut turn(now, outcome), pause);
         }
         self.queue_bytes = self.queues.values().map(|queue| queue.bytes).sum();

@@ -1,6 +1,7 @@
 //! [`Stored`]: the queues that earlier leaders have left. They come to life in the first step,
 //! since that knows the wall time and can complete what was half written.
 
+use super::countdown::Countdown;
 use super::exchange::Span;
 use super::ledger::Ledger;
 use super::request::LetterRange;
@@ -122,6 +123,7 @@ impl Stored {
             queue.letters.load(turn.changes, self.letters.remove(&name).unwrap_or_default());
             queue.forget_revived(turn);
             queue.has_restarted_locks = true;
+            queue.countdown = Some(Countdown::start(turn.now.monotonic));
             queue.has_unagreed_delays = true;
             queue.touched.extend(queue.ledgers.keys());
             queues.insert(name, queue);

@@ -4,8 +4,7 @@
 //! of a split run is written first, and [`Runs::load`] cuts each run at the following one.
 
 use super::Step;
-use super::stored::Delay;
-use super::stored::{Held, RunValue, State, run_key};
+use super::stored::{Delay, Held, RunValue, State, run_key};
 use crate::request::Partition;
 use dlog_core::AgreedTime;
 use dlog_core::MonotonicTime;
@@ -38,7 +37,7 @@ impl Jobs {
         } else {
             None
         };
-        Jobs { deliveries, state: State::Locked(Held { until_ms, ..held }), due }
+        Jobs { deliveries, state: State::Locked(Held { until_ms, rest_ms: None, ..held }), due }
     }
 }
 
@@ -88,7 +87,7 @@ impl Runs {
     }
 
     /// Takes the stored runs, and completes a step of which only a prefix was committed. Locks
-    /// start again, until [`Runs::resume_locks`].
+    /// start again, or with their stored rests, until [`Runs::resume_locks`].
     pub(super) fn load(&mut self, step: &mut Step<'_>, stored: BTreeMap<u64, RunValue>, next: u64) {
         let mut limit = next;
         for (first, RunValue { length, deliveries, state }) in stored.into_iter().rev() {
@@ -98,7 +97,10 @@ impl Runs {
                 continue;
             };
             let due = match &state {
-                State::Locked(_) => step.now.monotonic.plus(step.settings.lock),
+                State::Locked(held) => {
+                    let rest = held.rest_ms.map_or(Duration::MAX, Duration::from_millis);
+                    step.now.monotonic.plus(rest.min(step.settings.lock))
+                }
                 State::Waiting(delay) => step.now.monotonic.plus(delay.rest(step.now.agreed())),
                 State::Dying(_) => MonotonicTime::default(),
             };
@@ -123,6 +125,26 @@ impl Runs {
                 self.postpone(step, offsets, step.now.resumed_end(end, due));
             }
         }
+    }
+
+    /// Stores what is left of the locks that have not begun since `loaded_at`. Returns whether
+    /// there are any.
+    pub(super) fn store_lock_rests(
+        &mut self,
+        step: &mut Step<'_>,
+        loaded_at: MonotonicTime,
+    ) -> bool {
+        let unrenewed = Vec::from_iter(self.locked.due(loaded_at.plus(step.settings.lock)));
+        for first in &unrenewed {
+            let (offsets, &Jobs { state: State::Locked(held), deliveries, due }) = self.get(*first)
+            else {
+                unreachable!("the index has only locked jobs");
+            };
+            let rest_ms = Some(due.since(step.now.monotonic).as_millis() as u64);
+            let state = State::Locked(Held { rest_ms, ..held });
+            self.replace(step, offsets, Some(Jobs { deliveries, state, due }));
+        }
+        !unrenewed.is_empty()
     }
 
     /// Ends the delays at their stored times, if they began again for want of the agreed time, and

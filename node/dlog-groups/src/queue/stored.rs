@@ -145,6 +145,10 @@ pub(super) struct Held {
     /// The wall time at which a long lock ends. Level 8.
     #[prost(int64, optional, tag = "3")]
     pub(super) until_ms: Option<i64>,
+    /// At most so much is left of a lock that was not renewed since a coordinator took it over.
+    /// Level 10.
+    #[prost(uint64, optional, tag = "4")]
+    pub(super) rest_ms: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]

@@ -419,3 +419,56 @@ fn a_long_lock_goes_on_at_each_new_coordinator_from_its_last_renewal() {
     assert_eq!(after_minutes(&mut world, 2, take(3, 2, 0..2)), [(0..1, 2)]);
     assert_eq!(after_minutes(&mut world, 10, take(4, 2, 0..2)), [(1..2, 2)]);
 }
+
+/// The coordinator moves after each `life_s` seconds. Job 0's worker is dead, and job 1's renews at
+/// a third of its lock. Returns the seconds until job 0 is redelivered, up to three locks.
+fn redelivered_after_s(lock_s: u64, life_s: u64, stores_rests: bool) -> Option<u64> {
+    let mut world = World::with_queue(&[(LOCK, &format!("{lock_s}000")), (RETRY_DELAY, "0")]);
+    world.coordinator.allow_lock_ends();
+    world.exchange(take(1, 2, 0..2));
+    for second in 1..=3 * lock_s {
+        world.pass(1_000);
+        if second % life_s == 0 {
+            world.fail_over();
+            world.coordinator.allow_lock_ends();
+            if stores_rests {
+                world.coordinator.allow_lock_rests();
+            }
+        }
+        if second % (lock_s / 3) == 0 {
+            world.exchange(settle(1, 1..2, Verdict::Renew));
+        }
+        let taken = locks(&world.exchange(take(2, 2, 0..2)));
+        if !taken.is_empty() {
+            assert_eq!(taken, [(0..1, 2)], "a worker that renews keeps its lock");
+            return Some(second);
+        }
+    }
+    None
+}
+
+#[test]
+fn a_dead_workers_lock_ends_although_its_coordinator_keeps_moving() {
+    for (lock_s, life_s) in [(30, 2), (30, 3), (30, 7), (30, 20), (600, 15), (900, 5)] {
+        let after_s = redelivered_after_s(lock_s, life_s, true);
+        assert!(
+            after_s >= Some(lock_s),
+            "{after_s:?} for a lock of {lock_s} s, lives of {life_s} s"
+        );
+        assert_eq!(redelivered_after_s(lock_s, life_s, false), None, "below level 10");
+    }
+}
+
+#[test]
+fn a_renewal_outlasts_the_rest_that_was_stored_before_it_and_an_outage() {
+    let mut world = World::with_queue(&[(LOCK, "30000"), (RETRY_DELAY, "0")]);
+    world.exchange(take(1, 1, 0..1));
+    for _ in 0..3 {
+        world.now.wall = moved(world.now, 3_600_000);
+        world.fail_over();
+        world.coordinator.allow_lock_rests();
+        world.pass(29_000);
+        assert_eq!(locks(&world.exchange(take(2, 1, 0..1))), []);
+        world.exchange(settle(1, 0..1, Verdict::Renew));
+    }
+}

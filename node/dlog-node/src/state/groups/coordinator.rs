@@ -91,6 +91,10 @@ impl Environment for Task {
     fn allows_lock_ends(&self) -> bool {
         self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_LOCK_ENDS
     }
+
+    fn allows_lock_rests(&self) -> bool {
+        self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_LOCK_RESTS
+    }
 }
 
 impl Task {
