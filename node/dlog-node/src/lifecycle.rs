@@ -12,7 +12,6 @@ use crate::api::queues::monitor;
 use crate::api::transactions::courier;
 use crate::auth::Auth;
 use crate::base::clock::Clock;
-use crate::base::clock::agreement::ClockAgreement;
 use crate::base::config::NodeConfig;
 use crate::base::{handles, journal_dir};
 use crate::cluster::cleaner::CleanerThread;
@@ -131,9 +130,7 @@ impl Starting {
         let identity = formation.finish(&config, &disk, &readiness).await?;
         let seen = PeerTable::new(boots::load(&disk, "")?);
         readiness.waits("the node is recovering its data directory".to_string());
-        let engine =
-            start_engine(&config, &identity, &disk, clock, Arc::clone(&auth.clocks), &metrics)
-                .await?;
+        let engine = start_engine(&config, &identity, &disk, clock, &auth, &metrics).await?;
         let Engine {
             clock_agreement,
             replicas,
@@ -346,9 +343,10 @@ async fn start_engine(
     identity: &Identity,
     disk: &OsDisk,
     clock: Clock,
-    clock_agreement: Arc<ClockAgreement>,
+    auth: &Auth,
     metrics: &Arc<Metrics>,
 ) -> anyhow::Result<Engine> {
+    let clock_agreement = Arc::clone(&auth.clocks);
     let config = config.clone();
     let identity = identity.clone();
     let disk = disk.clone();
