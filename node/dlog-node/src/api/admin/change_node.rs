@@ -45,15 +45,16 @@ pub async fn change(
     let node = lookup::node(&catalogue, &request.node)?;
     let change = request.change();
     let state = target(node, change)?;
-    if matches!(change, NodeChange::Drain | NodeChange::Decommission) && node.state != state {
-        check_links(context, node).await?;
-    }
+
     let view =
         ClusterView::new(report::gather(context, &NodeReportRequest::default()).await, &catalogue);
     match (change, node.state == state) {
         (NodeChange::Drain, false) => check_stop(&catalogue, &view, node)?,
         (NodeChange::Remove, _) => check_dead(&catalogue, &view, node)?,
         _ => {}
+    }
+    if matches!(change, NodeChange::Drain | NodeChange::Decommission) && node.state != state {
+        check_links(context, &view, node).await?;
     }
     let body = CommandBody::SetNodeState(SetNodeState {
         node: node.node.0,

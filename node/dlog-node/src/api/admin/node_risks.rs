@@ -71,10 +71,16 @@ pub(super) fn check_stop(
 
 /// Checks that the other running nodes reach each other. Being in sync only says that they reach
 /// the present leaders, which may all be on this node.
-pub(super) async fn check_links(context: &NodeContext, node: &NodeInfo) -> Result<(), ErrorDetail> {
+pub(super) async fn check_links(
+    context: &NodeContext,
+    view: &ClusterView,
+    node: &NodeInfo,
+) -> Result<(), ErrorDetail> {
     let began = Instant::now();
     loop {
-        let cut = context.connectivity().cut_links_without(node.node);
+        let mut cut = context.connectivity().cut_links_without(node.node);
+        // A peer may still count a node that has died, but that one sends no report.
+        cut.retain(|(one, other)| view.node(*one).is_some() && view.node(*other).is_some());
         if cut.is_empty() {
             return Ok(());
         }
