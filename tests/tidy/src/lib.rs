@@ -4,9 +4,9 @@
 //! `tests/house.rs` runs every rule over the repository. Each rule has a negative test beside it,
 //! so that a rule that can no longer fail is noticed.
 //!
-//! Rust is not parsed: [`rust`] blanks comments and literals by their tokens, and finds test modules and function
-//! bodies by their brackets. That is enough for these rules on code that `rustfmt` has laid out;
-//! code that tries to hide from them can.
+//! Rust is not parsed: [`rust`] blanks comments and literals by their tokens, and finds test
+//! modules and function bodies by their brackets. That is enough for these rules on code that
+//! `rustfmt` has laid out; code that tries to hide from them can.
 
 pub mod rules;
 pub mod rust;
