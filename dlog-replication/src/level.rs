@@ -17,7 +17,7 @@
 //! | 7 | those of the list below; version 0.6.0 |
 //! | 8 | those of the list below; version 0.7.0 |
 //! | 9 | those of the list below; version 0.8.0 |
-//! | 10 | none yet; version 0.9.0 |
+//! | 10 | those of the list below; version 0.9.0 |
 //!
 //! Level 3 allows:
 //! - several listeners: [`RegisterNode::further_client_addresses`](crate::RegisterNode)

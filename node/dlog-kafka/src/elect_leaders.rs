@@ -106,7 +106,6 @@ pub async fn answer(
     let is_for_all = request.topic_partitions.is_none();
     let topics =
         request.topic_partitions.unwrap_or_else(|| all_partitions(&broker.context().catalogue()));
-
     let timeout =
         Duration::from_millis(request.timeout_ms.clamp(0, TIMEOUT_MS_MAX).unsigned_abs().into());
     let mut elections =

@@ -107,11 +107,9 @@ pub async fn alter(
         .upsertions
         .iter()
         .for_each(|it| by_user.entry(&it.name).or_default().push((it.mechanism, Some(it))));
-
     for (user, alterations) in by_user {
         let altering = async {
             broker.may(Permission::ADMIN)?;
-
             acls::apply(broker, change_of(broker, user, &alterations)?).await
         };
         let (error, text) = broker.code_and_text(ApiKey::AlterUserScramCredentials, altering.await);

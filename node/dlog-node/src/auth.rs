@@ -98,6 +98,11 @@ pub struct Auth {
 }
 
 impl Auth {
+    /// The time by which tokens and JWTs expire.
+    fn now_ms(&self) -> i64 {
+        self.clocks.best_guess().0
+    }
+
     /// The state of a node that hasn't read its catalogue yet.
     pub fn new(
         certificates: Option<Certificates>,

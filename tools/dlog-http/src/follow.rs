@@ -8,7 +8,9 @@ use super::outage::Outage;
 use super::page::{Page, Ranges, left};
 use super::problem::Problem;
 use super::recoveries::Recoveries;
-use super::response::{EVENTS, HttpResponse, HttpResult, LINES, Sink, Text, json_line};
+use super::response::{
+    EVENTS, HttpResponse, HttpResult, LINES, Sink, Text, json_line, warning_event,
+};
 use super::routes::Call;
 use super::span::{BOOKMARK_PARTITIONS_MAX, Bookmark, Source, Span};
 use dlog_client::OffsetsQuery;
@@ -237,9 +239,7 @@ impl Stream {
 
     async fn send_events(&mut self, sink: &Sink, warnings: &[String]) {
         // A browser's `EventSource` shows no headers.
-        if !warnings.is_empty()
-            && !sink.send(format!("event: warning\ndata: {}\n", json_line(&warnings))).await
-        {
+        if !warnings.is_empty() && !sink.send(warning_event(warnings)).await {
             return;
         }
         let mut ends = Ends::of(&self.call, self.source.topic, &self.span.partitions);

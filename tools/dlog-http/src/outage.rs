@@ -1,6 +1,6 @@
 //! [`Outage`]: warns the reader of an event stream once that its node reaches no current one.
 
-use super::response::json_line;
+use super::response::warning_event;
 use dlog_client::Client;
 
 const WARNING: &str = "this node reaches no majority of the cluster, so this stream may be behind; \
@@ -21,6 +21,6 @@ impl Outage {
     pub fn warning(&mut self) -> Option<String> {
         let had_warned = std::mem::replace(&mut self.has_warned, self.client.may_be_outdated());
         let is_new = self.has_warned && !had_warned;
-        is_new.then(|| format!("event: warning\ndata: {}\n", json_line(&[WARNING])))
+        is_new.then(|| warning_event(&[WARNING.to_owned()]))
     }
 }

@@ -202,6 +202,11 @@ pub fn json_line(document: &impl Serialize) -> String {
     serde_json::to_string(document).expect("all keys are strings") + "\n"
 }
 
+/// The event that gives warnings to the reader of an event stream.
+pub fn warning_event(warnings: &[String]) -> String {
+    format!("event: warning\ndata: {}\n", json_line(&warnings))
+}
+
 async fn gzip(plain: Bytes) -> Option<Bytes> {
     let is_heavy = plain.len() > GZIP_HERE_BYTES_MAX;
     let pack = async move {

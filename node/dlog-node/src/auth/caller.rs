@@ -153,7 +153,7 @@ impl Caller {
             permission.map_or(Ok(()), |permission| self.may(permission))?;
             let left_ms = self
                 .login_end(&self.auth.rules.borrow())?
-                .map(|end| end.saturating_sub(self.auth.clocks.best_guess().0));
+                .map(|end| end.saturating_sub(self.auth.now_ms()));
             Ok(left_ms
                 .map(|left| Duration::from_millis(left.clamp(1, CLOCK_INTERVAL_MS).unsigned_abs())))
         };

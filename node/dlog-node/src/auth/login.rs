@@ -197,7 +197,7 @@ impl Caller {
     /// The milliseconds until its JWT expires, if it has logged in with one.
     pub fn renews_within_ms(&self) -> Option<i64> {
         let Login::Jwt(claims) = &self.login else { return None };
-        Some(claims.expires_ms.saturating_sub(self.auth.clocks.best_guess().0).max(1))
+        Some(claims.expires_ms.saturating_sub(self.auth.now_ms()).max(1))
     }
 
     fn verify(
@@ -207,8 +207,7 @@ impl Caller {
         may_be_stale: bool,
     ) -> Result<Arc<Claims>, ErrorDetail> {
         self.current_access(may_be_stale)?;
-        provider.verify(jwt.reveal(), self.auth.clocks.best_guess().0).map_err(|refusal| {
-            match refusal {
+        provider.verify(jwt.reveal(), self.auth.now_ms()).map_err(|refusal| match refusal {
             Refusal::Invalid(why) => self.refuse_login(format!("the JWT {why}")),
             Refusal::UnknownKey => try_again(
                 self.refuse_login(
@@ -218,7 +217,6 @@ impl Caller {
                 )
                 .message,
             ),
-        }
         })
     }
 
@@ -283,7 +281,7 @@ impl Caller {
             Login::Jwt(claims) => match claims.expires_ms.saturating_add(GRACE_MS) {
                 // Idle connections end so as a rule, which is no refusal for the log and the
                 // metrics.
-                end if end <= self.auth.clocks.best_guess().0 => {
+                end if end <= self.auth.now_ms() => {
                     Err(unauthenticated(format!("the JWT {EXPIRED}")))
                 }
                 end => self.check_user(rules, "JWT").map(|()| Some(end)),
@@ -304,11 +302,7 @@ impl Caller {
             Login::Token(token) => {
                 match rules.access.token(&token.id).filter(|now| now.hash == token.hash) {
                     None => Err(self.refuse_token(&token.id, "is revoked")),
-                    Some(now)
-                        if now
-                            .expires_ms
-                            .is_some_and(|end| end <= self.auth.clocks.best_guess().0) =>
-                    {
+                    Some(now) if now.expires_ms.is_some_and(|end| end <= self.auth.now_ms()) => {
                         Err(self.refuse_token(&token.id, "has expired"))
                     }
                     Some(now) => Ok(now.expires_ms),

@@ -45,7 +45,6 @@ pub async fn change(
     let node = lookup::node(&catalogue, &request.node)?;
     let change = request.change();
     let state = target(node, change)?;
-
     let view =
         ClusterView::new(report::gather(context, &NodeReportRequest::default()).await, &catalogue);
     match (change, node.state == state) {

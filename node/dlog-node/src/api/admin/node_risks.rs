@@ -90,7 +90,8 @@ pub(super) async fn check_links(
                 format!("{} and {}", catalogue.node_name(one), catalogue.node_name(other))
             };
             return Err(refuse(format!(
-                "node {} can't be spared now, because other nodes don't reach each other: {}; repair the network between them first (dlog cluster health)",
+                "node {} can't be spared now, because other nodes don't reach each other: {}; \
+                 repair the network between them first (dlog cluster health)",
                 node.name,
                 listed(cut.into_iter().map(name).collect())
             )));

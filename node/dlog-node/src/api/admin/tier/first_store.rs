@@ -5,7 +5,7 @@
 //! bucket or a missing mount later on.
 
 use crate::api::admin::batch::{Prepared, try_out};
-use crate::api::admin::{COMMAND_TIMEOUT, barrier, execute};
+use crate::api::admin::execute;
 use crate::auth::Caller;
 use crate::base::random::random_seed;
 use crate::cluster::tier_check::{self, in_time, remote};
@@ -90,8 +90,6 @@ async fn choose(
     commands: &[Prepared],
     is_dry_run: bool,
 ) -> Result<(), ErrorDetail> {
-    // A node that lags may not know of a tiered topic, or of a node.
-    barrier(context, COMMAND_TIMEOUT).await?;
     if !tier_the_first(&context.catalogue(), commands) {
         return Ok(());
     }
