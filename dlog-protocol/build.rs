@@ -3,7 +3,7 @@
 use prost::Message;
 use std::path::PathBuf;
 
-const FILES: [&str; 19] = [
+const FILES: [&str; 20] = [
     "dlog/v1/common.proto",
     "dlog/v1/log.proto",
     "dlog/v1/admin.proto",
@@ -15,6 +15,7 @@ const FILES: [&str; 19] = [
     "dlog/v1/copies.proto",
     "dlog/v1/defaults.proto",
     "dlog/v1/replicas.proto",
+    "dlog/v1/leaders.proto",
     "dlog/v1/queues.proto",
     "dlog/v1/jobs.proto",
     "dlog/v1/dead_jobs.proto",
@@ -26,7 +27,7 @@ const FILES: [&str; 19] = [
 ];
 
 /// The types that are new since version 0.7. Older ones can get no fields.
-const EXTENSIBLE: [&str; 11] = [
+const EXTENSIBLE: [&str; 18] = [
     "NodeHistory",
     "QueueDetails",
     "LetterRange",
@@ -38,6 +39,13 @@ const EXTENSIBLE: [&str; 11] = [
     "ChangeLettersResponse",
     "DiscardDelayedRequest",
     "DiscardDelayedResponse",
+    "DescribeLeaderRequest",
+    "LeaderDescription",
+    "FollowerReason",
+    "JudgeRequest",
+    "JudgeResponse",
+    "ConditionNotice",
+    "NodeCondition",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

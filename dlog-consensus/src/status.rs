@@ -1,10 +1,11 @@
 //! A replica's status, for `describe`, health and metrics.
 
 use crate::membership::{Membership, Standing};
-use crate::output::ReplicaProgress;
+use crate::output::{ReplicaProgress, Role};
 use crate::repair::FaultStatus;
 use dlog_core::transaction::ProducerEpoch;
 use dlog_core::{LogId, LogIndex, MonotonicTime, Offset, ReplicaId, Term};
+use dlog_replication::leadership::{Follower, Leadership};
 
 /// The status of one replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,6 +73,25 @@ pub struct Status {
     pub repaired_faults: u64,
     /// Why the replica has stopped for good, if it has.
     pub stuck: Option<String>,
+}
+
+impl Status {
+    /// What decides who should lead the log; `None` unless this replica leads.
+    pub fn leadership(&self) -> Option<Leadership> {
+        let others = self.peers.iter().filter(|peer| peer.voter && peer.replica != self.replica);
+        let followers = others.map(|peer| Follower {
+            replica: peer.replica,
+            in_sync: peer.in_sync,
+            has_room: peer.has_room,
+            matched: peer.matched,
+        });
+        (self.progress.role == Role::Leader).then(|| Leadership {
+            log: self.log,
+            leader: self.replica,
+            term: self.term,
+            followers: followers.collect(),
+        })
+    }
 }
 
 /// A member as its leader sees it.

@@ -2,9 +2,8 @@
 //! knows it from its peers.
 //!
 //! A leader needs only a majority, so a cut link alone deposes nobody. But the node at its other
-//! end then gets no entries, and no calls pass between coordinators and partitions. So every log,
-//! also group 0, goes to a replica of a higher [`Rank`]. Each such transfer raises the leader's
-//! rank, and none for the balance lowers it, so leaderships rest while the links stay as they are.
+//! end then gets no entries, and no calls pass between coordinators and partitions. So what the
+//! peers tell here counts for their [`Fitness`](crate::leadership::Fitness).
 
 use dlog_core::{LogIndex, MonotonicTime, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,20 +25,37 @@ pub struct PeerState {
     /// The leader of group 0, if it reaches one.
     pub metadata_leader: Option<NodeId>,
     pub is_behind: bool,
+    /// Those of `reaches` that lead partitions.
+    pub leaders: BTreeSet<NodeId>,
+    /// `None` from version 0.8.
+    pub checks: Option<Checks>,
 }
 
-/// How well a node can lead. A current catalogue counts first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Rank {
-    is_current: bool,
-    reaches: usize,
+/// What a node has found out about itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Checks {
+    /// Whether its tables have an index.
+    pub index: Check,
+    /// Whether it reaches the object store.
+    pub store: Check,
+    /// Whether a majority of the nodes has its time.
+    pub clock: Check,
+}
+
+/// The result of a check, from the best to the worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Check {
+    #[default]
+    Passed,
+    Unknown,
+    Failed,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct Connectivity {
     pub node: NodeId,
     pub own: PeerState,
-    /// The connected peers that tell their state. Those of version 0.7 don't.
+    /// The connected peers that have told their state.
     pub peers: BTreeMap<NodeId, PeerState>,
     /// The nodes of the cluster.
     pub nodes: BTreeSet<NodeId>,
@@ -48,15 +64,6 @@ pub struct Connectivity {
 impl Connectivity {
     pub fn state_of(&self, node: NodeId) -> Option<&PeerState> {
         if node == self.node { Some(&self.own) } else { self.peers.get(&node) }
-    }
-
-    /// `None` if the node hasn't told its state.
-    pub fn rank_of(&self, node: NodeId) -> Option<Rank> {
-        let state = self.state_of(node)?;
-        Some(Rank {
-            is_current: !state.is_behind,
-            reaches: state.reaches.intersection(&self.nodes).count(),
-        })
     }
 
     /// The nodes that a peer reaches, and this node doesn't.
@@ -183,10 +190,9 @@ mod tests {
     }
 
     #[test]
-    fn both_ends_of_a_cut_link_rank_below_the_node_between() {
+    fn both_ends_of_a_cut_link_find_the_node_between() {
         for (end, other) in [(1, 3), (3, 1)] {
             let seen = seen_by(end, 3, &[(1, 3)]);
-            assert!(seen.rank_of(NodeId(2)) > seen.rank_of(NodeId(end)));
             assert_eq!(
                 (seen.missed(), seen.relay_to(NodeId(other))),
                 ([NodeId(other)].into(), Some(NodeId(2)))
@@ -208,10 +214,10 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_nobody_reaches_changes_no_rank() {
+    fn a_node_that_nobody_reaches_is_not_missed() {
         let cuts = [(1, 3), (2, 3)];
         let seen = seen_by(1, 3, &cuts);
-        assert!(seen.missed().is_empty() && seen.rank_of(NodeId(1)) == seen.rank_of(NodeId(2)));
+        assert!(seen.missed().is_empty());
         assert!(!seen.is_in_minority() && seen_by(3, 3, &cuts).is_in_minority());
     }
 

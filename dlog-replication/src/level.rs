@@ -82,6 +82,7 @@
 //!
 //! Level 10 allows:
 //! - the rests of locks that have outlived a coordinator, in the states of coordinators
+//! - transfers of leadership for a node's store or clock, or for the leaders that it reaches
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -182,6 +183,8 @@ pub const LEVEL_OF_SCHEDULING: u32 = 9;
 pub const LEVEL_OF_HEARTBEAT_RUNS: u32 = 9;
 /// The level from which a coordinator stores how much is left of the locks that it has taken over.
 pub const LEVEL_OF_LOCK_RESTS: u32 = 10;
+/// The level from which every leader knows all reasons of [`Fitness`](crate::leadership::Fitness).
+pub const LEVEL_OF_FITNESS: u32 = 10;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

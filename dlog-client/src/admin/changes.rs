@@ -8,9 +8,9 @@ use crate::client::Retry;
 use crate::connection::Connection;
 use crate::error::Error;
 use bytes::Bytes;
-use dlog_core::TopicId;
 use dlog_core::{ErrorCode, ErrorDetail, Stage};
-use dlog_protocol::{TopicRef, services, v1};
+use dlog_core::{PartitionIndex, TopicId};
+use dlog_protocol::{TopicRef, message, services, v1};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -144,6 +144,33 @@ impl Admin {
             Retry::Always,
             admin_client.transfer_leadership(request)
         )
+    }
+
+    /// Says for each replica of a partition why it doesn't lead.
+    ///
+    /// # Errors
+    /// `unknown_topic`, `unknown_partition`; `timeout` if the partition has no leader;
+    /// `unsupported` from a leader before version 0.9.
+    pub async fn describe_leader(
+        &self,
+        topic: &str,
+        partition: u32,
+    ) -> Result<v1::LeaderDescription, Error> {
+        let client = &self.client;
+        let deadline = client.deadline();
+        let topic = client.refresh(&topic_name(topic)?, false, Instant::now(), deadline).await?;
+        let partition = PartitionIndex(partition);
+        topic.route(partition)?;
+        let request = message!(DescribeLeaderRequest {
+            topic: Some(selector(topic.id)),
+            partition: partition.0
+        });
+        let call = |connection: Connection, within: Duration| {
+            let request = client.timed_request(request.clone(), within);
+            async move { services::leaders_client(connection.channel).describe(request).await }
+        };
+        let answer = client.ask_leader(&topic, partition, "describing", deadline, call).await;
+        answer.map_err(|error| error.of_read().of_version("that can't explain its leaders"))
     }
 
     /// The id of the topic that has this name now, from the cluster and not from the client's

@@ -21,7 +21,7 @@ fn founded(racks: &[&str]) -> Catalogue {
     founded_at(crate::LEVEL, racks)
 }
 
-fn founded_at(level: u32, racks: &[&str]) -> Catalogue {
+pub(crate) fn founded_at(level: u32, racks: &[&str]) -> Catalogue {
     let members = (1u8..).zip(racks).map(|(node, _)| (format!("n{node}"), [node; 16]));
     let mut catalogue = Catalogue::new();
     let found = BootstrapSet::new(members).expect("valid").found_command();
@@ -82,7 +82,7 @@ fn confirm_all(catalogue: &mut Catalogue, arrives: impl Fn(NodeId) -> bool) {
 }
 
 /// Looks and follows until nothing is left to do; checks each step. Gives how many there were.
-fn settle(catalogue: &mut Catalogue, down: &[u32]) -> usize {
+pub(crate) fn settle(catalogue: &mut Catalogue, down: &[u32]) -> usize {
     let mut steps = 0;
     let most = 4 * catalogue.partitions().len() * catalogue.nodes().len() + 20;
     loop {

@@ -19,6 +19,7 @@ use dlog_core::error::{ErrorDetail, Outcome};
 use dlog_core::limits::{GRPC_MESSAGE_BYTES_MAX, MIB};
 use dlog_memory::{ELEMENT_BYTES, RESERVATION_BYTES_MAX, Reservation, heavy};
 use dlog_net::incoming::ConnectionInfo;
+use dlog_node::api::admin::leaders;
 use dlog_node::api::admin::{defaults, deletion};
 use dlog_node::api::cluster::metadata::{self, Metadata};
 use dlog_node::api::cluster::salvage;
@@ -38,6 +39,7 @@ use dlog_protocol::v1::groups_server::GroupsServer;
 use dlog_protocol::v1::ids_server::IdsServer;
 use dlog_protocol::v1::jobs_server::SERVICE_NAME as JOBS;
 use dlog_protocol::v1::kv_server::SERVICE_NAME as KV;
+use dlog_protocol::v1::leaders_server::SERVICE_NAME as LEADERS;
 use dlog_protocol::v1::members_server::{MembersServer, SERVICE_NAME as MEMBERS};
 use dlog_protocol::v1::queues_server::SERVICE_NAME as QUEUES;
 use dlog_protocol::v1::security_server::SecurityServer;
@@ -288,6 +290,9 @@ impl Services {
             (_, "DescribeDeletion") => {
                 return self
                     .encode(deletion::describe(self.context(), caller, decode(message)?).await);
+            }
+            (LEADERS, _) => {
+                return self.encode(leaders::describe(self.context(), caller, decode(message)?));
             }
             (KV, "Get") => {
                 return self.encode(kv::get(self.context(), caller, decode(message)?).await);

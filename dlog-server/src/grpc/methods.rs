@@ -54,6 +54,7 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
         ) => Entry::Login,
         ("dlog.v1.Kv", "Get" | "List" | "AppendIf") => Entry::Login,
         ("dlog.v1.Replicas", "Salvage" | "DescribeDeletion") => Entry::Login,
+        ("dlog.v1.Leaders", "Describe") => Entry::Login,
         ("dlog.v1.Defaults", "DescribeDefaults") => Entry::Role(Permission::VIEWER),
         ("dlog.v1.Defaults", "AlterDefaults") => Entry::Role(Permission::OPERATOR),
         ("dlog.v1.Copies", "Copy" | "NoteCopies" | "DescribeCopies") => Entry::Login,
@@ -100,7 +101,7 @@ pub fn service_of(path: &str) -> &str {
 }
 
 /// The names under which the services report their health.
-pub const SERVICES: [&str; 16] = [
+pub const SERVICES: [&str; 17] = [
     v1::log_server::SERVICE_NAME,
     v1::admin_server::SERVICE_NAME,
     v1::cluster_server::SERVICE_NAME,
@@ -112,6 +113,7 @@ pub const SERVICES: [&str; 16] = [
     v1::copies_server::SERVICE_NAME,
     v1::defaults_server::SERVICE_NAME,
     v1::replicas_server::SERVICE_NAME,
+    v1::leaders_server::SERVICE_NAME,
     v1::queues_server::SERVICE_NAME,
     v1::jobs_server::SERVICE_NAME,
     v1::dead_jobs_server::SERVICE_NAME,
@@ -138,6 +140,7 @@ mod tests {
             "Copies",
             "Defaults",
             "Replicas",
+            "Leaders",
             "Queues",
             "Jobs",
             "DeadJobs",

@@ -1,4 +1,4 @@
-//! The services `Peer`, `RecoveryPeer` and `RelayPeer`, which other nodes call.
+//! The services `Peer`, `RecoveryPeer`, `RelayPeer` and `LeaderPeer`, which other nodes call.
 
 use dlog_core::error::ErrorDetail;
 use dlog_net::incoming::ConnectionInfo;
@@ -6,6 +6,7 @@ use dlog_node::api::peers::PeerApi;
 use dlog_node::auth::Transport;
 use dlog_protocol::status::to_status;
 use dlog_protocol::v1;
+use dlog_protocol::v1::leader_peer_server::LeaderPeer;
 use dlog_protocol::v1::peer_server::Peer;
 use dlog_protocol::v1::recovery_peer_server::RecoveryPeer;
 use dlog_protocol::v1::relay_peer_server::RelayPeer;
@@ -133,5 +134,15 @@ impl RelayPeer for PeerService {
         request: Request<v1::RelayReportRequest>,
     ) -> Result<Response<v1::NodeReportResponse>, Status> {
         respond(self.0.relay_report(request.into_inner()).await)
+    }
+}
+
+#[tonic::async_trait]
+impl LeaderPeer for PeerService {
+    async fn judge(
+        &self,
+        request: Request<v1::JudgeRequest>,
+    ) -> Result<Response<v1::JudgeResponse>, Status> {
+        respond(self.0.judge(request.get_ref()))
     }
 }

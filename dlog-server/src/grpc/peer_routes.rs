@@ -14,9 +14,9 @@ use dlog_node::auth::Caller;
 use dlog_protocol::services;
 use dlog_protocol::v1::peer_server::PeerServer;
 use dlog_protocol::v1::{
-    dead_jobs_server, delayed_jobs_server, groups_server, jobs_server, letter_peer_server,
-    members_server, queue_peer_server, queues_server, recovery_peer_server, relay_peer_server,
-    transactions_server,
+    dead_jobs_server, delayed_jobs_server, groups_server, jobs_server, leader_peer_server,
+    letter_peer_server, members_server, queue_peer_server, queues_server, recovery_peer_server,
+    relay_peer_server, transactions_server,
 };
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -80,6 +80,9 @@ impl PeerRoutes {
             }
             relay_peer_server::SERVICE_NAME => {
                 return services::relay_peer_server(PeerService(self.api.clone())).call(request);
+            }
+            leader_peer_server::SERVICE_NAME => {
+                return services::leader_peer_server(PeerService(self.api.clone())).call(request);
             }
             _ => return self.peer.call(request),
         };

@@ -127,6 +127,7 @@ fn of_copies() -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
         row!("Copies/NoteCopies", [topic(AlterConfigs)],
             NoteCopiesRequest { notes: [v1::CopyNote { topic: "a".into(), ..v1::CopyNote::default() }] }),
         row!("Copies/DescribeCopies", []),
+        row!("Leaders/Describe", [topic(Describe)], DescribeDeletionRequest { topic: a() }),
         row!("Replicas/Salvage", [topic(Read)], SalvageRequest { topic: a() }),
         row!("Replicas/DescribeDeletion", [topic(Describe)], DescribeDeletionRequest { topic: a() }),
         row!("Defaults/DescribeDefaults", [VIEWER]),

@@ -1,11 +1,13 @@
-//! ElectLeaders. dlog returns each leadership to its preferred replica by itself, a few seconds
-//! after that is in sync. So this request starts nothing: it answers once the preferred replicas
-//! lead.
+//! ElectLeaders. dlog returns each leadership to its preferred replica by itself, but may wait
+//! minutes for one that keeps failing. This request ends those waits, and answers once the
+//! preferred replicas lead.
 
 use super::Broker;
 use super::errors::KafkaError;
 use super::metadata::find_partition;
 use super::request::Fault;
+use dlog_core::{LogId, NodeId};
+use dlog_node::api::admin::leaders;
 use dlog_node::api::cluster::in_sync::PartitionState;
 use dlog_node::auth::Permission;
 use dlog_replication::Catalogue;
@@ -15,6 +17,7 @@ use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{ApiKey, ElectLeadersRequest, ElectLeadersResponse};
 use kafka_protocol::protocol::StrBytes;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -65,7 +68,7 @@ impl Election {
             }
             Election::NotAvailable => (
                 ResponseError::PreferredLeaderNotAvailable,
-                "the preferred replica is down, drained or not in sync",
+                "the preferred replica is down, drained, not in sync or has a fault",
             ),
             Election::Unclean => (
                 ResponseError::EligibleLeadersNotAvailable,
@@ -148,13 +151,16 @@ async fn await_elections(
     timeout: Duration,
 ) -> Vec<Election> {
     let deadline = Instant::now() + timeout;
-    let mut elections = look(broker, topics, election_type).await;
+    let found = look(broker, topics, election_type).await;
+    let mut elections = order(broker, found).await;
     while elections.contains(&Election::Awaited) && Instant::now() < deadline {
         let pause = tokio::time::sleep_until(deadline.min(Instant::now() + CHECK_INTERVAL));
         if broker.closing.run_until_cancelled(pause).await.is_none() {
             break;
         }
-        for (election, now) in elections.iter_mut().zip(look(broker, topics, election_type).await) {
+        for (election, (now, _)) in
+            elections.iter_mut().zip(look(broker, topics, election_type).await)
+        {
             // During a transfer the partition has no leader, so `NotAvailable` doesn't end the
             // wait.
             match (*election, now) {
@@ -167,7 +173,36 @@ async fn await_elections(
     elections
 }
 
-async fn look(broker: &Broker, topics: &[TopicPartitions], election_type: i8) -> Vec<Election> {
+/// A leadership that should move.
+#[derive(Clone, Copy)]
+struct Move {
+    log: LogId,
+    from: NodeId,
+    to: NodeId,
+}
+
+/// Tells the leaders to hand over without a wait. They may refuse a replica with a fault.
+async fn order(broker: &Broker, found: Vec<(Election, Option<Move>)>) -> Vec<Election> {
+    let mut by_leader = BTreeMap::<NodeId, BTreeMap<LogId, NodeId>>::new();
+    for Move { log, from, to } in found.iter().filter_map(|(_, wanted)| *wanted) {
+        by_leader.entry(from).or_default().insert(log, to);
+    }
+    let mut refusals = BTreeMap::new();
+    for (leader, candidates) in by_leader {
+        refusals.extend(leaders::ask(broker.context(), leader, &candidates, true).await);
+    }
+    let judged = |(election, wanted): (Election, Option<Move>)| {
+        let is_refused = wanted.is_some_and(|wanted| refusals.contains_key(&wanted.log));
+        if is_refused { Election::NotAvailable } else { election }
+    };
+    found.into_iter().map(judged).collect()
+}
+
+async fn look(
+    broker: &Broker,
+    topics: &[TopicPartitions],
+    election_type: i8,
+) -> Vec<(Election, Option<Move>)> {
     let catalogue = broker.context().catalogue();
     let infos: Vec<&TopicInfo> =
         topics.iter().filter_map(|asked| catalogue.topic_by_name(&asked.topic)).collect();
@@ -177,9 +212,13 @@ async fn look(broker: &Broker, topics: &[TopicPartitions], election_type: i8) ->
         .flat_map(|asked| asked.partitions.iter().map(move |index| (&asked.topic, *index)));
     let elections = asked.map(|(topic, index)| match find_partition(&catalogue, topic, index) {
         Ok((_, partition)) => {
-            Election::of(&catalogue, &replication.of(&catalogue, partition), election_type)
+            let state = replication.of(&catalogue, partition);
+            let election = Election::of(&catalogue, &state, election_type);
+            let leader = if election == Election::Awaited { state.leader } else { None };
+            let to = state.replicas[0];
+            (election, leader.map(|(from, _)| Move { log: partition.log, from, to }))
         }
-        Err(_) => Election::Unknown,
+        Err(_) => (Election::Unknown, None),
     });
     elections.collect()
 }
@@ -187,7 +226,7 @@ async fn look(broker: &Broker, topics: &[TopicPartitions], election_type: i8) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dlog_core::{NodeId, Term};
+    use dlog_core::Term;
 
     #[test]
     fn only_a_preferred_replica_in_sync_is_awaited() {

@@ -176,6 +176,7 @@ impl Starting {
             producer_ids: Arc::default(),
             tables: Arc::default(),
             oversized: Arc::default(),
+            leaderships: Arc::default(),
             lost_nodes: Arc::default(),
             rack_read_at: Arc::default(),
             ids: Arc::new(Ids::new(identity.node, disk.clone(), clock)),

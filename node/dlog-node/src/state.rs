@@ -7,6 +7,7 @@ pub mod context;
 pub mod group_zero;
 pub mod groups;
 pub mod ids;
+pub mod leaderships;
 pub mod lost_nodes;
 pub mod machine;
 pub mod open_listeners;

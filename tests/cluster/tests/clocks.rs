@@ -12,7 +12,7 @@ const TOPIC: &str = "by-the-clock";
 const PARTITIONS: u32 = 3;
 /// Records that are older may go: those of this test never are.
 const RETENTION: &str = "retention.ms=10m";
-/// The clock that is wrong; it leads one of the partitions.
+/// The clock that is wrong. It leads all partitions, since the other nodes are drained.
 const WRONG: usize = 0;
 
 /// The library that gives a process another time, where Debian's package `faketime` puts it.
@@ -64,8 +64,11 @@ fn that_are_wrong_elect_nobody_and_drop_nothing() {
     let flags = ["--replicas", "3", "--config", RETENTION, "--config", "segment.bytes=128KiB"];
     cluster.create_topic(TOPIC, PARTITIONS, &flags);
     let wrong = cluster.nodes[WRONG].name().to_owned();
-    wait::until("each node leads a partition", wait::LONG, || {
-        (cluster.leaders(TOPIC).len() == 3).then_some(())
+    for other in ["n2", "n3"] {
+        cluster.dlog(["node", "drain", other, "--wait"]).ok();
+    }
+    wait::until("it leads all partitions", wait::LONG, || {
+        cluster.leaders(TOPIC).keys().eq([&wrong]).then_some(())
     });
 
     let input = Input::sample();

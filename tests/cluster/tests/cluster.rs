@@ -38,6 +38,7 @@ mod joining;
 mod kafka_admin;
 mod large_records;
 mod leader_death;
+mod leaders;
 mod lifecycle;
 mod listeners;
 mod long_life;

@@ -15,6 +15,7 @@ mod held_back;
 mod http_load;
 mod idle;
 mod isolation;
+mod leaders;
 mod linearizable;
 mod login_storm;
 mod memory;

@@ -23,6 +23,7 @@ NAMES = (
     "Defaults",
     "DelayedJobs",
     "Replicas",
+    "Leaders",
     "Queues",
     "Jobs",
     "DeadJobs",

@@ -18,6 +18,7 @@ mod jobs;
 mod keepers;
 mod key_clients;
 mod key_indexes;
+mod leaders;
 mod lost;
 mod members;
 mod metadata;

@@ -1,5 +1,6 @@
 //! `dlog partition`: the partitions' replicas and leaders.
 
+mod describe;
 mod relocate;
 mod transfer;
 
@@ -17,6 +18,8 @@ pub enum PartitionCommand {
     /// List partitions with their leaders and replicas
     #[command(visible_alias = "ls")]
     List(ListArgs),
+    /// Show who leads a partition, and why the other replicas don't
+    Describe(describe::DescribeArgs),
     /// Transfer leadership of a partition to another replica, which becomes the preferred leader
     Transfer(transfer::TransferArgs),
     /// Move the replicas of a partition to other nodes
@@ -37,6 +40,9 @@ pub struct ListArgs {
 pub fn run(command: PartitionCommand) -> anyhow::Result<Exit> {
     match command {
         PartitionCommand::List(args) => runtime::run_until_interrupted(list(args)),
+        PartitionCommand::Describe(args) => {
+            runtime::run_until_interrupted(describe::describe(args))
+        }
         PartitionCommand::Transfer(args) => {
             runtime::run_change("`dlog partition list`", transfer::transfer(args))
         }

@@ -15,6 +15,7 @@ mod describe;
 mod finish_upgrade;
 pub mod group_session;
 mod inodes;
+pub mod leaders;
 mod node_risks;
 mod partitioner;
 pub mod reassign;

@@ -4,7 +4,7 @@ pub mod incoming;
 
 pub use incoming::PeerConnection;
 
-use super::admin::tier;
+use super::admin::{leaders, tier};
 use super::transactions::targets;
 use crate::api::groups::GroupApi;
 use crate::api::queues::QueueApi;
@@ -248,6 +248,10 @@ impl PeerApi {
         request: &v1::AccessReportRequest,
     ) -> Result<v1::AccessReportResponse, ErrorDetail> {
         Ok(self.auth.report(self.context(&request.cluster_id)?.node_id().0, request.with_callers))
+    }
+
+    pub fn judge(&self, request: &v1::JudgeRequest) -> Result<v1::JudgeResponse, ErrorDetail> {
+        Ok(leaders::judge(self.context(&request.cluster_id)?, request))
     }
 
     /// The report of a third node, for one whose link to it is cut.

@@ -6,6 +6,7 @@ mod damage;
 mod disks;
 pub mod fullness;
 mod groups;
+mod leaders;
 mod links;
 mod listeners;
 pub mod mirrors;
@@ -69,6 +70,7 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     all.chain(compaction(context))
         .chain(super::transactions::stuck(context))
         .chain(tier::issues(context))
+        .chain(leaders::issues(context))
         .collect()
 }
 

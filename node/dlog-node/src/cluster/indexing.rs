@@ -2,7 +2,6 @@
 //! are any. After damage it is removed, and built again from the logs.
 
 mod indexer;
-pub mod leaders;
 mod upkeep;
 
 use crate::shard::replicas::ReplicaHandle;

@@ -1,192 +1,94 @@
-//! Transfers leadership to the preferred replicas. This restores the balance after a restart, in
-//! which a node gives up all leaderships. It acts at once if an operator chooses another leader or
-//! drains a node.
+//! Transfers leaderships to fitter replicas, as the node's `Balancer` says.
 
+use super::health_issues::INDEX_FAILED;
+use super::report;
 use crate::shard::inbox::ShardMessage;
+use crate::shard::shard_of;
 use crate::state::context::NodeContext;
-use dlog_consensus::{Role, Standing};
-use dlog_core::{LogId, LogIndex, NodeId, ReplicaId};
+use dlog_core::{LogId, NodeId};
+use dlog_protocol::v1::{NodeReportRequest, NodeReportResponse};
 use dlog_replication::Catalogue;
-use dlog_replication::leadership::{Balancer, WantedTransfer, wanted};
-use std::collections::{BTreeMap, BTreeSet};
+use dlog_replication::connectivity::Check;
+use dlog_replication::leadership::{Conditions, Fitness, Leadership, Transfer};
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::MissedTickBehavior;
 
-/// How often the node checks.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Runs until the node stops.
 pub async fn balance(context: Arc<NodeContext>) {
-    let mut changes = context.catalogue.clone();
-    let mut preferred = Preferred::of(&changes.borrow_and_update());
-    let mut balancer = Balancer::default();
-    let mut lagging = Lagging::default();
-    let mut checks = tokio::time::interval(CHECK_INTERVAL);
-    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut looks = tokio::time::interval(LOOK_EVERY);
+    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut catalogue = context.catalogue.clone();
     while !context.is_stopping() {
+        let has_orders = context.leaderships.balancer().has_orders();
         tokio::select! {
-            _ = checks.tick() => {
-                lagging.update(lagging_voters(&context));
-                transfer_due(&context, &mut balancer, &lagging, BTreeSet::new(), 1).await;
-            }
-            changed = changes.changed() => {
-                if changed.is_err() {
-                    return;
-                }
-                let now = Preferred::of(&changes.borrow_and_update());
-                let chosen = preferred.changed(&now);
-                preferred = now;
-                if !chosen.is_empty() {
-                    for shard in &context.shards {
-                        shard.refresh_status().await;
-                    }
-                    transfer_due(&context, &mut balancer, &lagging, chosen, 0).await;
+            _ = looks.tick() => {}
+            // An order may arrive a moment before its change of the catalogue.
+            Ok(()) = catalogue.changed(), if has_orders => {}
+            () = context.leaderships.look_now.notified() => {
+                for shard in &context.shards {
+                    shard.refresh_status().await;
                 }
             }
+        }
+        for transfer in look(&context).await {
+            begin(&context, transfer);
         }
     }
 }
 
-/// The replica that should lead each log.
-struct Preferred(BTreeMap<LogId, ReplicaId>);
-
-impl Preferred {
-    fn of(catalogue: &Catalogue) -> Preferred {
-        Preferred(
-            catalogue
-                .partitions()
-                .map(|partition| (partition.log, wanted(catalogue, partition)))
-                .collect(),
-        )
-    }
-
-    /// The existing logs whose preferred replica has changed.
-    fn changed(&self, now: &Preferred) -> BTreeSet<LogId> {
-        let other = |(log, replica): &(&LogId, &ReplicaId)| {
-            self.0.get(log).is_some_and(|before| before != *replica)
-        };
-        now.0.iter().filter(other).map(|(log, _)| *log).collect()
-    }
-}
-
-/// The followers that are out of sync. While a node catches up on some logs, its disk has no room
-/// for the acks of others.
-#[derive(Default)]
-struct Lagging {
-    matched: BTreeMap<ReplicaId, LogIndex>,
-    catching_up: BTreeSet<NodeId>,
-}
-
-impl Lagging {
-    /// A replica that makes no progress doesn't count, or it would keep its node from leading for
-    /// good.
-    fn update(&mut self, matched: BTreeMap<ReplicaId, LogIndex>) {
-        let advanced = matched
-            .iter()
-            .filter(|(replica, now)| self.matched.get(replica).is_some_and(|it| it < now));
-        self.catching_up = advanced.map(|(replica, _)| replica.node()).collect();
-        self.matched = matched;
-    }
-}
-
-fn lagging_voters(context: &NodeContext) -> BTreeMap<ReplicaId, LogIndex> {
-    let mut found = BTreeMap::new();
-    for shard in &context.shards {
-        let all = shard.status.lock().expect("no holder panics");
-        let peers = all
-            .values()
-            .filter(|status| status.progress.role == Role::Leader)
-            .flat_map(|status| &status.peers);
-        found.extend(
-            peers
-                .filter(|it| it.standing == Standing::Voter && !it.in_sync)
-                .map(|it| (it.replica, it.matched)),
-        );
-    }
-    found
-}
-
-/// Hands over logs that another node should lead: at once if an operator has `chosen` the leader,
-/// otherwise once the other replica has been in sync for long enough. `counts` says how many checks
-/// this one counts for.
-async fn transfer_due(
-    context: &Arc<NodeContext>,
-    balancer: &mut Balancer,
-    lagging: &Lagging,
-    mut chosen: BTreeSet<LogId>,
-    counts: u32,
-) {
-    let mut wanted = wanted_transfers(context);
-    if context.catalogue().may_lead(context.node_id()) {
-        wanted.retain(|it| {
-            chosen.contains(&it.log) || !lagging.catching_up.contains(&it.preferred.node())
-        });
-    }
-    chosen.extend(super::indexing::leaders::prefer_indexed(context, &mut wanted).await);
-    for WantedTransfer { log, replica, preferred } in balancer.look(&wanted, &chosen, counts) {
-        let shard = crate::shard::shard_of(replica, context.shards.len());
-        let names = &context.replicas.names;
-        let what = format!("transferring leadership to {}", names.of_node(preferred.node()));
-        context.grouped_log.note(&what, names.of_log(log));
-        context.shards[shard].inbox.send(ShardMessage::Transfer { replica, to: preferred });
-    }
-}
-
-fn wanted_transfers(context: &NodeContext) -> Vec<WantedTransfer> {
+async fn look(context: &Arc<NodeContext>) -> Vec<Transfer> {
     let catalogue = context.catalogue();
-    let is_drained = !catalogue.may_lead(context.node_id());
-    let avoided = context.links.avoided(context.clock.now());
-    let connectivity = context.connectivity();
-    // It would hand the leadership back. The rank of a node of version 0.7 is unknown.
-    let is_worse_off = |node| {
-        connectivity
-            .rank_of(node)
-            .is_some_and(|it| Some(it) < connectivity.rank_of(connectivity.node))
-    };
-    let mut wanted_transfers = Vec::new();
-    for shard in &context.shards {
-        let all = shard.status.lock().expect("no holder panics");
-        for (replica, status) in
-            all.iter().filter(|(_, status)| status.progress.role == Role::Leader)
-        {
-            // A drained node must hand its partitions to somebody, but it may keep the metadata
-            // group.
-            let must_leave = is_drained && status.log != LogId::GROUP_ZERO;
-            let fits = |preferred: ReplicaId| {
-                let mut peers = status.peers.iter().filter(|peer| peer.in_sync && peer.has_room);
-                let is_avoided =
-                    avoided.contains(&preferred.node()) || is_worse_off(preferred.node());
-                peers.any(|peer| peer.replica == preferred) && (must_leave || !is_avoided)
-            };
-            wanted_transfers.extend(WantedTransfer::of(&catalogue, status.log, *replica, fits));
-        }
+    let led = context.led();
+    let is_partition = |it: &Leadership| it.log != LogId::GROUP_ZERO && !it.log.has_state();
+    context.leaderships.leads_partitions.store(led.iter().any(is_partition), Ordering::Relaxed);
+    let mut conditions = context.conditions();
+    ask_old_nodes_for_index(context, &catalogue, &led, &mut conditions).await;
+    let now = context.clock.now();
+    let mut balancer = context.leaderships.balancer();
+    for (node, address) in context.links.take_addresses() {
+        balancer.note_address(node, address, now);
     }
-    wanted_transfers
+    balancer.look(&catalogue, &conditions, &led, now)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::testing::catalogue;
-
-    #[test]
-    fn a_node_catches_up_only_while_a_lagging_replica_advances() {
-        let mut lagging = Lagging::default();
-        for (matched, catches_up) in [(5, false), (9, true), (9, false)] {
-            lagging.update([(ReplicaId::new(NodeId(2), 1), LogIndex(matched))].into());
-            assert_eq!(lagging.catching_up.contains(&NodeId(2)), catches_up);
-        }
+/// Version 0.8 tells of a failed index only in its report. So it is asked whenever a table might
+/// move.
+async fn ask_old_nodes_for_index(
+    context: &Arc<NodeContext>,
+    catalogue: &Catalogue,
+    led: &[Leadership],
+    conditions: &mut Conditions,
+) {
+    let states = context.links.peer_states();
+    let old = states.iter().filter(|(_, state)| state.checks.is_none());
+    let old = BTreeSet::<NodeId>::from_iter(old.map(|(node, _)| *node));
+    let might_move = |leadership: &Leadership| {
+        Fitness::of(catalogue, conditions, leadership)
+            .is_some_and(|fitness| fitness.is_table() && fitness.transfer().is_some())
+    };
+    if old.is_empty() || !led.iter().any(might_move) {
+        return;
     }
-
-    #[test]
-    fn only_what_was_there_and_is_led_elsewhere_now_was_chosen() {
-        let before = Preferred::of(&catalogue());
-        assert!(before.changed(&before).is_empty());
-        let mut now = Preferred(before.0.clone());
-        let log = *now.0.keys().next().expect("two partitions");
-        now.0.insert(log, ReplicaId::new(NodeId(9), 1));
-        now.0.insert(LogId(999), ReplicaId::new(NodeId(9), 2));
-        assert_eq!(before.changed(&now), BTreeSet::from([log]), "a new partition was not chosen");
+    let request = NodeReportRequest { totals_only: true, ..NodeReportRequest::default() };
+    let reports = report::gather_of(context, old.iter().copied(), &request).await;
+    let has_index = |report: &NodeReportResponse| {
+        report.troubles.iter().all(|trouble| trouble.code != INDEX_FAILED)
+    };
+    for node in old.into_iter().filter(|node| !reports[node].as_ref().is_some_and(has_index)) {
+        conditions.nodes.entry(node).and_modify(|it| it.checks.index = Check::Failed);
     }
+}
+
+fn begin(context: &NodeContext, Transfer { log, from, to, reason }: Transfer) {
+    let names = &context.replicas.names;
+    let what =
+        format!("transferring leadership to {} ({})", names.of_node(to.node()), reason.code());
+    context.grouped_log.note(&what, names.of_log(log));
+    let shard = &context.shards[shard_of(from, context.shards.len())];
+    shard.inbox.send(ShardMessage::Transfer { replica: from, to });
 }

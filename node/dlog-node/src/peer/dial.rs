@@ -8,6 +8,7 @@ use dlog_protocol::peer_stream::{self, Halves};
 use dlog_protocol::tls::{self, TlsClient};
 use dlog_protocol::v1::{Hello, PeerBundle, StreamPriority, Welcome};
 use std::io;
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
@@ -39,6 +40,8 @@ impl<T: Into<String>> From<T> for Down {
 /// A stream to a node that has admitted this one.
 pub struct Dialed {
     pub transport: Transport,
+    /// What its name stood for.
+    pub ip: IpAddr,
     /// Who it says it is. Only its name is checked yet, against its certificate.
     pub hello: Hello,
     pub halves: Halves,
@@ -58,7 +61,7 @@ pub async fn dial(
     address: &str,
     priority: StreamPriority,
 ) -> Result<Dialed, Down> {
-    let (transport, (mut notices, mut bundles)) =
+    let (transport, ip, (mut notices, mut bundles)) =
         connect(address, auth.tls_to_peers().as_ref()).await?;
     let first = PeerBundle { hello: Some(check.own(priority)), ..PeerBundle::default() };
     let sent = Instant::now();
@@ -81,14 +84,18 @@ pub async fn dial(
     let hello =
         first.hello.ok_or_else(|| Down::refused("the stream doesn't begin with a hello"))?;
     check.check_own_journal(peer, &first.reported).map_err(Down::refused)?;
-    Ok(Dialed { transport, hello, halves: (notices, bundles), round_trip })
+    Ok(Dialed { transport, ip, hello, halves: (notices, bundles), round_trip })
 }
 
 /// A connection to a peer's listener that carries messages.
-async fn connect(address: &str, tls: Option<&TlsClient>) -> Result<(Transport, Halves), Down> {
+async fn connect(
+    address: &str,
+    tls: Option<&TlsClient>,
+) -> Result<(Transport, IpAddr, Halves), Down> {
     let begun = async {
         let wire = tls::open(address, tls, ACCEPT_TIMEOUT).await?;
-        io::Result::Ok((Transport::of(&wire, None), peer_stream::begin(wire).await?))
+        let ip = wire.tcp().peer_addr()?.ip();
+        io::Result::Ok((Transport::of(&wire, None), ip, peer_stream::begin(wire).await?))
     };
     let begun = timeout(CONNECT_TIMEOUT, begun)
         .await

@@ -6,6 +6,7 @@ use dlog_core::{LogIndex, MonotonicTime, NodeId};
 use dlog_replication::connectivity::PeerState;
 use dlog_replication::links::{Links, avoids};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -35,6 +36,8 @@ struct State {
     /// Whether this node's catalogue has stayed behind a peer's.
     is_behind: bool,
     bytes: BTreeMap<NodeId, Arc<PeerBytes>>,
+    /// For [`LinkWatch::take_addresses`].
+    addresses: Vec<(NodeId, IpAddr)>,
 }
 
 #[derive(Debug)]
@@ -46,7 +49,7 @@ struct Peer {
     bulk_failed: Option<Instant>,
     /// How many of its own links it suspects.
     suspect_links: usize,
-    /// `None` until it has told it, which version 0.7 never does.
+    /// `None` until it has told it.
     state: Option<PeerState>,
 }
 
@@ -59,12 +62,13 @@ impl Peer {
 
 impl LinkWatch {
     /// `round_trip` is the time until the answer to the hello.
-    pub fn note_up(&self, node: NodeId, priority: Priority, round_trip: Duration) {
+    pub fn note_up(&self, node: NodeId, priority: Priority, address: IpAddr, round_trip: Duration) {
         if priority == Priority::Consensus {
             let mut state = self.state();
             let up_since = Instant::now();
             let round_trips = [round_trip; 3];
             state.ended.remove(&node);
+            state.addresses.push((node, address));
             state.peers.insert(
                 node,
                 Peer { up_since, round_trips, bulk_failed: None, suspect_links: 0, state: None },
@@ -148,6 +152,19 @@ impl LinkWatch {
             .iter()
             .filter_map(|(node, peer)| Some((*node, peer.state.clone()?)))
             .collect()
+    }
+
+    /// The connected peers that say that they lead partitions.
+    pub fn leaders(&self) -> BTreeSet<NodeId> {
+        let leads = |(node, peer): &(&NodeId, &Peer)| {
+            peer.state.as_ref().is_some_and(|state| state.leaders.contains(node))
+        };
+        self.state().peers.iter().filter(leads).map(|(node, _)| *node).collect()
+    }
+
+    /// The addresses at which peers were connected since the last call, in their order.
+    pub fn take_addresses(&self) -> Vec<(NodeId, IpAddr)> {
+        std::mem::take(&mut self.state().addresses)
     }
 
     /// The last command that the catalogue of a connected peer has.

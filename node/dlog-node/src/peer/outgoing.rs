@@ -22,7 +22,7 @@ use dlog_protocol::peer_stream::fields::Fields;
 use dlog_protocol::peer_stream::{
     BEAT_INTERVAL, MessageReader, MessageWriter, ReadHalf, WriteHalf,
 };
-use dlog_protocol::v1::{Hello, StateNotice, StreamBundle, StreamPriority};
+use dlog_protocol::v1::{ConditionNotice, Hello, StreamBundle, StreamPriority};
 use dlog_replication::Catalogue;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -167,10 +167,11 @@ impl Outgoing {
         let dialed =
             dial(&self.auth, &self.hello, &self.names.of_node(self.node), address, priority)
                 .await?;
-        let Dialed { transport, hello, halves: (mut notices, mut bundles), round_trip } = dialed;
+        let Dialed { transport, ip, hello, halves: (mut notices, mut bundles), round_trip } =
+            dialed;
         let peer = self.admit(address, &transport, &hello)?;
         link.is_up = true;
-        self.links.note_up(self.node, self.priority, round_trip);
+        self.links.note_up(self.node, self.priority, ip, round_trip);
         let _connected = (self.priority == Priority::Consensus).then(|| {
             tracing::info!(node = hello.name.as_str(), address, "connected to a node");
             self.book.connect(self.node, peer.boot, address)
@@ -249,8 +250,8 @@ impl Outgoing {
     /// Receives the peer's notices until the stream ends, and returns why it ended.
     async fn receive_notices(&self, notices: &mut MessageReader<ReadHalf>) -> String {
         loop {
-            match notices.next::<StateNotice>().await {
-                Ok(Some(StateNotice { error: Some(error), .. })) => {
+            match notices.next::<ConditionNotice>().await {
+                Ok(Some(ConditionNotice { error: Some(error), .. })) => {
                     if let Some(times) = self.grouped_log.warns(&error.message) {
                         let node = self.names.of_node(self.node);
                         tracing::warn!(
@@ -261,9 +262,10 @@ impl Outgoing {
                         );
                     }
                 }
-                Ok(Some(StateNotice { addresses, state, .. })) => {
+                Ok(Some(ConditionNotice { addresses, state, condition, .. })) => {
                     if let Some(state) = state {
-                        self.links.note_state(self.node, super::state::from_message(state));
+                        let state = super::state::from_messages(state, condition);
+                        self.links.note_state(self.node, state);
                     }
                     for known in addresses {
                         self.book.hint(NodeId(known.node_id), &known.peer_address);

@@ -22,9 +22,9 @@ use dlog_protocol::v1::transactions_client::TransactionsClient;
 use dlog_protocol::v1::{
     AccessReportRequest, AccessReportResponse, AgesRequest, AgesResponse, CheckTransactionRequest,
     CheckTransactionResponse, DigestsRequest, DigestsResponse, EchoRequest, EchoResponse,
-    ForwardRequest, LogEnds, LogPlace, NodeReportRequest, NodeReportResponse, ProbeTierRequest,
-    ProbeTierResponse, RelayReportRequest, TierReportRequest, TierReportResponse, UnreadRequest,
-    UnreadResponse, WriteMarkerRequest,
+    ForwardRequest, JudgeRequest, JudgeResponse, LogEnds, LogPlace, NodeReportRequest,
+    NodeReportResponse, ProbeTierRequest, ProbeTierResponse, RelayReportRequest, TierReportRequest,
+    TierReportResponse, UnreadRequest, UnreadResponse, WriteMarkerRequest,
 };
 use dlog_replication::CommandOutcome;
 use dlog_storage::ClusterId;
@@ -42,6 +42,8 @@ pub const ACCEPT_TIMEOUT: Duration = ROUND_TRIP_MAX.saturating_add(Duration::fro
 pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
 /// A call may need round trips for a connection, for its handshake, and for itself.
 const ROUND_TRIPS_PER_CALL: u32 = 3;
+/// A transfer asks twice, and clients give the whole request two seconds.
+const JUDGE_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Connections to all peers.
 pub struct PeerPool {
@@ -434,6 +436,20 @@ impl PeerPool {
             self.channel(relay).map(services::relay_peer_client)?.report(request),
         )
         .await
+    }
+
+    /// Asks a leader about the nodes that should take over from it.
+    ///
+    /// # Errors
+    /// If it doesn't answer in time; `unsupported` from version 0.8.
+    pub async fn judge(
+        &self,
+        node: NodeId,
+        mut request: JudgeRequest,
+    ) -> Result<JudgeResponse, ErrorDetail> {
+        request.cluster_id = self.cluster.0.to_vec().into();
+        let mut client = self.channel(node).map(services::leader_peer_client)?;
+        self.answered(node, JUDGE_TIMEOUT, client.judge(request)).await
     }
 
     /// Awaits a call. Callers choose `timeout` for a near node, so the round trips to a far one are

@@ -1,8 +1,8 @@
-//! Converts a node's [`PeerState`] to and from its message.
+//! Converts a node's [`PeerState`] to and from its messages.
 
 use dlog_core::{LogIndex, NodeId};
-use dlog_protocol::v1;
-use dlog_replication::connectivity::PeerState;
+use dlog_protocol::{message, v1};
+use dlog_replication::connectivity::{Check, Checks, PeerState};
 
 pub fn to_message(state: &PeerState) -> v1::PeerState {
     v1::PeerState {
@@ -13,11 +13,34 @@ pub fn to_message(state: &PeerState) -> v1::PeerState {
     }
 }
 
-pub fn from_message(message: v1::PeerState) -> PeerState {
+pub fn to_condition(state: &PeerState, checks: Checks) -> v1::NodeCondition {
+    let passed = |check| (check != Check::Unknown).then_some(check == Check::Passed);
+    message!(NodeCondition {
+        leaders: state.leaders.iter().map(|node| node.0).collect(),
+        has_index: passed(checks.index),
+        reaches_store: passed(checks.store),
+        clock_agrees: passed(checks.clock),
+    })
+}
+
+/// Version 0.8 sends no `condition`.
+pub fn from_messages(message: v1::PeerState, condition: Option<v1::NodeCondition>) -> PeerState {
+    let check = |passed| match passed {
+        Some(true) => Check::Passed,
+        Some(false) => Check::Failed,
+        None => Check::Unknown,
+    };
+    let checks = condition.as_ref().map(|condition| Checks {
+        index: check(condition.has_index),
+        store: check(condition.reaches_store),
+        clock: check(condition.clock_agrees),
+    });
     PeerState {
         catalogue: LogIndex(message.catalogue_index),
         reaches: message.reaches.into_iter().map(NodeId).collect(),
         metadata_leader: message.metadata_leader.map(NodeId),
         is_behind: message.is_behind,
+        leaders: condition.into_iter().flat_map(|it| it.leaders).map(NodeId).collect(),
+        checks,
     }
 }

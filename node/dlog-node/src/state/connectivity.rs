@@ -6,6 +6,7 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogId, NodeId, ReplicaId};
 use dlog_replication::connectivity::{BEHIND_AFTER, Connectivity, PeerState};
 use dlog_replication::quorum::majority;
+use std::sync::atomic::Ordering;
 
 impl NodeContext {
     /// What this node tells its peers.
@@ -14,11 +15,17 @@ impl NodeContext {
         reaches.insert(self.node_id());
         let leader =
             self.replicas.get(LogId::GROUP_ZERO).and_then(|replica| replica.progress().leader);
+        let mut leaders = self.links.leaders();
+        if self.leaderships.leads_partitions.load(Ordering::Relaxed) {
+            leaders.insert(self.node_id());
+        }
         PeerState {
             catalogue: self.catalogue().applied(),
             metadata_leader: leader.map(ReplicaId::node).filter(|leader| reaches.contains(leader)),
             reaches,
             is_behind: self.links.is_behind(),
+            leaders,
+            checks: Some(self.own_checks()),
         }
     }
 

@@ -15,6 +15,7 @@ use dlog_core::{ClusterId, NodeId};
 use dlog_metrics::Metrics;
 use dlog_metrics::tier::Request;
 use dlog_protocol::v1::TierCheck;
+use dlog_replication::connectivity::Check;
 use dlog_store::ObjectStore;
 use dlog_tier::{Listed, Store, StoreError, keys};
 use gate::Gate;
@@ -207,6 +208,11 @@ impl Remote {
     /// For how long the store has failed, and the last error.
     pub fn trouble(&self) -> Option<(Duration, String)> {
         self.gate().trouble(Instant::now())
+    }
+
+    /// Whether this node reaches the store.
+    pub fn check(&self) -> Check {
+        self.gate().check(Instant::now())
     }
 
     /// Whether no copy of this node has used the store for a whole delay.

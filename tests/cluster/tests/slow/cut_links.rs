@@ -25,7 +25,7 @@ pub(super) fn start(turn: &Turn, count: u8) -> (Hosts, Cluster) {
     (hosts, cluster)
 }
 
-fn cut(hosts: &Hosts, one: usize, other: usize) {
+pub(super) fn cut(hosts: &Hosts, one: usize, other: usize) {
     hosts.cut(one, other);
     hosts.cut(other, one);
 }

@@ -8,17 +8,14 @@ use crate::node::{ApplyMessage, Inbound, NewReplica, Process, id_of};
 use crate::report::Failure;
 use crate::schedule::{MICROSECOND, MILLISECOND};
 use bytes::Bytes;
-use dlog_consensus::PeerStatus;
 use dlog_consensus::{Membership, ReplicaOptions, StateImage};
 use dlog_core::write::{Create, LogPoint};
 use dlog_core::{Frame, LogId, LogIndex, LogKind, MonotonicTime, ReplicaId, Term};
 use dlog_replication::Catalogue;
 use dlog_replication::bootstrap::group_zero_replica;
-use dlog_replication::leadership::WantedTransfer;
 use dlog_replication::reconcile::{LocalAction, LocalReplica};
 use dlog_shard::{CommitterMessage, SegmentCommand};
 use dlog_storage::{StateStore, StorageError};
-use std::collections::BTreeSet;
 use std::rc::Rc;
 
 impl World {
@@ -333,28 +330,6 @@ impl World {
         process.faulty.remove(&replica);
         process.observed.remove(&replica);
         Ok(())
-    }
-
-    /// Leadership goes where the catalogue prefers it, once that replica has been in sync for a
-    /// while.
-    pub(crate) fn balance(&mut self, node: usize) {
-        let avoided = self.probe_links(node);
-        let Some(process) = &mut self.nodes[node].process else { return };
-        let mut wishes = Vec::new();
-        for replica in process.shard.replicator.host().led() {
-            let Some(machine) = process.shard.replicator.host().get(replica) else { continue };
-            let status = machine.status();
-            let is_well =
-                |p: &&PeerStatus| p.in_sync && p.has_room && !avoided.contains(&p.replica.node());
-            let fits =
-                |preferred| status.peers.iter().filter(is_well).any(|p| p.replica == preferred);
-            wishes.extend(WantedTransfer::of(&process.catalogue, machine.log(), replica, fits));
-        }
-        for WantedTransfer { replica, preferred, .. } in
-            process.balancer.look(&wishes, &BTreeSet::new(), 1)
-        {
-            process.inbox.push_back(Inbound::Prefer { replica, to: preferred });
-        }
     }
 
     /// The catalogue that a node's state store holds.

@@ -102,7 +102,7 @@ async fn wait(
         if began.elapsed() >= timeout {
             let text = format!(
                 "{to} doesn't lead {topic}/{partition} after {timeout:?} ({state}); it is the \
-                 preferred leader and gets leadership when it is in sync"
+                 preferred leader, and `dlog partition describe` says what it waits for"
             );
             return Err(ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text).into());
         }

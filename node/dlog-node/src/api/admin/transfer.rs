@@ -5,7 +5,7 @@
 //! node transfers the leadership as soon as it has applied the command (see
 //! [`crate::cluster::leadership`]).
 
-use super::{dry_run, execute, invalid_argument, rejection, request_id, unexpected};
+use super::{dry_run, execute, invalid_argument, leaders, rejection, request_id, unexpected};
 use crate::api::lookup;
 use crate::auth::Caller;
 use crate::cluster::report;
@@ -19,14 +19,15 @@ use dlog_replication::catalogue::PartitionInfo;
 use dlog_replication::command::PreferLeader;
 use dlog_replication::leader_racks::LeaderRacks;
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, leadership};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
 
 /// Transfers the leadership. With `dry_run`, only returns the planned transfer.
 ///
 /// # Errors
-/// The topic, the partition or the node doesn't exist; the node has no replica, isn't in sync or
-/// is in a rack that isn't preferred; the partition has no leader; those of group 0.
+/// The topic, the partition or the node doesn't exist; the node has no replica, isn't in sync,
+/// has a fault or is in a rack that isn't preferred; the partition has no leader; those of group 0.
 pub async fn transfer(
     context: &Arc<NodeContext>,
     caller: &Caller,
@@ -42,13 +43,25 @@ pub async fn transfer(
     let asked = NodeReportRequest { logs: vec![info.log.0], ..NodeReportRequest::default() };
     let view = ClusterView::new(report::gather(context, &asked).await, &catalogue);
     let from = check_in_sync(&catalogue, info, &view, &partition_name, target)?;
+    let candidate = BTreeMap::from([(info.log, target.node())]);
+    let refusals = leaders::ask(context, from.node(), &candidate, false).await;
+    if let Some(fault) = refusals.get(&info.log) {
+        let text = format!(
+            "node {} can't lead {partition_name}: {fault}; see `dlog cluster health`",
+            request.to
+        );
+        return Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
+    }
     let prefer =
         PreferLeader { topic: topic.topic.0, partition: info.index.0, node: target.node().0 };
     let body = CommandBody::PreferLeader(prefer);
     let outcome = if request.dry_run {
         dry_run(&catalogue, body).0
     } else {
-        execute(context, caller, id, body).await?
+        let outcome = execute(context, caller, id, body).await?;
+        // The catalogue doesn't change if the target was chosen before, and only waits to return.
+        leaders::ask(context, from.node(), &candidate, true).await;
+        outcome
     };
     match outcome {
         CommandOutcome::LeaderPreferred { .. } => Ok(TransferLeadershipResponse {
@@ -154,7 +167,6 @@ mod tests {
     use crate::testing::catalogue;
     use dlog_core::NodeId;
     use dlog_protocol::v1::{NodeReportResponse, ReplicaReport};
-    use std::collections::BTreeMap;
 
     fn partition(catalogue: &Catalogue) -> PartitionInfo {
         let topic = catalogue.topic_by_name("a").expect("made").topic;

@@ -4,12 +4,12 @@ use crate::peer::presence::Presence;
 use crate::state::context::NodeContext;
 use crate::state::snapshot::ClusterSnapshot;
 use crate::state::view::ClusterView;
-use dlog_core::{LogId, NodeId, ReplicaId};
+use dlog_core::{LogId, LogIndex, NodeId, ReplicaId, Term};
 use dlog_protocol::v1;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::NodeInfo;
 use dlog_replication::health::{Health, NodeRole, PartitionCounts, Reason};
-use dlog_replication::leadership::WantedTransfer;
+use dlog_replication::leadership::{Conditions, Fitness, Follower, Leadership};
 use std::collections::BTreeMap;
 
 /// The catalogue's data of a node, with the address for clients of this listener.
@@ -77,17 +77,33 @@ struct Leaderships {
 impl Leaderships {
     fn of(catalogue: &Catalogue, view: &ClusterView) -> Leaderships {
         let mut found = Leaderships::default();
-        for partition in catalogue.partitions() {
-            let Some(leader) = view.leader(partition.log) else { continue };
-            let in_sync = |replica: ReplicaId| leader.in_sync.contains(&replica.0);
-            if let Some(wanted_transfer) =
-                WantedTransfer::of(catalogue, partition.log, ReplicaId(leader.replica), in_sync)
-            {
-                *found.to_move.entry(wanted_transfer.replica.node()).or_default() += 1;
-                *found.to_come.entry(wanted_transfer.preferred.node()).or_default() += 1;
+        let conditions = Conditions::well(catalogue);
+        for leader in catalogue.partitions().filter_map(|partition| view.leader(partition.log)) {
+            let leadership = leadership(leader);
+            let fitness = Fitness::of(catalogue, &conditions, &leadership);
+            if let Some(transfer) = fitness.and_then(|fitness| fitness.transfer()) {
+                *found.to_move.entry(transfer.from.node()).or_default() += 1;
+                *found.to_come.entry(transfer.to.node()).or_default() += 1;
             }
         }
         found
+    }
+}
+
+/// A log by the report of its leader, with the followers that are in sync.
+fn leadership(leader: &v1::ReplicaReport) -> Leadership {
+    let follower = |replica: &u64| Follower {
+        replica: ReplicaId(*replica),
+        in_sync: true,
+        has_room: true,
+        matched: LogIndex(leader.commit),
+    };
+    let others = leader.in_sync.iter().filter(|replica| **replica != leader.replica);
+    Leadership {
+        log: LogId(leader.log),
+        leader: ReplicaId(leader.replica),
+        term: Term(leader.term),
+        followers: others.map(follower).collect(),
     }
 }
 

@@ -230,9 +230,9 @@ struct Told {
 impl Told {
     /// A notice with the addresses of the connected nodes and this node's state. It leaves out
     /// what hasn't changed.
-    fn news(&mut self, context: &NodeContext) -> v1::StateNotice {
+    fn news(&mut self, context: &NodeContext) -> v1::ConditionNotice {
         let book = context.peers.book();
-        let mut notice = v1::StateNotice::default();
+        let mut notice = v1::ConditionNotice::default();
         let generation = book.generation();
         if self.addresses.replace(generation) != Some(generation) {
             let known = |(node, peer_address): (NodeId, String)| v1::NodeAddress {
@@ -243,7 +243,9 @@ impl Told {
         }
         let own = context.own_state();
         if self.state.as_ref() != Some(&own) {
-            notice.state = Some(state::to_message(self.state.insert(own)));
+            notice.state = Some(state::to_message(&own));
+            notice.condition = own.checks.map(|checks| state::to_condition(&own, checks));
+            self.state = Some(own);
         }
         notice
     }

@@ -5,6 +5,7 @@
 //! verification; it must still show in health, and its old records must stay readable.
 
 use dlog_metrics::tier::Request;
+use dlog_replication::connectivity::Check;
 use dlog_tier::StoreError;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -13,6 +14,14 @@ const BACK_OFF_MIN: Duration = Duration::from_millis(100);
 const BACK_OFF_MAX: Duration = Duration::from_secs(10);
 /// Failures are forgotten if nobody has repeated the request for this long.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
+
+/// A node can't reach the store once its verifications have failed for this long.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(10);
+/// A verification counts for less than that, so in an outage for all no node still vouches for the
+/// store when the first gives up.
+const VERIFIED_FOR: Duration = Duration::from_secs(8);
+/// All nodes have noticed the end of an outage within this time.
+const RECOVERED_WITHIN: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
 pub struct Gate {
@@ -23,6 +32,8 @@ pub struct Gate {
     failures: BTreeMap<Request, Failures>,
     /// When the last outage ended.
     recovered: Option<Instant>,
+    /// When the last verification succeeded.
+    verified_at: Option<Instant>,
 }
 
 /// Failures of one kind of request, with no success between them.
@@ -63,6 +74,9 @@ impl Gate {
     }
 
     pub fn succeeded(&mut self, kind: Request, now: Instant) {
+        if kind == Request::Verify {
+            self.verified_at = Some(now);
+        }
         if self.failures.remove(&kind).is_some() && kind == Request::Verify {
             // The whole store was away, which explains the other failures.
             self.failures.clear();
@@ -94,6 +108,18 @@ impl Gate {
         }
     }
 
+    /// Whether this node reaches the store. Only verifications count, since all nodes make them: a
+    /// store that refuses uploads would fail each leader in turn.
+    pub fn check(&self, now: Instant) -> Check {
+        if let Some(failures) = self.failures.get(&Request::Verify) {
+            let is_lasting = failures.duration() >= UNREACHABLE_AFTER;
+            return if is_lasting { Check::Failed } else { Check::Unknown };
+        }
+        let is_fresh = self.verified_at.is_some_and(|at| now - at < VERIFIED_FOR);
+        let has_settled = self.recovered.is_none_or(|at| now - at >= RECOVERED_WITHIN);
+        if is_fresh && has_settled { Check::Passed } else { Check::Unknown }
+    }
+
     /// The longest run of failures: its duration and its last error.
     pub fn trouble(&self, now: Instant) -> Option<(Duration, String)> {
         let recent = self.failures.values().filter(|failures| failures.is_recent(now));
@@ -115,6 +141,22 @@ mod tests {
 
     fn fail(gate: &mut Gate, kind: Request, at: Instant) {
         gate.failed(kind, at, at, StoreError::Failed("refused".into()));
+    }
+
+    #[test]
+    fn a_node_vouches_for_the_store_only_while_no_outage_is_near() {
+        let (mut gate, at) = open_gate();
+        gate.succeeded(Request::Verify, at(0));
+        [0, 10].into_iter().for_each(|second| fail(&mut gate, Request::Put, at(second)));
+        assert_eq!([7, 8].map(|second| gate.check(at(second))), [Check::Passed, Check::Unknown]);
+        fail(&mut gate, Request::Verify, at(20));
+        assert_eq!(gate.check(at(29)), Check::Unknown);
+        fail(&mut gate, Request::Verify, at(30));
+        assert_eq!(gate.check(at(30)), Check::Failed);
+        for (second, check) in [(35, Check::Unknown), (50, Check::Unknown), (55, Check::Passed)] {
+            gate.succeeded(Request::Verify, at(second));
+            assert_eq!(gate.check(at(second)), check);
+        }
     }
 
     #[test]

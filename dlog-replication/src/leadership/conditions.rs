@@ -1,0 +1,53 @@
+//! [`Conditions`]: what a leader knows of each node, apart from the catalogue.
+
+use crate::catalogue::Catalogue;
+use crate::connectivity::{Checks, Connectivity, PeerState};
+use dlog_core::NodeId;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The default is a node of which nothing bad is known.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Condition {
+    pub is_behind: bool,
+    pub checks: Checks,
+    /// The number of running nodes that it doesn't reach.
+    pub missed_nodes: usize,
+    /// How many of those lead partitions.
+    pub missed_leaders: usize,
+    /// Whether large messages to it have failed lately.
+    pub is_blocked: bool,
+}
+
+/// The conditions of a node and of the peers that are connected to it.
+#[derive(Clone, Debug, Default)]
+pub struct Conditions {
+    pub nodes: BTreeMap<NodeId, Condition>,
+    /// Whether the node has missed another for so long that a link is cut. Until then, its peers
+    /// may only be the first to notice a start, or the last to notice an end.
+    pub has_cut_link: bool,
+}
+
+impl Conditions {
+    pub fn of(connectivity: &Connectivity, has_cut_link: bool, blocked: &[NodeId]) -> Conditions {
+        let states = || connectivity.peers.values().chain([&connectivity.own]);
+        let running = BTreeSet::from_iter(states().flat_map(|state| &state.reaches).copied());
+        let running = &running & &connectivity.nodes;
+        let leaders = BTreeSet::from_iter(states().flat_map(|state| &state.leaders).copied());
+        let condition = |node: NodeId, state: &PeerState| Condition {
+            is_behind: state.is_behind,
+            checks: state.checks.unwrap_or_default(),
+            missed_nodes: running.difference(&state.reaches).count(),
+            missed_leaders: leaders.difference(&state.reaches).count(),
+            is_blocked: blocked.contains(&node),
+        };
+        let all = connectivity.peers.iter().chain([(&connectivity.node, &connectivity.own)]);
+        let nodes = all.map(|(node, state)| (*node, condition(*node, state))).collect();
+        Conditions { nodes, has_cut_link }
+    }
+
+    /// All nodes without a fault, so that only the catalogue decides.
+    pub fn well(catalogue: &Catalogue) -> Conditions {
+        let nodes = catalogue.nodes().map(|info| (info.node, Condition::default())).collect();
+        Conditions { nodes, has_cut_link: false }
+    }
+}
