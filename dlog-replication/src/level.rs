@@ -83,6 +83,7 @@
 //! Level 10 allows:
 //! - the rests of locks that have outlived a coordinator, in the states of coordinators
 //! - transfers of leadership for a node's store or clock, or for the leaders that it reaches
+//! - the spread of each topic's leaders
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -185,6 +186,8 @@ pub const LEVEL_OF_HEARTBEAT_RUNS: u32 = 9;
 pub const LEVEL_OF_LOCK_RESTS: u32 = 10;
 /// The level from which every leader knows all reasons of [`Fitness`](crate::leadership::Fitness).
 pub const LEVEL_OF_FITNESS: u32 = 10;
+/// The level from which the planner spreads the leaders of each topic.
+pub const LEVEL_OF_TOPIC_SPREAD: u32 = 10;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

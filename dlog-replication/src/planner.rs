@@ -10,6 +10,7 @@
 
 mod destination;
 mod forecast;
+mod leaders;
 mod resize;
 mod spread;
 

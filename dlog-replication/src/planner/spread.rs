@@ -8,7 +8,7 @@
 use super::Planner;
 use crate::best_spread::BestSpread;
 use crate::catalogue::PartitionInfo;
-use crate::level::LEVEL_OF_RACKS;
+use crate::level::{LEVEL_OF_RACKS, LEVEL_OF_TOPIC_SPREAD};
 use dlog_core::{NodeId, ReplicaId};
 use std::cmp::Reverse;
 
@@ -19,7 +19,7 @@ const SLACK_MIN: u64 = 2;
 const SLACK_PERCENT: u64 = 10;
 
 /// The accepted difference in load between two nodes, if the nodes have these loads.
-fn slack(loads: &[(u64, NodeId)]) -> u64 {
+pub(super) fn slack(loads: &[(u64, NodeId)]) -> u64 {
     let all: u64 = loads.iter().map(|(load, _)| load).sum();
     (all / loads.len().max(1) as u64 * SLACK_PERCENT / 100).max(SLACK_MIN)
 }
@@ -37,7 +37,12 @@ impl Planner<'_> {
             self.spread_over_racks();
         }
         while self.under_way < self.at_once && self.spread_replica() {}
-        if self.steps.is_empty() {
+        if !self.steps.is_empty() {
+            return;
+        }
+        if self.catalogue.level() >= LEVEL_OF_TOPIC_SPREAD {
+            self.spread_leaders();
+        } else {
             while self.steps.len() < self.at_once && self.spread_leadership() {}
         }
     }
@@ -72,7 +77,7 @@ impl Planner<'_> {
     }
 
     /// The nodes with their load, the lowest load first.
-    fn loads(&self, carries: impl Fn(NodeId) -> u64) -> Vec<(u64, NodeId)> {
+    pub(super) fn loads(&self, carries: impl Fn(NodeId) -> u64) -> Vec<(u64, NodeId)> {
         let mut loads: Vec<(u64, NodeId)> =
             self.destinations.nodes().iter().map(|node| (carries(*node), *node)).collect();
         loads.sort_unstable();
@@ -80,7 +85,7 @@ impl Planner<'_> {
     }
 
     /// Whether a partition may be moved only to balance the load.
-    fn is_free(&self, partition: &PartitionInfo) -> bool {
+    pub(super) fn is_free(&self, partition: &PartitionInfo) -> bool {
         let in_sync = |replica: &ReplicaId| {
             self.seen.led.get(&partition.log).is_some_and(|led| led.in_sync.contains(replica))
         };
@@ -130,7 +135,8 @@ impl Planner<'_> {
             .then(|| self.destinations.is_copyset(after))
     }
 
-    /// Moves the leadership of one partition to another of its replicas.
+    /// Moves the leadership of one partition by the totals alone. A planner of version 0.8 would
+    /// undo any other rule.
     fn spread_leadership(&mut self) -> bool {
         let loads = self.loads(|node| self.load.leaderships(node));
         let slack = slack(&loads);

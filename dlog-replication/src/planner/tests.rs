@@ -1,6 +1,7 @@
 //! The planner on clusters that nodes leave and come to: each step is small and safe, and the steps
 //! come to an end.
 
+mod leaders;
 mod racks;
 mod resizing;
 

@@ -64,7 +64,7 @@ fn warnings(catalogue: &Catalogue) -> Vec<(String, String)> {
         .collect()
 }
 
-fn join(catalogue: &mut Catalogue, rack: &str) {
+pub(super) fn join(catalogue: &mut Catalogue, rack: &str) {
     let node = catalogue.nodes().len() as u32 + 1;
     apply(catalogue, CommandBody::AdmitNode(admit(node)));
     apply(catalogue, CommandBody::RegisterNode(register(node, rack)));
