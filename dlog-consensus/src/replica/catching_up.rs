@@ -1,11 +1,18 @@
 //! Says whether the shell may delay the reads for a peer that catches up.
 
 use super::Replica;
-use dlog_core::ReplicaId;
+use dlog_core::{LogIndex, ReplicaId};
 use dlog_replication::quorum::majority;
 use std::collections::BTreeSet;
 
 impl Replica {
+    /// Whether a read from this index may wait. It was asked for `peer`, but it serves every peer
+    /// that needs the same index by now.
+    pub fn can_throttle_read(&self, from: LogIndex, peer: ReplicaId) -> bool {
+        let mut sharing = self.driver.raft().prs().iter().filter(|(_, it)| it.next_idx == from.0);
+        self.can_throttle(peer) && sharing.all(|(id, _)| self.can_throttle(ReplicaId(*id)))
+    }
+
     /// Whether no acknowledgement waits for this peer, nor would if records came now. A log with a
     /// state machine is small, and the peer's node needs it for its work.
     pub fn can_throttle(&self, peer: ReplicaId) -> bool {

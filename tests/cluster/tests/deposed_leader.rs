@@ -115,3 +115,21 @@ fn a_producers_second_batch_waits_for_its_first() {
     );
     cluster.finish();
 }
+
+#[test]
+fn a_second_batch_does_not_wait_long_after_the_election() {
+    /// The time for which a first batch can be on its way, and a little more.
+    const QUIET: std::time::Duration = std::time::Duration::from_secs(67);
+    let turn = Turn::take("second-batch-late");
+    let mut cluster = Cluster::start(&turn, 1);
+    cluster.create_topic("t", 1, &[]);
+    let request = InitProducerIdRequest::default().with_transactional_id(None);
+    let id = Kafka::to(&cluster.nodes[0]).ask(4, &request).producer_id.0;
+    cluster.nodes[0].kill();
+    cluster.restart(0);
+    cluster.wait_in_sync("t");
+    // Any request would have begun the wait, so there is no event to wait for.
+    std::thread::sleep(QUIET);
+    assert_eq!(produce(&cluster.nodes[0], "t", id, 1), None);
+    cluster.finish();
+}

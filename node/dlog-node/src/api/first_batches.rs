@@ -27,7 +27,7 @@ pub fn awaits_first_batch(context: &NodeContext, log: LogId, batch: ProducerSequ
     let term = replica.progress().term;
     // The first term has no earlier leader.
     term > Term(1)
-        && replica.time_in_term(term) < FIRST_BATCH_WITHIN
+        && replica.note_term(term).elapsed() < FIRST_BATCH_WITHIN
         && context.catalogue().has_had_all_batches(log, batch.id)
         && !may_have_forgotten(context, &replica)
 }

@@ -159,3 +159,27 @@ fn idle_partitions_add_next_to_no_traffic() {
     });
     cluster.finish();
 }
+
+/// With large batches each read has one entry, so a voter meets the learner at the same index.
+#[test]
+fn the_limit_holds_back_no_voter_that_shares_a_read_with_a_new_replica() {
+    let turn = Turn::take("regions-throttle-shared");
+    let mut cluster = Cluster::start(&turn, 4);
+    cluster.create_topic("t", 1, &["--replicas", "3"]);
+    dlog(&cluster, "partition move t/0 --replicas n2,n3,n4 --wait");
+    dlog(&cluster, "partition transfer t/0 --to n2 --wait");
+    dlog(&cluster, "cluster defaults --config replication.throttled.rate=100KiB");
+    cluster.nodes[2].kill();
+    let large = format!("{}\n", "x".repeat(200_000));
+    cluster.produce("t --compression none --batch-bytes 256KiB --timeout 60s", large.repeat(40));
+    dlog(&cluster, "partition move t/0 --replicas n2,n1,n4");
+    wait::until("the new replica has some records", wait::LONG, || {
+        let received = r#"dlog_peer_received_bytes_total{peer="n2"}"#;
+        (Scrape::of(&cluster.nodes[0]).value(received) > 600_000.0).then_some(())
+    });
+    dlog(&cluster, "cluster defaults --config replication.throttled.rate=1KiB");
+    cluster.restart(2);
+    cluster.nodes[3].kill();
+    cluster.produce("t --timeout 60s", "only n3 can acknowledge this\n");
+    cluster.finish();
+}

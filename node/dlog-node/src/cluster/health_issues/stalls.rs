@@ -76,7 +76,7 @@ fn stall(context: &NodeContext, status: &Status) -> NodeTrouble {
                 (format!("{own} is behind with its work"), "check the load on that node")
             }
             (.., late) => (
-                format!("{late} hasn't confirmed it to {own}"),
+                format!("{own} has no confirmation from {late}"),
                 "check the disks, the load and the network there",
             ),
         };

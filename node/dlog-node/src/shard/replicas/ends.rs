@@ -159,13 +159,11 @@ impl ReplicaHandle {
         self.log_start().max(self.progress().log_start)
     }
 
-    /// The time since this was first called with `term`.
-    pub(crate) fn time_in_term(&self, term: Term) -> Duration {
+    /// Returns when this replica was first known to lead in `term`.
+    pub(crate) fn note_term(&self, term: Term) -> Instant {
         let mut first = self.first_in_term.lock().expect("no holder panics");
-        let (_, since) =
-            first.filter(|(known, _)| *known == term).unwrap_or_else(|| (term, Instant::now()));
-        *first = Some((term, since));
-        since.elapsed()
+        let known = first.filter(|(known, _)| *known == term);
+        first.insert(known.unwrap_or_else(|| (term, Instant::now()))).1
     }
 
     /// As [`Self::read_index`], but calls that wait together share one round of heartbeats.

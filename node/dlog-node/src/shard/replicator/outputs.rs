@@ -62,7 +62,7 @@ impl Port {
     /// Passes the reads for lagging peers that are due to the read thread.
     pub fn begin_reads(&mut self, now: MonotonicTime, host: &Host) {
         let can_wait = |read: &FetchRequest| {
-            host.get(read.replica).is_some_and(|it| it.can_throttle(read.peer))
+            host.get(read.replica).is_some_and(|it| it.can_throttle_read(read.from, read.peer))
         };
         let queued = |node| self.channels.outboxes.appends_queued(node, self.channels.shard);
         for request in self.catch_up.take_due(now, &self.replicas.throttle, can_wait, queued) {
@@ -103,6 +103,16 @@ impl Port {
         }
     }
 
+    fn note_election(&self, replica: ReplicaId, now: ReplicaProgress) {
+        let Some(&log) = self.logs.get(&replica) else { return };
+        if let Some(handle) = self.replicas.get(log) {
+            handle.note_term(now.term);
+        }
+        if is_coordinator(log) {
+            self.replicas.errands.send(Errand::Leads(log));
+        }
+    }
+
     fn route_output(&mut self, replica: ReplicaId, output: Output) {
         match output {
             Output::Send { message } => self.messages.push(message),
@@ -137,12 +147,8 @@ impl Port {
                 );
                 self.count_role(replica, now);
                 self.publish(replica, now);
-                if let Some(log) = self
-                    .logs
-                    .get(&replica)
-                    .filter(|log| now.role == Role::Leader && is_coordinator(**log))
-                {
-                    self.replicas.errands.send(Errand::Leads(*log));
+                if now.role == Role::Leader {
+                    self.note_election(replica, now);
                 }
             }
             Output::Aborts(aborts) => self.publish_aborts(replica, aborts),
