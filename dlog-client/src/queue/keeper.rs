@@ -15,12 +15,19 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 type Reply = oneshot::Sender<Result<Settled, Error>>;
 
+/// A lock as it was last confirmed.
+#[derive(Clone, Copy, Debug)]
+struct Lock {
+    since: Instant,
+    length: Duration,
+}
+
 /// Its tasks end once the worker and all its jobs are gone.
 #[derive(Debug)]
 pub(super) struct Keeper {
     queue: Queue,
-    /// By receipt: when the lock is to be renewed.
-    held: Mutex<BTreeMap<String, Instant>>,
+    /// By receipt.
+    held: Mutex<BTreeMap<String, Lock>>,
     /// An order without a settlement is answered after those before it.
     orders: mpsc::UnboundedSender<(Option<v1::Settlement>, Reply)>,
 }
@@ -34,16 +41,18 @@ impl Keeper {
         keeper
     }
 
-    fn held(&self) -> MutexGuard<'_, BTreeMap<String, Instant>> {
+    fn held(&self) -> MutexGuard<'_, BTreeMap<String, Lock>> {
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn hold(&self, job: &TakenJob) {
-        self.held().insert(job.receipt.clone(), Instant::now() + job.lock / 3);
+        self.held().insert(job.receipt.clone(), Lock { since: Instant::now(), length: job.lock });
     }
 
+    /// `false` also while no renewal was confirmed for a whole lock. Renewals go on then, since a
+    /// lock outlasts an outage of the cluster.
     pub(super) fn holds(&self, receipt: &str) -> bool {
-        self.held().contains_key(receipt)
+        self.held().get(receipt).is_some_and(|lock| lock.since.elapsed() < lock.length)
     }
 
     /// Sends a verdict, whether its result is awaited or not.
@@ -78,7 +87,10 @@ impl Keeper {
     async fn renew(&self) {
         let began = Instant::now();
         let due = Vec::from_iter(
-            self.held().iter().filter(|(_, at)| **at <= began).map(|(receipt, _)| receipt.clone()),
+            self.held()
+                .iter()
+                .filter(|(_, lock)| lock.since + lock.length / 3 <= began)
+                .map(|(receipt, _)| receipt.clone()),
         );
         if due.is_empty() {
             return;
@@ -95,8 +107,8 @@ impl Keeper {
         for (receipt, is_lost) in due.into_iter().zip(answer.lock_lost) {
             if is_lost {
                 held.remove(&receipt);
-            } else if let Some(at) = held.get_mut(&receipt) {
-                *at = began + Duration::from_millis(answer.lock_ms.into()) / 3;
+            } else if let Some(lock) = held.get_mut(&receipt) {
+                *lock = Lock { since: began, length: Duration::from_millis(answer.lock_ms.into()) };
             }
         }
     }

@@ -252,7 +252,8 @@ impl Job {
         answer.await
     }
 
-    /// Whether a renewal has found that the lock has ended. Another worker may have the job.
+    /// Whether a renewal has found that the lock has ended, or none was confirmed for a whole lock.
+    /// Another worker may have the job.
     pub fn is_lost(&self) -> bool {
         !self.keeper.holds(&self.taken.receipt)
     }

@@ -3,7 +3,7 @@
 use super::{await_counts, client, describe, dlog, ok, take, with_queue};
 use dlog_client::queue::{Settled, WorkerOptions};
 use dlog_cluster_tests::process::Process;
-use dlog_cluster_tests::{Turn, verb, wait};
+use dlog_cluster_tests::{Cluster, Turn, verb, wait};
 use rustix::process::Signal;
 use std::time::Duration;
 
@@ -91,5 +91,25 @@ fn a_dropped_job_is_released_and_one_that_was_never_returned_is_given_back() {
     let deliveries =
         Vec::from_iter(jobs.iter().map(|job| (job["offset"].as_u64(), job["delivery"].as_u64())));
     assert_eq!(deliveries, [(Some(2), Some(2)), (Some(3), Some(1))]);
+    cluster.finish();
+}
+
+#[test]
+fn a_command_ends_once_no_renewal_was_confirmed_for_a_whole_lock() {
+    let turn = Turn::take("queue-work-unreachable");
+    let mut cluster = Cluster::start(&turn, 1);
+    cluster.create_topic("t", 1, &[]);
+    ok(&cluster, "queue create q --topic t --lock 3s --timeout 60s");
+    cluster.produce_numbers("t --timeout 60s", 0..1);
+    let [began, ended] = ["began", "ended"].map(|name| turn.dir().join(name));
+    let script = r#"trap 'touch "$2"; exit' TERM; touch "$1"; sleep 600 & wait"#;
+    let mut command = verb::command(&cluster.servers());
+    command.args(["queue", "work", "q", "--", "sh", "-c", script, "sh"]).args([&began, &ended]);
+    let worker = Process::start(&mut command, &turn.dir().join("worker.stderr"));
+    wait::until("the command runs", wait::LONG, || began.exists().then_some(()));
+    cluster.nodes[0].pause();
+    wait::until("the command is ended", wait::LONG, || ended.exists().then_some(()));
+    drop(worker);
+    cluster.nodes[0].resume();
     cluster.finish();
 }

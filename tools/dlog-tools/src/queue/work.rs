@@ -269,7 +269,8 @@ impl Task {
         let (verdict, fate) = match code {
             Some(0) => (Verdict::Accept, None),
             Some(REJECTS) => (Verdict::Reject(reason), Some("is dead")),
-            _ if stop == Some(Stop::Interrupt) || is_reader_gone() => {
+            // An outage of the cluster is no failure of the job.
+            _ if matches!(stop, Some(Stop::Interrupt | Stop::LockLost)) || is_reader_gone() => {
                 (Verdict::GiveBack, Some("was given back"))
             }
             _ => (
