@@ -166,11 +166,12 @@ impl<'a, D: Disk> Writer<'a, D> {
                 }
                 Ok(Some(NewState { replica, index, entries: state.clone(), origin }))
             }
-            Change::Append { after, membership, markers, end } => {
+            Change::Append { empty_end, after, membership, markers, end } => {
                 let (changes, members) =
                     forced::only_members(remaining.replicas(), membership.clone(), index);
-                let mut frames = self.frames(log, *after, (markers, *end), changes);
-                let last = LogIndex(after.index.0 + frames.len() as u64);
+                let added = self.frames(log, *after, (markers, *end), changes);
+                let last = LogIndex(after.index.0 + added.len() as u64);
+                let mut frames = [empty_end.clone(), added].concat();
                 let mut ops = begin(membership);
                 frames.retain(|frame| Some(frame.index) > has);
                 for part in frames.chunks(FRAMES_PER_WRITE) {

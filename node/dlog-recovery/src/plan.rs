@@ -3,8 +3,9 @@
 //! - A partition is *kept* if a quorum of its replicas has survived. Its own leader removes the
 //!   rest.
 //! - Otherwise it is *forced*: its best replica keeps all its entries, and skips the offsets that
-//!   lost records may have had. Only the replicas that equal it stay members, since shorter ones
-//!   could elect a leader without the gap. Without a replica, it begins *empty*.
+//!   lost records may have had. Only the replicas that equal it, or lack only empty entries, stay
+//!   members: shorter ones could elect a leader without the gap. Without a replica, it begins
+//!   *empty*.
 //! - Group 0 and the coordinators restart from a snapshot of their best state.
 
 mod candidates;
@@ -22,7 +23,7 @@ use dlog_consensus::Membership;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::transaction::Marker;
 use dlog_core::write::LogPoint;
-use dlog_core::{LogId, LogIndex, NodeId, Offset, Term};
+use dlog_core::{Frame, LogId, LogIndex, NodeId, Offset, Term};
 use dlog_replication::Catalogue;
 use dlog_replication::bootstrap::group_zero_replica;
 use dlog_replication::catalogue::recovery::{Recovery, Remaining, SKIPPED_TERMS};
@@ -82,6 +83,8 @@ pub(crate) enum Change {
     /// The log's replicas get a gap up to `end`, these markers, and the entries that make them the
     /// only members.
     Append {
+        /// The empty entries up to `after`, for the replicas that lack them.
+        empty_end: Vec<Frame>,
         after: LogPoint,
         membership: Membership,
         markers: Vec<Marker>,

@@ -6,9 +6,10 @@
 
 use crate::state::Entries;
 use bincode::{Decode, Encode};
+use bytes::Bytes;
 use dlog_consensus::Membership;
 use dlog_core::write::LogPoint;
-use dlog_core::{LogIndex, Offset, ReplicaId, Term};
+use dlog_core::{Frame, FrameKind, LogId, LogIndex, Offset, ReplicaId, Term};
 use std::collections::{BTreeMap, BTreeSet};
 
 const HEADER: &str = concat!("dlog recovery report ", env!("CARGO_PKG_VERSION"), "\n");
@@ -122,9 +123,29 @@ impl ReplicaReport {
         LogPoint { index: LogIndex(self.last), term, next_offset: Offset(self.end), crc: self.crc }
     }
 
+    /// The empty entries that would make this replica equal to `other`; `None` if it differs in
+    /// anything else. Each election adds such an entry, so nodes that stop in turn differ by a few.
     /// By the chain of CRCs, equal ends mean equal logs.
-    pub(crate) fn equals(&self, other: &ReplicaReport) -> bool {
-        self.damage.is_none() && self.last_point() == other.last_point()
+    pub(crate) fn empty_entries_up_to(&self, other: &ReplicaReport) -> Option<Vec<Frame>> {
+        let log = LogId(self.log.unwrap_or_default());
+        let mut last = self.last_point();
+        let mut frames = Vec::new();
+        for index in self.last + 1..=other.last {
+            let term = Term(*other.terms.get(&index)?);
+            let frame = Frame::new(
+                log,
+                FrameKind::NoOp,
+                term,
+                LogIndex(index),
+                last.next_offset,
+                0,
+                last.crc,
+                Bytes::new(),
+            );
+            last = frame.point();
+            frames.push(frame);
+        }
+        (self.damage.is_none() && last == other.last_point()).then_some(frames)
     }
 
     /// Whether it has all that another replica knows to be committed.

@@ -2,9 +2,9 @@
 
 use crate::report::ReplicaReport;
 use dlog_consensus::Membership;
-use dlog_core::ReplicaId;
 use dlog_core::limits::REPLICAS_PER_PARTITION_MAX;
 use dlog_core::mutants::{self, Mutant};
+use dlog_core::{Frame, ReplicaId};
 use dlog_replication::quorum::majority;
 use std::collections::BTreeSet;
 
@@ -34,13 +34,21 @@ impl<'a> Candidates<'a> {
         }
     }
 
-    /// The replicas with which a forced log goes on: `best`, and those with the same entries. A
-    /// node has one of them at most, and one in use is preferred.
+    /// The replicas with which a forced log goes on: `best`, and those with the same entries,
+    /// apart from empty ones at the end. A node has one of them at most, and one in use is
+    /// preferred.
     pub(super) fn equal_to(&self, best: &ReplicaReport) -> Vec<ReplicaId> {
-        let mut equal = Vec::from_iter(self.usable().filter(|it| it.equals(best)));
+        let mut equal =
+            Vec::from_iter(self.usable().filter(|it| it.empty_entries_up_to(best).is_some()));
         equal.sort_by_key(|it| (it.id().node(), it.is_aside));
         equal.dedup_by_key(|it| it.id().node());
         equal.iter().map(|it| it.id()).take(REPLICAS_PER_PARTITION_MAX as usize).collect()
+    }
+
+    /// The last entries of `best` that one of those replicas lacks.
+    pub(super) fn empty_end_of(&self, best: &ReplicaReport) -> Vec<Frame> {
+        let lacking = self.usable().filter_map(|it| it.empty_entries_up_to(best));
+        lacking.max_by_key(Vec::len).unwrap_or_default()
     }
 
     /// The intact replicas that count, if they are a quorum of every membership that one of them

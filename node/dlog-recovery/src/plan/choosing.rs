@@ -130,10 +130,11 @@ impl<'a> Chooser<'a> {
             topic.settings.mirrors().is_none() && !mutants::is(Mutant::RecoveryWithoutGap);
         let end =
             if has_gap { self.end_of_gap(partition, found, after) } else { after.next_offset };
+        let empty_end = found.best().map(|best| found.empty_end_of(best)).unwrap_or_default();
         LogPlan {
             action,
             remaining,
-            change: Change::Append { after, membership, markers: Vec::new(), end },
+            change: Change::Append { empty_end, after, membership, markers: Vec::new(), end },
         }
     }
 

@@ -1,7 +1,7 @@
 //! Disks that come back from snapshots.
 
-use super::{copy_folder, in_segment, kill_all, offsets, put, recover, start, values};
-use dlog_cluster_tests::{Cluster, Turn};
+use super::{copy_folder, flip, in_segment, kill_all, offsets, put, recover, start, values};
+use dlog_cluster_tests::{Cluster, Turn, wait};
 
 #[test]
 fn snapshots_of_different_moments_become_one_cluster() {
@@ -66,4 +66,37 @@ fn a_fork_is_named_and_each_side_can_be_saved() {
     recover(&cluster, &[0], "--rolled-back").expect_code(0);
     cluster.restart(0);
     assert_eq!(values(&cluster, "t"), ["first"; 3]);
+}
+
+/// Each stop begins a term, so the replicas end with different numbers of empty entries.
+#[test]
+fn replicas_that_lack_only_empty_entries_stay_and_repair_the_longest() {
+    let turn = Turn::take("rollback-damage");
+    let mut cluster = Cluster::start(&turn, 3);
+    cluster.create_topic("t", 6, &["--config", "segment.bytes=64KiB"]);
+    let mark = |partition| format!("the first record of {partition}");
+    for partition in 0..6 {
+        let to = format!("t -p {partition} --compression none --timeout 60s");
+        cluster.produce(&to, mark(partition));
+        // A recovery reads only the end of a log.
+        cluster.produce(&format!("{to} --batch-bytes 1KiB"), format!("{:900}\n", "").repeat(300));
+    }
+    let places = [0, 1, 2, 3, 4, 5].map(|it| in_segment(cluster.data_dir(it % 3), &mark(it)));
+    cluster.nodes.iter_mut().for_each(|node| assert_eq!(node.terminate(), 0));
+    places.into_iter().for_each(flip);
+    recover(&cluster, &[0, 1, 2], "--rolled-back").expect_code(0);
+    for node in 0..3 {
+        let aside = super::segments(&cluster.data_dir(node).join("shard-0/aside"));
+        assert_eq!(aside, [] as [std::path::PathBuf; 0]);
+    }
+    start(&mut cluster, &[0, 1, 2]);
+    for partition in 0..6 {
+        let first = format!("consume t -p {partition} -n 1 --node n{}", partition % 3 + 1);
+        wait::until_ok("the damaged record is read again", wait::LONG, || {
+            let ran = cluster.dlog(first.split(' ')).run();
+            if ran.text().contains(&mark(partition)) { Ok(()) } else { Err(ran.to_string()) }
+        });
+    }
+    cluster.wait_healthy();
+    cluster.finish();
 }
