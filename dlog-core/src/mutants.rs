@@ -201,6 +201,11 @@ mutants! {
     OneClockDeletes "one-clock-deletes" "Records are as old as any one replica says."
     StalledLeaderStays "stalled-leader-stays" "A leader whose entries reach no majority goes on \
          leading."
+    BalanceIgnoresLinks "balance-ignores-links" "A leadership returns to a preferred replica that \
+         reaches fewer nodes."
+    FitnessIgnoresClock "fitness-ignores-clock" "A node with a wrong clock keeps its leaderships."
+    BalanceIgnoresRacks "balance-ignores-racks" "A replica moves for the balance into a rack that \
+         has one already."
     UploadAboveStable "upload-above-stable" "Records of open transactions are uploaded."
 
     // Tables.

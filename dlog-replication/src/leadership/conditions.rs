@@ -22,6 +22,8 @@ pub struct Condition {
 #[derive(Clone, Debug, Default)]
 pub struct Conditions {
     pub nodes: BTreeMap<NodeId, Condition>,
+    /// The nodes that each of them reaches. Without an entry it reaches all.
+    pub reaches: BTreeMap<NodeId, BTreeSet<NodeId>>,
     /// Whether the node has missed another for so long that a link is cut. Until then, its peers
     /// may only be the first to notice a start, or the last to notice an end.
     pub has_cut_link: bool,
@@ -41,13 +43,14 @@ impl Conditions {
             is_blocked: blocked.contains(&node),
         };
         let all = connectivity.peers.iter().chain([(&connectivity.node, &connectivity.own)]);
-        let nodes = all.map(|(node, state)| (*node, condition(*node, state))).collect();
-        Conditions { nodes, has_cut_link }
+        let nodes = all.clone().map(|(node, state)| (*node, condition(*node, state))).collect();
+        let reaches = all.map(|(node, state)| (*node, state.reaches.clone())).collect();
+        Conditions { nodes, reaches, has_cut_link }
     }
 
     /// All nodes without a fault, so that only the catalogue decides.
     pub fn well(catalogue: &Catalogue) -> Conditions {
         let nodes = catalogue.nodes().map(|info| (info.node, Condition::default())).collect();
-        Conditions { nodes, has_cut_link: false }
+        Conditions { nodes, ..Conditions::default() }
     }
 }

@@ -10,6 +10,8 @@ use crate::catalogue::{Catalogue, PartitionInfo};
 use crate::connectivity::Check;
 use crate::leader_racks::LeaderRacks;
 use crate::level::LEVEL_OF_FITNESS;
+use crate::quorum::majority;
+use dlog_core::mutants::{self, Mutant};
 use dlog_core::{LogId, LogIndex, ReplicaId, Term};
 
 /// A drained node may keep the metadata group, which has no preferred replica either.
@@ -171,8 +173,20 @@ impl<'a> Fitness<'a> {
         if !follower.is_some_and(|it| it.has_room) {
             return Some(Reason::DiskFull);
         }
+        if !self.reaches_majority(replica) {
+            return Some(Reason::LinkDown);
+        }
         let is_drained = self.partition.is_some() && !self.catalogue.may_lead(replica.node());
         is_drained.then_some(Reason::Drained)
+    }
+
+    /// A replica that doesn't would lose its election, and each attempt would stop the writes.
+    fn reaches_majority(&self, replica: ReplicaId) -> bool {
+        let Some(reaches) = self.conditions.reaches.get(&replica.node()) else { return true };
+        let Leadership { leader, followers, .. } = self.leadership;
+        let voters = followers.iter().map(|it| it.replica).chain([*leader]);
+        voters.filter(|voter| reaches.contains(&voter.node())).count()
+            >= majority(followers.len() + 1)
     }
 
     /// A doubt is enough to keep a leadership from a replica, but not to take one away.
@@ -181,7 +195,8 @@ impl<'a> Fitness<'a> {
         for &reason in self.reasons {
             let own = self.weight(reason, replica);
             let of_leader = self.weight(reason, leader);
-            if own > of_leader {
+            let is_ignored = reason == Reason::LinkDown && mutants::is(Mutant::BalanceIgnoresLinks);
+            if own > of_leader && !is_ignored {
                 let is_doubt = self.check(reason, replica) == Some(Check::Unknown);
                 return Verdict::Follows(if is_doubt { Reason::Unchecked } else { reason });
             }
@@ -216,6 +231,10 @@ impl<'a> Fitness<'a> {
         }
         if !reason.is_balance() {
             return None;
+        }
+        // Two nodes with old catalogues may each prefer the other.
+        if self.condition(replica).is_behind {
+            return Some(Reason::MetadataBehind);
         }
         if !self.catalogue.may_lead(replica.node()) {
             return Some(Reason::Drained);
@@ -259,7 +278,7 @@ impl<'a> Fitness<'a> {
         match reason {
             Reason::IndexFailed if self.is_table => Some(checks.index),
             Reason::StoreUnreachable if self.is_tiered => Some(checks.store),
-            Reason::ClockDiffers => Some(checks.clock),
+            Reason::ClockDiffers if !mutants::is(Mutant::FitnessIgnoresClock) => Some(checks.clock),
             _ => None,
         }
     }

@@ -9,6 +9,7 @@ use super::Planner;
 use crate::best_spread::BestSpread;
 use crate::catalogue::PartitionInfo;
 use crate::level::{LEVEL_OF_RACKS, LEVEL_OF_TOPIC_SPREAD};
+use dlog_core::mutants::{self, Mutant};
 use dlog_core::{NodeId, ReplicaId};
 use std::cmp::Reverse;
 
@@ -131,7 +132,9 @@ impl Planner<'_> {
         let before: Vec<NodeId> = partition.intended.iter().map(|replica| replica.node()).collect();
         let after: Vec<NodeId> =
             before.iter().map(|node| if *node == leaver.node() { to } else { *node }).collect();
-        (self.destinations.racks.shared(&after) <= self.destinations.racks.shared(&before))
+        let racks = &self.destinations.racks;
+        let keeps_spread = racks.shared(&after) <= racks.shared(&before);
+        (keeps_spread || mutants::is(Mutant::BalanceIgnoresRacks))
             .then(|| self.destinations.is_copyset(after))
     }
 

@@ -89,6 +89,8 @@ pub enum Inbound {
     Unreachable(NodeId),
     /// Large messages don't reach a node.
     Blocked(NodeId),
+    /// How far away the other nodes are, and which should lead.
+    Topology(std::sync::Arc<dlog_consensus::Topology>),
     /// Nobody listens any more where a node did.
     Ended(NodeId),
     /// Somebody wants another leader of a log.
@@ -326,6 +328,9 @@ pub struct Process {
     pub reconcile_due: bool,
     /// What should be led elsewhere.
     pub balancer: Balancer,
+    pub lag: dlog_replication::connectivity::CatalogueLag,
+    /// What the last look at `lag` said.
+    pub is_behind: bool,
     pub links: Links,
     /// What the reconciler takes for standing here.
     pub local: LocalReplicas,

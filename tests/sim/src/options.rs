@@ -98,6 +98,8 @@ pub struct Options {
     pub broken: Broken,
     /// Nodes of the cluster.
     pub nodes: usize,
+    /// The rack of each node. Empty if they have none.
+    pub racks: Vec<&'static str>,
     /// The topics that there are from the beginning.
     pub topics: Vec<TopicOptions>,
     /// Producers for each partition; one of three isn't idempotent.
@@ -173,6 +175,7 @@ impl Options {
             shape,
             broken: Broken::No,
             nodes,
+            racks: Vec::new(),
             topics,
             producers,
             lanes_percent: 0,
@@ -304,6 +307,7 @@ impl Options {
             Shape::HalfBroken => self.break_by_halves(random),
             Shape::Recovery => self.lose_nodes(random),
             Shape::Moves => self.move_replicas(random),
+            Shape::Leaders => self.spread_over_racks(random),
         }
     }
 
@@ -435,6 +439,22 @@ impl Options {
         self.value_bytes_max = self.value_bytes_max.min(2_000);
     }
 
+    /// Few records, since the run is long.
+    fn spread_over_racks(&mut self, random: &mut fastrand::Rng) {
+        self.be_small(random.u32(3..=8), 1);
+        self.nodes = random.usize(3..=7);
+        self.racks =
+            (0..self.nodes).map(|_| ["a", "a", "b", "c", ""][random.usize(0..5)]).collect();
+        if self.nodes >= 5 {
+            self.topics.push(TopicOptions { partitions: random.u32(1..=3), replicas: 5 });
+        }
+        self.groups = u32::from(random.u8(0..4) == 0);
+        self.faults = vec![(Fault::Partition, 3), (Fault::Kill, 2), (Fault::Graceful, 1)];
+        (self.fault_ms, self.core_first) = (random.u64(2_000..=6_000), true);
+        self.think_us = random.u64(100_000..=300_000);
+        (self.readers, self.value_bytes_max) = (1, 200);
+    }
+
     fn mirror(&mut self, random: &mut fastrand::Rng) {
         if random.bool() {
             self.compact(random)
@@ -480,6 +500,9 @@ impl fmt::Display for Options {
         write!(f, "  operate_ms={} moving={}", self.operate_ms, self.moving)?;
         write!(f, " full_at_bytes={:?} overlaps={}", self.full_at_bytes, self.overlaps)?;
         writeln!(f, " state_sync_ms={}", self.state_sync_ms)?;
+        if !self.racks.is_empty() {
+            writeln!(f, "  racks={:?}", self.racks)?;
+        }
         if let Some(compaction) = self.compaction {
             writeln!(f, "  {compaction:?}")?;
         }

@@ -113,6 +113,12 @@ pub struct Counts {
     pub clock_jumps: u64,
     /// Times that links were half broken.
     pub half_broken: u64,
+    /// Transfers away from a leader with a fault.
+    pub fitter: u64,
+    /// Steps of the planner.
+    pub planned: u64,
+    /// Times that a read for a lagging peer had to wait.
+    pub throttled: u64,
     /// Committed batches with an earlier append time than the one before.
     pub stamps_back: u64,
     /// Elections won.
@@ -353,6 +359,7 @@ impl fmt::Display for Report {
         )?;
         write!(f, " stuck={} hopeless={}", c.stuck, c.hopeless)?;
         write!(f, " half_broken={}", c.half_broken)?;
+        write!(f, " fitter={} planned={} throttled={}", c.fitter, c.planned, c.throttled)?;
         write!(f, " clock_jumps={} stamps_back={}", c.clock_jumps, c.stamps_back)?;
         match &self.failure {
             Some(failure) => write!(f, "\n  {failure}"),

@@ -26,6 +26,7 @@ mod observing;
 mod overlaps;
 mod peer_check;
 mod phases;
+mod placement;
 mod queues;
 mod reading;
 mod recovery;
@@ -214,6 +215,7 @@ pub struct World {
     pub(crate) tier: keepers::Tier,
     pub(crate) tables: key_clients::Tables,
     pub(crate) recovered: Option<recovery::Recovered>,
+    pub(crate) lasting: leaders::Lasting,
     pub(crate) checkers: Checkers,
     pub(crate) counts: Counts,
     pub(crate) trace: Trace,
@@ -292,6 +294,7 @@ impl World {
             tier: keepers::Tier::new(seeds.fork()),
             tables: key_clients::Tables::default(),
             recovered: None,
+            lasting: leaders::Lasting::default(),
             checkers: Checkers::default(),
             counts: Counts::default(),
             trace: Trace::new(options.trace, options.focus),

@@ -305,6 +305,15 @@ impl Ledger {
             && !mutants::is(Mutant::RetryOvertaken)
     }
 
+    /// An ordered queue locks one job at a time, and none while an earlier one waits.
+    fn assert_in_order(&self, step: &Step<'_>, locks: &Range<u64>) {
+        if step.settings.is_ordered {
+            let mut earlier = self.runs.within(0..locks.start);
+            assert_eq!(self.runs.locked.jobs + locks.end - locks.start, 1, "one lock at a time");
+            assert!(!earlier.any(|(_, jobs)| matches!(jobs.state, State::Waiting(_))), "overtaken");
+        }
+    }
+
     /// Whether a take would get a job, if new ones may be handed out up to `end`.
     pub(super) fn has_jobs(&self, step: &Step<'_>, end: u64) -> bool {
         let has_new = self.marks.next < end && !self.is_blocked(step);
@@ -327,6 +336,7 @@ impl Ledger {
                 return;
             }
             let part = first..offsets.end.min(first + if is_alone { 1 } else { count });
+            self.assert_in_order(step, &part);
             let locked = take.add(step, Span::new(self.runs.partition, part.clone()), delivery);
             self.runs.replace(step, part, Some(locked));
             if is_alone {
@@ -339,6 +349,7 @@ impl Ledger {
     pub(super) fn lock_new(&mut self, step: &mut Step<'_>, take: &mut Take, end: u64) {
         let offsets = self.marks.next..end.min(self.marks.next + take.wanted.min(self.room(step)));
         if !offsets.is_empty() && !self.is_blocked(step) {
+            self.assert_in_order(step, &offsets);
             self.marks.next = offsets.end;
             if mutants::is(Mutant::NextBeforeRun) {
                 self.save_marks(step);

@@ -48,7 +48,11 @@ impl Examiner {
                 "its header {DELIVER_AT} asks for a longer delay than the queue's --delay-max"
             ));
         }
-        if left.is_zero() { None } else { wait(left) }
+        if !left.is_zero() {
+            return wait(left);
+        }
+        assert!(due_ms <= self.now.0, "no job is delivered before its time");
+        None
     }
 }
 

@@ -25,6 +25,7 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
             && let Some(floor) = wanted.map(|wanted| self.check_through(wanted))
             && floor > self.state.floor
         {
+            assert!(floor <= self.state.end, "replicas drop only what was uploaded");
             let time =
                 if self.settings.notes_floor_time { self.greatest_time_below(floor) } else { None };
             (self.entry().floor, self.entry().floor_time) = (floor, time);
@@ -101,6 +102,7 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
             active_ms: 0,
         };
         self.round.log_start = plan(&whole, limits, self.leader.wall).log_start;
+        assert!(self.round.log_start <= Some(self.leader.bound), "only stable records expire");
     }
 
     /// Dates the objects that were uploaded without a trusted clock. Their records had arrived by

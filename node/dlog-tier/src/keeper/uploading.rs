@@ -95,6 +95,7 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
         }) {
             return Ok(earlier);
         }
+        assert!(last.index <= self.leader.commit, "only committed frames are uploaded");
         let offsets = first.base_offset.max(self.leader.log_start)..last.next_offset();
         let Some(aborts) = self.log.aborts_of(self.leader.aborts, &offsets)? else {
             return Ok(None);

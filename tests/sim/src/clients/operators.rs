@@ -35,6 +35,8 @@ pub enum Purpose {
     Confirm(LogId, LogIndex),
     /// What lost nodes hold of a log goes to others.
     Evacuate(LogId),
+    /// A step of the planner.
+    Plan,
     /// Anything whose outcome doesn't matter.
     Other,
 }

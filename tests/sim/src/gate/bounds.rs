@@ -97,6 +97,9 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::EmptySegmentExpiresTier => (tiering, 300),
         Mutant::OneClockDeletes => (tiering, 600),
         Mutant::StalledLeaderStays => (Place::Cluster(Shape::HalfBroken), 150),
+        Mutant::BalanceIgnoresLinks | Mutant::FitnessIgnoresClock | Mutant::BalanceIgnoresRacks => {
+            (Place::Cluster(Shape::Leaders), 60)
+        }
         Mutant::QueuedIsDurable => (mixed, 80),
         Mutant::NoCheckpointUnreported => (mixed, 300),
         Mutant::TruncationForgotten => (Place::Cluster(Shape::Behind), 60),

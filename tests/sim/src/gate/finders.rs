@@ -6,6 +6,9 @@ use crate::report::{Failure, Kind};
 const FINDERS: &[(&str, &str)] = &[
     ("scenario ", "its checks"),
     ("the rescue ", "recovery: the rescue"),
+    ("come to rest", "leaders: rest"),
+    ("is fitter to lead", "leaders: the fittest"),
+    ("fewer lost racks", "racks"),
     ("letter ", "dead letters"),
     ("the job ", "jobs"),
     ("the jobs ", "jobs"),

@@ -41,11 +41,13 @@ pub enum Shape {
     HalfBroken,
     /// Any nodes but one are lost for good. The others are recovered by force, and new ones join.
     Recovery,
+    /// Nodes have racks, the planner runs, and at last any links are cut for long.
+    Leaders,
 }
 
 impl Shape {
     /// All of them.
-    pub const ALL: [Shape; 18] = [
+    pub const ALL: [Shape; 19] = [
         Shape::Mixed,
         Shape::PowerLoss,
         Shape::Splits,
@@ -64,6 +66,7 @@ impl Shape {
         Shape::HalfBroken,
         Shape::Queues,
         Shape::Recovery,
+        Shape::Leaders,
     ];
 
     /// The name on the command line.
@@ -87,6 +90,7 @@ impl Shape {
             Shape::Tables => "tables",
             Shape::HalfBroken => "half-broken",
             Shape::Recovery => "recovery",
+            Shape::Leaders => "leaders",
         }
     }
 

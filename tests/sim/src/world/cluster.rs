@@ -151,6 +151,7 @@ impl World {
         let body = CommandBody::RegisterNode(RegisterNode {
             node: id_of(node).0,
             name: name_of(node),
+            rack: self.options.racks.get(node).copied().unwrap_or_default().to_owned(),
             client_address: format!("{}:1", name_of(node)),
             peer_address: format!("{}:2", name_of(node)),
             version: "0".to_owned(),
@@ -179,6 +180,9 @@ impl World {
                 CommandBody::CreateCoordinators(CreateCoordinators {}),
                 Purpose::Coordinators,
             );
+        }
+        if self.options.shape == crate::Shape::Leaders {
+            self.choose_leader_racks();
         }
         if self.options.operate_ms > 0 {
             self.schedule.after(self.options.operate_ms * MILLISECOND, Event::Operate);

@@ -187,7 +187,7 @@ impl World {
     }
 
     /// Both ends of a cut link see their connection break.
-    fn break_streams(&mut self) {
+    pub(super) fn break_streams(&mut self) {
         for (from, to) in self.cuts.clone() {
             self.push(from, Inbound::Unreachable(id_of(to)));
             self.push(to, Inbound::Unreachable(id_of(from)));

@@ -49,6 +49,11 @@ impl World {
                 self.heal(if core { Phase::Core } else { Phase::Healed });
             }
             Phase::Safety | Phase::Over => {}
+            Phase::Core if self.has_lasting_faults() => {
+                if self.have_leaders_rested()? {
+                    self.heal(Phase::Healed);
+                }
+            }
             Phase::Core if self.stays_half_broken() && since < STAYS_FOR => {
                 self.check_writes_go_on()?
             }
@@ -87,14 +92,16 @@ impl World {
         self.enter(phase);
         self.partition += 1;
         self.network.become_reliable();
-        let down = if phase == Phase::Core && !self.stays_half_broken() {
-            self.draw_core()
-        } else {
-            BTreeSet::new()
-        };
+        let down =
+            if phase == Phase::Core && !self.stays_half_broken() && !self.has_lasting_faults() {
+                self.draw_core()
+            } else {
+                BTreeSet::new()
+            };
         if self.stays_half_broken() {
             self.break_by_halves();
         }
+        self.draw_lasting_faults();
         for node in 0..self.nodes.len() {
             let now = self.schedule.now();
             if self.nodes[node].full_until > 0 {
@@ -205,6 +212,7 @@ impl World {
             && self.running_instances().next().is_none()
             && settled
             && self.has_regrown()
+            && self.is_planner_done()
             && (0..self.nodes.len()).all(|node| !self.owes_checkpoint(node))
             && self.is_catalogue_equal()
             && logs.iter().all(|log| self.tier_backlog(*log).is_none())

@@ -150,6 +150,8 @@ impl World {
             coordinators: Coordinators::default(),
             reconcile_due: false,
             balancer: Balancer::default(),
+            lag: Default::default(),
+            is_behind: false,
             links: Default::default(),
             local,
             progress: BTreeMap::new(),
@@ -250,7 +252,8 @@ impl World {
             process.tick_due = true;
             process.ticks += 1;
             if process.ticks.is_multiple_of(TICKS_PER_LOOK) {
-                self.balance(node);
+                self.balance(node)?;
+                self.run_planner(node)?;
             }
         }
         self.tick_apply(node);

@@ -173,6 +173,7 @@ impl World {
                 }
             }
             Inbound::Blocked(node) => replicator.blocked(now, node),
+            Inbound::Topology(topology) => replicator.set_topology(now, topology),
             Inbound::Unreachable(node) => replicator.unreachable(now, node),
             Inbound::Ended(node) => replicator.ended(now, node),
             Inbound::Transfer(log) => {
@@ -476,7 +477,7 @@ impl World {
 
     /// The read thread.
     pub(crate) fn on_read(&mut self, node: usize, life: u64, fetch: &Fetch) {
-        if !self.is_alive(node, life) {
+        if !self.is_alive(node, life) || self.throttles(node, fetch) {
             return;
         }
         self.counts.catch_up_reads += 1;

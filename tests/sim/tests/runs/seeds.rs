@@ -225,6 +225,17 @@ fn a_well_majority_writes_beside_half_broken_links() {
 }
 
 #[test]
+fn leaderships_come_to_rest_with_the_fittest_replicas() {
+    let reports = run_all(Shape::Leaders, 12, 2_000);
+    let happened = [
+        ("transfers for a fault", sum(&reports, |c| c.fitter)),
+        ("steps of the planner", sum(&reports, |c| c.planned)),
+        ("throttled reads", sum(&reports, |c| c.throttled)),
+    ];
+    assert_happened("leaders", &reports, &happened);
+}
+
+#[test]
 fn power_loss_of_all_loses_nothing_acked() {
     let reports = run_all(Shape::PowerLoss, 40, 2_000);
     let (losses, acked) = (sum(&reports, |c| c.all_power_losses), sum(&reports, |c| c.acked));
