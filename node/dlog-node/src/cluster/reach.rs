@@ -83,7 +83,8 @@ fn warning(asked: &str, name: &str, address: &str, why: &str) -> Reason {
     );
     let next = format!(
         "if clients can't connect either, restart {name} with --advertise HOST:PORT set to an \
-         address that they can reach"
+         address that they can reach; if a firewall blocks the port, `dlog node drain {name}` \
+         moves its leaderships away"
     );
     Reason::new("address_unreachable", name, detail, next)
 }
