@@ -104,6 +104,7 @@ const OPERATIONS: &[(&str, usize, Action)] = &[
 const READERS: &[(&str, Action)] = &[
     ("describe", readers::description),
     ("settings", settings::read_back),
+    ("leaders", readers::leaders),
     ("tier", tiering::status),
     ("replicas", readers::each_replica),
     ("last", readers::last_records),

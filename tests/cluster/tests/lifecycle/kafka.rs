@@ -102,6 +102,12 @@ impl Client<'_> {
             .or_insert_with(|| Kafka::with_login(node, self.life.user_login().as_ref())))
     }
 
+    /// Each attempt after the first has new connections. A node closes one if it is behind or cut
+    /// off, and so does a coordinator whose term is younger than the connection.
+    fn retry<T>(&mut self, what: &str, attempt: impl Fn(&mut Self) -> Result<T, String>) -> T {
+        wait::until_ok(what, wait::LONG, || attempt(self).inspect_err(|_| self.connections.clear()))
+    }
+
     /// `ask` gets a connection to the leader, and the leader's epoch.
     fn at_leader<T>(
         &mut self,
@@ -113,8 +119,8 @@ impl Client<'_> {
         let request = MetadataRequest::default()
             .with_topics(Some(vec![named]))
             .with_allow_auto_topic_creation(false);
-        wait::until_ok(&format!("the leader of {topic}/{partition} answers"), wait::LONG, || {
-            let metadata = self.connection(self.bootstrap)?.ask(12, &request);
+        self.retry(&format!("the leader of {topic}/{partition} answers"), |client| {
+            let metadata = client.connection(client.bootstrap)?.try_ask(12, &request)?;
             check(metadata.topics[0].error_code)?;
             let found = metadata.topics[0]
                 .partitions
@@ -126,7 +132,7 @@ impl Client<'_> {
                 .iter()
                 .find(|broker| broker.node_id == found.leader_id)
                 .ok_or("no leader")?;
-            ask(self.connection(leader.port)?, found.leader_epoch)
+            ask(client.connection(leader.port)?, found.leader_epoch)
         })
     }
 
@@ -143,19 +149,18 @@ impl Client<'_> {
         find: FindCoordinatorRequest,
         ask: impl Fn(&mut Kafka) -> Result<T, String>,
     ) -> T {
-        wait::until_ok(&format!("the coordinator of {} answers", find.key), wait::LONG, || {
-            let found = self.connection(self.bootstrap)?.ask(3, &find);
+        self.retry(&format!("the coordinator of {} answers", find.key), |client| {
+            let found = client.connection(client.bootstrap)?.try_ask(3, &find)?;
             check(found.error_code)?;
-            // A coordinator closes a connection that is older than its term.
-            ask(self.connection(found.port)?).inspect_err(|_| self.connections.clear())
+            ask(client.connection(found.port)?)
         })
     }
 
     pub fn producer_id(&mut self) -> i64 {
-        wait::until_ok("a node gives a producer id", wait::LONG, || {
-            let answer = self
-                .connection(self.bootstrap)?
-                .ask(4, &InitProducerIdRequest::default().with_transactional_id(None));
+        self.retry("a node gives a producer id", |client| {
+            let answer = client
+                .connection(client.bootstrap)?
+                .try_ask(4, &InitProducerIdRequest::default().with_transactional_id(None))?;
             check(answer.error_code).map(|()| answer.producer_id.0)
         })
     }
@@ -211,14 +216,16 @@ impl Client<'_> {
         let request =
             DeleteRecordsRequest::default().with_timeout_ms(TIMEOUT_MS).with_topics(vec![of]);
         self.at_leader(topic, partition, |kafka, _| {
-            check(kafka.ask(2, &request).topics[0].partitions[0].error_code)
+            check(kafka.try_ask(2, &request)?.topics[0].partitions[0].error_code)
         });
     }
 
     /// Removes the topic's own `retention.ms`, as Terraform does.
     pub fn reset_retention(&mut self, topic: &str) {
         let request = crate::defaults::removal_of_retention(topic);
-        self.at_leader(topic, 0, |kafka, _| check(kafka.ask(1, &request).responses[0].error_code));
+        self.at_leader(topic, 0, |kafka, _| {
+            check(kafka.try_ask(1, &request)?.responses[0].error_code)
+        });
     }
 
     /// The first record that isn't older than `time`.
@@ -233,7 +240,7 @@ impl Client<'_> {
                 .with_partitions(partitions);
             let request =
                 ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![of]);
-            let answer = &kafka.ask(7, &request).topics[0].partitions[0];
+            let answer = &kafka.try_ask(7, &request)?.topics[0].partitions[0];
             check(answer.error_code)?;
             Ok(answer
                 .offset
@@ -264,7 +271,7 @@ impl Client<'_> {
             let request = OffsetForLeaderEpochRequest::default()
                 .with_replica_id((-1).into())
                 .with_topics(vec![of]);
-            let answer = &kafka.ask(4, &request).topics[0].partitions[0];
+            let answer = &kafka.try_ask(4, &request)?.topics[0].partitions[0];
             check(answer.error_code).map(|()| (answer.leader_epoch, answer.end_offset))
         });
         let is_valid = epoch >= 0 && end >= position.offset as i64;
@@ -290,7 +297,7 @@ impl Client<'_> {
                 .with_max_bytes(1 << 20)
                 .with_topics(vec![of]);
             let request = request.with_rack_id(text(near.map_or("", |node| &node.name)));
-            let answer = kafka.ask(12, &request).responses.remove(0).partitions.remove(0);
+            let answer = kafka.try_ask(12, &request)?.responses.remove(0).partitions.remove(0);
             if answer.error_code == ResponseError::OffsetOutOfRange.code() {
                 return Ok(None);
             }
@@ -320,7 +327,7 @@ impl Client<'_> {
             .with_group_id(text(group).into())
             .with_topics(Some(vec![of]));
         self.at_coordinator(group, |kafka| {
-            let answer = kafka.ask(7, &request);
+            let answer = kafka.try_ask(7, &request)?;
             check(answer.error_code)?;
             let one = &answer.topics[0].partitions[0];
             check(one.error_code)?;
@@ -343,7 +350,7 @@ impl Client<'_> {
         let request =
             OffsetCommitRequest::default().with_group_id(text(group).into()).with_topics(vec![of]);
         self.at_coordinator(group, |kafka| {
-            check(kafka.ask(8, &request).topics[0].partitions[0].error_code)
+            check(kafka.try_ask(8, &request)?.topics[0].partitions[0].error_code)
         });
     }
 }

@@ -65,6 +65,21 @@ pub fn assert_described(cluster: &Cluster, topic: &Topic) {
     }
 }
 
+/// The leader names the other replicas, and no node has a fault of its own.
+pub fn leaders(life: &mut Life) {
+    for topic in life.available() {
+        let line = format!("partition describe {}/0 -o json --timeout 60s", topic.name);
+        let found = life.user(&line).ok().json();
+        let followers = found["followers"].as_array().expect("a list");
+        let has_fault =
+            |it: &Value| it["reason"] == "clock_differs" || it["reason"] == "index_failed";
+        assert!(
+            followers.len() + 1 >= topic.replicas && !followers.iter().any(has_fault),
+            "{found}"
+        );
+    }
+}
+
 /// `dlog consume` of every replica that runs.
 pub fn each_replica(life: &mut Life) {
     let running =

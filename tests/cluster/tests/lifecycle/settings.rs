@@ -43,7 +43,11 @@ pub fn alter(life: &mut Life) {
     let resource = resource.with_configs(settings.iter().map(set).collect());
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
     let ask = |life: &Life| {
-        Kafka::with_login(&life.cluster().nodes[node], life.user_login().as_ref()).ask(1, &request)
+        // A node that can't confirm its catalogue closes the connection.
+        wait::until_ok("the node answers", wait::LONG, || {
+            let login = life.user_login();
+            Kafka::with_login(&life.cluster().nodes[node], login.as_ref()).try_ask(1, &request)
+        })
     };
     // That many bytes mean no limit, which a topic that discards new records must have.
     if life.topics[name].discards_new && settings.contains_key("retention.bytes") {
@@ -59,12 +63,11 @@ pub fn alter(life: &mut Life) {
 /// Every node that runs reports the given settings as the topic's own.
 pub fn read_back(life: &mut Life) {
     for node in life.cluster().nodes.iter().filter(|node| node.is_started()) {
-        let mut kafka = Kafka::with_login(node, life.user_login().as_ref());
         for topic in life.topics.values() {
             wait::until_ok(
                 &format!("{} has the settings of {}", node.name(), topic.name),
                 wait::LONG,
-                || has_settings(&mut kafka, topic),
+                || has_settings(&mut Kafka::with_login(node, life.user_login().as_ref()), topic),
             );
         }
     }
@@ -76,7 +79,7 @@ fn has_settings(kafka: &mut Kafka, topic: &Topic) -> Result<(), String> {
         .with_resource_name(text(topic.name));
     let request = DescribeConfigsRequest::default()
         .with_resources(vec![resource.with_configuration_keys(None)]);
-    let answer = kafka.ask(4, &request);
+    let answer = kafka.try_ask(4, &request)?;
     let own = answer.results[0].configs.iter().filter(|config| config.config_source == OWN);
     let own =
         BTreeMap::from_iter(own.map(|config| (config.name.as_str(), config.value.as_deref())));

@@ -37,7 +37,8 @@ impl Client<'_> {
     pub fn init(&mut self) -> Transactional {
         let request = InitProducerIdRequest::default().with_transactional_id(Some(id()));
         self.at_transactions(|kafka| {
-            let answer = kafka.ask(4, &request.clone().with_transaction_timeout_ms(TIMEOUT_MS));
+            let answer =
+                kafka.try_ask(4, &request.clone().with_transaction_timeout_ms(TIMEOUT_MS))?;
             check(answer.error_code)
                 .map(|()| Transactional { id: answer.producer_id.0, epoch: answer.producer_epoch })
         })
@@ -53,8 +54,11 @@ impl Client<'_> {
             .with_v3_and_below_producer_epoch(producer.epoch)
             .with_v3_and_below_topics(vec![of.with_partitions((0..partitions as i32).collect())]);
         self.at_transactions(|kafka| {
-            let results =
-                kafka.ask(3, &request).results_by_topic_v3_and_below.remove(0).results_by_partition;
+            let results = kafka
+                .try_ask(3, &request)?
+                .results_by_topic_v3_and_below
+                .remove(0)
+                .results_by_partition;
             // One partition's error makes the others OPERATION_NOT_ATTEMPTED, which is 55.
             results
                 .iter()
@@ -71,7 +75,7 @@ impl Client<'_> {
             .with_transactional_id(id())
             .with_group_id(text(group).into());
         let add = add.with_producer_id(producer.id.into()).with_producer_epoch(producer.epoch);
-        self.at_transactions(|kafka| check(kafka.ask(3, &add).error_code));
+        self.at_transactions(|kafka| check(kafka.try_ask(3, &add)?.error_code));
         let one = TxnOffsetCommitRequestPartition::default().with_committed_offset(offset as i64);
         let of = TxnOffsetCommitRequestTopic::default()
             .with_name(text(topic).into())
@@ -84,7 +88,7 @@ impl Client<'_> {
             .with_producer_epoch(producer.epoch)
             .with_topics(vec![of]);
         self.at_coordinator(group, |kafka| {
-            check(kafka.ask(3, &request).topics[0].partitions[0].error_code)
+            check(kafka.try_ask(3, &request)?.topics[0].partitions[0].error_code)
         });
     }
 
@@ -92,6 +96,6 @@ impl Client<'_> {
         let request = EndTxnRequest::default().with_transactional_id(id()).with_committed(commits);
         let request =
             request.with_producer_id(producer.id.into()).with_producer_epoch(producer.epoch);
-        self.at_transactions(|kafka| check(kafka.ask(3, &request).error_code));
+        self.at_transactions(|kafka| check(kafka.try_ask(3, &request)?.error_code));
     }
 }
