@@ -25,7 +25,7 @@ func (f franz) faults(topic, name string, partitions int64) {
 		if refusal := (*kerr.Error)(nil); errors.As(err, &refusal) {
 			check(err)
 		}
-		log.Print("starting a new session: ", err)
+		fmt.Println("restarted", err)
 	}
 }
 

@@ -11,6 +11,7 @@
 - It reads the topic in the group CLIENT-readers, and prints `read PARTITION OFFSET` and `committed PARTITION NEXT`.
 - It copies the topic to copies-CLIENT in transactions, and prints `copied PARTITION` after each commit.
 
+franz-go prints `restarted` when it gives up a session, which only a pause excuses.
 Any other line is a failure. All timeouts are the library's defaults, but those of the copier's producer. Its
 transaction outlasts the waits at a paused node, since a transaction that times out fences its producer.
 """
@@ -129,14 +130,15 @@ def copy(settings, topic, name, partitions):
             consumer.assign(places)
 
 
-def write(library, servers, topic):
+def write(library, settings, topic):
+    servers = settings["bootstrap.servers"]
     values = (line.split("\t")[2].strip().encode() for line in sys.stdin)
     if library == "kafka-python":
         producer = kafka.KafkaProducer(bootstrap_servers=servers.split(","), enable_idempotence=True)
         for value in values:
             producer.send(topic, value, partition=0)
     else:
-        producer = confluent_kafka.Producer({"bootstrap.servers": servers, "enable.idempotence": True})
+        producer = confluent_kafka.Producer({**settings, "enable.idempotence": True})
         for value in values:
             producer.produce(topic, value, partition=0)
             producer.poll(0)
@@ -164,7 +166,7 @@ def end_process(failure):
 def main(library, verb, topic, *words):
     settings = dict(word.split("=", 1) for word in words if "=" in word)
     if verb == "write":
-        write(library, settings["bootstrap.servers"], topic)
+        write(library, settings, topic)
     elif verb == "read":
         records = read(library, settings["bootstrap.servers"], topic, int(words[0]))
         for offset, value in itertools.islice(records, int(words[1])):

@@ -61,6 +61,10 @@ impl Told {
                 history.progress(&format!("{name} committing"));
             }
             ("copied", &[partition]) => history.progress(&format!("{name} copying {partition}")),
+            // A client gives a session up only at a node that keeps its connections and is silent.
+            ("restarted", _) if history.may_have_met_a_pause() => {
+                history.note(format!("{name} {line}"))
+            }
             ("flushed", []) => self.is_flushed = true,
             _ => history.violation(format!("{name} says: {line}")),
         }
@@ -72,7 +76,7 @@ fn group_of(name: &str) -> String {
 }
 
 /// The settings for the life's login, by librdkafka's names.
-fn login_settings(life: &Life) -> Vec<String> {
+pub fn login_settings(life: &Life) -> Vec<String> {
     let Some(login) = life.user_login() else { return Vec::new() };
     let ca = life.dir.join("ca.pem");
     std::fs::write(&ca, login.ca()).expect("a small file");

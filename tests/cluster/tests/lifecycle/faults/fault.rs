@@ -12,10 +12,35 @@ pub enum Kind {
     /// Only one direction of a link is cut.
     OneWay,
     Pause,
+    /// An isolation by a firewall that answers.
+    Reject,
+    /// A link is cut and restored in turn.
+    Flapping,
+    /// The node's clock is an hour behind, or ahead.
+    Clock,
+    /// Only this node can't reach the object store.
+    Store,
+    /// A link is cut, and an operator tries to drain a node.
+    Drain,
 }
 
 impl Kind {
-    pub const ALL: [Kind; 5] = [Kind::Link, Kind::Isolation, Kind::Kill, Kind::OneWay, Kind::Pause];
+    pub const ALL: [Kind; 10] = [
+        Kind::Link,
+        Kind::Isolation,
+        Kind::Kill,
+        Kind::OneWay,
+        Kind::Pause,
+        Kind::Reject,
+        Kind::Flapping,
+        Kind::Clock,
+        Kind::Store,
+        Kind::Drain,
+    ];
+
+    pub fn isolates(self) -> bool {
+        matches!(self, Kind::Isolation | Kind::Reject)
+    }
 }
 
 pub struct Fault {
@@ -40,14 +65,15 @@ impl Fault {
     /// Changes the network, if the fault is one of the network.
     pub fn cut(&self, hosts: &Hosts) {
         let others = (0..self.nodes).filter(|other| match self.kind {
-            Kind::Link | Kind::OneWay => *other == self.other,
-            Kind::Isolation => *other != self.node,
-            Kind::Kill | Kind::Pause => false,
+            Kind::Link | Kind::OneWay | Kind::Flapping | Kind::Drain => *other == self.other,
+            Kind::Isolation | Kind::Reject => *other != self.node,
+            Kind::Kill | Kind::Pause | Kind::Clock | Kind::Store => false,
         });
+        let cut = if self.kind == Kind::Reject { Hosts::reject } else { Hosts::cut };
         for other in others {
-            hosts.cut(self.node, other);
+            cut(hosts, self.node, other);
             if self.kind != Kind::OneWay {
-                hosts.cut(other, self.node);
+                cut(hosts, other, self.node);
             }
         }
     }
@@ -78,7 +104,7 @@ impl Fault {
     pub fn connected(&self) -> Vec<usize> {
         self.running()
             .into_iter()
-            .filter(|node| *node != self.node || self.kind != Kind::Isolation)
+            .filter(|node| *node != self.node || !self.kind.isolates())
             .collect()
     }
 }
@@ -92,6 +118,11 @@ impl fmt::Display for Fault {
             Kind::Isolation => write!(f, "the isolation of n{node}"),
             Kind::Kill => write!(f, "the death of n{node}"),
             Kind::Pause => write!(f, "a pause of n{node}"),
+            Kind::Reject => write!(f, "the isolation of n{node} by rejects"),
+            Kind::Flapping => write!(f, "a flapping link between n{node} and n{other}"),
+            Kind::Clock => write!(f, "a wrong clock of n{node}"),
+            Kind::Store => write!(f, "the loss of the store at n{node}"),
+            Kind::Drain => write!(f, "a drain during a cut between n{node} and n{other}"),
         }
     }
 }

@@ -31,6 +31,7 @@ struct State {
     floors: BTreeMap<Mark, i64>,
     violations: Vec<String>,
     is_stopped: bool,
+    has_pause: bool,
 }
 
 impl History {
@@ -44,6 +45,7 @@ impl History {
             floors,
             violations,
             is_stopped,
+            has_pause: false,
         };
         History(Arc::new(Mutex::new(state)))
     }
@@ -79,8 +81,14 @@ impl History {
         }
     }
 
-    pub fn begin_round(&self) {
+    pub fn begin_round(&self, has_pause: bool) {
         self.state().longest = Default::default();
+        self.state().has_pause = has_pause;
+    }
+
+    /// Whether the present fault, or the one that has just ended, is a pause.
+    pub fn may_have_met_a_pause(&self) -> bool {
+        self.state().has_pause
     }
 
     pub fn longest_pause(&self) -> String {
