@@ -41,7 +41,8 @@ bounded! {
     defaults_client, defaults_server: defaults_client::DefaultsClient, defaults_server::DefaultsServer, Defaults;
     replicas_client, replicas_server: replicas_client::ReplicasClient, replicas_server::ReplicasServer, Replicas;
     leaders_client, leaders_server: leaders_client::LeadersClient, leaders_server::LeadersServer, Leaders;
-    leader_peer_client, leader_peer_server: leader_peer_client::LeaderPeerClient, leader_peer_server::LeaderPeerServer, LeaderPeer;
+    leader_peer_client, leader_peer_server:
+        leader_peer_client::LeaderPeerClient, leader_peer_server::LeaderPeerServer, LeaderPeer;
     queues_client, queues_server: queues_client::QueuesClient, queues_server::QueuesServer, Queues;
     dead_jobs_client, dead_jobs_server: dead_jobs_client::DeadJobsClient, dead_jobs_server::DeadJobsServer, DeadJobs;
     delayed_jobs_client, delayed_jobs_server:

@@ -3,9 +3,9 @@
 use super::waits::Waits;
 use super::{Conditions, Fitness, Leadership, Reason, Transfer, Verdict};
 use crate::catalogue::Catalogue;
+use core::net::IpAddr;
 use dlog_core::{LogId, MonotonicTime, NodeId, ReplicaId, Term};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::time::Duration;
 
 /// A replica must have been fit for this long before it gets a leadership for the balance, since a

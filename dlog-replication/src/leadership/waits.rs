@@ -2,9 +2,9 @@
 //! balance, and never a transfer away from a leader with a fault.
 
 use super::{Leadership, Reason, Transfer};
+use core::net::IpAddr;
 use dlog_core::{LogId, LogIndex, MonotonicTime, NodeId, ReplicaId, Term};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::time::Duration;
 
 /// The JVM remembers the address of a name for 30 seconds.

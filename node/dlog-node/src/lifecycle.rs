@@ -150,14 +150,13 @@ impl Starting {
             Arc::clone(&auth),
         ));
         exposure::begin(&config, &auth, &catalogue.borrow(), &identity);
-        let known = catalogue.clone();
         let (registered_sender, registered) = watch::channel(false);
         let context = Arc::new(NodeContext {
             group_zero: GroupZero::new(
                 identity.node,
                 Arc::clone(&replicas),
                 Arc::clone(&peers),
-                known,
+                catalogue.clone(),
                 applied,
             ),
             memory: Arc::new(config.memory.pools(identity.shards)),

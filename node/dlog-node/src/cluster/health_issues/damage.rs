@@ -67,8 +67,8 @@ fn damaged(context: &NodeContext, status: &Status) -> Option<NodeTrouble> {
         let was_recovered =
             catalogue.partition_of_log(status.log).is_some_and(|it| !it.gaps.is_empty());
         let rest = if fault.lost && was_recovered {
-            ", and no other replica has them, unless `dlog recover` has set one aside: `dlog cluster \
-             backup DIR --data-dir` of the stopped nodes also reads those"
+            ", and no other replica has them, unless `dlog recover` has set one aside: `dlog \
+             cluster backup DIR --data-dir` of the stopped nodes also reads those"
         } else if fault.lost {
             ", and no other replica has them"
         } else {
