@@ -389,11 +389,11 @@ fn warnings(
                     cluster finish-upgrade";
         warnings.push(Reason::new("upgrade_unfinished", "cluster", detail, next));
     }
-    warnings.extend(
-        alive()
-            .filter_map(|node| reports.get(&node.node))
-            .flat_map(|report| report.warnings.clone()),
-    );
+    // Several nodes may report the same about a third.
+    let mut seen = BTreeSet::new();
+    let reported = alive().filter_map(|node| reports.get(&node.node)).flat_map(|it| &it.warnings);
+    warnings
+        .extend(reported.filter(|it| seen.insert((&it.code, &it.subject, &it.detail))).cloned());
     warnings
 }
 

@@ -28,20 +28,6 @@ pub fn preferred(catalogue: &Catalogue, partition: &PartitionInfo) -> ReplicaId 
     in_order(racks, partition.log, partition.intended.clone())[0]
 }
 
-/// The replica that should lead a partition now: the preferred one, or a substitute while the
-/// preferred one's node is drained. So the leaders from before a drain need not be stored.
-pub fn wanted(catalogue: &Catalogue, partition: &PartitionInfo) -> ReplicaId {
-    let preferred = preferred(catalogue, partition);
-    if may_lead(catalogue, preferred) {
-        return preferred;
-    }
-    stand_ins(catalogue, partition, preferred).first().copied().unwrap_or(preferred)
-}
-
-fn may_lead(catalogue: &Catalogue, replica: ReplicaId) -> bool {
-    catalogue.may_lead(replica.node())
-}
-
 /// The substitutes for the preferred replica, with the best first.
 fn stand_ins(
     catalogue: &Catalogue,
@@ -49,7 +35,7 @@ fn stand_ins(
     preferred: ReplicaId,
 ) -> Vec<ReplicaId> {
     let others = partition.intended.iter().copied().filter(|replica| *replica != preferred);
-    let others = others.filter(|replica| may_lead(catalogue, *replica)).collect();
+    let others = others.filter(|replica| catalogue.may_lead(replica.node())).collect();
     in_order(LeaderRacks::of(catalogue, partition), partition.log, others)
 }
 

@@ -41,6 +41,8 @@ struct Order {
 #[derive(Clone, Copy, Debug)]
 struct Led {
     term: Term,
+    /// The node that should have led when this term began. Only a transfer to it is a return.
+    owner: Option<NodeId>,
     /// The leader that an operator has chosen.
     chosen: Option<ReplicaId>,
     wanted: Option<Wanted>,
@@ -135,18 +137,19 @@ impl Balancer {
         }
         let transfer = fitness.transfer();
         let in_same_term = before.filter(|before| before.term == term);
+        let preferred = fitness.preferred().map(ReplicaId::node);
+        let owner = preferred.filter(|node| catalogue.may_lead(*node));
         if in_same_term.is_none() {
-            let preferred = fitness.preferred().map(ReplicaId::node);
-            let owner = preferred.filter(|node| catalogue.may_lead(*node));
             self.waits.forget_return(log, owner);
             owner.into_iter().for_each(|node| self.waits.note_lead(node, leadership));
         }
+        let owner = in_same_term.map_or(owner, |before| before.owner);
         let earlier = in_same_term.and_then(|before| before.wanted);
         let wanted = transfer.map(|transfer| {
             let new = Wanted { transfer, since: now, has_begun: false };
             earlier.filter(|earlier| earlier.transfer == transfer).unwrap_or(new)
         });
-        self.led.insert(log, Led { term, chosen, wanted });
+        self.led.insert(log, Led { term, owner, chosen, wanted });
     }
 
     /// The fault that keeps a leadership from its preferred replica. A node that is down has
@@ -178,7 +181,7 @@ impl Balancer {
             if let Some(order) = self.orders.get_mut(&transfer.log) {
                 order.begun_in = Some(led.term);
             }
-            if transfer.reason.is_balance() {
+            if transfer.reason.is_balance() && led.owner == Some(transfer.to.node()) {
                 self.waits.note_return(transfer, led.term, now);
             }
         }

@@ -1,7 +1,7 @@
 //! [`Conditions`]: what a leader knows of each node, apart from the catalogue.
 
 use crate::catalogue::Catalogue;
-use crate::connectivity::{Checks, Connectivity, PeerState};
+use crate::connectivity::{Check, Checks, Connectivity, PeerState};
 use dlog_core::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,6 +46,20 @@ impl Conditions {
         let nodes = all.clone().map(|(node, state)| (*node, condition(*node, state))).collect();
         let reaches = all.map(|(node, state)| (*node, state.reaches.clone())).collect();
         Conditions { nodes, reaches, has_cut_link }
+    }
+
+    /// Only the faults that nodes have found in themselves. A forecast goes by these, since they
+    /// last, and are the same for every leader.
+    pub fn lasting(catalogue: &Catalogue, connectivity: &Connectivity) -> Conditions {
+        let mut conditions = Conditions::well(catalogue);
+        let certain = |check| if check == Check::Failed { check } else { Check::Passed };
+        for (node, condition) in &mut conditions.nodes {
+            let told = connectivity.state_of(*node).and_then(|state| state.checks);
+            let Checks { index, store, clock } = told.unwrap_or_default();
+            condition.checks =
+                Checks { index: certain(index), store: certain(store), clock: certain(clock) };
+        }
+        conditions
     }
 
     /// All nodes without a fault, so that only the catalogue decides.

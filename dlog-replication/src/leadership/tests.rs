@@ -246,6 +246,19 @@ fn each_repeated_loss_doubles_the_wait_until_the_node_has_been_stable() {
 }
 
 #[test]
+fn the_first_loss_of_a_leadership_that_was_given_is_no_repeat() {
+    let mut cluster = Cluster::at_level(LEVEL, 3);
+    cluster.run(1);
+    let (log, first) = cluster.of_first(1);
+    let partition = cluster.catalogue.partition_of_log(log).expect("a partition");
+    let prefer = PreferLeader { topic: partition.topic.0, partition: partition.index.0, node: 2 };
+    apply(&mut cluster.catalogue, CommandBody::PreferLeader(prefer));
+    assert_eq!(cluster.run(2), 1);
+    cluster.elect(log, first);
+    assert_eq!(cluster.seconds_until_transfer() - 1, 4);
+}
+
+#[test]
 fn a_flapping_link_stops_moving_leaderships() {
     let mut cluster = Cluster::at_level(LEVEL, 3);
     let flaps = [(); 10].map(|()| {
@@ -315,9 +328,6 @@ fn a_drained_node_leads_nothing_and_gets_everything_back() {
     assert_eq!([1, 1, 10].map(|seconds| cluster.run(seconds)), [8, 4, 0]);
     let led = cluster.led("a");
     assert!(led[0] == 0 && led[1..].iter().all(|count| *count > 12), "all take some: {led:?}");
-    for partition in cluster.catalogue.partitions() {
-        assert_eq!(cluster.leaders[&partition.log].0, wanted(&cluster.catalogue, partition));
-    }
     set(&mut cluster.catalogue, 1, NodeState::Active);
     assert_eq!((cluster.run(10), cluster.led("a")), (12, vec![12; 4]));
 }

@@ -292,7 +292,8 @@ impl Services {
                     .encode(deletion::describe(self.context(), caller, decode(message)?).await);
             }
             (LEADERS, _) => {
-                return self.encode(leaders::describe(self.context(), caller, decode(message)?));
+                return self
+                    .encode(leaders::describe(self.context(), caller, decode(message)?).await);
             }
             (KV, "Get") => {
                 return self.encode(kv::get(self.context(), caller, decode(message)?).await);

@@ -65,7 +65,9 @@ fn that_are_wrong_elect_nobody_and_drop_nothing() {
     cluster.create_topic(TOPIC, PARTITIONS, &flags);
     let wrong = cluster.nodes[WRONG].name().to_owned();
     for other in ["n2", "n3"] {
-        cluster.dlog(["node", "drain", other, "--wait"]).ok();
+        wait::until(&format!("{other} can be spared"), wait::LONG, || {
+            (cluster.dlog(["node", "drain", other]).run().code == Some(0)).then_some(())
+        });
     }
     wait::until("it leads all partitions", wait::LONG, || {
         cluster.leaders(TOPIC).keys().eq([&wrong]).then_some(())

@@ -89,6 +89,14 @@ fn leave_a_wrong_clock_so_that_delayed_jobs_come() {
     assert_eq!(elect(&cluster), ResponseError::PreferredLeaderNotAvailable.code());
     let warning = cluster.wait_reason("leaders_displaced");
     assert!(warning["subject"] == "n1" && warning.to_string().contains("its clock"), "{warning}");
+    assert_eq!(cluster.reasons("leaders_displaced").len(), 1, "both leaders report it");
+    // Neither a drain nor its end promises the node a leadership.
+    let leader = cluster.leader_of("t", 0);
+    let planned = dlog(&cluster, &format!("node drain {leader} --dry-run")).expect_code(0);
+    assert!(planned.text().contains("t/0") && !planned.text().contains("to n1"), "{planned}");
+    for change in ["drain", "undrain"] {
+        dlog(&cluster, &format!("node {change} n1 --wait")).expect_code(0);
+    }
 
     clocks::set_clock(&file, "+0");
     wait_for(&cluster, "t", "n1", "leads");

@@ -48,7 +48,7 @@ pub async fn list_nodes(context: &Arc<NodeContext>, max_age_ms: u32) -> v1::List
             &snapshot.catalogue,
             snapshot.health(),
             &snapshot.view,
-            &context.presence,
+            (&context.presence, &context.lasting_conditions()),
             context.listener,
         ),
     }

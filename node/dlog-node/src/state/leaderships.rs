@@ -49,6 +49,10 @@ impl NodeContext {
         Conditions::of(&self.connectivity(), !self.links.cut().is_empty(), &blocked)
     }
 
+    pub(crate) fn lasting_conditions(&self) -> Conditions {
+        Conditions::lasting(&self.catalogue(), &self.connectivity())
+    }
+
     /// All logs that this node leads, as they were at most a second ago.
     pub(crate) fn led(&self) -> Vec<Leadership> {
         let mut led = Vec::new();

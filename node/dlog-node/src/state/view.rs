@@ -2,9 +2,10 @@
 
 use super::open_listeners;
 use crate::base::names::name_of_log;
-use dlog_core::{LogId, NodeId, Offset, ReplicaId, Term};
+use dlog_core::{LogId, LogIndex, NodeId, Offset, ReplicaId, Term};
 use dlog_protocol::v1::{NodeReportResponse, NodeTrouble, ReplicaReport};
 use dlog_replication::health::{self, NodeReport, Reason};
+use dlog_replication::leadership::{Conditions, Fitness, Follower, Leadership, Transfer};
 use dlog_replication::planner::{Led, Seen};
 use dlog_replication::{Catalogue, health::Health};
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,6 +67,30 @@ impl ClusterView {
     /// A node's report; `None` if it didn't answer.
     pub fn node(&self, node: NodeId) -> Option<&NodeReportResponse> {
         self.nodes.get(&node)?.as_ref()
+    }
+
+    /// The transfer that a log's leader would want, by its report.
+    pub fn transfer(
+        &self,
+        catalogue: &Catalogue,
+        conditions: &Conditions,
+        log: LogId,
+    ) -> Option<Transfer> {
+        let report = self.leader(log)?;
+        let follower = |replica: &u64| Follower {
+            replica: ReplicaId(*replica),
+            in_sync: true,
+            has_room: true,
+            matched: LogIndex(report.commit),
+        };
+        let others = report.in_sync.iter().filter(|replica| **replica != report.replica);
+        let leadership = Leadership {
+            log,
+            leader: ReplicaId(report.replica),
+            term: Term(report.term),
+            followers: others.map(follower).collect(),
+        };
+        Fitness::of(catalogue, conditions, &leadership)?.transfer()
     }
 
     /// The leader's report of a log.

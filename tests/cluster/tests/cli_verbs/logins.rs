@@ -90,6 +90,7 @@ const REMOTE: &[&str] = &[
     "tier status ME-2",
     "tier reset --yes",
     "partition list",
+    "partition describe ME/0",
     "partition transfer ME/0 --to n1",
     "partition move ME/0 --replicas n1 --dry-run",
     "placement",

@@ -99,6 +99,12 @@ fn that_were_forgotten_write_again_but_repeat_nothing() {
     cluster.finish();
 }
 
+fn drain(cluster: &Cluster, node: &str) {
+    wait::until(&format!("{node} can be spared"), wait::LONG, || {
+        (dlog(cluster, &format!("node drain {node}")).run().code == Some(0)).then_some(())
+    });
+}
+
 #[test]
 fn expire_by_the_setting_but_not_by_one_wrong_clock() {
     let Some(mut calendar) = Calendar::new("expired producers") else { return };
@@ -113,7 +119,9 @@ fn expire_by_the_setting_but_not_by_one_wrong_clock() {
     calendar.start(&mut cluster.nodes[0], DAY);
     cluster.wait_reason("clocks_differ");
     cluster.wait_in_sync("t");
-    dlog(&cluster, "partition transfer t/0 --to n1").ok();
+    // A node with a wrong clock leads only if no other may.
+    ["n2", "n3"].into_iter().for_each(|node| drain(&cluster, node));
+    wait::until("n1 leads", wait::LONG, || (cluster.leader_of("t", 0) == "n1").then_some(()));
     wait::until("it has searched a few times", wait::LONG, || {
         (dlog_cluster_tests::Scrape::of(&cluster.nodes[0]).value("dlog_uptime_seconds") > 5.0)
             .then_some(())

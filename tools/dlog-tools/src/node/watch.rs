@@ -106,6 +106,10 @@ fn left(
             let bytes = units::show_bytes(status.bytes_to_move);
             format!("{name} still holds {} replicas ({bytes})", status.replicas_to_move)
         }
+        NodeChange::Undrain => format!(
+            "{count} leadership transfers are still in progress; `dlog partition describe` says \
+             what one waits for"
+        ),
         _ => format!("{count} leadership transfers are still in progress"),
     };
     Ok(Some(Remaining { bytes: status.bytes_to_move, summary }))

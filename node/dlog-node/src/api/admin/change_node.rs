@@ -15,7 +15,7 @@ use dlog_protocol::v1::{
     ChangeNodeRequest, ChangeNodeResponse, NodeChange, NodeChangeStep, NodeReportRequest,
 };
 use dlog_replication::catalogue::{NodeInfo, PartitionInfo};
-use dlog_replication::leadership::wanted;
+use dlog_replication::leadership::Conditions;
 use dlog_replication::planner::{Forecast, forecast};
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, NodeState, SetNodeState};
 use std::collections::BTreeSet;
@@ -79,10 +79,11 @@ pub async fn change(
     }
     let mut steps = replicas(&catalogue, &to_come, node);
     if matches!(change, NodeChange::Drain | NodeChange::Undrain) {
+        let conditions = context.lasting_conditions();
         steps.extend(
-            catalogue
-                .partitions()
-                .filter_map(|info| leadership(&catalogue, &after, &view, info, node)),
+            catalogue.partitions().filter_map(|info| {
+                leadership(&catalogue, (&after, &conditions), &view, info, node)
+            }),
         );
     }
     Ok(ChangeNodeResponse {
@@ -134,13 +135,13 @@ fn replicas(catalogue: &Catalogue, to_come: &Forecast, node: &NodeInfo) -> Vec<N
 /// The move of a partition's leadership, if it is to or from `node`.
 fn leadership(
     catalogue: &Catalogue,
-    after: &Catalogue,
+    (after, conditions): (&Catalogue, &Conditions),
     view: &ClusterView,
     info: &PartitionInfo,
     node: &NodeInfo,
 ) -> Option<NodeChangeStep> {
     let leads = view.leader(info.log).map(|leader| ReplicaId(leader.replica).node())?;
-    let should = wanted(after, info).node();
+    let should = view.transfer(after, conditions, info.log).map_or(leads, |it| it.to.node());
     let is_drained = after.node_state(node.node) == NodeState::Draining;
     let goes = leads == node.node && is_drained;
     let comes = should == node.node && leads != node.node && !is_drained;

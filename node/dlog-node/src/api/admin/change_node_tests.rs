@@ -89,7 +89,9 @@ fn a_drain_says_where_leadership_goes_and_comes_back() {
     let view = view(&before, &[1, 2, 3]);
     let steps: Vec<NodeChangeStep> = before
         .partitions()
-        .filter_map(|info| leadership(&before, &drained, &view, info, node))
+        .filter_map(|info| {
+            leadership(&before, (&drained, &Conditions::well(&drained)), &view, info, node)
+        })
         .collect();
     assert_eq!(steps.len(), 1);
     assert!(
@@ -100,7 +102,9 @@ fn a_drain_says_where_leadership_goes_and_comes_back() {
     );
     let none = before
         .partitions()
-        .filter_map(|info| leadership(&before, &before, &view, info, node))
+        .filter_map(|info| {
+            leadership(&before, (&before, &Conditions::well(&before)), &view, info, node)
+        })
         .count();
     assert_eq!(none, 0, "all is where it should be");
 }

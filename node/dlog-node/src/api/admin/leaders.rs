@@ -2,6 +2,7 @@
 
 use crate::api::lookup;
 use crate::auth::{Caller, Operation};
+use crate::shard::shard_of;
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{LogId, NodeId, PartitionIndex};
@@ -14,7 +15,7 @@ use std::collections::BTreeMap;
 ///
 /// # Errors
 /// The partition isn't known, or this node doesn't lead it.
-pub fn describe(
+pub async fn describe(
     context: &NodeContext,
     caller: &Caller,
     request: DescribeLeaderRequest,
@@ -23,7 +24,9 @@ pub fn describe(
     let wanted = TopicRef::try_from(request.topic)?;
     let topic = lookup::topic_for(caller, Operation::Describe, &catalogue, &wanted)?;
     let partition = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
-    context.leading_replica(partition.log)?;
+    let leader = context.leading_replica(partition.log)?.0.replica;
+    let shard = &context.shards[shard_of(leader, context.shards.len())];
+    shard.refresh_status_of(Some(vec![leader])).await;
     let conditions = context.conditions();
     let others = partition.nodes().into_iter().filter(|node| *node != context.node_id());
     let followers = others.map(|node| {

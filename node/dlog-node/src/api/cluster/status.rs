@@ -4,12 +4,12 @@ use crate::peer::presence::Presence;
 use crate::state::context::NodeContext;
 use crate::state::snapshot::ClusterSnapshot;
 use crate::state::view::ClusterView;
-use dlog_core::{LogId, LogIndex, NodeId, ReplicaId, Term};
+use dlog_core::{LogId, NodeId};
 use dlog_protocol::v1;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::NodeInfo;
 use dlog_replication::health::{Health, NodeRole, PartitionCounts, Reason};
-use dlog_replication::leadership::{Conditions, Fitness, Follower, Leadership};
+use dlog_replication::leadership::Conditions;
 use std::collections::BTreeMap;
 
 /// The catalogue's data of a node, with the address for clients of this listener.
@@ -75,13 +75,10 @@ struct Leaderships {
 }
 
 impl Leaderships {
-    fn of(catalogue: &Catalogue, view: &ClusterView) -> Leaderships {
+    fn of(catalogue: &Catalogue, conditions: &Conditions, view: &ClusterView) -> Leaderships {
         let mut found = Leaderships::default();
-        let conditions = Conditions::well(catalogue);
-        for leader in catalogue.partitions().filter_map(|partition| view.leader(partition.log)) {
-            let leadership = leadership(leader);
-            let fitness = Fitness::of(catalogue, &conditions, &leadership);
-            if let Some(transfer) = fitness.and_then(|fitness| fitness.transfer()) {
+        for partition in catalogue.partitions() {
+            if let Some(transfer) = view.transfer(catalogue, conditions, partition.log) {
                 *found.to_move.entry(transfer.from.node()).or_default() += 1;
                 *found.to_come.entry(transfer.to.node()).or_default() += 1;
             }
@@ -90,32 +87,15 @@ impl Leaderships {
     }
 }
 
-/// A log by the report of its leader, with the followers that are in sync.
-fn leadership(leader: &v1::ReplicaReport) -> Leadership {
-    let follower = |replica: &u64| Follower {
-        replica: ReplicaId(*replica),
-        in_sync: true,
-        has_room: true,
-        matched: LogIndex(leader.commit),
-    };
-    let others = leader.in_sync.iter().filter(|replica| **replica != leader.replica);
-    Leadership {
-        log: LogId(leader.log),
-        leader: ReplicaId(leader.replica),
-        term: Term(leader.term),
-        followers: others.map(follower).collect(),
-    }
-}
-
 /// All nodes, by id, with their addresses for clients of this listener.
 pub(super) fn nodes(
     catalogue: &Catalogue,
     health: &Health,
     view: &ClusterView,
-    presence: &Presence,
+    (presence, conditions): (&Presence, &Conditions),
     listener: usize,
 ) -> Vec<v1::NodeStatus> {
-    let to_lead = Leaderships::of(catalogue, view);
+    let to_lead = Leaderships::of(catalogue, conditions, view);
     let status = |info: &NodeInfo| {
         let report = view.node(info.node);
         let leaves: Vec<LogId> = if info.takes_replicas() {
@@ -163,7 +143,13 @@ pub(super) fn status(context: &NodeContext, snapshot: &ClusterSnapshot) -> v1::S
     v1::StatusResponse {
         cluster_id: context.identity.cluster.0.to_vec().into(),
         cluster_name: context.config.cluster_name.clone(),
-        nodes: nodes(catalogue, health, view, &context.presence, context.listener),
+        nodes: nodes(
+            catalogue,
+            health,
+            view,
+            (&context.presence, &context.lasting_conditions()),
+            context.listener,
+        ),
         metadata_leader: leader.map(|node| node.name.clone()),
         metadata_term: view.term(LogId::GROUP_ZERO),
         topics: u32::try_from(catalogue.topics().len()).unwrap_or(u32::MAX),
@@ -193,7 +179,13 @@ mod tests {
         let reports =
             BTreeMap::from([(NodeId(1), Some(report)), (NodeId(2), None), (NodeId(3), None)]);
         let view = ClusterView::new(reports, &catalogue);
-        let nodes = nodes(&catalogue, &view.health(&catalogue), &view, &Presence::default(), 0);
+        let nodes = nodes(
+            &catalogue,
+            &view.health(&catalogue),
+            &view,
+            (&Presence::default(), &Conditions::well(&catalogue)),
+            0,
+        );
         let told: Vec<_> = nodes
             .iter()
             .map(|n| (n.alive, n.replicas, n.leaders, n.bytes, n.boot_number))
