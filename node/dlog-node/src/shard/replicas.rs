@@ -71,7 +71,7 @@ pub struct ReplicaHandle {
     /// When the last shared read index was asked for, and its answer. Locked while the next is
     /// under way.
     shared_end: tokio::sync::Mutex<Option<(tokio::time::Instant, Offset)>>,
-    /// See [`ReplicaHandle::time_in_term`].
+    /// See [`ReplicaHandle::note_term`].
     first_in_term: Mutex<Option<(dlog_core::Term, tokio::time::Instant)>>,
     pub(crate) tiering: Tiering,
     progress: watch::Receiver<ReplicaProgress>,
