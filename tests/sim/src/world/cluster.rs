@@ -17,7 +17,7 @@ use dlog_replication::catalogue::PartitionInfo;
 use dlog_replication::command::CreateCoordinators;
 use dlog_replication::{
     AllocateProducerIds, AlterTopic, CommandBody, CommandOutcome, ConfirmReplicas, CreateTopic,
-    DeleteTopic, PreferLeader, RegisterNode, SetMetadataVoters, SetReplicas, TopicSettings,
+    DeleteTopic, Intent, PreferLeader, RegisterNode, SetMetadataVoters, SetReplicas, TopicSettings,
 };
 use std::collections::BTreeSet;
 
@@ -287,6 +287,13 @@ impl World {
         membership: &Membership,
     ) {
         let Some(log) = self.directory.log_of(replica) else { return };
+        // A node that is cut off from group 0 repeats this for ever. Commands pass cut links here,
+        // so the catalogue would never rest.
+        let newest = Intent::of(self.directory.catalogue(), log);
+        let is_news = newest.is_some_and(|now| now.version == intent && !now.confirmed);
+        if self.has_lasting_faults() && !is_news {
+            return;
+        }
         let purpose = Purpose::Confirm(log, intent);
         if self.operators.pending().any(|pending| pending.purpose == purpose) {
             return;
