@@ -18,6 +18,9 @@ const WAIT: Duration = Duration::from_secs(2);
 /// The longest time for a node's answer beyond that. A node outlasts a failover of the coordinator.
 const ATTEMPT: Duration = Duration::from_secs(8);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
+/// A leader that can't reach the queue's coordinator needs seconds to say so. It is then asked last
+/// for this long, and no longer, so that its partitions don't starve.
+const ASKED_LAST_FOR: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Default)]
 pub(super) struct Leaders {
@@ -33,6 +36,22 @@ struct Known {
     route: Option<Arc<Route>>,
     /// The address at which the next take begins.
     first: String,
+    /// By address, when a take has last failed there.
+    failed_at: BTreeMap<String, Instant>,
+}
+
+impl Known {
+    /// Each take begins at another address, so that no partition starves.
+    fn in_turn(&mut self, mut addresses: Vec<String>, now: Instant) -> Vec<String> {
+        let first = addresses.iter().position(|address| *address == self.first);
+        let first =
+            first.unwrap_or_else(|| crate::backoff::random_seed() as usize % addresses.len());
+        addresses.rotate_left(first);
+        self.first.clone_from(&addresses[1 % addresses.len()]);
+        self.failed_at.retain(|_, at| now < *at + ASKED_LAST_FOR);
+        addresses.sort_by_key(|address| self.failed_at.contains_key(address));
+        addresses
+    }
 }
 
 /// The leaders of all partitions at one moment.
@@ -62,6 +81,12 @@ impl Leaders {
 
     pub(super) fn forget_route(&self) {
         self.known().route = None;
+    }
+
+    pub(super) fn note_failure(&self, address: &str) {
+        let mut known = self.known();
+        known.route = None;
+        known.failed_at.insert(address.to_owned(), Instant::now());
     }
 
     /// Whether an answer is what the route expects. If not, the next take looks for the leaders
@@ -131,16 +156,10 @@ impl Queue {
         Ok(route)
     }
 
-    /// The addresses in the order in which a take asks them. Each take begins at another one, so
-    /// that no partition starves. Those that have just failed come last.
+    /// The addresses in the order in which a take asks them. Those that have just failed come last.
     pub(super) fn in_turn(&self, route: &Route) -> Vec<String> {
-        let mut addresses = Vec::from_iter(route.led.keys().cloned());
-        let mut known = self.leaders.known();
-        let first = addresses.iter().position(|address| *address == known.first);
-        let first =
-            first.unwrap_or_else(|| crate::backoff::random_seed() as usize % addresses.len());
-        addresses.rotate_left(first);
-        known.first.clone_from(&addresses[1 % addresses.len()]);
+        let addresses = route.led.keys().cloned().collect();
+        let mut addresses = self.leaders.known().in_turn(addresses, Instant::now());
         addresses.sort_by_key(|address| self.client.connections().avoided_since(address));
         addresses
     }
@@ -199,5 +218,22 @@ impl Queue {
             }
         };
         (address, is_due)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_whose_take_has_failed_comes_last_for_a_while() {
+        let leaders = Leaders::default();
+        leaders.note_failure("b");
+        let firsts = |now: Instant| {
+            let all = || ["a", "b", "c"].map(String::from).into();
+            BTreeSet::from_iter((0..3).map(|_| leaders.known().in_turn(all(), now).remove(0)))
+        };
+        assert_eq!(Vec::from_iter(firsts(Instant::now())), ["a", "c"]);
+        assert_eq!(Vec::from_iter(firsts(Instant::now() + ASKED_LAST_FOR)), ["a", "b", "c"]);
     }
 }

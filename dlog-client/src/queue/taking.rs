@@ -33,7 +33,7 @@ impl Queue {
                 let answer = match self.take_at(&route, &address, count).await {
                     Ok(answer) => answer,
                     Err(error) if error.is_retryable() => {
-                        self.leaders.forget_route();
+                        self.leaders.note_failure(&address);
                         failure = Some(error);
                         continue;
                     }
