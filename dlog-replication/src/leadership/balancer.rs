@@ -12,7 +12,7 @@ use std::time::Duration;
 /// node that has just restarted must catch up first. A failed transfer is repeated after this time.
 const STEADY_FOR: Duration = Duration::from_secs(4);
 /// The most transfers that one look begins, since each leaves its partition without a leader for
-/// some milliseconds. Those away from a disconnected leader have no limit.
+/// some milliseconds. Those away from a leader that can't do its work have no limit.
 const TRANSFERS_PER_LOOK: usize = 8;
 /// An operator's choice goes without any wait until it is carried out, or for this long.
 const ORDER_LASTS: Duration = Duration::from_secs(30);
@@ -172,7 +172,7 @@ impl Balancer {
         let wanted = self.led.values().filter_map(|led| led.wanted);
         let due = wanted.filter(|wanted| self.is_due(wanted, now)).map(|wanted| wanted.transfer);
         let (mut begun, mut others): (Vec<_>, Vec<_>) =
-            due.partition(|transfer| transfer.reason.is_disconnection());
+            due.partition(|it| it.reason.is_disconnection() || it.reason.is_failed_check());
         others.sort_by_key(|transfer| !self.is_ordered(*transfer));
         begun.extend(others.into_iter().take(TRANSFERS_PER_LOOK));
         for &transfer in &begun {

@@ -204,6 +204,14 @@ fn a_store_that_is_down_for_all_moves_nothing() {
 }
 
 #[test]
+fn a_wrong_clock_loses_all_its_logs_at_once() {
+    let mut cluster = Cluster::at_level(LEVEL, 3);
+    cluster.fail(1, WRONG_CLOCK);
+    assert!(cluster.run(1) > 8);
+    assert_eq!(cluster.led(COORDINATORS)[0], 0);
+}
+
+#[test]
 fn a_cut_link_gives_a_wrong_clock_only_the_coordinators() {
     let mut cluster = Cluster::at_level(LEVEL, 3);
     cluster.cuts = vec![(1, 2)];

@@ -11,9 +11,10 @@ use std::time::Duration;
 
 /// A producer that asks for the longest delay may have a clock that is a little ahead.
 const TOLERANCE: Duration = Duration::from_secs(1);
-/// The shortest and the longest wait of a job whose leader can't rely on its clock.
+/// The shortest and the longest wait of a job whose leader can't rely on its clock. The next
+/// leader's may be right, so a clock that is behind must not hold the job back for long.
 const UNCONFIRMED_WAIT_MIN: Duration = Duration::from_secs(1);
-const UNCONFIRMED_WAIT_MAX: Duration = Duration::from_secs(60);
+const UNCONFIRMED_WAIT_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug)]
 pub struct Examiner {
@@ -87,9 +88,9 @@ mod tests {
             ("-9223372036854775808", None, waits(1_000)),
             ("50000", None, waits(1_000)),
             ("50001", waits(1), waits(1_000)),
-            ("61000", waits(11_000), waits(11_000)),
-            ("61001", dies, waits(11_001)),
-            ("9223372036854775807", dies, waits(60_000)),
+            ("61000", waits(11_000), waits(5_000)),
+            ("61001", dies, waits(5_000)),
+            ("9223372036854775807", dies, waits(5_000)),
         ] {
             assert_eq!(
                 [true, false].map(|it| fate(&[None, Some(value)], it)),
