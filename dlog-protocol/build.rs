@@ -3,7 +3,7 @@
 use prost::Message;
 use std::path::PathBuf;
 
-const FILES: [&str; 20] = [
+const FILES: [&str; 21] = [
     "dlog/v1/common.proto",
     "dlog/v1/log.proto",
     "dlog/v1/admin.proto",
@@ -20,6 +20,7 @@ const FILES: [&str; 20] = [
     "dlog/v1/jobs.proto",
     "dlog/v1/dead_jobs.proto",
     "dlog/v1/delayed_jobs.proto",
+    "dlog/v1/unfinished_jobs.proto",
     "dlog/v1/security.proto",
     "dlog/v1/peer.proto",
     "dlog/v1/recoveries.proto",
@@ -27,7 +28,7 @@ const FILES: [&str; 20] = [
 ];
 
 /// The types that are new since version 0.7. Older ones can get no fields.
-const EXTENSIBLE: [&str; 18] = [
+const EXTENSIBLE: [&str; 30] = [
     "NodeHistory",
     "QueueDetails",
     "LetterRange",
@@ -46,6 +47,18 @@ const EXTENSIBLE: [&str; 18] = [
     "JudgeResponse",
     "ConditionNotice",
     "NodeCondition",
+    "PartitionDelays",
+    "HurryRequest",
+    "HurryResponse",
+    "ListSoonestRequest",
+    "ListFailuresRequest",
+    "ListFailuresResponse",
+    "SavedState",
+    "SavedJobs",
+    "SaveJobsRequest",
+    "SaveJobsResponse",
+    "RestoreJobsRequest",
+    "RestoreJobsResponse",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -78,6 +78,7 @@ pub(crate) mod queues;
 mod tiering;
 mod transactions;
 mod trimming;
+mod unfinished_jobs;
 
 impl Admin {
     pub(crate) fn new(client: Client) -> Admin {

@@ -29,7 +29,7 @@ mod taking;
 mod worker;
 
 pub use crate::admin::queue_description::{
-    JobCounts, QueueDescription, QueuePartition, QueueSettings,
+    DelayedJob, JobCounts, QueueDescription, QueuePartition, QueueSettings,
 };
 pub use worker::{Job, Worker, WorkerOptions};
 
@@ -104,7 +104,7 @@ pub enum Verdict {
     Release,
     /// The same with another delay, of up to 7 days.
     ReleaseAfter(Duration),
-    /// As `Release`. If the job dies of it, its dead letter has this reason, of up to 256 bytes.
+    /// As `Release`. The job keeps this reason, of up to 256 bytes, while it waits or is dead.
     Fail(String),
     /// It is dead, for this reason of up to 256 bytes.
     Reject(String),

@@ -69,6 +69,25 @@ impl StateImage {
         ))
     }
 
+    /// As [`StateImage::of_entries`], for entries that `visit` passes one at a time.
+    ///
+    /// # Errors
+    /// Those of `visit`.
+    pub fn of_visited<E>(
+        visit: impl FnOnce(&mut dyn FnMut(&[u8], &[u8])) -> Result<(), E>,
+    ) -> Result<StateImage, E> {
+        let mut bytes = ImageProto { version: IMAGE_VERSION, entries: Vec::new() }.encode_to_vec();
+        visit(&mut |key, value| {
+            let entry = EntryProto {
+                key: Bytes::copy_from_slice(key),
+                value: Bytes::copy_from_slice(value),
+            };
+            // Protobuf joins the repeated fields of messages that follow each other.
+            bytes.extend(ImageProto { version: 0, entries: vec![entry] }.encode_to_vec());
+        })?;
+        Ok(StateImage::of_bytes(bytes.into()))
+    }
+
     fn of_bytes(bytes: Bytes) -> StateImage {
         let crc = crc32c::crc32c(&bytes);
         StateImage { bytes, crc }

@@ -125,6 +125,8 @@ mutants! {
          waits for its retry."
     DueByOwnClock "due-by-own-clock" "A leader delivers delayed jobs by a clock that no majority \
          has confirmed."
+    HurryForgotten "hurry-forgotten" "A job that an operator has hurried waits for its time again \
+        after a release."
     LetterSentUnclaimed "letter-sent-unclaimed" "A retry sends a dead letter whose claim was \
          refused."
     UnsentLetterSettled "unsent-letter-settled" "A retry settles a dead letter whose job was not \

@@ -13,6 +13,8 @@ use std::time::Duration;
 pub const KIND: &str = "queue";
 /// The most jobs of one take, and the most receipts of one call.
 pub const JOBS_MAX: u32 = 1_000;
+/// The most ranges of jobs in one call of a backup or a restore. Each may have a reason.
+pub const SAVED_RANGES_MAX: usize = 2_000;
 /// The most topics of one queue.
 pub const TOPICS_MAX: usize = 100;
 /// The most bytes of the reason for which a job is rejected or released.
@@ -80,6 +82,21 @@ pub fn deliver_at(headers: &[Header]) -> Option<Result<TimestampMs, UnreadableTi
     let header = headers.iter().rfind(|header| header.key == DELIVER_AT)?;
     let number = header.value.as_deref().and_then(|bytes| str::from_utf8(bytes).ok()?.parse().ok());
     Some(number.map(TimestampMs).ok_or(UnreadableTime))
+}
+
+/// Whether a job's time lies before 2001. It is then most likely in seconds, or a duration. A time
+/// of 0 is a common way to ask for no delay.
+pub fn looks_like_seconds(time: TimestampMs) -> bool {
+    time.0 != 0 && time.0 < 978_307_200_000
+}
+
+/// The warning of such a time.
+pub fn warning_of_seconds(time: TimestampMs) -> String {
+    format!(
+        "the time {} looks like seconds, or a duration, so the job runs at once; {DELIVER_AT} \
+         counts milliseconds since 1970",
+        time.0
+    )
 }
 
 /// Whether records that are kept for `retention` may be deleted while their jobs wait for

@@ -47,6 +47,11 @@ bounded! {
     dead_jobs_client, dead_jobs_server: dead_jobs_client::DeadJobsClient, dead_jobs_server::DeadJobsServer, DeadJobs;
     delayed_jobs_client, delayed_jobs_server:
         delayed_jobs_client::DelayedJobsClient, delayed_jobs_server::DelayedJobsServer, DelayedJobs;
+    unfinished_jobs_client, unfinished_jobs_server:
+        unfinished_jobs_client::UnfinishedJobsClient,
+        unfinished_jobs_server::UnfinishedJobsServer, UnfinishedJobs;
+    job_peer_client, job_peer_server:
+        job_peer_client::JobPeerClient, job_peer_server::JobPeerServer, JobPeer;
     jobs_client, jobs_server: jobs_client::JobsClient, jobs_server::JobsServer, Jobs;
     letter_peer_client, letter_peer_server: letter_peer_client::LetterPeerClient, letter_peer_server::LetterPeerServer, LetterPeer;
     queue_peer_client, queue_peer_server: queue_peer_client::QueuePeerClient, queue_peer_server::QueuePeerServer, QueuePeer;

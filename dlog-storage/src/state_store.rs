@@ -46,6 +46,19 @@ pub trait StateStore: Send + Sync + 'static {
     /// [`StorageError`] if the store can't be read.
     fn scan(&self, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, StorageError>;
 
+    /// As [`StateStore::scan`], for more entries than should be in memory at once.
+    ///
+    /// # Errors
+    /// The same.
+    fn visit(
+        &self,
+        prefix: &[u8],
+        visitor: &mut dyn FnMut(&[u8], &[u8]),
+    ) -> Result<(), StorageError> {
+        self.scan(prefix)?.iter().for_each(|(key, value)| visitor(key, value));
+        Ok(())
+    }
+
     /// Applies the changes in order and sets the applied index, in one atomic step.
     ///
     /// # Errors

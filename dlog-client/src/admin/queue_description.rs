@@ -39,6 +39,9 @@ pub struct QueueSettings {
     /// of the topics' `retention.ms`. By default, and with zero, the queue ignores delays. It needs
     /// version 0.8.
     pub delay_max: Option<Duration>,
+    /// Whether no job is handed out. Those that workers have can still be settled. It needs version
+    /// 0.9.
+    pub paused: Option<bool>,
 }
 
 impl QueueSettings {
@@ -70,6 +73,7 @@ impl QueueSettings {
             (settings::RETRY_DELAY, self.retry_delay.map(millis)),
             (settings::ORDERED, self.ordered.map(|is_on| is_on.to_string())),
             (settings::DELAY_MAX, self.delay_max.map(millis)),
+            (settings::PAUSED, self.paused.map(|is_on| is_on.to_string())),
             (settings::DEAD_LETTER, self.dead_letter.clone()),
             (settings::REMEMBERS, self.remembers_dead.map(|is_on| is_on.to_string())),
             (settings::ISOLATION, self.isolation.map(isolation)),
@@ -103,6 +107,8 @@ pub struct QueueDescription {
     pub is_ordered: bool,
     /// The longest delay that a producer may set; zero if the queue ignores delays.
     pub delay_max: Duration,
+    /// Whether no job is handed out.
+    pub is_paused: bool,
     /// The topic that gets copies of dead jobs.
     pub dead_letter: Option<String>,
     /// Whether it remembers the jobs that have letters.
@@ -120,7 +126,7 @@ pub struct QueueDescription {
     pub oldest_ready: Option<Duration>,
     /// Which records of transactions are jobs.
     pub isolation: Isolation,
-    /// Whether so many jobs are unfinished that it hands out only retries.
+    /// Whether so many jobs are unfinished that, where some wait, it hands out only those.
     pub is_full: bool,
     /// The sums of all partitions.
     pub jobs: JobCounts,
@@ -144,6 +150,25 @@ pub struct QueuePartition {
     pub jobs: JobCounts,
     /// Why its dying jobs can't be copied.
     pub trouble: Option<String>,
+    /// Its lowest job that waits, unless that is due. In an ordered queue it holds back the others.
+    /// Nodes before version 0.9 don't tell.
+    pub first_delayed: Option<DelayedJob>,
+    /// How many of its delayed jobs lie at `next` or later, since no worker has asked for them.
+    pub delayed_from_next: u64,
+}
+
+/// A job that waits for a retry, or for the time that its producer has set.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DelayedJob {
+    /// Its offset.
+    pub offset: Offset,
+    /// How often it was delivered.
+    pub deliveries: u32,
+    /// The time until it is due.
+    pub left: Duration,
+    /// Why its last delivery has failed, if that is known.
+    pub reason: Option<String>,
 }
 
 /// Numbers of jobs by their states.
@@ -166,6 +191,10 @@ pub struct JobCounts {
 }
 
 impl JobCounts {
+    fn count_as_delayed(&mut self, count: u64) {
+        self.ready = self.ready.map(|ready| ready.saturating_sub(count));
+        self.delayed += count;
+    }
     fn new(counts: Option<v1::JobCounts>) -> JobCounts {
         let v1::JobCounts { ready, locked, delayed, dying, dead, lost } =
             counts.unwrap_or_default();
@@ -175,14 +204,32 @@ impl JobCounts {
 
 impl QueueDescription {
     pub(crate) fn with_details(details: v1::QueueDetails) -> Result<QueueDescription, Error> {
+        let mut queue = QueueDescription::new(details.described.unwrap_or_default())?;
+        details.delays.into_iter().for_each(|delays| queue.add_delays(delays));
         Ok(QueueDescription {
             dead_waiting: Some(details.dead_waiting),
             is_dead_incomplete: details.dead_incomplete,
             letter_topics: details.letter_topics,
             died: Some(details.died),
             oldest_ready: details.oldest_ready_ms.map(Duration::from_millis),
-            ..QueueDescription::new(details.described.unwrap_or_default())?
+            ..queue
         })
+    }
+
+    fn add_delays(&mut self, delays: v1::PartitionDelays) {
+        let is_meant = |one: &&mut QueuePartition| {
+            one.partition == delays.partition && one.topic == delays.topic
+        };
+        let Some(partition) = self.partitions.iter_mut().find(is_meant) else { return };
+        self.jobs.count_as_delayed(delays.unexamined);
+        partition.jobs.count_as_delayed(delays.unexamined);
+        partition.delayed_from_next = delays.unexamined;
+        partition.first_delayed = delays.first.map(|job| DelayedJob {
+            offset: Offset(job.first),
+            deliveries: job.deliveries.unwrap_or_default(),
+            left: Duration::from_millis(job.left_ms.unwrap_or_default()),
+            reason: Some(delays.reason).filter(|reason| !reason.is_empty()),
+        });
     }
 
     pub(crate) fn new(described: v1::DescribeQueueResponse) -> Result<QueueDescription, Error> {
@@ -198,6 +245,8 @@ impl QueueDescription {
             next: Offset(one.next),
             jobs: JobCounts::new(one.jobs),
             trouble: Some(one.trouble).filter(|why| !why.is_empty()),
+            first_delayed: None,
+            delayed_from_next: 0,
         });
         Ok(QueueDescription {
             queue,
@@ -209,6 +258,7 @@ impl QueueDescription {
             retry_delay: settings.retry_delay,
             is_ordered: settings.is_ordered,
             delay_max: settings.delay_max,
+            is_paused: settings.is_paused,
             letter_topics: settings.dead_letter.iter().map(ToString::to_string).collect(),
             dead_letter: settings.dead_letter.map(|topic| topic.to_string()),
             isolation: if settings.is_committed {

@@ -10,7 +10,7 @@ use dlog_protocol::{message, services, v1};
 use std::time::Duration;
 
 /// The most ranges that a node takes in one request.
-const RANGES_AT_ONCE: usize = 10_000;
+pub(super) const RANGES_AT_ONCE: usize = 10_000;
 
 impl Admin {
     /// Creates a [queue](crate::queue) of the records of some topics. A group of this name without
@@ -197,10 +197,7 @@ impl Admin {
     ) -> Result<u64, Error> {
         let mut changed = 0;
         for some in jobs.chunks(RANGES_AT_ONCE) {
-            let jobs = some
-                .iter()
-                .map(|jobs| v1::JobRange { topic: String::new(), ..jobs.clone() })
-                .collect();
+            let jobs = unnamed(some);
             let request =
                 v1::ChangeDeadJobsRequest { queue: queue.to_owned(), change: change.into(), jobs };
             let answer = ask!(
@@ -214,75 +211,6 @@ impl Admin {
         Ok(changed)
     }
 
-    /// Finishes those of these jobs that wait for a delivery, and returns their number. After an
-    /// error, some may be finished, and the call can be repeated. A job that its producer has
-    /// delayed waits only once a worker has asked for it.
-    ///
-    /// # Errors
-    /// As [`Admin::describe_queue`]; `unsupported` until the upgrade to version 0.8 is finished.
-    pub async fn discard_delayed_jobs(
-        &self,
-        queue: &str,
-        jobs: &[v1::JobRange],
-    ) -> Result<u64, Error> {
-        self.discard_jobs(queue, jobs, false).await
-    }
-
-    /// The same, perhaps also for jobs that were never handed out. This is for dlog's own commands.
-    #[doc(hidden)]
-    pub async fn discard_jobs(
-        &self,
-        queue: &str,
-        jobs: &[v1::JobRange],
-        includes_new: bool,
-    ) -> Result<u64, Error> {
-        let mut discarded = 0;
-        for some in jobs.chunks(RANGES_AT_ONCE) {
-            let jobs = some
-                .iter()
-                .map(|jobs| v1::JobRange { topic: String::new(), ..jobs.clone() })
-                .collect();
-            let request = message!(DiscardDelayedRequest {
-                queue: queue.to_owned(),
-                jobs: jobs,
-                includes_new: includes_new
-            });
-            let answer = ask!(
-                self,
-                "discarding the jobs",
-                Retry::Always,
-                delayed_jobs_client.discard(request)
-            );
-            discarded += answer
-                .map_err(|error| error.of_version("that can't discard delayed jobs"))?
-                .discarded;
-        }
-        Ok(discarded)
-    }
-
-    /// The jobs that have come back, and are ready. This is for dlog's own commands.
-    #[doc(hidden)]
-    pub async fn list_ready_jobs(&self, queue: &str) -> Result<Vec<v1::JobRange>, Error> {
-        let mut all = Vec::new();
-        let mut from = None;
-        loop {
-            let request =
-                v1::ListJobsRequest { queue: queue.to_owned(), from, ..Default::default() };
-            let page = ask!(
-                self,
-                "listing the jobs",
-                Retry::Always,
-                delayed_jobs_client.list_ready(request)
-            );
-            let page = page.map_err(Error::of_read)?;
-            all.extend(page.jobs);
-            from = page.next;
-            if from.is_none() {
-                return Ok(all);
-            }
-        }
-    }
-
     async fn ask_for_queue(
         &self,
         queue: &str,
@@ -293,6 +221,11 @@ impl Admin {
             ask!(self, "describing the queue", Retry::Always, queues_client.describe(request));
         answer.map_err(|error| of_old_node(error).of_read())
     }
+}
+
+/// Requests need no names of topics.
+pub(super) fn unnamed(jobs: &[v1::JobRange]) -> Vec<v1::JobRange> {
+    jobs.iter().map(|jobs| v1::JobRange { topic: String::new(), ..jobs.clone() }).collect()
 }
 
 pub(crate) fn of_old_node(error: Error) -> Error {

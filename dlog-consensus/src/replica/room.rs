@@ -100,7 +100,7 @@ impl Replica {
 fn full(held: u64, bound: u64) -> ErrorDetail {
     let text = format!(
         "the partition is full: it holds {held} of {bound} bytes, and retention.discard is new; \
-         make room with `dlog topic trim`, a larger retention.bytes or a shorter retention.ms"
+         raise retention.bytes, or make room with `dlog topic trim --finished`"
     );
     ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Admission, text)
         .with_reason(ErrorReason::TopicFull)

@@ -20,6 +20,8 @@ pub const ORDERED: &str = "share.ordered.delivery.enable";
 /// The longest delay that a producer may set, in milliseconds. With 0, the queue doesn't read
 /// [`DELIVER_AT`](super::DELIVER_AT). Kafka has no such setting.
 pub const DELAY_MAX: &str = "share.delivery.delay.max.ms";
+/// Whether no job is handed out. Kafka has no such setting, and version 0.8 can't load it.
+pub const PAUSED: &str = "share.delivery.pause.enable";
 /// The topic that gets copies of dead jobs; empty for none.
 pub const DEAD_LETTER: &str = "errors.deadletterqueue.topic.name";
 /// Whether the queue remembers the jobs that it has copied there. Kafka has no such setting.
@@ -46,13 +48,14 @@ pub const UNCOMMITTED: &str = "read_uncommitted";
 pub const RETRY_DELAY_MAX: Duration = Duration::from_secs(3600);
 
 /// All settings with their defaults.
-pub const ALL: [(&str, &str); 16] = [
+pub const ALL: [(&str, &str); 17] = [
     (LOCK, "30000"),
     (DELIVERIES, "5"),
     (MAX_LOCKED, "2000"),
     (RETRY_DELAY, "0"),
     (ORDERED, "false"),
     (DELAY_MAX, "0"),
+    (PAUSED, "false"),
     (DEAD_LETTER, ""),
     (REMEMBERS, "true"),
     (COPIES_RECORD, "false"),
@@ -100,6 +103,8 @@ pub struct Settings {
     pub is_ordered: bool,
     /// See [`DELAY_MAX`].
     pub delay_max: Duration,
+    /// See [`PAUSED`].
+    pub is_paused: bool,
     /// See [`DEAD_LETTER`].
     pub dead_letter: Option<TopicName>,
     /// See [`REMEMBERS`].
@@ -201,6 +206,7 @@ impl Settings {
             )?,
             retry_delay: texts.millis(RETRY_DELAY, 0..=3_600_000, "the retry delay is 0 to 1h")?,
             is_ordered: texts.switch(ORDERED)?,
+            is_paused: texts.switch(PAUSED)?,
             delay_max: texts.millis(DELAY_MAX, 0..=604_800_000, "the longest delay is 0 to 7d")?,
             dead_letter: texts.read(
                 DEAD_LETTER,

@@ -44,6 +44,7 @@ use dlog_protocol::v1::members_server::{MembersServer, SERVICE_NAME as MEMBERS};
 use dlog_protocol::v1::queues_server::SERVICE_NAME as QUEUES;
 use dlog_protocol::v1::security_server::SecurityServer;
 use dlog_protocol::v1::transactions_server::TransactionsServer;
+use dlog_protocol::v1::unfinished_jobs_server::SERVICE_NAME as UNFINISHED_JOBS;
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use std::sync::Arc;
@@ -243,6 +244,10 @@ impl Services {
                 .call(request(message)),
             (DELAYED_JOBS, _) => {
                 services::delayed_jobs_server(QueuesService(Arc::clone(&self.queues)))
+                    .call(request(message))
+            }
+            (UNFINISHED_JOBS, _) => {
+                services::unfinished_jobs_server(QueuesService(Arc::clone(&self.queues)))
                     .call(request(message))
             }
             (MEMBERS, _) => self.members.clone().call(request(message)),

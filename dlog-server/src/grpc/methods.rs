@@ -64,6 +64,8 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
         ("dlog.v1.Jobs", "ListJobs" | "ChangeDeadJobs" | "Preset") => Entry::Login,
         ("dlog.v1.DeadJobs", "Describe" | "ListLetters" | "ChangeLetters") => Entry::Login,
         ("dlog.v1.DelayedJobs", "Discard" | "ListReady") => Entry::Login,
+        ("dlog.v1.UnfinishedJobs", "Hurry" | "ListSoonest" | "ListFailures") => Entry::Login,
+        ("dlog.v1.UnfinishedJobs", "Save" | "Restore") => Entry::Login,
         ("dlog.v1.Ids", "Next") => Entry::KnownLogin,
         ("dlog.v1.Security", "WhoAmI") => Entry::Login,
         ("dlog.v1.Security", "DescribeAccess" | "Audit") => Entry::Role(Permission::ADMIN),
@@ -101,7 +103,7 @@ pub fn service_of(path: &str) -> &str {
 }
 
 /// The names under which the services report their health.
-pub const SERVICES: [&str; 17] = [
+pub const SERVICES: [&str; 18] = [
     v1::log_server::SERVICE_NAME,
     v1::admin_server::SERVICE_NAME,
     v1::cluster_server::SERVICE_NAME,
@@ -118,6 +120,7 @@ pub const SERVICES: [&str; 17] = [
     v1::jobs_server::SERVICE_NAME,
     v1::dead_jobs_server::SERVICE_NAME,
     v1::delayed_jobs_server::SERVICE_NAME,
+    v1::unfinished_jobs_server::SERVICE_NAME,
     v1::security_server::SERVICE_NAME,
 ];
 
@@ -145,6 +148,7 @@ mod tests {
             "Jobs",
             "DeadJobs",
             "DelayedJobs",
+            "UnfinishedJobs",
             "Security",
         ];
         assert_eq!(SERVICES.map(String::from), names.map(|name| format!("dlog.v1.{name}")));

@@ -14,9 +14,9 @@ use dlog_node::auth::Caller;
 use dlog_protocol::services;
 use dlog_protocol::v1::peer_server::PeerServer;
 use dlog_protocol::v1::{
-    dead_jobs_server, delayed_jobs_server, groups_server, jobs_server, leader_peer_server,
-    letter_peer_server, members_server, queue_peer_server, queues_server, recovery_peer_server,
-    relay_peer_server, transactions_server,
+    dead_jobs_server, delayed_jobs_server, groups_server, job_peer_server, jobs_server,
+    leader_peer_server, letter_peer_server, members_server, queue_peer_server, queues_server,
+    recovery_peer_server, relay_peer_server, transactions_server, unfinished_jobs_server,
 };
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -67,6 +67,13 @@ impl PeerRoutes {
                 .api
                 .queues()
                 .map(|queues| services::delayed_jobs_server(QueuesService(queues)).call(request)),
+            unfinished_jobs_server::SERVICE_NAME => self.api.queues().map(|queues| {
+                services::unfinished_jobs_server(QueuesService(queues)).call(request)
+            }),
+            job_peer_server::SERVICE_NAME => self
+                .api
+                .queues()
+                .map(|queues| services::job_peer_server(QueuesService(queues)).call(request)),
             queue_peer_server::SERVICE_NAME => self
                 .api
                 .queues()

@@ -1,4 +1,4 @@
-//! The services `Queues`, `Jobs`, `DeadJobs`, `DelayedJobs`, `QueuePeer` and `LetterPeer`.
+//! The services of work queues, for clients and for other nodes.
 
 use super::callers::caller;
 use super::status::respond;
@@ -7,10 +7,12 @@ use dlog_node::api::queues::QueueApi;
 use dlog_protocol::dead_letter::BASE_OFFSET_HEADER;
 use dlog_protocol::v1::dead_jobs_server::DeadJobs;
 use dlog_protocol::v1::delayed_jobs_server::DelayedJobs;
+use dlog_protocol::v1::job_peer_server::JobPeer;
 use dlog_protocol::v1::jobs_server::Jobs;
 use dlog_protocol::v1::letter_peer_server::LetterPeer;
 use dlog_protocol::v1::queue_peer_server::QueuePeer;
 use dlog_protocol::v1::queues_server::Queues;
+use dlog_protocol::v1::unfinished_jobs_server::UnfinishedJobs;
 use dlog_protocol::{ClusterId, v1};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -181,5 +183,57 @@ impl QueuePeer for QueuesService {
 impl LetterPeer for QueuesService {
     async fn search(&self, request: Request<v1::QueueMessage>) -> Answer<v1::QueueMessage> {
         self.for_peer(request, async |message| self.0.answer_search(&message).await).await
+    }
+}
+
+#[tonic::async_trait]
+impl UnfinishedJobs for QueuesService {
+    async fn hurry(&self, request: Request<v1::HurryRequest>) -> Answer<v1::HurryResponse> {
+        respond(self.0.context(), self.0.hurry(&caller(&request), request.into_inner()).await)
+    }
+
+    async fn list_soonest(
+        &self,
+        request: Request<v1::ListSoonestRequest>,
+    ) -> Answer<v1::ListJobsResponse> {
+        respond(
+            self.0.context(),
+            self.0.list_soonest(&caller(&request), request.into_inner()).await,
+        )
+    }
+
+    async fn list_failures(
+        &self,
+        request: Request<v1::ListFailuresRequest>,
+    ) -> Answer<v1::ListFailuresResponse> {
+        respond(
+            self.0.context(),
+            self.0.list_failures(&caller(&request), request.into_inner()).await,
+        )
+    }
+
+    async fn save(&self, request: Request<v1::SaveJobsRequest>) -> Answer<v1::SaveJobsResponse> {
+        respond(self.0.context(), self.0.save_jobs(&caller(&request), request.into_inner()).await)
+    }
+
+    async fn restore(
+        &self,
+        request: Request<v1::RestoreJobsRequest>,
+    ) -> Answer<v1::RestoreJobsResponse> {
+        respond(
+            self.0.context(),
+            self.0.restore_jobs(&caller(&request), request.into_inner()).await,
+        )
+    }
+}
+
+#[tonic::async_trait]
+impl JobPeer for QueuesService {
+    async fn search_times(&self, request: Request<v1::QueueMessage>) -> Answer<v1::QueueMessage> {
+        self.for_peer(request, async |message| self.0.answer_time_search(&message).await).await
+    }
+
+    async fn find_starts(&self, request: Request<v1::QueueMessage>) -> Answer<v1::QueueMessage> {
+        self.for_peer(request, async |message| self.0.answer_starts(&message)).await
     }
 }

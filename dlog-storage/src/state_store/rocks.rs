@@ -243,17 +243,28 @@ impl StateStore for RocksStateStore {
     }
 
     fn scan(&self, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, StorageError> {
+        let mut found = Vec::new();
+        self.visit(prefix, &mut |key, value| {
+            found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+        })?;
+        Ok(found)
+    }
+
+    fn visit(
+        &self,
+        prefix: &[u8],
+        visitor: &mut dyn FnMut(&[u8], &[u8]),
+    ) -> Result<(), StorageError> {
         let skipped = self.prefix.len() + 1;
         let prefix = self.state_key(prefix);
-        let mut found = Vec::new();
         for entry in self.database.db.iterator(IteratorMode::From(&prefix, Direction::Forward)) {
             let (key, value) = entry.map_err(|e| self.database.told("read", e))?;
             if !key.starts_with(&prefix) {
                 break;
             }
-            found.push((Bytes::copy_from_slice(&key[skipped..]), Bytes::from(value.into_vec())));
+            visitor(&key[skipped..], &value);
         }
-        Ok(found)
+        Ok(())
     }
 
     fn write(&self, changes: Vec<StateChange>, applied: LogIndex) -> Result<(), StorageError> {

@@ -49,8 +49,9 @@ pub struct Coordinator<C, const EPOCH_MAX: i16 = { transactions::EPOCH_MAX }> {
     allows_lock_ends: bool,
     allows_lock_rests: bool,
     allows_letters: bool,
-    /// The reasons of deaths that all queues keep.
-    deaths: usize,
+    allows_large_queues: bool,
+    /// The reasons of deaths and failures that all queues keep.
+    reasons: usize,
     /// Groups that may have changed since the last step.
     touched: BTreeSet<String>,
     stepped: MonotonicTime,
@@ -85,7 +86,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             allows_lock_ends: false,
             allows_lock_rests: false,
             allows_letters: false,
-            deaths: 0,
+            allows_large_queues: false,
+            reasons: 0,
             touched: BTreeSet::new(),
             stepped: now,
             staging,
@@ -110,6 +112,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
 
     fn allow_lock_ends(&mut self) {
         self.allows_lock_ends = true;
+    }
+
+    fn allow_large_queues(&mut self) {
+        self.allows_large_queues = true;
     }
 
     fn allow_lock_rests(&mut self) {

@@ -364,6 +364,9 @@ impl<M: Machine> Leader<M> {
         if node.allows_lock_rests() {
             machine.allow_lock_rests();
         }
+        if node.allows_large_queues() {
+            machine.allow_large_queues();
+        }
         let mut outcome = Outcome::default();
         while outcome.changes.iter().map(size_of_change).sum::<usize>() < options.entry_bytes {
             let Some((request, caller)) = queue.pop_front() else { break };

@@ -78,6 +78,11 @@ impl Now {
 pub trait StateView {
     fn get(&self, key: &[u8]) -> Option<Bytes>;
     fn scan(&self, prefix: &[u8]) -> Vec<(Bytes, Bytes)>;
+
+    /// As [`StateView::scan`], for more entries than should be in memory at once.
+    fn visit(&self, prefix: &[u8], visitor: &mut dyn FnMut(&[u8], &[u8])) {
+        self.scan(prefix).iter().for_each(|(key, value)| visitor(key, value));
+    }
 }
 
 /// What a step may look up on its node.
@@ -113,6 +118,11 @@ pub trait Environment {
     }
     /// Whether every node removes the stored rest of a lock at its renewal.
     fn allows_lock_rests(&self) -> bool {
+        true
+    }
+
+    /// Whether every node can load a million waiting jobs, and why they have failed.
+    fn allows_large_queues(&self) -> bool {
         true
     }
 }
@@ -163,6 +173,9 @@ pub trait Machine: Sized {
     fn allow_lock_ends(&mut self) {}
     /// Lets it store how much is left of the locks that it has taken over.
     fn allow_lock_rests(&mut self) {}
+    /// Raises the limits of queues, and lets them store why jobs have failed.
+    fn allow_large_queues(&mut self) {}
+
     /// Lets it store which letters wait, and why jobs died.
     fn allow_letters(&mut self) {}
 

@@ -11,29 +11,36 @@
 //!        waiting
 //! ```
 
+mod allowance;
 mod countdown;
-mod dead;
-mod deaths;
 mod dropped;
 pub mod exchange;
+mod exchanging;
 mod ledger;
 mod lettered;
 mod letters;
 mod loading;
 mod members;
+mod offsets;
+mod operating;
+mod pace;
 mod presets;
+mod reasons;
 mod request;
 mod runs;
 pub mod schedule;
 mod stored;
 
+pub(crate) use allowance::{Allowance, COORDINATOR_DEAD_RANGES_MAX, COORDINATOR_REASONS_MAX};
 pub(crate) use loading::Stored;
+
 pub(crate) use presets::Presets;
 pub use request::{
-    Answer, Beat, Configure, DeadChange, Definition, JobPage, JobState, LetterChange, LetterPage,
-    LetterRange, Listed, Progress, Request, Status,
+    Answer, Beat, Configure, DeadChange, Definition, DelayedChange, JobPage, JobState,
+    LetterChange, LetterPage, LetterRange, Listed, Progress, Request, Saved, SavedState, Status,
+    WaitingJob,
 };
-pub use stored::{Death, Dropped, definitions};
+pub use stored::{Delay, Dropped, Failure, definitions};
 
 use crate::changes::Change;
 use crate::error::GroupError;
@@ -41,30 +48,19 @@ use crate::machine::Now;
 use crate::message::Message;
 use crate::request::{CommittedOffset, Described, Partition, PhaseName};
 use crate::shared::LEAVES;
+use allowance::{Fill, QUEUE_DEAD_RANGES_MAX};
 use countdown::Countdown;
-use deaths::Deaths;
-use dlog_core::limits::MIB;
 use dlog_core::queue::settings::DEAD_LETTER;
 use dlog_core::queue::{KIND, Settings, check_topics};
 use dlog_core::{MonotonicTime, TopicId};
-use exchange::{Buried, Exchange, Exchanged, Offer, Refused, Setter, Span, Verdict};
-use ledger::{Ledger, Take};
+use exchange::{Buried, Setter, Span};
+use ledger::Ledger;
 use letters::Letters;
 use members::Members;
+use reasons::Reasons;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use stored::Held;
 
-/// With more bytes of runs in a queue, or in all queues of a coordinator, only retries are handed
-/// out.
-const QUEUE_BYTES_MAX: usize = 8 * MIB;
-pub(crate) const COORDINATOR_BYTES_MAX: usize = 64 * MIB;
-/// With more ranges of dead jobs in a queue, or in all queues of a coordinator, further ones are
-/// dropped.
-const QUEUE_DEAD_RANGES_MAX: usize = 250_000;
-pub(crate) const COORDINATOR_DEAD_RANGES_MAX: usize = 1_000_000;
-/// With more reasons of deaths in all queues of a coordinator, each keeps only as many as it has.
-pub(crate) const COORDINATOR_DEATHS_MAX: usize = 200_000;
 /// The most ranges of jobs in one request or answer.
 pub const PAGE_RANGES_MAX: usize = 10_000;
 
@@ -85,7 +81,9 @@ struct Step<'a> {
     setter: &'a Setter,
     keeps_dead: bool,
     stores_lock_ends: bool,
-    deaths: Vec<Death>,
+    shares_timers: bool,
+    deaths: Vec<Failure>,
+    failures: Vec<Failure>,
 }
 
 /// Invariant: `bytes` and `dead_ranges` are the sums of the ledgers'.
@@ -99,21 +97,18 @@ pub(crate) struct Queue {
     letters: Letters,
     /// The letters that are being sent back, and until when.
     claims: BTreeMap<Span, MonotonicTime>,
-    deaths: Deaths,
+    deaths: Reasons,
+    /// Those of the deliveries after which jobs have waited for another.
+    failures: Reasons,
     dropped: Dropped,
-    pub(crate) stores_letters: bool,
-    /// Whether the coordinator lets it keep the reasons of further deaths.
-    pub(crate) may_keep_deaths: bool,
-    pub(crate) stores_lock_ends: bool,
-    pub(crate) stores_lock_rests: bool,
+    pub(crate) allowance: Allowance,
     /// It runs from the load until no lock of that time is left.
     countdown: Option<Countdown>,
     /// Its locks have begun again at its load, and wait for a wall clock that can be trusted.
     has_restarted_locks: bool,
     /// Some delays may have been loaded or begun without the agreed time.
     has_unagreed_delays: bool,
-    /// Whether the coordinator lets it keep further dead jobs.
-    pub(crate) may_keep_dead: bool,
+
     /// The ledgers that may have changed in this step.
     touched: BTreeSet<Partition>,
     /// Nothing is due before this, so that a step needn't visit all ledgers and members.
@@ -185,16 +180,14 @@ impl Queue {
             dead_ranges: 0,
             letters: Letters::new(name),
             claims: BTreeMap::new(),
-            deaths: Deaths::default(),
+            deaths: Reasons::new(stored::DEATHS),
+            failures: Reasons::new(stored::FAILURES),
             dropped: Dropped::default(),
-            stores_letters: false,
-            may_keep_deaths: false,
-            stores_lock_ends: false,
-            stores_lock_rests: false,
+            allowance: Allowance::default(),
             countdown: None,
             has_restarted_locks: false,
             has_unagreed_delays: false,
-            may_keep_dead: false,
+
             touched: BTreeSet::new(),
             next_tick: None,
             takes: 0,
@@ -209,6 +202,7 @@ impl Queue {
         work: impl FnOnce(&mut Ledger, &mut Step<'_>) -> T,
     ) -> T {
         let keeps_dead = self.keeps_dead();
+        let shares_timers = self.fill() >= Fill::NearlyFull;
         let ledger =
             self.ledgers.entry(partition).or_insert_with(|| Ledger::new(partition, 0, None));
         let Definition { settings, setter, .. } = &self.definition;
@@ -220,17 +214,26 @@ impl Queue {
             settings,
             setter,
             keeps_dead,
-            stores_lock_ends: self.stores_lock_ends,
+            stores_lock_ends: self.allowance.stores_lock_ends,
+            shares_timers,
             deaths: Vec::new(),
+            failures: Vec::new(),
         };
-        self.bytes -= ledger.runs.bytes;
+        self.bytes -= ledger.bytes(&self.name);
         self.dead_ranges -= ledger.dead.len();
         let result = work(ledger, &mut step);
-        self.bytes += ledger.runs.bytes;
+        self.bytes += ledger.bytes(&self.name);
         self.dead_ranges += ledger.dead.len();
-        if self.stores_letters {
-            for death in step.deaths.into_iter() {
-                self.deaths.note(turn.changes, &self.name, death, self.may_keep_deaths);
+        let Step { deaths, failures, .. } = step;
+        let Allowance { stores_letters, is_large, may_keep_reasons, .. } = self.allowance;
+        if stores_letters {
+            for death in deaths {
+                self.deaths.note(turn.changes, &self.name, death, may_keep_reasons);
+            }
+        }
+        if is_large {
+            for failure in failures {
+                self.failures.note(turn.changes, &self.name, failure, may_keep_reasons);
             }
         }
         self.touched.insert(partition);
@@ -301,124 +304,9 @@ impl Queue {
         self.drop_topics(turn, |_| true);
         self.letters.delete(turn.changes);
         self.deaths.delete(turn.changes, &self.name);
+        self.failures.delete(turn.changes, &self.name);
         turn.changes
             .extend((self.dropped.count > 0).then(|| (stored::dropped_key(&self.name), None)));
-    }
-
-    /// `has_room` says whether the coordinator may keep more runs.
-    pub(crate) fn exchange(
-        &mut self,
-        turn: &mut Turn<'_>,
-        mut exchange: Exchange,
-        has_room: bool,
-    ) -> Exchanged {
-        let Exchange { holder, round, unanswered, .. } = exchange;
-        if unanswered > 0 {
-            // An attempt that arrives late must leave the locks of its successors alone.
-            let is_earlier = |of: u32| (1..=unanswered).contains(&round.wrapping_sub(of));
-            self.with_each(turn, |ledger, step| {
-                ledger.settle_all(step, holder, is_earlier, Verdict::GiveBack)
-            });
-        }
-        let refused = self.settle(turn, &exchange);
-        if exchange.leaves {
-            self.with_each(turn, |ledger, step| {
-                ledger.settle_all(step, holder, |_| true, Verdict::Release)
-            });
-        }
-        exchange.offers.retain(|offer| self.definition.topics.contains(&offer.name));
-        self.takes = self.takes.wrapping_add(usize::from(exchange.count > 0));
-        // A plain rotation would always give the same partition to each of a few nodes that take
-        // turns.
-        let first =
-            crc32c::crc32c(&self.takes.to_le_bytes()) as usize % exchange.offers.len().max(1);
-        exchange.offers.rotate_left(first);
-
-        let Settings { is_committed, lock, deliveries, delay_max, .. } = self.definition.settings;
-        let may_grow = has_room && !self.is_full();
-        let end = |offer: &Offer| {
-            if !may_grow {
-                0
-            } else if is_committed {
-                offer.stable_end
-            } else {
-                offer.span.end
-            }
-        };
-        let mut take = Take {
-            held: Held { holder, round, until_ms: None, rest_ms: None },
-            wanted: exchange.count.into(),
-            locks: Vec::new(),
-        };
-        let mut has_jobs = false;
-        for offer in &exchange.offers {
-            self.with(turn, offer.span.partition(), |ledger, step| {
-                ledger.note_log_start(step, offer);
-                has_jobs |= ledger.has_jobs(step, end(offer));
-                ledger.lock_retries(step, &mut take);
-            });
-        }
-        for offer in &exchange.offers {
-            if has_jobs && take.wanted > 0 {
-                self.with(turn, offer.span.partition(), |ledger, step| {
-                    ledger.lock_new(step, &mut take, end(offer))
-                });
-            }
-        }
-        let topics = self.definition.topics.iter().cloned().collect();
-        let lock_ms = lock.as_millis() as u32;
-        let delay_max_ms = delay_max.as_millis() as u32;
-        Exchanged {
-            refused,
-            locks: take.locks,
-            has_jobs,
-            topics,
-            lock_ms,
-            deliveries,
-            is_committed,
-            delay_max_ms,
-        }
-    }
-
-    fn settle(
-        &mut self,
-        turn: &mut Turn<'_>,
-        Exchange { settlements, is_kafka, .. }: &Exchange,
-    ) -> Vec<Refused> {
-        let mut refused = Vec::new();
-        let mut stopped = BTreeSet::new();
-        if *is_kafka {
-            for (number, settlement) in (0..).zip(settlements) {
-                let span = settlement.span;
-                let is_forbidden =
-                    settlement.verdict() == Verdict::Renew && !self.definition.settings.renews;
-                let fits = self
-                    .ledgers
-                    .get(&span.partition())
-                    .is_some_and(|ledger| ledger.refused(settlement).is_empty());
-                if (is_forbidden || !fits) && stopped.insert(span.partition()) {
-                    refused.push(Refused { number, span });
-                }
-            }
-        }
-        for (number, settlement) in (0..).zip(settlements) {
-            let partition = settlement.span.partition();
-            let offsets = match self.ledgers.get(&partition) {
-                _ if stopped.contains(&partition) => continue,
-                None => vec![settlement.span.offsets()],
-                Some(ledger) => {
-                    let offsets = ledger.refused(settlement);
-                    self.with(turn, partition, |ledger, step| ledger.settle(step, settlement));
-                    offsets
-                }
-            };
-            refused.extend(
-                offsets
-                    .into_iter()
-                    .map(|offsets| Refused { number, span: Span::new(partition, offsets) }),
-            );
-        }
-        refused
     }
 
     pub(crate) fn buried(
@@ -439,69 +327,12 @@ impl Queue {
         self.dead_ranges + self.letters.len()
     }
 
-    pub(crate) fn deaths(&self) -> usize {
-        self.deaths.0.len()
+    pub(crate) fn reasons(&self) -> usize {
+        self.deaths.entries.len() + self.failures.entries.len()
     }
 
     fn keeps_dead(&self) -> bool {
-        self.may_keep_dead && self.dead_ranges() < QUEUE_DEAD_RANGES_MAX
-    }
-
-    pub(crate) fn jobs(
-        &self,
-        now: MonotonicTime,
-        state: JobState,
-        (first, offset): (Partition, u64),
-    ) -> JobPage {
-        let from = |partition: &Partition| if *partition == first { offset } else { 0 };
-        let mut all =
-            self.ledgers.range(first..).flat_map(|(it, ledger)| ledger.list(state, from(it), now));
-        let jobs = all.by_ref().take(PAGE_RANGES_MAX).collect();
-        JobPage { jobs, next: all.next().map(|listed| listed.span), keeps_dead: self.keeps_dead() }
-    }
-
-    /// Returns the number of jobs that have changed.
-    pub(crate) fn change_dead(
-        &mut self,
-        turn: &mut Turn<'_>,
-        change: DeadChange,
-        spans: &[Span],
-    ) -> u64 {
-        let mut count = 0;
-        for span in spans {
-            if self.ledgers.contains_key(&span.partition()) {
-                count += self.with(turn, span.partition(), |it, step| {
-                    it.change_dead(step, span.offsets(), change)
-                });
-            }
-        }
-        count
-    }
-
-    /// Returns the number of jobs that were finished.
-    pub(crate) fn discard_delayed(
-        &mut self,
-        turn: &mut Turn<'_>,
-        spans: &[Span],
-        new_in: &BTreeMap<TopicId, String>,
-    ) -> u64 {
-        let mut count = 0;
-        for span in spans {
-            if new_in
-                .get(&TopicId(span.topic))
-                .is_some_and(|name| self.definition.topics.contains(name))
-            {
-                self.with(turn, span.partition(), |ledger, step| {
-                    ledger.make_waiting(step, span.end)
-                });
-            }
-            if self.ledgers.contains_key(&span.partition()) {
-                count += self.with(turn, span.partition(), |ledger, step| {
-                    ledger.finish_waiting(step, span.offsets())
-                });
-            }
-        }
-        count
+        self.allowance.may_keep_dead && self.dead_ranges() < QUEUE_DEAD_RANGES_MAX
     }
 
     pub(crate) fn beat(&mut self, now: MonotonicTime, beat: Beat) -> Result<Answer, GroupError> {
@@ -566,7 +397,7 @@ impl Queue {
     fn count_down(&mut self, turn: &mut Turn<'_>) {
         let now = turn.now.monotonic;
         if let Some(countdown) = self.countdown.take_if(|countdown| countdown.store_at <= now)
-            && self.stores_lock_rests
+            && self.allowance.stores_lock_rests
         {
             let mut has_locks = false;
             self.with_each(turn, |ledger, step| {
@@ -580,21 +411,28 @@ impl Queue {
         }
     }
 
-    fn is_full(&self) -> bool {
-        self.bytes >= QUEUE_BYTES_MAX
+    fn fill(&self) -> Fill {
+        self.allowance.fill(self.bytes)
     }
 
-    pub(crate) fn status(&self, now: MonotonicTime, coordinator_bytes: usize) -> Status {
+    fn progress(&self, ledger: &Ledger, now: MonotonicTime) -> Progress {
+        let mut progress = ledger.progress(now);
+        if let Some(first) = progress.first_delayed.as_mut().filter(|it| it.deliveries > 0) {
+            first.reason = self.failures.of(first.job, first.deliveries).map(str::to_owned);
+        }
+        progress
+    }
+
+    pub(crate) fn status(&self, now: MonotonicTime) -> Status {
         Status {
             definition: self.definition.clone(),
             partitions: self
                 .ledgers
                 .iter()
-                .map(|(partition, ledger)| (*partition, ledger.progress(now)))
+                .map(|(partition, ledger)| (*partition, self.progress(ledger, now)))
                 .collect(),
-            is_full: self.is_full() || coordinator_bytes >= COORDINATOR_BYTES_MAX,
-            is_half_full: self.bytes >= QUEUE_BYTES_MAX / 2
-                || coordinator_bytes >= COORDINATOR_BYTES_MAX / 2,
+            is_full: self.fill() >= Fill::Full,
+            is_half_full: self.fill() >= Fill::Half,
             dropped: self.dropped,
             remembered: self.letters.remembered,
             first_letters: self.first_letters(),

@@ -42,7 +42,7 @@ pub fn apply<E: Display>(
 /// # Errors
 /// [`StorageError`] if the store can't be read.
 pub fn take(store: &impl StateStore) -> Result<(LogIndex, StateImage), StorageError> {
-    Ok((store.applied(), StateImage::of_entries(store.scan(b"")?)))
+    Ok((store.applied(), StateImage::of_visited(|visitor| store.visit(b"", visitor))?))
 }
 
 /// The result of [`install`].

@@ -22,6 +22,7 @@ NAMES = (
     "Copies",
     "Defaults",
     "DelayedJobs",
+    "UnfinishedJobs",
     "Replicas",
     "Leaders",
     "Queues",

@@ -206,6 +206,8 @@ pub struct Counts {
     pub ordered_jobs: u64,
     /// How often a leader has locked a job that wasn't due.
     pub jobs_withheld: u64,
+    /// Delayed jobs that an operator has made due.
+    pub jobs_hurried: u64,
     /// Transactions that coordinators have committed.
     pub commits: u64,
     /// Those that they have aborted on request, or for a new epoch.

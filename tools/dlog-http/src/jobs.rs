@@ -4,19 +4,22 @@ use super::problem::Problem;
 use super::response::{HttpResponse, HttpResult};
 use super::routes::Call;
 use super::topics::parsed_within;
+use dlog_client::Error;
 use dlog_client::v1::JobState;
 use dlog_core::limits::{KIB, MIB};
 use dlog_format::show::queue::{ListedJobJson, ReportJson};
-use dlog_jobs::{Change, Goal, Jobs, Known, Plan, Reasons, Report};
+use dlog_jobs::{Change, Delayed, Goal, Job, Jobs, Known, Plan, Reasons, Report, SOONEST_MAX};
 use serde::{Deserialize, Serialize};
 use std::time::Instant;
 use utoipa::ToSchema;
 
-pub const STATES: &[&str] = &["dead", "delayed", "locked", "dying"];
-pub const ORDERS: &[&str] = &["offset", "newest"];
-pub const DISCARDED_STATES: &[&str] = &["dead", "delayed"];
+pub const STATES: &[&str] = &["dead", "delayed", "locked", "dying", "ready"];
+pub const ORDERS: &[&str] = &["offset", "newest", "due"];
+pub const CHANGED_STATES: &[&str] = &["dead", "delayed"];
 pub const LIMIT_MAX: u32 = 200;
 pub const VALUE_BYTES_MAX: u32 = 16 * KIB as u32;
+/// The most ranges of delayed jobs that one request keeps in memory.
+const RANGES_MAX: usize = 100_000;
 /// Enough for about 300,000 ranges of jobs.
 const PLAN_BYTES_MAX: usize = 8 * MIB;
 
@@ -27,7 +30,7 @@ pub struct JobListJson<'a> {
     /// Whether there is a further page
     more: bool,
     /// Whether jobs may be missing, since their topics are forbidden, their letters can't be read,
-    /// their reasons are unknown, or the backlog was too long to be searched for delays
+    /// their reasons are unknown, or there were too many to be searched
     incomplete: bool,
     /// With order=newest: the reasons of all dead jobs, the most frequent first
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -59,48 +62,146 @@ struct PlanJson {
     plan: String,
 }
 
+/// Which of the listed jobs a page has.
+struct Filter {
+    key: Option<String>,
+    search: Option<String>,
+    /// Whether they are only offsets that may have ready jobs.
+    is_of_ready: bool,
+}
+
+impl Filter {
+    fn needs_records(&self) -> bool {
+        self.key.is_some() || self.search.is_some()
+    }
+
+    fn passes(&self, job: &Job) -> bool {
+        let key = job.record.as_ref().and_then(|record| record.key.as_deref());
+        let value = job.record.as_ref().and_then(|record| record.value.as_deref());
+        let has_text = |text: &String| {
+            key.into_iter()
+                .chain(value)
+                .any(|it| memchr::memmem::find(it, text.as_bytes()).is_some())
+        };
+        (!self.is_of_ready || job.is_ready())
+            && self.key.as_ref().is_none_or(|wanted| key == Some(wanted.as_bytes()))
+            && self.search.as_ref().is_none_or(has_text)
+    }
+}
+
+#[derive(Default)]
+struct Page {
+    jobs: Vec<Job>,
+    more: bool,
+    is_incomplete: bool,
+}
+
+/// Which part of the jobs that pass is wanted.
+#[derive(Clone, Copy)]
+struct Window {
+    skip: u64,
+    limit: usize,
+    value_max: usize,
+}
+
+async fn page(
+    all: &mut Jobs,
+    filter: &Filter,
+    mut window: Window,
+    end: Instant,
+) -> Result<Page, Error> {
+    if !filter.needs_records() && !filter.is_of_ready {
+        all.skip(window.skip).await?;
+        let jobs = all.page(window.limit, Some(window.value_max)).await?;
+        return Ok(Page { jobs, more: all.next().await?.is_some(), is_incomplete: false });
+    }
+    let mut page = Page::default();
+    while Instant::now() < end {
+        let some = all.page(LIMIT_MAX as usize, Some(VALUE_BYTES_MAX as usize)).await?;
+        if some.is_empty() {
+            return Ok(page);
+        }
+        page.is_incomplete |= filter.needs_records()
+            && !filter.is_of_ready
+            && some.iter().any(|job| job.record.is_none());
+        for mut job in some.into_iter().filter(|job| filter.passes(job)) {
+            if window.skip > 0 {
+                window.skip -= 1;
+            } else if page.jobs.len() < window.limit {
+                job.shorten(Some(window.value_max));
+                page.jobs.push(job);
+            } else {
+                return Ok(Page { more: true, ..page });
+            }
+        }
+    }
+    Ok(Page { is_incomplete: true, ..page })
+}
+
 pub async fn list(mut call: Call) -> HttpResult {
     let queue = call.name_in_path_or_query("queue")?;
-    let state = match call.query.choice("state", STATES)? {
-        "delayed" => JobState::Delayed,
-        "locked" => JobState::Locked,
-        "dying" => JobState::Dying,
-        _ => JobState::Dead,
-    };
+    let state = call.query.choice("state", STATES)?;
     let skip = u64::from(call.query.number("skip", 0..=u32::MAX)?.unwrap_or(0));
     let limit = call.query.number("limit", 1..=LIMIT_MAX)?.unwrap_or(50);
     let value_max = call.query.number("value_max", 0..=VALUE_BYTES_MAX)?.unwrap_or(KIB as u32);
-    let is_newest_first = call.query.choice("order", ORDERS)? == "newest";
+    let order = call.query.choice("order", ORDERS)?;
     let reason = call.query.one("reason")?;
+    let filter = Filter {
+        key: call.query.one("key")?,
+        search: call.query.one("search")?,
+        is_of_ready: state == "ready",
+    };
     call.query.end()?;
-    let needs_all = is_newest_first || reason.is_some();
-    if needs_all && state != JobState::Dead {
+    let is_newest_first = order == "newest";
+    if (is_newest_first || reason.is_some()) && state != "dead" {
         return Err(Problem::invalid("order=newest and reason apply only to state=dead"));
     }
-    let enough = if needs_all { u64::MAX } else { skip + u64::from(limit) + 1 };
-    let mut known = Known::find(&call.admin(), &queue, state, enough).await?;
-    let counted = is_newest_first.then(|| known.reasons());
-    let mut left_out = reason.and_then(|reason| known.keep_reason(&reason));
-    if state == JobState::Delayed && known.count() < enough {
-        left_out = known.add_unexamined(&call.caller.client, None).await?;
+    let enough = skip + u64::from(limit) + 1;
+    if order == "due"
+        && (state != "delayed" || filter.needs_records() || enough > SOONEST_MAX.into())
+    {
+        return Err(Problem::invalid(format!(
+            "order=due lists the first {SOONEST_MAX} jobs of state=delayed, without key and search"
+        )));
     }
     let client = &call.caller.client;
-    let hidden = known.hidden;
+    let needs_all = is_newest_first || reason.is_some() || filter.needs_records();
+    let admin = call.admin();
+    let find =
+        |state| Known::find(&admin, &queue, state, if needs_all { u64::MAX } else { enough });
+    let (mut known, mut left_out) = match state {
+        "delayed" if order == "due" => {
+            Known::find_delayed(client, &queue, Delayed::Soonest(enough as u32)).await?
+        }
+        "delayed" => {
+            let ranges = if needs_all { RANGES_MAX } else { RANGES_MAX.min(enough as usize) };
+            Known::find_delayed(client, &queue, Delayed::First(ranges)).await?
+        }
+        "ready" => (Known::find_ready(client, &queue).await?, None),
+        "locked" => (find(JobState::Locked).await?, None),
+        "dying" => (find(JobState::Dying).await?, None),
+        _ => (find(JobState::Dead).await?, None),
+    };
+    let counted = is_newest_first.then(|| known.reasons());
+    left_out = left_out.or(reason.and_then(|reason| known.keep_reason(&reason)));
+    let is_hidden = known.hidden > 0;
+    let is_cut = known.has_more;
     let mut all = if is_newest_first {
         Jobs::open_newest_first(client, known).await
     } else {
         Jobs::open(client, known).await
     };
-    all.skip(skip).await?;
-    let page = all.page(limit as usize, Some(value_max as usize)).await?;
-    let more = all.next().await?.is_some();
+    let window = Window { skip, limit: limit as usize, value_max: value_max as usize };
+    let end = Instant::now() + call.timeout / 6;
+    let Page { jobs, more, is_incomplete } = page(&mut all, &filter, window, end).await?;
     let reasons = |Reasons { counts, .. }| {
         counts.into_iter().map(|(reason, jobs)| ReasonJson { reason, jobs }).collect()
     };
+    let is_unread = all.failure.is_some() || left_out.is_some() || (is_cut && !more);
     Ok(HttpResponse::json(&JobListJson {
-        jobs: page.iter().map(ListedJobJson::new).collect(),
+        jobs: jobs.iter().map(ListedJobJson::new).collect(),
         more,
-        incomplete: hidden > 0 || all.failure.is_some() || left_out.is_some(),
+        incomplete: is_incomplete || is_hidden || is_unread,
         without_reason: counted.as_ref().map(|counted| counted.without),
         reasons: counted.map(reasons),
     }))
@@ -108,11 +209,12 @@ pub async fn list(mut call: Call) -> HttpResult {
 
 pub async fn retry(mut call: Call) -> HttpResult {
     let overwrites = call.query.switch("overwrite")?;
-    change(call, Goal::Retry, overwrites).await
+    let is_delayed = call.query.choice("state", CHANGED_STATES)? == "delayed";
+    change(call, if is_delayed { Goal::RetryDelayed } else { Goal::Retry }, overwrites).await
 }
 
 pub async fn discard(mut call: Call) -> HttpResult {
-    let is_delayed = call.query.choice("state", DISCARDED_STATES)? == "delayed";
+    let is_delayed = call.query.choice("state", CHANGED_STATES)? == "delayed";
     change(call, if is_delayed { Goal::DiscardDelayed } else { Goal::Discard }, false).await
 }
 
@@ -125,7 +227,7 @@ async fn change(mut call: Call, goal: Goal, overwrites: bool) -> HttpResult {
     let is_dry_run = call.query.switch("dry_run")?;
     let is_planned = call.query.switch("planned")?;
     let reason = call.query.one("reason")?;
-    if reason.is_some() && (!is_all || goal == Goal::DiscardDelayed) {
+    if reason.is_some() && (!is_all || goal.is_of_delayed()) {
         return Err(Problem::invalid(
             "reason chooses among all dead jobs: it needs all=true, and no state=delayed",
         ));
@@ -158,6 +260,7 @@ async fn change(mut call: Call, goal: Goal, overwrites: bool) -> HttpResult {
         is_dry_run,
         overwrites,
         is_stopped,
+        ranges_max: RANGES_MAX,
     };
     match change.run(&mut report).await {
         Err(error) if report.count() == 0 || (is_planned && is_dry_run) => return Err(error.into()),

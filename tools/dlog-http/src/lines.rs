@@ -161,7 +161,7 @@ impl Progress {
             }
             self.lines += 1;
         }
-        common.apply(&mut given);
+        self.tally.warn(common.apply(&mut given));
         let results = write::append(call, &given).await;
         for ((result, line), (_, record)) in results.iter().zip(numbers).zip(&given) {
             let bytes: usize = record.key.iter().chain(&record.value).map(Bytes::len).sum();

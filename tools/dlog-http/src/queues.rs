@@ -82,6 +82,9 @@ struct NewSettingsJson {
     /// The longest delay that a producer may set; 0 ignores delays
     #[schema(maximum = 604800000, nullable = false)]
     delay_max_ms: Option<u64>,
+    /// Hand out no jobs
+    #[schema(nullable = false)]
+    paused: Option<bool>,
     #[schema(inline, nullable = false)]
     isolation: Option<IsolationJson>,
 }
@@ -142,6 +145,7 @@ pub async fn describe(mut call: Call) -> HttpResult {
 }
 
 pub async fn put(mut call: Call) -> HttpResult {
+    let name = call.name_in_path_or_query("queue")?;
     let ChangeJson { topics, from, settings: new } =
         parsed_within(&mut call, BODY_BYTES_MAX).await?;
     if from.is_some() && topics.is_empty() {
@@ -159,6 +163,7 @@ pub async fn put(mut call: Call) -> HttpResult {
     settings.dead_letter = new.dead_letter;
     settings.remembers_dead = new.remember_dead;
     settings.ordered = new.ordered;
+    settings.paused = new.paused;
     settings.delay_max = new.delay_max_ms.map(Duration::from_millis);
     settings.isolation = new.isolation.map(|isolation| match isolation {
         IsolationJson::Committed => Isolation::Committed,
@@ -166,11 +171,13 @@ pub async fn put(mut call: Call) -> HttpResult {
     });
     settings.from = (!topics.is_empty()).then(|| from.start());
     match Vec::from_iter(topics.iter().map(String::as_str)).as_slice() {
-        [] => call.admin().alter_queue(call.name(), &[], &settings).await?,
-        topics => call.admin().ensure_queue(call.name(), topics, &settings).await?,
+        [] => call.admin().alter_queue(&name, &[], &settings).await?,
+        topics => call.admin().ensure_queue(&name, topics, &settings).await?,
     }
     // The change is made, whatever becomes of its description.
-    describe(call).await.map_err(|_| Problem::timed_out(Outcome::Unknown))
+    let described = call.admin().describe_queue(&name).await;
+    let described = described.map_err(|_| Problem::timed_out(Outcome::Unknown))?;
+    Ok(HttpResponse::json(&QueueJson::new(&described)))
 }
 
 /// A take must end with its client, or it would lock a job that nobody gets.

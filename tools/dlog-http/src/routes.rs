@@ -93,6 +93,7 @@ routes! {
     GET    "group"                                             Read   cluster::group,     describe_group_by_query;
     POST   "group/seek"                                        Change super::seek::seek,  seek_group;
     GET    "queue"                                             Read   queues::describe,   describe_queue_by_query;
+    PUT    "queue"                                             Change queues::put,        put_queue_by_query;
     GET    "queue/jobs"                                        Read   jobs::list,         list_jobs_by_query;
     POST   "queue/retry"                                       Change jobs::retry,        retry_jobs_by_query;
     POST   "queue/discard"                                     Change jobs::discard,      discard_jobs_by_query;

@@ -12,7 +12,7 @@ use dlog_client::{Codec, Delivered, Error, Offset, Outcome, Record, Stage, Times
 use dlog_core::batch::BatchError;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::{BatchBuilder, ProducerId, ProducerSequence, TopicId};
-use dlog_format::records::schedule::Schedule;
+use dlog_format::records::schedule::{self, Schedule};
 use dlog_format::show::kv::end_conflict_text;
 use dlog_format::units;
 use dlog_memory::heavy;
@@ -43,13 +43,15 @@ impl Common {
         Ok(Common { schedule: Some(Schedule::At(now.plus(delay))), ..self })
     }
 
-    pub fn apply(self, given: &mut [NewRecord]) {
-        for (partition, record) in given {
+    /// Returns a warning if a record's time looks like a mistake.
+    pub fn apply(self, given: &mut [NewRecord]) -> Option<String> {
+        for (partition, record) in given.iter_mut() {
             *partition = self.partition.or(*partition);
             if let Some(schedule) = self.schedule {
                 schedule.apply(record);
             }
         }
+        given.iter().find_map(|(_, record)| schedule::warning_of(record))
     }
 }
 
@@ -62,6 +64,10 @@ pub struct ProducerJson {
 #[schema(as = Written)]
 pub struct WrittenJson {
     results: Vec<ResultJson>,
+    /// What looks like a mistake, although the records were written
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    warning: Option<String>,
 }
 
 /// Returns a new producer id.
@@ -149,13 +155,12 @@ async fn append_body(
         Layout::Document(unit) => input::document(&body, unit)?,
         Layout::Lines(format) => format.records(&body)?,
     };
-    common.timed(call).await?.apply(&mut given);
+    let warning = common.timed(call).await?.apply(&mut given);
     if let Some(place) = if_end {
-        return answer(
-            &append_if(call, given, place, sequence.map(|(_, sequence)| sequence)).await?,
-        );
+        let sequence = sequence.map(|(_, sequence)| sequence);
+        return answer(&append_if(call, given, place, sequence).await?, warning);
     }
-    answer(&match sequence {
+    let results = match sequence {
         Some((partition, sequence)) if !given.is_empty() => {
             let count = given.len() as u64;
             let first = append_once(call, given, partition, sequence).await;
@@ -168,7 +173,8 @@ async fn append_body(
                 .collect()
         }
         _ => append(call, &given).await,
-    })
+    };
+    answer(&results, warning)
 }
 
 /// Appends records through the caller's producer, whose own retries create no duplicates.
@@ -270,10 +276,10 @@ pub fn may_be_written(result: &Result<Delivered, Problem>) -> bool {
     !result.as_ref().is_err_and(|problem| problem.outcome() == Outcome::Rejected)
 }
 
-fn answer(results: &Results) -> HttpResult {
+fn answer(results: &Results, warning: Option<String>) -> HttpResult {
     let list = results.iter().map(ResultJson::new).collect();
     match Problem::of_request(results.iter().filter_map(|result| result.as_ref().err())) {
-        None => Ok(HttpResponse::json(&WrittenJson { results: list })),
+        None => Ok(HttpResponse::json(&WrittenJson { results: list, warning })),
         Some(problem) => Err(problem
             .after_writing(results.iter().any(may_be_written))
             .with(Extension::Results(list))),
@@ -289,7 +295,9 @@ mod tests {
         let (acked, refused) =
             (Ok(Delivered { partition: 0, offset: Offset(0) }), Err(Problem::unavailable("no")));
         let status = |results: [&Result<Delivered, Problem>; 2]| {
-            answer(&results.map(Clone::clone).into()).unwrap_or_else(Problem::into_response).status
+            answer(&results.map(Clone::clone).into(), None)
+                .unwrap_or_else(Problem::into_response)
+                .status
         };
         assert_eq!(status([&acked, &acked]), 200);
         assert_eq!(status([&refused, &refused]), 503);

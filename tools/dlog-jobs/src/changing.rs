@@ -1,12 +1,12 @@
-//! [`Change`]: retries or discards dead jobs. A job whose record exists is retried in place, so no
-//! other reader of its topic gets it again.
+//! [`Change`]: retries or discards dead and delayed jobs. A job whose record exists is retried in
+//! place, so no other reader of its topic gets it again.
 
 use crate::choosing::{Name, choose};
 use crate::partitions::Partitions;
 use crate::pass::{Kind, Pass};
 use crate::ranges::{Offsets, inside, joined, length, pair};
 use crate::records::Records;
-use crate::{Known, Plan};
+use crate::{Delayed, Known, Plan};
 use dlog_client::v1::{DeadJobsChange, JobRange, JobState, LetterChange, LetterRange};
 use dlog_client::{Client, Error};
 use std::collections::BTreeSet;
@@ -17,6 +17,14 @@ pub enum Goal {
     Discard,
     /// Gives up jobs that wait for a delivery, in place of dead ones.
     DiscardDelayed,
+    /// Makes those due.
+    RetryDelayed,
+}
+
+impl Goal {
+    pub fn is_of_delayed(self) -> bool {
+        matches!(self, Goal::DiscardDelayed | Goal::RetryDelayed)
+    }
 }
 
 pub struct Change<'a> {
@@ -32,6 +40,8 @@ pub struct Change<'a> {
     pub is_dry_run: bool,
     /// Whether a letter may go back to a compacted topic.
     pub overwrites: bool,
+    /// With about so many ranges of delayed jobs, it stops early.
+    pub ranges_max: usize,
     /// It is asked before each batch of letters.
     pub is_stopped: &'a (dyn Fn() -> bool + Sync),
 }
@@ -68,18 +78,21 @@ impl Change<'_> {
     /// change can be repeated.
     pub async fn run(&self, report: &mut Report) -> Result<Plan, Error> {
         report.dry_run = self.is_dry_run;
-        let state =
-            if self.goal == Goal::DiscardDelayed { JobState::Delayed } else { JobState::Dead };
-        let mut known = Known::find(&self.client.admin(), self.queue, state, u64::MAX).await?;
+        let mut known = if self.goal.is_of_delayed() {
+            let wanted = self.jobs.map_or(Delayed::First(self.ranges_max), Delayed::Named);
+            let (known, left_out) = Known::find_delayed(self.client, self.queue, wanted).await?;
+            report.problems.extend(left_out);
+            known
+        } else {
+            Known::find(&self.client.admin(), self.queue, JobState::Dead, u64::MAX).await?
+        };
         if let Some(reason) = self.reason {
             report.problems.extend(known.keep_reason(reason));
             if known.count() == 0 {
                 report.problems.push("no dead job has exactly this reason".to_owned());
             }
         }
-        if self.goal == Goal::DiscardDelayed {
-            report.problems.extend(known.add_unexamined(self.client, self.jobs).await?);
-        }
+
         let includes_new = known.has_unexamined;
         if let Some(names) = self.jobs {
             known = choose(self, known, names, &mut report.problems).await?;
@@ -92,8 +105,8 @@ impl Change<'_> {
         if let Some(plan) = self.plan {
             plan.restrict(&mut known);
         }
-        if self.goal == Goal::DiscardDelayed {
-            self.discard_delayed(&known, includes_new, report).await?;
+        if self.goal.is_of_delayed() {
+            self.change_delayed(&known, includes_new, report).await?;
             return Ok(Plan::of(&known));
         }
         // This comes before any change, so that the letters of jobs that die again are left alone.
@@ -133,23 +146,32 @@ impl Change<'_> {
     }
 
     pub(crate) fn discards(&self) -> bool {
-        self.goal != Goal::Retry
+        matches!(self.goal, Goal::Discard | Goal::DiscardDelayed)
     }
 
-    async fn discard_delayed(
+    async fn change_delayed(
         &self,
         known: &Known,
         includes_new: bool,
         report: &mut Report,
     ) -> Result<(), Error> {
-        if self.is_dry_run {
-            report.discarded += known.count();
-            return Ok(());
+        let admin = self.client.admin();
+        // The queue's own ranges stay apart, since their number bounds the work of a request.
+        let jobs = if includes_new { &joined(known.jobs.iter().cloned()) } else { &known.jobs };
+        let count = if self.is_dry_run {
+            known.count()
+        } else if self.discards() {
+            admin.discard_jobs(self.queue, jobs, includes_new).await?
+        } else {
+            admin.hurry_jobs(self.queue, jobs, includes_new).await?
+        };
+        if self.discards() {
+            report.discarded += count;
+        } else {
+            report.in_place += count;
         }
-        let jobs = joined(known.jobs.iter().cloned());
-        let discarded = self.client.admin().discard_jobs(self.queue, &jobs, includes_new).await?;
-        report.discarded += discarded;
-        if let missed @ 1.. = known.count().saturating_sub(discarded) {
+        report.interrupted = known.has_more && count > 0;
+        if let missed @ 1.. = known.count().saturating_sub(count) {
             report
                 .problems
                 .push(format!("{missed} jobs no longer waited, and may have been delivered"));

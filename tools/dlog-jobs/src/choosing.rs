@@ -74,11 +74,15 @@ pub async fn choose(
         Some(error) => problems
             .push(format!("{missing} of these jobs may be in letters that can't be read: {error}")),
         None => problems.push(match change.goal {
-            Goal::Retry => format!("{missing} of these jobs are not dead"),
+            Goal::Retry => {
+                format!("{missing} of these jobs are not dead; --delayed retries those that wait")
+            }
             Goal::Discard => {
                 format!("{missing} of these jobs are not dead; --delayed discards those that wait")
             }
-            Goal::DiscardDelayed => format!("{missing} of these jobs are not delayed"),
+            Goal::DiscardDelayed | Goal::RetryDelayed => {
+                format!("{missing} of these jobs are not delayed")
+            }
         }),
     }
     Ok(chosen)

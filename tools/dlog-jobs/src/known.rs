@@ -18,6 +18,13 @@ pub struct Known {
     /// The ends of partitions that can only have the letters of dying jobs, and repeated copies.
     pub empty_tails: Vec<JobRange>,
     pub(crate) deaths: Vec<Death>,
+    /// For delayed jobs: the newest failed deliveries.
+    pub(crate) failures: Vec<Death>,
+    pub(crate) are_delayed: bool,
+    /// For ready jobs: whether the times in their records count.
+    pub(crate) heeds_delays: bool,
+    /// Whether there are more delayed jobs than were asked for.
+    pub has_more: bool,
     /// The number of jobs in topics that the caller may not see.
     pub hidden: u64,
     /// Whether the queue takes some of its delayed jobs for ready ones.

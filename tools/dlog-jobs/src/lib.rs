@@ -18,7 +18,7 @@ mod reasons;
 mod records;
 pub mod redrive;
 mod sender;
-mod unexamined;
+mod waiting;
 
 pub use bookkeeping::{delete_group, without_bookkeeping};
 pub use changing::{Change, Goal, Report};
@@ -29,3 +29,4 @@ pub use plan::Plan;
 pub use ranges::{follows, pair};
 pub use reasons::Reasons;
 pub use sender::compacts;
+pub use waiting::{Delayed, SOONEST_MAX};

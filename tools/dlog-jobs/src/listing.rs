@@ -5,11 +5,14 @@ use crate::partitions::Partitions;
 use crate::ranges::length;
 use crate::reasons::Neighbours;
 use crate::records::Records;
+use crate::waiting::is_hurried;
 use bytes::Bytes;
 use dlog_client::v1::{Death, JobRange};
 use dlog_client::{Client, Error, ErrorCode, Header, Record};
+use dlog_core::queue::deliver_at;
 use dlog_protocol::dead_letter::{self, Origin};
 use std::collections::{BTreeMap, VecDeque};
+use std::time::SystemTime;
 
 /// A record with more is listed as if it were gone.
 const KEY_AND_HEADERS_MAX: usize = 16 * dlog_core::limits::KIB;
@@ -20,6 +23,8 @@ pub struct Job {
     pub place: JobRange,
     pub reason: Option<String>,
     pub died_ms: Option<i64>,
+    /// When a job is due that waits, in milliseconds since the Unix epoch.
+    pub due_ms: Option<i64>,
     pub letter: Option<JobRange>,
     /// False if only its letter tells of it.
     pub is_remembered: bool,
@@ -36,6 +41,11 @@ pub struct Jobs {
     is_newest_first: bool,
     /// The deaths in each partition, the newest first, and their lowest offset.
     deaths: BTreeMap<(u64, u32), (u64, Vec<Death>)>,
+    failures: Vec<Death>,
+    are_delayed: bool,
+    heeds_delays: bool,
+    /// When the times that are left were told.
+    listed_ms: i64,
     unread: Records,
     partitions: Partitions,
     /// Why some letters were not read, so that jobs may be missing.
@@ -44,19 +54,29 @@ pub struct Jobs {
 
 type Key = (u64, u32, u64);
 
+fn now_ms() -> i64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64
+}
+
 fn key(place: &JobRange) -> Key {
     (place.topic_id, place.partition, place.first)
 }
 
 impl Job {
+    /// Whether an offset of [`Known::find_ready`] has a job that is due. It needs its record.
+    pub fn is_ready(&self) -> bool {
+        let is_job = self.record.is_some() || self.place.deliveries.is_some();
+        is_job && self.due_ms.is_none_or(|due_ms| due_ms <= now_ms())
+    }
+
     /// Copies what it keeps of the record, so that a page holds no batches.
-    fn shorten(&mut self, value_max: Option<usize>) {
+    pub fn shorten(&mut self, value_max: Option<usize>) {
         let Some((record, most)) = self.record.take().zip(value_max) else { return };
         let size = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
         let others = size(&record.key)
             + record.headers.iter().map(|it| it.key.len() + size(&it.value)).sum::<usize>();
         let copy = |bytes: Bytes| Bytes::copy_from_slice(&bytes);
-        self.value_bytes = Some(size(&record.value));
+        self.value_bytes.get_or_insert(size(&record.value));
         self.record = (others <= KEY_AND_HEADERS_MAX).then(|| Record {
             timestamp: record.timestamp,
             key: record.key.map(copy),
@@ -110,6 +130,10 @@ impl Jobs {
             ranges,
             is_newest_first: false,
             deaths,
+            failures: known.failures,
+            are_delayed: known.are_delayed,
+            heeds_delays: known.heeds_delays,
+            listed_ms: now_ms(),
             unread,
             partitions,
             failure,
@@ -159,12 +183,24 @@ impl Jobs {
         let death = deaths.and_then(|(_, all)| all.iter().find(has_it));
         place.deliveries =
             place.deliveries.or(death.and_then(|death| death.jobs.as_ref()?.deliveries));
-        let reason = death.map(|death| death.reason.clone());
+        let is_last = |failure: &&Death| {
+            let same = |jobs: &JobRange| {
+                (jobs.topic_id, jobs.partition, jobs.deliveries)
+                    == (place.topic_id, place.partition, place.deliveries)
+            };
+            has_it(failure) && failure.jobs.as_ref().is_some_and(same)
+        };
+        let failure =
+            if place.deliveries > Some(0) { self.failures.iter().find(is_last) } else { None };
+        let reason = death.or(failure).map(|death| death.reason.clone());
+        let left_ms = if self.are_delayed { place.left_ms } else { None };
+        let due_ms = left_ms.map(|left_ms| self.listed_ms.saturating_add_unsigned(left_ms));
         let died_ms = death.map(|death| death.at_ms);
         Ok(Some(Job {
             place,
             reason,
             died_ms,
+            due_ms,
             letter,
             is_remembered: true,
             record: None,
@@ -202,6 +238,7 @@ impl Jobs {
                 place,
                 reason: None,
                 died_ms: None,
+                due_ms: None,
                 letter,
                 is_remembered: false,
                 record: None,
@@ -235,7 +272,16 @@ impl Jobs {
             self.partitions.ask(&self.client, places.collect()).await;
         }
         let own = |job: &Job| (job.is_remembered && value_max.is_some()).then(|| job.place.clone());
-        let keep = |job: &mut Job, record| {
+        let has_times = self.are_delayed || self.heeds_delays;
+        let keep = |job: &mut Job, record: Record| {
+            // After a delivery the backoff counts. Before, neighbours may share an earlier timer.
+            if has_times
+                && job.place.deliveries.unwrap_or(0) == 0
+                && !is_hurried(&job.place)
+                && let Some(Ok(time)) = deliver_at(&record.headers)
+            {
+                job.due_ms = Some(time.0);
+            }
             job.record = Some(record);
             job.shorten(value_max);
         };

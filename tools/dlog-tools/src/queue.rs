@@ -5,6 +5,7 @@ mod dead;
 mod descendants;
 mod jobs;
 mod last_line;
+mod listing;
 mod work;
 
 use super::each::{self, each};
@@ -54,7 +55,7 @@ pub enum QueueCommand {
         /// Wait this long instead of the queue's retry delay, at most 7d
         #[arg(long, value_name = "DURATION", value_parser = units::duration)]
         delay: Option<Duration>,
-        /// Why they have failed, at most 256 bytes; it is kept for a job that dies of this release
+        /// Why they have failed, at most 256 bytes; `dlog queue jobs` shows it
         #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
         reason: String,
     },
@@ -68,12 +69,19 @@ pub enum QueueCommand {
     },
     /// Start the locks of jobs again
     Renew(jobs::Receipts),
-    /// List the jobs that are dead, delayed or locked
-    Jobs(dead::JobsArgs),
-    /// Redeliver dead jobs, each with all its deliveries
+    /// List the jobs that are dead, delayed, ready or locked, with their keys
+    Jobs(listing::JobsArgs),
+    /// Redeliver dead jobs, each with all its deliveries, or run delayed ones now
+    #[command(mut_arg("dead", |dead| dead.required_unless_present("delayed")))]
     Retry {
         #[command(flatten)]
         dead: dead::DeadArgs,
+        /// Run jobs now that wait for their time or for a retry, in place of dead ones: those of
+        /// --job, or else all
+        #[arg(long, conflicts_with_all = ["dead", "reason", "overwrite"])]
+        delayed: bool,
+        #[command(flatten)]
+        confirm: Confirm,
         /// Also send dead letters back to compacted topics, where they replace newer values
         #[arg(long)]
         overwrite: bool,
@@ -131,6 +139,10 @@ pub struct ChangeArgs {
     /// that asks for more is dead. With 0s the queue ignores the header [default: 0s]
     #[arg(long, value_name = "DURATION", value_parser = units::duration)]
     delay_max: Option<Duration>,
+    /// Hand out no jobs; workers can still settle those that they have. --paused=false resumes
+    #[arg(long, value_name = "true|false", value_parser = units::switch)]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    paused: Option<bool>,
     /// The topic that gets copies of dead jobs, or '' for none [default: none]
     #[arg(long, value_name = "TOPIC")]
     dead_letter: Option<String>,
@@ -192,8 +204,9 @@ pub fn run(command: QueueCommand) -> anyhow::Result<Exit> {
             group::run_for(group::GroupCommand::Delete(args), group::Kind::Queue)
         }
         QueueCommand::Describe(args) => runtime::run_until_interrupted(describe(args)),
-        QueueCommand::Jobs(args) => runtime::run_until_interrupted(dead::list(args)),
-        QueueCommand::Retry { dead, overwrite } => dead::retry(&dead, overwrite),
+        QueueCommand::Jobs(args) => runtime::run_until_interrupted(listing::list(args)),
+        QueueCommand::Retry { dead, delayed: true, confirm, .. } => dead::hurry(&dead, confirm),
+        QueueCommand::Retry { dead, overwrite, .. } => dead::retry(&dead, overwrite),
         QueueCommand::Discard { dead, delayed, confirm } => dead::discard(&dead, delayed, confirm),
         QueueCommand::Work(args) => runtime::run(work::work(args)),
         QueueCommand::Take(args) => runtime::run_until_interrupted(jobs::take(args)),
@@ -218,6 +231,7 @@ impl ChangeArgs {
         settings.isolation = self.isolation;
         settings.ordered = self.ordered;
         settings.delay_max = self.delay_max;
+        settings.paused = self.paused;
         // An earlier `--from` was meant for the topics of its own command.
         settings.from =
             (!self.topic.is_empty()).then(|| self.from.unwrap_or(From::Earliest).start());

@@ -6,7 +6,7 @@ use crate::error::GroupError;
 use crate::group::{Caller, Group};
 use crate::machine::{Now, StateView};
 use crate::queue::{
-    Answer, COORDINATOR_BYTES_MAX, COORDINATOR_DEAD_RANGES_MAX, COORDINATOR_DEATHS_MAX, Configure,
+    Allowance, Answer, COORDINATOR_DEAD_RANGES_MAX, COORDINATOR_REASONS_MAX, Configure, JobPage,
     Queue, Request, Turn,
 };
 use crate::request::{CommittedOffset, Partition, PhaseName};
@@ -70,35 +70,35 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         let is_group =
             self.groups.contains_key(request.queue()) || self.shared.contains_key(request.queue());
         let missing = if is_group { GroupError::NotAQueue } else { GroupError::UnknownGroup };
-        let may_keep_dead = self.may_keep_dead();
+        let allowance = self.allowance();
         let queue = self.queues.get_mut(request.queue()).ok_or(missing)?;
-        queue.may_keep_dead = may_keep_dead;
-        (queue.stores_letters, queue.may_keep_deaths) =
-            (self.allows_letters, self.deaths < COORDINATOR_DEATHS_MAX);
-        let has_room = self.queue_bytes < COORDINATOR_BYTES_MAX;
+        queue.allowance = allowance;
         Ok(match request {
             Request::Configure(_) | Request::Define { .. } => {
                 Answer::Defined(queue.definition.clone())
             }
             Request::Preset(_) => return Err(GroupError::QueueExists),
-            Request::Status { .. } => {
-                Answer::Status(queue.status(turn.now.monotonic, self.queue_bytes))
-            }
+            Request::Status { .. } => Answer::Status(queue.status(turn.now.monotonic)),
             Request::Seek { queue: name, topics, positions } => {
                 seek(turn, queue, &name, topics, positions)?
             }
-            Request::Exchange(exchange) => {
-                Answer::Exchanged(queue.exchange(turn, exchange, has_room))
-            }
+            Request::Exchange(exchange) => Answer::Exchanged(queue.exchange(turn, exchange)),
             Request::Jobs { state, from, .. } => {
                 Answer::Jobs(queue.jobs(turn.now.monotonic, state, from))
             }
             Request::ChangeDead { change, spans, .. } => {
                 Answer::Changed(queue.change_dead(turn, change, &spans))
             }
-            Request::DiscardDelayed { spans, new_in, .. } => {
-                Answer::Changed(queue.discard_delayed(turn, &spans, &new_in))
+            Request::ChangeDelayed { change, spans, new_in, .. } => {
+                Answer::Changed(queue.change_delayed(turn, change, &spans, &new_in))
             }
+            Request::Soonest { count, .. } => {
+                let jobs = queue.soonest(turn.now.monotonic, count);
+                Answer::Jobs(JobPage { jobs, next: None, keeps_dead: false })
+            }
+            Request::Failures { .. } => Answer::Failures(queue.failures()),
+            Request::Save { from, .. } => queue.saved(from),
+            Request::Restore { ranges, .. } => Answer::Changed(queue.restore(turn, ranges)?),
             Request::Letters { from, .. } => Answer::Letters(queue.list_letters(from)),
             Request::ChangeLetters { change, ranges, .. } => {
                 Answer::ChangedLetters(queue.change_letters(turn, change, &ranges))
@@ -216,8 +216,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         exists: impl Fn(TopicId) -> bool,
         outcome: &mut Outcome<C>,
     ) {
+        let allowance = self.allowance();
         for queue in self.queues.values_mut() {
-            queue.stores_letters = self.allows_letters;
+            queue.allowance = allowance;
             queue.drop_deleted_topics(&mut turn(now, outcome), |topic| !exists(topic));
         }
     }
@@ -228,22 +229,26 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         pause: Option<Duration>,
         outcome: &mut Outcome<C>,
     ) {
-        let may_keep_dead = self.may_keep_dead();
+        let allowance = self.allowance();
         for queue in self.queues.values_mut() {
-            queue.may_keep_dead = may_keep_dead;
-            (queue.stores_letters, queue.may_keep_deaths) =
-                (self.allows_letters, self.deaths < COORDINATOR_DEATHS_MAX);
-            queue.stores_lock_ends = self.allows_lock_ends;
-            queue.stores_lock_rests = self.allows_lock_rests;
+            queue.allowance = allowance;
             queue.finish(&mut turn(now, outcome), pause);
         }
         self.queue_bytes = self.queues.values().map(|queue| queue.bytes).sum();
         self.dead_ranges = self.queues.values().map(Queue::dead_ranges).sum();
-        self.deaths = self.queues.values().map(Queue::deaths).sum();
+        self.reasons = self.queues.values().map(Queue::reasons).sum();
     }
 
-    fn may_keep_dead(&self) -> bool {
-        self.allows_dead_jobs && self.dead_ranges < COORDINATOR_DEAD_RANGES_MAX
+    fn allowance(&self) -> Allowance {
+        Allowance {
+            stores_letters: self.allows_letters,
+            stores_lock_ends: self.allows_lock_ends,
+            stores_lock_rests: self.allows_lock_rests,
+            is_large: self.allows_large_queues,
+            may_keep_dead: self.allows_dead_jobs && self.dead_ranges < COORDINATOR_DEAD_RANGES_MAX,
+            may_keep_reasons: self.reasons < COORDINATOR_REASONS_MAX,
+            coordinator_bytes: self.queue_bytes,
+        }
     }
 }
 

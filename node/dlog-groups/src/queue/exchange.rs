@@ -114,6 +114,9 @@ pub struct Exchange {
     pub count: u32,
     #[prost(message, repeated, tag = "9")]
     pub offers: Vec<Offer>,
+    /// The id of the member that asks, if it is one of Kafka's consumers.
+    #[prost(string, tag = "10")]
+    pub member: String,
 }
 
 /// Offsets on which a settlement had no effect.
@@ -134,6 +137,9 @@ pub struct Lock {
     /// From 1.
     #[prost(uint32, tag = "2")]
     pub delivery: u32,
+    /// Whether they are due, whatever their records say.
+    #[prost(bool, tag = "3")]
+    pub is_hurried: bool,
 }
 
 /// The answer to an [`Exchange`].
@@ -157,6 +163,9 @@ pub struct Exchanged {
     /// Unless it is 0, the leader delivers only the jobs that are due.
     #[prost(uint32, tag = "8")]
     pub delay_max_ms: u32,
+    /// The member's fetch should end after this time, since it keeps the member from its next job.
+    #[prost(uint32, optional, tag = "9")]
+    pub wait_max_ms: Option<u32>,
 }
 
 /// Who has chosen a dead-letter topic. Neither field is set if authentication was off.
@@ -242,4 +251,48 @@ pub struct LettersFound {
     /// Whether `read` ends where the log does.
     #[prost(bool, tag = "4")]
     pub is_at_end: bool,
+}
+
+/// Asks the leader of a partition when the jobs are due that were never handed out.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct TimeSearch {
+    #[prost(message, required, tag = "1")]
+    pub span: Span,
+    #[prost(bool, tag = "2")]
+    pub is_committed: bool,
+    #[prost(uint32, tag = "3")]
+    pub delay_max_ms: u32,
+}
+
+/// The answer to a [`TimeSearch`]. Its times are in milliseconds since the Unix epoch.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct TimesFound {
+    /// The offset after those that were read.
+    #[prost(uint64, tag = "1")]
+    pub end: u64,
+    /// The times of the jobs that aren't due.
+    #[prost(int64, repeated, tag = "2")]
+    pub due_ms: Vec<i64>,
+    /// Since when the oldest of the others has waited.
+    #[prost(int64, optional, tag = "3")]
+    pub ready_since_ms: Option<i64>,
+}
+
+/// Partitions, each with the delayed job that holds a queue's start there. A question has only the
+/// partitions.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Starts {
+    #[prost(message, repeated, tag = "1")]
+    pub starts: Vec<DelayedStart>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct DelayedStart {
+    #[prost(message, required, tag = "1")]
+    pub job: Span,
+    #[prost(string, tag = "2")]
+    pub queue: String,
+    /// In milliseconds since the Unix epoch.
+    #[prost(int64, tag = "3")]
+    pub due_ms: i64,
 }

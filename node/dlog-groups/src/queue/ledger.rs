@@ -3,13 +3,18 @@
 
 mod burial;
 mod dead_jobs;
+mod locking;
+mod saving;
+
+pub(super) use locking::Take;
 
 use super::Step;
-use super::dead::Dead;
-use super::exchange::{Lock, Offer, Settlement, Span, Verdict};
-use super::request::Progress;
-use super::runs::{Jobs, Runs};
-use super::stored::{Death, Delay, Held, NextValue, State, next_key};
+
+use super::exchange::{Offer, Settlement, Span, Verdict};
+use super::offsets::Offsets;
+use super::request::{Progress, WaitingJob};
+use super::runs::{Jobs, RUN_BYTES, Runs};
+use super::stored::{DEAD, Delay, Failure, HURRIED, Held, NextValue, State, next_key};
 use crate::message::{Fate, Message};
 use crate::request::{CommittedOffset, Partition};
 use crate::state::{encode_offset, offset_key};
@@ -22,7 +27,14 @@ use std::time::Duration;
 
 pub(super) struct Ledger {
     pub(super) runs: Runs,
-    pub(super) dead: Dead,
+    /// The dead jobs that have no letters.
+    pub(super) dead: Offsets,
+    /// The jobs whose records' times no longer count. They may be unfinished or dead.
+    pub(super) hurried: Offsets,
+    /// The end of the jobs that its leader has offered. It is not stored.
+    pub(super) offered_end: u64,
+    /// Whether due jobs have filled the last take, although there were new ones.
+    pub(super) was_passed_over: bool,
     pub(super) marks: NextValue,
     /// The marks and the start as they were last written.
     saved: (NextValue, u64),
@@ -35,11 +47,19 @@ impl Ledger {
         let marks = marks.unwrap_or(NextValue { next: start, ..NextValue::default() });
         Ledger {
             runs: Runs::new(partition),
-            dead: Dead::new(partition),
+            dead: Offsets::new(DEAD, partition),
+            hurried: Offsets::new(HURRIED, partition),
+            offered_end: 0,
+            was_passed_over: false,
             marks,
             saved: (marks, start),
             undertaker: Undertaker::default(),
         }
+    }
+
+    /// About what it takes of the stored state, without its dead jobs.
+    pub(super) fn bytes(&self, queue: &str) -> usize {
+        self.runs.bytes + self.hurried.len() * (RUN_BYTES + queue.len())
     }
 
     fn start(&self) -> u64 {
@@ -92,7 +112,7 @@ impl Ledger {
     pub(super) fn seek(&mut self, step: &mut Step<'_>, offset: u64, metadata: String) {
         if offset > self.start() {
             for part in Vec::from_iter(self.runs.within(0..offset).map(|(part, _)| part)) {
-                self.runs.replace(step, part, None);
+                self.finish(step, part);
             }
             self.marks.next = self.marks.next.max(offset);
         } else {
@@ -102,14 +122,22 @@ impl Ledger {
         self.save_marks(step);
         let revived = self.dead.remove(step, self.marks.next..u64::MAX);
         self.count_revived(revived);
+        self.hurried.remove(step, self.marks.next..u64::MAX);
         self.save_start(step, metadata);
     }
 
     pub(super) fn delete(&mut self, step: &mut Step<'_>) {
         self.forget_jobs(step);
         self.dead.remove(step, 0..u64::MAX);
+        self.hurried.remove(step, 0..u64::MAX);
         step.changes.push((next_key(step.queue, self.runs.partition), None));
         step.changes.push((offset_key(step.queue, self.runs.partition), None));
+    }
+
+    /// Ends a part of a run for good.
+    fn finish(&mut self, step: &mut Step<'_>, part: Range<u64>) {
+        self.runs.replace(step, part.clone(), None);
+        self.hurried.remove(step, part);
     }
 
     /// The offsets of a settlement on which it can have no effect.
@@ -143,10 +171,10 @@ impl Ledger {
         let delay = settlement.delay_ms.map(Duration::from_millis);
         for (part, deliveries) in Vec::from_iter(held.map(|(part, jobs)| (part, jobs.deliveries))) {
             match settlement.verdict() {
-                Verdict::Accept | Verdict::Skip => self.runs.replace(step, part, None),
+                Verdict::Accept | Verdict::Skip => self.finish(step, part),
                 Verdict::Renew => self.runs.renew(step, part),
                 Verdict::GiveBack => {
-                    self.delay(step, part, deliveries - 1, delay.unwrap_or_default())
+                    self.give_back(step, part, deliveries, delay.unwrap_or_default())
                 }
                 Verdict::Reject => self.kill(step, part, deliveries, reason("it was rejected")),
                 Verdict::Release => self.retry(
@@ -171,10 +199,9 @@ impl Ledger {
         rounds: impl Fn(u32) -> bool,
         verdict: Verdict,
     ) {
-        let is_meant = |held: &Held| held.holder == holder && rounds(held.round);
+        let is_meant = |held: Held| held.holder == holder && rounds(held.round);
         let locked = self.runs.locked.all().map(|first| self.runs.get(first));
-        let meant =
-            locked.filter(|(_, jobs)| matches!(&jobs.state, State::Locked(held) if is_meant(held)));
+        let meant = locked.filter(|(_, jobs)| jobs.held().is_some_and(is_meant));
         for span in
             Vec::from_iter(meant.map(|(offsets, _)| Span::new(self.runs.partition, offsets)))
         {
@@ -195,26 +222,31 @@ impl Ledger {
         if deliveries >= step.settings.deliveries {
             return self.kill(step, part, deliveries, why);
         }
-        self.delay(
-            step,
-            part,
-            deliveries,
-            delay.unwrap_or_else(|| step.settings.delay_after(deliveries)),
-        );
-    }
-
-    fn delay(&mut self, step: &mut Step<'_>, part: Range<u64>, deliveries: u32, delay: Duration) {
+        if mutants::is(Mutant::HurryForgotten) {
+            self.hurried.remove(step, part.clone());
+        }
+        step.failures.push(self.failure(step, part.clone(), deliveries, why));
+        let delay = delay.unwrap_or_else(|| step.settings.delay_after(deliveries));
         self.runs.replace(step, part, Some(waiting(step, deliveries, delay)));
     }
 
+    /// Ends a lock whose jobs have reached no worker.
+    fn give_back(&mut self, step: &mut Step<'_>, part: Range<u64>, delivery: u32, delay: Duration) {
+        let jobs = waiting(step, delivery - 1, delay);
+        if step.shares_timers {
+            self.runs.share_timer(step, part, jobs);
+        } else {
+            self.runs.replace(step, part, Some(jobs));
+        }
+    }
+
+    fn failure(&self, step: &Step<'_>, part: Range<u64>, deliveries: u32, why: &str) -> Failure {
+        let jobs = Span::new(self.runs.partition, part);
+        Failure { jobs, deliveries, reason: why.to_owned(), at_ms: step.now.wall_ms() }
+    }
+
     fn kill(&mut self, step: &mut Step<'_>, part: Range<u64>, deliveries: u32, reason: &str) {
-        let jobs = Span::new(self.runs.partition, part.clone());
-        step.deaths.push(Death {
-            jobs,
-            deliveries,
-            reason: reason.to_owned(),
-            at_ms: step.now.wall_ms(),
-        });
+        step.deaths.push(self.failure(step, part.clone(), deliveries, reason));
         if step.settings.dead_letter.is_some() {
             let dying = Jobs {
                 deliveries,
@@ -245,11 +277,7 @@ impl Ledger {
     /// record.
     pub(super) fn note_log_start(&mut self, step: &mut Step<'_>, offer: &Offer) {
         let log_start = offer.span.first;
-        let waiting = self
-            .runs
-            .within(0..log_start)
-            .filter(|(_, jobs)| matches!(jobs.state, State::Waiting(_)));
-        let mut gone = Vec::from_iter(waiting.map(|(part, _)| part));
+        let mut gone = self.waiting_within(0..log_start);
         gone.iter().for_each(|part| self.runs.replace(step, part.clone(), None));
         gone.push(self.marks.next..log_start);
         self.marks.next = self.marks.next.max(log_start);
@@ -257,6 +285,7 @@ impl Ledger {
             self.lose(step, part.start..part.end.min(log_start.saturating_sub(offer.hidden)));
         }
         self.drop_dead_below(step, log_start);
+        self.hurried.remove(step, 0..log_start);
     }
 
     /// Makes a run of the new jobs below `end`, so that single ones can be finished. They stay
@@ -271,92 +300,48 @@ impl Ledger {
     /// Finishes the jobs among these offsets that wait for a delivery, and returns their number.
     pub(super) fn finish_waiting(&mut self, step: &mut Step<'_>, offsets: Range<u64>) -> u64 {
         let before = self.runs.waiting.jobs;
-        let waiting =
-            self.runs.within(offsets).filter(|(_, jobs)| matches!(jobs.state, State::Waiting(_)));
-        for part in Vec::from_iter(waiting.map(|(part, _)| part)) {
-            self.runs.replace(step, part, None);
+        for part in self.waiting_within(offsets) {
+            self.finish(step, part);
         }
         before - self.runs.waiting.jobs
     }
 
-    /// How many more jobs may be locked.
-    fn room(&self, step: &Step<'_>) -> u64 {
-        let most = if step.settings.is_ordered { 1 } else { step.settings.max_locked };
-        u64::from(most).saturating_sub(self.runs.locked.jobs)
-    }
-
-    /// The first offset of the waiting jobs that a take gets next, if any are due.
-    fn next_retry(&self, step: &Step<'_>) -> Option<u64> {
-        let longest_due = self.runs.waiting.due(step.now.monotonic).next()?;
-        if !step.settings.is_ordered {
-            return Some(longest_due);
-        }
-        let (lowest, jobs) = self
-            .runs
-            .within(0..u64::MAX)
-            .find(|(_, jobs)| matches!(jobs.state, State::Waiting(_)))?;
-        (jobs.due <= step.now.monotonic).then_some(lowest.start)
-    }
-
-    /// Whether a job that waits for its retry holds back the new ones.
-    fn is_blocked(&self, step: &Step<'_>) -> bool {
-        step.settings.is_ordered
-            && self.runs.waiting.jobs > 0
-            && !mutants::is(Mutant::RetryOvertaken)
-    }
-
-    /// An ordered queue locks one job at a time, and none while an earlier one waits.
-    fn assert_in_order(&self, step: &Step<'_>, locks: &Range<u64>) {
-        if step.settings.is_ordered {
-            let mut earlier = self.runs.within(0..locks.start);
-            assert_eq!(self.runs.locked.jobs + locks.end - locks.start, 1, "one lock at a time");
-            assert!(!earlier.any(|(_, jobs)| matches!(jobs.state, State::Waiting(_))), "overtaken");
-        }
-    }
-
-    /// Whether a take would get a job, if new ones may be handed out up to `end`.
-    pub(super) fn has_jobs(&self, step: &Step<'_>, end: u64) -> bool {
-        let has_new = self.marks.next < end && !self.is_blocked(step);
-        self.room(step) > 0 && (has_new || self.next_retry(step).is_some())
-    }
-
-    /// Locks waiting jobs that are due, until the take is full.
-    pub(super) fn lock_retries(&mut self, step: &mut Step<'_>, take: &mut Take) {
-        loop {
-            let count = take.wanted.min(self.room(step));
-            if count == 0 {
-                return;
+    /// Makes the jobs among these offsets due that wait for a delivery, and returns their number.
+    pub(super) fn hurry(&mut self, step: &mut Step<'_>, offsets: Range<u64>) -> u64 {
+        let mut count = 0;
+        for part in self.waiting_within(offsets) {
+            count += part.end - part.start;
+            if !step.settings.delay_max.is_zero() {
+                self.hurried.insert(step, part.clone());
             }
-            let Some(first) = self.next_retry(step) else { return };
-            let (offsets, jobs) = self.runs.get(first);
-            let delivery = jobs.deliveries + 1;
-            // A job that kills its worker must take no others along.
-            let is_alone = delivery >= step.settings.deliveries;
-            if is_alone && !take.locks.is_empty() {
-                return;
-            }
-            let part = first..offsets.end.min(first + if is_alone { 1 } else { count });
-            self.assert_in_order(step, &part);
-            let locked = take.add(step, Span::new(self.runs.partition, part.clone()), delivery);
-            self.runs.replace(step, part, Some(locked));
-            if is_alone {
-                take.wanted = 0;
-            }
+            let (_, jobs) = self.runs.within(part.clone()).next().expect("the part is of a run");
+            let deliveries = jobs.deliveries;
+            self.runs.replace(step, part, Some(waiting(step, deliveries, Duration::ZERO)));
         }
+        count
     }
 
-    /// Locks offsets below `end` that were never handed out.
-    pub(super) fn lock_new(&mut self, step: &mut Step<'_>, take: &mut Take, end: u64) {
-        let offsets = self.marks.next..end.min(self.marks.next + take.wanted.min(self.room(step)));
-        if !offsets.is_empty() && !self.is_blocked(step) {
-            self.assert_in_order(step, &offsets);
-            self.marks.next = offsets.end;
-            if mutants::is(Mutant::NextBeforeRun) {
-                self.save_marks(step);
-            }
-            let locked = take.add(step, Span::new(self.runs.partition, offsets.clone()), 1);
-            self.runs.put(step, offsets, locked);
-        }
+    fn waiting_within(&self, offsets: Range<u64>) -> Vec<Range<u64>> {
+        let waiting = self.runs.within(offsets).filter(|(_, jobs)| jobs.is_waiting());
+        waiting.map(|(part, _)| part).collect()
+    }
+
+    fn lowest_waiting(&self) -> Option<(Range<u64>, &Jobs)> {
+        self.runs.waiting.earliest()?;
+        self.runs.within(0..u64::MAX).find(|(_, jobs)| jobs.is_waiting())
+    }
+
+    /// The lowest job that waits, unless it is due.
+    fn first_delayed(&self, now: MonotonicTime) -> Option<WaitingJob> {
+        let (offsets, jobs) = self.lowest_waiting().filter(|(_, jobs)| jobs.due > now)?;
+        let State::Waiting(delay) = jobs.state else { return None };
+        Some(WaitingJob {
+            job: Span::new(self.runs.partition, offsets.start..offsets.start + 1),
+            deliveries: jobs.deliveries,
+            left: jobs.due.since(now),
+            delay: Duration::from_millis(delay.length_ms),
+            reason: None,
+        })
     }
 
     /// Ends the locks whose time is up.
@@ -400,6 +385,7 @@ impl Ledger {
                 None
             },
             delayed: self.runs.waiting.jobs - due,
+            first_delayed: self.first_delayed(now),
             locked: self.runs.locked.jobs,
             dying: self.runs.dying.jobs,
             dead: self.marks.dead,
@@ -421,21 +407,7 @@ fn waiting(step: &Step<'_>, deliveries: u32, delay: Duration) -> Jobs {
 }
 
 fn is_held(jobs: &Jobs, holder: u64) -> bool {
-    matches!(jobs.state, State::Locked(held) if held.holder == holder || mutants::is(Mutant::SettlementOfAnyHolder))
-}
-
-/// The locks of one exchange so far.
-pub(super) struct Take {
-    pub(super) held: Held,
-    pub(super) wanted: u64,
-    pub(super) locks: Vec<Lock>,
-}
-
-impl Take {
-    /// Adds jobs, and returns their new state.
-    fn add(&mut self, step: &Step<'_>, span: Span, delivery: u32) -> Jobs {
-        self.wanted -= span.end - span.first;
-        self.locks.push(Lock { span, delivery });
-        Jobs::locked(step, self.held, delivery)
-    }
+    let is_holder =
+        |held: Held| held.holder == holder || mutants::is(Mutant::SettlementOfAnyHolder);
+    jobs.held().is_some_and(is_holder)
 }

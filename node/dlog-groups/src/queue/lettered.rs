@@ -24,7 +24,7 @@ impl Queue {
     ) {
         // A tail proves that the upgrade is finished, even if this node's catalogue is behind.
         let Some(letters) = *letters else { return };
-        if !self.stores_letters && self.letters.tails.is_empty() {
+        if !self.allowance.stores_letters && self.letters.tails.is_empty() {
             return;
         }
         if !(self.definition.settings.remembers && self.keeps_dead()) {
@@ -57,7 +57,7 @@ impl Queue {
                 .iter()
                 .map(|(partition, tail)| (*partition, tail.first))
                 .collect();
-            page.deaths = self.deaths.0.values().rev().cloned().collect();
+            page.deaths = self.deaths.newest_first().cloned().collect();
             let with_history = self.letters.tails.iter().filter(|(_, tail)| tail.has_history);
             page.topics_with_history = with_history.map(|((topic, _), _)| *topic).collect();
         }
@@ -70,7 +70,7 @@ impl Queue {
         turn: &mut Turn<'_>,
         found: &LettersFound,
     ) -> Result<Range<u64>, GroupError> {
-        let has_room = self.may_keep_dead && self.dead_ranges() < COUNTED_BELOW_RANGES;
+        let has_room = self.allowance.may_keep_dead && self.dead_ranges() < COUNTED_BELOW_RANGES;
         if !has_room && !found.letters.is_empty() {
             return Err(GroupError::Full);
         }
@@ -102,9 +102,7 @@ impl Queue {
         for range in given {
             match change {
                 LetterChange::Retry => changed.extend(self.retry_in_place(turn, range.letters)),
-                LetterChange::Settle => {
-                    changed.extend(self.letters.settle(turn.changes, range.letters))
-                }
+                LetterChange::Settle => changed.extend(self.settle_letters(turn, range.letters)),
                 LetterChange::Claim if self.may_claim(range) => {
                     self.claims.insert(range.letters, now.plus(CLAIM_LASTS));
                     changed.push(*range);
@@ -148,6 +146,18 @@ impl Queue {
             .is_some_and(|ledger| ledger.is_dying(jobs.offsets()));
         let is_remembered = self.letters.within(letters).iter().any(|range| range.jobs.is_some());
         !is_dying && !is_remembered
+    }
+
+    fn settle_letters(&mut self, turn: &mut Turn<'_>, letters: Span) -> Vec<LetterRange> {
+        let settled = Vec::from_iter(self.letters.settle(turn.changes, letters));
+        for jobs in settled.iter().filter_map(|part| part.jobs) {
+            if self.ledgers.contains_key(&jobs.partition()) {
+                self.with(turn, jobs.partition(), |ledger, step| {
+                    ledger.forget_hurried(step, jobs.offsets())
+                });
+            }
+        }
+        settled
     }
 
     fn retry_in_place(&mut self, turn: &mut Turn<'_>, letters: Span) -> Vec<LetterRange> {

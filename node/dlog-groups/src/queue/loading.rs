@@ -4,10 +4,11 @@
 use super::countdown::Countdown;
 use super::exchange::Span;
 use super::ledger::Ledger;
+use super::reasons::Reasons;
 use super::request::LetterRange;
 use super::stored::{
-    self, DEAD, DEATHS, DROPPED, DeadValue, Death, Dropped, LETTERS, LettersValue, NEXTS,
-    NextValue, RUNS, RunValue, TAILS, TailValue,
+    self, DEAD, DEATHS, DROPPED, Dropped, FAILURES, Failure, HURRIED, LETTERS, LettersValue, NEXTS,
+    NextValue, RUNS, RangeValue, RunValue, TAILS, TailValue,
 };
 use super::{Queue, Turn};
 use crate::machine::StateView;
@@ -15,8 +16,16 @@ use crate::request::Partition;
 use prost::Message as _;
 use std::collections::BTreeMap;
 
-/// The runs and the dead jobs of each partition, by first offset.
-type StoredRuns = BTreeMap<Partition, (BTreeMap<u64, RunValue>, BTreeMap<u64, DeadValue>)>;
+/// The ranges of each partition.
+type StoredRuns = BTreeMap<Partition, StoredRanges>;
+
+/// By first offset.
+#[derive(Default)]
+struct StoredRanges {
+    runs: Vec<(u64, RunValue)>,
+    dead: BTreeMap<u64, RangeValue>,
+    hurried: BTreeMap<u64, RangeValue>,
+}
 
 pub(crate) struct Stored {
     queues: BTreeMap<String, (Queue, StoredRuns)>,
@@ -47,27 +56,69 @@ impl Stored {
             let start = queue.ledgers.get(&partition).map_or(0, |ledger| ledger.marks.next);
             queue.ledgers.insert(partition, Ledger::new(partition, start, Some(marks)));
         }
-        for (key, value) in state.scan(RUNS) {
-            let run = RunValue::decode(value).ok().filter(|run| run.state.is_some());
-            let ((name, partition, first), run) =
-                stored::range_of(RUNS, &key).zip(run).ok_or("the jobs of a queue")?;
-            match queues.get_mut(name) {
-                Some((_, runs)) => _ = runs.entry(partition).or_default().0.insert(first, run),
-                None => orphans.push(key.to_vec()),
-            }
-        }
-        for (key, value) in state.scan(DEAD) {
-            let ((name, partition, first), dead) = stored::range_of(DEAD, &key)
-                .zip(DeadValue::decode(value).ok())
-                .ok_or("the dead jobs of a queue")?;
-            match queues.get_mut(name) {
-                Some((_, runs)) => _ = runs.entry(partition).or_default().1.insert(first, dead),
-                None => orphans.push(key.to_vec()),
-            }
-        }
         let mut stored = Stored { queues, letters: BTreeMap::new(), orphans };
+        stored
+            .load_ranges(state, RUNS, |all, first, run: RunValue| {
+                run.state.as_ref()?;
+                all.runs.push((first, run));
+                Some(())
+            })
+            .ok_or("the jobs of a queue")?;
+        stored
+            .load_ranges(state, DEAD, |all, first, dead| {
+                all.dead.insert(first, dead);
+                Some(())
+            })
+            .ok_or("the dead jobs of a queue")?;
+        stored
+            .load_ranges(state, HURRIED, |all, first, hurried| {
+                all.hurried.insert(first, hurried);
+                Some(())
+            })
+            .ok_or("the hurried jobs of a queue")?;
+        stored.load_reasons(state, DEATHS, |queue| &mut queue.deaths).ok_or("why jobs died")?;
+        stored
+            .load_reasons(state, FAILURES, |queue| &mut queue.failures)
+            .ok_or("why jobs failed")?;
         stored.load_letters(state).ok_or("the dead letters of a queue")?;
         Ok((!stored.queues.is_empty() || !stored.orphans.is_empty()).then_some(stored))
+    }
+
+    fn load_ranges<T: prost::Message + Default>(
+        &mut self,
+        state: &impl StateView,
+        prefix: &[u8],
+        add: impl Fn(&mut StoredRanges, u64, T) -> Option<()>,
+    ) -> Option<()> {
+        let mut load = |key: &[u8], value: &[u8]| {
+            let (name, partition, first) = stored::range_of(prefix, key)?;
+            let Some((_, all)) = self.queues.get_mut(name) else {
+                self.orphans.push(key.to_vec());
+                return Some(());
+            };
+            add(all.entry(partition).or_default(), first, T::decode(value).ok()?)
+        };
+        let mut are_readable = true;
+        state.visit(prefix, &mut |key, value| are_readable &= load(key, value).is_some());
+        are_readable.then_some(())
+    }
+
+    fn load_reasons(
+        &mut self,
+        state: &impl StateView,
+        prefix: &[u8],
+        reasons: fn(&mut Queue) -> &mut Reasons,
+    ) -> Option<()> {
+        for (key, value) in state.scan(prefix) {
+            let (name, number) = stored::failure_of(prefix, &key)?;
+            match self.queues.get_mut(name) {
+                Some((queue, _)) => {
+                    reasons(queue).entries.insert(number, Failure::decode(value).ok()?);
+                }
+                None => self.orphans.push(key.to_vec()),
+            }
+        }
+        Some(())
     }
 
     fn load_letters(&mut self, state: &impl StateView) -> Option<()> {
@@ -94,13 +145,6 @@ impl Stored {
                 None => self.orphans.push(key.to_vec()),
             }
         }
-        for (key, value) in state.scan(DEATHS) {
-            let (name, number) = stored::death_of(&key)?;
-            match self.queues.get_mut(name) {
-                Some((queue, _)) => _ = queue.deaths.0.insert(number, Death::decode(value).ok()?),
-                None => self.orphans.push(key.to_vec()),
-            }
-        }
         for (key, value) in state.scan(DROPPED) {
             match self.queues.get_mut(str::from_utf8(&key[DROPPED.len()..]).ok()?) {
                 Some((queue, _)) => queue.dropped = Dropped::decode(value).ok()?,
@@ -114,10 +158,12 @@ impl Stored {
         turn.changes.extend(self.orphans.into_iter().map(|key| (key, None)));
         let mut queues = BTreeMap::new();
         for (name, (mut queue, runs)) in self.queues {
-            for (partition, (runs, dead)) in runs {
+            for (partition, StoredRanges { runs, dead, hurried }) in runs {
                 queue.with(turn, partition, |ledger, step| {
                     ledger.runs.load(step, runs, ledger.marks.next);
                     ledger.load_dead(step, dead);
+                    ledger.hurried.load(step, hurried);
+                    ledger.hurried.remove(step, ledger.marks.next..u64::MAX);
                 });
             }
             queue.letters.load(turn.changes, self.letters.remove(&name).unwrap_or_default());

@@ -1,6 +1,7 @@
 //! [`Members`]: Kafka's consumers of a queue. They only decide whom a consumer asks for jobs, so
 //! they are not stored: at a new coordinator they join again, and keep their locks.
 
+use super::pace::Pace;
 use super::request::{Answer, Beat};
 use crate::error::GroupError;
 use crate::request::{DescribedMember, Partition};
@@ -30,9 +31,14 @@ struct Member {
     partitions: Vec<Partition>,
     knows_partitions: bool,
     deadline: MonotonicTime,
+    pace: Pace,
 }
 
 impl Members {
+    /// A member's partitions and pace.
+    pub(super) fn find(&mut self, id: &str) -> Option<(&[Partition], &mut Pace)> {
+        self.all.get_mut(id).map(|member| (&member.partitions[..], &mut member.pace))
+    }
     pub(super) fn len(&self) -> usize {
         self.all.len()
     }
@@ -89,6 +95,7 @@ impl Members {
         if member.partitions != partitions || member.epoch == JOINS {
             self.epoch = self.epoch.checked_add(1).unwrap_or(1);
             member.epoch_before = std::mem::replace(&mut member.epoch, self.epoch);
+            member.pace.holders.retain(|it, _| partitions.binary_search(it).is_ok());
             member.partitions = partitions;
             member.knows_partitions = false;
         }

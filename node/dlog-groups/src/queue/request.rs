@@ -1,7 +1,7 @@
 //! The requests about queues, and their answers.
 
 use super::exchange::{Buried, Exchange, Exchanged, LettersFound, Setter, Span};
-use super::stored::{Death, Dropped};
+use super::stored::{Delay, Dropped, Failure};
 use crate::request::{CommittedOffset, Partition};
 use dlog_core::TopicId;
 use dlog_core::queue::Settings;
@@ -43,13 +43,35 @@ pub enum Request {
         change: DeadChange,
         spans: Vec<Span>,
     },
-    /// Finishes the jobs that wait in these spans. Answered with [`Answer::Changed`].
-    DiscardDelayed {
+    /// Changes the jobs that wait in these spans. Answered with [`Answer::Changed`].
+    ChangeDelayed {
         queue: String,
+        change: DelayedChange,
         spans: Vec<Span>,
-        /// In these topics, it also finishes those that were never handed out. Their offsets must
+        /// In these topics, it also changes those that were never handed out. Their offsets must
         /// exist.
         new_in: BTreeMap<TopicId, String>,
+    },
+    /// Answered with [`Answer::Jobs`]: so many ranges of delayed jobs, by their times.
+    Soonest {
+        queue: String,
+        count: usize,
+    },
+    /// Answered with [`Answer::Failures`].
+    Failures {
+        queue: String,
+    },
+    /// Answered with [`Answer::Saved`]: the jobs that a backup needs, from a partition and an
+    /// offset on.
+    Save {
+        queue: String,
+        from: (Partition, u64),
+    },
+    /// Takes such ranges, in their order. Answered with [`Answer::Changed`], which counts the
+    /// ranges, or refused as full. It needs level 10.
+    Restore {
+        queue: String,
+        ranges: Vec<Saved>,
     },
     /// Answered with [`Answer::Letters`]: the ranges from a letter on, or the first page.
     Letters {
@@ -95,7 +117,11 @@ impl Request {
             | Request::Exchange(Exchange { queue, .. })
             | Request::Jobs { queue, .. }
             | Request::ChangeDead { queue, .. }
-            | Request::DiscardDelayed { queue, .. }
+            | Request::ChangeDelayed { queue, .. }
+            | Request::Soonest { queue, .. }
+            | Request::Failures { queue }
+            | Request::Save { queue, .. }
+            | Request::Restore { queue, .. }
             | Request::Letters { queue, .. }
             | Request::ChangeLetters { queue, .. }
             | Request::CountLetters { queue, .. }
@@ -122,8 +148,49 @@ pub enum DeadChange {
     /// They are ready again, with all their deliveries.
     Retry,
     Discard,
-    /// Offsets before the start become dead jobs, as a backup has them.
+    /// Finished jobs become dead ones, as a backup has them.
     Restore,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DelayedChange {
+    Discard,
+    /// They are due at once, and the times in their records no longer count. It needs level 10.
+    Hurry,
+}
+
+/// Neighbouring jobs, as a backup has them. The offsets between two ranges are finished.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Saved {
+    pub span: Span,
+    pub state: SavedState,
+    pub deliveries: u32,
+    pub is_hurried: bool,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum SavedState {
+    Waiting(Delay),
+    /// With the reason.
+    Dying(String),
+    /// They have no letters.
+    Dead,
+    /// They are listed only because they were hurried, and may be retried by their letters.
+    Finished,
+    /// The last range of a partition. It is empty, and no later job was ever handed out.
+    New,
+}
+
+/// A job that waits for a delivery.
+#[derive(Clone, Debug, PartialEq)]
+pub struct WaitingJob {
+    pub job: Span,
+    pub deliveries: u32,
+    pub left: Duration,
+    /// The whole length of its wait.
+    pub delay: Duration,
+    /// Why its last delivery has failed.
+    pub reason: Option<String>,
 }
 
 /// Offsets of a dead-letter topic that may have waiting letters of a queue.
@@ -159,7 +226,7 @@ pub struct LetterPage {
     /// On the first page: from where on nothing is known of a partition. That is 0 in the others.
     pub tails: BTreeMap<Partition, u64>,
     /// On the first page: the newest first.
-    pub deaths: Vec<Death>,
+    pub deaths: Vec<Failure>,
     /// On the first page: where the queue has ever remembered or settled a letter.
     pub topics_with_history: BTreeSet<TopicId>,
 }
@@ -169,7 +236,7 @@ pub struct LetterPage {
 pub struct Listed {
     pub span: Span,
     pub deliveries: Option<u32>,
-    /// The time until their lock or delay ends.
+    /// The time until their lock or delay ends. Ready jobs have none if they were hurried.
     pub left: Option<Duration>,
 }
 
@@ -227,6 +294,12 @@ pub enum Answer {
     Jobs(JobPage),
     /// The number of jobs.
     Changed(u64),
+    /// The newest first.
+    Failures(Vec<Failure>),
+    Saved {
+        ranges: Vec<Saved>,
+        next: Option<Span>,
+    },
     Letters(LetterPage),
     ChangedLetters(Vec<LetterRange>),
     /// The next offsets to read in that partition.
@@ -259,7 +332,7 @@ pub struct Definition {
 pub struct Status {
     pub definition: Definition,
     pub partitions: BTreeMap<Partition, Progress>,
-    /// Whether only retries are handed out.
+    /// Whether only retries are handed out, in the partitions where jobs wait.
     pub is_full: bool,
     /// Whether it or its coordinator has used half of the room for unfinished jobs.
     pub is_half_full: bool,
@@ -284,6 +357,8 @@ pub struct Progress {
     /// For how long the first of them has been due.
     pub due_for: Option<Duration>,
     pub delayed: u64,
+    /// The lowest job that waits, unless it is due. It holds back an ordered partition.
+    pub first_delayed: Option<WaitingJob>,
     pub locked: u64,
     pub dying: u64,
     pub dead: u64,

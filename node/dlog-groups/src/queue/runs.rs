@@ -14,7 +14,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 /// About the stored bytes of a run, without the queue's name and a reason.
-const RUN_BYTES: usize = 48;
+pub(super) const RUN_BYTES: usize = 48;
+/// The most jobs that share a timer for want of room. All are read again when the first is due.
+const SHARED_TIMER_JOBS_MAX: u64 = 256;
 /// The end of a longer lock is stored. A shorter one begins again at a new coordinator, so that its
 /// frequent renewals need no writes.
 const SHORT_LOCK_MAX: Duration = Duration::from_secs(600);
@@ -37,7 +39,16 @@ impl Jobs {
         } else {
             None
         };
-        Jobs { deliveries, state: State::Locked(Held { until_ms, rest_ms: None, ..held }), due }
+        let held = Box::new(Held { until_ms, rest_ms: None, ..held });
+        Jobs { deliveries, state: State::Locked(held), due }
+    }
+
+    pub(super) fn held(&self) -> Option<Held> {
+        if let State::Locked(held) = &self.state { Some(**held) } else { None }
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        matches!(self.state, State::Waiting(_))
     }
 }
 
@@ -56,6 +67,11 @@ impl Index {
     /// The first offsets of the runs that are due.
     pub(super) fn due(&self, now: MonotonicTime) -> impl Iterator<Item = u64> {
         self.order.range(..=(now, u64::MAX)).map(|(_, first)| *first)
+    }
+
+    /// Those of the others.
+    pub(super) fn after(&self, now: MonotonicTime) -> impl Iterator<Item = u64> {
+        self.order.range((now, u64::MAX)..).map(|(_, first)| *first)
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = u64> {
@@ -88,7 +104,7 @@ impl Runs {
 
     /// Takes the stored runs, and completes a step of which only a prefix was committed. Locks
     /// start again, or with their stored rests, until [`Runs::resume_locks`].
-    pub(super) fn load(&mut self, step: &mut Step<'_>, stored: BTreeMap<u64, RunValue>, next: u64) {
+    pub(super) fn load(&mut self, step: &mut Step<'_>, stored: Vec<(u64, RunValue)>, next: u64) {
         let mut limit = next;
         for (first, RunValue { length, deliveries, state }) in stored.into_iter().rev() {
             let state = if first < limit { state } else { None };
@@ -117,12 +133,9 @@ impl Runs {
     /// Lets the locks whose ends are stored go on where they were.
     pub(super) fn resume_locks(&mut self, step: &mut Step<'_>) {
         for first in Vec::from_iter(self.locked.all()) {
-            if let (
-                offsets,
-                &Jobs { state: State::Locked(Held { until_ms: Some(end), .. }), due, .. },
-            ) = self.get(first)
-            {
-                self.postpone(step, offsets, step.now.resumed_end(end, due));
+            let (offsets, jobs) = self.get(first);
+            if let Some(end) = jobs.held().and_then(|held| held.until_ms) {
+                self.postpone(step, offsets, step.now.resumed_end(end, jobs.due));
             }
         }
     }
@@ -136,12 +149,10 @@ impl Runs {
     ) -> bool {
         let unrenewed = Vec::from_iter(self.locked.due(loaded_at.plus(step.settings.lock)));
         for first in &unrenewed {
-            let (offsets, &Jobs { state: State::Locked(held), deliveries, due }) = self.get(*first)
-            else {
-                unreachable!("the index has only locked jobs");
-            };
+            let (offsets, jobs @ &Jobs { deliveries, due, .. }) = self.get(*first);
+            let held = jobs.held().expect("the index has only locked jobs");
             let rest_ms = Some(due.since(step.now.monotonic).as_millis() as u64);
-            let state = State::Locked(Held { rest_ms, ..held });
+            let state = State::Locked(Box::new(Held { rest_ms, ..held }));
             self.replace(step, offsets, Some(Jobs { deliveries, state, due }));
         }
         !unrenewed.is_empty()
@@ -169,13 +180,10 @@ impl Runs {
 
     /// Begins the lock of a part of one run again.
     pub(super) fn renew(&mut self, step: &mut Step<'_>, part: Range<u64>) {
-        let Some((_, &Jobs { state: State::Locked(held), deliveries, .. })) =
-            self.within(part.clone()).next()
-        else {
-            return;
-        };
-        let renewed = Jobs::locked(step, held, deliveries);
-        if renewed.state == State::Locked(held) {
+        let Some((_, jobs)) = self.within(part.clone()).next() else { return };
+        let Some(held) = jobs.held() else { return };
+        let renewed = Jobs::locked(step, held, jobs.deliveries);
+        if renewed.held() == Some(held) {
             return self.postpone(step, part, renewed.due);
         }
         self.replace(step, part, Some(renewed));
@@ -203,14 +211,16 @@ impl Runs {
 
     /// Adds a run where there is none.
     pub(super) fn put(&mut self, step: &mut Step<'_>, offsets: Range<u64>, jobs: Jobs) {
+        self.write(step, offsets.clone(), &jobs);
+        self.link(step.queue, offsets, jobs);
+    }
+
+    fn write(&self, step: &mut Step<'_>, offsets: Range<u64>, jobs: &Jobs) {
         let length = offsets.end - offsets.start;
         let value =
             RunValue { length, deliveries: jobs.deliveries, state: Some(jobs.state.clone()) };
-        step.changes.push((
-            run_key(step.queue, self.partition, offsets.start),
-            Some(value.encode_to_vec()),
-        ));
-        self.link(step.queue, offsets, jobs);
+        let key = run_key(step.queue, self.partition, offsets.start);
+        step.changes.push((key, Some(value.encode_to_vec())));
     }
 
     /// Gives a part of one run a new state. Without one, those jobs are finished.
@@ -232,6 +242,23 @@ impl Runs {
         }
     }
 
+    /// As [`Runs::replace`], for jobs that wait for the times in their records. If the run before
+    /// does that too, they join it, and the earlier timer stays.
+    pub(super) fn share_timer(&mut self, step: &mut Step<'_>, part: Range<u64>, new: Jobs) {
+        let before = self.all.range(..part.start).next_back().filter(|(first, (end, jobs))| {
+            let is_scheduled = jobs.is_waiting() && jobs.deliveries == 0 && new.deliveries == 0;
+            let fits = *end == part.start && part.end - **first <= SHARED_TIMER_JOBS_MAX;
+            is_scheduled && fits && jobs.due.min(new.due) > step.now.monotonic
+        });
+        let Some((&first, (_, old))) = before else { return self.replace(step, part, Some(new)) };
+        let earlier = if old.due < new.due { old.clone() } else { new };
+        let joined = first..part.end;
+        self.write(step, joined.clone(), &earlier);
+        self.replace(step, part, None);
+        self.unlink(step.queue, first);
+        self.link(step.queue, joined, earlier);
+    }
+
     /// Moves the due time of a part of one run. Only a split is written.
     pub(super) fn postpone(&mut self, step: &mut Step<'_>, part: Range<u64>, due: MonotonicTime) {
         if self.all.get(&part.start).is_some_and(|(end, _)| *end == part.end) {
@@ -243,10 +270,9 @@ impl Runs {
     }
 
     pub(super) fn clear(&mut self, step: &mut Step<'_>) {
-        step.changes.extend(
-            self.all.keys().map(|first| (run_key(step.queue, self.partition, *first), None)),
-        );
-        *self = Runs::new(self.partition);
+        let Runs { all, .. } = std::mem::replace(self, Runs::new(self.partition));
+        let keys = all.into_keys().map(|first| run_key(step.queue, self.partition, first));
+        step.changes.extend(keys.map(|key| (key, None)));
     }
 
     fn link(&mut self, queue: &str, offsets: Range<u64>, jobs: Jobs) {

@@ -23,11 +23,22 @@ pub struct Examiner {
     /// Whether a majority of the nodes has this time. Otherwise no job with a time is delivered, or
     /// dies of it.
     pub is_clock_confirmed: bool,
+    /// Whether an operator has made the jobs due.
+    pub is_hurried: bool,
 }
 
 impl Examiner {
+    /// The time that a job asks for, unless it would die of its header.
+    pub fn due_time(&self, headers: &[Header]) -> Option<TimestampMs> {
+        let latest_ms = self.now.0.saturating_add((self.delay_max + TOLERANCE).as_millis() as i64);
+        deliver_at(headers)?.ok().filter(|time| time.0 <= latest_ms)
+    }
+
     /// What becomes of a locked job in place of its delivery; `None` if it is due.
     pub fn withhold(&self, job: Span, holder: u64, headers: &[Header]) -> Option<Settlement> {
+        if self.is_hurried {
+            return None;
+        }
         let time = deliver_at(headers)?;
         let reject =
             |reason| Some(Settlement { reason, ..Settlement::new(job, holder, Verdict::Reject) });
@@ -74,6 +85,7 @@ mod tests {
             delay_max: Duration::from_secs(10),
             now: TimestampMs(50_000),
             is_clock_confirmed,
+            is_hurried: false,
         };
         let settlement =
             examiner.withhold(Span::default(), 1, &Vec::from_iter(values.iter().map(header)))?;

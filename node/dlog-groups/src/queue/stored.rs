@@ -5,11 +5,13 @@
 //! | `queue/` and the name | [`QueueValue`] |
 //! | `next/`, and then as `position/` | [`NextValue`] |
 //! | `run/`, the same, and the run's first offset (u64 BE) | [`RunValue`] |
-//! | `dead/`, and then as `run/`; from level 7 on | [`DeadValue`] |
+//! | `dead/`, and then as `run/`; from level 7 on | [`RangeValue`] |
 //! | `letters/`, and then as `run/`, of a dead-letter topic; from level 8 on | [`LettersValue`] |
 //! | `tail/`, and then as `next/`, of a dead-letter topic; from level 8 on | [`TailValue`] |
-//! | `death/`, the name as in `position/`, and a number (u64 BE); from level 8 on | [`Death`] |
+//! | `death/`, the name as in `position/`, and a number (u64 BE); from level 8 on | [`Failure`] |
 //! | `dropped/` and the name; from level 8 on | [`Dropped`] |
+//! | `hurried/`, and then as `run/`; from level 10 on | [`RangeValue`] |
+//! | `failure/`, and then as `death/`; from level 10 on | [`Failure`] |
 //! | `preset/` and the name; from level 7 on | [`QueueValue`] without topics |
 
 use super::exchange::{Setter, Span};
@@ -31,6 +33,8 @@ pub(super) const DEAD: &[u8] = b"dead/";
 pub(super) const LETTERS: &[u8] = b"letters/";
 pub(super) const TAILS: &[u8] = b"tail/";
 pub(super) const DEATHS: &[u8] = b"death/";
+pub(super) const FAILURES: &[u8] = b"failure/";
+pub(super) const HURRIED: &[u8] = b"hurried/";
 pub(super) const DROPPED: &[u8] = b"dropped/";
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -96,9 +100,9 @@ pub struct Dropped {
     pub at_ms: i64,
 }
 
-/// Jobs that have died together.
+/// Jobs that have failed or died together.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Death {
+pub struct Failure {
     #[prost(message, required, tag = "1")]
     pub jobs: Span,
     #[prost(uint32, tag = "2")]
@@ -110,7 +114,7 @@ pub struct Death {
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
-pub(super) struct DeadValue {
+pub(super) struct RangeValue {
     #[prost(uint64, tag = "1")]
     pub(super) length: u64,
 }
@@ -128,7 +132,8 @@ pub(super) struct RunValue {
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub(super) enum State {
     #[prost(message, tag = "3")]
-    Locked(Held),
+    /// It is boxed, since nearly all runs of a large queue wait.
+    Locked(Box<Held>),
     #[prost(message, tag = "4")]
     Waiting(Delay),
     /// With the reason.
@@ -152,14 +157,14 @@ pub(super) struct Held {
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
-pub(super) struct Delay {
+pub struct Delay {
     /// The agreed time at which it ends, or the maximum if there was none. Version 0.8 would take
     /// an absent time for the past.
     #[prost(int64, tag = "1")]
-    until_ms: i64,
+    pub until_ms: i64,
     /// Its length, which bounds the rest.
     #[prost(uint64, tag = "2")]
-    length_ms: u64,
+    pub length_ms: u64,
 }
 
 impl Delay {
@@ -197,27 +202,27 @@ pub(super) fn next_key(queue: &str, partition: Partition) -> Vec<u8> {
 }
 
 pub(super) fn run_key(queue: &str, partition: Partition, first: u64) -> Vec<u8> {
-    [RUNS, &offset_key(queue, partition)[OFFSETS.len()..], &first.to_be_bytes()].concat()
-}
-
-pub(super) fn dead_key(queue: &str, partition: Partition, first: u64) -> Vec<u8> {
-    [DEAD, &run_key(queue, partition, first)[RUNS.len()..]].concat()
+    range_key(RUNS, queue, partition, first)
 }
 
 pub(super) fn letters_key(queue: &str, partition: Partition, first: u64) -> Vec<u8> {
-    [LETTERS, &run_key(queue, partition, first)[RUNS.len()..]].concat()
+    range_key(LETTERS, queue, partition, first)
+}
+
+pub(super) fn range_key(prefix: &[u8], queue: &str, partition: Partition, first: u64) -> Vec<u8> {
+    [prefix, &offset_key(queue, partition)[OFFSETS.len()..], &first.to_be_bytes()].concat()
 }
 
 pub(super) fn tail_key(queue: &str, partition: Partition) -> Vec<u8> {
     [TAILS, &offset_key(queue, partition)[OFFSETS.len()..]].concat()
 }
 
-pub(super) fn death_key(queue: &str, number: u64) -> Vec<u8> {
-    [DEATHS, &offsets_prefix(queue)[OFFSETS.len()..], &number.to_be_bytes()].concat()
+pub(super) fn failure_key(prefix: &[u8], queue: &str, number: u64) -> Vec<u8> {
+    [prefix, &offsets_prefix(queue)[OFFSETS.len()..], &number.to_be_bytes()].concat()
 }
 
-pub(super) fn death_of(key: &[u8]) -> Option<(&str, u64)> {
-    let (queue, number) = split_name(key.strip_prefix(DEATHS)?)?;
+pub(super) fn failure_of<'a>(prefix: &[u8], key: &'a [u8]) -> Option<(&'a str, u64)> {
+    let (queue, number) = split_name(key.strip_prefix(prefix)?)?;
     Some((queue, u64::from_be_bytes(number.try_into().ok()?)))
 }
 
@@ -227,8 +232,7 @@ pub(super) fn next_of<'a>(prefix: &[u8], key: &'a [u8]) -> Option<(&'a str, Part
     Some((queue, partition_of(rest)?))
 }
 
-/// Reads the queue, the partition and the first offset from a key. `prefix` is [`RUNS`], [`DEAD`]
-/// or [`LETTERS`].
+/// Reads the queue, the partition and the first offset from a [`range_key`].
 pub(super) fn range_of<'a>(prefix: &[u8], key: &'a [u8]) -> Option<(&'a str, Partition, u64)> {
     let (queue, rest) = split_name(key.strip_prefix(prefix)?)?;
     let (rest, first) = rest.split_last_chunk()?;

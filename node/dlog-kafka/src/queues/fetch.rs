@@ -113,9 +113,11 @@ async fn try_fetch(
     let sources = answers.sources(broker, if takes { &asked } else { &[] }, epoch == OPENS);
     let is_throttled = broker.throttle_ms(Direction::Consume, 0) > 0;
     let take =
-        take_of(request, key.0, &session, &acks, if is_throttled { Vec::new() } else { sources });
+        take_of(request, key, &session, &acks, if is_throttled { Vec::new() } else { sources });
     let topics = BTreeSet::from_iter(take.sources.iter().map(|source| source.name.clone()));
     let queue = take.queue.clone();
+    let sources = take.sources.clone();
+    session.stop_announcing();
     let taken = tokio::select! {
         biased;
         error = loses(&broker.caller, &queue, &topics) => return Err((ResponseError::GroupAuthorizationFailed.code(), error.message)),
@@ -140,13 +142,15 @@ async fn try_fetch(
     }
     if epoch == CLOSES {
         session.close().await;
+    } else {
+        session.announce(sources);
     }
     Ok(response.with_responses(answers.finish(broker)))
 }
 
 fn take_of(
     request: &ShareFetchRequest,
-    queue: String,
+    (queue, member): Key,
     session: &ShareSession,
     acks: &Acks,
     sources: Vec<Source>,
@@ -155,6 +159,7 @@ fn take_of(
     Take {
         queue,
         holder: session.holder,
+        member,
         settlements: acks.settlements(),
         is_kafka: true,
         count: if sources.is_empty() { 0 } else { request.max_records.unsigned_abs() },
@@ -222,7 +227,7 @@ impl Answers {
                 self.of((topic_ids::uuid_of(broker.context().cluster_id(), topic), index.0 as i32));
             let mut records =
                 BytesMut::with_capacity(jobs.iter().map(|jobs| jobs.batch.len()).sum());
-            for Jobs { lock: Lock { span, delivery }, batch } in jobs {
+            for Jobs { lock: Lock { span, delivery, .. }, batch } in jobs {
                 records.extend_from_slice(batch);
                 let is_next = |last: &&mut AcquiredRecords| {
                     (last.last_offset + 1, last.delivery_count)

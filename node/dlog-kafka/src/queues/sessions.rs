@@ -5,10 +5,11 @@
 
 use crate::Broker;
 use dlog_groups::queue::exchange::Exchange;
-use dlog_node::api::queues::{QueueApi, draw_holder};
+use dlog_node::api::queues::{QueueApi, Source, draw_holder};
 use kafka_protocol::ResponseError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
 /// The epochs with which a request opens and closes a session.
@@ -44,6 +45,8 @@ struct State {
     next_epoch: i32,
     partitions: BTreeSet<Named>,
     is_closed: bool,
+    /// It runs between two fetches.
+    announcer: Option<AbortOnDropHandle<()>>,
 }
 
 impl Sessions {
@@ -116,6 +119,18 @@ impl ShareSession {
         Ok(partitions.iter().copied().collect())
     }
 
+    /// Lets the coordinator know of new records here until the next fetch.
+    pub fn announce(&self, sources: Vec<Source>) {
+        if !sources.is_empty() {
+            let task = tokio::spawn(Arc::clone(&self.api).announce(self.key.0.clone(), sources));
+            self.state().announcer = Some(AbortOnDropHandle::new(task));
+        }
+    }
+
+    pub fn stop_announcing(&self) {
+        self.state().announcer = None;
+    }
+
     fn leaving(&self) -> Exchange {
         Exchange {
             queue: self.key.0.clone(),
@@ -129,6 +144,7 @@ impl ShareSession {
     pub async fn close(&self) {
         drop(self.api.exchange(self.leaving()).await);
         self.state().is_closed = true;
+        self.stop_announcing();
     }
 }
 

@@ -227,7 +227,7 @@ fn jobs(samples: &mut Samples, context: &NodeContext) {
         samples.add(families::QUEUE_DEAD_DROPPED, of_queue(), Value::Whole(measured.dropped));
         if jobs.ready.is_some() {
             let age_ms = measured
-                .ready_since_ms
+                .ready_since_ms()
                 .map_or(0, |since| wall_clock().0.saturating_sub(since).max(0));
             samples.add(
                 families::QUEUE_OLDEST_READY,
@@ -237,13 +237,14 @@ fn jobs(samples: &mut Samples, context: &NodeContext) {
         }
         let known = [
             ("locked", jobs.locked),
-            ("delayed", jobs.delayed),
+            ("delayed", jobs.delayed + measured.unexamined()),
             ("dying", jobs.dying),
             ("dead", jobs.dead),
             ("lost", jobs.lost),
         ];
         // An unknown number has no sample.
-        for (state, count) in jobs.ready.map(|ready| ("ready", ready)).into_iter().chain(known) {
+        let ready = jobs.ready.map(|ready| ("ready", ready.saturating_sub(measured.unexamined())));
+        for (state, count) in ready.into_iter().chain(known) {
             let labels = vec![("queue", definition.queue.clone()), ("state", state.to_owned())];
             samples.add(families::QUEUE_JOBS, labels, Value::Whole(count));
         }

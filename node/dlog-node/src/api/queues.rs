@@ -1,22 +1,29 @@
 //! Work queues, for all protocols. The state is at a queue's coordinator, and the records are at
 //! the leaders of its partitions, so a take and a dead letter each need two nodes.
 
+mod announcing;
+mod backlog;
 mod calls;
 mod configure;
 mod counting;
 pub(super) mod dead_letters;
+mod delayed;
 mod examining;
+mod full_topics;
 mod jobs;
 mod letters;
 mod lines;
 pub(crate) mod monitor;
 mod old_progress;
 mod presets;
+mod saving;
+mod source;
 mod starts;
 mod take;
 
 pub use calls::loses;
-pub use take::{Jobs, Source, Take, Taken};
+pub use source::Source;
+pub use take::{Jobs, Take, Taken};
 
 use super::groups::{GroupApi, refusal, unexpected};
 use crate::auth::Caller;
@@ -31,7 +38,7 @@ use dlog_groups::request::NAME_BYTES_MAX;
 use dlog_groups::{GroupError, Request as GroupRequest};
 use dlog_protocol::status::from_status;
 use dlog_protocol::v1::QueueMessage;
-use dlog_replication::level::{LEVEL_OF_QUEUES, LEVEL_OF_SCHEDULING};
+use dlog_replication::level::{LEVEL_OF_LARGE_QUEUES, LEVEL_OF_QUEUES, LEVEL_OF_SCHEDULING};
 use lines::Lines;
 use prost::Message;
 use std::sync::Arc;
@@ -49,11 +56,18 @@ pub struct QueueApi {
     groups: GroupApi,
     splits: Splits,
     lines: Lines,
+    /// Those of the share sessions that aren't fetching.
+    announcers: Lines,
 }
 
 impl QueueApi {
     pub fn new(groups: GroupApi) -> Arc<QueueApi> {
-        Arc::new(QueueApi { groups, splits: Splits::default(), lines: Lines::default() })
+        Arc::new(QueueApi {
+            groups,
+            splits: Splits::default(),
+            lines: Lines::default(),
+            announcers: Lines::default(),
+        })
     }
 
     pub fn context(&self) -> &Arc<NodeContext> {
@@ -89,6 +103,16 @@ impl QueueApi {
         }
         let text = format!(
             "{what} needs version 0.8 on all nodes; then run `dlog cluster finish-upgrade`"
+        );
+        Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text))
+    }
+
+    async fn check_upgraded(&self, what: &str) -> Result<(), ErrorDetail> {
+        if self.groups.metadata().has_level(LEVEL_OF_LARGE_QUEUES).await? {
+            return Ok(());
+        }
+        let text = format!(
+            "{what} needs version 0.9 on all nodes; then run `dlog cluster finish-upgrade`"
         );
         Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text))
     }
@@ -150,10 +174,7 @@ impl QueueApi {
 
     async fn ask(&self, request: Request) -> Result<Answer, ErrorDetail> {
         let queue = request.queue().to_owned();
-        self.ask_here(request).await?.map_err(|error| match error {
-            GroupError::UnknownGroup => unknown_queue(&queue),
-            error => refusal(&error),
-        })
+        self.ask_here(request).await?.map_err(|error| refusal_of(&queue, &error))
     }
 
     /// Makes an exchange with a queue's coordinator, on any node. It is repeated during a failover.
@@ -240,6 +261,10 @@ async fn in_time<T>(call: impl Future<Output = Result<T, ErrorDetail>>) -> Resul
     let text = "no majority answered in time; `dlog cluster health` shows which nodes are missing";
     let late = |_| ErrorDetail::unknown(ErrorCode::Timeout, Stage::Replication, text);
     tokio::time::timeout(CALL_TIMEOUT, call).await.map_err(late)?
+}
+
+fn refusal_of(queue: &str, error: &GroupError) -> ErrorDetail {
+    if *error == GroupError::UnknownGroup { unknown_queue(queue) } else { refusal(error) }
 }
 
 fn unknown_queue(queue: &str) -> ErrorDetail {

@@ -2,32 +2,29 @@
 //! health.
 
 mod letters;
+mod warnings;
 
 pub use letters::letter_topics;
+pub use warnings::issues;
 
 use super::unread::{self, Place};
 use crate::base::clock::wall_clock;
 use crate::state::context::NodeContext;
-use crate::state::groups::{Groups, MeasuredQueue};
+use crate::state::groups::{Groups, MeasuredPartition, MeasuredQueue};
+use dlog_core::Offset;
 use dlog_core::queue::{Settings, outlasts_retention};
-use dlog_core::{Offset, text};
 use dlog_groups::queue::exchange::{Exchange, Offer, Span};
 use dlog_groups::queue::{Answer, Definition, Dropped, LetterChange, Progress, Request, Status};
 use dlog_groups::request::Partition;
 use dlog_protocol::v1::{
-    DescribeQueueResponse, JobCounts, NodeTrouble, QueueDefinition, QueuePartition, UnreadRecords,
+    DescribeQueueResponse, JobCounts, QueueDefinition, QueuePartition, UnreadRecords,
 };
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
-use dlog_replication::health::REASONS_PER_CODE_MAX;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// How long health warns of lost and dropped jobs. Their counts stay.
-const LOSS_SHOWN_MS: i64 = 24 * 3_600_000;
-/// Health warns of a ready job that has waited for so long.
-const BEHIND_AFTER_MS: i64 = 3_600_000;
 
 pub fn definition(queue: &str, Definition { topics, own, .. }: Definition) -> QueueDefinition {
     QueueDefinition { queue: queue.to_owned(), topics: topics.into_iter().collect(), settings: own }
@@ -104,8 +101,27 @@ pub async fn status(context: &NodeContext, queue: &str) -> Option<Status> {
 /// Since when a partition's oldest ready job has waited: a retry since it became due, and a new one
 /// since its time stamp. `new` is about the records from `progress.next` on.
 pub fn ready_since_ms(progress: &Progress, new: Option<&UnreadRecords>) -> Option<i64> {
-    let due_ms = progress.due_for.map(|waited| wall_clock().0 - waited.as_millis() as i64);
-    due_ms.into_iter().chain(new.and_then(|new| new.since_ms)).min()
+    retry_since_ms(progress).into_iter().chain(new.and_then(|new| new.since_ms)).min()
+}
+
+fn retry_since_ms(progress: &Progress) -> Option<i64> {
+    progress.due_for.map(|waited| wall_clock().0 - waited.as_millis() as i64)
+}
+
+fn measure(part: &Part, new: Option<&UnreadRecords>) -> MeasuredPartition {
+    let Progress { start, next, ref first_delayed, .. } = part.progress;
+    let end = new.map_or(next, |new| new.high_watermark.max(next));
+    let left = first_delayed.as_ref().map(|job| job.left).unwrap_or_default();
+    MeasuredPartition {
+        topic: part.name.clone(),
+        start,
+        new: Span::new(part.partition, next..end),
+        new_since_ms: new.and_then(|new| new.since_ms),
+        retry_since_ms: retry_since_ms(&part.progress),
+        unexamined: 0,
+        first_delayed: first_delayed.clone(),
+        due_ms: wall_clock().0 + left.as_millis() as i64,
+    }
 }
 
 /// Describes queues, with the records that the leaders of their partitions have.
@@ -189,18 +205,20 @@ fn describe(
         uncounted: letters::uncounted(catalogue, &status, found),
         letter_topics: letter_topics(catalogue, &status),
         is_half_full: status.is_half_full,
+        settings: Some(status.definition.settings.clone()),
         short_retention: short_retention(catalogue, &status),
         ..MeasuredQueue::default()
     };
     let mut sum = JobCounts { ready: Some(0), ..JobCounts::default() };
     let mut partitions = Vec::new();
-    for Part { name, partition, progress, place } in parts(catalogue, &status) {
+    for part in parts(catalogue, &status) {
+        measured.partitions.push(measure(&part, found.get(&part.place)));
+        let Part { name, partition, progress, place } = part;
         measured.kept += progress.kept;
         measured.died += progress.dead + progress.revived;
         measured.dropped += progress.dropped;
         measured.dropped_ms = measured.dropped_ms.max(progress.dropped_ms);
-        let since_ms = ready_since_ms(&progress, found.get(&place));
-        measured.ready_since_ms = measured.ready_since_ms.into_iter().chain(since_ms).min();
+
         let Progress {
             start, next, due, delayed, locked, dying, dead, lost, lost_ms, trouble, ..
         } = progress;
@@ -253,165 +271,4 @@ pub async fn survey_all(context: &Arc<NodeContext>) -> Vec<MeasuredQueue> {
         queues.extend(status(context, &listed.group).await.map(|status| (listed.group, status)));
     }
     if queues.is_empty() { Vec::new() } else { survey(context, queues).await }
-}
-
-/// A warning's code, detail and next step.
-type Warning = (&'static str, String, String);
-
-/// Warnings about the queues here, as last measured.
-pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
-    let queues = context.groups.queues();
-    let of_kind = |kind: fn(&str, &MeasuredQueue) -> Option<Warning>| {
-        let issues = queues.iter().filter_map(move |measured| {
-            let queue = &measured.described.definition.as_ref()?.queue;
-            let (code, detail, next) = kind(queue, measured)?;
-            Some(NodeTrouble {
-                code: code.into(),
-                subject: format!("queue {}", text::escape(queue)),
-                detail,
-                next,
-                warning: true,
-            })
-        });
-        issues.take(REASONS_PER_CODE_MAX)
-    };
-    [uncopied, full, half_full, deletes_delayed, lost, dropped, dead, uncounted, behind]
-        .into_iter()
-        .flat_map(of_kind)
-        .collect()
-}
-
-fn uncopied(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<Warning> {
-    let why = &described.partitions.iter().find(|partition| !partition.trouble.is_empty())?.trouble;
-    let detail = format!(
-        "{} dead jobs can't be copied to its dead-letter topic: {why}",
-        described.jobs?.dying
-    );
-    let alter = text::command("dlog queue alter", &[queue], "--dead-letter TOPIC");
-    Some((
-        "queue_dead_letters_wait",
-        detail,
-        format!("remove that cause, or choose another topic: `{alter}`"),
-    ))
-}
-
-fn full(queue: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<Warning> {
-    let JobCounts { delayed, dying, .. } = described.jobs?;
-    if !described.full {
-        return None;
-    }
-    let detail = format!(
-        "it hands out only retries, since its coordinator keeps too many unfinished jobs: \
-         {delayed} of its own are delayed, and {dying} dying"
-    );
-    let describe = text::command("dlog queue describe", &[queue], "");
-    Some((
-        "queue_full",
-        detail,
-        format!("delay fewer jobs, or find out why they fail; `{describe}` counts them"),
-    ))
-}
-
-fn half_full(
-    queue: &str,
-    MeasuredQueue { described, is_half_full, .. }: &MeasuredQueue,
-) -> Option<Warning> {
-    let JobCounts { delayed, dying, .. } = described.jobs?;
-    if !*is_half_full || described.full {
-        return None;
-    }
-    let detail = format!(
-        "half of the room for unfinished jobs is used, and at the limit new jobs wait: {delayed} \
-         of its own are delayed, and {dying} dying"
-    );
-    let describe = text::command("dlog queue describe", &[queue], "");
-    Some((
-        "queue_half_full",
-        detail,
-        format!("delay fewer jobs, or find out why they fail; `{describe}` counts them"),
-    ))
-}
-
-fn deletes_delayed(_: &str, measured: &MeasuredQueue) -> Option<Warning> {
-    let (topic, setting) = measured.short_retention.as_ref()?;
-    let detail =
-        format!("topic {topic} has {setting}, and may delete jobs while they wait for their time");
-    let next = "keep retention.ms at twice the queue's --delay-max or more, and set \
-                retention.discard=new beside retention.bytes";
-    Some(("queue_retention_short", detail, next.to_owned()))
-}
-
-fn lost(_: &str, MeasuredQueue { described, .. }: &MeasuredQueue) -> Option<Warning> {
-    let since_ms = wall_clock().0 - LOSS_SHOWN_MS;
-    let topic = &described.partitions.iter().find(|partition| partition.lost_ms > since_ms)?.topic;
-    let detail = format!(
-        "records of topic {topic} were deleted before their jobs were finished; it has lost {} in \
-         all",
-        described.jobs?.lost
-    );
-    let next = "add workers, increase the retention, or set retention.discard=new; this warning \
-                ends a day after the last loss";
-    Some(("queue_lost_jobs", detail, next.to_owned()))
-}
-
-fn dropped(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
-    if measured.dropped_ms <= wall_clock().0 - LOSS_SHOWN_MS {
-        return None;
-    }
-    let detail = format!(
-        "{} dead jobs can't be retried: their records or letters were deleted, it had no room for \
-         them, or the upgrade to 0.6 wasn't finished",
-        measured.dropped
-    );
-    let settings = &measured.described.definition.as_ref()?.settings;
-    let cure = match settings
-        .get(dlog_core::queue::settings::DEAD_LETTER)
-        .filter(|topic| !topic.is_empty())
-    {
-        Some(topic) => {
-            format!("retry dead jobs sooner, or increase the retention of topic {topic}")
-        }
-        None => {
-            format!(
-                "`{}` copies all later ones",
-                text::command("dlog queue alter", &[queue], "--dead-letter TOPIC")
-            )
-        }
-    };
-    Some(("queue_dropped_jobs", detail, format!("{cure}; this warning ends a day after the last")))
-}
-
-fn dead(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
-    let mut detail = format!("it has {} dead jobs", Some(measured.kept).filter(|kept| *kept > 0)?);
-    if measured.counted > 0 {
-        detail += &format!(", and knows {} of them only by their letters", measured.counted);
-    }
-    let [retry, discard] =
-        ["dlog queue retry", "dlog queue discard"].map(|it| text::command(it, &[queue], "--dead"));
-    Some((
-        "queue_dead_jobs",
-        detail,
-        format!("remove the cause, and run `{retry}`; or give them up with `{discard}`"),
-    ))
-}
-
-fn uncounted(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
-    let why = measured.counting_trouble.as_ref()?;
-    let detail = format!(
-        "it may have dead jobs whose letters are not counted, and expire without a warning: {why}"
-    );
-    let list = text::command("dlog queue jobs", &[queue], "--state dead");
-    Some((
-        "queue_dead_letters_uncounted",
-        detail,
-        format!("if this lasts, remove that cause; `{list}` reads all letters"),
-    ))
-}
-
-fn behind(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
-    let age_ms = Some(wall_clock().0.saturating_sub(measured.ready_since_ms?))
-        .filter(|age| *age > BEHIND_AFTER_MS)?;
-    let detail = format!("its oldest ready job is {} minutes old", age_ms / 60_000);
-    let describe = text::command("dlog queue describe", &[queue], "");
-    Some(("queue_behind", detail, format!("start or add workers; `{describe}` counts the jobs")))
 }

@@ -12,6 +12,7 @@ use dlog_protocol::tls::{Connector, TlsClient};
 use dlog_protocol::v1::dead_jobs_client::DeadJobsClient;
 use dlog_protocol::v1::delayed_jobs_client::DelayedJobsClient;
 use dlog_protocol::v1::groups_client::GroupsClient;
+use dlog_protocol::v1::job_peer_client::JobPeerClient;
 use dlog_protocol::v1::jobs_client::JobsClient;
 use dlog_protocol::v1::letter_peer_client::LetterPeerClient;
 use dlog_protocol::v1::members_client::MembersClient;
@@ -19,6 +20,7 @@ use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::queue_peer_client::QueuePeerClient;
 use dlog_protocol::v1::queues_client::QueuesClient;
 use dlog_protocol::v1::transactions_client::TransactionsClient;
+use dlog_protocol::v1::unfinished_jobs_client::UnfinishedJobsClient;
 use dlog_protocol::v1::{
     AccessReportRequest, AccessReportResponse, AgesRequest, AgesResponse, CheckTransactionRequest,
     CheckTransactionResponse, DigestsRequest, DigestsResponse, EchoRequest, EchoResponse,
@@ -173,6 +175,19 @@ impl PeerPool {
     /// The calls about delayed jobs that another node forwards to `node`.
     pub fn delayed_jobs(&self, node: NodeId) -> Result<DelayedJobsClient<Channel>, ErrorDetail> {
         self.channel(node).map(services::delayed_jobs_client)
+    }
+
+    /// The calls about unfinished jobs that another node forwards to `node`.
+    pub fn unfinished_jobs(
+        &self,
+        node: NodeId,
+    ) -> Result<UnfinishedJobsClient<Channel>, ErrorDetail> {
+        self.channel(node).map(services::unfinished_jobs_client)
+    }
+
+    /// The questions about jobs that the monitor of queues asks `node`.
+    pub fn job_peer(&self, node: NodeId) -> Result<JobPeerClient<Channel>, ErrorDetail> {
+        self.channel(node).map(services::job_peer_client)
     }
 
     /// The calls that takes and dead letters make at `node`.

@@ -3,6 +3,7 @@
 
 pub mod compaction;
 pub mod current;
+pub mod delayed_starts;
 pub mod deletions;
 pub mod ends;
 pub mod tiered;
@@ -208,6 +209,7 @@ pub struct Replicas {
     /// What another program has removed from the data directory lately.
     pub(crate) files_removed: Mutex<Option<NodeTrouble>>,
     pub(crate) state_damaged: Mutex<Option<NodeTrouble>>,
+    pub(crate) delayed_starts: delayed_starts::DelayedStarts,
     pub(crate) timers: NodeTimers,
     pub(crate) errands: Errands,
     pub(crate) throttle: super::throttle::Throttle,

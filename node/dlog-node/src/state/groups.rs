@@ -3,6 +3,7 @@
 pub mod coordinator;
 mod deleted_topics;
 pub(crate) mod lists;
+mod measured;
 mod offset_expiry;
 pub mod states;
 
@@ -11,10 +12,12 @@ use coordinator::{Asked, Task, Waiting};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::COORDINATORS;
 use dlog_core::{LogId, MonotonicTime, PartitionIndex, ReplicaId, Term};
-use dlog_groups::queue::exchange::Span;
+
+use dlog_groups::request::Partition;
 use dlog_groups::transactions::Described;
 use dlog_groups::{Answer, GroupError, Request, coordinator_of};
-use dlog_protocol::v1::DescribeQueueResponse;
+
+pub use measured::{Backlog, MeasuredPartition, MeasuredQueue, TimesInSeconds};
 use states::{LogState, States};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -31,6 +34,9 @@ pub struct Groups {
     pub(crate) lags: Mutex<Arc<Vec<TopicLag>>>,
     pub(crate) busy: Mutex<Arc<Vec<Described>>>,
     pub(crate) described_queues: Mutex<Arc<Vec<MeasuredQueue>>>,
+    /// By queue and partition.
+    pub(crate) backlogs: Mutex<BTreeMap<(String, Partition), Backlog>>,
+    pub(crate) times_in_seconds: TimesInSeconds,
     took_over: watch::Sender<MonotonicTime>,
     led: Arc<lists::Led>,
 }
@@ -58,34 +64,6 @@ pub struct TopicLag {
     pub expires_ms: Option<i64>,
 }
 
-/// A queue's description, and what only metrics and health show.
-#[derive(Clone, Debug, Default)]
-pub struct MeasuredQueue {
-    pub described: DescribeQueueResponse,
-    /// The dead jobs that wait, with and without letters.
-    pub kept: u64,
-    /// Those of them that it knows only by their letters.
-    pub counted: u64,
-    /// The offsets of dead-letter topics that may have further ones.
-    pub uncounted: Vec<Span>,
-    /// Why the last attempt to count those didn't finish.
-    pub counting_trouble: Option<String>,
-    /// Its dead-letter topic, and the former ones that it knows.
-    pub letter_topics: Vec<String>,
-    /// How often a job has died.
-    pub died: u64,
-    /// The dead jobs that can't be retried, and when that last grew.
-    pub dropped: u64,
-    pub dropped_ms: i64,
-    /// Since when the oldest ready job has waited, in milliseconds since the Unix epoch.
-    pub ready_since_ms: Option<i64>,
-    /// Whether it or its coordinator has used half of the room for unfinished jobs.
-    pub is_half_full: bool,
-    /// A topic that may delete the jobs that their producers have delayed, and the setting that
-    /// does it.
-    pub short_retention: Option<(String, String)>,
-}
-
 /// The log of the coordinator with this number.
 pub fn log_of(coordinator: u32) -> LogId {
     LogId(LogId::FIRST_STATE.0 + u64::from(coordinator % COORDINATORS))
@@ -102,6 +80,8 @@ impl Groups {
             lags,
             busy,
             described_queues: Mutex::default(),
+            backlogs: Mutex::default(),
+            times_in_seconds: TimesInSeconds::default(),
             took_over,
             led,
         }

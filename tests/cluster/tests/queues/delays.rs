@@ -7,6 +7,7 @@ use dlog_client::v1::JobRange;
 use dlog_cluster_tests::http::{Http, JSON};
 use dlog_cluster_tests::{Cluster, NodeOptions, Turn, skip, wait};
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 fn now_ms() -> u128 {
@@ -181,17 +182,16 @@ fn are_listed_and_discarded_before_any_worker_has_asked() {
         dlog(&cluster, "queue discard q --delayed --job t:0:4 --job t:0:3 --job t:0:99 --yes");
     some.expect_code(1).expect_says(&["discarded 1 delayed", "2 of these jobs are not delayed"]);
     assert_eq!(delayed(), [0, 2, 5], "the jobs before a discarded one are found too");
-    assert_eq!(take_due(&cluster, 1), [1]);
+    let first = take_due(&cluster, 1);
     let mut http = Http::to(&cluster.nodes[0]);
-    assert_eq!(
-        http.ask("GET /v1/queues/q/jobs?state=delayed", "", "").json(200)["jobs"][2]["offset"],
-        5
-    );
+    let page = http.ask("GET /v1/queues/q/jobs?state=delayed", "", "").json(200);
+    let listed = [0, 1, 2].map(|index| page["jobs"][index]["offset"].as_u64());
+    assert_eq!(BTreeSet::from(listed), [0, 2, 5].map(Some).into());
     assert_eq!(
         http.ask("POST /v1/queues/q/discard?state=delayed&all", "", "").json(200)["discarded"],
         3
     );
-    assert_eq!(take_due(&cluster, 2), [3, 6]);
+    assert_eq!(BTreeSet::from_iter([first, take_due(&cluster, 2)].concat()), [1, 3, 6].into());
     await_counts(&cluster, &[("locked", 3)]);
 
     let beyond = JobRange {

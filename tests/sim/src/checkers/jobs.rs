@@ -1,6 +1,6 @@
 //! A job has one valid lock at a time, never comes after its accept, and ends accepted or copied.
 //! In an ordered queue, it never comes beside or after a later job of its partition.
-//! A delayed job is never delivered early.
+//! A delayed job is never delivered early, unless it was hurried; then it never waits again.
 //! Times are in nanoseconds.
 
 use std::collections::BTreeMap;
@@ -29,6 +29,9 @@ struct History {
     /// When an accept was first answered.
     accepted_at: Option<u64>,
     has_sent_accept: bool,
+    has_sent_hurry: bool,
+    /// When a hurry of it was first confirmed.
+    hurried_at: Option<u64>,
     /// Whether the dead-letter topic has a copy.
     is_copied: bool,
 }
@@ -82,12 +85,34 @@ impl Jobs {
     /// # Errors
     /// If its time has not come.
     pub fn delivered(&self, job: Job, now: u64) -> Result<(), String> {
+        let may_be_early = self.seen.get(&job).is_some_and(|history| history.has_sent_hurry);
         match self.due.get(&job) {
-            Some(Some(due)) if now < *due => {
+            Some(Some(due)) if now < *due && !may_be_early => {
                 Err(format!("the job {job:?} is delivered {} ns early", due - now))
             }
             _ => Ok(()),
         }
+    }
+
+    /// A leader keeps a locked job from its worker, which has `asked` then.
+    ///
+    /// # Errors
+    /// If the job was hurried before.
+    pub fn withheld(&self, job: Job, asked: u64) -> Result<(), String> {
+        if self.seen.get(&job).and_then(|history| history.hurried_at).is_some_and(|at| at < asked) {
+            return Err(format!("the job {job:?} waits for its time after it was hurried"));
+        }
+        Ok(())
+    }
+
+    /// An operator asks to run a job now.
+    pub fn hurrying(&mut self, job: Job) {
+        self.seen.entry(job).or_default().has_sent_hurry = true;
+    }
+
+    /// The coordinator has made it due.
+    pub fn hurried(&mut self, job: Job, now: u64) {
+        self.seen.entry(job).or_default().hurried_at.get_or_insert(now);
     }
 
     /// A holder sends a verdict that ends its lock.

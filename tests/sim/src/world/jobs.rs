@@ -14,7 +14,7 @@ use dlog_groups::queue::exchange::{
     Burial, Buried, Exchange, Exchanged, Offer, Settlement, Span, Verdict,
 };
 use dlog_groups::queue::schedule::Examiner;
-use dlog_groups::queue::{self, Configure, Status};
+use dlog_groups::queue::{self, Configure, DelayedChange, Status};
 use dlog_groups::{GroupError, Request, coordinator_of};
 use std::time::Duration;
 
@@ -34,6 +34,8 @@ pub(crate) struct Workers {
     /// Where each partition ends. It grows while faults come.
     end: u64,
     has_delays: bool,
+    /// The last job that wasn't due.
+    last_withheld: Option<Job>,
     pub(super) is_made: bool,
     /// Whether the coordinator has said that all jobs are finished.
     is_done: bool,
@@ -45,6 +47,8 @@ struct Worker {
     held: Vec<(Job, u64)>,
     /// What it reports of the jobs that weren't due.
     withheld: Vec<Settlement>,
+    /// The job that it has last asked to hurry, as an operator would.
+    hurried: Job,
     /// It repeats this until it has an answer, as a node does.
     exchange: Option<Exchange>,
     /// The attempt whose answer it awaits, and when it has asked.
@@ -114,7 +118,12 @@ impl World {
         let is_wrong = self.random.u8(..10) == 0;
         let now_ms = self.schedule.now() / MILLISECOND + if is_wrong { 3_600_000 } else { 0 };
         let delay_max = Duration::from_millis(answer.delay_max_ms.into());
-        Examiner { delay_max, now: TimestampMs(now_ms as i64), is_clock_confirmed: !is_wrong }
+        Examiner {
+            delay_max,
+            now: TimestampMs(now_ms as i64),
+            is_clock_confirmed: !is_wrong,
+            is_hurried: false,
+        }
     }
 
     pub(super) fn ask_queue(&mut self, asker: Asker, request: queue::Request) {
@@ -147,6 +156,18 @@ impl World {
                 settings,
                 ..Configure::default()
             });
+        }
+        if self.jobs.workers[worker].exchange.is_none()
+            && let Some(job) = self.jobs.last_withheld.take_if(|_| self.client_random.u8(..8) == 0)
+        {
+            self.jobs.workers[worker].hurried = job;
+            self.jobs.checker.hurrying(job);
+            return queue::Request::ChangeDelayed {
+                queue,
+                change: DelayedChange::Hurry,
+                spans: vec![span(job, 1)],
+                new_in: [].into(),
+            };
         }
         let exchange = match self.jobs.workers[worker].exchange.take() {
             Some(last) => {
@@ -208,6 +229,13 @@ impl World {
             Ok(dlog_groups::Answer::Queue(answer)) => match *answer {
                 queue::Answer::Exchanged(answer) => self.exchanged(worker, asked, &answer),
                 queue::Answer::Status(status) => self.check_status(&status),
+                queue::Answer::Changed(1) => {
+                    self.counts.jobs_hurried += 1;
+                    self.jobs
+                        .checker
+                        .hurried(self.jobs.workers[worker].hurried, self.schedule.now());
+                    Ok(())
+                }
                 _ => {
                     self.jobs.is_made = true;
                     Ok(())
@@ -224,7 +252,7 @@ impl World {
 
     fn exchanged(&mut self, worker: usize, asked: u64, answer: &Exchanged) -> Result<(), String> {
         let (now, examiner) = (self.schedule.now(), self.examiner(answer));
-        let Workers { workers, checker, has_delays, .. } = &mut self.jobs;
+        let Workers { workers, checker, has_delays, last_withheld, .. } = &mut self.jobs;
         let Worker { held, withheld, exchange, .. } = &mut workers[worker];
         let exchange = exchange.take().expect("an exchange was awaited");
         for (number, settlement) in (0..).zip(&exchange.settlements) {
@@ -240,7 +268,12 @@ impl World {
                 checker.locked(job, settlement.holder, asked, LOCK_NS, now)?;
             }
         }
-        for job in answer.locks.iter().flat_map(|lock| jobs_of(lock.span)) {
+        let locked = answer
+            .locks
+            .iter()
+            .flat_map(|lock| jobs_of(lock.span).map(|job| (job, lock.is_hurried)));
+        for (job, is_hurried) in locked {
+            let examiner = Examiner { is_hurried, ..examiner };
             checker.locked(job, exchange.holder, asked, LOCK_NS, now)?;
             // The time is drawn at the first read, so that no backlog lets it pass. Some exceed the
             // limit.
@@ -256,6 +289,8 @@ impl World {
             if let Some(settlement) =
                 examiner.withhold(span(job, 1), exchange.holder, &record.headers)
             {
+                checker.withheld(job, asked)?;
+                *last_withheld = Some(job);
                 self.counts.jobs_withheld += 1;
                 withheld.push(settlement);
             } else {

@@ -140,6 +140,7 @@ fn each_job_has_one_lock_at_a_time_until_it_is_accepted_or_copied() {
         ("letters sent back", sum(&reports, |c| c.letters_sent)),
         ("ordered jobs", sum(&reports, |c| c.ordered_jobs)),
         ("delayed jobs", sum(&reports, |c| c.jobs_withheld)),
+        ("hurried jobs", sum(&reports, |c| c.jobs_hurried)),
         ("killed retries", sum(&reports, |c| c.redrives_killed)),
     ];
     assert_happened("queues", &reports, &happened);

@@ -24,9 +24,14 @@ pub struct Tally {
     unknown_lines: Ranges,
     /// First and last acked offset of each partition.
     offsets: BTreeMap<u32, (u64, u64)>,
+    warning: Option<String>,
 }
 
 impl Tally {
+    /// Keeps the first.
+    pub fn warn(&mut self, warning: Option<String>) {
+        self.warning = self.warning.take().or(warning);
+    }
     /// A record of `bytes` (key and value) is acked.
     pub fn acked(&mut self, partition: u32, offset: u64, bytes: u64) {
         self.acked += 1;
@@ -104,6 +109,7 @@ impl Tally {
             partitions: self.offsets.iter().map(partition).collect(),
             missing: self.missing.clone(),
             unknown_lines: self.unknown_lines.clone(),
+            warning: self.warning.clone(),
         }
     }
 }
@@ -125,6 +131,10 @@ pub struct Report {
     /// Lines that may be in the log, in the same form
     #[schema(value_type = Vec<Vec<Option<u64>>>)]
     unknown_lines: Ranges,
+    /// What looks like a mistake, although the records were written
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    warning: Option<String>,
 }
 
 #[derive(Debug, Serialize, ToSchema, PartialEq)]

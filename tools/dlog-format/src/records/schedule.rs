@@ -2,7 +2,7 @@
 
 use crate::units;
 use dlog_client::{Record, TimestampMs, queue};
-use dlog_core::queue::DELAY_MAX;
+use dlog_core::queue::{DELAY_MAX, deliver_at, looks_like_seconds, warning_of_seconds};
 use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,4 +55,10 @@ impl Schedule {
             Schedule::At(time) => plain.with_deliver_at(time),
         };
     }
+}
+
+/// Says if the time in a record's header looks like a mistake.
+pub fn warning_of(record: &Record) -> Option<String> {
+    let time = deliver_at(&record.headers)?.ok()?;
+    looks_like_seconds(time).then(|| warning_of_seconds(time))
 }

@@ -36,7 +36,8 @@ impl Move {
 /// The most finished jobs from an offset on, which must be at or before the queue's start. Retries
 /// that are due can't be told from them, nor can offsets without records.
 pub fn finished_from(partition: &QueuePartition, offset: u64) -> u64 {
-    let unfinished = partition.jobs.locked + partition.jobs.delayed + partition.jobs.dying;
+    let delayed = partition.jobs.delayed - partition.delayed_from_next;
+    let unfinished = partition.jobs.locked + delayed + partition.jobs.dying;
     partition.next.0.saturating_sub(offset).saturating_sub(unfinished)
 }
 

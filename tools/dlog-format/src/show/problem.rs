@@ -52,8 +52,8 @@ fn next_for(cause: &(dyn std::error::Error + 'static)) -> Option<&'static str> {
 pub fn next_step(detail: &ErrorDetail) -> Option<&'static str> {
     match detail.reason {
         Some(ErrorReason::TopicFull) => Some(
-            "make room with `dlog topic trim NAME --to OFFSET`, raise retention.bytes with `dlog \
-             topic alter`, or wait for retention.ms to delete old records",
+            "raise retention.bytes with `dlog topic alter`, or run `dlog topic trim NAME \
+             --finished`, which deletes no record that a queue or a group needs",
         ),
         Some(ErrorReason::MirrorTopic) => {
             Some("write to its source, or end the move with `dlog mirror promote`")

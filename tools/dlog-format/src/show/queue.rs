@@ -1,11 +1,12 @@
 //! Shows queues and their jobs as text and as JSON.
 
+use crate::records::envelope::Field;
 use crate::records::format::{RecordJson, RecordView};
 use crate::show::table;
 use crate::units::show_duration;
 use dlog_client::Isolation;
 use dlog_client::queue::{JobCounts, QueueDescription, QueuePartition, Settled, TakenJob};
-use dlog_core::text::escape;
+use dlog_core::text::{command, escape};
 use dlog_jobs::{Job, Report};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -34,7 +35,7 @@ pub struct QueueJson<'a> {
     died: Option<u64>,
     /// For how long its oldest ready job has waited
     oldest_ready_ms: Option<u64>,
-    /// Whether so many jobs are unfinished that only retries are handed out
+    /// Whether so many jobs are unfinished that, where some wait, only those are handed out
     full: bool,
     #[schema(inline)]
     partitions: Vec<PartitionJson<'a>>,
@@ -59,6 +60,9 @@ struct SettingsJson<'a> {
     /// The longest delay that a producer may set; 0 if the queue ignores delays
     #[schema(required = false)]
     delay_max_ms: u64,
+    /// Whether no job is handed out
+    #[schema(required = false)]
+    paused: bool,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -89,6 +93,18 @@ struct PartitionJson<'a> {
     /// Why dying jobs can't be copied
     #[schema(required)]
     dead_letter_error: Option<&'a str>,
+    /// Its lowest job that waits, unless that is due. In an ordered queue it holds back the others
+    #[schema(inline)]
+    first_delayed: Option<DelayedJson<'a>>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct DelayedJson<'a> {
+    offset: u64,
+    deliveries: u32,
+    left_ms: u64,
+    /// Why its last delivery has failed
+    reason: Option<&'a str>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -112,6 +128,13 @@ pub struct ListedJobJson<'a> {
     deliveries: Option<u32>,
     /// Until its lock or delay ends
     left_ms: Option<u64>,
+    /// When a delayed job is due, in milliseconds since 1970
+    due_ms: Option<i64>,
+    /// Absent if its record is gone, or the caller may not read it
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    key: Option<Field>,
+    /// Why it has died, or else why its last delivery has failed
     reason: Option<&'a str>,
     died_ms: Option<i64>,
     /// Its copy in a dead-letter topic
@@ -131,7 +154,12 @@ struct LetterJson<'a> {
 }
 
 impl<'a> ListedJobJson<'a> {
-    pub fn new(Job { place, reason, died_ms, letter, record, value_bytes, .. }: &'a Job) -> Self {
+    pub fn without_record(job: &'a Job) -> Self {
+        ListedJobJson { record: None, ..ListedJobJson::new(job) }
+    }
+
+    pub fn new(job: &'a Job) -> Self {
+        let Job { place, reason, died_ms, due_ms, letter, record, value_bytes, .. } = job;
         let view = |record: &'a dlog_client::Record| RecordView {
             topic: &place.topic,
             partition: place.partition,
@@ -148,6 +176,8 @@ impl<'a> ListedJobJson<'a> {
             offset: place.first,
             deliveries: place.deliveries,
             left_ms: place.left_ms,
+            due_ms: *due_ms,
+            key: record.as_ref().map(|record| Field(record.key.clone())),
             reason: reason.as_deref(),
             died_ms: *died_ms,
             letter: letter.as_ref().map(|it| LetterJson {
@@ -230,6 +260,12 @@ impl<'a> QueueJson<'a> {
             next: one.next.0,
             jobs: CountsJson::new(one.jobs),
             dead_letter_error: one.trouble.as_deref(),
+            first_delayed: one.first_delayed.as_ref().map(|job| DelayedJson {
+                offset: job.offset.0,
+                deliveries: job.deliveries,
+                left_ms: job.left.as_millis() as u64,
+                reason: job.reason.as_deref(),
+            }),
         };
         let settings = SettingsJson {
             lock_ms: queue.lock.as_millis() as u64,
@@ -241,6 +277,7 @@ impl<'a> QueueJson<'a> {
             remember_dead: queue.remembers_dead,
             ordered: queue.is_ordered,
             delay_max_ms: queue.delay_max.as_millis() as u64,
+            paused: queue.is_paused,
         };
         QueueJson {
             queue: &queue.queue,
@@ -361,7 +398,7 @@ pub fn describe_text(queue: &QueueDescription) -> String {
         ];
         place.into_iter().chain(counts(one.jobs)).collect()
     };
-    let headings = [
+    let mut headings = [
         "TOPIC",
         "PARTITION",
         "START",
@@ -373,6 +410,11 @@ pub fn describe_text(queue: &QueueDescription) -> String {
         "DEAD",
         "LOST",
     ];
+
+    // A job with a letter stays in a partition's count after its retry.
+    if queue.dead_waiting.is_some_and(|waiting| waiting != queue.jobs.dead) {
+        headings[8] = "DIED";
+    }
     text += &table::render(&headings, &Vec::from_iter(queue.partitions.iter().map(row)));
     text.extend(warnings(queue).into_iter().map(|warning| format!("warning: {warning}\n")));
     text
@@ -390,8 +432,27 @@ pub fn warnings(queue: &QueueDescription) -> Vec<String> {
         uncopied.map(|why| format!("dead jobs wait for the dead-letter topic: {}", escape(why)));
     let full = queue
         .is_full
-        .then(|| "so many jobs are unfinished that only retries are handed out".to_owned());
+        .then(|| "so many jobs are unfinished that, where some wait, only those come".to_owned());
     let hidden = (queue.hidden_topics > 0)
         .then(|| format!("this login may not see {} of its topics", queue.hidden_topics));
-    missing.chain(uncopied).chain(full).chain(hidden).collect()
+    let resume = command("dlog queue alter", &[&queue.queue], "--paused=false");
+    let paused = queue.is_paused.then(|| format!("it is paused; `{resume}` resumes it"));
+    let blocked = queue.partitions.iter().filter_map(|partition| blocked(queue, partition));
+    missing.chain(uncopied).chain(full).chain(paused).chain(blocked).chain(hidden).collect()
+}
+
+/// Names the job that holds back a partition of an ordered queue.
+fn blocked(queue: &QueueDescription, partition: &QueuePartition) -> Option<String> {
+    if !queue.is_ordered {
+        return None;
+    }
+    let first = partition.first_delayed.as_ref()?;
+    let job = format!("{}:{}:{}", partition.topic, partition.partition, first.offset.0);
+    let reason = first.reason.as_ref().map(|reason| format!(" ({})", escape(reason)));
+    let retry = command("dlog queue retry", &[&queue.queue], &format!("--delayed --job {job}"));
+    Some(format!(
+        "job {job} holds back its partition until its retry in {}{}; `{retry}` runs it now",
+        show_duration(first.left),
+        reason.unwrap_or_default()
+    ))
 }

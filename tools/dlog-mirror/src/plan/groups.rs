@@ -131,7 +131,8 @@ pub fn differences(group: &Group) -> impl Iterator<Item = Finding> {
             "queue {name} will redeliver up to {count} finished jobs, which follow an unfinished \
              one"
         );
-        let next = "let its workers finish all jobs at the source before the promotion";
+        let next = "before the promotion, let its workers finish all jobs at the source, or move \
+                    it with a backup, which has its delayed and finished jobs";
         findings.push(Finding::new("jobs_redelivered", Severity::Warning, detail, next));
     }
     if let Some(partitions) =

@@ -210,6 +210,8 @@ impl Topic {
                 "warning: with more partitions in topic {name}, a key's new records may go to \
                  another one"
             ));
+            let queues = Queues::find(client).await;
+            queues.warnings_of_added_partitions(name).into_iter().for_each(out::note);
         }
         let change = Change::Alter { topic: self, id, has_settings, replicas, partitions };
         Ok(self.difference(details, deletes || partitions.is_some(), change))

@@ -68,6 +68,12 @@ pub(super) async fn seek(args: SeekArgs, kind: Kind) -> anyhow::Result<Exit> {
             "warning: from there, up to {redelivered} finished jobs will be redelivered"
         ));
     }
+    let is_forward = |one: &Move| one.before.is_none_or(|before| before < one.after.offset);
+    if args.dry_run && moves.iter().any(is_forward) {
+        jobs.iter().for_each(|jobs| {
+            out::note(format!("warning: it has {jobs} there; those before the new start would go"))
+        });
+    }
     let positions = moves.into_iter().map(|one| one.after).collect();
     if args.dry_run {
         out::note(format!(

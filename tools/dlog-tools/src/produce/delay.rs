@@ -29,6 +29,7 @@ impl DelayArgs {
     /// Names the topic's queues that would ignore the delay, or let its jobs die.
     pub async fn warn(&self, admin: &Admin, topic: &str) {
         let Some(schedule) = self.schedule() else { return };
+
         // A login that may only write can't see the queues.
         let _ = tokio::time::timeout(WAIT, warn_of_queues(admin, topic, schedule.delay())).await;
     }

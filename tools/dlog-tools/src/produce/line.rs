@@ -8,7 +8,7 @@ use dlog_client::encryption::is_sealed;
 use dlog_client::{Header, Record, TimestampMs};
 use dlog_format::out;
 use dlog_format::records::framing::UsedSchemas;
-use dlog_format::records::schedule::Schedule;
+use dlog_format::records::schedule::{self, Schedule};
 use dlog_format::records::time::Unit;
 use dlog_format::records::{envelope, malformed};
 use std::borrow::Cow;
@@ -109,6 +109,10 @@ impl LineFormat {
                 );
             }
             schedule.apply(&mut line.record);
+        }
+        if let Some(warning) = schedule::warning_of(&line.record) {
+            static WARNING: std::sync::Once = std::sync::Once::new();
+            WARNING.call_once(|| dlog_format::out::note(format!("warning: {warning}")));
         }
         if let Some(encoding) = &self.encoding {
             // A key from JSON has lost its quotes already.

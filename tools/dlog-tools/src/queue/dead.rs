@@ -1,49 +1,16 @@
-//! `dlog queue jobs`, `retry` and `discard`: single jobs, and dead ones above all.
+//! `dlog queue retry` and `discard`: changes of dead and delayed jobs.
 
 use crate::confirm;
 use anyhow::Context;
-use dlog_client::v1::JobState;
+
 use dlog_core::text::{command, escape, flag};
 use dlog_format::cli::args::Confirm;
 use dlog_format::cli::{ClientArgs, Output, runtime};
-use dlog_format::exit::{Exit, ExitError};
-use dlog_format::show::queue::{ListedJobJson, ReportJson};
-use dlog_format::show::table;
-use dlog_format::{out, units};
-use dlog_jobs::{Change, Goal, Job, Jobs, Known, Report};
+use dlog_format::exit::Exit;
+use dlog_format::out;
+use dlog_format::show::queue::ReportJson;
+use dlog_jobs::{Change, Goal, Report};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
-
-const JOBS_AT_ONCE: usize = 10_000;
-
-#[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
-    /// Those that `retry --dead` would retry
-    Dead,
-    /// Those that wait for their next delivery
-    Delayed,
-    /// Those that workers have
-    Locked,
-    /// Those that wait for the dead-letter topic
-    Dying,
-}
-
-#[derive(clap::Args, Debug)]
-pub struct JobsArgs {
-    /// Name of the queue
-    #[arg(value_name = "QUEUE", value_parser = super::name)]
-    queue: String,
-    /// Which jobs to list
-    #[arg(long, value_enum)]
-    state: State,
-    /// Only the dead jobs with exactly this reason, among the newest 1000 deaths
-    #[arg(long, value_name = "TEXT")]
-    reason: Option<String>,
-    #[command(flatten)]
-    client: ClientArgs,
-    #[command(flatten)]
-    output: Output,
-}
 
 #[derive(clap::Args, Debug)]
 pub struct DeadArgs {
@@ -68,99 +35,18 @@ pub struct DeadArgs {
     output: Output,
 }
 
-pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
-    if args.reason.is_some() && args.state != State::Dead {
-        return Err(ExitError::usage(
-            "only dead jobs have reasons: give --state dead, or remove --reason",
-        ));
-    }
-    let client = args.client.connect().await?;
-    let queue = args.queue.as_str();
-    let cannot = || format!("can't list the jobs of queue {}", escape(queue));
-    let state = match args.state {
-        State::Dead => JobState::Dead,
-        State::Delayed => JobState::Delayed,
-        State::Locked => JobState::Locked,
-        State::Dying => JobState::Dying,
-    };
-    let mut known =
-        Known::find(&client.admin(), queue, state, u64::MAX).await.with_context(cannot)?;
-    let mut left_out = args.reason.as_deref().and_then(|reason| known.keep_reason(reason));
-    if args.state == State::Delayed {
-        left_out = known.add_unexamined(&client, None).await.with_context(cannot)?;
-    }
-    let hidden = known.hidden;
-    let mut jobs = Jobs::open(&client, known).await;
-    let mut rows = Vec::new();
-    while let Some(page) =
-        Some(jobs.page(JOBS_AT_ONCE, None).await.with_context(cannot)?).filter(|it| !it.is_empty())
-    {
-        if args.output.is_json() {
-            page.iter().try_for_each(|job| out::json(&ListedJobJson::new(job)))?;
-        } else {
-            page.into_iter().for_each(|job| add_row(&mut rows, job));
-        }
-    }
-    if !args.output.is_json() {
-        let headings = ["TOPIC", "PARTITION", "OFFSETS", "DELIVERIES", "LEFT", "DIED", "REASON"];
-        table::print(&headings, &Vec::from_iter(rows.iter().map(cells)))?;
-    }
-    if hidden > 0 {
-        out::note(format!("{hidden} jobs are left out, since this login may not see their topics"));
-    }
-    if let Some(error) = &jobs.failure {
-        out::note(format!(
-            "jobs may be missing, since the dead-letter topic can't be read: {error}"
-        ));
-    }
-    left_out.iter().for_each(out::note);
-    Ok(if hidden > 0 || jobs.failure.is_some() || left_out.is_some() {
-        Exit::Failed
-    } else {
-        Exit::Done
-    })
-}
-
-/// Neighbours with the same history share a row.
-fn add_row(rows: &mut Vec<Job>, job: Job) {
-    let history = |Job { place, reason, died_ms, .. }: &Job| {
-        (
-            place.topic.clone(),
-            place.partition,
-            place.deliveries,
-            place.left_ms,
-            reason.clone(),
-            *died_ms,
-        )
-    };
-    match rows.last_mut() {
-        Some(last) if last.place.end == job.place.first && history(last) == history(&job) => {
-            last.place.end = job.place.end
-        }
-        _ => rows.push(job),
-    }
-}
-
-fn cells(Job { place, reason, died_ms, .. }: &Job) -> Vec<String> {
-    let first = place.first;
-    let last = place.end - 1;
-    let offsets = if first == last { first.to_string() } else { format!("{first}-{last}") };
-    let others = [
-        place.deliveries.map(|count| count.to_string()),
-        place.left_ms.map(|ms| units::show_duration(Duration::from_millis(ms))),
-        died_ms.map(units::show_time),
-        reason.as_deref().map(|it| escape(it).into_owned()),
-    ];
-    let topic =
-        if place.topic.is_empty() { "(deleted)".into() } else { escape(&place.topic).into_owned() };
-    [topic, place.partition.to_string(), offsets]
-        .into_iter()
-        .chain(others.map(|it| it.unwrap_or("-".into())))
-        .collect()
-}
-
 pub fn retry(args: &DeadArgs, overwrites: bool) -> anyhow::Result<Exit> {
     runtime::run(change(args, Goal::Retry, overwrites, false))
+}
+
+/// It asks before it takes all, since that can't be undone.
+pub fn hurry(args: &DeadArgs, confirmed: Confirm) -> anyhow::Result<Exit> {
+    let asks = args.jobs.is_empty() && !confirmed.yes && !args.dry_run;
+    if asks {
+        let confirmed = command("dlog queue retry", &[&args.queue], "--delayed --yes");
+        confirm::check_terminal("queue retry --delayed", &confirmed)?;
+    }
+    runtime::run(change(args, Goal::RetryDelayed, false, asks))
 }
 
 pub fn discard(args: &DeadArgs, is_delayed: bool, confirmed: Confirm) -> anyhow::Result<Exit> {
@@ -196,6 +82,7 @@ fn words(goal: Goal) -> [&'static str; 3] {
         Goal::Retry => ["retry", "retried", "dead"],
         Goal::Discard => ["discard", "discarded", "dead"],
         Goal::DiscardDelayed => ["discard", "discarded", "delayed"],
+        Goal::RetryDelayed => ["retry", "retried", "delayed"],
     }
 }
 
@@ -220,6 +107,7 @@ async fn change(args: &DeadArgs, goal: Goal, overwrites: bool, asks: bool) -> an
         is_dry_run,
         overwrites,
         is_stopped: &stopped,
+        ranges_max: usize::MAX,
     };
     let mut plan = None;
     if asks {
@@ -228,8 +116,13 @@ async fn change(args: &DeadArgs, goal: Goal, overwrites: bool, asks: bool) -> an
             Change { is_dry_run: true, ..change }.run(&mut counted).await.with_context(cannot)?,
         );
         if counted.count() > 0 {
-            confirm::agreed(&format!("Give up {} {state} jobs of queue {shown}?", counted.count()))
-                .await?;
+            let jobs = format!("{} {state} jobs of queue {shown}", counted.count());
+            let question = if goal == Goal::RetryDelayed {
+                format!("Run {jobs} now?")
+            } else {
+                format!("Give up {jobs}?")
+            };
+            confirm::agreed(&question).await?;
         }
     }
     let change = Change { plan: plan.as_ref(), ..change };

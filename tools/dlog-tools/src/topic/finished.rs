@@ -3,9 +3,10 @@
 use crate::backup::create::sees_all;
 use crate::queue_losses::{Queues, dead_jobs, has_letters_in, waiting_letters};
 use anyhow::{Context, ensure};
-use dlog_client::queue::QueueDescription;
+use dlog_client::queue::{QueueDescription, QueuePartition};
 use dlog_client::{Admin, Client, Error};
-use dlog_core::text::escape;
+use dlog_core::text::{command, escape};
+use dlog_format::units;
 use std::collections::BTreeMap;
 
 /// By partition, the first offset that a reader needs. It needs all of the other partitions.
@@ -17,6 +18,8 @@ pub struct Readers {
     /// The groups with unread records and no members. They hold those only until their offsets
     /// expire.
     pub paused: Vec<String>,
+    /// By reader and partition, the delayed job that holds a queue's start, in a sentence.
+    delayed: BTreeMap<(String, u32), String>,
 }
 
 impl Readers {
@@ -28,8 +31,13 @@ impl Readers {
         let admin = client.admin();
         let mut readers = BTreeMap::new();
         let queues = Queues::find(client).await.all()?;
+        let mut delayed = BTreeMap::new();
         for queue in &queues {
             let name = format!("queue {}", escape(&queue.queue));
+            for partition in queue.partitions.iter().filter(|partition| partition.topic == topic) {
+                let key = (name.clone(), partition.partition);
+                delayed.extend(delayed_start(&queue.queue, partition).map(|text| (key, text)));
+            }
             if queue.topics.iter().any(|own| own == topic) {
                 let starts = of_queue(&admin, &queue.queue, topic).await;
                 readers.insert(
@@ -64,7 +72,13 @@ impl Readers {
             !readers.is_empty(),
             "it has no queue and no group, so nothing counts as finished; use --to"
         );
-        Ok(Readers { starts: readers, paused })
+        Ok(Readers { starts: readers, paused, delayed })
+    }
+
+    /// Names the delayed job for which that reader needs the records of a partition.
+    pub fn delayed_job(&self, partition: u32) -> Option<&str> {
+        let (_, reader) = self.first_needed(partition);
+        self.delayed.get(&(reader.to_owned(), partition)).map(String::as_str)
     }
 
     /// The first offset of a partition that any reader needs, and that reader.
@@ -75,6 +89,14 @@ impl Readers {
             .map(|(name, starts)| (starts.get(&partition).copied().unwrap_or(0), name.as_str()));
         each.min().unwrap_or_default()
     }
+}
+
+fn delayed_start(queue: &str, partition: &QueuePartition) -> Option<String> {
+    let first = partition.first_delayed.as_ref().filter(|job| job.offset == partition.start)?;
+    let job = format!("{}:{}:{}", partition.topic, partition.partition, first.offset.0);
+    let due = units::show_time(units::now_ms() + first.left.as_millis() as i64);
+    let retry = command("dlog queue retry", &[queue], &format!("--delayed --job {job}"));
+    Some(format!("job {job} is due at {due}, and keeps all later records; `{retry}` runs it now"))
 }
 
 async fn of_queue(admin: &Admin, queue: &str, topic: &str) -> Result<Starts, Error> {

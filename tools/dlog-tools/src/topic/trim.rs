@@ -175,6 +175,9 @@ async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
     if !slowest.is_empty() {
         out::note(format!("records stay for {}", Vec::from_iter(slowest).join(", ")));
     }
+    if let Some(readers) = &readers {
+        marks.iter().filter_map(|marks| readers.delayed_job(marks.partition)).for_each(out::note);
+    }
     if let Some(Readers { paused, .. }) = readers.filter(|readers| !readers.paused.is_empty()) {
         out::note(format!(
             "warning: no consumer runs in {}; once the offsets of such a group expire \

@@ -1,16 +1,19 @@
 //! Queues, from the side of the nodes that serve their workers.
 
 mod dead;
+mod hurried;
 mod letters;
 mod model;
 mod ordered;
+mod pace;
 mod presets;
+mod saved;
 mod sizes;
 
 use super::*;
 use crate::message::{Fate, Message};
 use crate::queue::exchange::{Buried, Exchange, Exchanged, Offer, Settlement, Span, Verdict};
-use crate::queue::{Answer as Told, Beat, Configure, Progress, Request as Asked};
+use crate::queue::{Answer as Told, Beat, Configure, DelayedChange, Progress, Request as Asked};
 use dlog_core::queue::settings::{DEAD_LETTER, DELIVERIES, LOCK, MAX_LOCKED, RETRY_DELAY};
 use std::ops::Range;
 
@@ -62,6 +65,38 @@ impl World {
         let mut world = World::new();
         world.tell(Asked::Configure(configure(false, settings))).expect("it is created");
         world
+    }
+
+    fn with_large_queue(settings: &[(&str, &str)]) -> World {
+        let mut world = World::with_queue(settings);
+        world.fail_over_at_level_10();
+        world
+    }
+
+    fn fail_over_at_level_10(&mut self) {
+        self.fail_over();
+        self.coordinator.allow_dead_jobs();
+        self.coordinator.allow_large_queues();
+    }
+
+    /// Gives back locked jobs of holder 1 whose times have not come.
+    fn withhold(&mut self, offsets: Range<u64>, delay_ms: u64) {
+        let mut back = settle(1, offsets, Verdict::GiveBack);
+        back.settlements[0].delay_ms = Some(delay_ms);
+        assert_eq!(self.exchange(back).refused, []);
+    }
+
+    fn hurry(&mut self, offsets: Range<u64>) -> u64 {
+        let asked = Asked::ChangeDelayed {
+            queue: "q".into(),
+            change: DelayedChange::Hurry,
+            spans: vec![span(offsets)],
+            new_in: [].into(),
+        };
+        match self.tell(asked) {
+            Ok(Told::Changed(count)) => count,
+            other => panic!("{other:?}"),
+        }
     }
 
     fn answer_to(&mut self, request: Request) -> Result<Told, GroupError> {
@@ -231,7 +266,12 @@ fn a_new_job_is_discarded_only_on_request_and_takes_no_other_along() {
         let (spans, new_in) =
             (vec![span(5..6), span(0..1), span(3..4)], [(PARTITION.0, topic.to_owned())].into());
         assert_eq!(
-            world.tell(Asked::DiscardDelayed { queue: "q".into(), spans, new_in }),
+            world.tell(Asked::ChangeDelayed {
+                queue: "q".into(),
+                change: DelayedChange::Discard,
+                spans,
+                new_in
+            }),
             Ok(Told::Changed(count))
         );
     }

@@ -6,7 +6,7 @@ use crate::message::{Fate, Message};
 use crate::queue::Step;
 use crate::queue::exchange::Span;
 use crate::queue::request::{DeadChange, JobState, Listed};
-use crate::queue::stored::{DeadValue, State};
+use crate::queue::stored::{RangeValue, State};
 use dlog_core::MonotonicTime;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,7 +18,7 @@ impl Ledger {
     pub(in crate::queue) fn load_dead(
         &mut self,
         step: &mut Step<'_>,
-        stored: BTreeMap<u64, DeadValue>,
+        stored: BTreeMap<u64, RangeValue>,
     ) {
         self.dead.load(step, stored);
         for (part, _) in self.runs.within(0..u64::MAX) {
@@ -114,17 +114,34 @@ impl Ledger {
                 self.count_revived(count);
                 count
             }
-            DeadChange::Discard => self.dead.remove(step, offsets),
-            DeadChange::Restore => {
-                let finished = offsets.start..offsets.end.min(self.start());
-                if !step.keeps_dead {
-                    self.count_dropped(step, finished.end.saturating_sub(finished.start));
-                    return 0;
-                }
-                let count = self.dead.insert(step, finished);
-                self.marks.dead += count;
+            DeadChange::Discard => {
+                let parts = Vec::from_iter(self.dead.within(offsets.clone()));
+                let count = self.dead.remove(step, offsets);
+                parts.into_iter().for_each(|part| self.forget_hurried(step, part));
                 count
             }
+            DeadChange::Restore => {
+                let finished = self.finished(offsets);
+                finished.into_iter().map(|part| self.restore_dead(step, part)).sum()
+            }
+        }
+    }
+
+    /// Returns how many of these jobs it has added to the dead ones.
+    pub(super) fn restore_dead(&mut self, step: &mut Step<'_>, offsets: Range<u64>) -> u64 {
+        if !step.keeps_dead {
+            self.count_dropped(step, offsets.end - offsets.start);
+            return 0;
+        }
+        let count = self.dead.insert(step, offsets);
+        self.marks.dead += count;
+        count
+    }
+
+    /// For dead jobs that can no longer be retried in place.
+    pub(in crate::queue) fn forget_hurried(&mut self, step: &mut Step<'_>, offsets: Range<u64>) {
+        for part in self.finished(offsets) {
+            self.hurried.remove(step, part);
         }
     }
 
@@ -150,10 +167,24 @@ impl Ledger {
                     State::Dying(_) => wanted == JobState::Dying,
                 },
             );
-        dead.chain(runs.map(move |(offsets, jobs)| Listed {
-            span: span(offsets),
-            deliveries: Some(jobs.deliveries),
-            left: (wanted != JobState::Dying).then(|| jobs.due.since(now)),
+        dead.chain(runs.map(move |(offsets, jobs)| {
+            let is_hurried =
+                wanted == JobState::Ready && self.hurried.within(offsets.clone()).next().is_some();
+            let has_time = wanted != JobState::Dying && !is_hurried;
+            Listed {
+                span: span(offsets),
+                deliveries: Some(jobs.deliveries),
+                left: has_time.then(|| jobs.due.since(now)),
+            }
         }))
+    }
+
+    /// The delayed jobs, by their times.
+    pub(in crate::queue) fn soonest(&self, now: MonotonicTime) -> impl Iterator<Item = Listed> {
+        self.runs.waiting.after(now).map(move |first| {
+            let (offsets, jobs) = self.runs.get(first);
+            let span = Span::new(self.runs.partition, offsets);
+            Listed { span, deliveries: Some(jobs.deliveries), left: Some(jobs.due.since(now)) }
+        })
     }
 }

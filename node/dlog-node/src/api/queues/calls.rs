@@ -127,6 +127,7 @@ impl QueueApi {
         let take = Take {
             queue: queue.clone(),
             holder,
+            member: String::new(),
             settlements: joined.settlements.clone(),
             is_kafka: false,
             count,

@@ -21,7 +21,9 @@ use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{self, ConfigureQueueRequest, QueueDefinition, QueueMode};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
-use dlog_replication::level::{LEVEL_OF_KAFKA_4_4, LEVEL_OF_LETTERS, LEVEL_OF_SCHEDULING};
+use dlog_replication::level::{
+    LEVEL_OF_KAFKA_4_4, LEVEL_OF_LARGE_QUEUES, LEVEL_OF_LETTERS, LEVEL_OF_SCHEDULING,
+};
 use prost::Message as _;
 use std::collections::BTreeSet;
 use std::mem::discriminant;
@@ -337,13 +339,20 @@ impl QueueApi {
         settings::Settings::parse(&request.settings).map_err(invalid_argument)?;
         // Version 0.7 refuses these names, and can't load a queue that has one of them.
         for name in settings::SCHEDULING {
-            let is_named =
-                request.settings.contains_key(name) || request.defaults.iter().any(|it| it == name);
             if request.settings.get(name).is_some_and(|value| !settings::is_off(value)) {
                 self.check_schedules(name).await?;
-            } else if is_named && !self.groups.metadata().has_level(LEVEL_OF_SCHEDULING).await? {
+            } else if names(request, name)
+                && !self.groups.metadata().has_level(LEVEL_OF_SCHEDULING).await?
+            {
                 leave_out(request, name);
             }
+        }
+        if request.settings.get(settings::PAUSED).is_some_and(|value| !settings::is_off(value)) {
+            self.check_upgraded("pausing a queue").await?;
+        } else if names(request, settings::PAUSED)
+            && !self.groups.metadata().has_level(LEVEL_OF_LARGE_QUEUES).await?
+        {
+            leave_out(request, settings::PAUSED);
         }
         if self.context().catalogue().level() < LEVEL_OF_KAFKA_4_4 {
             leave_out(request, settings::COPIES_RECORD);
@@ -364,6 +373,10 @@ fn check_retention(topic: &TopicInfo, settings: &settings::Settings) -> Result<(
     )))
 }
 
+fn names(request: &ConfigureQueueRequest, setting: &str) -> bool {
+    request.settings.contains_key(setting) || request.defaults.iter().any(|name| name == setting)
+}
+
 fn leave_out(request: &mut ConfigureQueueRequest, setting: &str) {
     request.settings.remove(setting);
     request.defaults.retain(|name| name != setting);
@@ -374,9 +387,11 @@ pub(super) fn settings_change(
     catalogue: &Catalogue,
     request: &ConfigureQueueRequest,
 ) -> Result<Configure, ErrorDetail> {
-    // Version 0.6 can't load a queue that has this setting, so its default is never stored.
-    let is_left_out = |name: &str, value: &str| {
-        name == settings::REMEMBERS && value.trim().eq_ignore_ascii_case("true")
+    // Older versions can't load a queue that has these settings, so their defaults aren't stored.
+    let is_left_out = |name: &str, value: &str| match name {
+        settings::REMEMBERS => value.trim().eq_ignore_ascii_case("true"),
+        settings::PAUSED => settings::is_off(value),
+        _ => false,
     };
     let forgets = request
         .settings

@@ -25,7 +25,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 /// The records of one search are decoded beside the sockets, so they are few.
-const SEARCH_BYTES_MAX: usize = 256 * KIB;
+pub(super) const SEARCH_BYTES_MAX: usize = 256 * KIB;
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// After this time, a queue with many letters lets the others have their turn.
 const TURN: Duration = Duration::from_secs(5);

@@ -1,9 +1,10 @@
 //! Separates the jobs of a batch that are due from those that wait for their time, or die of it.
 
 use bytes::Bytes;
-use dlog_core::Offset;
 use dlog_core::batch::decode_records;
 use dlog_core::batch_runs::SplitBatch;
+use dlog_core::queue::{deliver_at, looks_like_seconds};
+use dlog_core::{Offset, TimestampMs};
 use dlog_groups::queue::exchange::{Settlement, Span, Verdict};
 use dlog_groups::queue::schedule::Examiner;
 
@@ -28,6 +29,12 @@ impl Part {
     }
 }
 
+pub(super) struct Examined {
+    pub(super) parts: Vec<Part>,
+    /// The offset of a job whose time looks like seconds, and that time.
+    pub(super) in_seconds: Option<(u64, TimestampMs)>,
+}
+
 /// The consecutive parts of an uncompressed batch. They end before the first due job beyond
 /// `wanted`.
 pub(super) fn examine(
@@ -36,9 +43,11 @@ pub(super) fn examine(
     span: Span,
     batch: Bytes,
     wanted: u64,
-) -> Vec<Part> {
-    try_examine(examiner, holder, span, batch, wanted)
-        .unwrap_or_else(|| vec![Part::undecodable(span, holder)])
+) -> Examined {
+    try_examine(examiner, holder, span, batch, wanted).unwrap_or_else(|| Examined {
+        parts: vec![Part::undecodable(span, holder)],
+        in_seconds: None,
+    })
 }
 
 fn try_examine(
@@ -47,7 +56,8 @@ fn try_examine(
     span: Span,
     batch: Bytes,
     mut wanted: u64,
-) -> Option<Vec<Part>> {
+) -> Option<Examined> {
+    let mut in_seconds = None;
     let mut withheld = Vec::<Settlement>::new();
     let mut end = span.first;
     for found in decode_records(&batch).ok()? {
@@ -59,9 +69,14 @@ fn try_examine(
             None => wanted -= 1,
         }
         end = job.end;
+        if let Some(Ok(time)) = deliver_at(&found.record.headers)
+            && looks_like_seconds(time)
+        {
+            in_seconds = Some((job.first, time));
+        }
     }
     if withheld.is_empty() && end == span.end {
-        return Some(vec![Part::Due(span, batch)]);
+        return Some(Examined { parts: vec![Part::Due(span, batch)], in_seconds });
     }
     let split = SplitBatch::parse_within(&batch, 0).ok()?;
     let mut parts = Vec::new();
@@ -78,7 +93,7 @@ fn try_examine(
         first = part.span().end;
         parts.push(part);
     }
-    Some(parts)
+    Some(Examined { parts, in_seconds })
 }
 
 /// Neighbours with the same time cost the coordinator one run.
@@ -97,7 +112,7 @@ fn push_joined(all: &mut Vec<Settlement>, next: Settlement) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dlog_core::{BatchBuilder, Codec, Record, TimestampMs};
+    use dlog_core::{BatchBuilder, Codec, Record};
     use std::time::Duration;
 
     /// Each part's offsets, with the values of its records or else its delay.
@@ -114,6 +129,7 @@ mod tests {
             delay_max: Duration::from_secs(1),
             now: TimestampMs(10),
             is_clock_confirmed: true,
+            is_hurried: false,
         };
         let value = |found: dlog_core::batch::OffsetRecord| {
             char::from(found.record.value.expect("a value")[0])
@@ -135,7 +151,7 @@ mod tests {
             batch.build().expect("a batch"),
             wanted,
         );
-        Vec::from_iter(parts.iter().map(text)).join(", ")
+        Vec::from_iter(parts.parts.iter().map(text)).join(", ")
     }
 
     #[test]

@@ -1,23 +1,23 @@
-//! Lists jobs, and changes dead and delayed ones. Any node forwards these calls to the
-//! coordinator's.
+//! Lists jobs, and changes dead ones. Any node forwards these calls to the coordinator's.
 
 use super::QueueApi;
-use super::dead_letters::no_leader;
+
 use crate::api::groups::finding::catalogue_for;
 use crate::api::groups::{forwarded, unexpected};
 use crate::api::lookup;
 use crate::auth::{Caller, Operation};
 use crate::base::errors::invalid_argument;
-use crate::cluster::{audit, unread};
+use crate::cluster::audit;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::text::quote;
 use dlog_core::{Offset, TopicId};
 use dlog_groups::queue::exchange::Span;
-use dlog_groups::queue::{Answer, DeadChange, JobState, Listed, PAGE_RANGES_MAX, Request};
+use dlog_groups::queue::{Answer, DeadChange, Failure, JobState, Listed, PAGE_RANGES_MAX, Request};
 use dlog_protocol::v1::{self, DeadJobsChange, JobRange};
 use dlog_protocol::{TopicRef, message};
+use dlog_replication::Catalogue;
 use dlog_replication::level::LEVEL_OF_DEAD_JOBS;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 impl QueueApi {
     /// A page of the jobs in a state, without those of topics that the caller may not see.
@@ -70,11 +70,16 @@ impl QueueApi {
         request: v1::ListJobsRequest,
     ) -> Result<v1::ListJobsResponse, ErrorDetail> {
         let from = span(&request.from.unwrap_or_default());
+        let from = (from.partition(), from.first);
+        self.page_here(Request::Jobs { queue: request.queue, state, from }).await
+    }
+
+    pub(super) async fn page_here(
+        &self,
+        asked: Request,
+    ) -> Result<v1::ListJobsResponse, ErrorDetail> {
         let catalogue =
-            catalogue_for(self.context(), self.groups.metadata(), &request.queue, |_| false)
-                .await?;
-        let asked =
-            Request::Jobs { queue: request.queue, state, from: (from.partition(), from.first) };
+            catalogue_for(self.context(), self.groups.metadata(), asked.queue(), |_| false).await?;
         let Answer::Jobs(page) = self.ask(asked).await? else { return Err(unexpected()) };
         // The jobs of a deleted topic go soon.
         let named = |Listed { span, deliveries, left }: Listed| {
@@ -132,77 +137,12 @@ impl QueueApi {
         audit::record(self.context(), caller, what, carry_out, |answer| answer.changed > 0).await
     }
 
-    /// Finishes jobs that wait for a delivery.
-    ///
-    /// # Errors
-    /// As [`QueueApi::change_dead_jobs`].
-    pub async fn discard_delayed(
+    /// Checks the jobs that a caller wants to change, and returns their number.
+    pub(super) fn check_ranges(
         &self,
         caller: &Caller,
-        request: v1::DiscardDelayedRequest,
-    ) -> Result<v1::DiscardDelayedResponse, ErrorDetail> {
-        self.groups.check(caller, Operation::AlterConfigs, &request.queue, [])?;
-        let count = self.check_ranges(caller, &request.jobs)?;
-        self.check_schedules("discarding delayed jobs").await?;
-        self.check_may_exist(&request.queue).await?;
-        let what = format!("discard {count} delayed jobs of queue {}", quote(&request.queue));
-        let carry_out = async {
-            if let Some(node) = self.groups.other_node(&request.queue).await? {
-                let peers = &self.context().peers;
-                return forwarded(peers.delayed_jobs(node)?.discard(peers.request(request)).await);
-            }
-            let spans = Vec::from_iter(request.jobs.iter().map(span));
-            let new_in = if request.includes_new {
-                self.check_written(&spans).await?
-            } else {
-                BTreeMap::new()
-            };
-            match self.ask(Request::DiscardDelayed { queue: request.queue, spans, new_in }).await? {
-                Answer::Changed(count) => Ok(message!(DiscardDelayedResponse { discarded: count })),
-                _ => Err(unexpected()),
-            }
-        };
-        let what = self.groups.passes_on().then_some(what);
-        audit::record(self.context(), caller, what, carry_out, |answer| answer.discarded > 0).await
-    }
-
-    /// Checks that offsets exist, since a queue that passes others would skip the jobs that get
-    /// them later. Returns their topics.
-    async fn check_written(
-        &self,
-        spans: &[Span],
-    ) -> Result<BTreeMap<TopicId, String>, ErrorDetail> {
-        let catalogue = self.context().catalogue();
-        let mut topics = BTreeMap::new();
-        let mut ends = BTreeMap::new();
-        for span in spans {
-            let (id, index) = span.partition();
-            let topic = lookup::topic(&catalogue, &TopicRef::Id(id))?;
-            let (_, _, end) = ends
-                .entry(lookup::partition(&catalogue, topic, index)?.log)
-                .or_insert((topic, index, 0));
-            *end = span.end.max(*end);
-            topics.entry(id).or_insert_with(|| topic.name.to_string());
-        }
-        let found = unread::find(
-            self.context(),
-            ends.iter().map(|(log, (.., end))| (*log, Offset(*end))).collect(),
-        )
-        .await;
-        for (log, (topic, index, end)) in ends {
-            let known = found.get(&(log, Offset(end))).ok_or_else(|| no_leader(topic, index))?;
-            if known.high_watermark < end {
-                return Err(invalid_argument(format!(
-                    "{}/{index} ends before offset {end}",
-                    topic.name
-                )));
-            }
-        }
-        Ok(topics)
-    }
-
-    /// Checks the jobs that a caller wants to change, and returns their number.
-    fn check_ranges(&self, caller: &Caller, ranges: &[JobRange]) -> Result<u64, ErrorDetail> {
+        ranges: &[JobRange],
+    ) -> Result<u64, ErrorDetail> {
         let is_valid = |jobs: &JobRange| jobs.first < jobs.end && jobs.end <= Offset::MAX.0;
         if ranges.len() > PAGE_RANGES_MAX || !ranges.iter().all(is_valid) {
             return Err(invalid_argument(format!(
@@ -236,7 +176,7 @@ fn state_of(request: &v1::ListJobsRequest) -> Result<JobState, ErrorDetail> {
     }
 }
 
-fn visible(caller: &Caller, mut page: v1::ListJobsResponse) -> v1::ListJobsResponse {
+pub(super) fn visible(caller: &Caller, mut page: v1::ListJobsResponse) -> v1::ListJobsResponse {
     let hidden = page.jobs.extract_if(.., |jobs| !caller.sees_topic(&jobs.topic));
     page.hidden += hidden.map(|jobs| jobs.end - jobs.first).sum::<u64>();
     page
@@ -248,4 +188,15 @@ pub(super) fn span(jobs: &JobRange) -> Span {
 
 pub(super) fn range(Span { topic, index, first, end }: Span) -> JobRange {
     JobRange { topic_id: topic, partition: index, first, end, ..JobRange::default() }
+}
+
+pub(super) fn named(catalogue: &Catalogue, span: Span) -> JobRange {
+    let topic = catalogue.topic(TopicId(span.topic)).map(|topic| topic.name.to_string());
+    JobRange { topic: topic.unwrap_or_default(), ..range(span) }
+}
+
+pub(super) fn failure(catalogue: &Catalogue, failure: Failure) -> v1::Death {
+    let Failure { jobs, deliveries, reason, at_ms } = failure;
+    let jobs = JobRange { deliveries: Some(deliveries), ..named(catalogue, jobs) };
+    message!(Death { jobs: Some(jobs), reason: reason, at_ms: at_ms })
 }

@@ -3,7 +3,7 @@
 
 use super::QueueApi;
 use super::configure::hide_topics;
-use super::jobs::{range, span};
+use super::jobs::{self, range, span};
 use crate::api::groups::finding::catalogue_for;
 use crate::api::groups::{forwarded, unexpected};
 use crate::api::lookup;
@@ -12,19 +12,20 @@ use crate::base::clock::wall_clock;
 use crate::base::errors::invalid_argument;
 use crate::cluster::audit;
 use crate::cluster::queues::{letter_topics, survey};
-use crate::state::groups::MeasuredQueue;
+use crate::state::groups::{MeasuredPartition, MeasuredQueue};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::text::quote;
 use dlog_core::{Offset, TopicId};
 use dlog_groups::queue::exchange::Span;
 use dlog_groups::queue::{
-    Answer, Death, LetterChange, LetterRange, PAGE_RANGES_MAX, Request, Status,
+    Answer, LetterChange, LetterRange, PAGE_RANGES_MAX, Request, Status, WaitingJob,
 };
 use dlog_protocol::v1::{self, JobRange};
 use dlog_protocol::{TopicRef, message};
 use dlog_replication::level::LEVEL_OF_LETTERS;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// How long a description or a list waits for letters to be counted. The rest follows in the
 /// background.
@@ -64,6 +65,7 @@ impl QueueApi {
         };
         hide_topics(caller, details.described.get_or_insert_default());
         details.letter_topics.retain(|topic| caller.sees_topic(topic));
+        details.delays.retain(|delays| caller.sees_topic(&delays.topic));
         Ok(details)
     }
 
@@ -92,14 +94,16 @@ impl QueueApi {
 
     async fn details_here(&self, queue: String) -> Result<v1::QueueDetails, ErrorDetail> {
         catalogue_for(self.context(), self.groups.metadata(), &queue, |_| true).await?;
-        let measured = self.measure_here(&queue).await?;
+        let mut measured = self.measure_here(&queue).await?;
+        self.read_backlog(&queue, &mut measured, Instant::now() + COUNT_WAIT).await;
+        let ready_since_ms = measured.ready_since_ms();
         Ok(message!(QueueDetails {
+            delays: measured.partitions.iter().filter_map(delays).collect(),
             dead_waiting: measured.kept,
             dead_incomplete: !measured.uncounted.is_empty(),
             letter_topics: measured.letter_topics,
             died: measured.died,
-            oldest_ready_ms: measured
-                .ready_since_ms
+            oldest_ready_ms: ready_since_ms
                 .map(|since| wall_clock().0.saturating_sub(since).max(0) as u64),
             described: Some(measured.described),
         }))
@@ -159,10 +163,7 @@ impl QueueApi {
                 .partitions_of(topic.topic)
                 .for_each(|it| _ = page.tails.entry((topic.topic, it.index)).or_insert(0));
         }
-        let named = |span: Span| {
-            let topic = catalogue.topic(TopicId(span.topic)).map(|topic| topic.name.to_string());
-            JobRange { topic: topic.unwrap_or_default(), ..range(span) }
-        };
+        let named = |span: Span| jobs::named(&catalogue, span);
         let letters = |LetterRange { letters, jobs, is_counted }| {
             message!(LetterRange {
                 letters: Some(named(letters)),
@@ -170,13 +171,7 @@ impl QueueApi {
                 counted: is_counted
             })
         };
-        let death = |Death { jobs, deliveries, reason, at_ms }| {
-            message!(Death {
-                jobs: Some(JobRange { deliveries: Some(deliveries), ..named(jobs) }),
-                reason: reason,
-                at_ms: at_ms
-            })
-        };
+        let death = |death| jobs::failure(&catalogue, death);
         Ok(message!(ListLettersResponse {
             ranges: page.ranges.into_iter().map(letters).collect(),
             next: page.next.map(range),
@@ -288,6 +283,25 @@ impl QueueApi {
         let changed = parts.iter().map(LetterRange::job_count).sum();
         Ok(message!(ChangeLettersResponse { changed: changed, claimed: claimed }))
     }
+}
+
+fn delays(measured: &MeasuredPartition) -> Option<v1::PartitionDelays> {
+    let first = measured.first_delayed.as_ref();
+    if first.is_none() && measured.unexamined == 0 {
+        return None;
+    }
+    let place = |job: &WaitingJob| JobRange {
+        deliveries: Some(job.deliveries),
+        left_ms: Some(job.left.as_millis() as u64),
+        ..range(job.job)
+    };
+    Some(message!(PartitionDelays {
+        topic: measured.topic.clone(),
+        partition: measured.new.index,
+        first: first.map(place),
+        reason: first.and_then(|job| job.reason.clone()).unwrap_or_default(),
+        unexamined: measured.unexamined,
+    }))
 }
 
 fn is_valid(range: &v1::LetterRange, change: LetterChange) -> bool {

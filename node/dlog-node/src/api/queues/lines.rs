@@ -1,6 +1,7 @@
 //! [`Lines`]: takes that wait for the same partitions stand in line. Only the first asks the
 //! coordinator, so the cost doesn't grow with the number of idle workers.
 
+use super::Source;
 use dlog_core::LogId;
 use dlog_core::error::ErrorDetail;
 use std::collections::BTreeMap;
@@ -24,8 +25,8 @@ pub(super) struct Lines {
 }
 
 impl Lines {
-    pub(super) fn line(&self, queue: &str, logs: Vec<LogId>) -> Arc<Line> {
-        let key = (queue.to_owned(), logs);
+    pub(super) fn line(&self, queue: &str, sources: &[Source]) -> Arc<Line> {
+        let key = (queue.to_owned(), sources.iter().map(|source| source.replica.log).collect());
         let mut lines = self.lines.lock().expect("no holder panics");
         lines.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
             lines.retain(|_, line| line.strong_count() > 0);

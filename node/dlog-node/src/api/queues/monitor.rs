@@ -8,7 +8,12 @@ use crate::state::context::NodeContext;
 use dlog_replication::level::LEVEL_OF_LETTERS;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::sync::Notify;
+use tokio::time::Instant;
+
+/// How long one measurement reads the times of jobs that no worker has asked for.
+const BACKLOGS_READ_FOR: Duration = Duration::from_secs(1);
 
 struct Monitor {
     api: Arc<QueueApi>,
@@ -21,7 +26,7 @@ struct Monitor {
 pub async fn run(context: Arc<NodeContext>) {
     let api = QueueApi::new(GroupApi::for_peers(context).forwarding());
     let monitor = Monitor { api, measured: Notify::new(), troubles: Mutex::default() };
-    tokio::join!(monitor.keep_measuring(), monitor.keep_counting());
+    tokio::join!(monitor.keep_measuring(), monitor.keep_counting(), monitor.keep_finding_starts());
 }
 
 impl Monitor {
@@ -30,7 +35,9 @@ impl Monitor {
         loop {
             tokio::time::sleep(MEASURE_EVERY).await;
             let mut queues = Vec::new();
-            for mut queue in survey_all(context).await {
+            let surveyed = survey_all(context).await;
+            let deadline = Instant::now() + BACKLOGS_READ_FOR;
+            for mut queue in surveyed {
                 if self.api.is_old_progress(&queue.described).await {
                     continue;
                 }
@@ -44,12 +51,23 @@ impl Monitor {
                         .get(&definition.queue)
                         .cloned();
                 }
+                if let Some(name) = queue.described.definition.as_ref().map(|it| it.queue.clone()) {
+                    self.api.read_backlog(&name, &mut queue, deadline).await;
+                }
                 queues.push(queue);
             }
+            self.api.keep_backlogs(&queues);
             *context.groups.described_queues.lock().expect("no holder panics") = Arc::new(queues);
             if context.catalogue().level() >= LEVEL_OF_LETTERS {
                 self.measured.notify_one();
             }
+        }
+    }
+
+    async fn keep_finding_starts(&self) {
+        loop {
+            tokio::time::sleep(MEASURE_EVERY).await;
+            self.api.find_delayed_starts().await;
         }
     }
 

@@ -1,21 +1,21 @@
 //! A take: the coordinator locks offsets, and this node reads them. What it can't deliver, or
 //! what is not due, it reports in a second exchange.
 
-use super::QueueApi;
-use super::examining::{Part, examine};
+use super::examining::{Examined, Part, examine};
+use super::{QueueApi, Source};
 use crate::base::errors::{no_memory, shutting_down};
 use crate::shard::read::{Content, PartitionReader, Wanted};
-use crate::shard::replicas::ReplicaHandle;
+
 use bytes::Bytes;
 use dlog_core::Offset;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::queue::JOBS_MAX;
-use dlog_groups::queue::exchange::{Exchange, Exchanged, Lock, Offer, Settlement, Span, Verdict};
+use dlog_groups::queue::exchange::{Exchange, Exchanged, Lock, Settlement, Span, Verdict};
 use dlog_groups::queue::schedule::Examiner;
-use dlog_groups::request::Partition;
+
 use dlog_memory::Reservation;
 use dlog_protocol::Isolation;
-use futures_util::future::{join_all, select_all};
+use futures_util::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -29,25 +29,13 @@ const READ_WITHIN: Duration = Duration::from_secs(2);
 const ASK_EVERY: Duration = Duration::from_millis(100);
 /// How long a take goes on if all that it locks turns out to be no job.
 const SEARCH_FOR: Duration = Duration::from_secs(3);
-/// How long a take waits for acknowledged records that can't be read yet. Other nodes may have
-/// jobs.
-const READABLE_WITHIN: Duration = Duration::from_millis(100);
-/// How long a take that has found no job waits until a majority confirms the end of a log.
-const CONFIRMED_WITHIN: Duration = Duration::from_secs(2);
-
-/// A partition that this node leads.
-#[derive(Clone)]
-pub struct Source {
-    /// The topic's name.
-    pub name: String,
-    pub partition: Partition,
-    pub replica: Arc<ReplicaHandle>,
-}
 
 /// A request for jobs. The caller has checked the permissions.
 pub struct Take {
     pub queue: String,
     pub holder: u64,
+    /// The id of one of Kafka's consumers; otherwise it is empty.
+    pub member: String,
     /// They apply first.
     pub settlements: Vec<Settlement>,
     /// Whether Kafka's rules apply to them. Only Kafka's clients get compressed batches.
@@ -77,48 +65,15 @@ pub struct Taken {
     pub error: Option<ErrorDetail>,
 }
 
-impl Source {
-    fn offer(&self) -> Offer {
-        let log_start = self.replica.log_start();
-        let progress = self.replica.progress();
-        Offer {
-            name: self.name.clone(),
-            span: Span::new(self.partition, log_start.0..progress.durable_bound.0),
-            stable_end: progress.committed_bound().0,
-            hidden: self.replica.hidden_below(log_start),
-        }
-    }
-
-    /// Waits until it can offer all records that are acknowledged now, and returns their end. It
-    /// may lack some if it is a new or a deposed leader, or if its followers have synced them
-    /// first.
-    async fn catch_up(&self) -> Result<u64, ErrorDetail> {
-        let end = self.replica.confirmed_end(Instant::now() + CONFIRMED_WITHIN).await?;
-        self.replica.readable(end, Instant::now() + READABLE_WITHIN).await.map(|()| end.0)
-    }
-
-    fn unreadable(&self, error: ErrorDetail) -> ErrorDetail {
-        ErrorDetail {
-            message: format!("{}/{} can't be read: {}", self.name, self.partition.1, error.message),
-            ..error
-        }
-    }
-
-    /// Completes when it can offer more.
-    async fn grows(&self, offered: Offer) {
-        let mut progress = self.replica.watch();
-        let grown = progress.wait_for(|now| {
-            now.durable_bound.0 > offered.span.end || now.committed_bound().0 > offered.stable_end
-        });
-        if grown.await.is_err() {
-            std::future::pending().await
-        }
-    }
-}
-
 impl Taken {
     fn count(&self) -> u64 {
         self.jobs.iter().map(|jobs| jobs.lock.span.end - jobs.lock.span.first).sum()
+    }
+
+    /// When the take should end, if no later than `deadline`.
+    fn ends_at(&self, deadline: Instant) -> Instant {
+        let wait_max = self.answer.wait_max_ms.map(|ms| Duration::from_millis(ms.into()));
+        wait_max.map_or(deadline, |wait| deadline.min(Instant::now() + wait))
     }
 
     /// Replaces it with the result of a later search, which has settled nothing.
@@ -156,7 +111,7 @@ impl QueueApi {
         if take.wait.is_zero() {
             return self.search_acknowledged(take).await;
         }
-        let deadline = Instant::now() + take.wait;
+        let mut deadline = Instant::now() + take.wait;
         let mut offered = Vec::from_iter(take.sources.iter().map(Source::offer));
         let mut taken = self.search(take, take.settlements.clone()).await?;
         let is_over =
@@ -164,24 +119,21 @@ impl QueueApi {
         if is_over(&taken) {
             return Ok(taken);
         }
-        let line = self
-            .lines
-            .line(&take.queue, take.sources.iter().map(|source| source.replica.log).collect());
+        let line = self.lines.line(&take.queue, &take.sources);
         let mut first = line.try_lock().ok();
         while !is_over(&taken) {
+            deadline = taken.ends_at(deadline);
+            if deadline <= Instant::now() {
+                break;
+            }
             let turn = async {
                 if first.is_none() {
                     // The one before may have left jobs.
                     return first = Some(line.lock().await);
                 }
-                let grown = take
-                    .sources
-                    .iter()
-                    .zip(offered)
-                    .map(|(source, offer)| Box::pin(source.grows(offer)));
                 tokio::select! {
                     () = sleep(ASK_EVERY) => {}
-                    () = async { drop(select_all(grown).await) }, if !take.sources.is_empty() => {}
+                    () = Source::any_grows(&take.sources, offered) => {}
                 }
             };
             tokio::select! {
@@ -283,6 +235,7 @@ impl QueueApi {
             holder,
             count,
             offers,
+            member: take.member.clone(),
             ..Exchange::default()
         };
         let mut answer = self.exchange(exchange).await?;
@@ -368,7 +321,12 @@ impl QueueApi {
             for piece in reader.pieces(&self.splits, self.context().memory(), &wanted).await? {
                 let span = Span::new(source.partition, piece.offsets.start.0..piece.offsets.end.0);
                 let parts = match piece.content {
-                    Content::Batch(batch) => self.parts_of(take, taken, span, batch),
+                    Content::Batch(batch) => self.parts_of(
+                        take,
+                        source,
+                        taken,
+                        Jobs { lock: Lock { span, ..*lock }, batch },
+                    ),
                     Content::Nothing => {
                         vec![Part::Withheld(Settlement::new(span, take.holder, Verdict::Skip))]
                     }
@@ -410,24 +368,30 @@ impl QueueApi {
     }
 
     /// The parts of a batch, as far as the take wants more jobs.
-    fn parts_of(&self, take: &Take, taken: &Taken, span: Span, batch: Bytes) -> Vec<Part> {
+    fn parts_of(&self, take: &Take, source: &Source, taken: &Taken, jobs: Jobs) -> Vec<Part> {
+        let Jobs { lock: Lock { span, is_hurried, .. }, batch } = jobs;
         if taken.answer.delay_max_ms == 0 {
             return vec![Part::Due(span, batch)];
         }
+        let examiner = Examiner { is_hurried, ..self.examiner(taken.answer.delay_max_ms) };
+        let wanted = u64::from(take.count).saturating_sub(taken.count());
+        let Examined { parts, in_seconds } = examine(&examiner, take.holder, span, batch, wanted);
+        if let Some((offset, time)) = in_seconds {
+            let job = format!("{}:{}:{offset}", source.name, span.index);
+            self.context().groups.times_in_seconds.note(&take.queue, job, time);
+        }
+        parts
+    }
+
+    pub(super) fn examiner(&self, delay_max_ms: u32) -> Examiner {
         let clocks = self.context().clock_agreement();
         let confirmed = clocks.confirmed_clock();
-        let examiner = Examiner {
-            delay_max: Duration::from_millis(taken.answer.delay_max_ms.into()),
+        Examiner {
+            delay_max: Duration::from_millis(delay_max_ms.into()),
             now: confirmed.map_or_else(|| clocks.best_guess(), dlog_core::AgreedTime::time),
             is_clock_confirmed: confirmed.is_some(),
-        };
-        examine(
-            &examiner,
-            take.holder,
-            span,
-            batch,
-            u64::from(take.count).saturating_sub(taken.count()),
-        )
+            is_hurried: false,
+        }
     }
 
     /// Settles jobs that reach no worker. If that fails, their locks run out.

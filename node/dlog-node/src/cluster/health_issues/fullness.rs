@@ -2,7 +2,7 @@
 
 use crate::state::context::NodeContext;
 use dlog_consensus::Status;
-use dlog_core::{LogId, units};
+use dlog_core::{LogId, text, units};
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::Catalogue;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
@@ -42,13 +42,28 @@ pub fn bounded_here(context: &NodeContext) -> Vec<Fullness> {
     statuses.flat_map(|statuses| Vec::from_iter(statuses.values().filter_map(of))).collect()
 }
 
+pub fn nearly_full_here(context: &NodeContext) -> Vec<LogId> {
+    let all = bounded_here(context).into_iter();
+    all.filter(|it| it.percent() >= NEARLY_FULL_PERCENT).map(|it| it.log).collect()
+}
+
 /// The warnings for the fullest partitions.
 pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let mut all = bounded_here(context);
     all.sort_by_key(|partition| Reverse(partition.percent()));
-    let warnings = all
-        .iter()
-        .filter_map(|partition| warning(partition, || context.name_of_log(partition.log)));
+    let warnings = all.iter().filter_map(|partition| {
+        let mut warning = warning(partition, || context.name_of_log(partition.log))?;
+        if let Some((queue, job)) = context.replicas.delayed_start(partition.log) {
+            let flags = format!("--delayed --job {}", job.name);
+            let retry = text::command("dlog queue retry", &[&queue], &flags);
+            warning.detail += &format!("; in queue {}, {job}", text::escape(&queue));
+            warning.next = format!(
+                "raise retention.bytes, or run that job now with `{retry}`; once it is finished, \
+                 `dlog topic trim --finished` makes room"
+            );
+        }
+        Some(warning)
+    });
     warnings.take(REASONS_PER_CODE_MAX).collect()
 }
 
@@ -60,9 +75,7 @@ fn warning(partition: &Fullness, subject: impl Fn() -> String) -> Option<NodeTro
         code: "topic_nearly_full".into(),
         subject: subject(),
         detail: format!("{holds}, and will refuse records when it is full"),
-        next:
-            "make room with `dlog topic trim`, a larger retention.bytes or a shorter retention.ms"
-                .into(),
+        next: "raise retention.bytes, or make room with `dlog topic trim --finished`".into(),
         warning: true,
     })?;
     Some(match percent {

@@ -11,6 +11,7 @@ use crate::shard::outbox::TurnMessages;
 use crate::shard::read_thread::{FetchRequest, ReadRequest};
 use crate::shard::replicas::{ReplicaProgress, Replicas};
 use dlog_consensus::{Host, Output, Refusal, Role, Span};
+use dlog_core::error::{ErrorDetail, ErrorReason};
 use dlog_core::transaction::AbortIndex;
 use dlog_core::{LogId, LogIndex, MonotonicTime, Offset, ReplicaId, limits};
 use dlog_shard::{CommitterMessage, ReplicatorOutput, SegmentCommand, Tail};
@@ -88,7 +89,8 @@ impl Port {
                 }
                 let _ = self.channels.disk.send(message);
             }
-            ReplicatorOutput::Reply { caller, result, .. } => {
+            ReplicatorOutput::Reply { replica, caller, result } => {
+                let result = result.map_err(|error| self.with_holding_job(replica, error));
                 // Sending fails only if the caller no longer waits.
                 let _ = caller.reply.send(result);
             }
@@ -101,6 +103,17 @@ impl Port {
             }
             ReplicatorOutput::FromReplica(replica, output) => self.route_output(replica, output),
         }
+    }
+
+    /// Names the job that keeps a partition full. A producer may not be allowed to see its queue.
+    fn with_holding_job(&self, replica: ReplicaId, mut error: ErrorDetail) -> ErrorDetail {
+        if error.reason == Some(ErrorReason::TopicFull)
+            && let Some(log) = self.logs.get(&replica)
+            && let Some((_, job)) = self.replicas.delayed_start(*log)
+        {
+            error.message += &format!("; {job} (see `dlog cluster health`)");
+        }
+        error
     }
 
     fn note_election(&self, replica: ReplicaId, now: ReplicaProgress) {

@@ -92,6 +92,10 @@ impl Environment for Task {
         self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_LOCK_ENDS
     }
 
+    fn allows_large_queues(&self) -> bool {
+        self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_LARGE_QUEUES
+    }
+
     fn allows_lock_rests(&self) -> bool {
         self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_LOCK_RESTS
     }

@@ -50,6 +50,10 @@ impl StateView for LogState {
     fn scan(&self, prefix: &[u8]) -> Vec<(Bytes, Bytes)> {
         or_end(self.store.scan(prefix))
     }
+
+    fn visit(&self, prefix: &[u8], visitor: &mut dyn FnMut(&[u8], &[u8])) {
+        or_end(self.store.visit(prefix, visitor));
+    }
 }
 
 /// The states of the coordinators' logs on this node, by replica. Clones share them.

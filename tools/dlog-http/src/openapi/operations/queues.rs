@@ -1,6 +1,6 @@
 //! The calls of work queues.
 
-use crate::jobs::{DISCARDED_STATES, JobListJson, LIMIT_MAX, ORDERS, STATES, VALUE_BYTES_MAX};
+use crate::jobs::{CHANGED_STATES, JobListJson, LIMIT_MAX, ORDERS, STATES, VALUE_BYTES_MAX};
 use crate::openapi::Operation;
 use crate::openapi::parameters::{
     choice, contains, dry_run, listing, number, query, required_text, string, switch, text,
@@ -37,6 +37,10 @@ pub fn put_queue(call: Operation) -> Operation {
         .returns::<QueueJson>()
 }
 
+pub fn put_queue_by_query(call: Operation) -> Operation {
+    put_queue(by_query(call))
+}
+
 pub fn take_jobs(call: Operation) -> Operation {
     call.summary("Lock jobs; it answers as soon as it has any")
         .parameters([
@@ -57,7 +61,7 @@ pub fn accept_jobs(call: Operation) -> Operation {
 pub fn release_jobs(call: Operation) -> Operation {
     settles(call, "Unlock jobs, so that they come again").parameters([
         text("delay", "Instead of the queue's retry delay, like 10m; at most 7d"),
-        text("reason", "Why they have failed, for those that die of it; at most 256 bytes"),
+        text("reason", "Why they have failed; at most 256 bytes"),
     ])
 }
 
@@ -74,7 +78,11 @@ pub fn list_jobs(call: Operation) -> Operation {
     call.summary("A page of the jobs in one state, with their records and reasons")
         .parameters([
             choice("state", STATES, "dead by default"),
-            choice("order", ORDERS, "newest lists the last deaths first, and counts the reasons"),
+            choice("order", ORDERS, "newest lists the last deaths first, and counts the reasons; due lists delayed jobs \
+                 by their times"),
+            text("key", "Only the jobs with exactly this key"),
+            text("search", "Only the jobs with this text in their key, or in the first 16 KiB of their \
+                 value"),
             text("reason", "Only the dead jobs with this reason"),
             number("skip", 0, Some(u32::MAX), "The number of jobs to skip"),
             number("limit", 1, Some(LIMIT_MAX), "The maximum number of jobs; 50 by default"),
@@ -102,8 +110,14 @@ fn changes_dead_jobs(call: Operation, summary: &'static str) -> Operation {
 }
 
 pub fn retry_jobs(call: Operation) -> Operation {
-    changes_dead_jobs(call, "Redeliver dead jobs; see problems and interrupted in the answer")
-        .parameters([switch("overwrite", "Also send letters back to compacted topics")])
+    changes_dead_jobs(
+        call,
+        "Redeliver dead jobs, or run delayed ones now; see problems and interrupted in the answer",
+    )
+    .parameters([
+        choice("state", CHANGED_STATES, "dead by default"),
+        switch("overwrite", "Also send letters back to compacted topics"),
+    ])
 }
 
 pub fn discard_jobs(call: Operation) -> Operation {
@@ -111,7 +125,7 @@ pub fn discard_jobs(call: Operation) -> Operation {
         call,
         "Give up dead or delayed jobs; see problems and interrupted in the answer",
     )
-    .parameters([choice("state", DISCARDED_STATES, "dead by default")])
+    .parameters([choice("state", CHANGED_STATES, "dead by default")])
 }
 
 pub fn list_jobs_by_query(call: Operation) -> Operation {

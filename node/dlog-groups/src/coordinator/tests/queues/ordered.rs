@@ -35,8 +35,9 @@ fn a_dying_a_dead_and_a_discarded_job_free_it() {
     assert_eq!((world.progress().dying, next(&mut world)), (1, vec![(1..2, 1)]));
     world.exchange(settle(1, 1..2, Verdict::Release));
     assert_eq!(
-        world.tell(Asked::DiscardDelayed {
+        world.tell(Asked::ChangeDelayed {
             queue: "q".into(),
+            change: DelayedChange::Discard,
             spans: vec![span(0..9)],
             new_in: [].into()
         }),

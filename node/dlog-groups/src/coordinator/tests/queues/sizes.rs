@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_full_queue_hands_out_only_retries() {
+fn a_full_queue_hands_out_only_retries_where_jobs_wait() {
     let mut world = World::with_queue(&[(MAX_LOCKED, "10000"), (RETRY_DELAY, "60000")]);
     let mut delayed = 0;
     // Every second job fails, so that each is a run of its own.
@@ -30,7 +30,33 @@ fn a_full_queue_hands_out_only_retries() {
     assert!(
         matches!(world.tell(Asked::Status { queue: "q".into() }), Ok(Told::Status(status)) if status.is_full)
     );
+    let mut elsewhere = take(2, 1, 0..1);
+    elsewhere.offers[0].span.index = 1;
+    assert_eq!(locks(&world.exchange(elsewhere)), [(0..1, 1)], "no job waits in that partition");
     world.pass(60_000);
     let retries = locks(&world.exchange(take(1, 1_000, 0..u64::MAX >> 1)));
     assert!(retries.len() == 1_000 && retries.iter().all(|(_, delivery)| *delivery == 2));
+}
+
+/// Below level 10, since its limit is reached ten times sooner.
+#[test]
+fn scheduled_jobs_share_timers_before_the_queue_is_full() {
+    const JOBS: u64 = 200_000;
+    let mut world = World::with_queue(&[(MAX_LOCKED, "10000")]);
+    for first in (0..JOBS).step_by(1_000) {
+        assert_eq!(locks(&world.exchange(take(1, 1_000, 0..JOBS))), [(first..first + 1_000, 1)]);
+        // Later jobs are due sooner, so a shared timer has to move.
+        let withheld = |offset: u64| Settlement {
+            delay_ms: Some(2 * JOBS - offset),
+            ..Settlement::new(span(offset..offset + 1), 1, Verdict::GiveBack)
+        };
+        let settlements = (first..first + 1_000).map(withheld).collect();
+        world.exchange(Exchange { queue: "q".into(), settlements, ..Exchange::default() });
+    }
+    world.fail_over();
+    assert_eq!(locks(&world.exchange(take(1, 9, 0..JOBS + 1))), [(JOBS..JOBS + 1, 1)]);
+    world.exchange(settle(1, JOBS..JOBS + 1, Verdict::Accept));
+    world.pass(JOBS + 2);
+    let due = locks(&world.exchange(take(1, 1_000, 0..JOBS + 1)));
+    assert!(due.iter().any(|(offsets, _)| offsets.end == JOBS), "{due:?}");
 }

@@ -1,34 +1,36 @@
-//! [`Dead`]: the offsets of one partition's dead jobs that have no letters.
+//! [`Offsets`]: a stored set of one partition's jobs, such as the dead ones that have no letters.
 //!
-//! The driver may commit any prefix of a step's changes. Each prefix here has more dead jobs than
+//! The driver may commit any prefix of a step's changes. Each prefix here has more jobs than
 //! the whole, never fewer, and its ranges may overlap.
 
 use super::Step;
-use super::stored::{DeadValue, dead_key};
+use super::stored::{RangeValue, range_key};
 use crate::request::Partition;
 use prost::Message as _;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// Invariants: no ranges touch; `jobs` is the sum of their lengths.
-pub(super) struct Dead {
+pub(super) struct Offsets {
+    /// What its keys begin with.
+    prefix: &'static [u8],
     partition: Partition,
     /// By first offset, the offset after the last.
     ranges: BTreeMap<u64, u64>,
     pub(super) jobs: u64,
 }
 
-impl Dead {
-    pub(super) fn new(partition: Partition) -> Dead {
-        Dead { partition, ranges: BTreeMap::new(), jobs: 0 }
+impl Offsets {
+    pub(super) fn new(prefix: &'static [u8], partition: Partition) -> Offsets {
+        Offsets { prefix, partition, ranges: BTreeMap::new(), jobs: 0 }
     }
 
     /// Takes the stored ranges, and joins those that a half-written step has left overlapping.
-    pub(super) fn load(&mut self, step: &mut Step<'_>, stored: BTreeMap<u64, DeadValue>) {
-        for (first, DeadValue { length }) in stored {
+    pub(super) fn load(&mut self, step: &mut Step<'_>, stored: BTreeMap<u64, RangeValue>) {
+        for (first, RangeValue { length }) in stored {
             if self.ranges.last_key_value().is_some_and(|(_, end)| *end >= first) {
                 self.insert(step, first..first + length);
-                step.changes.push((dead_key(step.queue, self.partition, first), None));
+                step.changes.push((self.key(step, first), None));
             } else {
                 self.link(first..first + length);
             }
@@ -71,8 +73,9 @@ impl Dead {
             .fold(offsets, |whole, it| whole.start.min(it.start)..whole.end.max(it.end));
         self.put(step, whole.clone());
         let others = joined.iter().filter(|range| range.start != whole.start);
-        step.changes
-            .extend(others.map(|range| (dead_key(step.queue, self.partition, range.start), None)));
+        for range in others {
+            step.changes.push((self.key(step, range.start), None));
+        }
         self.jobs - before
     }
 
@@ -89,16 +92,19 @@ impl Dead {
             if range.start < offsets.start {
                 self.put(step, range.start..offsets.start);
             } else {
-                step.changes.push((dead_key(step.queue, self.partition, range.start), None));
+                step.changes.push((self.key(step, range.start), None));
             }
         }
         before - self.jobs
     }
 
+    fn key(&self, step: &Step<'_>, first: u64) -> Vec<u8> {
+        range_key(self.prefix, step.queue, self.partition, first)
+    }
+
     fn put(&mut self, step: &mut Step<'_>, range: Range<u64>) {
-        let value = DeadValue { length: range.end - range.start };
-        step.changes
-            .push((dead_key(step.queue, self.partition, range.start), Some(value.encode_to_vec())));
+        let value = RangeValue { length: range.end - range.start };
+        step.changes.push((self.key(step, range.start), Some(value.encode_to_vec())));
         self.link(range);
     }
 
