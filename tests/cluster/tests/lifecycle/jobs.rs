@@ -4,7 +4,7 @@
 use super::life::Life;
 use dlog_cluster_tests::{Cluster, Verb, wait};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub const TOPIC: &str = "jobs";
 /// A queue that the user owns.
@@ -162,15 +162,35 @@ pub fn start(jobs: &[Job]) -> usize {
     jobs.iter().take_while(|job| matches!(job.state, State::Accepted | State::Dead)).count()
 }
 
-/// A restored queue delivers every due job from its start offset on. It is then deleted for the
-/// next restore.
-pub fn assert_restored(cluster: &Cluster, saved: &[Job]) {
+/// A restored queue delivers the jobs that were ready or locked, and keeps the delayed and dead ones.
+/// If its backup has only the start, it delivers every job from there on whose record is due. It is
+/// then deleted for the next restore.
+pub fn assert_restored(cluster: &Cluster, saved: &[Job], is_exact: bool) {
     if saved.is_empty() {
         return;
     }
     let dlog = |line: &str| cluster.dlog(line.split(' '));
-    let due = (start(saved)..saved.len()).filter(|offset| saved[*offset].state != State::Scheduled);
-    let taken = take(dlog, &Vec::from_iter(due));
+    let is_due = |offset: &usize| match saved[*offset].state {
+        State::Ready | State::Locked => true,
+        State::Scheduled => false,
+        State::Delayed | State::Accepted | State::Dead => !is_exact,
+    };
+    let taken = take(dlog, &Vec::from_iter((start(saved)..saved.len()).filter(is_due)));
+    if is_exact {
+        for (offset, job) in &taken {
+            assert_eq!(job.deliveries, saved[*offset].deliveries + 1, "the restored job {offset}");
+        }
+        let listed = |state: &str| {
+            let jobs =
+                dlog(&format!("queue jobs {QUEUE} --state {state} -o json")).ok().json_lines();
+            BTreeSet::from_iter(
+                jobs.iter().map(|job| job["offset"].as_u64().expect("a number") as usize),
+            )
+        };
+        let waiting = [State::Delayed, State::Scheduled].map(|state| offsets_in(saved, state));
+        assert_eq!(listed("delayed"), BTreeSet::from_iter(waiting.concat()));
+        assert_eq!(listed("dead"), BTreeSet::from_iter(offsets_in(saved, State::Dead)));
+    }
     dlog(&format!("queue accept {QUEUE}")).args(taken.values().map(|job| &job.receipt)).ok();
     dlog(&format!("queue delete {QUEUE} --yes")).ok();
 }

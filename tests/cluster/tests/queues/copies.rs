@@ -1,4 +1,5 @@
-//! Backups and mirrors keep a queue's settings and start. Jobs behind the start come again.
+//! Backups keep a queue's settings and jobs. Mirrors keep its settings and start, so finished jobs
+//! after the start come again.
 
 use super::{describe, dlog, numbers, ok, receipts, take, with_queue};
 use dlog_cluster_tests::process::Process;
@@ -15,10 +16,10 @@ fn source(turn: &Turn) -> Cluster {
     cluster
 }
 
-fn assert_copied(source: &Cluster, target: &Cluster) {
+fn assert_copied(source: &Cluster, target: &Cluster, ready: &[u64]) {
     let [original, copy] = [source, target].map(describe);
     assert_eq!([&copy["settings"], &copy["topics"]], [&original["settings"], &original["topics"]]);
-    assert_eq!(numbers(&take(target, "-n 9")), [4, 5, 6, 7]);
+    assert_eq!(numbers(&take(target, "-n 9")), ready);
 }
 
 #[test]
@@ -29,14 +30,15 @@ fn a_restore_makes_the_queue_again() {
         let folder = turn.dir().join(name).display().to_string();
         ok(&source, &format!("cluster backup {folder}{flags}"));
         let target = Cluster::start_in(&turn.dir().join(format!("{name}-target")), 1, &[]);
-        let says = if flags.is_empty() {
-            "up to 1 finished jobs"
+        let dry_run = ok(&target, &format!("cluster restore {folder} --dry-run"));
+        ok(&target, &format!("cluster restore {folder}"));
+        if flags.is_empty() {
+            assert!(!dry_run.stderr.contains("redeliver"), "{}", dry_run.stderr);
+            assert_copied(&source, &target, &[6, 7]);
         } else {
-            "this backup doesn't count them"
-        };
-        ok(&target, &format!("cluster restore {folder}"))
-            .expect_says(&["queue q will redeliver", says]);
-        assert_copied(&source, &target);
+            dry_run.expect_says(&["queue q will redeliver", "this backup doesn't count them"]);
+            assert_copied(&source, &target, &[4, 5, 6, 7]);
+        }
         target.finish();
     }
     ok(
@@ -52,7 +54,7 @@ fn a_restore_makes_the_queue_again() {
 }
 
 #[test]
-fn a_restore_under_a_queue_that_exists_sets_its_start_first_or_refuses() {
+fn a_restore_under_a_queue_that_exists_gives_it_its_jobs_before_any_record() {
     let turn = Turn::take("queue-restore-live");
     let cluster = with_queue(&turn, 300, "--lock 1h");
     ok(&cluster, &format!("queue accept q {}", receipts(&take(&cluster, "-n 300"))));
@@ -63,14 +65,8 @@ fn a_restore_under_a_queue_that_exists_sets_its_start_first_or_refuses() {
     cluster.produce_numbers("failed", 0..1);
     ok(&cluster, "topic delete t --yes");
 
-    let held = take(&cluster, "");
+    assert_eq!(numbers(&take(&cluster, "")), [0], "a locked job is no obstacle");
     let restore = format!("cluster restore {folder} --topic t");
-    dlog(&cluster, &restore)
-        .expect_code(1)
-        .expect_says(&["queue q has locked jobs", "stop its workers"]);
-    assert_eq!(ok(&cluster, "consume t").text(), "");
-    ok(&cluster, &format!("queue accept q {}", receipts(&held)));
-
     let done = turn.dir().join("done");
     let script = format!("echo $(cat) >>{}", done.display());
     let mut command = verb::command(&cluster.servers());
@@ -112,7 +108,7 @@ fn a_mirror_keeps_the_start_and_the_settings() {
         "queue q will redeliver up to 1 finished jobs",
         "has members at the source",
     ]);
-    assert_copied(&source, &target);
+    assert_copied(&source, &target, &[4, 5, 6, 7]);
     [source, target].into_iter().for_each(Cluster::finish);
 }
 

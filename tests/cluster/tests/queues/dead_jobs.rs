@@ -61,7 +61,7 @@ fn are_kept_over_a_failover_and_a_restore_and_come_again_by_one_command() {
     ok(&target, &format!("cluster restore {folder}"));
     assert_eq!(listed(&target, "dead"), [0, 1, 4]);
     ok(&target, "queue retry q --dead");
-    assert_eq!(numbers(&take(&target, "-n 9")), [1, 2, 5, 6, 7, 8]);
+    assert_eq!(numbers(&take(&target, "-n 9")), [1, 2, 5, 8]);
     target.finish();
 }
 

@@ -36,6 +36,8 @@ fn a_retry_holds_back_only_its_partition_over_a_failover_and_a_restore() {
 
     let target = Cluster::start_in(&turn.dir().join("target"), 1, &[]);
     ok(&target, &format!("cluster restore {folder}"));
+    assert!(take(&target, "").is_empty(), "job 1 still waits");
+    ok(&target, "queue retry q --delayed --yes");
     assert_eq!(
         (numbers(&next(&target)), &describe(&target)["settings"]["ordered"]),
         (vec![1], &true.into())

@@ -17,6 +17,7 @@ mod contents;
 pub mod defaults;
 pub mod gaps;
 pub mod groups;
+pub mod jobs;
 pub mod letters;
 pub mod new_backup;
 pub mod users;

@@ -5,6 +5,7 @@ mod check;
 mod committed_offsets;
 mod comparing;
 mod filling;
+mod jobs;
 mod keeping;
 mod letters;
 mod packing;
@@ -31,7 +32,7 @@ use dlog_format::cli::{ClientArgs, Output, runtime};
 use dlog_format::exit::{Exit, ExitError};
 use dlog_format::out;
 use filling::PartitionRestore;
-use plan::{Planner, TopicPlan};
+use plan::{Planner, Plans, TopicPlan, by_name};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -114,6 +115,10 @@ impl Restore {
             plans.iter().for_each(|plan| renaming::warn(&self.archive, plan))
         });
         self.warn_of_other_queues(&plans, &survey.groups).await;
+        let admin = self.client.admin();
+        for queue in queues::plan(&admin, &survey.groups, &by_name(&plans)).await? {
+            queue.warn();
+        }
         if self.args.dry_run {
             for plan in &plans {
                 tiering::enable(&self.client, plan, true).await?;
@@ -122,11 +127,11 @@ impl Restore {
             survey.damaged =
                 tokio::task::block_in_place(|| survey::check_records(&self.archive, &topics))?;
         } else {
-            let complete =
-                self.execute(&plans, survey.groups.clone().into(), &mut survey.damaged).await?;
-            let moved =
-                committed_offsets::restore(&self.client, &self.archive, &survey.groups, &complete)
-                    .await?;
+            let (ids, queues) = self.restore_queues(&plans, &survey.groups).await?;
+            let complete = self.execute(&plans, &survey.groups, &ids, &mut survey.damaged).await?;
+            let groups =
+                committed_offsets::restore(&self.client, &self.archive, &survey.groups, &complete);
+            let moved = queues + groups.await?;
             if moved > 0 {
                 out::note(format!(
                     "consumer groups whose committed offsets were restored: {moved}"
@@ -215,13 +220,43 @@ impl Restore {
         Err(ExitError { exit: Exit::Unsafe, message }.into())
     }
 
-    /// Restores the records. Returns the topics that have all of theirs now.
+    /// Creates the topics of the queues, and restores those. Returns the ids of these topics, and
+    /// how many queues have changed.
+    async fn restore_queues(
+        &self,
+        plans: &[TopicPlan],
+        groups: &[GroupFile],
+    ) -> anyhow::Result<(BTreeMap<String, TopicId>, usize)> {
+        let is_used =
+            |plan: &&TopicPlan| queues::has_jobs(groups, plan) || queues::has_letters(groups, plan);
+        let mut intact = Vec::from_iter(plans.iter().filter(is_used).cloned());
+        let mut ids = BTreeMap::new();
+        for plan in &mut intact {
+            let id = self.prepare(plan).await.with_context(|| cannot_restore(plan))?;
+            ids.insert(plan.name.clone(), id);
+            // New records get the offsets after damage, and must not count as finished jobs.
+            if !plan.is_done() {
+                let check = || survey::check_records(&self.archive, &[&plan.topic]);
+                tokio::task::block_in_place(check)?.iter().for_each(|damage| plan.end_at(damage));
+            }
+        }
+        let mut moved = 0;
+        // Consumers may have made a queue since the first plan.
+        for queue in queues::plan(&self.client.admin(), groups, &by_name(&intact)).await? {
+            moved += queue.restore(&self.client, &self.archive).await?;
+        }
+        Ok((ids, moved))
+    }
+
+    /// Restores the records. Returns the topics that have all of theirs now. `ids` has those that
+    /// are prepared.
     async fn execute<'a>(
         self: &Arc<Self>,
         plans: &'a [TopicPlan],
-        groups: Arc<[GroupFile]>,
+        groups: &[GroupFile],
+        ids: &BTreeMap<String, TopicId>,
         damaged: &mut Vec<Damage>,
-    ) -> anyhow::Result<Vec<&'a TopicPlan>> {
+    ) -> anyhow::Result<Plans<'a>> {
         let share = |plan: &TopicPlan| {
             let parts = plan.topic.partitions.iter().zip(&plan.missing);
             let bytes = |(has, missing): (&Extent, &u64)| {
@@ -230,16 +265,22 @@ impl Restore {
             parts.map(bytes).sum::<f64>() as u64
         };
         let meter = Arc::new(Meter::new(plans.iter().map(share).sum()));
-        let one_topic = |plan: &TopicPlan| {
-            Arc::clone(self).one_topic(plan.clone(), groups.clone(), Arc::clone(&meter))
+        let one_topic = |plan: &&TopicPlan| {
+            let id = ids.get(&plan.name).copied();
+            Arc::clone(self).one_topic((*plan).clone(), id, Arc::clone(&meter))
         };
-        let jobs = Vec::from_iter(plans.iter().map(one_topic));
+        // A job that dies meanwhile must find its dead-letter topic complete.
+        let (first, others): (Vec<_>, Vec<_>) =
+            plans.iter().partition(|plan| queues::has_letters(groups, plan));
         let mut complete = Vec::new();
-        for (plan, (id, found)) in plans.iter().zip(concurrent::topics(jobs).await?) {
-            if found.is_empty() {
-                complete.push((plan, id));
+        for some in [first, others] {
+            let results = concurrent::topics(Vec::from_iter(some.iter().map(one_topic))).await?;
+            for (plan, (id, found)) in some.into_iter().zip(results) {
+                if found.is_empty() {
+                    complete.push((plan, id));
+                }
+                damaged.extend(found);
             }
-            damaged.extend(found);
         }
         meter.finish();
         // Committed offsets are set by topic name.
@@ -247,23 +288,23 @@ impl Restore {
         for (plan, id) in &complete {
             check_id(plan, *id, now.get(&plan.name).map(|shape| shape.id))?;
         }
-        Ok(complete.into_iter().map(|(plan, _)| plan).collect())
+        Ok(by_name(complete.into_iter().map(|(plan, _)| plan)))
     }
 
     /// Restores the records and settings of a topic. Returns its id, and the damage in its files.
     async fn one_topic(
         self: Arc<Self>,
         plan: TopicPlan,
-        groups: Arc<[GroupFile]>,
+        prepared: Option<TopicId>,
         meter: Arc<Meter>,
     ) -> anyhow::Result<(TopicId, Vec<Damage>)> {
-        let cannot = || format!("can't restore topic {}", plan.name);
-        let id = self.prepare(&plan).await.with_context(cannot)?;
+        let cannot = || cannot_restore(&plan);
+        let id = match prepared {
+            Some(id) => id,
+            None => self.prepare(&plan).await.with_context(cannot)?,
+        };
         if !plan.is_done() {
             self.note_origin(&plan.name, id).await.with_context(cannot)?;
-            committed_offsets::start_queues(&self.client, &self.archive, &groups, &plan)
-                .await
-                .with_context(cannot)?;
         }
         let damaged = if plan.is_done() {
             Vec::new()
@@ -371,6 +412,10 @@ impl Restore {
         }
         Ok(damaged)
     }
+}
+
+fn cannot_restore(plan: &TopicPlan) -> String {
+    format!("can't restore topic {}", plan.name)
 }
 
 /// Fails unless the topic's name still stands for the planned id.

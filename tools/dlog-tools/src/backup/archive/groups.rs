@@ -1,11 +1,14 @@
 //! `groups.json`: the committed offsets of consumer groups, and the topics and settings of queues.
 
+use super::jobs::{self, JobsFile};
 use super::letters::LettersFile;
 use super::{Archive, BadFile, TopicFile, read_json, write_json};
 use crate::backup::concurrent;
+use crate::queue_losses::dead_jobs;
 use anyhow::Context;
-use dlog_client::{Admin, Client, ErrorCode, v1};
+use dlog_client::{Admin, Client, Error, ErrorCode, v1};
 use dlog_core::text::escape;
+use dlog_format::out;
 use dlog_format::records::seeking::finished_from;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +41,7 @@ impl From<v1::QueueDefinition> for QueueFile {
 }
 
 /// A committed offset in one partition.
-#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommittedOffset {
     pub topic: String,
     /// The topic's id; `None` in files of version 0.2.
@@ -56,6 +59,10 @@ pub struct CommittedOffset {
     /// The dead jobs that a queue keeps itself: each first offset, and the one after the last.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dead: Vec<[u64; 2]>,
+    /// For a queue: all its jobs, unless only the start was saved. Version 0.8 reads the other
+    /// fields instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jobs: Option<JobsFile>,
 }
 
 impl CommittedOffset {
@@ -106,55 +113,75 @@ async fn of_group(
         queue.letters = letters
             .with_context(|| format!("can't read the dead letters of queue {}", escape(&group)))?;
     }
-    // A job that is retried or dies while the starts are read is in one of the two lists.
-    let mut dead = dead_jobs(&admin, &group, queue.is_some()).await?;
-    let described = match admin.describe_group(&group).await {
+    let cannot = || format!("can't read the committed offsets of group {}", escape(&group));
+    let positions = if queue.is_some() {
+        starts(&admin, &group).await
+    } else {
+        positions(&admin, &group).await
+    };
+    let positions = match positions {
         Err(error) if error.code() == ErrorCode::UnknownGroup => return Ok(None),
-        described => described.with_context(|| {
-            format!("can't read the committed offsets of group {}", escape(&group))
-        })?,
+        positions => positions.with_context(cannot)?,
     };
-    dead.extend(dead_jobs(&admin, &group, queue.is_some()).await?);
-    let dead_in = |at: &v1::GroupPosition| {
-        let own =
-            dead.iter().filter(|jobs| jobs.partition == at.partition && jobs.topic == at.topic);
-        BTreeSet::from_iter(own.map(|jobs| [jobs.first, jobs.end])).into_iter().collect()
-    };
-    let positions =
-        described.positions.into_iter().filter_map(|lag| Some((lag.position?, lag.committed_ms)));
-    // Only a restore's warning needs these, so a failure doesn't fail the backup.
-    let jobs = if queue.is_some() { admin.describe_queue(&group).await.ok() } else { None };
-    let finished = |at: &v1::GroupPosition| {
-        let own = jobs
-            .as_ref()?
-            .partitions
-            .iter()
-            .find(|it| it.topic == at.topic && it.partition == at.partition)?;
-        Some(finished_from(own, at.offset))
-    };
-    let positions = positions.map(|(at, committed_ms)| CommittedOffset {
-        finished: finished(&at),
-        dead: dead_in(&at),
-        topic: at.topic,
-        topic_id: None,
-        partition: at.partition,
-        offset: at.offset,
-        metadata: at.metadata,
-        committed_ms: Some(committed_ms),
-    });
-    Ok(Some(GroupFile { group, positions: positions.collect(), queue }))
+    Ok(Some(GroupFile { group, positions, queue }))
 }
 
-async fn dead_jobs(
-    admin: &Admin,
-    group: &str,
-    is_queue: bool,
-) -> anyhow::Result<Vec<v1::JobRange>> {
-    if !is_queue {
-        return Ok(Vec::new());
+async fn positions(admin: &Admin, group: &str) -> Result<Vec<CommittedOffset>, Error> {
+    let position = |lag: v1::GroupLag| {
+        let v1::GroupPosition { topic, partition, offset, metadata } = lag.position?;
+        let committed_ms = Some(lag.committed_ms);
+        Some(CommittedOffset {
+            topic,
+            partition,
+            offset,
+            metadata,
+            committed_ms,
+            ..CommittedOffset::default()
+        })
+    };
+    Ok(admin.describe_group(group).await?.positions.into_iter().filter_map(position).collect())
+}
+
+/// A queue's starts, with its jobs.
+async fn starts(admin: &Admin, queue: &str) -> Result<Vec<CommittedOffset>, Error> {
+    let mut starts = positions(admin, queue).await?;
+    let Some(mut all) = jobs::read(admin, queue).await? else {
+        return starts_alone(admin, queue).await;
+    };
+    for at in &mut starts {
+        let Some(jobs) = all.remove(&(at.topic.clone(), at.partition)) else { continue };
+        at.offset = jobs.start();
+        at.finished = Some(jobs.finished());
+        at.dead = jobs.dead();
+        at.jobs = Some(jobs);
     }
-    let dead = crate::queue_losses::dead_jobs(admin, group).await;
-    dead.with_context(|| format!("can't read the dead jobs of queue {}", escape(group)))
+    Ok(starts)
+}
+
+/// What a coordinator of version 0.8 can tell: the starts and the dead jobs.
+async fn starts_alone(admin: &Admin, queue: &str) -> Result<Vec<CommittedOffset>, Error> {
+    // A job that is retried or dies while the starts are read is in one of the two lists.
+    let mut dead = dead_jobs(admin, queue).await?;
+    let mut starts = positions(admin, queue).await?;
+    dead.extend(dead_jobs(admin, queue).await?);
+    // Only warnings need these, so a failure doesn't fail the backup.
+    let counts = admin.describe_queue(queue).await.map(|it| it.partitions).unwrap_or_default();
+    for at in &mut starts {
+        let is_here = |topic: &str, partition| topic == at.topic && partition == at.partition;
+        let own = dead.iter().filter(|jobs| is_here(&jobs.topic, jobs.partition));
+        let own = BTreeSet::from_iter(own.map(|jobs| [jobs.first, jobs.end]));
+        let counted = counts.iter().find(|it| is_here(&it.topic, it.partition));
+        at.finished = counted.map(|counted| finished_from(counted, at.offset));
+        at.dead = own.into_iter().collect();
+    }
+    if let count @ 1.. = starts.iter().filter_map(|at| at.finished).sum::<u64>() {
+        out::note(format!(
+            "warning: the coordinator of queue {} is older than version 0.9, so a restore of this \
+             backup redelivers up to {count} finished jobs",
+            escape(queue)
+        ));
+    }
+    Ok(starts)
 }
 
 impl Archive {
@@ -257,16 +284,7 @@ mod tests {
     use super::*;
 
     fn at(topic: &str, topic_id: Option<u64>, offset: u64) -> CommittedOffset {
-        CommittedOffset {
-            topic: topic.into(),
-            topic_id,
-            partition: 0,
-            offset,
-            metadata: String::new(),
-            committed_ms: None,
-            finished: None,
-            dead: Vec::new(),
-        }
+        CommittedOffset { topic: topic.into(), topic_id, offset, ..CommittedOffset::default() }
     }
 
     fn of(group: &str, positions: &[CommittedOffset]) -> GroupFile {

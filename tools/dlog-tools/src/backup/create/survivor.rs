@@ -343,7 +343,12 @@ fn newest(
         let Some(topic) = names.get(&id).map(|name| (*name).clone()) else { continue };
         let positions = groups.entry(group).or_default();
         let committed_ms = Some(committed_ms);
-        if positions.get(&(id, partition)).is_none_or(|known| known.committed_ms <= committed_ms) {
+        // The same start from the leaders may have a queue's jobs with it.
+        let is_newer = |known: &CommittedOffset| {
+            let is_same = (known.committed_ms, known.offset) == (committed_ms, offset);
+            known.committed_ms <= committed_ms && !(is_same && known.jobs.is_some())
+        };
+        if positions.get(&(id, partition)).is_none_or(is_newer) {
             let at = CommittedOffset {
                 topic,
                 topic_id: Some(id),
@@ -351,8 +356,7 @@ fn newest(
                 offset,
                 metadata,
                 committed_ms,
-                finished: None,
-                dead: Vec::new(),
+                ..CommittedOffset::default()
             };
             positions.insert((id, partition), at);
         }
@@ -376,6 +380,7 @@ mod tests {
         let saved = |partition, topic_id, committed_ms| CommittedOffset {
             finished: None,
             dead: Vec::new(),
+            jobs: None,
             topic: "t".into(),
             topic_id,
             partition,

@@ -1,7 +1,8 @@
 //! Tells a restored queue which of its letters wait. Without that it takes all for waiting, and
 //! would send them back to their topics.
 
-use super::queues::{Plans, restored_ranges};
+use super::jobs::restored_ranges;
+use super::plan::Plans;
 use crate::backup::archive::Archive;
 use crate::backup::archive::letters::{LettersFile, Offsets};
 use dlog_client::v1::{DeadJobsChange, JobRange, LetterChange};

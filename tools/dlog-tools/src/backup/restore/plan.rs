@@ -31,6 +31,13 @@ const PROTECTED: &str = "protected";
 const MINUTE_MS: u64 = 60_000;
 const DAY_MS: u64 = 24 * 60 * MINUTE_MS;
 
+/// Restored topics, by their names in the backup.
+pub type Plans<'a> = BTreeMap<&'a str, &'a TopicPlan>;
+
+pub fn by_name<'a>(plans: impl IntoIterator<Item = &'a TopicPlan>) -> Plans<'a> {
+    plans.into_iter().map(|plan| (plan.topic.name.as_str(), plan)).collect()
+}
+
 #[derive(Clone, Debug)]
 pub struct TopicPlan {
     /// The topic's name in the cluster. Its files and committed offsets have that in `topic`.
@@ -69,6 +76,16 @@ impl TopicPlan {
     /// Where a partition ends after a restore that keeps its offsets.
     fn kept_end(&self, has: &Extent) -> Option<u64> {
         self.keeps_offsets.then(|| self.topic.offsets(has).end)
+    }
+
+    /// Leaves out what follows damage in one of its files.
+    pub fn end_at(&mut self, Damage { intact, .. }: &Damage) {
+        let number = intact.partition as usize;
+        self.topic.partitions[number] = *intact;
+        self.topic.read_to.remove(&intact.partition);
+        if let Some(log_start) = self.topic.log_starts.get_mut(number) {
+            *log_start = intact.next_offset.min(*log_start);
+        }
     }
 
     /// Whether nothing is to be done.

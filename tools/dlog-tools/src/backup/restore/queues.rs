@@ -1,193 +1,305 @@
-//! Makes the queues of a backup again. Their starts are committed offsets, and are restored before.
+//! Makes the queues of a backup again, before their topics get any record. Workers may be waiting
+//! already, and would otherwise get the finished jobs, and the delayed ones at once.
 
-use super::plan::TopicPlan;
+use super::committed_offsets::Outcome;
+use super::jobs::Starts;
+use super::plan::{Plans, TopicPlan};
 use crate::backup::archive::Archive;
 use crate::backup::archive::groups::{GroupFile, QueueFile};
-use dlog_client::v1::{ConfigureQueueRequest, DeadJobsChange, JobRange, QueueDefinition};
+use anyhow::{Context, bail};
+use dlog_client::v1::{ConfigureQueueRequest, QueueDefinition};
 use dlog_client::{Admin, Client, Error, ErrorCode};
-use dlog_core::queue::settings::{DEAD_LETTER, FROM};
-use dlog_core::text::escape;
+use dlog_core::queue::Settings;
+use dlog_core::queue::settings::{self, DEAD_LETTER, FROM};
+use dlog_core::text::{command, escape};
+use dlog_format::exit::{Exit, ExitError};
 use dlog_format::out;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-/// The restored topics, by their names in the backup.
-pub type Plans<'a> = BTreeMap<&'a str, &'a TopicPlan>;
+type Texts = BTreeMap<String, String>;
 
-/// The cluster's own queue of this name, if it has one.
-pub async fn existing(admin: &Admin, queue: &str) -> Result<Option<QueueDefinition>, Error> {
-    match admin.queue_definition(queue).await {
-        Err(error) if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse) => {
-            Ok(None)
-        }
-        found => found.map(Some),
-    }
+/// What a restore does to one queue.
+pub struct QueuePlan<'a> {
+    group: &'a GroupFile,
+    saved: &'a QueueFile,
+    /// The cluster's own queue of this name.
+    existing: Option<QueueDefinition>,
+    /// The restored topics, but for copies of its own that must not join it.
+    plans: Plans<'a>,
+    /// Whether the cluster can take more of its jobs than the start.
+    takes_jobs: bool,
 }
 
-/// The plans that may change a queue. A copy under another name doesn't join one that exists, whose
-/// workers would do its jobs again.
-pub fn joining<'a>(plans: &Plans<'a>, existing: Option<&QueueDefinition>) -> Plans<'a> {
-    let joins = |name: &str, plan: &TopicPlan| {
-        existing.is_none_or(|queue| plan.name == name || queue.topics.contains(&plan.name))
-    };
-    plans
-        .iter()
-        .filter(|(name, plan)| joins(name, plan))
-        .map(|(name, plan)| (*name, *plan))
-        .collect()
-}
-
-/// Says how many finished jobs a queue gets again, since a backup has only its starts.
-pub fn warn_of_finished_jobs(
-    group: &GroupFile,
-    plans: &Plans<'_>,
-    existing: Option<&QueueDefinition>,
-) {
-    let is_new = |plan: &&&TopicPlan| {
-        !plan.is_done() || existing.is_none_or(|it| !it.topics.contains(&plan.name))
-    };
-    let starts =
-        group.positions.iter().filter(|at| plans.get(at.topic.as_str()).filter(is_new).is_some());
-    let name = escape(&group.group);
-    match starts.map(|at| at.finished).sum() {
-        Some(0) => {}
-        Some(count) => out::note(format!(
-            "warning: queue {name} will redeliver up to {count} finished jobs, which follow an \
-             unfinished one"
-        )),
-        None => out::note(format!(
-            "warning: queue {name} will redeliver the finished jobs that follow an unfinished one; \
-             this backup doesn't count them"
-        )),
-    }
-}
-
-/// Gives a queue the dead jobs before its starts. Those after them are redelivered anyway.
-pub async fn restore_dead_jobs(
-    client: &Client,
-    archive: &Archive,
-    group: &GroupFile,
-    plans: &Plans<'_>,
-) -> anyhow::Result<()> {
-    let admin = client.admin();
-    let mut jobs = Vec::new();
-    for at in group.positions.iter().filter(|at| !at.dead.is_empty()) {
-        let Some(plan) = plans.get(at.topic.as_str()).filter(|plan| at.is_in(&plan.topic)) else {
-            continue;
-        };
-        let topic_id = admin.topic_id(&plan.name).await?.0;
-        let partition = at.partition;
-        let ranges =
-            tokio::task::block_in_place(|| restored_ranges(archive, plan, partition, &at.dead))?;
-        let ranges = ranges.into_iter().filter(|[first, end]| first < end);
-        jobs.extend(ranges.map(|[first, end]| JobRange {
-            topic_id,
-            partition,
-            first,
-            end,
-            ..JobRange::default()
-        }));
-    }
-    match admin.change_dead_jobs(&group.group, DeadJobsChange::Restore, &jobs).await {
-        Err(error) if matches!(error.code(), ErrorCode::Unsupported | ErrorCode::GroupInUse) => {
-            out::note(format!(
-                "warning: the dead jobs of queue {} were not restored: {error}",
-                escape(&group.group)
-            ));
-            Ok(())
-        }
-        restored => Ok(restored.map(drop)?),
-    }
-}
-
-/// The offsets that these ranges of a partition have after the restore.
-pub fn restored_ranges(
-    archive: &Archive,
-    plan: &TopicPlan,
-    partition: u32,
-    ranges: &[[u64; 2]],
-) -> anyhow::Result<Vec<[u64; 2]>> {
-    let Some(has) = plan.topic.partitions.get(partition as usize) else { return Ok(Vec::new()) };
-    if plan.is_original || plan.keeps_offsets {
-        return Ok(ranges.to_vec());
-    }
-    let saved = Vec::from_iter(BTreeSet::from_iter(ranges.iter().flatten().copied()));
-    let restored = BTreeMap::from_iter(saved.iter().zip(archive.records_before_each(
-        &plan.topic.name,
-        *has,
-        &saved,
-    )?));
-    Ok(ranges.iter().map(|range| range.map(|offset| restored[&offset])).collect())
-}
-
-/// Creates a queue, or adds the restored topics to one that `exists`, whose settings then stay.
-pub async fn restore(
+/// Plans the queues that have jobs or letters in these topics. It fails if one of them would run
+/// its jobs wrongly.
+pub async fn plan<'a>(
     admin: &Admin,
-    name: &str,
-    queue: &QueueFile,
-    plans: &Plans<'_>,
-    exists: bool,
-) -> Result<(), Error> {
-    let topics = Vec::from_iter(
-        queue.topics.iter().filter_map(|topic| Some(plans.get(topic.as_str())?.name.clone())),
-    );
-    if topics.is_empty() {
-        if exists {
-            return Ok(());
+    groups: &'a [GroupFile],
+    plans: &Plans<'a>,
+) -> anyhow::Result<Vec<QueuePlan<'a>>> {
+    let mut all = Vec::new();
+    for group in groups {
+        let Some(saved) = &group.queue else { continue };
+        // A copy of the letters under another name is only there to be looked at.
+        let is_restored = |topic: &&str| plans.get(topic).is_some_and(|plan| plan.name == *topic);
+        let has_letters = saved.letters.topics().iter().any(is_restored);
+        if has_letters || saved.topics.iter().any(|topic| plans.contains_key(topic.as_str())) {
+            let planned = QueuePlan::new(admin, group, saved, plans).await;
+            let planned = planned.with_context(|| cannot(group))?;
+            planned.check()?;
+            all.push(planned);
         }
-        out::note(format!(
-            "queue {} is restored for its dead letters, without any of its topics",
-            escape(name)
-        ));
     }
-    let mut settings =
-        if exists { admin.queue_definition(name).await?.settings } else { queue.settings.clone() };
-    let from = settings.remove(FROM);
-    if exists {
-        out::note(format!(
-            "queue {} exists, and gets the jobs of {} with its own settings",
-            escape(name),
-            topics.join(", ")
-        ));
-        settings.clear();
-    } else if let Some(topic) = settings.get_mut(DEAD_LETTER)
-        && let Some(plan) = plans.get(topic.as_str())
-    {
-        topic.clone_from(&plan.name);
+    Ok(all)
+}
+
+fn cannot(group: &GroupFile) -> String {
+    format!("can't restore queue {}", escape(&group.group))
+}
+
+/// Whether a saved queue has jobs in a topic.
+pub fn has_jobs(groups: &[GroupFile], plan: &TopicPlan) -> bool {
+    groups
+        .iter()
+        .filter_map(|group| group.queue.as_ref())
+        .any(|it| it.topics.contains(&plan.topic.name))
+}
+
+/// Whether one has letters there, or would write some.
+pub fn has_letters(groups: &[GroupFile], plan: &TopicPlan) -> bool {
+    let topic = &plan.topic.name;
+    groups.iter().filter_map(|group| group.queue.as_ref()).any(|queue| {
+        queue.settings.get(DEAD_LETTER) == Some(topic)
+            || queue.letters.topics().contains(topic.as_str())
+    })
+}
+
+fn parse(own: &Texts) -> Option<Settings> {
+    let mut own = own.clone();
+    own.retain(|name, _| settings::SCHEDULING.contains(&name.as_str()));
+    Settings::parse(&own).ok()
+}
+
+impl<'a> QueuePlan<'a> {
+    async fn new(
+        admin: &Admin,
+        group: &'a GroupFile,
+        saved: &'a QueueFile,
+        plans: &Plans<'a>,
+    ) -> Result<QueuePlan<'a>, Error> {
+        let existing = match admin.queue_definition(&group.group).await {
+            Err(error)
+                if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse) =>
+            {
+                None
+            }
+            found => Some(found?),
+        };
+        let takes_jobs = match admin.restore_jobs(&group.group, &[]).await {
+            Err(error) if error.code() == ErrorCode::Unsupported => false,
+            Err(error) => return Err(error),
+            Ok(_) => true,
+        };
+        // The workers of a queue that exists would do the jobs of a copy again.
+        let mut plans = plans.clone();
+        plans.retain(|name, plan| {
+            let is_copy = plan.name != *name && saved.topics.contains(&plan.topic.name);
+            !is_copy || existing.as_ref().is_none_or(|queue| queue.topics.contains(&plan.name))
+        });
+        Ok(QueuePlan { group, saved, existing, plans, takes_jobs })
     }
-    if let Some(topic) = settings.get(DEAD_LETTER).filter(|topic| !topic.is_empty())
-        && admin.topic_id(topic).await.is_err_and(|error| error.code() == ErrorCode::UnknownTopic)
-    {
-        out::note(format!(
-            "warning: the dead-letter topic {topic} of queue {} doesn't exist",
-            escape(name)
-        ));
+
+    fn name(&self) -> &'a str {
+        &self.group.group
     }
-    // In a partition without a start, no job was finished.
-    settings.insert(FROM.to_owned(), "earliest".to_owned());
-    let change = ConfigureQueueRequest {
-        queue: name.to_owned(),
-        kafka_defaults: true,
-        copied: true,
-        ..Default::default()
-    };
-    match admin.configure_queue(ConfigureQueueRequest { topics, settings, ..change.clone() }).await
-    {
-        Err(error) if error.code() == ErrorCode::GroupInUse => {
+
+    fn topics(&self) -> impl Iterator<Item = &'a TopicPlan> {
+        self.saved.topics.iter().filter_map(|topic| self.plans.get(topic.as_str()).copied())
+    }
+
+    /// Whether the restore gives it jobs of this topic.
+    fn gains(&self, plan: &TopicPlan) -> bool {
+        !plan.is_done() || self.existing.as_ref().is_none_or(|it| !it.topics.contains(&plan.name))
+    }
+
+    /// The settings that it gets. One that exists keeps its own, unless Kafka's consumers have made
+    /// it for these topics. They do that merely by subscribing.
+    fn new_settings(&self) -> Option<Texts> {
+        let mut settings = self.saved.settings.clone();
+        if let Some(topic) = settings.get_mut(DEAD_LETTER)
+            && let Some(plan) = self.plans.get(topic.as_str())
+        {
+            topic.clone_from(&plan.name);
+        }
+        let Some(existing) = &self.existing else { return Some(settings) };
+        let is_declared =
+            settings::SAFE.iter().all(|(name, _)| existing.settings.contains_key(*name));
+        let has_others = existing.topics.iter().any(|topic| !self.saved.topics.contains(topic));
+        if is_declared || has_others || !self.topics().any(|plan| self.gains(plan)) {
+            return None;
+        }
+        settings.extend(existing.settings.clone());
+        Some(settings)
+    }
+
+    /// Refuses a queue that would run the restored jobs early, or out of order.
+    fn check(&self) -> anyhow::Result<()> {
+        let Some(existing) = &self.existing else { return Ok(()) };
+        let own = self.new_settings().unwrap_or_else(|| existing.settings.clone());
+        let Some((saved, own)) = parse(&self.saved.settings).zip(parse(&own)) else {
+            return Ok(());
+        };
+        let (harm, flag) = if !self.topics().any(|plan| self.gains(plan)) {
+            return Ok(());
+        } else if own.delay_max.is_zero() && !saved.delay_max.is_zero() {
+            ("before their time", format!("--delay-max {}ms", saved.delay_max.as_millis()))
+        } else if saved.is_ordered && !own.is_ordered {
+            ("out of order", "--ordered".to_owned())
+        } else {
+            return Ok(());
+        };
+        let message = format!(
+            "no record was restored: queue {} exists, and with its settings would run the backup's \
+             jobs {harm}\n\
+             next: run `{}`, or delete the queue; then run the same command again",
+            escape(self.name()),
+            command("dlog queue alter", &[self.name()], &flag)
+        );
+        Err(ExitError { exit: Exit::Unsafe, message }.into())
+    }
+
+    /// Says how many finished jobs it gets again, if only its starts can be restored.
+    pub fn warn(&self) {
+        let gains = |topic: &str| self.plans.get(topic).is_some_and(|plan| self.gains(plan));
+        let starts = self.group.positions.iter().filter(|at| gains(&at.topic));
+        let alone = starts.filter(|at| at.jobs.is_none() || !self.takes_jobs);
+        let name = escape(self.name());
+        let cure = if self.takes_jobs { "" } else { "; a cluster of version 0.9 wouldn't" };
+        let has_jobs = self.group.positions.iter().any(|at| at.jobs.is_some());
+        match alone.map(|at| at.finished).sum() {
+            Some(0) => {}
+            Some(count) => out::note(format!(
+                "warning: queue {name} will redeliver up to {count} finished jobs, which follow an \
+                 unfinished one{}",
+                if has_jobs { cure } else { "" }
+            )),
+            None => out::note(format!(
+                "warning: queue {name} will redeliver the finished jobs that follow an unfinished \
+                 one; this backup doesn't count them"
+            )),
+        }
+    }
+
+    /// Its topics must exist. Returns 1 if its jobs have changed.
+    pub async fn restore(&self, client: &Client, archive: &Archive) -> anyhow::Result<usize> {
+        self.try_restore(client, archive).await.with_context(|| cannot(self.group))
+    }
+
+    async fn try_restore(&self, client: &Client, archive: &Archive) -> anyhow::Result<usize> {
+        let admin = client.admin();
+        let mut starts = Starts::new(client, archive, self.group, &self.plans);
+        if self.existing.is_some() {
+            starts.compare().await?;
+        }
+        // It gets its topics last, so that no worker finds them without their jobs.
+        let settings = self.new_settings();
+        if let Some(settings) = &settings {
+            self.warn_of_dead_letters(&admin, settings).await;
+            match self.configure(&admin, Vec::new(), settings.clone()).await {
+                Err(error) if error.code() == ErrorCode::GroupInUse => {
+                    out::note(format!(
+                        "queue {} was not restored, because a group of its name has active members",
+                        escape(self.name())
+                    ));
+                    return Ok(0);
+                }
+                made => made?,
+            }
+        }
+        let outcome = if self.takes_jobs {
+            starts.restore_jobs().await?
+        } else {
+            starts.restore_starts().await?
+        };
+        if outcome == Outcome::InUse && self.topics().any(|plan| !plan.is_done()) {
+            bail!(
+                "queue {} has locked jobs or members, so its start can't be set, and its workers \
+                 would repeat finished jobs\n\
+                 next: stop its workers, and run the same command again",
+                escape(self.name())
+            );
+        }
+        let has_existed = self.existing.is_some();
+        super::letters::restore(
+            &admin,
+            archive,
+            self.name(),
+            &self.saved.letters,
+            &self.plans,
+            has_existed,
+        )
+        .await?;
+        self.add_topics(&admin, settings).await?;
+        Ok(outcome.count(self.name()))
+    }
+
+    async fn warn_of_dead_letters(&self, admin: &Admin, settings: &Texts) {
+        if let Some(topic) = settings.get(DEAD_LETTER).filter(|topic| !topic.is_empty())
+            && admin
+                .topic_id(topic)
+                .await
+                .is_err_and(|error| error.code() == ErrorCode::UnknownTopic)
+        {
+            let name = escape(self.name());
             out::note(format!(
-                "queue {} was not restored, because a group of its name has active members",
-                escape(name)
+                "warning: the dead-letter topic {topic} of queue {name} doesn't exist"
             ));
-            return Ok(());
         }
-        made => made?,
-    };
-    let settings = BTreeMap::from_iter(from.map(|from| (FROM.to_owned(), from)));
-    admin
-        .configure_queue(ConfigureQueueRequest {
-            settings,
-            defaults: vec![FROM.to_owned()],
-            ..change
-        })
-        .await
-        .map(drop)
+    }
+
+    async fn add_topics(&self, admin: &Admin, settings: Option<Texts>) -> Result<(), Error> {
+        let topics = Vec::from_iter(self.topics().map(|plan| plan.name.clone()));
+        let name = escape(self.name());
+        match (&self.existing, &settings) {
+            (None, _) if topics.is_empty() => out::note(format!(
+                "queue {name} is restored for its dead letters, without any of its topics"
+            )),
+            (None, _) => {}
+            (Some(_), _) if topics.is_empty() => return Ok(()),
+            (Some(_), Some(_)) => out::note(format!(
+                "queue {name} was made by its consumers, and gets the backup's settings"
+            )),
+            (Some(_), None) => out::note(format!(
+                "queue {name} exists, and gets the jobs of {} with its own settings",
+                topics.join(", ")
+            )),
+        }
+        self.configure(admin, topics, Texts::new()).await?;
+        let own = settings.or_else(|| self.existing.as_ref().map(|it| it.settings.clone()));
+        let settings = Texts::from_iter(own.unwrap_or_default().remove_entry(FROM));
+        let defaults = vec![FROM.to_owned()];
+        admin
+            .configure_queue(ConfigureQueueRequest { settings, defaults, ..self.change() })
+            .await
+            .map(drop)
+    }
+
+    async fn configure(
+        &self,
+        admin: &Admin,
+        topics: Vec<String>,
+        mut settings: Texts,
+    ) -> Result<(), Error> {
+        // In a partition without a start, no job was finished.
+        settings.insert(FROM.to_owned(), "earliest".to_owned());
+        admin
+            .configure_queue(ConfigureQueueRequest { topics, settings, ..self.change() })
+            .await
+            .map(drop)
+    }
+
+    fn change(&self) -> ConfigureQueueRequest {
+        let queue = self.name().to_owned();
+        ConfigureQueueRequest { queue, kafka_defaults: true, copied: true, ..Default::default() }
+    }
 }
