@@ -1,4 +1,4 @@
-"""The console lists, retries and discards dead jobs, and deletes topics, groups and queues."""
+"""The console does a queue's daily work, and deletes topics, groups and queues."""
 
 import json
 import time
@@ -66,7 +66,7 @@ class Queues(InBrowser):
         until(lambda: self.queue()["dead_waiting"] == 5, "it is retried")
         self.assertEqual([job["offset"] for job in self.queue("/take?count=2", {})["jobs"]], [5, 6])
 
-        self.see(f"{self.page}/queues/mail?state=locked", "locked", "<b>bold</b>", "Lock ends in")
+        self.see(f"{self.page}/queues/mail?state=locked", "locked", "<b>bold</b>", "60 min left")
         self.see(f"{self.page}/queues", "queues", "Oldest ready")
         browser.open(f"{self.page}/topics/failed/records?partition=0&from=0&open=1")
         browser.expect("Retry it in the queue")
@@ -129,12 +129,72 @@ class Queues(InBrowser):
             browser.press("mail")
             browser.expect('{"to":"dead"}')
             self.dlog("topic trim mails --to 1 --yes")
-        browser.press("Delayed")
+        browser.click("[href*='state=delayed']")
         browser.expect('{"to":"late"}')
         browser.click("[aria-label='Discard mails / 0 / 1']")
         browser.expect("Discard job mails / 0 / 1?", "gives up 1 job")
         browser.press("Discard")
         browser.expect("No job is delayed")
+
+    def test_delayed_jobs_are_sorted_searched_selected_and_run_now(self):
+        browser = self.browser
+        self.dlog("queue alter mail --delay-max 7d")
+        for key, delay in ("ann", "26h"), ("bob", "3d"), ("eve", "44m"), ("joe", "0s"), ("kim", "0s"):
+            job = json.dumps({"to": f"{key}@example.com", "template": "reminder", "subject": "Your order has left"})
+            self.dlog(f"produce mails --key {key} --delay {delay}", stdin=job.encode())
+        reason = quote("SMTP 451: the mail server is temporarily unavailable")
+        self.queue(f"/release?delay=2h&reason={reason}", {"receipts": [self.queue("/take", {})["jobs"][0]["receipt"]]})
+        self.see(f"{self.page}/queues/mail", "delayed", "temporarily unavailable", "in 44 min", "7 days")
+        self.assertEqual([row[1].split()[-1] for row in self.rows()], ["eve", "joe", "ann", "bob"])
+        browser.click("[aria-label='Select mails / 0 / 0']")
+        browser.click("[aria-label='Select mails / 0 / 3']")
+        browser.press("Run 2 selected")
+        browser.expect("Workers get 2 jobs at once")
+        browser.press("Run now")
+        browser.wait(lambda: len(self.rows()) == 2, "two are left")
+        self.assertEqual(browser.count(":checked"), 0)
+        browser.type("[name=search]", "bob@" + ENTER)
+        browser.wait(lambda: len(self.rows()) == 1, "one is found")
+        self.assertNotIn("Discard all", browser.text())
+        self.see(f"{self.page}/queues/mail?state=ready", "ready", "ann@", "joe@", "kim@")
+        self.assertEqual(len(self.rows()), 3)
+        self.see(f"{self.page}/topics/mails/records?partition=0&from=1&open=1", "scheduled", " UTC", "1 partition ·")
+        self.see(f"{self.page}/groups/mail", "queue-offsets", "These are the offsets")
+
+    def test_a_queue_is_created_edited_and_paused(self):
+        browser = self.browser
+
+        def settings():
+            return call(f"http://{self.nodes.servers}/v1/queue?name=a%2Fb")[1]["settings"]
+
+        def fill(name, text):
+            browser.run("document.querySelector(arguments[0]).value = ''", f"dialog [name={name}]")
+            browser.type(f"dialog [name={name}]", text)
+
+        browser.open(f"{self.page}/queues")
+        browser.press("New queue")
+        fill("topics", "mails")
+        browser.click("[name=ordered]")
+        fill("name", "mail" + ENTER)
+        browser.expect("exists already")
+        browser.look("new-queue")
+        fill("name", "a/b" + ENTER)
+        browser.expect("No job is ready", "1 for each partition, in order")
+        browser.press("Edit")
+        fill("retry", "soon" + ENTER)
+        browser.expect("write a length of time")
+        fill("retry", "20m" + ENTER)
+        browser.expect("20 min, doubled each time")
+        self.dlog("produce mails", stdin=b"first\nsecond\n")
+        self.dlog(f"queue release a/b {json.loads(self.dlog('queue take a/b'))['receipt']} --reason timeout")
+        browser.press("Pause")
+        browser.press("Pause")
+        until(lambda: settings()["paused"], "it is paused")
+        self.see(f"{self.page}/queues", "queues-marked", "ordered", "paused")
+        self.see(f"{self.page}/queues/a%2Fb", "blocked", "holds back its partition until its retry in 20 min: timeout")
+        browser.press("Resume")
+        browser.press("Resume")
+        until(lambda: not settings()["paused"], "it is resumed")
 
     def delete(self, name, *losses):
         self.browser.expect(*losses)

@@ -48,4 +48,4 @@ export const chooseColumns = (paths, sample) => button("Columns", async () => {
     h("div.checks", {}, offered.map(box)),
     field("Other fields", "more", { placeholder: "such as /order/sum, /zip" }),
   ], "Show", ({ more, ...chosen }) => location.assign(here({ columns: [...Object.keys(chosen), more].filter(Boolean).join() })));
-}, "plain");
+});

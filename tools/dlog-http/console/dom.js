@@ -46,6 +46,7 @@ function update(now, next) {
   for (const name of EVENTS) now[name] = next[name];
   patch(now, next.childNodes);
   if (now.matches("select") || (isSetAnew && now.matches("input"))) now.value = value;
+  if (now.matches("[type=checkbox]")) now.checked = next.checked;
   return now;
 }
 

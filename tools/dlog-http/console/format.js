@@ -26,6 +26,15 @@ export function moment(ms) {
   return `${time.toLocaleTimeString("sv")}.${String(time.getMilliseconds()).padStart(3, "0")}`;
 }
 
+// Local time to the second, with the date.
+export const second = (ms) => new Date(ms).toLocaleString("sv");
+
+// The zone of local times, such as "UTC+1".
+export function zone() {
+  const parts = new Intl.DateTimeFormat("en", { timeZoneName: "shortOffset" }).formatToParts();
+  return parts.at(-1).value.replace(/^GMT(\+0$)?/, "UTC");
+}
+
 // Local time to the minute, with the date unless it is today.
 export function minute(ms) {
   const [day, time] = new Date(ms).toLocaleString("sv").split(" ");
@@ -38,6 +47,13 @@ export function age(seconds) {
   if (seconds < 3600) return `${Math.round(seconds / 60)} min`;
   if (seconds < 172800) return `${Math.round(seconds / 3600)} h`;
   return `${Math.round(seconds / 86400)} days`;
+}
+
+// A setting's length of time, in the largest unit that keeps it exact.
+export function duration(ms) {
+  if (ms > 0 && ms % 86400000 === 0) return some(ms / 86400000, "day");
+  const [unit, length] = Object.entries({ h: 3600000, min: 60000, s: 1000, ms: 1 }).find(([, each]) => ms % each === 0);
+  return `${count(ms / length)} ${unit}`;
 }
 
 // Shows invisible characters, and those that change the direction of text, by their code.

@@ -71,7 +71,7 @@ const partitions = (topics) => topics.map((of) => `${of.topic} / ${of.partitions
 
 const memberName = (member) => visible(`${member.client} at ${member.host}`);
 
-function memberCells(member) {
+export function memberCells(member) {
   const [has, gets] = [partitions(member.assignments), partitions(member.target ?? member.assignments)];
   return [memberName(member), visible(has), has === gets ? "–" : visible(gets)];
 }
@@ -100,7 +100,7 @@ export const group = (query, name) => ({
       heading(visible(name), h("div.actions", {},
         movable.length > 0 && mayInGroup("group", name) && button("Reset offsets", () => seek(name, movable)),
         mayInGroup("group_delete", name) && button("Delete", () => deleteGroup(name, queue, found)))),
-      queue ? h("p", {}, "These are the offsets of the queue ", queueLink(name), ".") : h("dl.figures", {}, [
+      queue ? h("p.told", {}, "These are the offsets of the queue ", queueLink(name), ".") : h("dl.figures", {}, [
         figure("State", phase(found)), figure("Members", count(members.length)),
         figure("Records behind", [count(lag), " ", trend(recent.lag, lag)]), figure("Oldest unread", lag ? age(oldest) : "–")]),
       recent && h("dl.figures.alone", {}, chart("Records behind over time", { ...recent, lag: [...recent.lag, lag] }, "lag", count)),

@@ -9,6 +9,7 @@ export const heading = (title, ...actions) => h("div.heading", {}, h("h1", {}, t
 export const state = (kind, text) => h(`span.state.${kind}`, {}, text);
 export const empty = (title, ...more) => h("div.card.empty", {}, h("p", {}, h("strong", {}, title)), more);
 export const topicLink = (name) => h("a", { href: `#/topics/${segment(name)}` }, name);
+export const topicLinks = (names) => names.map((name, at) => [at > 0 && ", ", topicLink(name)]);
 export const queueLink = (name) => h("a", { href: `#/queues/${segment(name)}` }, visible(name));
 export const nodeLink = (name) => (hasRole("viewer") ? h("a", { href: `#/nodes/${segment(name)}` }, name) : name);
 
@@ -28,8 +29,9 @@ export const here = (changes) => address(location.hash.split("?")[0], { ...pageQ
 // A column is "Heading:classes". Its width is given by a class, so that it stays while figures
 // change. Those of class "extra" are left out on phones.
 export function table(name, columns, rows) {
-  const kinds = columns.map((column) => column.split(":")[1] ?? "");
-  const head = columns.map((column, at) => h(`th.${kinds[at]}`, { scope: "col" }, h("span", {}, column.split(":")[0])));
+  const parts = columns.map((column) => column.split(/:(?=[a-z.-]*$)/));
+  const kinds = parts.map(([, kind = ""]) => kind);
+  const head = parts.map(([text], at) => h(`th.${kinds[at]}`, { scope: "col" }, h("span", {}, text)));
   const body = rows.map((row) => h("tr", {}, row.map((cell, at) => h(`td.${kinds[at]}`, {}, cell))));
   return h("div.card.wide", { role: "group", "aria-label": name, tabindex: 0 },
     h("table", {}, h("thead", {}, h("tr", {}, head)), h("tbody", {}, body)));

@@ -4,7 +4,7 @@ import { address, ask, may, post, segment } from "./api.js";
 import { columnCells } from "./columns.js";
 import { binaryKey, decode, failureOf, hasSchema, schemaTag, seen, tag } from "./decoded.js";
 import { h, redraw, refresh, tell } from "./dom.js";
-import { bytes, hex, moment, visible } from "./format.js";
+import { bytes, hex, moment, second, visible, zone } from "./format.js";
 import { drawJson, linesOf } from "./json.js";
 import { button, copy, dialog, field, prose, queueLink } from "./parts.js";
 
@@ -13,6 +13,8 @@ export const ROW_BYTES = 400;
 const OPEN_BYTES = 65536;
 // The header of records with end-to-end encryption.
 const ENVELOPE = "dlog-envelope";
+// The header with the time of a delayed job.
+const DELIVER_AT = "dlog.deliver.at";
 // The header in which a dead letter names its queue.
 const DEAD_IN = "__dlq.errors.group";
 
@@ -29,7 +31,7 @@ function shown(value, most) {
 // The beginning of a value that has only been read in part.
 export const valueOf = (record) => (isEncrypted(record) ? tag("encrypted") : [shown(record.value, ROW_BYTES), record.value_bytes > ROW_BYTES && text(record.value).length <= ROW_BYTES && "…"]);
 
-const shownKey = ({ key, key_schema: schema }, most) => binaryKey(key) ?? [schemaTag(schema), shown(key, most)];
+export const shownKey = ({ key, key_schema: schema }, most) => binaryKey(key) ?? [schemaTag(schema), shown(key, most)];
 
 const isEditable = (value) => value == null || (typeof value === "string" && value.length <= OPEN_BYTES && value[0] !== "\0");
 
@@ -113,7 +115,8 @@ function details(record) {
   const pair = (name, content) => [h("dt", {}, name), h("dd", {}, content)];
   const isPlain = !isEncrypted(record);
   const queue = record.headers.find((header) => header.key === DEAD_IN)?.value;
-  const headerValue = ({ key, value }) => (key === ENVELOPE ? tag("envelope") : shown(value, 2000));
+  const asTime = ({ key, value }) => key === DELIVER_AT && /^\d{1,15}$/.test(value) && h("span.quiet", {}, ` (${second(Number(value))} ${zone()})`);
+  const headerValue = (header) => (header.key === ENVELOPE ? tag("envelope") : [shown(header.value, 2000), asTime(header)]);
   return h("div.details", {},
     isPlain
       ? h("pre", { tabindex: 0 }, view)

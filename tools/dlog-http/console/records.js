@@ -5,7 +5,7 @@ import { ROWS, address, ask, list, request, segment } from "./api.js";
 import { COLUMN_BYTES, chooseColumns, columnNames, columnsOf } from "./columns.js";
 import { decode, seen } from "./decoded.js";
 import { h, redraw, refresh, tell } from "./dom.js";
-import { count, moment, some, visible } from "./format.js";
+import { count, moment, some, visible, zone } from "./format.js";
 import { button, choice, empty, here, prose } from "./parts.js";
 import { ROW_BYTES, row, toggle } from "./record.js";
 import { conditions, searchFields, searchHelp, searchOf } from "./search.js";
@@ -145,6 +145,7 @@ export function records(query, topic) {
       startField(from),
       searchFields(contains, filter.where),
       h("button", {}, "Find"),
+      chooseColumns(columns, sample),
       h("button.live", { type: "button", "aria-pressed": String(isLive), onclick: switchLive }, "Live"));
   }
 
@@ -173,14 +174,13 @@ export function records(query, topic) {
     // The same place, read in the other direction.
     const place = query.page ?? (/^(@|\d)/.test(from) && from);
     const back = place && h("a", { href: here({ from: from ? "" : "earliest", page: place, open: "" }) }, from ? "Earlier records" : "Later records");
-    const names = [h("span", {}, "Time"), h("span", {}, "Partition / offset"), h("span", {}, "Key"), columns.length ? columnNames(columns) : h("span", {}, "Value"), h("span.size", {}, "Size")];
+    const names = [h("span", {}, `Time (${zone()})`), h("span", {}, "Partition / offset"), h("span", {}, "Key"), columns.length ? columnNames(columns) : h("span", {}, "Value"), h("span.size", {}, "Size")];
     return [
       topicHead(topic, "Records"),
       bar(),
       h("p.foot", {}, h("span", {}, progress()),
         isFilling() && button("Stop", () => { isStopped = true; redraw(); }, "plain"),
         searchHelp(),
-        shown.length > 0 && chooseColumns(columns, sample),
         shown.length > 0 && button("Download as NDJSON", () => download(path, filter, shown, last.next).catch((error) => tell(error.message)), "plain"),
         back, next()),
       shown.length ? h("div.card", {}, h("div.record.names", { "aria-hidden": "true" }, names), h("ol.records", {}, shown.map((record) => row(record, columns)))) : none(),

@@ -2,7 +2,7 @@
 
 import { ask, hasRole, known, list, may, post, refreshNodes, segment } from "./api.js";
 import { h, redraw } from "./dom.js";
-import { bytes, count, offsetText, rate, some } from "./format.js";
+import { bytes, count, duration, offsetText, rate, some } from "./format.js";
 import { downSince } from "./nodes.js";
 import { button, dialog, empty, field, finder, heading, nodeLink, pager, sought, state, table, topicLink } from "./parts.js";
 import { chart, plotColumn } from "./plot.js";
@@ -50,27 +50,41 @@ export function topics(query) {
   };
 }
 
-// The topic whose pages are shown. Its settings are asked for once, beside the page's own data.
+// The topic whose pages are shown. It is asked for now and then, beside the page's own data.
 let opened = {};
+const DESCRIBE_EVERY_MS = 15000;
 
-function isTable(name) {
-  if (opened.name !== name) {
-    const topic = (opened = { name });
-    ask(`topics/${segment(name)}`).then(({ config }) => {
-      topic.isTable = (config["kv.partitioner"] ?? "none") !== "none";
-      if (topic.isTable) redraw();
-    }, () => {});
+function described(name) {
+  if (opened.name !== name) opened = { name, at: -Infinity };
+  const own = opened;
+  if (performance.now() - own.at > DESCRIBE_EVERY_MS) {
+    own.at = performance.now();
+    ask(`topics/${segment(name)}`).then((topic) => { own.topic = topic; redraw(); }, () => {});
   }
-  return opened.isTable;
+  return own.topic;
+}
+
+const isTable = (topic) => (topic?.config["kv.partitioner"] ?? "none") !== "none";
+
+function summary({ config, partitions: all }) {
+  const isKnown = all.every((one) => one.bytes != null);
+  const [ms, most] = [Number(config["retention.ms"]), Number(config["retention.bytes"])];
+  const limits = [ms > 0 && duration(ms), most > 0 && `${bytes(most)} a partition`].filter(Boolean).join(" or ");
+  return [
+    isKnown ? bytes(all.reduce((sum, one) => sum + one.bytes, 0)) : "size unknown", some(all.length, "partition"), some(all[0].replicas.length, "replica"),
+    config["cleanup.policy"]?.includes("compact") && "compacted", `retention: ${limits || "unlimited"}`,
+  ].filter(Boolean).join(" · ");
 }
 
 // The header of each of a topic's pages.
 export function topicHead(name, current) {
-  const hasKeys = may("read", name) && (isTable(name) || current === "Keys");
+  const topic = described(name);
+  const hasKeys = may("read", name) && (isTable(topic) || current === "Keys");
   const tabs = [may("read", name) && "Records", hasKeys && "Keys", "Partitions", "Groups", "Settings"].filter(Boolean);
   const link = (tab) => h("a", { href: `#/topics/${segment(name)}/${tab.toLowerCase()}`, "aria-current": tab === current && "page" }, tab);
   return [
     heading(name, may("write", name) && button("Send a record", () => send(name), "main")),
+    h("p.summary", {}, topic && summary(topic)),
     h("nav.tabs", { "aria-label": "This topic" }, tabs.map(link)),
   ];
 }

@@ -17,6 +17,7 @@ files! {
     "index.html" "app.css" "icon.svg" "api.js" "app.js" "dom.js" "format.js" "groups.js" "json.js" "keys.js"
     "login.js" "nodes.js" "overview.js" "parts.js" "plot.js" "record.js" "records.js" "search.js" "seek.js"
     "columns.js" "decoded.js" "schemas.js" "settings.js" "start.js" "topics.js" "queues.js" "deletion.js" "users.js"
+    "jobs.js" "queue-settings.js"
 }
 
 /// The content security policy. It lets the browser run only these files, so text from users can't
@@ -67,7 +68,7 @@ mod tests {
     #[test]
     fn it_stays_small_and_makes_no_html_of_data() {
         let bytes: usize = FILES.iter().map(|(.., contents)| contents.len()).sum();
-        assert!(bytes <= 130 * KIB, "{bytes} bytes");
+        assert!(bytes <= 150 * KIB, "{bytes} bytes");
         for (path, contents) in FILES {
             let text = str::from_utf8(contents).expect("text");
             for way in [
