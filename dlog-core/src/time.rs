@@ -29,6 +29,11 @@ pub struct TimestampMs(pub i64);
 impl TimestampMs {
     /// No time stamp. Kafka's format has the same value.
     pub const NONE: TimestampMs = TimestampMs(-1);
+
+    /// The time until `end`, or zero if that has passed.
+    pub fn until(self, end: TimestampMs) -> Duration {
+        Duration::from_millis(end.0.saturating_sub(self.0).try_into().unwrap_or(0))
+    }
 }
 
 /// The time on which the clocks of most nodes agree. A future time that a node stores or sends on
@@ -55,7 +60,7 @@ impl AgreedTime {
 
     /// How long it is until `end`; zero if that has passed.
     pub fn until(self, end: TimestampMs) -> Duration {
-        Duration::from_millis(end.0.saturating_sub(self.0.0).try_into().unwrap_or(0))
+        self.0.until(end)
     }
 }
 

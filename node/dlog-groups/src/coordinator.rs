@@ -24,6 +24,8 @@ use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+/// The runs of about 150,000 jobs.
+const LARGE_QUEUE_BYTES: usize = 8 * dlog_core::limits::MIB;
 /// A step that is this much later than asked for shows that the process was paused. Heartbeats may
 /// have waited meanwhile, so sessions are extended.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -112,6 +114,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
 
     fn allow_lock_ends(&mut self) {
         self.allows_lock_ends = true;
+    }
+
+    fn is_large(&self) -> bool {
+        self.stored_queues.is_some() || self.queue_bytes > LARGE_QUEUE_BYTES
     }
 
     fn allow_large_queues(&mut self) {

@@ -205,6 +205,11 @@ impl<M: Machine> Driver<M> {
         leader.expect("a result follows its action")
     }
 
+    /// Whether the next poll may compute for long, since it loads the machine, or that is large.
+    pub fn may_take_long(&self) -> bool {
+        self.leader.as_ref().is_some_and(|leader| leader.machine.as_ref().is_none_or(M::is_large))
+    }
+
     /// Goes on as far as it can without the shell, and returns what the shell has to do.
     pub fn poll(
         &mut self,

@@ -68,8 +68,7 @@ impl Now {
     /// When a stored timeout ends here. It is never later than `restarted`, its end if it began
     /// again.
     pub(crate) fn resumed_end(self, stored_ms: i64, restarted: MonotonicTime) -> MonotonicTime {
-        let rest =
-            Duration::from_millis(stored_ms.saturating_sub(self.wall_ms()).try_into().unwrap_or(0));
+        let rest = TimestampMs(self.wall_ms()).until(TimestampMs(stored_ms));
         self.monotonic.plus(rest.max(RESUMED_MIN).min(restarted.since(self.monotonic)))
     }
 }
@@ -165,6 +164,11 @@ pub trait Machine: Sized {
 
     /// Follows [`Machine::load`] if the log has never had a machine, on any node.
     fn note_first(&mut self) {}
+
+    /// Whether it has so much state that one step may compute for a second.
+    fn is_large(&self) -> bool {
+        false
+    }
 
     /// Comes before a step once every node can read the dead jobs of queues.
     fn allow_dead_jobs(&mut self) {}

@@ -6,10 +6,12 @@ The workers are those of long_queues.py, and know nothing of order or time.
 import collections
 import json
 import random
-import subprocess
+import re
 import time
 import unittest
+import urllib.error
 import urllib.request
+from pathlib import Path
 
 import confluent_kafka
 import long_queues
@@ -17,6 +19,7 @@ import nodes
 from long_queues import now_ms
 
 JOBS, KEYS = 10_000, 100
+DAY_MS = 86_400_000
 DELIVER_AT = "dlog.deliver.at"
 
 
@@ -71,36 +74,73 @@ class Schedules(long_queues.Workers):
         self.assertEqual(producer.flush(60), 0)
         self.assertEqual([one for one, got in self.work_through_kills() if got < due_ms(one)], [])
 
+
+class Million(unittest.TestCase):
     def post(self, path, body=None):
-        url = f"http://{self.cluster.addresses['n1']}/v1/queues/q/{path}"
+        url = f"http://{self.cluster.addresses[self.asked]}/v1/queues/q/{path}"
         request = urllib.request.Request(url, json.dumps(body or {}).encode(), {"Content-Type": "application/json"})
         with urllib.request.urlopen(request, timeout=60) as answer:
             return json.load(answer)
 
-    def warnings(self):
-        self.assertEqual(self.post("take")["jobs"], [])
-        command = [nodes.DLOG, "cluster", "health", "-o", "json", "--server", self.cluster.servers]
-        health = json.loads(subprocess.run(command, capture_output=True, check=False).stdout)
-        return [reason["code"] for reason in health["reasons"] if reason["code"].startswith("queue_")]
+    def dlog(self, line, stdin=b""):
+        return nodes.dlog(self.cluster.servers, *line.split(), "--timeout", "60s", stdin=stdin)
 
-    def test_at_the_limit_of_waiting_jobs_none_is_lost(self):
-        self.dlog("topic create t --partitions 6")
-        self.dlog("queue create q --topic t --delay-max 1h")
-        producer, first_ms = self.producer(), now_ms() + 100_000
-        for code in "queue_half_full", "queue_full":
-            for _ in range(100_000):
-                producer.produce("t", "1", headers={DELIVER_AT: str(first_ms + random.randrange(10_000))})
-            self.assertEqual(producer.flush(60), 0)
-            nodes.until(lambda code=code: self.warnings() == [code], f"health has {code}")
-        print(f"It is full with {json.loads(self.dlog('queue describe q -o json'))['delayed']} waiting jobs.")
+    def peak_mib(self):
+        statuses = [Path(f"/proc/{process.pid}/status").read_text() for process in self.cluster.processes.values()]
+        return max(int(re.search(r"VmHWM:\s*(\d+)", status)[1]) >> 10 for status in statuses)
+
+    def finish(self, value):
+        """Writes an undelayed job to each partition, and takes until all have come."""
+        for partition in range(6):
+            self.dlog(f"produce t -p {partition}", value.encode())
         seen = set()
-        while len(seen) < 200_000:
-            self.assertLess(now_ms(), first_ms + 300_000, f"only {len(seen)} jobs have come")
-            jobs = self.post("take?count=1000&max_wait=5s")["jobs"]
-            self.assertEqual([job for job in jobs if now_ms() < due_ms(job) or job["delivery"] > 1], [])
+        while len(seen) < 6:
+            try:
+                jobs = self.post("take?count=1000&max_wait=5s")["jobs"]
+            except urllib.error.HTTPError as error:
+                # A take that passes delayed jobs for long asks to be repeated.
+                self.assertIn("no jobs that are due", error.read().decode())
+                continue
+            self.assertLessEqual({job["value"] for job in jobs}, {value})
+            seen.update(job["partition"] for job in jobs)
             self.post("accept", {"receipts": [job["receipt"] for job in jobs]})
-            seen.update((job["partition"], job["offset"]) for job in jobs)
-        self.assertTrue(self.is_drained())
+
+    def test_so_many_waiting_jobs_fit_on_small_nodes_and_outlast_a_failover_and_a_restore(self):
+        self.cluster, self.asked = nodes.Nodes(3, lambda _: ("--memory", "512MiB")), "n1"
+        self.addCleanup(self.cluster.stop)
+        self.dlog("topic create t --partitions 6")
+        self.dlog("queue create q --topic t --delay-max 7d")
+        producer = confluent_kafka.Producer({"bootstrap.servers": self.cluster.servers, "enable.idempotence": True})
+        for number in range(1_000_000):
+            producer.produce("t", "1", headers={DELIVER_AT: str(now_ms() + DAY_MS + random.randrange(5 * DAY_MS))})
+            if number % 50_000 == 49_999:
+                self.assertEqual(producer.flush(60), 0)
+        began = time.monotonic()
+        self.finish("behind them")
+        print(f"The first takes passed them in {time.monotonic() - began:.0f} s.")
+        peaks, pauses = [self.peak_mib()], []
+        # One of them is the coordinator.
+        for name, self.asked in ("n1", "n2"), ("n2", "n3"), ("n3", "n1"):
+            began = time.monotonic()
+            self.cluster.kill(name)
+            self.finish(f"without {name}")
+            pauses.append(round(time.monotonic() - began, 1))
+            self.cluster.start_again(name)
+            self.dlog("cluster health --wait")
+            peaks.append(self.peak_mib())
+        found = json.loads(self.dlog("queue describe q -o json"))
+        print(f"A node's peak is {max(peaks)} MiB. After the death of each node, jobs came within {pauses} s.")
+        self.assertEqual((found["delayed"], found["ready"], found["full"]), (1_000_000, 0, False))
+        self.assertLess(max(peaks), 512)
+
+        saved, target = self.cluster.folder / "saved", nodes.Nodes(1, lambda _: ("--memory", "512MiB"))
+        self.addCleanup(target.stop)
+        self.dlog(f"cluster backup {saved}")
+        self.cluster, self.asked = target, "n1"
+        self.dlog(f"cluster restore {saved}")
+        self.finish("after the restore")
+        self.assertEqual(json.loads(self.dlog("queue describe q -o json"))["delayed"], 1_000_000)
+        self.assertLess(self.peak_mib(), 512)
 
 
 if __name__ == "__main__":

@@ -20,7 +20,9 @@ use dlog_groups::{Answer, Caller, Coordinator, GroupError, Now, Request, StateVi
 use dlog_replication::Catalogue;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::block_in_place;
 use tokio::time::Instant;
 
 /// How long to wait until a majority confirms the leader.
@@ -132,8 +134,12 @@ impl Task {
                 (Some(_), None) => self.led.ends(self.handle.log, now.monotonic, false),
                 _ => {}
             }
-            let action =
-                driver.poll(now, ReplicaStatus { leads, applied: self.state.applied() }, &self);
+            let replica = ReplicaStatus { leads, applied: self.state.applied() };
+            let action = if driver.may_take_long() {
+                beside_other_tasks(|| driver.poll(now, replica, &self))
+            } else {
+                driver.poll(now, replica, &self)
+            };
             if let Some(at) = driver.took_over_at().filter(|at| *at > *self.took_over.borrow()) {
                 self.took_over.send_modify(|last| *last = at.max(*last));
             }
@@ -211,6 +217,16 @@ impl Task {
                 );
             }
         }
+    }
+}
+
+/// Passes this thread's other tasks to another thread first. They may carry the heartbeats of all
+/// partitions, and a leader that misses those loads its state only to lose it again.
+fn beside_other_tasks<T>(work: impl FnOnce() -> T) -> T {
+    if Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
+        block_in_place(work)
+    } else {
+        work()
     }
 }
 
