@@ -69,7 +69,7 @@ pub fn delay_left(record: &Record) -> Duration {
     let Some(Ok(time)) = dlog_core::queue::deliver_at(&record.headers) else {
         return Duration::ZERO;
     };
-    Duration::from_millis(time.0.saturating_sub(crate::producer::now().0).try_into().unwrap_or(0))
+    crate::producer::now().until(time)
 }
 
 /// A job that [`Queue::take`] has locked.

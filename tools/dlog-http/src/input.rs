@@ -7,6 +7,7 @@ use dlog_client::{Header, Record, TimestampMs};
 use dlog_core::limits::{MIB, RECORD_HEADERS_MAX};
 use dlog_format::records::envelope::{self, Field, HeaderJson};
 use dlog_format::records::malformed;
+use dlog_format::records::schedule::Schedule;
 use dlog_format::records::text::{self, Encoded};
 use dlog_format::records::time::{self, Unit};
 use dlog_memory::{ELEMENT_BYTES, REQUEST_BYTES};
@@ -54,6 +55,9 @@ pub struct NewRecordJson<'a> {
     #[serde(borrow)]
     #[schema(value_type = Option<i64>)]
     timestamp: Option<&'a RawValue>,
+    /// For queues: the time before which the job is not delivered, in milliseconds since 1970
+    #[schema(nullable = false)]
+    deliver_at: Option<i64>,
     #[serde(default)]
     key: Field,
     #[serde(default, deserialize_with = "given")]
@@ -152,7 +156,11 @@ fn record(text: &[u8], unit: Option<Unit>, place: Place) -> Result<NewRecord, St
         input.timestamp.map(|json| time::of_record(json.get(), unit, was_read, UNIT_PARAMETER));
     let timestamp = timestamp.transpose()?.unwrap_or(TimestampMs::NONE);
     let headers = input.headers.into_iter().map(Header::from).collect();
-    Ok((input.partition, Record { timestamp, key: input.key.0, value, headers }))
+    let mut record = Record { timestamp, key: input.key.0, value, headers };
+    if let Some(time) = input.deliver_at {
+        Schedule::At(TimestampMs(time)).checked()?.apply(&mut record);
+    }
+    Ok((input.partition, record))
 }
 
 fn check_count(records: usize, most: usize) -> Result<(), Problem> {

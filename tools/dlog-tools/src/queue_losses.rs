@@ -4,7 +4,7 @@ use super::backup::create::sees_all;
 use dlog_client::queue::{JobCounts, QueueDescription};
 use dlog_client::v1::{JobRange, JobState};
 use dlog_client::{Admin, Client, Error, ErrorCode};
-use dlog_core::queue::outlasts_retention;
+use dlog_core::queue::{Settings, outlasts_retention};
 use dlog_core::text::escape;
 use dlog_jobs::Jobs;
 use futures_util::future::join_all;
@@ -186,9 +186,11 @@ impl Queues {
         config: &BTreeMap<String, String>,
         excepted: &[&str],
     ) -> Vec<String> {
-        let queues =
-            self.0.iter().flatten().filter(|known| !excepted.contains(&known.queue.queue.as_str()));
-        queues.filter_map(|known| warning_of_delays(&known.queue, topic, config)).collect()
+        let is_meant = |queue: &&QueueDescription| {
+            !excepted.contains(&queue.queue.as_str()) && queue.topics.iter().any(|own| own == topic)
+        };
+        let queues = self.0.iter().flatten().map(|known| &known.queue).filter(is_meant);
+        queues.filter_map(|it| warning_of_delays(&it.queue, it.delay_max, topic, config)).collect()
     }
 
     /// The warnings for a topic that gets more partitions.
@@ -274,15 +276,15 @@ impl Queues {
 
 /// Warns of the topics of a queue whose retention may delete its delayed jobs.
 pub async fn warn_of_delays(admin: &Admin, queue: &str) {
-    let Ok(queue) = admin.describe_queue(queue).await else { return };
-    if queue.delay_max.is_zero() {
+    let Ok(definition) = admin.queue_definition(queue).await else { return };
+    let Ok(Settings { delay_max, .. }) = Settings::parse(&definition.settings) else { return };
+    if delay_max.is_zero() {
         return;
     }
-    for topic in &queue.topics {
+    for topic in &definition.topics {
         if let Ok(described) = admin.describe_topic(topic).await {
-            warning_of_delays(&queue, topic, &described.config)
-                .into_iter()
-                .for_each(dlog_format::out::note);
+            let warning = warning_of_delays(queue, delay_max, topic, &described.config);
+            warning.into_iter().for_each(dlog_format::out::note);
         }
     }
 }
@@ -321,24 +323,24 @@ fn deletes(config: &BTreeMap<String, String>) -> bool {
 }
 
 fn warning_of_delays(
-    queue: &QueueDescription,
+    queue: &str,
+    delay_max: Duration,
     topic: &str,
     config: &BTreeMap<String, String>,
 ) -> Option<String> {
     let value = |key: &str| config.get(key).map_or("", String::as_str);
-    if queue.delay_max.is_zero() || !deletes(config) || !queue.topics.iter().any(|own| own == topic)
-    {
+    if delay_max.is_zero() || !deletes(config) {
         return None;
     }
-    let (key, cure) = if is_retention_short(queue.delay_max, config) {
-        ("retention.ms", format!("keep it at {} or more", 2 * queue.delay_max.as_millis()))
+    let (key, cure) = if is_retention_short(delay_max, config) {
+        ("retention.ms", format!("keep it at {} or more", 2 * delay_max.as_millis()))
     } else if value("retention.bytes").parse::<u64>().is_ok() && value("retention.discard") != "new"
     {
         ("retention.bytes", "retention.discard=new refuses new records instead".to_owned())
     } else {
         return None;
     };
-    let name = escape(&queue.queue);
+    let name = escape(queue);
     Some(format!(
         "warning: with {key}={}, {topic} may delete the delayed jobs of queue {name}; {cure}",
         value(key)

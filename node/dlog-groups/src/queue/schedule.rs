@@ -51,7 +51,7 @@ impl Examiner {
                 "its header {DELIVER_AT} is not a decimal number of milliseconds since 1970"
             ));
         };
-        let left = Duration::from_millis(due_ms.saturating_sub(self.now.0).try_into().unwrap_or(0));
+        let left = self.now.until(TimestampMs(due_ms));
         if !self.is_clock_confirmed && !mutants::is(Mutant::DueByOwnClock) {
             return wait(left.clamp(UNCONFIRMED_WAIT_MIN, UNCONFIRMED_WAIT_MAX));
         }

@@ -42,6 +42,10 @@ fn of_each_door_hold_up_no_other_job_and_wrong_ones_die_with_their_reasons() {
     http.ask("POST /v1/topics/t/records?delay=2s", JSON, r#"{"value":"2"}"#).json(200);
     http.ask("POST /v1/topics/t/records?lines&delay=1s", "", "3\n").json(200);
     http.ask("POST /v1/topics/t/records?lines&delay=1h", "", "4000\n").json(200);
+    for (delay_ms, status) in [(3_000_000, 200), (700_000_000, 400)] {
+        let job = format!(r#"{{"value":"4001","deliver_at":{}}}"#, now_ms() + delay_ms);
+        http.ask("POST /v1/topics/t/records", JSON, &job).json(status);
+    }
     http.ask("POST /v1/topics/t/records?delay=8d", "", "x").json(400);
     cluster.produce_numbers("t -H dlog.deliver.at=soon", 5_000..5_001);
     cluster
@@ -51,7 +55,7 @@ fn of_each_door_hold_up_no_other_job_and_wrong_ones_die_with_their_reasons() {
         .expect_says(&["queue q allows less"]);
     cluster.produce_numbers("t", 4..6);
     assert_eq!(take_due(&cluster, 6), [0, 1, 2, 3, 4, 5]);
-    await_counts(&cluster, &[("delayed", 3_001), ("locked", 6), ("dead", 2)]);
+    await_counts(&cluster, &[("delayed", 3_002), ("locked", 6), ("dead", 2)]);
     let listed = ok(&cluster, "queue jobs q --state dead").text().to_string();
     assert!(
         listed.contains("is not a decimal number") && listed.contains("a longer delay than"),

@@ -29,7 +29,11 @@ impl Schedule {
         Schedule::At(TimestampMs(units::moment_ms(text, units::now_ms())?)).checked()
     }
 
-    fn checked(self) -> Result<Schedule, String> {
+    /// Refuses a time that no queue allows.
+    ///
+    /// # Errors
+    /// A message that says what is allowed.
+    pub fn checked(self) -> Result<Schedule, String> {
         if self.delay() > DELAY_MAX {
             Err("a job can be delayed by 7d at most".to_owned())
         } else {
@@ -41,9 +45,7 @@ impl Schedule {
     pub fn delay(self) -> Duration {
         match self {
             Schedule::After(delay) => delay,
-            Schedule::At(time) => Duration::from_millis(
-                time.0.saturating_sub(units::now_ms()).try_into().unwrap_or(0),
-            ),
+            Schedule::At(time) => TimestampMs(units::now_ms()).until(time),
         }
     }
 

@@ -131,13 +131,9 @@ async fn alter_one(
     // Up to three warnings need the queues, and finding them describes each.
     let found = OnceCell::new();
     let queues = || found.get_or_init(|| queue_losses::Queues::find(client));
-    if queue_losses::changes_retention(&config)
-        && let Ok(after) = admin.alter_topic(name, config.clone(), true).await
-    {
-        queues().await.warnings_of_delays(name, &after, &[]).into_iter().for_each(out::note);
-    }
-    if let Some(deletion) = DeletionJson::of(&admin, name, &config).await {
-        // A change that the cluster refuses deletes nothing.
+    let deletion = DeletionJson::of(&admin, name, &config).await;
+    if deletion.is_some() || queue_losses::changes_retention(&config) {
+        // A change that the cluster refuses needs no warning.
         let after = match args.replicas {
             Some(count) => admin
                 .change_replicas(name, count, config.clone(), true)
@@ -146,12 +142,15 @@ async fn alter_one(
             None => admin.alter_topic(name, config.clone(), true).await,
         };
         let after = after.with_context(cannot)?;
-        out::note(deletion.warning(name));
-        queues().await.warnings_of_retention(name).into_iter().for_each(out::note);
-        // Scripts that were written for earlier versions have no --yes.
-        if !dry_run && !args.yes && confirm::has_terminal() {
-            confirm::agreed(&format!("Set {}?", changes(&before.config, &after).join(", ")))
-                .await?;
+        queues().await.warnings_of_delays(name, &after, &[]).into_iter().for_each(out::note);
+        if let Some(deletion) = deletion {
+            out::note(deletion.warning(name));
+            queues().await.warnings_of_retention(name).into_iter().for_each(out::note);
+            // Scripts that were written for earlier versions have no --yes.
+            if !dry_run && !args.yes && confirm::has_terminal() {
+                confirm::agreed(&format!("Set {}?", changes(&before.config, &after).join(", ")))
+                    .await?;
+            }
         }
     }
     let after = match args.replicas {

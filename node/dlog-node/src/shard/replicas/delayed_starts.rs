@@ -2,7 +2,7 @@
 
 use super::Replicas;
 use crate::base::clock::wall_clock;
-use dlog_core::{LogId, units};
+use dlog_core::{LogId, TimestampMs, units};
 use dlog_groups::queue::exchange::DelayedStart;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -37,7 +37,7 @@ impl Replicas {
     pub fn delayed_start(&self, log: LogId) -> Option<(String, HoldingJob)> {
         let start = self.delayed_starts.0.lock().expect("no holder panics").get(&log)?.clone();
         let name = format!("{}:{}", self.names.of_log(log).replace('/', ":"), start.job.first);
-        let due_in_ms = start.due_ms.saturating_sub(wall_clock().0).try_into().unwrap_or(0);
-        Some((start.queue, HoldingJob { name, due_in: Duration::from_millis(due_in_ms) }))
+        let due_in = wall_clock().until(TimestampMs(start.due_ms));
+        Some((start.queue, HoldingJob { name, due_in }))
     }
 }
