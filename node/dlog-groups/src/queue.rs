@@ -1,7 +1,7 @@
 //! A queue: a group whose workers lock single records, its *jobs*.
 //!
 //! All state is at the coordinator, the locks too, so it survives every failover. The leader of a
-//! partition offers what it can read in an [`Exchange`], gets offsets, and reads them. A queue's
+//! partition offers what it can read in an [`exchange`], gets offsets, and reads them. A queue's
 //! *start* in a partition, its first unfinished offset, is an ordinary committed offset.
 //!
 //! ```text

@@ -29,8 +29,8 @@ const COPIES_BYTES_MAX: usize = 16 * MIB;
 /// How a request names the unit of its timestamps.
 const UNIT_PARAMETER: &str = "?timestamp_unit=";
 /// What a record looks like, for the sender of other JSON.
-const RECORD_HINT: &str =
-    "a record has value or json, and optionally key, headers, timestamp and partition";
+const RECORD_HINT: &str = "a record has value or json, and optionally key, headers, timestamp, partition and \
+     deliver_at";
 
 /// A record, and its partition if the client chose one.
 pub type NewRecord = (Option<u32>, Record);

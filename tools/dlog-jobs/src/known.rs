@@ -21,8 +21,8 @@ pub struct Known {
     /// For delayed jobs: the newest failed deliveries.
     pub(crate) failures: Vec<Death>,
     pub(crate) are_delayed: bool,
-    /// For ready jobs: whether the times in their records count.
-    pub(crate) heeds_delays: bool,
+    /// For ready jobs: what their queue reads, and the longest delay that it allows.
+    pub(crate) of_ready: Option<(dlog_client::Isolation, std::time::Duration)>,
     /// Whether there are more delayed jobs than were asked for.
     pub has_more: bool,
     /// The number of jobs in topics that the caller may not see.

@@ -7,12 +7,13 @@ use crate::reasons::Neighbours;
 use crate::records::Records;
 use crate::waiting::is_hurried;
 use bytes::Bytes;
+use dlog_client::Isolation;
 use dlog_client::v1::{Death, JobRange};
 use dlog_client::{Client, Error, ErrorCode, Header, Record};
 use dlog_core::queue::deliver_at;
 use dlog_protocol::dead_letter::{self, Origin};
 use std::collections::{BTreeMap, VecDeque};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 /// A record with more is listed as if it were gone.
 const KEY_AND_HEADERS_MAX: usize = 16 * dlog_core::limits::KIB;
@@ -43,7 +44,7 @@ pub struct Jobs {
     deaths: BTreeMap<(u64, u32), (u64, Vec<Death>)>,
     failures: Vec<Death>,
     are_delayed: bool,
-    heeds_delays: bool,
+    of_ready: Option<(Isolation, Duration)>,
     /// When the times that are left were told.
     listed_ms: i64,
     unread: Records,
@@ -65,7 +66,7 @@ fn key(place: &JobRange) -> Key {
 impl Job {
     /// Whether an offset of [`Known::find_ready`] has a job that is due. It needs its record.
     pub fn is_ready(&self) -> bool {
-        let is_job = self.record.is_some() || self.place.deliveries.is_some();
+        let is_job = self.record.is_some() || self.place.deliveries > Some(0);
         is_job && self.due_ms.is_none_or(|due_ms| due_ms <= now_ms())
     }
 
@@ -132,7 +133,7 @@ impl Jobs {
             deaths,
             failures: known.failures,
             are_delayed: known.are_delayed,
-            heeds_delays: known.heeds_delays,
+            of_ready: known.of_ready,
             listed_ms: now_ms(),
             unread,
             partitions,
@@ -272,13 +273,19 @@ impl Jobs {
             self.partitions.ask(&self.client, places.collect()).await;
         }
         let own = |job: &Job| (job.is_remembered && value_max.is_some()).then(|| job.place.clone());
-        let has_times = self.are_delayed || self.heeds_delays;
+        // A job that asks for more than its queue allows is ready, and dies when it is taken.
+        let latest_ms = match self.of_ready {
+            Some((_, delay_max)) if !delay_max.is_zero() => {
+                Some(now_ms() + delay_max.as_millis() as i64)
+            }
+            _ => self.are_delayed.then_some(i64::MAX),
+        };
         let keep = |job: &mut Job, record: Record| {
             // After a delivery the backoff counts. Before, neighbours may share an earlier timer.
-            if has_times
-                && job.place.deliveries.unwrap_or(0) == 0
+            if job.place.deliveries.unwrap_or(0) == 0
                 && !is_hurried(&job.place)
                 && let Some(Ok(time)) = deliver_at(&record.headers)
+                && Some(time.0) <= latest_ms
             {
                 job.due_ms = Some(time.0);
             }
@@ -321,16 +328,26 @@ impl Jobs {
         for places in by_topic.into_values() {
             let mut ranges = Vec::from_iter(places.values().map(|(_, place)| place.clone()));
             self.partitions.ask(&self.client, ranges.iter().collect()).await;
-            self.partitions.remove_failed(&mut ranges);
-            let mut records = Records::new(&self.client, ranges);
+            let mut failure = self.partitions.remove_failed(&mut ranges);
+            let isolation = self.of_ready.map_or(Isolation::Uncommitted, |(own, _)| own);
+            let mut records =
+                Records::with_isolation_of(&self.client.clone().with_isolation(isolation), ranges);
             loop {
                 match records.next().await {
                     Ok(Some(found)) => {
                         note(&mut jobs[places[&key(&found.place())].0], found.record)
                     }
                     Err(error) if error.code() != ErrorCode::PermissionDenied => return Err(error),
-                    _ => break,
+                    Err(error) => {
+                        failure = Some(error);
+                        break;
+                    }
+                    Ok(None) => break,
                 }
+            }
+            // Only their records tell which offsets are ready jobs.
+            if self.of_ready.is_some() {
+                self.failure = self.failure.take().or(failure);
             }
         }
         Ok(())

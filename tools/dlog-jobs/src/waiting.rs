@@ -91,8 +91,8 @@ impl Known {
     pub async fn find_ready(client: &Client, queue: &str) -> Result<Known, Error> {
         let described = client.admin().describe_queue(queue).await?;
         let jobs = distinct(ready(client, &described).await?, &[]);
-        let heeds_delays = !described.delay_max.is_zero();
-        Ok(Known { queue: queue.to_owned(), jobs, heeds_delays, ..Known::default() })
+        let of_ready = Some((described.isolation, described.delay_max));
+        Ok(Known { queue: queue.to_owned(), jobs, of_ready, ..Known::default() })
     }
 
     async fn list_delayed(&mut self, admin: &Admin, wanted: Delayed<'_>) -> Result<(), Error> {

@@ -110,6 +110,7 @@ impl Ledger {
     /// A start that moves forward only finishes the jobs before it. Otherwise all from it on are
     /// new again.
     pub(super) fn seek(&mut self, step: &mut Step<'_>, offset: u64, metadata: String) {
+        self.note_use();
         if offset > self.start() {
             for part in Vec::from_iter(self.runs.within(0..offset).map(|(part, _)| part)) {
                 self.finish(step, part);
@@ -132,6 +133,11 @@ impl Ledger {
         self.hurried.remove(step, 0..u64::MAX);
         step.changes.push((next_key(step.queue, self.runs.partition), None));
         step.changes.push((offset_key(step.queue, self.runs.partition), None));
+    }
+
+    /// A worker or an operator changes a job, so the ledger knows better than a later backup.
+    pub(super) fn note_use(&mut self) {
+        self.marks.restored_from = None;
     }
 
     /// Ends a part of a run for good.

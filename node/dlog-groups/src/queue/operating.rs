@@ -38,6 +38,7 @@ impl Queue {
         for span in spans {
             if self.ledgers.contains_key(&span.partition()) {
                 count += self.with(turn, span.partition(), |it, step| {
+                    it.note_use();
                     it.change_dead(step, span.offsets(), change)
                 });
             }
@@ -62,9 +63,12 @@ impl Queue {
                 });
             }
             if self.ledgers.contains_key(&span.partition()) {
-                count += self.with(turn, span.partition(), |ledger, step| match change {
-                    DelayedChange::Discard => ledger.finish_waiting(step, span.offsets()),
-                    DelayedChange::Hurry => ledger.hurry(step, span.offsets()),
+                count += self.with(turn, span.partition(), |ledger, step| {
+                    ledger.note_use();
+                    match change {
+                        DelayedChange::Discard => ledger.finish_waiting(step, span.offsets()),
+                        DelayedChange::Hurry => ledger.hurry(step, span.offsets()),
+                    }
                 });
             }
         }
@@ -115,6 +119,9 @@ impl Queue {
             let partition = saved.span.partition();
             count +=
                 u64::from(self.with(turn, partition, |ledger, step| ledger.restore(step, saved)));
+        }
+        if count > 0 {
+            self.forget_revived(turn);
         }
         Ok(count)
     }

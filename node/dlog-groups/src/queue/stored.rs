@@ -66,6 +66,9 @@ pub(super) struct NextValue {
     /// The jobs that were taken out of `dead` again.
     #[prost(uint64, tag = "7")]
     pub(super) revived: u64,
+    /// From this offset on, the jobs are as a restore has left them. Level 10.
+    #[prost(uint64, optional, tag = "8")]
+    pub(super) restored_from: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]

@@ -15,14 +15,15 @@ fn offsets(cluster: &Cluster, state: &str) -> BTreeSet<u64> {
     jobs.iter().map(|job| job["offset"].as_u64().expect("an offset")).collect()
 }
 
-/// Subscribes to `t` as one of Kafka's consumers, which makes the queue.
-fn subscribe(cluster: &Cluster) {
+/// Subscribes as one of Kafka's consumers, which makes the queue.
+fn subscribe(cluster: &Cluster, topic: &str) {
     let beat = ShareGroupHeartbeatRequest::default()
         .with_group_id(text("q").into())
         .with_member_id(text("m"))
-        .with_subscribed_topic_names(Some(vec![text("t").into()]));
+        .with_subscribed_topic_names(Some(vec![text(topic).into()]));
+    let node = &cluster.nodes[super::coordinator(cluster)];
     wait::until("it has joined", wait::LONG, || {
-        (Kafka::to(&cluster.nodes[0]).ask(1, &beat).error_code == 0).then_some(())
+        (Kafka::to(node).ask(1, &beat).error_code == 0).then_some(())
     });
 }
 
@@ -58,9 +59,9 @@ fn a_queue_that_a_waiting_consumer_has_made_gets_settings_and_jobs_and_another_i
     assert!(target.try_describe("t").is_err());
     ok(&target, "queue delete q --yes");
 
-    subscribe(&target);
+    subscribe(&target, "t");
     ok(&target, &restore).expect_says(&["gets the backup's settings"]);
-    subscribe(&target);
+    subscribe(&target, "t");
     assert_eq!(describe(&target)["settings"]["delay_max_ms"], 7 * 86_400_000);
     assert_eq!(numbers(&take(&target, "-n 9")), [4, 6]);
     await_counts(&target, &[("locked", 2), ("delayed", 2), ("dead", 1)]);
@@ -69,6 +70,49 @@ fn a_queue_that_a_waiting_consumer_has_made_gets_settings_and_jobs_and_another_i
         [[0, 3].into(), [5].into()]
     );
     target.finish();
+}
+
+#[test]
+fn each_later_backup_corrects_the_jobs_of_a_standby() {
+    let turn = Turn::take("queue-restore-standby");
+    let source = with_queue(&turn, 4, "--lock 1h");
+    let standby = Cluster::start_in(&turn.dir().join("standby"), 1, &[]);
+    let folder = turn.dir().join("backup").display().to_string();
+    for verbs in [
+        ["release --delay 0s", "reject", "release --delay 0s", "release --delay 0s"],
+        ["accept", "release --delay 0s", "release --delay 1h", "reject"],
+    ] {
+        ok(&source, "queue retry q --dead");
+        let mut jobs = take(&source, "-n 4");
+        jobs.sort_by_key(|job| job["offset"].as_u64());
+        for (verb, job) in verbs.iter().zip(jobs) {
+            ok(&source, &format!("queue {verb} q {}", receipts(&[job])));
+        }
+        ok(&source, &format!("cluster backup {folder}"));
+        ok(&standby, &format!("cluster restore {folder}"));
+        for state in ["ready", "delayed", "dead"] {
+            assert_eq!(offsets(&standby, state), offsets(&source, state), "{state}");
+        }
+    }
+    assert_eq!(numbers(&take(&standby, "-n 9")), [1]);
+    [source, standby].into_iter().for_each(Cluster::finish);
+}
+
+#[test]
+fn a_renamed_topic_joins_the_queue_of_a_consumer_that_waits_for_it() {
+    let turn = Turn::take("queue-restore-renamed");
+    let source = with_queue(&turn, 0, "");
+    source.produce_numbers("t --transaction", 0..2);
+    source.produce_numbers("t", 2..3);
+    assert_eq!(offsets(&source, "ready"), [0, 1, 3].into(), "a marker is no job");
+    let folder = turn.dir().join("backup").display().to_string();
+    ok(&source, &format!("cluster backup {folder}"));
+    let target = Cluster::start_in(&turn.dir().join("target"), 1, &[]);
+    subscribe(&target, "new");
+    ok(&target, &format!("cluster restore {folder} --topic t --as new"));
+    subscribe(&target, "new");
+    assert_eq!(numbers(&take(&target, "-n 9")), [0, 1, 2]);
+    [source, target].into_iter().for_each(Cluster::finish);
 }
 
 #[derive(Clone, Default)]

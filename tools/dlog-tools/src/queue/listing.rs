@@ -79,7 +79,7 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
         }
     }
     if !args.output.is_json() {
-        let time = if args.state == State::Delayed { "DUE" } else { "DIED" };
+        let time = if matches!(args.state, State::Delayed | State::Ready) { "DUE" } else { "DIED" };
         let headings =
             ["TOPIC", "PARTITION", "OFFSETS", "KEY", "DELIVERIES", "LEFT", time, "REASON"];
         table::print(&headings, &Vec::from_iter(rows.iter().map(cells)))?;
@@ -91,9 +91,8 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
         out::note(format!("{hidden} jobs are left out, since this login may not see their topics"));
     }
     if let Some(error) = &jobs.failure {
-        out::note(format!(
-            "jobs may be missing, since the dead-letter topic can't be read: {error}"
-        ));
+        let topic = if args.state == State::Ready { "their" } else { "the dead-letter" };
+        out::note(format!("jobs may be missing, since {topic} topic can't be read: {error}"));
     }
     left_out.iter().for_each(out::note);
     Ok(if hidden > 0 || unreadable > 0 || jobs.failure.is_some() || left_out.is_some() {

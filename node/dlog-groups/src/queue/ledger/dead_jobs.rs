@@ -59,7 +59,7 @@ impl Ledger {
     }
 
     /// The parts of these offsets that are finished.
-    fn finished(&self, offsets: Range<u64>) -> Vec<Range<u64>> {
+    pub(super) fn finished(&self, offsets: Range<u64>) -> Vec<Range<u64>> {
         let mut parts = Vec::new();
         let mut first = offsets.start;
         let end = offsets.end.min(self.marks.next);
@@ -74,6 +74,7 @@ impl Ledger {
 
     /// Makes dead jobs with letters ready again.
     pub(in crate::queue) fn revive(&mut self, step: &mut Step<'_>, offsets: Range<u64>) {
+        self.note_use();
         for part in self.finished(offsets) {
             self.runs.put(step, part.clone(), super::waiting(step, 0, Duration::ZERO));
             self.dead.remove(step, part);

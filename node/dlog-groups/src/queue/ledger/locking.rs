@@ -124,6 +124,7 @@ impl Ledger {
             let lock = self.lock_of(first..end, delivery);
             self.assert_in_order(step, &lock.span.offsets());
             let locked = take.add(step, lock);
+            self.note_use();
             self.runs.replace(step, lock.span.offsets(), Some(locked));
             if is_alone {
                 take.wanted = 0;
@@ -137,6 +138,7 @@ impl Ledger {
         let offsets = self.marks.next..end.min(self.marks.next + count);
         if !offsets.is_empty() && !self.is_blocked(step.settings) {
             self.assert_in_order(step, &offsets);
+            self.note_use();
             self.marks.next = offsets.end;
             if mutants::is(Mutant::NextBeforeRun) {
                 self.save_marks(step);

@@ -1,8 +1,8 @@
 //! Lists a ledger for a backup, and restores it.
 //!
 //! Workers go on meanwhile. The list judges each offset at one moment, whatever its state, so it
-//! misses no job. A restore only adds offsets from `next` on, so it touches no job of a worker, and
-//! can be repeated.
+//! misses no job. A restore adds offsets from `next` on, and below it corrects only what an earlier
+//! restore has left. So it touches no job of a worker, and can be repeated.
 
 use super::Ledger;
 use crate::queue::Step;
@@ -11,6 +11,7 @@ use crate::queue::request::{Saved, SavedState};
 use crate::queue::runs::Jobs;
 use crate::queue::stored::{Delay, State};
 use dlog_core::MonotonicTime;
+use std::ops::Range;
 
 impl Ledger {
     /// The ranges from an offset on, in order, and then that of the new jobs.
@@ -52,34 +53,74 @@ impl Ledger {
         })
     }
 
-    /// Takes the part of a range that the queue has not reached, and finishes the new jobs before
-    /// it. Returns whether there is such a part.
+    /// Takes the part of a range that no worker or operator has reached, and finishes the new jobs
+    /// before it. Returns whether that has changed anything.
     pub(in crate::queue) fn restore(&mut self, step: &mut Step<'_>, saved: Saved) -> bool {
-        let Saved { span, state, deliveries, is_hurried } = saved;
-        if span.end <= self.marks.next {
+        let from = self.marks.restored_from.unwrap_or(self.marks.next);
+        let offsets = saved.span.first.max(from)..saved.span.end;
+        if saved.span.end <= self.marks.next && self.has(offsets.clone(), &saved) {
             return false;
         }
-        let offsets = span.first.max(self.marks.next)..span.end;
+        if self.marks.restored_from.replace(from).is_none() {
+            // A repeat then corrects what a prefix of this step has written.
+            self.save_marks(step);
+        }
+        let Saved { state, deliveries, is_hurried, .. } = saved;
         if is_hurried {
             self.hurried.insert(step, offsets.clone());
+        } else {
+            self.hurried.remove(step, offsets.clone());
         }
-        match state {
+        let jobs = match state {
             SavedState::Waiting(delay) => {
                 let due = step.now.monotonic.plus(delay.rest(step.now.agreed()));
-                self.runs.put(
-                    step,
-                    offsets,
-                    Jobs { deliveries, state: State::Waiting(delay), due },
-                );
+                Some(Jobs { deliveries, state: State::Waiting(delay), due })
             }
-            SavedState::Dying(reason) => {
-                let due = MonotonicTime::default();
-                self.runs.put(step, offsets, Jobs { deliveries, state: State::Dying(reason), due });
+            SavedState::Dying(reason) => Some(Jobs {
+                deliveries,
+                state: State::Dying(reason),
+                due: MonotonicTime::default(),
+            }),
+            SavedState::Dead => {
+                self.restore_dead(step, offsets.clone());
+                None
             }
-            SavedState::Dead => _ = self.restore_dead(step, offsets),
-            SavedState::Finished | SavedState::New => {}
+            SavedState::Finished | SavedState::New => {
+                self.dead.remove(step, offsets.clone());
+                None
+            }
+        };
+        self.marks.next = self.marks.next.max(saved.span.end);
+        self.overwrite(step, offsets, jobs);
+        true
+    }
+
+    /// Gives these offsets one state. Without one, they are finished.
+    fn overwrite(&mut self, step: &mut Step<'_>, offsets: Range<u64>, jobs: Option<Jobs>) {
+        for part in Vec::from_iter(self.runs.within(offsets.clone()).map(|(part, _)| part)) {
+            self.runs.replace(step, part, jobs.clone());
         }
-        self.marks.next = span.end;
+        let Some(jobs) = jobs else { return };
+        for part in self.finished(offsets.clone()) {
+            self.runs.put(step, part, jobs.clone());
+        }
+        let revived = self.dead.remove(step, offsets);
+        self.count_revived(revived);
+    }
+
+    /// Whether these offsets, which lie below `next`, have the saved state already.
+    fn has(&self, offsets: Range<u64>, saved: &Saved) -> bool {
+        let mut first = offsets.start;
+        while first < offsets.end {
+            let own = self.first_saved(first).filter(|own| own.span.first < offsets.end);
+            let Some(own) = own else {
+                return saved.state == SavedState::Finished && !saved.is_hurried;
+            };
+            if own.span.first > first || own != (Saved { span: own.span, ..saved.clone() }) {
+                return false;
+            }
+            first = own.span.end;
+        }
         true
     }
 }

@@ -144,6 +144,25 @@ impl JobsFile {
         dead.map(|range| [range.first, range.end]).collect()
     }
 
+    /// Adds ranges for the finished jobs, which a queue may have from an earlier backup.
+    pub fn name_finished(&mut self) {
+        let finished = |first, end| {
+            (first < end).then(|| RangeFile {
+                first,
+                end,
+                state: State::Finished,
+                ..RangeFile::default()
+            })
+        };
+        let mut first = 0;
+        for range in std::mem::take(&mut self.ranges) {
+            self.ranges.extend(finished(first, range.first));
+            first = range.end;
+            self.ranges.push(range);
+        }
+        self.ranges.extend(finished(first, self.next));
+    }
+
     /// What a restore sends for it. `place` names the partition.
     pub fn into_messages(self, place: &JobRange) -> Vec<SavedJobs> {
         let message = |range: RangeFile| {

@@ -21,6 +21,8 @@ pub struct Starts<'a> {
     all: Vec<(&'a TopicPlan, &'a CommittedOffset)>,
     /// Those that the cluster's queue has reached by itself.
     reached: BTreeSet<(&'a str, u32)>,
+    /// Its first offset that was never handed out, where it has one.
+    own_next: BTreeMap<(&'a str, u32), u64>,
 }
 
 impl<'a> Starts<'a> {
@@ -35,7 +37,15 @@ impl<'a> Starts<'a> {
             Some((*plan, at))
         };
         let all = group.positions.iter().filter_map(with_plan).collect();
-        Starts { client, archive, queue: &group.group, plans, all, reached: BTreeSet::new() }
+        Starts {
+            client,
+            archive,
+            queue: &group.group,
+            plans,
+            all,
+            reached: BTreeSet::new(),
+            own_next: BTreeMap::new(),
+        }
     }
 
     /// Where a queue that exists has come further, it knows better which jobs are finished or dead.
@@ -48,14 +58,18 @@ impl<'a> Starts<'a> {
         self.all.retain(|(plan, at)| !plan.is_original || own(plan, at).is_none());
         let mut left_dead = 0;
         for (plan, at) in &self.all {
+            if let Some(own) = own(plan, at) {
+                self.own_next.insert((&at.topic, at.partition), own.next.0);
+            }
             // An earlier run may have ended between the starts and the dead jobs.
             let is_empty = !plan.is_done() && plan.missing_records() == plan.topic.records();
             let (Some(own), false) = (own(plan, at), is_empty) else { continue };
             let start = block_in_place(|| restored(self.archive, plan, at))?;
             if start.is_none_or(|start| start.offset <= own.next.0) {
                 self.reached.insert((&at.topic, at.partition));
-                if plan.is_done() {
-                    left_dead += at.dead.iter().map(|[first, end]| end - first).sum::<u64>();
+                let dead = at.dead.iter().map(|[first, end]| end - first).sum::<u64>();
+                if plan.is_done() && dead > own.jobs.dead {
+                    left_dead += dead;
                 }
             }
         }
@@ -74,9 +88,15 @@ impl<'a> Starts<'a> {
         let admin = self.client.admin();
         let mut count = 0;
         for (plan, at) in &self.all {
-            let Some(jobs) = block_in_place(|| restored_jobs(self.archive, plan, at))? else {
+            let Some(mut jobs) = block_in_place(|| restored_jobs(self.archive, plan, at))? else {
                 continue;
             };
+            match self.own_next.get(&(at.topic.as_str(), at.partition)) {
+                // The queue has come further than this backup, perhaps by a later one.
+                Some(next) if *next > jobs.next => continue,
+                Some(1..) => jobs.name_finished(),
+                _ => {}
+            }
             let topic_id = admin.topic_id(&plan.name).await?.0;
             let topic = plan.name.clone();
             let place =

@@ -104,7 +104,10 @@ impl<'a> QueuePlan<'a> {
         let mut plans = plans.clone();
         plans.retain(|name, plan| {
             let is_copy = plan.name != *name && saved.topics.contains(&plan.topic.name);
-            !is_copy || existing.as_ref().is_none_or(|queue| queue.topics.contains(&plan.name))
+            let joins = |queue: &QueueDefinition| {
+                queue.topics.is_empty() || queue.topics.contains(&plan.name)
+            };
+            !is_copy || existing.as_ref().is_none_or(joins)
         });
         Ok(QueuePlan { group, saved, existing, plans, takes_jobs })
     }
@@ -134,7 +137,10 @@ impl<'a> QueuePlan<'a> {
         let Some(existing) = &self.existing else { return Some(settings) };
         let is_declared =
             settings::SAFE.iter().all(|(name, _)| existing.settings.contains_key(*name));
-        let has_others = existing.topics.iter().any(|topic| !self.saved.topics.contains(topic));
+        let is_own = |topic: &String| {
+            self.saved.topics.contains(topic) || self.topics().any(|plan| plan.name == *topic)
+        };
+        let has_others = !existing.topics.iter().all(is_own);
         if is_declared || has_others || !self.topics().any(|plan| self.gains(plan)) {
             return None;
         }
@@ -168,8 +174,30 @@ impl<'a> QueuePlan<'a> {
         Err(ExitError { exit: Exit::Unsafe, message }.into())
     }
 
-    /// Says how many finished jobs it gets again, if only its starts can be restored.
     pub fn warn(&self) {
+        self.warn_of_lower_limit();
+        self.warn_of_finished_jobs();
+    }
+
+    fn warn_of_lower_limit(&self) {
+        let Some(existing) = &self.existing else { return };
+        let own = self.new_settings().unwrap_or_else(|| existing.settings.clone());
+        if let Some((saved, own)) = parse(&self.saved.settings).zip(parse(&own))
+            && own.delay_max < saved.delay_max
+            && self.topics().any(|plan| self.gains(plan))
+        {
+            let flag = format!("--delay-max {}ms", saved.delay_max.as_millis());
+            out::note(format!(
+                "warning: queue {} allows shorter delays than in the backup, so restored jobs may \
+                 die; `{}` prevents that",
+                escape(self.name()),
+                command("dlog queue alter", &[self.name()], &flag)
+            ));
+        }
+    }
+
+    /// Says how many finished jobs it gets again, if only its starts can be restored.
+    fn warn_of_finished_jobs(&self) {
         let gains = |topic: &str| self.plans.get(topic).is_some_and(|plan| self.gains(plan));
         let starts = self.group.positions.iter().filter(|at| gains(&at.topic));
         let alone = starts.filter(|at| at.jobs.is_none() || !self.takes_jobs);
@@ -201,11 +229,16 @@ impl<'a> QueuePlan<'a> {
         if self.existing.is_some() {
             starts.compare().await?;
         }
-        // It gets its topics last, so that no worker finds them without their jobs.
+        // It gets topics with records last, so that no worker finds them without their jobs. Adding
+        // a topic needs more rights than creating a queue with it.
+        let is_empty = |plan: &&TopicPlan| {
+            self.existing.is_none() && plan.missing_records() == plan.topic.records()
+        };
+        let empty = self.topics().filter(is_empty).map(|plan| plan.name.clone()).collect();
         let settings = self.new_settings();
         if let Some(settings) = &settings {
             self.warn_of_dead_letters(&admin, settings).await;
-            match self.configure(&admin, Vec::new(), settings.clone()).await {
+            match self.configure(&admin, empty, settings.clone()).await {
                 Err(error) if error.code() == ErrorCode::GroupInUse => {
                     out::note(format!(
                         "queue {} was not restored, because a group of its name has active members",

@@ -96,3 +96,30 @@ fn a_job_that_changes_between_two_pages_is_on_one_of_them() {
     let listed = first.iter().chain(&second).flat_map(|saved| saved.span.offsets());
     assert!(listed.eq((0..=end).step_by(2)));
 }
+
+#[test]
+fn a_later_backup_corrects_an_earlier_one_until_a_worker_comes() {
+    let range =
+        |offsets, state| Saved { span: span(offsets), state, deliveries: 0, is_hurried: false };
+    let waiting = || SavedState::Waiting(Default::default());
+    let later = [
+        range(0..3, SavedState::Finished),
+        range(3..4, waiting()),
+        range(4..5, SavedState::Dead),
+        range(5..6, waiting()),
+        range(6..7, SavedState::Finished),
+        range(7..7, SavedState::New),
+    ];
+    let mut world = World::with_large_queue(SETTINGS);
+    world.tell(restore(&saved_of_each_state())).expect("it has room");
+    world.fail_over_at_level_10();
+    assert_eq!(
+        [(); 2].map(|()| world.tell(restore(&later))),
+        [4, 0].map(|it| Ok(Told::Changed(it)))
+    );
+    world.fail_over_at_level_10();
+    assert_eq!(finish_due(&mut world), [(3, 1, false), (5, 1, false), (7, 1, false)]);
+    assert_eq!(world.tell(restore(&later)), Ok(Told::Changed(0)));
+    let progress = world.progress();
+    assert_eq!((progress.start, progress.dead, progress.first_kept), (8, 1, Some(4)));
+}
