@@ -129,7 +129,7 @@ fn all_protocols_fill_a_topic_over_a_leaders_death() {
     let (value, offset) = writers.web.write().remove(0);
     assert_eq!(writers.acked[&offset.expect("a retry gets its offset")], value);
     let refused = cluster.dlog(["produce", TOPIC]).stdin("more\n").run().expect_code(1);
-    refused.expect_says(&["topic_full", "dlog topic trim", "retention.bytes", "retention.ms"]);
+    refused.expect_says(&["topic_full", "dlog topic trim", "retention.bytes", "--finished"]);
     assert_eq!(warnings(&cluster), ["topic_full"]);
     let page =
         Scrape::of(&cluster.nodes[cluster.index_of(full["leader"].as_str().expect("a leader"))]);

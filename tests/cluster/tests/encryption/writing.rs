@@ -125,7 +125,7 @@ pub fn a_full_topic_names_the_remedies_and_leaves_no_gap(shell: &Shell) {
             "topic_full",
             "dlog topic trim",
             "retention.bytes",
-            "retention.ms",
+            "--finished",
         ])
     };
     let acked = produce("-o json").json()["records"].as_u64().expect("a count") as usize;

@@ -92,7 +92,7 @@ fn assert_all_are_refused(life: &mut Life, name: &str, number: u32) {
             "topic_full",
             "trim",
             "retention.bytes",
-            "retention.ms",
+            "--finished",
         ]);
     }
     wait_for_markers(life);
