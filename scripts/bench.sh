@@ -11,6 +11,7 @@
 #   mirror         dlog mirror beside MirrorMaker 2 (needs Java and Maven)
 #   kv             tables beside etcd and NATS KV (needs both, and Go)
 #   queues         queues beside Kafka and NATS JetStream (needs Java, Maven, Go and nats-server)
+#   queue_clients  share consumers with their defaults, on ordered and delayed jobs (needs Java, Maven and Go)
 #   schemas        Avro and Protobuf beside confluent-kafka (needs DLOG_FLIGHTS)
 #   registry       the schema registry beside Karapace (needs DLOG_KARAPACE and Go)
 #   sql            SQL beside DuckDB, and exporters that are killed (needs DLOG_FLIGHTS)

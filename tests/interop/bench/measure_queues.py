@@ -19,16 +19,17 @@ import real_kafka
 from measure_tables import start, start_nats
 from nodes import Nodes, dlog, free_ports
 
-# The topic, its partitions and jobs, the workers, and the jobs of a take.
+# The topic, its partitions and jobs, the workers, and the jobs of a take. With 0, workers have their
+# client's defaults, and work on each job for 5 ms.
 LOADS = {
     "Write to confirmed accept, p50, ms": "single 1 0 1 1",
     "64 workers, 1 partition, 1 job a take, jobs/s": "narrow 1 100000 64 1",
     "8 workers, 6 partitions, 500 jobs a take, jobs/s": "wide 6 400000 8 500",
 }
 ORDERED_LOADS = {
-    "1 partition, 1 worker": "one 1 40000 1 1",
-    "16 partitions, 16 workers, 1 job a take": "some 16 80000 16 1",
-    "256 partitions, 16 workers, 16 jobs a take": "many 256 400000 16 16",
+    "1 partition, 1 worker": "one 1 40000 1 0",
+    "16 partitions, 16 workers": "some 16 80000 16 0",
+    "256 partitions, 16 workers": "many 256 100000 16 0",
 }
 FAST_JAVA = {**os.environ, "_JAVA_OPTIONS": "-XX:TieredStopAtLevel=4 -Xmx1g"}
 
@@ -97,7 +98,7 @@ def ordered(stack: contextlib.ExitStack, arguments: argparse.Namespace) -> None:
 def precision(stack: contextlib.ExitStack, _arguments: argparse.Namespace) -> None:
     """Each system runs alone, because its waiting jobs keep it busy."""
     nodes, program = start_dlog(stack)
-    print("| Milliseconds | Undelayed, p50 | Beside 100,000 waiting | Lateness, least | p50 | p99 |")
+    print("| Milliseconds | Undelayed, p99 | Beside 100,000 waiting | Lateness, least | p50 | p99 |")
     print("|---|---|---|---|---|---|")
 
     def measure(name: str, protocol: str, servers: str) -> None:

@@ -47,3 +47,17 @@ func (f franz) work(topic, queue string) {
 		}
 	}
 }
+
+// A worker with the client's defaults, and the lines of measure_queue_clients.py.
+func (f franz) workByDefault(topic, queue string) {
+	client := must(kgo.NewClient(kgo.SeedBrokers(f.servers()...), kgo.ConsumeTopics(topic), kgo.ShareGroup(queue)))
+	for {
+		for _, job := range client.PollFetches(context.Background()).Records() {
+			fmt.Println(time.Now().UnixMilli(), string(job.Value))
+			var workMs time.Duration
+			must(fmt.Sscan(string(job.Value), &workMs))
+			time.Sleep(workMs * time.Millisecond)
+			job.Ack(kgo.AckAccept)
+		}
+	}
+}

@@ -61,7 +61,7 @@ func percentile(sorted []time.Duration, share float64) float64 {
 	return sorted[int(share*float64(len(sorted)-1))].Seconds() * 1e3
 }
 
-// Prints, in milliseconds: the median time of an undelayed job in the empty queue, and beside so many
+// Prints, in milliseconds: the p99 of an undelayed job in the empty queue, and beside so many
 // waiting ones; and the least, median and p99 of their lateness. They become due within an hour.
 func precision(one system, waiting int, length time.Duration) {
 	const topic, queue = timedTopic, "timed"
@@ -69,10 +69,13 @@ func precision(one system, waiting int, length time.Duration) {
 	one.createQueue(queue, topic, delaying)
 	late := &lateness{times: map[bool][]time.Duration{}}
 	for range 4 {
-		worker := one.worker(queue, topic, 1)
+		worker := one.worker(queue, topic, byDefault)
 		go func() {
 			for {
-				worker.work(context.Background(), late.note)
+				worker.work(context.Background(), func(bytes []byte) {
+					late.note(bytes)
+					workOn(bytes)
+				})
 			}
 		}()
 	}
@@ -88,6 +91,6 @@ func precision(one system, waiting int, length time.Duration) {
 	one.writeTimed(topic, jobs)
 	time.Sleep(time.Until(first))
 	beside, delayed := late.measure(one, topic, length)
-	fmt.Println(percentile(alone, 0.5), percentile(beside, 0.5),
+	fmt.Println(percentile(alone, 0.99), percentile(beside, 0.99),
 		percentile(delayed, 0), percentile(delayed, 0.5), percentile(delayed, 0.99))
 }

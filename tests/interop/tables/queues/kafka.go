@@ -71,9 +71,15 @@ func (k kafka) createQueue(queue, _, kind string) {
 
 func (k kafka) worker(queue, topic string, take int) worker {
 	options := []kgo.Opt{
-		kgo.SeedBrokers(k.servers...), kgo.ConsumeTopics(topic), kgo.ShareGroup(queue), kgo.ShareMaxRecords(int32(take)),
-		kgo.MetadataMinAge(100 * time.Millisecond), kgo.FetchMaxWait(500 * time.Millisecond),
+		kgo.SeedBrokers(k.servers...), kgo.ConsumeTopics(topic), kgo.ShareGroup(queue),
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) { check(results.Error()) }),
+	}
+	if take != byDefault {
+		options = append(options,
+			kgo.ShareMaxRecords(int32(take)),
+			kgo.MetadataMinAge(100*time.Millisecond),
+			kgo.FetchMaxWait(500*time.Millisecond),
+		)
 	}
 	// Otherwise Kafka rounds a take up to whole batches, which large takes can afford.
 	if take == 1 {

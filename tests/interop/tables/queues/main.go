@@ -47,7 +47,12 @@ var (
 	value = make([]byte, 1024)
 )
 
+// With this take, a worker has its client's defaults, and works on each job.
+const byDefault = 0
+
 func ignore([]byte) {}
+
+func workOn([]byte) { time.Sleep(5 * time.Millisecond) }
 
 func check(err error) {
 	if err != nil {
@@ -90,13 +95,13 @@ func latency(one system, topic string, only worker, length time.Duration) float6
 }
 
 // The time begins once every worker has had a job, and ends before a partition can run dry.
-func rate(workers []worker, jobs int, length time.Duration) float64 {
+func rate(workers []worker, got func([]byte), jobs int, length time.Duration) float64 {
 	var joined, ended sync.WaitGroup
 	var before, done atomic.Int64
 	for _, one := range workers {
 		joined.Go(func() {
 			for count := 0; count == 0; before.Add(int64(count)) {
-				count = one.work(ctx, ignore)
+				count = one.work(ctx, got)
 			}
 		})
 	}
@@ -107,7 +112,7 @@ func rate(workers []worker, jobs int, length time.Duration) float64 {
 	for _, one := range workers {
 		ended.Go(func() {
 			for until.Err() == nil {
-				if before.Load()+done.Add(int64(one.work(until, ignore))) > int64(jobs)*2/3 {
+				if before.Load()+done.Add(int64(one.work(until, got))) > int64(jobs)*2/3 {
 					end()
 				}
 			}
@@ -151,8 +156,10 @@ func main() {
 		var result float64
 		if jobs == 0 {
 			result = latency(one, topic, workers[0], length)
+		} else if take == byDefault {
+			result = rate(workers, workOn, jobs, length)
 		} else {
-			result = rate(workers, jobs, length)
+			result = rate(workers, ignore, jobs, length)
 		}
 		var closed sync.WaitGroup
 		for _, each := range workers {

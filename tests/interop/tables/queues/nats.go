@@ -97,7 +97,7 @@ func (j jetStream) worker(queue, topic string, take int) worker {
 	// Each server's name is its index.
 	leader := must(strconv.Atoi(must(j.client.Consumer(ctx, topic, queue)).CachedInfo().Cluster.Leader))
 	client := connect(j.servers[leader])
-	return pullConsumer{client.Conn(), must(client.Consumer(ctx, topic, queue)), take}
+	return pullConsumer{client.Conn(), must(client.Consumer(ctx, topic, queue)), max(take, 1)}
 }
 
 // Acks are handled in order, so the confirmation of a take's last one stands for all.
