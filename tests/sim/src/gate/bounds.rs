@@ -55,7 +55,7 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
             (queues, 60)
         }
         Mutant::RetryOvertaken | Mutant::DueByOwnClock => (queues, 20),
-        Mutant::HurryForgotten => (queues, 40),
+        Mutant::HurryForgotten => (queues, 100),
         Mutant::SettlementOfAnyHolder | Mutant::NextBeforeRun => (queues, 180),
         Mutant::CopyAtAnyEnd | Mutant::GapUnflagged => (Place::Cluster(Shape::Mirror), 5),
         Mutant::LearnerCounted => (moves, 250),

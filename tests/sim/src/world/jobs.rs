@@ -34,8 +34,8 @@ pub(crate) struct Workers {
     /// Where each partition ends. It grows while faults come.
     end: u64,
     has_delays: bool,
-    /// The last job that wasn't due.
-    last_withheld: Option<Job>,
+    /// A job that waits for its time, and is hurried next.
+    to_hurry: Option<Job>,
     pub(super) is_made: bool,
     /// Whether the coordinator has said that all jobs are finished.
     is_done: bool,
@@ -158,7 +158,7 @@ impl World {
             });
         }
         if self.jobs.workers[worker].exchange.is_none()
-            && let Some(job) = self.jobs.last_withheld.take_if(|_| self.client_random.u8(..8) == 0)
+            && let Some(job) = self.jobs.to_hurry.take()
         {
             self.jobs.workers[worker].hurried = job;
             self.jobs.checker.hurrying(job);
@@ -252,7 +252,7 @@ impl World {
 
     fn exchanged(&mut self, worker: usize, asked: u64, answer: &Exchanged) -> Result<(), String> {
         let (now, examiner) = (self.schedule.now(), self.examiner(answer));
-        let Workers { workers, checker, has_delays, last_withheld, .. } = &mut self.jobs;
+        let Workers { workers, checker, has_delays, to_hurry, .. } = &mut self.jobs;
         let Worker { held, withheld, exchange, .. } = &mut workers[worker];
         let exchange = exchange.take().expect("an exchange was awaited");
         for (number, settlement) in (0..).zip(&exchange.settlements) {
@@ -264,6 +264,8 @@ impl World {
                 self.counts.jobs_accepted += 1;
                 self.counts.ordered_jobs += u64::from(checker.is_ordered);
                 checker.accepted(job, now);
+            } else if settlement.delay_ms > Some(500) && self.client_random.bool() {
+                *to_hurry = Some(job);
             } else if settlement.verdict() == Verdict::Renew {
                 checker.locked(job, settlement.holder, asked, LOCK_NS, now)?;
             }
@@ -290,7 +292,7 @@ impl World {
                 examiner.withhold(span(job, 1), exchange.holder, &record.headers)
             {
                 checker.withheld(job, asked)?;
-                *last_withheld = Some(job);
+
                 self.counts.jobs_withheld += 1;
                 withheld.push(settlement);
             } else {
