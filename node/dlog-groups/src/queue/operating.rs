@@ -38,7 +38,9 @@ impl Queue {
         for span in spans {
             if self.ledgers.contains_key(&span.partition()) {
                 count += self.with(turn, span.partition(), |it, step| {
-                    it.note_use();
+                    if change != DeadChange::Restore {
+                        it.note_use();
+                    }
                     it.change_dead(step, span.offsets(), change)
                 });
             }

@@ -112,6 +112,10 @@ fn a_later_backup_corrects_an_earlier_one_until_a_worker_comes() {
     ];
     let mut world = World::with_large_queue(SETTINGS);
     world.tell(restore(&saved_of_each_state())).expect("it has room");
+    // A restore does this for a job whose letter it lacks.
+    let change = crate::queue::DeadChange::Restore;
+    let without_letter = Asked::ChangeDead { queue: "q".into(), change, spans: vec![span(3..4)] };
+    world.tell(without_letter).expect("the queue exists");
     world.fail_over_at_level_10();
     assert_eq!(
         [(); 2].map(|()| world.tell(restore(&later))),
