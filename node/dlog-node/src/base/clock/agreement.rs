@@ -41,6 +41,8 @@ struct State {
     verdict: Verdict,
     /// How far the median of the nodes' clocks is ahead of this one, in milliseconds.
     correction_ms: i64,
+    /// Whether a majority has had this node's time at any comparison since the start.
+    has_agreed: bool,
     guard: ClockGuard,
     /// How far the wall clock was ahead of the monotonic one at the comparison, in milliseconds.
     compared_lead_ms: i64,
@@ -105,7 +107,11 @@ impl ClockAgreement {
     /// The clocks are read under the lock, since the guard needs them in order.
     fn judge(&self, clocks: impl FnOnce() -> (TimestampMs, u64)) -> Option<TimestampMs> {
         let mut state = self.state();
-        if state.verdict != Verdict::Agrees {
+        // The guard begins with a clock that agrees, so that correcting a wrong one after the start
+        // is no jump. From then on it sees every jump, also one that a comparison has seen first.
+        let agrees = state.verdict == Verdict::Agrees;
+        state.has_agreed |= agrees;
+        if !state.has_agreed {
             return None;
         }
         let (wall, monotonic_ms) = clocks();
@@ -118,7 +124,7 @@ impl ClockAgreement {
                  check the clock"
             );
         }
-        (verdict == ClockVerdict::Steady)
+        (agrees && verdict == ClockVerdict::Steady)
             .then(|| TimestampMs(wall.0.saturating_add(state.correction_ms)))
     }
 
@@ -155,6 +161,17 @@ mod tests {
         assert_eq!(agreement.note(Verdict::Agrees, -50_000), Verdict::Unknown);
         assert!(agreement.wall_clock().is_some_and(|agreed| agreed.0 <= wall_clock().0 - 50_000));
         assert_eq!(agreement.note(Verdict::Differs(7), 0), Verdict::Agrees);
+        assert_eq!(agreement.wall_clock(), None);
+    }
+
+    #[test]
+    fn a_jump_that_a_comparison_saw_first_has_to_settle_too() {
+        let agreement = ClockAgreement::default();
+        agreement.note(Verdict::Agrees, 0);
+        agreement.note(Verdict::Differs(3_600_000), 0);
+        let monotonic_ms = agreement.monotonic.now().0 / 1_000_000;
+        agreement.judge(|| (TimestampMs(wall_clock().0 + 3_600_000), monotonic_ms));
+        agreement.note(Verdict::Agrees, 0);
         assert_eq!(agreement.wall_clock(), None);
     }
 
