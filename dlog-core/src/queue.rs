@@ -1,6 +1,7 @@
 //! What nodes and clients share about work queues: limits, settings and receipts.
 
 mod receipt;
+pub mod rules;
 pub mod settings;
 
 pub use receipt::Receipt;

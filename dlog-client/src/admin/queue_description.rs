@@ -53,7 +53,9 @@ impl QueueSettings {
         self.texts().map(drop)
     }
 
-    pub(crate) fn texts(&self) -> Result<BTreeMap<String, String>, Error> {
+    /// The settings as the cluster stores them. This is for dlog's own commands.
+    #[doc(hidden)]
+    pub fn texts(&self) -> Result<BTreeMap<String, String>, Error> {
         let from = |from| match from {
             Start::Earliest => Ok("earliest".to_owned()),
             Start::Latest => Ok("latest".to_owned()),

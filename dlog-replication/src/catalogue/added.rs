@@ -52,8 +52,8 @@ impl Catalogue {
         }
         let Some(new) = add.partitions.checked_sub(before) else {
             let message = format!(
-                "the topic {} has {before} partitions, and there can only be more: none goes \
-                 before its topic does",
+                "the topic {} has {before} partitions, and there can only be more: partitions \
+                 can't be removed",
                 info.name
             );
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));

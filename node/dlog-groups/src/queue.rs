@@ -50,6 +50,7 @@ use crate::request::{CommittedOffset, Described, Partition, PhaseName};
 use crate::shared::LEAVES;
 use allowance::{Fill, QUEUE_DEAD_RANGES_MAX};
 use countdown::Countdown;
+use dlog_core::queue::rules::check_definition;
 use dlog_core::queue::settings::DEAD_LETTER;
 use dlog_core::queue::{KIND, Settings, check_topics};
 use dlog_core::{MonotonicTime, TopicId};
@@ -142,19 +143,7 @@ impl Definition {
         if check_topics(topics.len()).is_err() {
             topics = &topics - &change.deleted;
         }
-        check_topics(topics.len()).map_err(GroupError::Setting)?;
-        if let Some(topic) =
-            settings.dead_letter.as_ref().filter(|topic| topics.contains(topic.as_str()))
-        {
-            let text =
-                format!("{topic} can't be both a topic of the queue and its dead-letter topic");
-            return Err(GroupError::Setting(text));
-        }
-        if !settings.remembers && settings.dead_letter.is_none() {
-            return Err(GroupError::Setting(
-                "only a queue with a dead-letter topic can forget its dead jobs".to_owned(),
-            ));
-        }
+        check_definition(&settings, &topics).map_err(GroupError::Setting)?;
         let setter =
             if change.settings.contains_key(DEAD_LETTER) { &change.setter } else { &self.setter };
         Ok(Definition { topics, own, settings, setter: setter.clone() })

@@ -155,6 +155,7 @@ fn a_mistake_or_a_missing_yes_changes_nothing() {
     cluster.create_topic("orders", 2, &["--replicas", "1"]);
     cluster.dlog(["produce", "orders", "-k", "key"]).stdin("old\nnew\n").ok();
     run(&cluster, "consume orders --group readers");
+    run(&cluster, "cluster defaults --config retention.ms=7d");
     let before = audit(&cluster);
     let (partitions, compaction) =
         ("[topics.orders]\npartitions = 3", "[topics.orders.config]\ncleanup.policy = 'compact'");
@@ -180,6 +181,23 @@ fn a_mistake_or_a_missing_yes_changes_nothing() {
             "line 2: can't apply queue q: orders can't be both",
         ),
         ("[queues.readers]\ntopics = 'orders'", 1, "`dlog queue create` turns a group"),
+        (
+            "[queues.q]\ntopics = 'kept'\ndelay_max = '7d'\n[topics.kept]",
+            1,
+            "line 2: can't apply queue q: topic kept has retention.ms=604800000",
+        ),
+        (
+            "[queues.q]\ntopics = 'valid'\ndead_letter = 'd'\n[topics.d]\nconfig.cleanup.policy = \
+             'compact'",
+            1,
+            "line 2: can't apply queue q: topic d can't take dead letters",
+        ),
+        (
+            "[queues.q]\ntopics = 'valid'\nremember_dead = false",
+            1,
+            "line 2: can't apply queue q: only a queue with a dead-letter topic",
+        ),
+        ("[queues.q]\ntopics = '__audit'", 1, "line 2: can't apply queue q"),
         ("[users.'a*']", 1, "no name for a user"),
     ] {
         let refused = apply(&cluster, &format!("[topics.valid]\n{file}")).run();
@@ -208,6 +226,99 @@ fn a_mistake_or_a_missing_yes_changes_nothing() {
     for file in ["[topics.foreign]", "[users.team]\nrole = 'admin'"] {
         apply(&cluster, file).run().expect_code(1).expect_says(&["nothing was changed"]);
     }
+    // The topic would be allowed, but a queue that reads a foreign one is not.
+    let foreign = "[topics.'team.b']\n[queues.team2]\ntopics = ['team.b', 'orders']";
+    apply(&cluster, foreign).run().expect_code(1).expect_says(&["nothing was changed"]);
+    let exact = apply(&cluster, "[topics.'team.a']").args(["--dry-run", "--exact"]).run();
+    exact.expect_code(1).expect_says(&["--exact can't tell"]);
+    run(&cluster, "apply --export").expect_says(&["warning: not in the file: this login may not"]);
     cluster.login = admin;
+    cluster.finish();
+}
+
+#[test]
+fn a_lower_limit_of_delays_needs_yes_while_jobs_wait() {
+    let turn = Turn::take("apply-delays");
+    let cluster = Cluster::start(&turn, 1);
+    let file = |limit| format!("[topics.t]\n[queues.q]\ntopics = 't'\ndelay_max = '{limit}'");
+    for limit in ["7d", "3d"] {
+        apply(&cluster, &file(limit)).ok();
+    }
+    cluster.dlog(["produce", "t", "--delay", "2d"]).stdin("job\n").ok();
+    for limit in ["1d", "0s"] {
+        let refused = apply(&cluster, &file(limit)).run();
+        refused.expect_code(2).expect_says(&["needs --yes, for queue q"]);
+    }
+    apply(&cluster, &file("3d")).args(["--dry-run"]).ok();
+    apply(&cluster, &file("1d")).args(["--yes"]).ok();
+    cluster.finish();
+}
+
+#[test]
+fn exact_lists_what_the_file_lacks_and_an_export_lacks_nothing() {
+    let turn = Turn::take("apply-exact");
+    let cluster = Cluster::start_closed(turn.dir(), 1, &[]);
+    apply(&cluster, FILE).ok();
+    let exact = |file: &str| apply(&cluster, file).args(["--dry-run", "--exact"]);
+    // A value that a new topic has too is no difference.
+    run(&cluster, "topic alter orders --config cleanup.policy=delete --config protected=false");
+    exact(FILE).ok();
+    for line in [
+        "topic create a.b --partitions 3 --config cleanup.policy=compact",
+        "topic alter orders --config segment.bytes=2MiB",
+        "topic alter dead --partitions 2",
+        "kv create table",
+        "cluster defaults --config retention.ms=30d",
+        "topic create inheriting",
+        "queue alter mailer --topic inheriting --isolation uncommitted --remember-dead=false",
+        "queue create late --topic orders --from latest --delay-max 90s --retry-delay 1500ms",
+        "user quota shop --consume 5MiB",
+        "user create guest --role admin",
+    ] {
+        run(&cluster, line);
+    }
+    apply(&cluster, FILE).args(["--dry-run"]).ok();
+    let before = audit(&cluster);
+    assert_eq!(
+        Vec::from_iter(exact(FILE).run().expect_code(5).text().lines()),
+        [
+            "topic a.b: not in the file",
+            "topic dead: not in the file: partitions = 2",
+            "topic dead: not in the file: retention.ms = unlimited",
+            "topic inheriting: not in the file",
+            "topic orders: not in the file: segment.bytes = 2097152",
+            "topic table: not in the file",
+            "queue late: not in the file",
+            "queue mailer: not in the file: topic inheriting",
+            "queue mailer: not in the file: remember_dead = false",
+            "queue mailer: not in the file: isolation = uncommitted",
+            "user guest: not in the file",
+            "user shop: not in the file: consume = 5242880 B/s",
+        ]
+    );
+
+    let exported = run(&cluster, "apply --export").expect_says(&[
+        "not in the file: user shop has a password",
+        "not in the file: user guest has tokens",
+        "not in the file: `dlog cluster defaults` has retention.ms=",
+    ]);
+    exact(exported.text()).ok();
+    apply(&cluster, exported.text()).ok().expect_says(&["nothing to change"]);
+    assert_eq!(audit(&cluster), before);
+
+    let empty = Cluster::start_closed(&turn.dir().join("empty"), 1, &[]);
+    apply(&empty, exported.text()).ok();
+    let declarations = |text: &str| {
+        Vec::from_iter(text.lines().filter(|line| !line.starts_with('#')))
+            .join("\n")
+            .trim()
+            .to_owned()
+    };
+    assert_eq!(declarations(run(&empty, "apply --export").text()), declarations(exported.text()));
+    empty.finish();
+
+    run(&cluster, "queue alter mailer --paused");
+    run(&cluster, "apply --export").expect_says(&["queue mailer has share.delivery.pause.enable"]);
+    exact(exported.text()).run().expect_code(5);
     cluster.finish();
 }

@@ -5,7 +5,11 @@
 //! separately.
 
 mod difference;
+mod exact;
+mod export;
 mod file;
+mod inventory;
+mod queue_check;
 mod queues;
 mod topics;
 mod users;
@@ -13,18 +17,23 @@ mod users;
 use crate::each::each;
 use anyhow::Context;
 use difference::Difference;
-use dlog_client::Client;
+use dlog_client::{Client, ErrorCode};
 use dlog_core::text;
 use dlog_format::cli::{ClientArgs, runtime};
 use dlog_format::exit::{Exit, ExitError};
 use dlog_format::out;
 use dlog_format::show::problem;
+use export::Export;
 use file::Source;
 use futures_util::{StreamExt, stream};
+use inventory::Inventory;
+use queue_check::Changing;
 use std::path::{Path, PathBuf};
 
 /// A comparison can wait seconds for a node that doesn't answer.
 const COMPARED_AT_ONCE: usize = 16;
+/// After so many changes in a row without an answer, the cluster counts as gone.
+const UNANSWERED_MAX: usize = 2;
 
 const EXAMPLE: &str = r#"The file is TOML. Its keys are the flags of `topic create`, `queue create`, `user create` and
 `user quota`:
@@ -46,11 +55,18 @@ What the file doesn't name stays as it is, but a named user gets exactly the fil
 #[command(after_help = EXAMPLE)]
 pub struct ApplyArgs {
     /// The file, or - for standard input
-    file: PathBuf,
+    #[arg(required_unless_present = "export")]
+    file: Option<PathBuf>,
+    /// Print a file that declares the cluster's topics, queues and users, without secrets
+    #[arg(long, conflicts_with_all = ["file", "dry_run", "exact", "yes", "reset_passwords"])]
+    export: bool,
     /// Print the difference without changing anything, and exit with 5 if there is one
     #[arg(long)]
     dry_run: bool,
-    /// Allow changes that delete records or add partitions
+    /// With --dry-run, also list the objects and settings that the file lacks
+    #[arg(long, requires = "dry_run")]
+    exact: bool,
+    /// Allow changes that delete records, add partitions, or cut the delays of jobs short
     #[arg(long, short)]
     yes: bool,
     /// Also set the passwords of users who have one
@@ -82,17 +98,27 @@ struct Plan<'a> {
 }
 
 pub fn run(args: &ApplyArgs) -> anyhow::Result<Exit> {
-    let (name, text) = file::read(&args.file)?;
-    let folder = args.file.parent().unwrap_or(Path::new(""));
+    let Some(path) = &args.file else {
+        return runtime::run_until_interrupted(export(&args.client));
+    };
+    let (name, text) = file::read(path)?;
+    let folder = path.parent().unwrap_or(Path::new(""));
     let declared = Declared::parse(Source { name: &name, text: &text }, folder)?;
+    let dry_run = text::command("dlog apply", &[path.to_string_lossy()], "--dry-run");
+    let applying = apply(args, &declared, &dry_run);
     if args.dry_run {
-        return runtime::run_until_interrupted(apply(args, &declared));
+        return runtime::run_until_interrupted(applying);
     }
-    runtime::run_change(&format!("`{}`", again(args, "--dry-run")), apply(args, &declared))
+    runtime::run_change(&format!("`{dry_run}`"), applying)
 }
 
-fn again(args: &ApplyArgs, flag: &str) -> String {
-    text::command("dlog apply", &[args.file.to_string_lossy()], flag)
+async fn export(args: &ClientArgs) -> anyhow::Result<Exit> {
+    let client = args.connect().await?.with_confirmed_metadata().found().await;
+    let client = client.context("can't read the cluster's metadata")?;
+    let Export { text, gaps } = Export::of(&Inventory::read(&client).await?);
+    out::print(&text)?;
+    gaps.iter().for_each(|gap| out::note(format!("warning: not in the file: {gap}")));
+    Ok(Exit::Done)
 }
 
 impl Declared {
@@ -137,8 +163,13 @@ impl<'a> Plan<'a> {
         let compared =
             stream::iter(&declared.topics).map(|topic| topic.compare(client, &listed, &delaying));
         plan.add(compared.buffered(COMPARED_AT_ONCE).collect().await, Change::Topic);
-        let compared =
-            stream::iter(&declared.queues).map(|queue| queue.compare(client, &declared.topics));
+        let changing = Vec::from_iter(plan.differences.iter().filter_map(|it| match &it.change {
+            Change::Topic(change) => Some(change.topic()),
+            _ => None,
+        }));
+        // Queues would only repeat the error of a topic, or miss a topic that is declared.
+        let queues = if plan.errors.is_empty() { &declared.queues[..] } else { &[] };
+        let compared = stream::iter(queues).map(|queue| queue.compare(client, Changing(&changing)));
         plan.add(compared.buffered(COMPARED_AT_ONCE).collect().await, Change::Queue);
         if !declared.users.is_empty() {
             let options =
@@ -159,7 +190,8 @@ impl<'a> Plan<'a> {
     }
 }
 
-async fn apply(args: &ApplyArgs, declared: &Declared) -> anyhow::Result<Exit> {
+/// `dry_run` is the command that shows the difference.
+async fn apply(args: &ApplyArgs, declared: &Declared, dry_run: &str) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
     // An old copy of the metadata could look as the file says.
     let confirmed = client.clone().with_confirmed_metadata().found().await;
@@ -176,7 +208,12 @@ async fn apply(args: &ApplyArgs, declared: &Declared) -> anyhow::Result<Exit> {
         out::note("nothing was changed");
         return Ok(Exit::Failed);
     }
-    if differences.is_empty() {
+    let mut undeclared = Vec::new();
+    if args.exact {
+        undeclared = exact::undeclared(&confirmed, declared).await?;
+        undeclared.iter().try_for_each(|line| out::print(&format!("{line}\n")))?;
+    }
+    if differences.is_empty() && undeclared.is_empty() {
         out::note(format!(
             "nothing to change: all {} declared objects are as the file says",
             declared.count()
@@ -195,12 +232,38 @@ async fn apply(args: &ApplyArgs, declared: &Declared) -> anyhow::Result<Exit> {
     }
     if !risky.is_empty() && !args.yes {
         return Err(ExitError::usage(format!(
-            "nothing was changed: deleting records or adding partitions needs --yes, for {risky}\n\
-             next: `{}` shows the difference",
-            again(args, "--dry-run")
+            "nothing was changed: deleting records, cutting delays short or adding partitions \
+             needs --yes, for {risky}\n\
+             next: `{dry_run}` shows the difference"
         )));
     }
-    each(&differences, async |difference| change(&client, difference).await).await
+    change_all(&client, &differences).await
+}
+
+/// Stops if the cluster is gone, since each further change would wait for its whole timeout.
+async fn change_all(client: &Client, all: &[Difference<Change<'_>>]) -> anyhow::Result<Exit> {
+    let mut unanswered = 0;
+    let mut skipped = 0;
+    let exit = each(all, async |difference| {
+        if unanswered == UNANSWERED_MAX {
+            skipped += 1;
+            return Ok(());
+        }
+        let changed = change(client, difference).await;
+        let error = changed.as_ref().err().and_then(|error| error.downcast_ref());
+        let is_unanswered = error.is_some_and(|error: &dlog_client::Error| {
+            matches!(error.code(), ErrorCode::Timeout | ErrorCode::Unavailable)
+        });
+        unanswered = if is_unanswered { unanswered + 1 } else { 0 };
+        changed
+    })
+    .await?;
+    if skipped > 0 {
+        out::note(format!(
+            "the cluster doesn't answer, so {skipped} further objects weren't tried"
+        ));
+    }
+    Ok(exit)
 }
 
 async fn change(client: &Client, difference: &Difference<Change<'_>>) -> anyhow::Result<()> {

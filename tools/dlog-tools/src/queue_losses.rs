@@ -289,10 +289,11 @@ pub async fn warn_of_delays(admin: &Admin, queue: &str) {
     }
 }
 
-/// Warns if a queue's new limit may cut short the delays of jobs that it has already.
-pub fn warn_of_lower_limit(queue: &QueueDescription, delay_max: Duration) {
+/// Warns if a queue's new limit may cut short the delays of jobs that it has already. Returns
+/// whether it may.
+pub fn warn_of_lower_limit(queue: &QueueDescription, delay_max: Duration) -> bool {
     if delay_max >= queue.delay_max || (queue.jobs.delayed == 0 && queue.jobs.ready == Some(0)) {
-        return;
+        return false;
     }
     let fate = if delay_max.is_zero() {
         "may come before their time"
@@ -303,6 +304,7 @@ pub fn warn_of_lower_limit(queue: &QueueDescription, delay_max: Duration) {
     dlog_format::out::note(format!(
         "warning: with the lower limit, the delayed jobs that queue {name} has already {fate}"
     ));
+    true
 }
 
 /// Whether a change of these settings can shorten the life of records.
@@ -311,10 +313,13 @@ pub fn changes_retention(changed: &BTreeMap<String, String>) -> bool {
 }
 
 /// Whether a topic with these settings keeps its records for too short a time.
-pub fn is_retention_short(delay_max: Duration, config: &BTreeMap<String, String>) -> bool {
-    let retention =
-        config.get("retention.ms").and_then(|ms| ms.parse().ok()).map(Duration::from_millis);
-    deletes(config) && retention.is_some_and(|retention| outlasts_retention(delay_max, retention))
+fn is_retention_short(delay_max: Duration, config: &BTreeMap<String, String>) -> bool {
+    age_limit_ms(config).is_some_and(|ms| outlasts_retention(delay_max, Duration::from_millis(ms)))
+}
+
+/// The age at which a topic with these settings deletes records, if it does.
+pub fn age_limit_ms(config: &BTreeMap<String, String>) -> Option<u64> {
+    if deletes(config) { config.get("retention.ms")?.parse().ok() } else { None }
 }
 
 /// Whether retention applies to a topic with these settings.

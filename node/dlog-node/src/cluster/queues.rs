@@ -12,6 +12,7 @@ use crate::base::clock::wall_clock;
 use crate::state::context::NodeContext;
 use crate::state::groups::{Groups, MeasuredPartition, MeasuredQueue};
 use dlog_core::Offset;
+use dlog_core::queue::rules::TopicFacts;
 use dlog_core::queue::{Settings, outlasts_retention};
 use dlog_groups::queue::exchange::{Exchange, Offer, Span};
 use dlog_groups::queue::{Answer, Definition, Dropped, LetterChange, Progress, Request, Status};
@@ -30,8 +31,17 @@ pub fn definition(queue: &str, Definition { topics, own, .. }: Definition) -> Qu
     QueueDefinition { queue: queue.to_owned(), topics: topics.into_iter().collect(), settings: own }
 }
 
+pub fn topic_facts(topic: &TopicInfo) -> TopicFacts<'_> {
+    TopicFacts {
+        name: &topic.name,
+        is_compacted: topic.settings.cleanup_policy().compacts(),
+        is_mirror: topic.settings.mirrors().is_some(),
+        age_limit_ms: topic.settings.age_limit(),
+    }
+}
+
 /// A topic's `retention.ms`, if that is too short for the delays that a queue allows.
-pub fn short_retention_ms(topic: &TopicInfo, settings: &Settings) -> Option<u64> {
+fn short_retention_ms(topic: &TopicInfo, settings: &Settings) -> Option<u64> {
     topic
         .settings
         .age_limit()

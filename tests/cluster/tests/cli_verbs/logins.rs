@@ -101,6 +101,7 @@ const REMOTE: &[&str] = &[
     "user password ME",
     "user password ME --delete",
     "apply ./declared.toml",
+    "apply --export",
     "user list",
     "user describe ME",
     "token create ME --save ./second.login",

@@ -230,7 +230,7 @@ fn of_a_file_are_checked_before_anything_is_applied() {
         std::fs::write(&file, text).expect("a small file");
         dlog(&cluster, &format!("apply {} --yes", file.display()))
     };
-    apply("1h", "delay_max = '1h'").expect_says(&["retention.ms = 7200000"]);
+    apply("1h", "delay_max = '1h'").expect_says(&["line 3", "raise that to 7200000"]);
     assert!(cluster.try_describe("t").is_err());
     apply("2h", "delay_max = '1h'").expect_code(0);
     apply("3h", "ordered = true").expect_says(&["an ordered queue can't delay jobs"]);

@@ -2,12 +2,13 @@
 
 use super::difference::{Difference, setting};
 use super::file::Entry;
-use super::topics::Topic;
+use super::queue_check::{self, Changing};
 use crate::{queue, queue_losses};
-use anyhow::{Context, bail};
+use anyhow::Context;
 use dlog_client::queue::{QueueDescription, QueueSettings};
 use dlog_client::{Client, Error, ErrorCode, Isolation};
 use dlog_core::TopicName;
+use dlog_core::queue::settings as names;
 use dlog_core::text::{self, escape};
 use dlog_format::records::range::From;
 use dlog_format::{out, units};
@@ -76,11 +77,10 @@ impl Queue {
         })
     }
 
-    /// The `declared` topics will exist when the change is made.
     pub async fn compare(
         &self,
         client: &Client,
-        declared: &[Topic],
+        changing: Changing<'_>,
     ) -> anyhow::Result<Difference<Change<'_>>> {
         let admin = client.admin();
         let object = format!("queue {}", escape(&self.name));
@@ -97,26 +97,6 @@ impl Queue {
         let added = Vec::from_iter(
             named.iter().copied().filter(|topic| !present.iter().any(|own| own == topic)),
         );
-        let dead_letter = self.settings.dead_letter.as_deref().filter(|topic| !topic.is_empty());
-        let kept = self
-            .settings
-            .dead_letter
-            .as_ref()
-            .or(found.as_ref().and_then(|found| found.dead_letter.as_ref()));
-        if let Some(topic) =
-            kept.filter(|topic| named.contains(&topic.as_str()) || present.contains(topic))
-        {
-            bail!(
-                "{}: {topic} can't be both a topic of the queue and its dead-letter topic",
-                cannot()
-            );
-        }
-        for topic in added.iter().copied().chain(dead_letter) {
-            if !declared.iter().any(|declared| declared.name.as_str() == topic) {
-                admin.topic_id(topic).await.with_context(cannot)?;
-            }
-        }
-        self.check_delays(client, found.as_ref(), declared).await.with_context(cannot)?;
         for topic in present.iter().filter(|topic| !named.contains(&topic.as_str())) {
             let delete =
                 text::command("dlog queue delete", &[&self.name], &text::flag("--topic", topic));
@@ -128,54 +108,24 @@ impl Queue {
         let mut details = Vec::from_iter(found.is_none().then(|| "create".to_owned()));
         details.extend(added.iter().map(|topic| format!("add topic {topic}, from {}", self.from)));
         let before = found.as_ref().map(|found| texts(&settings_of(found)));
-        for (index, (key, value)) in texts(&self.settings).into_iter().enumerate() {
-            let before = before.as_ref().and_then(|all| all[index].1.as_deref());
+        for (index, (key, _, value)) in texts(&self.settings).into_iter().enumerate() {
+            let before = before.as_ref().and_then(|all| all[index].2.as_deref());
             if let Some(value) = value.filter(|value| Some(value.as_str()) != before) {
                 details.push(setting(key, &value, before));
             }
         }
-        let change = Change { queue: self, exists: found.is_some(), added };
-        Ok(Difference { object, details, needs_yes: false, change })
-    }
-
-    /// The cluster can't check this beforehand, since the topics may not have their settings yet.
-    async fn check_delays(
-        &self,
-        client: &Client,
-        found: Option<&QueueDescription>,
-        declared: &[Topic],
-    ) -> anyhow::Result<()> {
-        let mut after = QueueSettings::default();
-        after.ordered = self.settings.ordered.or(found.map(|found| found.is_ordered));
-        after.delay_max = self.settings.delay_max.or(found.map(|found| found.delay_max));
-        after.check()?;
-        let delay_max = after.delay_max.unwrap_or_default();
-        if let Some(found) = found {
-            queue_losses::warn_of_lower_limit(found, delay_max);
-        }
-        if delay_max.is_zero() {
-            return Ok(());
-        }
-        let present = found.into_iter().flat_map(|found| &found.topics).map(String::as_str);
-        for name in BTreeSet::from_iter(self.topics.iter().map(TopicName::as_str).chain(present)) {
-            let config = match declared.iter().find(|topic| topic.name.as_str() == name) {
-                Some(topic) => topic.config_after(&client.admin()).await,
-                None => client.admin().describe_topic(name).await.map(|topic| topic.config),
-            };
-            // A deleted topic has no jobs, and a declared one reports its own errors.
-            if config.is_ok_and(|config| queue_losses::is_retention_short(delay_max, &config)) {
-                let least = 2 * delay_max.as_millis();
-                bail!(
-                    "topic {name} could delete jobs while they wait; it needs retention.ms = \
-                     {least} or more"
-                );
-            }
-        }
-        Ok(())
+        let exists = found.is_some();
+        let checked = queue_check::check(client, self, exists, !details.is_empty(), changing);
+        checked.await.with_context(cannot)?;
+        let needs_yes = match (&found, self.settings.delay_max) {
+            (Some(found), Some(delay_max)) => queue_losses::warn_of_lower_limit(found, delay_max),
+            _ => false,
+        };
+        Ok(Difference { object, details, needs_yes, change: Change { queue: self, exists, added } })
     }
 }
 
-fn settings_of(queue: &QueueDescription) -> QueueSettings {
+pub fn settings_of(queue: &QueueDescription) -> QueueSettings {
     let mut settings = QueueSettings::default();
     settings.lock = Some(queue.lock);
     settings.deliveries = Some(queue.deliveries);
@@ -189,8 +139,9 @@ fn settings_of(queue: &QueueDescription) -> QueueSettings {
     settings
 }
 
-/// The settings by their keys, as exactly as the cluster stores them.
-fn texts(settings: &QueueSettings) -> [(&'static str, Option<String>); 9] {
+/// Each setting's key in the file, its name in the cluster, and its value, as exactly as the
+/// cluster stores it.
+pub fn texts(settings: &QueueSettings) -> [(&'static str, &'static str, Option<String>); 9] {
     let duration = |time: Duration| match time.subsec_millis() {
         0 => format!("{}s", time.as_secs()),
         _ => format!("{}ms", time.as_millis()),
@@ -199,15 +150,19 @@ fn texts(settings: &QueueSettings) -> [(&'static str, Option<String>); 9] {
         if isolation == Isolation::Committed { "committed" } else { "uncommitted" }.to_owned()
     };
     [
-        ("lock", settings.lock.map(duration)),
-        ("deliveries", settings.deliveries.map(|count| count.to_string())),
-        ("max_locked", settings.max_locked.map(|count| count.to_string())),
-        ("retry_delay", settings.retry_delay.map(duration)),
-        ("dead_letter", settings.dead_letter.as_ref().map(|topic| format!("{topic:?}"))),
-        ("remember_dead", settings.remembers_dead.map(|is_on| is_on.to_string())),
-        ("isolation", settings.isolation.map(isolation)),
-        ("ordered", settings.ordered.map(|is_on| is_on.to_string())),
-        ("delay_max", settings.delay_max.map(duration)),
+        ("lock", names::LOCK, settings.lock.map(duration)),
+        ("deliveries", names::DELIVERIES, settings.deliveries.map(|count| count.to_string())),
+        ("max_locked", names::MAX_LOCKED, settings.max_locked.map(|count| count.to_string())),
+        ("retry_delay", names::RETRY_DELAY, settings.retry_delay.map(duration)),
+        (
+            "dead_letter",
+            names::DEAD_LETTER,
+            settings.dead_letter.as_ref().map(|topic| format!("{topic:?}")),
+        ),
+        ("remember_dead", names::REMEMBERS, settings.remembers_dead.map(|is_on| is_on.to_string())),
+        ("isolation", names::ISOLATION, settings.isolation.map(isolation)),
+        ("ordered", names::ORDERED, settings.ordered.map(|is_on| is_on.to_string())),
+        ("delay_max", names::DELAY_MAX, settings.delay_max.map(duration)),
     ]
 }
 

@@ -83,6 +83,8 @@ fn a_mistake_is_refused_with_its_line_and_without_a_password() {
         ("[queues.q]\ntopics = 'a'\nlock = '13h'", "line 1: a lock lasts 1s to 12h"),
         ("[queues.q]\nmax-locked = 1\nmax_locked = 2", "line 3: max_locked is given twice"),
         ("[users.u]\nwrite = 'a,b'", "line 1: can't grant \"write topic a,b\""),
+        ("[users.u]\ngrants = ['fly topic t']", "line 2: grants: write an operation"),
+        ("[users.u]\ngrants = ['read topic']", "line 2: grants: write an operation"),
         ("[users.u]\nrole = 'root'", "line 2: role: write viewer, operator or admin"),
         ("[users.u]\npassword = 'hunter2'", "line 2: there is no key password"),
         ("[users.u]\npassword = hunter2", "line 2: this isn't valid TOML"),
@@ -99,4 +101,34 @@ fn a_mistake_is_refused_with_its_line_and_without_a_password() {
         assert!(!message.contains("hunter2"), "{message}");
         assert_eq!(Exit::of_error(&error), Exit::Usage, "{text}");
     }
+}
+
+#[test]
+fn every_grant_is_exported_so_that_it_is_read_again() {
+    use dlog_core::grant::{Grant, Operation, Resource};
+    let name = "CN=a \"b\",O=\\c";
+    let mut user = crate::user::show::User::named(name);
+    for operation in Operation::all() {
+        for (resource, pattern) in [
+            (Resource::Cluster, ""),
+            (Resource::Topic, "*"),
+            (Resource::Topic, "a.b"),
+            (Resource::Group, " g \"h\" *"),
+            (Resource::TransactionalId, "ü"),
+        ] {
+            user.grants.push(Grant::new(name, operation, resource, pattern));
+        }
+    }
+    user.produce = Some(1_234_567);
+    let grants = user.grants.iter().cloned().collect();
+    let inventory = Inventory {
+        topics: Vec::new(),
+        queues: Vec::new(),
+        users: vec![user],
+        defaults: topics::Config::new(),
+        unseen: Vec::new(),
+    };
+    let text = Export::of(&inventory).text;
+    let read = parse(&text).expect(&text).users.remove(0);
+    assert_eq!((read.name.as_str(), read.grants, read.produce), (name, grants, Some(1_234_567)));
 }

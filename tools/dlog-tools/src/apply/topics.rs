@@ -11,12 +11,13 @@ use dlog_client::v1::{TopicDescription, TopicSummary};
 use dlog_client::{Admin, Client, Error, ErrorCode, NewTopic, TopicId};
 use dlog_core::error::ErrorReason;
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
+use dlog_core::table::PARTITIONER;
 use dlog_core::{TopicName, inherited};
 use dlog_format::deletion::DeletionJson;
 use dlog_format::{out, units};
 use std::collections::BTreeMap;
 
-type Config = BTreeMap<String, String>;
+pub type Config = BTreeMap<String, String>;
 
 /// The values that restore dlog's default. A creation takes none of them.
 const RESETS: [&str; 2] = ["", "default"];
@@ -103,12 +104,19 @@ impl Topic {
         Err(error).with_context(|| format!("{place}: can't apply topic {}", self.name))
     }
 
-    /// The settings that it will have. For a new topic, it knows only the file's.
+    /// The settings that it will have. For a new topic, it leaves out the defaults of dlog.
     pub async fn config_after(&self, admin: &Admin) -> Result<Config, Error> {
         let name = self.name.as_str();
         let described = match admin.describe_topic(name).await {
             Err(error) if error.code() == ErrorCode::UnknownTopic => {
-                return Ok(self.config.clone());
+                let defaults = cluster_defaults(admin).await?;
+                if defaults.is_none() {
+                    out::note(format!(
+                        "warning: this login may not see the cluster's defaults, so queues are \
+                         checked as if topic {name} got none"
+                    ));
+                }
+                return Ok(self.config_of_new(defaults.unwrap_or_default()));
             }
             described => described?,
         };
@@ -117,6 +125,25 @@ impl Topic {
         } else {
             admin.alter_topic(name, self.config.clone(), true).await
         }
+    }
+
+    fn config_of_new(&self, defaults: Config) -> Config {
+        let mut config = defaults;
+        if !takes_defaults(self.name.as_str(), &self.config) {
+            config.clear();
+        }
+        // A default that contradicts the topic is left out, as compaction does tiering.
+        if self.config.get("remote.storage.enable").is_some_and(|is_on| is_on == "true") {
+            config.remove("cleanup.policy");
+        }
+        for (key, value) in &self.config {
+            if RESETS.contains(&value.as_str()) {
+                config.remove(key);
+            } else if value != inherited::INHERIT {
+                config.insert(key.clone(), value.clone());
+            }
+        }
+        config
     }
 
     /// The cluster's error has no field for the setting, so each is tried by itself.
@@ -227,6 +254,21 @@ impl Topic {
     }
 }
 
+/// The defaults of `dlog cluster defaults`. `None` if the login may not see them.
+pub async fn cluster_defaults(admin: &Admin) -> Result<Option<Config>, Error> {
+    match admin.topic_defaults().await {
+        Err(error) if error.code() == ErrorCode::PermissionDenied => Ok(None),
+        // A version without defaults.
+        Err(error) if error.code() == ErrorCode::Unsupported => Ok(Some(Config::new())),
+        defaults => Ok(Some(defaults?.config)),
+    }
+}
+
+/// Tables and the schemas' topic must keep their records, so they take none of the defaults.
+pub fn takes_defaults(name: &str, own: &Config) -> bool {
+    name != "_schemas" && own.get(PARTITIONER).is_none_or(|partitioner| partitioner == "none")
+}
+
 /// A value that is the file's is right, whether the topic has inherited it or not.
 fn without_inheritance(mut config: Config) -> Config {
     config.retain(|key, _| !inherited::SETTINGS.contains(&key.as_str()));
@@ -265,7 +307,13 @@ async fn warn_of_losses(
     true
 }
 
-impl Change<'_> {
+impl<'a> Change<'a> {
+    pub fn topic(&self) -> &'a Topic {
+        match self {
+            Change::Create(topic) | Change::Alter { topic, .. } => topic,
+        }
+    }
+
     pub async fn apply(&self, client: &Client) -> Result<(), Error> {
         match *self {
             Change::Create(topic) => {

@@ -7,7 +7,7 @@ use anyhow::{Context, anyhow, ensure};
 use clap::ValueEnum;
 use dlog_client::v1::{ChangeAccessRequest, Quota};
 use dlog_client::{Client, Error};
-use dlog_core::grant::{EVERY_USER, Grant};
+use dlog_core::grant::{EVERY_USER, Grant, Operation, Resource};
 use dlog_core::text::escape;
 use dlog_format::out;
 use std::collections::BTreeSet;
@@ -23,15 +23,26 @@ const KEYS: &[&str] = &[
     "group_admin",
     "transactional_id",
     "role",
+    "grants",
     "produce",
     "consume",
     "password_env",
     "password_file",
 ];
 
+/// The keys that list patterns, with what they grant.
+pub const PATTERN_KEYS: [(&str, (Operation, Resource)); 6] = [
+    ("read", (Operation::Read, Resource::Topic)),
+    ("write", (Operation::Write, Resource::Topic)),
+    ("admin", (Operation::All, Resource::Topic)),
+    ("group", (Operation::Read, Resource::Group)),
+    ("group_admin", (Operation::All, Resource::Group)),
+    ("transactional_id", (Operation::Write, Resource::TransactionalId)),
+];
+
 #[derive(Debug)]
 pub struct User {
-    name: String,
+    pub name: String,
     pub grants: BTreeSet<Grant>,
     pub produce: Option<u64>,
     pub consume: Option<u64>,
@@ -58,8 +69,9 @@ impl User {
     /// A password's file is relative to `folder`.
     pub fn parse(entry: &Entry<'_>, folder: &Path) -> anyhow::Result<User> {
         let fields = entry.fields(KEYS)?;
-        let grants =
+        let mut grants =
             BTreeSet::from_iter(permissions(&fields)?.grants(&entry.key).iter().map(Grant::from));
+        grants.extend(fields.list("grants", |text| parse_grant(&entry.key, text))?);
         for grant in &grants {
             grant.check().map_err(|why| entry.error(format!("can't grant \"{grant}\": {why}")))?;
         }
@@ -160,6 +172,16 @@ fn permissions(fields: &Fields<'_>) -> anyhow::Result<Permissions> {
     })
 }
 
+/// Reads a grant as `dlog user describe` prints it.
+fn parse_grant(user: &str, text: &str) -> Result<Grant, &'static str> {
+    let pattern = text.splitn(3, ' ').nth(2).unwrap_or_default();
+    let mut all = Operation::all().flat_map(|operation| {
+        Resource::ALL.map(|resource| Grant::new(user, operation, resource, pattern))
+    });
+    all.find(|grant| grant.to_string() == text)
+        .ok_or("write an operation, a kind of resource and a pattern, like \"describe topic a*\"")
+}
+
 fn show_rate(bytes: u64) -> String {
     if bytes == 0 { "unset".to_owned() } else { format!("{bytes} B/s") }
 }
@@ -209,6 +231,12 @@ pub async fn compare(
         let checked = async {
             let difference =
                 user.difference(all.iter().find(|found| found.name == user.name), options)?;
+            let mut revoked = difference.change.0.revoke_grants.iter().map(Grant::from);
+            if user.name == own && revoked.any(|grant| grant.role() == Some("admin")) {
+                out::note(
+                    "warning: this login loses the role admin, and can't declare users again",
+                );
+            }
             if !difference.is_empty() {
                 security
                     .change(ChangeAccessRequest { dry_run: true, ..*difference.change.0.clone() })

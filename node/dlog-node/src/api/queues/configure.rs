@@ -7,7 +7,7 @@ use crate::api::lookup;
 use crate::auth::{Caller, Operation, Permission};
 use crate::base::errors::{invalid_argument, shutting_down};
 use crate::cluster::audit;
-use crate::cluster::queues::{definition, short_retention_ms, survey};
+use crate::cluster::queues::{definition, survey, topic_facts};
 use crate::state::groups::log_of;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::{COORDINATORS, MIB};
@@ -20,7 +20,6 @@ use dlog_groups::request::Partition;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{self, ConfigureQueueRequest, QueueDefinition, QueueMode};
 use dlog_replication::Catalogue;
-use dlog_replication::catalogue::TopicInfo;
 use dlog_replication::level::{
     LEVEL_OF_KAFKA_4_4, LEVEL_OF_LARGE_QUEUES, LEVEL_OF_LETTERS, LEVEL_OF_SCHEDULING,
 };
@@ -204,7 +203,8 @@ impl QueueApi {
                 .union(&known.topics)
                 .filter(|name| is_raised || !known.topics.contains(*name));
             all.filter_map(|name| catalogue.topic_by_name(name))
-                .try_for_each(|it| check_retention(it, &settings))?;
+                .try_for_each(|it| topic_facts(it).check_retention(settings.delay_max))
+                .map_err(invalid_argument)?;
         }
         let added = change.topics.difference(&known.topics).map(|name| id_of(&catalogue, name));
         // dlog's clients repeat the call, whereas Kafka's next heartbeat is seconds away.
@@ -361,16 +361,6 @@ impl QueueApi {
         request.user = caller.name().to_owned();
         Ok(())
     }
-}
-
-fn check_retention(topic: &TopicInfo, settings: &settings::Settings) -> Result<(), ErrorDetail> {
-    let Some(retention_ms) = short_retention_ms(topic, settings) else { return Ok(()) };
-    Err(invalid_argument(format!(
-        "topic {} has retention.ms={retention_ms}, and could delete jobs while they wait; raise \
-         that to {}, or lower --delay-max to half of it",
-        topic.name,
-        2 * settings.delay_max.as_millis(),
-    )))
 }
 
 fn names(request: &ConfigureQueueRequest, setting: &str) -> bool {

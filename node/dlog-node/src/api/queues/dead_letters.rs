@@ -8,6 +8,7 @@ use crate::api::{append, lookup};
 use crate::auth::{Operation, Permission};
 use crate::base::clock::wall_clock;
 use crate::base::errors::invalid_argument;
+use crate::cluster::queues::topic_facts;
 use crate::shard::read::{Content, PartitionReader, Wanted};
 use crate::state::context::NodeContext;
 use dlog_core::batch::decode_records;
@@ -29,15 +30,7 @@ const BURY_WITHIN: Duration = Duration::from_secs(10);
 
 /// Checks that a topic can take dead letters.
 pub(super) fn check_topic(topic: &TopicInfo) -> Result<(), ErrorDetail> {
-    let why = match () {
-        () if topic.settings.cleanup_policy().compacts() => {
-            "it is compacted, and would keep one for each key"
-        }
-        () if topic.settings.mirrors().is_some() => "it is a mirror",
-        () if topic.name.is_reserved() => "it belongs to dlog",
-        () => return Ok(()),
-    };
-    Err(invalid_argument(format!("topic {} can't take dead letters: {why}", topic.name)))
+    topic_facts(topic).check_dead_letters().map_err(invalid_argument)
 }
 
 /// Logs jobs that are finished without an accept or a copy.

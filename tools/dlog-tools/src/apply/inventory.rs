@@ -1,0 +1,130 @@
+//! [`Inventory`]: all topics, queues and users of a cluster, each with the settings in which it
+//! differs from a new one.
+
+use super::COMPARED_AT_ONCE;
+use super::topics::{Config, cluster_defaults, takes_defaults};
+use crate::backup::create::sees_all;
+use crate::user::show;
+use anyhow::Context;
+use dlog_client::queue::{QueueDescription, QueueSettings};
+use dlog_client::v1::TopicSummary;
+use dlog_client::{Admin, Client, ErrorCode};
+use dlog_core::queue::{KIND, settings};
+use dlog_core::{TopicName, copy, inherited};
+use futures_util::{StreamExt, TryStreamExt, stream};
+
+pub struct Inventory {
+    pub topics: Vec<Topic>,
+    pub queues: Vec<Queue>,
+    pub users: Vec<show::User>,
+    /// The cluster's defaults.
+    pub defaults: Config,
+    /// What the login may not see.
+    pub unseen: Vec<&'static str>,
+}
+
+pub struct Topic {
+    pub name: String,
+    pub partitions: u32,
+    pub replicas: u32,
+    /// The settings that it has a value for, also those that it has inherited.
+    pub own: Config,
+    /// The values of dlog that it has, where a new topic would get others from the cluster.
+    pub not_inherited: Config,
+    pub is_mirror: bool,
+}
+
+pub struct Queue {
+    pub description: QueueDescription,
+    /// The keys of the file whose values a new queue doesn't have.
+    pub keys: Vec<(&'static str, String)>,
+    /// Where it begins in a topic that it gains.
+    pub from: Option<String>,
+    /// The settings that have no key, and that a new queue doesn't have.
+    pub others: Config,
+}
+
+impl Inventory {
+    pub async fn read(client: &Client) -> anyhow::Result<Inventory> {
+        let admin = &client.admin();
+        let mut unseen = Vec::new();
+        if !sees_all(client).await? {
+            unseen.push("the topics and queues that it has no grant for");
+        }
+        let defaults = cluster_defaults(admin).await.context("can't read the defaults")?;
+        if defaults.is_none() {
+            unseen.push("the cluster's defaults");
+        }
+        let defaults = defaults.unwrap_or_default();
+
+        let mut listed = admin.list_topics().await.context("can't list the topics")?;
+        listed.retain(|topic| TopicName::new(&topic.name).is_ok_and(|name| !name.is_reserved()));
+        let topics = stream::iter(listed).map(|topic| Topic::read(admin, topic, &defaults));
+        let topics = topics.buffered(COMPARED_AT_ONCE).try_collect().await?;
+
+        let groups = admin.list_groups().await.context("can't list the queues")?;
+        let mut groups = dlog_jobs::without_bookkeeping(admin, groups).await;
+        groups.retain(|group| group.kind == KIND);
+        let queues = stream::iter(groups).map(|group| Queue::read(admin, group.group));
+        let queues = queues.buffered(COMPARED_AT_ONCE).try_collect().await?;
+
+        let users = match client.security().describe().await {
+            Ok(access) => show::User::all(&access),
+            Err(error) if error.code() == ErrorCode::PermissionDenied => {
+                unseen.push("the users");
+                Vec::new()
+            }
+            Err(error) => return Err(error).context("can't list the users"),
+        };
+        Ok(Inventory { topics, queues, users, defaults, unseen })
+    }
+}
+
+impl Topic {
+    async fn read(admin: &Admin, listed: TopicSummary, defaults: &Config) -> anyhow::Result<Topic> {
+        let TopicSummary { name, partitions, replicas, .. } = listed;
+        let described = admin.describe_topic(&name).await;
+        let described = described.with_context(|| format!("can't describe topic {name}"))?;
+        let is_mirror = copy::active_source(&described.config).is_some();
+        let (mut not_inherited, mut own): (Config, Config) = described
+            .config
+            .into_iter()
+            .partition(|(key, _)| described.config_defaults.contains(key));
+        own.retain(|key, _| {
+            !inherited::SETTINGS.contains(&key.as_str()) && !copy::SETTINGS.contains(&key.as_str())
+        });
+        not_inherited.retain(|key, value| {
+            takes_defaults(&name, &own) && defaults.get(key).is_some_and(|new| new != value)
+        });
+        Ok(Topic { name, partitions, replicas, own, not_inherited, is_mirror })
+    }
+}
+
+impl Queue {
+    async fn read(admin: &Admin, name: String) -> anyhow::Result<Queue> {
+        let cannot = || format!("can't describe queue {}", dlog_core::text::escape(&name));
+        let description = admin.describe_queue(&name).await.with_context(cannot)?;
+        let mut others = admin.queue_definition(&name).await.with_context(cannot)?.settings;
+
+        let mut new = Config::new();
+        for (name, value) in settings::ALL.into_iter().chain(settings::SAFE) {
+            new.insert(name.to_owned(), value.to_owned());
+        }
+        let present: QueueSettings = super::queues::settings_of(&description);
+        let stored = present.texts()?;
+        let mut keys = Vec::new();
+        for (key, setting, value) in super::queues::texts(&present) {
+            others.remove(setting);
+            if stored.get(setting) != new.get(setting) {
+                keys.extend(value.map(|value| (key, value)));
+            }
+        }
+        let from = others.remove(settings::FROM).unwrap_or_else(|| "latest".to_owned());
+        let from = (from != new[settings::FROM]).then_some(from);
+        others.retain(|name, value| {
+            settings::without_effect(name).is_none()
+                && new.get(name).is_none_or(|new| !new.eq_ignore_ascii_case(value))
+        });
+        Ok(Queue { description, keys, from, others })
+    }
+}
