@@ -35,6 +35,7 @@ impl Conditions {
         let running = BTreeSet::from_iter(states().flat_map(|state| &state.reaches).copied());
         let running = &running & &connectivity.nodes;
         let leaders = BTreeSet::from_iter(states().flat_map(|state| &state.leaders).copied());
+        let leaders = &leaders & &running;
         let condition = |node: NodeId, state: &PeerState| Condition {
             is_behind: state.is_behind,
             checks: state.checks.unwrap_or_default(),
@@ -66,5 +67,28 @@ impl Conditions {
     pub fn well(catalogue: &Catalogue) -> Conditions {
         let nodes = catalogue.nodes().map(|info| (info.node, Condition::default())).collect();
         Conditions { nodes, ..Conditions::default() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nobody_misses_a_leader_that_was_removed() {
+        let state = |nodes: &[u32]| {
+            let nodes = BTreeSet::from_iter(nodes.iter().copied().map(NodeId));
+            PeerState { reaches: nodes.clone(), leaders: nodes, ..PeerState::default() }
+        };
+        let connectivity = Connectivity {
+            node: NodeId(1),
+            own: state(&[1, 2, 3]),
+            peers: [(NodeId(2), state(&[1, 2]))].into(),
+            nodes: [NodeId(1), NodeId(2)].into(),
+        };
+        assert_eq!(
+            Conditions::of(&connectivity, false, &[]).nodes[&NodeId(2)],
+            Condition::default()
+        );
     }
 }

@@ -188,6 +188,8 @@ impl Outgoing {
             sent = self.send(queue, Packer::new(hello.level), &mut bundles) => sent?,
             why = when_woken(broken) => return Err(why.into()),
         }
+        // The node was removed, or this one stops. What it has last told must not count for ever.
+        self.links.note_down(self.node, self.priority);
         bundles.finish(notices).await;
         Ok(())
     }
