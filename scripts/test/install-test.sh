@@ -16,7 +16,7 @@ die() {
 }
 . scripts/test/bare-debian.sh
 
-packages=ca-certificates,iproute2,man-db,systemd
+packages=ca-certificates,iproute2,man-db,systemd,dbus
 with_cargo=yes
 if [ "${1:-}" = --packages ]; then
     with_cargo=
@@ -143,6 +143,31 @@ in_debian "$root" root '
     systemd-analyze verify dlog.service dlog-sql.service 2>&1 | { ! grep .; }
     unshare --net bash /srv/plain.sh
     rm /usr/local/bin/dlog /usr/local/bin/dlog-sql' || die "the tarball"
+
+# ---- A real systemd --------------------------------------------------------------------------------------------------
+
+scripts/setup.sh --nspawn
+cp scripts/test/under-systemd.sh "$root/srv/"
+# under_systemd NAME COMMAND: boots a copy of the Debian, in which the command has installed dlog.
+under_systemd() {
+    local copy=$top/booted
+    say "$1 under systemd"
+    cp -a "$root" "$copy"
+    mkdir -p "$copy/etc/dlog"
+    {
+        cat deploy/dlog.toml
+        echo 'initial_cluster = "n1=127.0.0.1:7412,n2=127.0.0.1:7212,n3=127.0.0.1:7312"'
+    } >"$copy/etc/dlog/dlog.toml"
+    printf '%s\n' '[Unit]' 'SuccessAction=poweroff' 'FailureAction=poweroff' '[Service]' 'ExecStart=/srv/under-systemd.sh' \
+        'StandardOutput=append:/srv/log' '[Install]' 'WantedBy=multi-user.target' >"$copy/etc/systemd/system/life.service"
+    in_debian "$copy" root "$2; systemctl enable dlog life"
+    timeout 600 systemd-nspawn --quiet --directory "$copy" --boot --private-network --register=no --keep-unit \
+        --console=passive --link-journal=no </dev/null || true
+    [ -e "$copy/srv/passed" ] || { tail -n 40 "$copy/srv/log" >&2; die "$1 under systemd"; }
+    rm -rf "$copy"
+}
+under_systemd "the tarball" 'tar -xzf /srv/dlog-*.tar.gz --strip-components=1 -C /usr/local'
+under_systemd "the .deb" 'rm -r /usr/local/lib/systemd; dpkg --install /srv/dlog_*.deb'
 
 # ---- cargo -----------------------------------------------------------------------------------------------------------
 

@@ -351,6 +351,11 @@ fn log_json(report: &LogReport) -> Value {
 
 /// Checks that a path is a readable directory. Never creates one.
 pub fn require_folder(path: &Path) -> anyhow::Result<()> {
+    if let Err(error) = path.metadata()
+        && error.kind() == std::io::ErrorKind::PermissionDenied
+    {
+        bail!("can't open {}: {error}", path.display());
+    }
     if !path.is_dir() {
         bail!("{} is not a directory", path.display());
     }

@@ -1,6 +1,7 @@
 //! `dlog serve`: one node, until a signal ends it.
 
 use super::variables;
+use crate::startup::notify;
 use crate::startup::serve_args::ServeArgs;
 use crate::startup::server::Server;
 use anyhow::Context;
@@ -43,8 +44,9 @@ fn serve(args: ServeArgs) -> anyhow::Result<Exit> {
     let result = runtime.block_on(async {
         let mut signals = StopSignals::listen()?;
         let name = config.node.name.clone();
+        let report = |readiness| drop(tokio::spawn(notify::report_status(readiness)));
         let server = tokio::select! {
-            server = Server::start(config) => server.with_context(|| format!("node {name} can't start"))?,
+            server = Server::start_watched(config, report) => server.with_context(|| format!("node {name} can't start"))?,
             _ = signals.stop() => return Ok(Exit::Done),
         };
         let mut is_ready = false;
@@ -53,7 +55,7 @@ fn serve(args: ServeArgs) -> anyhow::Result<Exit> {
                 ready = server.node().ready(), if !is_ready => {
                     is_ready = true;
                     if ready {
-                        crate::startup::notify::ready();
+                        notify::ready();
                     }
                 }
                 why = server.node().refused() => return end_refused(server, &why).await,

@@ -3,10 +3,11 @@
 use crate::startup::{dev_directory, listeners, ops};
 use dlog_http::settings::{HttpConfig, HttpMode};
 use dlog_metrics::Metrics;
+use dlog_node::api::Readiness;
 use dlog_node::base::config::{ClientListener, NodeConfig};
 use dlog_node::base::listen_on::ListenOn;
 use dlog_node::lifecycle::{Node, Starting};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -39,8 +40,20 @@ impl Server {
     ///
     /// # Errors
     /// Why it can't start, and what to do.
-    pub async fn start(Settings { node, http, is_dev }: Settings) -> anyhow::Result<Server> {
+    pub async fn start(settings: Settings) -> anyhow::Result<Server> {
+        Server::start_watched(settings, drop).await
+    }
+
+    /// Like [`Server::start`]. `watch` gets the node's readiness before the node waits for anything.
+    ///
+    /// # Errors
+    /// As [`Server::start`].
+    pub async fn start_watched(
+        Settings { node, http, is_dev }: Settings,
+        watch: impl FnOnce(Weak<Readiness>),
+    ) -> anyhow::Result<Server> {
         let mut starting = Starting::new(node, Metrics::new(dlog_kafka::stats::new()))?;
+        watch(Arc::downgrade(&starting.readiness));
         if is_dev {
             dev_directory::check(
                 &starting.config.data_dir,

@@ -25,6 +25,8 @@ use std::path::{Path, PathBuf};
 
 const FOLDER: &str = "recovery";
 const PLAN: &str = "recovery/plan";
+/// Where systemd keeps the directories of dynamic users. They can enter it only within a unit.
+const DYNAMIC_STATE: &str = "/var/lib/private";
 
 pub struct Directory {
     node: StoppedNode,
@@ -45,8 +47,8 @@ impl Directory {
         {
             bail!(
                 "it belongs to user {owner}, whose node couldn't use the files of root; run this \
-                 as that user: setpriv --reuid {owner} --regid {group} --clear-groups dlog recover \
-                 …"
+                 as that user: {} recover …",
+                command_as_owner(path, owner, group)
             );
         }
         let identity = if is_frozen(path) {
@@ -204,4 +206,23 @@ impl Directory {
 
 fn is_frozen(path: &Path) -> bool {
     path.join(FROZEN_FILE).exists() && !path.join(IDENTITY_FILE).exists()
+}
+
+/// The command that runs this program as the owner of a data directory.
+fn command_as_owner(path: &Path, owner: u32, group: u32) -> String {
+    let real = path.canonicalize().unwrap_or_default();
+    let Some(unit) = real.strip_prefix(DYNAMIC_STATE).ok().and_then(|below| below.iter().next())
+    else {
+        return format!("setpriv --reuid {owner} --regid {group} --clear-groups dlog");
+    };
+    let unit = unit.to_string_lossy();
+    let mut command = format!(
+        "systemd-run --pipe --wait -p DynamicUser=yes -p User={unit} -p StateDirectory={unit} -p \
+         StateDirectoryMode=0700 -p UMask=0077"
+    );
+    if Path::new(DYNAMIC_STATE).join(format!("{unit}-journal")).is_dir() {
+        command += &format!(" -p StateDirectory={unit}-journal");
+    }
+    let program = std::env::current_exe().unwrap_or_else(|_| "dlog".into());
+    format!("{command} {}", program.display())
 }
