@@ -40,14 +40,23 @@ def lint(values: Object) -> None:
     helm("lint", "--strict", CHART, *options(values))
 
 
-def render(values: Object) -> dict[str, Object]:
-    """The chart's objects, by "Kind/name"."""
+def parse_yaml(text: str) -> list[Object]:
     with tempfile.TemporaryDirectory() as name:
         converter = Path(name)
         (converter / "Chart.yaml").write_text("{apiVersion: v2, name: converter, version: 1.0.0}")
-        (converter / "input").write_text(helm("template", RELEASE, CHART, *options(values)))
+        (converter / "input").write_text(text)
         (converter / "templates").mkdir()
         (converter / "templates/output.yaml").write_text(TO_JSON)
         lines = helm("template", converter).splitlines()
-    objects = [json.loads(line) for line in lines if line.startswith("{")]
+    return [json.loads(line) for line in lines if line.startswith("{")]
+
+
+def render(values: Object, chart: Path = CHART) -> dict[str, Object]:
+    """The chart's objects, by "Kind/name"."""
+    objects = parse_yaml(helm("template", RELEASE, chart, *options(values)))
     return {f"{each['kind']}/{each['metadata']['name']}": each for each in objects}
+
+
+def notes(values: Object) -> str:
+    """What Helm prints after an installation."""
+    return helm("install", "--dry-run=client", RELEASE, CHART, *options(values)).split("NOTES:")[1]

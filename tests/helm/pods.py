@@ -63,11 +63,18 @@ class Pods:
         assert ".svc" not in text, f"no pod has this name: {text}"
         return text
 
+    def files_of(self, volume: Object) -> dict[str, str]:
+        if "configMap" in volume:
+            return self.objects[f"ConfigMap/{volume['configMap']['name']}"]["data"]
+        annotations = self.spec["template"]["metadata"]["annotations"]
+        items = volume["downwardAPI"]["items"]
+        return {item["path"]: annotations[item["fieldRef"]["fieldPath"].split("'")[1]] for item in items}
+
     def mount(self, volume: Object, target: Path, address: str) -> None:
         if "emptyDir" in volume:
             return
-        if "configMap" in volume:
-            for name, text in self.objects[f"ConfigMap/{volume['configMap']['name']}"]["data"].items():
+        if "projected" not in volume:
+            for name, text in self.files_of(volume).items():
                 (target / name).write_text(self.resolve(text).replace("0.0.0.0:", f"{address}:"))
             return
         for source in volume["projected"]["sources"]:
@@ -84,7 +91,8 @@ class Pods:
         [container] = pod["containers"]
         volumes = {volume["name"]: volume for volume in pod.get("volumes", [])}
         claims = [claim["metadata"]["name"] for claim in workload.get("volumeClaimTemplates", [])]
-        targets = {}
+        targets = {"/dev/shm": self.folder / name / "shm"}
+        targets["/dev/shm"].mkdir(parents=True, exist_ok=True)
         for mount in container.get("volumeMounts", []):
             is_shared = "persistentVolumeClaim" in volumes.get(mount["name"], {})
             target = targets[mount["mountPath"]] = self.folder / ("shared" if is_shared else name) / mount["name"]
@@ -97,7 +105,7 @@ class Pods:
             [mounted] = [mounted for mounted in targets if Path(path[0]).is_relative_to(mounted)]
             return str(targets[mounted] / Path(path[0]).relative_to(mounted))
 
-        environment: dict[str, str] = {}
+        environment = {"PATH": f"{Path(DLOG).parent}:{os.defpath}"}
 
         def expand(text: str) -> str:
             text = re.sub(r"\$\((\w+)\)", lambda variable: environment[variable[1]], text)
@@ -125,9 +133,8 @@ class Pods:
     def start(self, ordinal: int, workload: str = "StatefulSet/dlog") -> None:
         command, environment = self.prepare(f"dlog-{ordinal}", self.objects[workload]["spec"])
         command = [word.replace("=0.0.0.0:", f"={self.address(ordinal)}:") for word in command]
-        assert command[0] == "dlog"
         with open(self.folder / f"dlog-{ordinal}.log", "ab") as log:
-            self.processes[ordinal] = subprocess.Popen(command, executable=DLOG, env=environment, stderr=log)
+            self.processes[ordinal] = subprocess.Popen(command, env=environment, stderr=log)
 
     def stop(self, ordinal: int) -> int:
         """Deletes a pod, and returns its exit code."""
@@ -168,7 +175,6 @@ class Pods:
 
     def run_job(self, name: str) -> subprocess.CompletedProcess[str]:
         command, environment = self.prepare(name, self.objects[f"Job/{name}"]["spec"])
-        environment["PATH"] = f"{Path(DLOG).parent}:{os.defpath}"
         return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=3 * DEADLINE)
 
     def behind(self, service: str) -> tuple[str, int]:

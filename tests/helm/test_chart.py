@@ -7,7 +7,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from chart import CHART, HelmError, Object, lint, render
+from chart import CHART, HelmError, Object, helm, lint, notes, parse_yaml, render
 from pods import DEADLINE, DLOG, Pods, wait_until
 
 # Takes the other branch of each optional part.
@@ -39,6 +39,7 @@ SWITCHES = [
     "admin.enabled",
     "sql.enabled",
     "antiAffinity.required",
+    "apply.confirm",
 ]
 
 
@@ -91,6 +92,28 @@ class Rendering(unittest.TestCase):
         self.assertEqual(template({"initialNodes": 0}), default)
         self.assertNotEqual(template({"settings.http": "api"}), default)
 
+    def test_a_setting_that_is_null_is_left_out(self) -> None:
+        self.assertEqual(render({"settings": {"disk_reserve": None}}), render({}))
+
+    def test_a_version_with_a_commit_gives_valid_labels(self) -> None:
+        with tempfile.TemporaryDirectory() as folder:
+            helm("package", CHART, "--version", "1.0.0+" + "0a" * 40, "--destination", folder)
+            [package] = Path(folder).iterdir()
+            for each in render({}, package).values():
+                self.assertRegex(each["metadata"]["labels"]["helm.sh/chart"], r"^dlog-1\.0\.0_\w{52}$")
+
+    def test_the_notes_warn_of_unknown_values_and_only_of_those(self) -> None:
+        self.assertNotIn("WARNING", notes(CUSTOM))
+        said = notes({"replica": 5, "persistence.storageClassName": "fast", "tls.publicSecrets": "x"})
+        self.assertIn("ignores them: replica, persistence.storageClassName, tls.publicSecrets.", said)
+        self.assertIn("512Mi or more", notes({"resources.limits.memory": "128Mi"}))
+        self.assertIn("form no new cluster", notes({"initialNodes": 0}))
+
+    def test_the_manuals_values_are_known(self) -> None:
+        page = (CHART.parents[2] / "docs/operating/kubernetes.md").read_text()
+        for values in parse_yaml("\n---\n".join(re.findall(r"```yaml\n(.*?)```", page, re.DOTALL))):
+            self.assertNotIn("ignores them", notes(values | {"image.repository": "dlog"}))
+
     def test_optional_values_reach_the_pod(self) -> None:
         objects = render(CUSTOM)
         nodes = objects["StatefulSet/dlog"]["spec"]
@@ -112,6 +135,7 @@ class Rendering(unittest.TestCase):
             ({"image.repository": ""}, "image.repository"),
             ({"replicas": 1}, "initialNodes is greater"),
             ({"replicas": 1, "initialNodes": 0}, "set initialNodes to 1"),
+            ({"removePods": ["dlog-2"]}, "removePods names dlog-2, which stays"),
             ({"tier.url": "history"}, "tier.url"),
             ({"tier.url": "file:///mnt/history"}, "tier.existingClaim"),
             ({"tier.credentials": "keys"}, "tier.credentials"),
@@ -262,7 +286,7 @@ class Running(unittest.TestCase):
     def test_a_single_node_accepts_writes(self) -> None:
         self.install({"insecure": True, "replicas": 1, "initialNodes": 1})
         # On loopback a node would accept writes without the setting.
-        self.assertIn("single = true", self.pods.objects["ConfigMap/dlog"]["data"]["dlog-0.toml"])
+        self.assertIn("single = true", self.pods.spec["template"]["metadata"]["annotations"]["dlog/settings-0"])
         self.pods.start(0)
         self.pods.wait_until_ready()
         self.admin("topic", "create", "orders")

@@ -94,6 +94,7 @@ class Rendering(unittest.TestCase):
         objects = render({"apply": APPLY})
         self.assertEqual(objects["StatefulSet/dlog"], render({})["StatefulSet/dlog"])
         self.assertNotIn("--yes", json.dumps(objects["Job/dlog-apply"]))
+        self.assertIn("--yes", json.dumps(render({"apply": APPLY | {"confirm": True}})["Job/dlog-apply"]))
         self.assertNotIn("Job/dlog-apply", render({"apply": APPLY, "maintenance": True}))
 
     def test_a_pod_without_a_zone_does_not_start(self) -> None:

@@ -1,4 +1,4 @@
-# docs/operating/kubernetes.md describes how to install, upgrade and scale a cluster.
+# docs/operating/kubernetes.md describes how to install and operate a cluster.
 
 image:
   # Required: the image that you built from deploy/Dockerfile, without its tag.
@@ -10,6 +10,8 @@ imagePullSecrets: []
 
 # The number of nodes. Decommission a node before you lower it.
 replicas: 3
+# The chart refuses fewer replicas than there are, unless this names the pods that go, like [dlog-3].
+removePods: []
 
 # The first pods, this many, form a new cluster. All others join it. Don't raise this when you add
 # nodes. Set it to 0 once the cluster exists, so that a pod with an empty volume always joins.
@@ -49,8 +51,12 @@ listeners: []
 #    # Also optional: bootstrapNodePort, externalTrafficPolicy, loadBalancerClass, loadBalancerSourceRanges.
 
 # A Job gives these to `dlog apply` after each installation and upgrade; see docs/operating/apply.md.
-# It uses admin.loginSecret, and never deletes records or adds partitions.
+# It uses admin.loginSecret.
 apply:
+  # Pass --yes: allow changes that delete records, add partitions, or cut the delays of jobs short.
+  confirm: false
+  # How long it waits for a healthy cluster before it tries anyway. Keep it below Helm's --timeout.
+  wait: 2m
   # For example {orders: {partitions: 6, config: {retention.ms: 7d}}, events: {}}.
   topics: {}
   # For example {mailer: {topics: [orders]}}.
@@ -64,6 +70,8 @@ admin:
   enabled: true
   # The Secret with the key admin.login. The default is NAME-admin. Not used with `insecure`.
   loginSecret: ""
+  # A PersistentVolumeClaim for backups, which the pod mounts at /backup.
+  backupClaim: ""
 
 sql:
   # Run `dlog sql serve` behind the Service NAME-sql: PostgreSQL's protocol on 7414, Flight on 7415.

@@ -9,6 +9,12 @@ metadata:
   {{- include "dlog.metadata" . | nindent 2 }}
 spec:
   replicas: 1
+  {{- if .Values.admin.backupClaim }}
+  # The old pod must release the volume first.
+  strategy:
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
+  {{- end }}
   selector:
     matchLabels:
       app.kubernetes.io/name: dlog-admin
@@ -45,10 +51,20 @@ spec:
             limits: {memory: 256Mi}
           securityContext:
             {{- include "dlog.containerSecurity" . | nindent 12 }}
-          {{- if not .Values.insecure }}
+          {{- if or (not .Values.insecure) .Values.admin.backupClaim }}
           volumeMounts:
+            {{- if not .Values.insecure }}
             - {name: login, mountPath: /etc/dlog/login, readOnly: true}
+            {{- end }}
+            {{- if .Values.admin.backupClaim }}
+            - {name: backup, mountPath: /backup}
+            {{- end }}
       volumes:
+        {{- if not .Values.insecure }}
         - {{ include "dlog.loginVolume" . | indent 10 | trim }}
+        {{- end }}
+        {{- with .Values.admin.backupClaim }}
+        - {name: backup, persistentVolumeClaim: {claimName: {{ quote . }}}}
+        {{- end }}
           {{- end }}
 {{- end }}

@@ -23,7 +23,7 @@ data:
     {{- include "dlog.toml" (list "" (omit $object "passwordSecret")) | replace "\n" "\n    " }}
     {{- end }}
     {{- end }}
-{{- if not .Values.maintenance }}
+{{- if not (include "dlog.applyIsPostponed" .) }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -34,9 +34,13 @@ metadata:
     helm.sh/hook: post-install,post-upgrade
     # The Job stays until the next one, so that its log can be read.
     helm.sh/hook-delete-policy: before-hook-creation
+    helm.sh/hook-output-log-policy: hook-failed
 spec:
-  backoffLimit: 2
+  # `dlog apply` retries what can pass, so a failure is a refusal or a timeout.
+  backoffLimit: 0
   activeDeadlineSeconds: 1800
+  # Helm leaves hooks behind when it uninstalls.
+  ttlSecondsAfterFinished: 604800
   template:
     metadata:
       labels:
@@ -58,10 +62,24 @@ spec:
           image: {{ include "dlog.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           # It goes on in a cluster that stays degraded, or one lost node would fail every upgrade.
+          # After exit code 3, a second run finds out what was changed.
           command:
             - sh
             - -c
-            - dlog cluster health --wait --timeout 2m; exec dlog apply --timeout 5m /etc/dlog/apply/apply.toml
+            - |
+              dlog cluster health --wait --timeout {{ $apply.wait | default "2m" }}
+              dlog "$@"
+              code=$?
+              [ $code = 3 ] || exit $code
+              exec dlog "$@"
+            - sh
+          args:
+            - apply
+            - --timeout=2m
+            {{- if $apply.confirm }}
+            - --yes
+            {{- end }}
+            - /etc/dlog/apply/apply.toml
           env:
             - {name: DLOG_SERVER, value: {{ include "dlog.servers" . }}}
             {{- if not .Values.insecure }}

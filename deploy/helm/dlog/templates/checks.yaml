@@ -7,6 +7,7 @@
 {{- $_ := set $switches "admin.enabled" (.Values.admin).enabled }}
 {{- $_ := set $switches "sql.enabled" (.Values.sql).enabled }}
 {{- $_ := set $switches "antiAffinity.required" (.Values.antiAffinity).required }}
+{{- $_ := set $switches "apply.confirm" (.Values.apply).confirm }}
 {{- range $key, $value := $switches }}
 {{- if and $value (not (has (toString $value | lower) (list "true" "yes" "on" "1"))) }}
 {{- $problem := printf "%s is %s, but must be true or false, without quotes" $key (toJson $value) }}
@@ -17,6 +18,27 @@
 {{- end }}
 {{- fail (printf "%s. Earlier charts took this value for true" $problem) }}
 {{- end }}
+{{- end }}
+
+{{- /* Old values can return unasked, as with --reuse-values after an upgrade that has failed. */}}
+{{- $replicas := int .Values.replicas }}
+{{- $named := .Values.removePods | default list }}
+{{- $live := int ((lookup "apps/v1" "StatefulSet" .Release.Namespace $name).spec).replicas }}
+{{- $going := list }}
+{{- $isNamed := true }}
+{{- range $i := until (int (max $live $replicas)) }}
+{{- $pod := printf "%s-%d" $name $i }}
+{{- if ge $i $replicas }}
+{{- $going = append $going $pod }}
+{{- $isNamed = and $isNamed (has $pod $named) }}
+{{- else if has $pod $named }}
+{{- fail (printf "removePods names %s, which stays with %d replicas: take it out" $pod $replicas) }}
+{{- end }}
+{{- end }}
+{{- if not $isNamed }}
+{{- $problem := printf "replicas is %d, and would remove %s of the %d pods that run" $replicas (join ", " $going) $live }}
+{{- $next := printf "or decommission those nodes and add --set 'removePods={%s}'" (join "," $going) }}
+{{- fail (printf "%s. Set replicas to %d, %s" $problem $live $next) }}
 {{- end }}
 
 {{- if .Values.insecure }}

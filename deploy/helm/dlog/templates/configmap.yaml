@@ -1,5 +1,4 @@
 {{- $name := include "dlog.name" . }}
-{{- $domain := include "dlog.domain" . }}
 {{- $replicas := int .Values.replicas }}
 {{- $initial := int .Values.initialNodes }}
 {{- if gt $initial $replicas }}
@@ -8,17 +7,10 @@
 {{- if and (eq $replicas 1) (eq $initial 0) }}
 {{- fail "a single node has no cluster to join: set initialNodes to 1" }}
 {{- end }}
-{{- $members := list }}
-{{- $peers := list }}
-{{- range $i := until $replicas }}
-{{- $peer := printf "%s-%d.%s:7412" $name $i $domain }}
-{{- $peers = append $peers $peer }}
-{{- if lt $i $initial }}
-{{- $members = append $members (printf "%s-%d=%s" $name $i $peer) }}
-{{- end }}
-{{- end }}
-# One configuration file for each pod, because all pods share their arguments, but only the first
-# ones form the cluster.
+{{- $live := (lookup "v1" "ConfigMap" .Release.Namespace $name).data | default dict }}
+# One file for each pod, because all pods share their arguments, but only the first ones form the
+# cluster. A pod reads only the first line, which must reach it without a restart. The other lines
+# are for pods that a chart before 0.9 has made.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -27,31 +19,14 @@ metadata:
 data:
   {{- range $i := until $replicas }}
   {{- $pod := printf "%s-%d" $name $i }}
-  {{ $pod }}.toml: |
-    {{- if lt $i $initial }}
-    initial_cluster = {{ join "," $members | quote }}
-    {{- else }}
-    join = {{ without $peers (index $peers $i) | join "," | quote }}
-    {{- end }}
-    {{- if eq $replicas 1 }}
-    single = true
-    {{- end }}
-    {{- with $.Values.listeners }}
-    {{- $listen := list (printf "%s:7411" $.Values.listenAddress) }}
-    {{- $advertise := list (printf "%s.%s:7411" $pod $domain) }}
-    {{- range . }}
-    {{- $protocol := ternary (printf "%s://" .protocol) "" (has .protocol (list "SASL_PLAINTEXT" "PLAINTEXT")) }}
-    {{- $listen = append $listen (printf "%s%s:%d" $protocol $.Values.listenAddress (int .port)) }}
-    {{- /* checks.yaml refuses too few hosts. */}}
-    {{- if lt $i (len .hosts) }}
-    {{- $advertise = append $advertise (include "dlog.publicAddress" (list . (index .hosts $i))) }}
-    {{- end }}
-    {{- end }}
-    listen = {{ toJson $listen }}
-    advertise = {{ toJson $advertise }}
-    {{- end }}
-    {{- $own := get $.Values.podSettings $pod | default dict }}
-    {{- range $key, $value := mergeOverwrite (deepCopy $.Values.settings) $own }}
-    {{ $key }} = {{ toRawJson $value }}
-    {{- end }}
+  {{- $file := print $pod ".toml" }}
+  {{- $settings := include "dlog.settings" (list $ $i) }}
+  {{- /* Such a pod keeps the settings that fit its arguments and its image. */}}
+  {{- with (lookup "v1" "Pod" $.Release.Namespace $pod).metadata }}
+  {{- if and (hasKey $live $file) (not (hasKey (.annotations | default dict) (print "dlog/settings-" $i))) }}
+  {{- $settings = regexReplaceAll "^.*" (get $live $file | trim) "" }}
+  {{- end }}
+  {{- end }}
+  {{ $file }}: |
+    {{- print (include "dlog.membersLine" (list $ $i)) $settings | nindent 4 }}
   {{- end }}

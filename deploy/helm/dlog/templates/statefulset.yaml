@@ -28,14 +28,10 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       annotations:
-        # A node reads its settings only when it starts. A changed member list needs no restart.
-        checksum/settings: {{ list .Values.settings .Values.podSettings | toJson | sha256sum | quote }}
-        {{- with .Values.listeners }}
-        {{- $addresses := list }}
-        {{- range . }}
-        {{- $addresses = append $addresses (list .port .hosts .protocol) }}
-        {{- end }}
-        checksum/listeners: {{ toJson $addresses | sha256sum | quote }}
+        # The settings are part of the pod. From a ConfigMap, a container that merely restarts would
+        # get new ones, with its old arguments and its old image.
+        {{- range $i := until (int .Values.replicas) }}
+        dlog/settings-{{ $i }}: {{ print (include "dlog.settings" (list $ $i) | trim) "\n" | toJson }}
         {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
@@ -104,11 +100,21 @@ spec:
           # As process 1, sleep itself would ignore SIGTERM.
           command: [sh, -c, "trap exit TERM; sleep infinity & wait"]
           {{- else }}
-          command: [dlog]
+          command:
+            - sh
+            - -ec
+            # Every pod can write to /dev/shm, whereas an emptyDir would stop `kubectl drain`.
+            - |
+              {
+                head -n 1 /etc/dlog/config/$(POD_NAME).toml
+                cat /etc/dlog/settings/$(POD_NAME).toml
+              } >/dev/shm/dlog.toml
+              exec "$0" "$@"
+            - dlog
           args:
             - serve
             - --name=$(POD_NAME)
-            - --config=/etc/dlog/config/$(POD_NAME).toml
+            - --config=/dev/shm/dlog.toml
             # A directory of its own, since the root of a volume belongs to root.
             - --data-dir=/var/lib/dlog/data
             {{- if .Values.persistence.journalSize }}
@@ -185,6 +191,7 @@ spec:
             - {name: journal, mountPath: /var/lib/dlog-journal}
             {{- end }}
             - {name: config, mountPath: /etc/dlog/config, readOnly: true}
+            - {name: settings, mountPath: /etc/dlog/settings, readOnly: true}
             {{- if not .Values.insecure }}
             # Not with subPath: Kubernetes wouldn't update renewed certificates.
             - {name: tls, mountPath: /etc/dlog/tls, readOnly: true}
@@ -196,6 +203,13 @@ spec:
         - name: config
           configMap:
             name: {{ $name }}
+        - name: settings
+          downwardAPI:
+            items:
+              {{- range $i := until (int .Values.replicas) }}
+              - path: {{ $name }}-{{ $i }}.toml
+                fieldRef: {apiVersion: v1, fieldPath: "metadata.annotations['dlog/settings-{{ $i }}']"}
+              {{- end }}
         {{- if $hasFolder }}
         - name: tier
           persistentVolumeClaim:
@@ -210,6 +224,8 @@ spec:
               {{- range $i := until (int .Values.replicas) }}
               - secret:
                   name: {{ $.Values.tls.secretPrefix | default (printf "%s-tls" $name) }}-{{ $i }}
+                  # A pod needs only its own, and its node doesn't start without that.
+                  optional: true
                   items:
                     {{- range $file := list "ca.crt" "tls.crt" "tls.key" }}
                     - {key: {{ $file }}, path: {{ $name }}-{{ $i }}/{{ $file }}}
@@ -230,7 +246,9 @@ spec:
               {{- end }}
         {{- end }}
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
@@ -241,7 +259,9 @@ spec:
           requests:
             storage: {{ .Values.persistence.size }}
     {{- if .Values.persistence.journalSize }}
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: journal
       spec:
         accessModes: [ReadWriteOnce]
