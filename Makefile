@@ -115,6 +115,9 @@ deploy-test: build sql ## test the Helm chart, and deploy/docker-compose.yml if 
 	@scripts/test/helm-test.sh
 	@scripts/test/compose-test.sh
 
+kubernetes: build ## run the manual's recipes on a real Kubernetes (needs root; see tests/helm/README.md)
+	@scripts/test/kubernetes.sh
+
 crates: ## package the client's crates and compile the packaged sources
 	@scripts/test/crates-test.sh
 

@@ -11,6 +11,8 @@
 #   scripts/setup.sh --faults    what the tests that break networks, disks and clocks need instead
 #   scripts/setup.sh --java      what the tests with Java's clients need instead (a JDK and Maven)
 #   scripts/setup.sh --debootstrap  what making a bare Debian needs instead
+#   scripts/setup.sh --nspawn    what booting it needs instead
+#   scripts/setup.sh --kubernetes   what tests/helm/kube.sh and its images need of Debian
 #   scripts/setup.sh --ci        all that .ci/run needs beside a build, a Docker engine and nginx included
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -100,6 +102,18 @@ look_for() {
         need mvn maven
         ;;
     debootstrap) need debootstrap debootstrap ;;
+    nspawn) need systemd-nspawn systemd-container ;;
+    kubernetes)
+        need containerd containerd
+        need runc runc
+        need nft nftables
+        need ip iproute2
+        need pgrep procps
+        need openssl openssl
+        [ -x /usr/lib/cni/ptp ] || missing+=(containernetworking-plugins)
+        timeout 20 docker info >/dev/null 2>&1 || need dockerd docker.io
+        docker compose version >/dev/null 2>&1 || need docker-compose docker-compose
+        ;;
     ci)
         local part
         for part in python clients browser package faults java debootstrap; do look_for $part; done
@@ -175,6 +189,8 @@ package) reason="making a .deb" ;;
 faults) reason="breaking networks, disks and clocks" ;;
 java) reason="running Java's clients" ;;
 debootstrap) reason="making a bare Debian" ;;
+kubernetes) reason="running a Kubernetes" ;;
+nspawn) reason="booting a Debian" ;;
 ci) reason="CI" ;;
 *)
     say "unknown option $1"

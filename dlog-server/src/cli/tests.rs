@@ -49,6 +49,8 @@ const CONTRACT: &[&str] = &[
     "dlog offsets t u --at -1h30m",
     "dlog topic ls",
     "dlog apply file --dry-run --yes --reset-passwords",
+    "dlog apply file --dry-run --exact",
+    "dlog apply --export",
     "dlog consume t --group g -F",
     "dlog group ls -o json",
     "dlog group describe g h --members",
@@ -134,6 +136,9 @@ fn nonsense_and_what_is_not_built_is_refused() {
         "dlog topic create ..",
         "dlog topic create t --partitions 0",
         "dlog topic create t --config novalue",
+        "dlog apply",
+        "dlog apply file --export",
+        "dlog apply file --exact",
         "dlog topic alter t",
         "dlog topic alter --config a=b",
         "dlog topic alter t --partitions 0",
@@ -217,18 +222,20 @@ fn only_commands_that_wait_take_a_timeout_of_days() {
     assert!(waiting >= 8, "{waiting}");
 }
 
-/// No other test runs these commands, since they need Kubernetes.
+/// Only `make kubernetes` runs these commands.
 #[test]
 fn the_manuals_commands_in_pods_parse() {
     let pages = [
         include_str!("../../../docs/operating/kubernetes.md"),
+        include_str!("../../../docs/operating/kubernetes-operations.md"),
         include_str!("../../../docs/operating/disasters.md"),
     ];
     let text = pages.concat().replace("\\\n", " ");
     let mut parsed = 0;
     for line in text.lines().filter(|line| line.contains("kubectl exec")) {
         let Some((_, rest)) = line.split_once(" -- ") else { continue };
-        let command = rest.split(['|', '>', '`']).next().unwrap_or(rest).replace('\'', "");
+        let command = rest.split(['|', '&', '>', '`']).next().unwrap_or(rest).replace('\'', "");
+        let command = command.replace("$pod", "dlog-0");
         if let Err(error) = Cli::try_parse_from(command.split_whitespace()) {
             panic!("{line}: {error}");
         }
