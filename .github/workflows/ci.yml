@@ -31,7 +31,7 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
 
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: ${{ runner.temp }}/cache
           key: ci-${{ matrix.stage }}-${{ hashFiles('Cargo.*', 'sql/Cargo.*', 'scripts/**', 'tests/interop/requirements*') }}
@@ -46,7 +46,7 @@ jobs:
             /cache/dlog-ci/tree/scripts/build/prune.sh --always
             rm -rf /cache/dlog/engine /cache/dlog-ci/tree/.git /cache/dlog-ci/tree/target/debug/dlog-sql
 
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: failure()
         with:
           name: steps-${{ matrix.stage }}

@@ -74,7 +74,7 @@ jobs:
             ${{ matrix.before }}
             make ${{ matrix.target }} ${{ matrix.with }}
 
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: failure()
         with:
           name: logs-${{ matrix.target }}
@@ -84,3 +84,26 @@ jobs:
             target/kafka/*.log
             target/history.jsonl
             target/debug/cluster-tests/**/*.stderr
+
+  kubernetes:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+
+      - name: Build this version and the last release
+        uses: ./.github/actions/debian
+        with:
+          run: make build && cp "$(scripts/build/released.sh)" target/dlog-released
+
+      # kind needs the runner's own engine. The runner has kind, a JDK and Maven.
+      - name: Run the manual's recipes
+        env:
+          DLOG_KUBERNETES: kind
+          DLOG_RELEASED: target/dlog-released
+        run: |
+          sudo sysctl fs.inotify.max_user_instances=1024 fs.inotify.max_user_watches=524288
+          scripts/test/kubernetes.sh

@@ -47,7 +47,8 @@ jobs:
           - { arch: amd64, runner: ubuntu-24.04 }
           - { arch: arm64, runner: ubuntu-24.04-arm }
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 120
+    # A private repository's runners have two cores, on which the optimised builds alone take 100 minutes.
+    timeout-minutes: 360
     env:
       ARCH: ${{ matrix.arch }}
     steps:
@@ -76,7 +77,7 @@ jobs:
           docker exec dev ls /usr/share/doc/dlog/{LICENSE,THIRD-PARTY.gz}
           docker save "dlog:$ARCH" >"target/package/image-$ARCH.tar"
 
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: packages-${{ matrix.arch }}
           path: target/package
@@ -89,7 +90,7 @@ jobs:
       contents: write
       packages: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with:
           pattern: packages-*
           merge-multiple: true

@@ -9,8 +9,11 @@ inputs:
 runs:
   using: composite
   steps:
+    # A runner promises only 14 GB, and a build with its tests needs more. Nothing here uses these.
+    - shell: bash
+      run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/local/.ghcup /opt/hostedtoolcache/CodeQL
     # The tests install SeaweedFS with it.
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
     # Privileged, because the tests create network namespaces and start a Docker engine. Those of tiered storage keep
     # several GB in /dev/shm. Without LANG, Java 17 reads its sources and arguments as ASCII.
     - shell: bash
