@@ -4,6 +4,7 @@
 use super::age::Age;
 use super::budget::Budget;
 use super::framing::Received;
+use super::pace::Pace;
 use super::pipeline::Pipeline;
 use super::request::{EncodedResponse, Fault, Parsed, Request, answer_in_first_version};
 use super::sasl::{self, Login, check_still_valid};
@@ -62,6 +63,7 @@ pub struct Connection {
     session: Session,
     login: Login,
     age: Arc<Age>,
+    pace: Arc<Pace>,
     /// Whether the client has closed the connection. The requests that it sent before are still
     /// handled, without answers.
     is_closed: bool,
@@ -77,6 +79,7 @@ impl Connection {
             info,
             slot,
             age,
+            pace: Arc::default(),
             session: Session::default(),
             login: Login::default(),
             is_closed: false,
@@ -317,7 +320,18 @@ impl Connection {
         if self.is_closed && dispatch::only_reads(request.key()) {
             return Ok(None);
         }
-        self.dispatch(broker, request).await
+        if !Pace::applies_to(request.key()) {
+            return self.dispatch(broker, request).await;
+        }
+        let arrived = Instant::now();
+        broker.pace = Some(Arc::clone(&self.pace));
+        let answer = Box::pin(self.dispatch(broker, request)).await?;
+        let hold = self.pace.hold(arrived, Instant::now());
+        // A held answer would delay those of later requests, so their arrival ends the hold.
+        if !hold.is_zero() && self.stream.buffer().is_empty() {
+            let _ = tokio::time::timeout(hold, self.stream.get_ref().tcp().peek(&mut [0])).await;
+        }
+        Ok(answer)
     }
 
     fn api_versions(

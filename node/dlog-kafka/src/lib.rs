@@ -45,6 +45,7 @@ mod list_offsets;
 mod metadata;
 mod newer_versions;
 mod order;
+mod pace;
 mod partitions;
 mod passwords;
 mod pipeline;
@@ -99,6 +100,8 @@ pub struct Broker {
     caller: Caller,
     /// The age of the request's connection, which sets this in its own clone.
     age: Arc<Age>,
+    /// The refusals of that connection, while it answers a request that may be held.
+    pace: Option<Arc<pace::Pace>>,
 }
 
 impl Broker {
@@ -117,6 +120,7 @@ impl Broker {
         ));
         let share_sessions = queues::sessions::Sessions::default();
         Broker {
+            pace: None,
             caller: Caller::anonymous(context.auth()),
             context,
             closing,
@@ -199,5 +203,10 @@ impl Broker {
     /// Counts an error that a client gets. The code 0 is no error.
     fn count_error(&self, key: ApiKey, error: i16) {
         stats::count_error(&self.context().metrics().kafka, key, error);
+        if error != 0
+            && let Some(pace) = &self.pace
+        {
+            pace.note_refusal();
+        }
     }
 }
