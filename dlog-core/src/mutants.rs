@@ -112,6 +112,8 @@ mutants! {
     GapUnflagged "gap-unflagged" "A replica forgets that a copy has left a gap in its log."
     GrantBeforeRelease "grant-before-release" "A partition is granted before its last owner has \
          released it."
+    GrantBeforeClassicRelease "grant-before-classic-release" "A partition is granted before a \
+         classic member of a shared group has released it."
     CommitOfAnyEpoch "commit-of-any-epoch" "A member of a shared group may commit with any epoch."
 
     // Queues.

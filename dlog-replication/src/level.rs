@@ -187,6 +187,8 @@ pub const LEVEL_OF_LOCK_RESTS: u32 = 10;
 /// The level from which queues hold a million waiting jobs, store why those have failed, hurry
 /// them, and are restored with them.
 pub const LEVEL_OF_LARGE_QUEUES: u32 = 10;
+/// The level from which a shared group may have members of the classic protocol.
+pub const LEVEL_OF_MIXED_GROUPS: u32 = 10;
 /// The level from which every leader knows all reasons of [`Fitness`](crate::leadership::Fitness).
 pub const LEVEL_OF_FITNESS: u32 = 10;
 /// The level from which the planner spreads the leaders of each topic.

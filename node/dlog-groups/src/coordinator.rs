@@ -1,14 +1,16 @@
 //! [`Coordinator`]: all groups and transactional ids of one log.
 
 mod expiry;
+mod mixing;
 mod offsets;
 mod queueing;
 mod sharing;
 
 use crate::changes::Change;
+use crate::consumer_format;
 use crate::error::GroupError;
 use crate::group::{Answers, Caller, Group, SOLE_READER};
-use crate::machine::{Environment, Machine, Now, StateView};
+use crate::machine::{Environment, Machine, Now, StateView, Topics};
 use crate::queue::{self, Queue};
 use crate::request::{
     Answer, CONSUMER, Join, Leaver, Listed, Membership, NAME_BYTES_MAX, Outcome, Partition,
@@ -17,11 +19,11 @@ use crate::request::{
 use crate::shared::SharedGroup;
 use crate::staging::Staging;
 use crate::state::{GROUPS, GroupValue, group_key, offset_key, offsets_prefix};
-use crate::subscription;
 use crate::transactions::{self, Transactions};
 use dlog_core::MonotonicTime;
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The runs of about 150,000 jobs.
@@ -39,6 +41,11 @@ pub struct Coordinator<C, const EPOCH_MAX: i16 = { transactions::EPOCH_MAX }> {
     groups: BTreeMap<String, Group<C>>,
     shared: BTreeMap<String, SharedGroup>,
     heard: Vec<sharing::Heard<C>>,
+    /// The keys of shared members that an interrupted conversion has left. The first step deletes
+    /// them.
+    left_over: Vec<Change>,
+    /// `None` until groups may have members of both protocols.
+    topics: Option<Arc<dyn Topics>>,
     queues: BTreeMap<String, Queue>,
     presets: queue::Presets,
     /// Until the first step, the queues are here.
@@ -79,6 +86,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             groups,
             shared: BTreeMap::new(),
             heard: Vec::new(),
+            left_over: Vec::new(),
+            topics: None,
             queues: BTreeMap::new(),
             presets: queue::Presets::load(state)?,
             stored_queues: queue::Stored::load(state)?,
@@ -124,6 +133,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
         self.allows_large_queues = true;
     }
 
+    fn allow_mixed_groups(&mut self, topics: Arc<dyn Topics>) {
+        self.topics = Some(topics);
+    }
+
     fn allow_lock_rests(&mut self) {
         self.allows_lock_rests = true;
     }
@@ -136,20 +149,15 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
         caller: C,
         outcome: &mut Outcome<C>,
     ) {
+        outcome.changes.append(&mut self.left_over);
         self.resume_queues(now, outcome);
         let at = now.monotonic;
         let answers = &mut outcome.answers;
         match request {
-            Request::Join(join) => self.join(at, join, caller, answers),
-            Request::Sync(sync) => match self.touch(&sync.from.group) {
-                Some(group) => group.sync(at, sync, caller, answers),
-                None => answers.push((caller, Err(GroupError::UnknownMember))),
-            },
+            Request::Join(join) => self.join_any(now, join, caller, outcome),
+            Request::Sync(sync) => self.sync(now, sync, caller, outcome),
             Request::Heartbeat(from) => {
-                let group = self.groups.get_mut(&from.group);
-                let result = group
-                    .map_or(Err(GroupError::UnknownMember), |group| group.heartbeat(at, &from));
-                answers.push((caller, result.map(|()| Answer::Done)));
+                answers.push((caller, self.heartbeat(now, &from).map(|()| Answer::Done)));
             }
             Request::Beat(beat) => self.beat(now, *beat, caller, outcome),
             Request::Leave { group, members } => {
@@ -217,6 +225,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
     }
 
     fn finish(&mut self, now: Now, outcome: &mut Outcome<C>) {
+        outcome.changes.append(&mut self.left_over);
         self.resume_queues(now, outcome);
         let at = now.monotonic;
         self.transactions.finish(now, outcome);
@@ -437,7 +446,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         match self.groups.get(name) {
             Some(group) => Ok(group
                 .subscriptions()
-                .filter_map(|bytes| subscription::topics(bytes))
+                .filter_map(|bytes| consumer_format::topics(bytes))
                 .flatten()
                 .collect()),
             None => self.shared.get(name).map(SharedGroup::topics).ok_or(GroupError::UnknownGroup),

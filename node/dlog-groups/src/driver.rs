@@ -372,6 +372,9 @@ impl<M: Machine> Leader<M> {
         if node.allows_large_queues() {
             machine.allow_large_queues();
         }
+        if let Some(topics) = node.topics_of_mixed_groups() {
+            machine.allow_mixed_groups(topics);
+        }
         let mut outcome = Outcome::default();
         while outcome.changes.iter().map(size_of_change).sum::<usize>() < options.entry_bytes {
             let Some((request, caller)) = queue.pop_front() else { break };

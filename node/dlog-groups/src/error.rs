@@ -22,6 +22,9 @@ pub enum GroupError {
     OldGeneration,
     #[error("the member's epoch is not its current one; it may have lost partitions")]
     OldEpoch,
+    /// A classic member of a shared group commits for a partition that it doesn't have.
+    #[error("the member doesn't own the partition; it has to join again")]
+    NotOwner,
     #[error(
         "another member has this instance id; stop it first, or wait until its session has ended"
     )]

@@ -13,6 +13,7 @@
 //! Metadata and assignments are opaque bytes, because Kafka Connect, Kafka Streams and others have
 //! their own formats.
 
+mod conversion;
 mod invitations;
 mod member;
 mod size;

@@ -15,11 +15,12 @@
 //! next leader of the log loads the groups from its own store, so no member has to join again.
 //! Sessions are only in memory, and start again with each coordinator.
 //!
-//! This crate reads no clock, draws no random numbers and knows no wire format.
+//! This crate reads no clock, draws no random numbers and knows no wire protocol.
 
 pub mod changes;
 pub mod committed_offsets;
 mod connections;
+pub mod consumer_format;
 pub mod coordinator;
 pub mod driver;
 pub mod error;
@@ -31,14 +32,13 @@ pub mod request;
 pub mod shared;
 mod staging;
 mod state;
-mod subscription;
 pub mod transactions;
 
 pub use changes::Change;
 pub use coordinator::Coordinator;
 pub use error::GroupError;
 pub use group::Caller;
-pub use machine::{Now, StateView, WallClock};
+pub use machine::{Now, StateView, Topics, WallClock};
 pub use request::{Answer, Request};
 
 /// The partition of the topic `__coordinator` that stores the group, or the transactional id, of

@@ -4,7 +4,8 @@
 use crate::changes::Change;
 use crate::message::Message;
 use bytes::Bytes;
-use dlog_core::{AgreedTime, MonotonicTime, TimestampMs, TopicId};
+use dlog_core::{AgreedTime, LogIndex, MonotonicTime, TimestampMs, TopicId};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The least time that a new coordinator leaves of a stored timeout. Its client has to find it
@@ -84,6 +85,15 @@ pub trait StateView {
     }
 }
 
+/// One state of the catalogue's topics. Classic members know topics only by their names.
+pub trait Topics: Send + Sync {
+    /// The index of that state.
+    fn as_of(&self) -> LogIndex;
+    /// A topic's id, and its number of partitions.
+    fn find(&self, name: &str) -> Option<(TopicId, u32)>;
+    fn name(&self, topic: TopicId) -> Option<String>;
+}
+
 /// What a step may look up on its node.
 pub trait Environment {
     /// The state of this node's replica.
@@ -123,6 +133,11 @@ pub trait Environment {
     /// Whether every node can load a million waiting jobs, and why they have failed.
     fn allows_large_queues(&self) -> bool {
         true
+    }
+
+    /// The present topics, once every node can load a group with members of both protocols.
+    fn topics_of_mixed_groups(&self) -> Option<Arc<dyn Topics>> {
+        None
     }
 }
 
@@ -179,6 +194,8 @@ pub trait Machine: Sized {
     fn allow_lock_rests(&mut self) {}
     /// Raises the limits of queues, and lets them store why jobs have failed.
     fn allow_large_queues(&mut self) {}
+    /// Lets members of both protocols share a group, with these topics until the next call.
+    fn allow_mixed_groups(&mut self, _topics: Arc<dyn Topics>) {}
 
     /// Lets it store which letters wait, and why jobs died.
     fn allow_letters(&mut self) {}

@@ -332,7 +332,7 @@ impl Described {
         let of_member = |member: &DescribedMember| match &member.shared {
             Some(shared) => shared.subscription.all_names().cloned().collect(),
             None if [CONSUMER, crate::group::SOLE_READER].contains(&self.kind.as_str()) => {
-                crate::subscription::topics(&member.metadata).unwrap_or_default()
+                crate::consumer_format::topics(&member.metadata).unwrap_or_default()
             }
             None => Vec::new(),
         };

@@ -11,6 +11,8 @@
 //! after any prefix of the changes, which the driver may split into several entries.
 
 mod assignor;
+mod classic;
+mod conversion;
 mod member;
 mod request;
 
@@ -26,6 +28,7 @@ use dlog_core::MonotonicTime;
 use dlog_core::limits::MIB;
 use dlog_core::mutants::{self, Mutant};
 use member::Member;
+use member::classic::Classic;
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -126,31 +129,52 @@ impl SharedGroup {
         changes: &mut Vec<Change>,
     ) -> Result<(), GroupError> {
         let id = beat.member.clone();
+        if self.members.get(&id).is_some_and(|member| member.classic.is_some()) {
+            return Err(GroupError::UnknownMember);
+        }
         let mut inherited = BTreeSet::new();
         if beat.epoch != JOINS {
             self.check_sender(&id, beat.instance.as_ref())?.check_epoch(&beat)?;
         } else if let Some((old, holder)) =
             self.holder(beat.instance.as_ref()).filter(|(old, _)| **old != id)
         {
-            if holder.sent_epoch != PAUSES {
+            // A classic member doesn't say that it stops.
+            if holder.sent_epoch != PAUSES && holder.classic.is_none() {
                 return Err(GroupError::InstanceInUse);
             }
             inherited = self.remove(now.expiry_base_ms(), &old.clone(), changes);
         }
         let known = self.members.get(&id);
         let others = self.bytes - known.map_or(0, |member| member.bytes(&id));
-        if others + known.unwrap_or(&Member::default()).bytes_after(&beat)? > GROUP_BYTES_MAX {
+        if others + known.unwrap_or(&Member::default()).bytes_after(&beat, 0)? > GROUP_BYTES_MAX {
             return Err(GroupError::Full);
         }
+        self.take_beat(now.monotonic, beat, None, inherited, changes);
+        Ok(())
+    }
+
+    /// Applies a heartbeat that was checked. `inherited` is the target of the member whose place it
+    /// takes.
+    fn take_beat(
+        &mut self,
+        now: MonotonicTime,
+        beat: Beat,
+        classic: Option<Classic>,
+        mut inherited: BTreeSet<Partition>,
+        changes: &mut Vec<Change>,
+    ) {
+        let id = beat.member.clone();
+        let others = self.bytes - self.members.get(&id).map_or(0, |member| member.bytes(&id));
         let member = self.members.entry(id.clone()).or_default();
         let taken = self.owned.len();
         member.target.append(&mut inherited);
-        self.is_stale |= member.hear(now.monotonic, beat, &mut self.owned);
+        member.is_changed |= classic.is_some();
+        member.classic = classic;
+        self.is_stale |= member.hear(now, beat, &mut self.owned);
         self.bytes = others + member.bytes(&id);
         if self.owned.len() < taken {
             changes.push((member_key(&self.name, &id), Some(member.encode())));
         }
-        Ok(())
     }
 
     /// Moves a member towards its target, which must be current, and returns what it may read.
@@ -210,8 +234,13 @@ impl SharedGroup {
         member.target
     }
 
-    /// Removes the members whose time is up, and begins a new epoch if anything has changed.
-    pub(crate) fn tick(&mut self, now: MonotonicTime, wall_ms: i64, changes: &mut Vec<Change>) {
+    /// Removes the members whose time is up.
+    pub(crate) fn remove_late(
+        &mut self,
+        now: MonotonicTime,
+        wall_ms: i64,
+        changes: &mut Vec<Change>,
+    ) {
         if self.earliest_deadline <= now {
             let late = self.members.iter().filter(|(_, member)| member.deadline() <= now);
             for id in Vec::from_iter(late.map(|(id, _)| id.clone())) {
@@ -220,6 +249,10 @@ impl SharedGroup {
             self.earliest_deadline =
                 self.members.values().map(Member::deadline).min().unwrap_or(now);
         }
+    }
+
+    /// Begins a new epoch if anything has changed.
+    pub(crate) fn retarget(&mut self, wall_ms: i64, changes: &mut Vec<Change>) {
         if std::mem::take(&mut self.is_stale) {
             self.epoch = self.epoch.checked_add(1).unwrap_or(1);
             self.save(wall_ms, changes);
@@ -255,11 +288,12 @@ impl SharedGroup {
 
     /// A commit needs the member's epoch, or an older one since which it has owned the partitions:
     /// a heartbeat may raise the epoch while the commit is on its way.
-    pub(crate) fn check_commit(
-        &self,
-        Commit { from, positions }: &Commit,
-    ) -> Result<(), GroupError> {
+    pub(crate) fn check_commit(&self, commit: &Commit) -> Result<(), GroupError> {
+        let Commit { from, positions } = commit;
         let member = self.members.get(&from.member).ok_or(GroupError::UnknownMember)?;
+        if member.classic.is_some() {
+            return self.check_classic_commit(commit);
+        }
         let has_owned =
             |partition| member.owned.get(partition).is_some_and(|since| *since <= from.generation);
         let is_older = from.generation < member.epoch

@@ -148,7 +148,7 @@ pub(super) fn number(error: &GroupError) -> ResponseError {
         GroupError::UnknownMember => ResponseError::UnknownMemberId,
         GroupError::IdRequired(_) => ResponseError::MemberIdRequired,
         GroupError::Fenced => ResponseError::FencedInstanceId,
-        GroupError::OldGeneration => ResponseError::IllegalGeneration,
+        GroupError::OldGeneration | GroupError::NotOwner => ResponseError::IllegalGeneration,
         GroupError::OldEpoch => ResponseError::FencedMemberEpoch,
         GroupError::InstanceInUse => ResponseError::UnreleasedInstanceId,
         GroupError::Rebalancing => ResponseError::RebalanceInProgress,

@@ -232,10 +232,8 @@ TOPICS = [
 
 GROUPS = [
     Known(
-        "A group has members of one protocol at a time, and is a classic one while it is empty.",
-        "dlog does not translate between the protocols. Members of the other one get "
-        "`COORDINATOR_LOAD_IN_PROGRESS`, and so wait until the group is empty.",
-        "shared_groups.both_protocols/classic newcomer: allowed -> 14",
+        "A group is a classic one while it is empty, and a consumer waits beside members that aren't consumers.",
+        "It gets `COORDINATOR_LOAD_IN_PROGRESS`, and so joins once the group is empty.",
         "shared_groups.both_protocols/among workers: 69 -> 14",
         "shared_groups.describe/empty: allowed -> 69",
         "shared_groups.refused/MemberEpoch=5: 69 -> 25",

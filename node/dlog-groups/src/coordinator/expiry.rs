@@ -2,12 +2,12 @@
 
 use super::{Coordinator, Outcome};
 use crate::committed_offsets;
+use crate::consumer_format;
 use crate::group::{Caller, Group, SOLE_READER};
 use crate::machine::{Environment, Now};
 use crate::message::Message;
 use crate::request::{CONSUMER, CommittedOffset, PhaseName};
 use crate::state::{encode_offset, offset_key};
-use crate::subscription;
 use std::collections::BTreeSet;
 
 /// Who may still need a group's offsets.
@@ -66,7 +66,7 @@ fn readers_of<C: Caller>(group: &Group<C>) -> Readers {
         return Readers::Any;
     }
     let topics: Option<Vec<_>> =
-        group.subscriptions().map(|bytes| subscription::topics(bytes)).collect();
+        group.subscriptions().map(|bytes| consumer_format::topics(bytes)).collect();
     topics.map_or(Readers::Any, |topics| Readers::Of(topics.into_iter().flatten().collect()))
 }
 

@@ -2,7 +2,6 @@
 //! otherwise.
 
 use super::{Coordinator, Outcome, is_name};
-use crate::changes::Change;
 use crate::error::GroupError;
 use crate::group::{Caller, Group};
 use crate::machine::{Now, StateView};
@@ -27,6 +26,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     ) -> Result<(), String> {
         for (key, value) in state.scan(MEMBERS) {
             let (name, member) = member_of(&key).ok_or("the key of a group's member is invalid")?;
+            if self.groups.get(name).is_some_and(|group| group.len() > 0) {
+                self.left_over.push((key.to_vec(), None));
+                continue;
+            }
             let new = || {
                 SharedGroup::new(
                     name,
@@ -61,7 +64,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
                 it.leave(now.expiry_base_ms(), &Leaver { member, instance: beat.instance }, changes)
             }),
             PAUSES => known.and_then(|it| it.pause(now.monotonic, &beat, changes)),
-            _ => match self.hear(now, beat, changes) {
+            _ => match self.hear(now, beat, outcome) {
                 Ok(()) => return self.heard.push(Heard { group, member, caller }),
                 refusal => refusal,
             },
@@ -69,8 +72,12 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         outcome.answers.push((caller, result.map(|()| Answer::Done)));
     }
 
-    fn hear(&mut self, now: Now, beat: Beat, changes: &mut Vec<Change>) -> Result<(), GroupError> {
+    fn hear(&mut self, now: Now, beat: Beat, outcome: &mut Outcome<C>) -> Result<(), GroupError> {
+        let changes = &mut outcome.changes;
         if let Some(group) = self.shared.get_mut(&beat.group) {
+            if !beat.converts && beat.epoch == JOINS && group.has_only_classic_members() {
+                return Err(GroupError::NotShared);
+            }
             return group.hear(now, beat, changes);
         }
         let name = beat.group.clone();
@@ -82,7 +89,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             return Err(GroupError::Queue);
         }
         if classic.is_some_and(|group| group.phase() != PhaseName::Empty) {
-            return Err(GroupError::NotShared);
+            return self.make_shared(now, beat, outcome);
         }
         let mut group = SharedGroup::new(&name, classic.map_or(0, Group::generation));
         group.hear(now, beat, changes)?;
@@ -99,9 +106,13 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         pause: Option<Duration>,
         outcome: &mut Outcome<C>,
     ) {
-        self.shared.retain(|name, group| {
+        for group in self.shared.values_mut() {
             pause.into_iter().for_each(|pause| group.forgive(pause));
-            group.tick(now.monotonic, now.expiry_base_ms(), &mut outcome.changes);
+            group.remove_late(now.monotonic, now.expiry_base_ms(), &mut outcome.changes);
+        }
+        self.restore_classic_groups(now.monotonic, &mut outcome.changes);
+        self.shared.retain(|name, group| {
+            group.retarget(now.expiry_base_ms(), &mut outcome.changes);
             if group.len() == 0 {
                 self.groups.insert(
                     name.clone(),

@@ -3,6 +3,7 @@
 mod clocks;
 mod deletion;
 mod identities;
+mod mixing;
 mod queues;
 mod sharing;
 mod sizes;

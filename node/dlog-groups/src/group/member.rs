@@ -1,9 +1,9 @@
 //! [`Member`]: one member of a group.
 
 use super::Caller;
+use crate::consumer_format;
 use crate::request::{Join, SESSION_MIN};
 use crate::state::{MemberValue, ProtocolValue};
-use crate::subscription;
 use bytes::Bytes;
 use dlog_core::MonotonicTime;
 use std::collections::BTreeSet;
@@ -68,7 +68,7 @@ impl<C> Member<C> {
 
     /// The topics that it reads, if `protocol` is one of Kafka's consumers.
     pub(super) fn topics(&self, protocol: &str) -> Option<BTreeSet<String>> {
-        Some(subscription::topics(self.metadata(protocol)?)?.into_iter().collect())
+        Some(consumer_format::topics(self.metadata(protocol)?)?.into_iter().collect())
     }
 
     /// Restores a stored member. Its session starts again.

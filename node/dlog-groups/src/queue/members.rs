@@ -128,6 +128,7 @@ impl Members {
             assignment: bytes::Bytes::new(),
             shared: Some(MemberState {
                 epoch: member.epoch,
+                is_classic: false,
                 rack: member.rack.clone(),
                 subscription: Subscription {
                     names: member.topics.clone(),

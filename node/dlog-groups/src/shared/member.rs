@@ -1,5 +1,6 @@
 //! One member of a shared group.
 
+pub(super) mod classic;
 mod stored;
 
 use super::assignor::Assignor;
@@ -7,6 +8,7 @@ use super::request::{Assignment, Beat, JOINS, MemberState, PAUSES, Subscription}
 use crate::error::GroupError;
 use crate::request::{DescribedMember, Partition};
 use bytes::Bytes;
+use classic::Classic;
 use dlog_core::limits::{COMMAND_BYTES_MAX, KIB};
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::{LogIndex, MonotonicTime};
@@ -48,6 +50,8 @@ pub(super) struct Member {
     pub(super) owned: BTreeMap<Partition, i32>,
     /// What it was told to release.
     revoked: BTreeSet<Partition>,
+    /// Set if it speaks the classic protocol.
+    pub(super) classic: Option<Classic>,
     /// This and the fields below aren't stored.
     pub(super) target: BTreeSet<Partition>,
     look_up_at: MonotonicTime,
@@ -74,17 +78,23 @@ impl Member {
             [id, &self.client, &self.host],
             [self.instance.as_ref(), self.rack.as_ref()],
             &self.subscription,
-        )
+        ) + self.classic.as_ref().map_or(0, Classic::bytes)
     }
 
-    /// Its size once it has taken this heartbeat.
-    pub(super) fn bytes_after(&self, beat: &Beat) -> Result<usize, GroupError> {
+    /// Whether it can be stored as one change.
+    pub(super) fn fits(&self, id: &str) -> bool {
+        self.bytes(id) <= BYTES_MAX && self.owned.len() <= PARTITIONS_MAX
+    }
+
+    /// Its size once it has taken this heartbeat, with so many bytes of classic protocols.
+    pub(super) fn bytes_after(&self, beat: &Beat, protocols: usize) -> Result<usize, GroupError> {
         let subscription = beat.subscription.as_ref().unwrap_or(&self.subscription);
         let optional = [
             beat.instance.as_ref().or(self.instance.as_ref()),
             beat.rack.as_ref().or(self.rack.as_ref()),
         ];
-        let bytes = bytes([&beat.member, &beat.client, &beat.host], optional, subscription);
+        let bytes =
+            protocols + bytes([&beat.member, &beat.client, &beat.host], optional, subscription);
         let partitions: usize = subscription.topics.values().map(|count| *count as usize).sum();
         if bytes <= BYTES_MAX && partitions <= PARTITIONS_MAX {
             Ok(bytes)
@@ -226,11 +236,16 @@ impl Member {
 
     /// When it is removed, unless a heartbeat comes before.
     pub(super) fn deadline(&self) -> MonotonicTime {
-        if self.revoked.is_empty() { self.expires } else { self.expires.min(self.release_by) }
+        let release_by = (!self.revoked.is_empty()).then_some(self.release_by);
+        let join_by = self.classic.as_ref().and_then(|classic| classic.join_by);
+        release_by.into_iter().chain(join_by).fold(self.expires, MonotonicTime::min)
     }
 
     pub(super) fn forgive(&mut self, pause: Duration) {
         (self.expires, self.release_by) = (self.expires.plus(pause), self.release_by.plus(pause));
+        if let Some(classic) = &mut self.classic {
+            classic.join_by = classic.join_by.map(|by| by.plus(pause));
+        }
     }
 
     pub(super) fn describe(&self, id: &str) -> DescribedMember {
@@ -243,6 +258,7 @@ impl Member {
             assignment: Bytes::new(),
             shared: Some(MemberState {
                 epoch: self.epoch,
+                is_classic: self.classic.is_some(),
                 rack: self.rack.clone(),
                 subscription: self.subscription.clone(),
                 owned: self.owned.keys().copied().collect(),

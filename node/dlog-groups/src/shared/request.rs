@@ -26,6 +26,8 @@ pub struct Beat {
     /// It rises from 1, so that a call that arrives late releases nothing. Kafka's members have
     /// none.
     pub sequence: Option<u64>,
+    /// Whether its join makes a classic group shared. dlog's own members are refused there.
+    pub converts: bool,
     pub client: String,
     pub host: String,
     pub rack: Option<String>,
@@ -75,6 +77,8 @@ pub struct Assignment {
 #[derive(Clone, Debug, PartialEq)]
 pub struct MemberState {
     pub epoch: i32,
+    /// Whether it speaks the classic protocol.
+    pub is_classic: bool,
     pub rack: Option<String>,
     pub subscription: Subscription,
     /// Those that it has yet to release too.

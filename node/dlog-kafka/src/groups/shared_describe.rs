@@ -15,7 +15,8 @@ use kafka_protocol::messages::{
     ApiKey, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, TopicName,
 };
 
-/// The type of a member that uses this protocol.
+/// The types of members, by their protocol.
+const CLASSIC: i8 = 0;
 const CONSUMER: i8 = 1;
 
 pub async fn answer(
@@ -77,7 +78,7 @@ fn member(broker: &Broker, member: DescribedMember) -> Result<Member, ResponseEr
         .with_subscribed_topic_regex(Some(shared.subscription.pattern.into()))
         .with_assignment(assignment(broker, &shared.owned)?)
         .with_target_assignment(assignment(broker, &shared.target)?)
-        .with_member_type(CONSUMER))
+        .with_member_type(if shared.is_classic { CLASSIC } else { CONSUMER }))
 }
 
 fn assignment(broker: &Broker, partitions: &[Partition]) -> Result<Assignment, ResponseError> {

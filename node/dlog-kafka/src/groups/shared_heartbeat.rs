@@ -168,6 +168,7 @@ fn beat(broker: &Broker, client: &Client<'_>, request: &Asked) -> Beat {
         member: request.member_id.to_string(),
         instance: request.instance_id.as_ref().map(StrBytes::to_string),
         epoch: request.member_epoch,
+        converts: true,
         client: client.name.to_owned(),
         host: client.host(),
         rack: request.rack_id.as_ref().map(StrBytes::to_string),

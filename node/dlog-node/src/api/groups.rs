@@ -160,6 +160,7 @@ pub(super) fn refusal(error: &GroupError) -> ErrorDetail {
         | GroupError::Fenced
         | GroupError::OldGeneration
         | GroupError::OldEpoch
+        | GroupError::NotOwner
         | GroupError::InstanceInUse
         | GroupError::Rebalancing
         | GroupError::Protocol

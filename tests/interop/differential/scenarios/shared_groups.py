@@ -3,6 +3,8 @@
 Epochs are compared only by their sign, and partitions by their count: assignors may choose.
 """
 
+import struct
+
 from .. import build
 from ..members import Member
 from ..session import errors, scenario
@@ -185,3 +187,68 @@ def both_protocols(s):
     s.check("among workers", Sharer(s, "b").full(GroupId=workers.group), errors)
     s.must(workers.leave())
     s.check("after the workers", a.full(GroupId=workers.group, MemberEpoch=0, TopicPartitions=[]), errors)
+
+
+def encode_assignment(topic, indexes):
+    name = struct.pack(">h", len(topic)) + topic.encode()
+    return struct.pack(">hi", 0, 1) + name + struct.pack(f">i{len(indexes)}ii", len(indexes), *indexes, -1)
+
+
+def assigned(answer):
+    """The count of partitions in an answer to SyncGroup, which has one topic at most."""
+    data = answer["Assignment"]
+    if answer["ErrorCode"] or not struct.unpack_from(">i", data, 2)[0]:
+        return answer["ErrorCode"] or "nothing"
+    return {"partitions": struct.unpack_from(">i", data, 8 + struct.unpack_from(">h", data, 6)[0])[0]}
+
+
+def joined(answer):
+    return {key: answer[key] for key in ("ErrorCode", "ProtocolName", "Members")} | {"led": bool(answer["Leader"])}
+
+
+def classic_group(s, partitions, **fields):
+    """A classic group whose only member has all partitions."""
+    t, member = s.topic(partitions=partitions), Member(s, "c", **fields)
+    member.start_join()("it joins")
+    given = {"MemberId": member.id, "Assignment": encode_assignment(t.name, range(partitions))}
+    s.must(member.sync().but(Assignments=[given]))
+    return t, member
+
+
+def group_type(s):
+    [group] = [group for group in s.must(request("ListGroups"))["Groups"] if group["GroupId"] == s.name("g")]
+    return group["GroupType"]
+
+
+@scenario(HEARTBEAT, since=1)
+def converted(s):
+    (t, classic), a = classic_group(s, 4), Sharer(s, "a")
+    a.learn(s.check("a joins", a.full(), brief))
+    s.note("type", group_type(s))
+    until(lambda: s.ask(classic.heartbeat())["ErrorCode"], "a rebalance")
+    s.check("is told to join", classic.heartbeat())
+    s.check("still commits", classic.commit(t, 1), errors)
+    s.check("an old generation", classic.heartbeat().but(GenerationId=classic.generation + 7))
+    s.check("another protocol", Member(s, "d", instance="d", protocols=("sticky",)).join(), errors)
+    s.check("not the other's id", classic.heartbeat().but(MemberId=a.id))
+    classic.learn(s.check("joins again", classic.join(), joined))
+    s.check("syncs", classic.sync(), assigned)
+    a.gets(2).reports()
+    s.check("is settled", classic.heartbeat())
+    members = s.must(request(DESCRIBE, GroupIds=[a.group]))["Groups"][0]["Members"]
+    s.note("member types", sorted(member["MemberType"] for member in members))
+    s.must(a.short(MemberEpoch=-1))
+    s.note("type afterwards", group_type(s))
+    s.check("rebalances as a classic group", classic.heartbeat())
+
+
+@scenario(HEARTBEAT, since=1)
+def converted_by_a_static_member(s):
+    (_, classic), a = classic_group(s, 2, instance="i"), Sharer(s, "a", InstanceId="i")
+    a.learn(s.check("takes its place", a.full(), brief))
+    s.check("the old process", classic.heartbeat())
+    s.must(a.gets(2).reports().short(MemberEpoch=-2))
+    back = Member(s, "back", instance="i")
+    back.learn(s.check("comes back", back.join(), errors))
+    s.check("has its partitions", back.sync(), assigned)
+    s.note("type", group_type(s))

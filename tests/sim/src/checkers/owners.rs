@@ -35,6 +35,11 @@ impl Owners {
         }
     }
 
+    /// Notes that a partition is read by a member that can't know whether it is still its owner.
+    pub fn note_read(&mut self, partition: u32, now: u64) {
+        self.last.entry(partition).and_modify(|(_, at)| *at = now);
+    }
+
     pub fn epochs_end(&mut self, member: &str, below: i32) {
         let ended = self.ended.entry(member.to_owned()).or_default();
         *ended = below.max(*ended);

@@ -62,6 +62,10 @@ impl Environment for View {
     fn topic_exists(&self, _: TopicId) -> bool {
         true
     }
+
+    fn topics_of_mixed_groups(&self) -> Option<std::sync::Arc<dyn dlog_groups::Topics>> {
+        Some(std::sync::Arc::new(crate::clients::members::OneTopic))
+    }
 }
 
 /// The coordinators of a process.

@@ -1,4 +1,4 @@
-//! The members of a classic and a shared group join, read, commit, pause and die.
+//! The members of a classic, a shared and a mixed group join, read, commit, pause and die.
 
 use super::{Event, Phase, World};
 use crate::checkers::owners::{Grant, Owners};
@@ -9,17 +9,23 @@ use crate::report::Failure;
 use crate::schedule::MILLISECOND;
 use dlog_core::PartitionIndex;
 use dlog_groups::request::{Commit, CommittedOffset, Membership};
-use dlog_groups::{Request, coordinator_of};
+use dlog_groups::{GroupError, Request, coordinator_of};
 use std::collections::BTreeMap;
 
-/// Those with odd numbers are in the shared group.
-const MEMBERS: usize = 6;
+/// A seat's number modulo this is its group.
+const GROUPS: usize = 3;
+const SHARED: usize = 1;
+/// Each life of its members has either protocol, so it is converted both ways.
+const MIXED: usize = 2;
+const MEMBERS: usize = 9;
+/// Tells the ids of later shared members from those of classic ones.
+const SHARED_PREFIX: &str = "s";
 const SESSION_NS: u64 = SESSION.as_nanos() as u64;
 
 #[derive(Default)]
 pub(crate) struct Members {
     seats: Vec<Seat>,
-    owners: [Owners; 2],
+    owners: [Owners; GROUPS],
     attempts: u64,
     /// Commits under way, by attempt, and whether they must be refused.
     commits: BTreeMap<u64, (Grant, bool)>,
@@ -37,15 +43,18 @@ struct Seat {
 }
 
 impl World {
-    /// Both groups have the coordinator of the first group of offsets.
+    /// All groups have the coordinator of the first group of offsets.
     pub(super) fn make_members(&mut self) {
         let names = (0..).map(|number| format!("members-{number}"));
         let coordinator = coordinator_of(&self.groups[0].group);
         let names =
-            Vec::from_iter(names.filter(|name| coordinator_of(name) == coordinator).take(2));
+            Vec::from_iter(names.filter(|name| coordinator_of(name) == coordinator).take(GROUPS));
         for seat in 0..MEMBERS {
-            let member =
-                GroupMember::new(&names[seat % 2], (seat % 2 == 1).then(|| seat.to_string()));
+            let member = GroupMember::new(
+                &names[seat % GROUPS],
+                (seat % GROUPS == SHARED).then(|| seat.to_string()),
+                seat % GROUPS == MIXED,
+            );
             self.members.seats.push(Seat { member, ..Seat::default() });
             self.schedule.after(self.client_random.u64(0..SESSION_NS), Event::Member { seat });
         }
@@ -61,16 +70,25 @@ impl World {
         let most = if pauses { 2 * SESSION_NS } else { 150 * MILLISECOND };
         self.schedule.after(random.u64(MILLISECOND..most), Event::Member { seat });
         let Seat { member, awaits, grants, .. } = &mut self.members.seats[seat];
-        let (owners, is_shared) = (&mut self.members.owners[seat % 2], member.shared.is_some());
-        if dies {
-            (*member, *awaits) =
-                (GroupMember::new(&member.group, is_shared.then(|| now.to_string())), None);
+        let owners = &mut self.members.owners[seat % GROUPS];
+        let is_mixed = member.is_mixed;
+        // A real client would close its connection, and so void a join that is still on its way.
+        let gives_up =
+            is_mixed && member.must_join() && awaits.is_some_and(|(_, until)| until < now);
+        if dies || gives_up || (is_mixed && self.phase == Phase::Safety && random.u8(..60) == 0) {
+            let is_shared =
+                if is_mixed && !gives_up { random.u8(..3) == 0 } else { member.shared.is_some() };
+            let id = is_shared.then(|| format!("{SHARED_PREFIX}{now}"));
+            (*member, *awaits) = (GroupMember::new(&member.group, id, is_mixed), None);
         }
+        let is_shared = member.shared.is_some();
         member.follow_changes(now, random.u8(..4) == 0);
         for grant in &member.grants {
             // A classic member learns of a new generation only when it asks.
             if is_shared || !owners.has_successor(grant) {
                 owners.reads(grant, now).map_err(Failure::correctness)?;
+            } else if is_mixed {
+                owners.note_read(grant.partition, now);
             }
             if !grants.contains(grant) {
                 grants.push(grant.clone());
@@ -78,7 +96,8 @@ impl World {
             }
         }
         let grant = random.choice(grants.iter()).filter(|_| random.u8(..3) == 0).cloned();
-        if awaits.is_none_or(|(_, until)| until < now) {
+        let is_busy = member.must_join() && !member.grants.is_empty();
+        if !is_busy && awaits.is_none_or(|(_, until)| until < now) {
             let (request, patience) =
                 (member.request(now), if is_shared { SESSION_NS / 4 } else { 3 * SESSION_NS });
             self.members.seats[seat].awaits =
@@ -99,7 +118,9 @@ impl World {
         let positions =
             vec![((TOPIC, PartitionIndex(grant.partition)), CommittedOffset::default())];
         let attempt = self.ask_as_member(seat, Request::Commit(Commit { from, positions }));
-        let is_fenced = self.members.owners[seat % 2].is_fenced(&grant);
+        // In the mixed group, the number of a classic member's grant is only a lower bound.
+        let is_exact = seat % GROUPS != MIXED || grant.member.starts_with(SHARED_PREFIX);
+        let is_fenced = is_exact && self.members.owners[seat % GROUPS].is_fenced(&grant);
         self.members.commits.insert(attempt, (grant, is_fenced));
     }
 
@@ -134,8 +155,15 @@ impl World {
                     "a commit under {grant:?} was accepted after its end"
                 )));
             }
+            Some((grant, _))
+                if answer == Err(GroupError::NotOwner) && member.grants.contains(&grant) =>
+            {
+                return Err(Failure::correctness(format!(
+                    "{grant:?} was taken from its member before its release"
+                )));
+            }
             Some((_, is_fenced)) => self.counts.fenced_commits += u64::from(is_fenced),
-            None if is_awaited => member.answered(answer, &mut self.members.owners[seat % 2]),
+            None if is_awaited => member.answered(answer, &mut self.members.owners[seat % GROUPS]),
             None => {}
         }
         Ok(())

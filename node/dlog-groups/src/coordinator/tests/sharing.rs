@@ -4,10 +4,10 @@ use super::*;
 use crate::shared::{Assignment, Beat, JOINS, LEAVES, PAUSES, Subscription};
 use dlog_core::LogIndex;
 
-const TOPIC: TopicId = TopicId(1);
+pub(super) const TOPIC: TopicId = TopicId(1);
 
 /// A member is its next heartbeat.
-fn member(id: &str, partitions: u32) -> Beat {
+pub(super) fn member(id: &str, partitions: u32) -> Beat {
     let mut member = Beat {
         group: "g".into(),
         member: id.into(),
@@ -28,19 +28,19 @@ fn subscribe(member: &mut Beat, partitions: u32) {
     member.as_of = LogIndex(partitions.into());
 }
 
-fn next(member: &mut Beat) -> Request {
+pub(super) fn next(member: &mut Beat) -> Request {
     member.sequence = member.sequence.map(|last| last + 1);
     Request::Beat(Box::new(member.clone()))
 }
 
 impl World {
-    fn call(&mut self, request: Request) -> Result<Answer, GroupError> {
+    pub(super) fn call(&mut self, request: Request) -> Result<Answer, GroupError> {
         let request = self.send(request);
         self.answer(request)
     }
 
     /// Sends a heartbeat, and obeys the answer. Returns the member's partitions.
-    fn beat(&mut self, member: &mut Beat) -> Vec<u32> {
+    pub(super) fn beat(&mut self, member: &mut Beat) -> Vec<u32> {
         let answer = self.call(next(member));
         let Ok(Answer::Shared(Assignment { epoch, partitions, .. })) = answer else {
             panic!("{answer:?}")
@@ -114,7 +114,7 @@ fn topics_follow_the_newest_catalogue() {
 }
 
 #[test]
-fn a_group_has_one_protocol_at_a_time_and_keeps_its_offsets() {
+fn below_level_10_a_group_has_one_protocol_at_a_time_and_keeps_its_offsets() {
     let (mut world, mut a) = (World::new(), member("a", 1));
     let classic =
         || Request::Join(Join { group: "g".into(), names_id_first: false, ..joins("c", "") });

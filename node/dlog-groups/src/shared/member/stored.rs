@@ -1,7 +1,8 @@
 //! The stored form of a shared group's member.
 
-use super::Member;
+use super::{Classic, Member};
 use crate::shared::{Assignor, Subscription};
+use crate::state::ProtocolValue;
 use dlog_core::{LogIndex, MonotonicTime, PartitionIndex, TopicId};
 use prost::Message as _;
 use std::collections::BTreeMap;
@@ -38,6 +39,7 @@ impl Member {
             assignor: self.assignor.map(Assignor::name).unwrap_or_default().to_owned(),
             pattern: self.subscription.pattern.clone(),
             matches: self.subscription.matches.iter().cloned().collect(),
+            protocols: self.classic.as_ref().map(Classic::stored).unwrap_or_default(),
         };
         value.encode_to_vec()
     }
@@ -72,6 +74,7 @@ impl Member {
             epoch: value.epoch,
             sent_epoch: value.sent_epoch,
             sequence: value.sequence,
+            classic: (!value.protocols.is_empty()).then(|| Classic::load(value.protocols)),
             expires: now.plus(session),
             release_by: now.plus(rebalance),
             ..Member::default()
@@ -121,6 +124,9 @@ struct MemberValue {
     pattern: String,
     #[prost(string, repeated, tag = "16")]
     matches: Vec<String>,
+    /// From level 10: those of a classic member.
+    #[prost(message, repeated, tag = "17")]
+    protocols: Vec<ProtocolValue>,
 }
 
 /// A member's partitions of one topic. The lists have the same length.

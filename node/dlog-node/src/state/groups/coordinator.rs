@@ -16,7 +16,7 @@ use dlog_core::error::ErrorDetail;
 use dlog_core::{LogIndex, MonotonicTime, Term, TopicId};
 use dlog_groups::WallClock;
 use dlog_groups::driver::{Action, Cause, Driver, DriverOptions, Environment, ReplicaStatus, Wake};
-use dlog_groups::{Answer, Caller, Coordinator, GroupError, Now, Request, StateView};
+use dlog_groups::{Answer, Caller, Coordinator, GroupError, Now, Request, StateView, Topics};
 use dlog_replication::Catalogue;
 use std::sync::Arc;
 use std::time::Duration;
@@ -100,6 +100,31 @@ impl Environment for Task {
 
     fn allows_lock_rests(&self) -> bool {
         self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_LOCK_RESTS
+    }
+
+    fn topics_of_mixed_groups(&self) -> Option<Arc<dyn Topics>> {
+        let catalogue = Arc::clone(&self.catalogue.borrow());
+        if catalogue.level() < dlog_replication::level::LEVEL_OF_MIXED_GROUPS {
+            return None;
+        }
+        Some(Arc::new(TopicsOf(catalogue)))
+    }
+}
+
+struct TopicsOf(Arc<Catalogue>);
+
+impl Topics for TopicsOf {
+    fn as_of(&self) -> LogIndex {
+        self.0.applied()
+    }
+
+    fn find(&self, name: &str) -> Option<(TopicId, u32)> {
+        let info = self.0.topic_by_name(name)?;
+        (name != dlog_core::limits::COORDINATOR_TOPIC).then_some((info.topic, info.partitions))
+    }
+
+    fn name(&self, topic: TopicId) -> Option<String> {
+        self.0.topic(topic).map(|info| info.name.to_string())
     }
 }
 

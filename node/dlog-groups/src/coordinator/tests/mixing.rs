@@ -1,0 +1,276 @@
+//! Groups with members of both protocols.
+
+use super::sharing::{TOPIC, member, next};
+use super::*;
+use crate::consumer_format::{self, Subscribed};
+use crate::machine::Topics;
+use crate::shared::{Beat, LEAVES, PAUSES};
+use dlog_core::LogIndex;
+use std::sync::Arc;
+
+/// The topic `t` with so many partitions. The more, the newer the catalogue.
+struct OneTopic(u32);
+
+impl Topics for OneTopic {
+    fn as_of(&self) -> LogIndex {
+        LogIndex(self.0.into())
+    }
+
+    fn find(&self, name: &str) -> Option<(TopicId, u32)> {
+        (name == "t" && self.0 > 0).then_some((TOPIC, self.0))
+    }
+
+    fn name(&self, topic: TopicId) -> Option<String> {
+        (topic == TOPIC && self.0 > 0).then(|| "t".to_owned())
+    }
+}
+
+#[derive(Clone, Default)]
+struct Classic {
+    name: &'static str,
+    instance: Option<String>,
+    is_cooperative: bool,
+    id: String,
+    generation: i32,
+    reads: Vec<u32>,
+}
+
+impl Classic {
+    fn new(name: &'static str, is_cooperative: bool) -> Classic {
+        Classic { name, is_cooperative, ..Classic::default() }
+    }
+
+    fn sender(&self) -> Membership {
+        let instance = self.instance.clone();
+        Membership {
+            generation: self.generation,
+            member: self.id.clone(),
+            instance,
+            ..outside("g")
+        }
+    }
+
+    fn join(&mut self) -> Request {
+        if !self.is_cooperative {
+            self.reads.clear();
+        }
+        let metadata = consumer_format::encode_subscription(&Subscribed {
+            topics: vec!["t".into()],
+            owned: vec![("t".into(), self.reads.clone())],
+            generation: self.generation,
+        });
+        let protocols = vec![("range".into(), metadata)];
+        Request::Join(Join {
+            protocols,
+            instance: self.instance.clone(),
+            ..joins(self.name, &self.id)
+        })
+    }
+
+    fn joined(&mut self, answer: Result<Answer, GroupError>) -> Joined {
+        let Ok(Answer::Joined(joined)) = answer else { panic!("{answer:?}") };
+        (self.id, self.generation) = (joined.member.clone(), joined.generation);
+        joined
+    }
+
+    fn sync(&mut self, world: &mut World, given: &[(&str, &[u32])]) -> Vec<u32> {
+        let encode = |(id, indexes): &(&str, &[u32])| {
+            (
+                id.to_string(),
+                consumer_format::encode_assignment(&vec![("t".into(), indexes.to_vec())]),
+            )
+        };
+        let assignments = given.iter().map(encode).collect();
+        let sync = Sync { from: self.sender(), protocol: (None, None), assignments };
+        let answer = world.call(Request::Sync(sync));
+        let Ok(Answer::Assigned { assignment, .. }) = answer else { panic!("{answer:?}") };
+        let named = consumer_format::assignment(&assignment).expect("a consumer's");
+        self.reads = named.into_iter().flat_map(|(_, indexes)| indexes).collect();
+        self.reads.clone()
+    }
+
+    /// Joins a shared group, and returns its partitions.
+    fn rejoin(&mut self, world: &mut World) -> Vec<u32> {
+        let answer = world.call(self.join());
+        assert_eq!(self.joined(answer).leader, "");
+        self.sync(world, &[])
+    }
+
+    fn heartbeat(&self, world: &mut World) -> Result<(), GroupError> {
+        world.call(Request::Heartbeat(self.sender())).map(drop)
+    }
+
+    fn commit(&self, world: &mut World, partition: u32) -> Result<(), GroupError> {
+        let positions = vec![((TOPIC, PartitionIndex(partition)), CommittedOffset::default())];
+        world.call(Request::Commit(Commit { from: self.sender(), positions })).map(drop)
+    }
+}
+
+impl World {
+    fn know(&mut self, partitions: u32) {
+        self.coordinator.allow_mixed_groups(Arc::new(OneTopic(partitions)));
+    }
+
+    /// A classic group whose two members have three partitions each.
+    fn of_two(a: &mut Classic, b: &mut Classic) -> World {
+        let mut world = World::new();
+        world.know(6);
+        let requests = [world.send(a.join()), world.send(b.join())];
+        world.pass(500);
+        a.joined(world.answer(requests[0]));
+        b.joined(world.answer(requests[1]));
+        a.sync(&mut world, &[("a", &[0, 1, 2]), ("b", &[3, 4, 5])]);
+        b.sync(&mut world, &[]);
+        world
+    }
+
+    fn is_shared(&self) -> bool {
+        self.coordinator.shared.contains_key("g")
+    }
+}
+
+fn newcomer(id: &str) -> Beat {
+    Beat { sequence: None, converts: true, ..member(id, 6) }
+}
+
+#[test]
+fn a_partition_moves_only_after_its_classic_owner_has_released_it() {
+    for is_cooperative in [false, true] {
+        let [mut a, mut b] = ["a", "b"].map(|name| Classic::new(name, is_cooperative));
+        let (mut world, mut c) = (World::of_two(&mut a, &mut b), newcomer("c"));
+        assert_eq!(world.beat(&mut c), []);
+        assert_eq!(a.heartbeat(&mut world), Err(GroupError::Rebalancing));
+        assert_eq!(world.beat(&mut c), []);
+        assert_eq!(a.commit(&mut world, 2), Ok(()));
+        let before = a.clone();
+        assert_eq!(a.rejoin(&mut world), [0, 1]);
+        if is_cooperative {
+            world.fail_over();
+            world.know(6);
+            assert_eq!(world.beat(&mut c), []);
+            assert_eq!(a.commit(&mut world, 2), Ok(()));
+            assert_eq!(a.rejoin(&mut world), [0, 1]);
+        }
+        assert_eq!(world.beat(&mut c), [2]);
+        assert_eq!(a.heartbeat(&mut world), Ok(()));
+        for sender in [&a, &before] {
+            assert_eq!(sender.commit(&mut world, 2), Err(GroupError::NotOwner));
+            assert_eq!(sender.commit(&mut world, 0), Ok(()));
+        }
+
+        // The group is classic again once b has the generation of a.
+        assert_eq!(world.call(next(&mut Beat { epoch: LEAVES, ..c })), Ok(Answer::Done));
+        for member in [&mut a, &mut b] {
+            assert!(world.is_shared());
+            let answer = world.call(member.join());
+            member.joined(answer);
+        }
+        assert!(!world.is_shared());
+        assert_eq!(a.heartbeat(&mut world), Err(GroupError::Rebalancing));
+        assert_eq!(b.commit(&mut world, 4), Ok(()));
+    }
+}
+
+#[test]
+fn a_static_member_takes_its_place_at_once_with_either_protocol() {
+    let [mut a, mut b] =
+        ["a", "b"].map(|name| Classic { instance: Some(name.into()), ..Classic::new(name, false) });
+    let mut world = World::of_two(&mut a, &mut b);
+    let mut again = Beat { instance: Some("b".into()), ..newcomer("b2") };
+    assert_eq!(world.beat(&mut again), [3, 4, 5]);
+    assert_eq!(b.commit(&mut world, 3), Err(GroupError::UnknownMember));
+    assert_eq!(b.heartbeat(&mut world), Err(GroupError::Fenced));
+    let mut twin = Beat { instance: Some("b".into()), ..newcomer("b3") };
+    assert_eq!(world.call(next(&mut twin)), Err(GroupError::InstanceInUse));
+    assert_eq!(a.rejoin(&mut world), [0, 1, 2]);
+
+    world.call(next(&mut Beat { epoch: PAUSES, ..again })).expect("it stops");
+    let mut back = Classic { instance: Some("b".into()), ..Classic::new("b4", false) };
+    let answer = world.call(back.join());
+    let joined = back.joined(answer);
+    assert!(joined.leader == "b4" && joined.skips_assignment && !world.is_shared());
+    assert_eq!(back.sync(&mut world, &[]), [3, 4, 5]);
+    assert_eq!(a.heartbeat(&mut world), Ok(()), "nobody else pauses");
+}
+
+#[test]
+fn a_classic_member_gets_added_partitions_and_must_join_in_time() {
+    let (mut world, mut a, mut c) = (World::new(), Classic::new("a", true), newcomer("c"));
+    world.know(6);
+    world.beat(&mut c);
+    assert_eq!(a.rejoin(&mut world), []);
+    world.beat(&mut c);
+    assert_eq!(a.heartbeat(&mut world), Ok(()), "c hasn't released anything");
+    world.beat(&mut c);
+    assert_eq!(a.heartbeat(&mut world), Err(GroupError::Rebalancing));
+    assert_eq!(a.rejoin(&mut world).len(), 3);
+
+    // A coordinator with an old catalogue would take its partitions for released.
+    world.fail_over();
+    world.know(0);
+    assert_eq!(world.call(a.join()), Err(GroupError::Shared));
+    world.know(8);
+    assert_eq!(a.rejoin(&mut world).len(), 4);
+
+    world.know(10);
+    a.heartbeat(&mut world).expect("the new target comes after it");
+    for _ in 0..30 {
+        assert_eq!(a.heartbeat(&mut world), Err(GroupError::Rebalancing));
+        world.beat(&mut c);
+        world.pass(1000);
+    }
+    assert_eq!(a.heartbeat(&mut world), Err(GroupError::UnknownMember));
+}
+
+#[test]
+fn only_consumers_of_kafka_convert_a_group() {
+    let [mut a, mut b] = ["a", "b"].map(|name| Classic::new(name, false));
+    let mut world = World::of_two(&mut a, &mut b);
+    assert_eq!(world.call(next(&mut member("own", 6))), Err(GroupError::NotShared));
+    world.fail_over();
+    assert_eq!(world.call(next(&mut newcomer("c"))), Err(GroupError::NotShared), "an older level");
+
+    let Request::Join(plain) = Classic::new("x", false).join() else { unreachable!() };
+    let streams = vec![("stream".into(), plain.protocols[0].1.clone())];
+    for join in
+        [Join { kind: "connect".into(), ..plain.clone() }, Join { protocols: streams, ..plain }]
+    {
+        let mut world = World::new();
+        world.know(6);
+        world.send(Request::Join(join.clone()));
+        assert_eq!(world.call(next(&mut newcomer("c"))), Err(GroupError::NotShared));
+        let mut world = World::new();
+        world.know(6);
+        world.beat(&mut newcomer("c"));
+        assert_eq!(world.call(Request::Join(join)), Err(GroupError::Shared));
+    }
+}
+
+#[test]
+fn each_prefix_of_a_conversion_keeps_every_owner() {
+    for (goes_back, cut) in
+        [false, true].into_iter().flat_map(|back| (0..8).map(move |cut| (back, cut)))
+    {
+        let [mut a, mut b] = ["a", "b"].map(|name| Classic::new(name, true));
+        let (mut world, mut c) = (World::of_two(&mut a, &mut b), newcomer("c"));
+        if goes_back {
+            world.beat(&mut c);
+            c.epoch = LEAVES;
+        }
+        let mut outcome = Outcome::default();
+        let caller = Waiting(0, Rc::default());
+        world.coordinator.take(world.now, &world.state, next(&mut c), caller, &mut outcome);
+        world.coordinator.finish(world.now, &mut outcome);
+        assert!(outcome.changes.len() < 8 && world.is_shared() != goes_back);
+        outcome.changes.truncate(cut);
+        world.keep(outcome);
+        world.fail_over();
+        world.know(6);
+        world.pass(100);
+        let has_keys = !world.state.scan(b"member/").is_empty();
+        assert_eq!(has_keys, world.is_shared(), "keys that were left over are deleted");
+
+        assert_eq!(world.beat(&mut newcomer("d")), [], "back: {goes_back}, {cut} changes");
+        assert_eq!([a.commit(&mut world, 2), b.commit(&mut world, 5)], [Ok(()), Ok(())]);
+    }
+}

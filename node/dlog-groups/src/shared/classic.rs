@@ -1,0 +1,179 @@
+//! Answers the members of Kafka's classic protocol in a shared group.
+//!
+//! | their request | its meaning here |
+//! |---|---|
+//! | JoinGroup | a heartbeat with its topics and the partitions that it still uses |
+//! | SyncGroup | fetches what it may read |
+//! | Heartbeat | says "rebalancing" if it has something to release or to get |
+//!
+//! Its generation is its epoch. No answer names a leader, so no member assigns.
+
+use super::member::classic::{Classic, by_id, look_up};
+use super::{Beat, GROUP_BYTES_MAX, Member, SharedGroup};
+use crate::changes::Change;
+use crate::error::GroupError;
+use crate::machine::{Now, Topics};
+use crate::request::{
+    Answer, CONSUMER, Commit, Join, Joined, Membership, Partition, SESSION_MAX, SESSION_MIN, Sync,
+};
+use dlog_core::MonotonicTime;
+
+impl SharedGroup {
+    /// Refuses a client that can't be a member, and returns the protocol that all have.
+    pub(crate) fn check_join(&self, join: &Join) -> Result<String, GroupError> {
+        if !(SESSION_MIN..=SESSION_MAX).contains(&join.session) {
+            return Err(GroupError::Session);
+        }
+        if join.kind != CONSUMER || Classic::new(join.protocols.clone()).subscribed().is_none() {
+            return Err(GroupError::Shared);
+        }
+        // Without a common protocol, the group couldn't become classic again.
+        let all_speak = |name: &&String| {
+            let others = self.members.iter().filter(|(id, member)| {
+                **id != join.member && (join.instance.is_none() || member.instance != join.instance)
+            });
+            others.filter_map(|(_, member)| member.classic.as_ref()).all(|it| it.speaks(name))
+        };
+        let mut offered = join.protocols.iter().map(|(name, _)| name);
+        offered.find(all_speak).cloned().ok_or(GroupError::Protocol)
+    }
+
+    /// Returns the id under which the client joins, and that of the member whose place it takes.
+    fn admit(&self, join: &Join) -> Result<(String, Option<String>), GroupError> {
+        let holder = self.holder(join.instance.as_ref()).map(|(id, _)| id.clone());
+        if join.member.is_empty() {
+            if join.instance.is_none() && join.names_id_first {
+                return Err(GroupError::IdRequired(join.fresh_id.clone()));
+            }
+            return Ok((join.fresh_id.clone(), holder));
+        }
+        // An unknown id is one that the client was just told to join with.
+        if join.instance.is_some() || self.members.contains_key(&join.member) {
+            self.classic_sender(&join.member, join.instance.as_ref())?;
+        }
+        Ok((join.member.clone(), None))
+    }
+
+    fn classic_sender(&self, id: &str, instance: Option<&String>) -> Result<&Member, GroupError> {
+        let member = self.check_sender(id, instance)?;
+        if member.classic.is_some() { Ok(member) } else { Err(GroupError::UnknownMember) }
+    }
+
+    pub(crate) fn join(
+        &mut self,
+        now: Now,
+        join: Join,
+        topics: &dyn Topics,
+        changes: &mut Vec<Change>,
+    ) -> Result<Joined, GroupError> {
+        let protocol = self.check_join(&join)?;
+        let (id, replaced) = self.admit(&join)?;
+        let known = self.members.get(&id);
+        if known.is_some_and(|member| !member.is_known_to(topics)) {
+            return Err(GroupError::Shared);
+        }
+        let classic = Classic::new(join.protocols);
+        let subscribed = classic.subscribed().expect("it was checked");
+        let beat = Beat {
+            member: id.clone(),
+            instance: join.instance,
+            // A join with the epoch of a newcomer would take a cooperative member's partitions.
+            epoch: known.map_or(0, |member| member.epoch.max(1)),
+            client: join.client,
+            host: join.host,
+            session: join.session,
+            rebalance: Some(join.rebalance.max(SESSION_MIN)),
+            subscription: Some(look_up(subscribed.topics.into_iter().collect(), topics)),
+            as_of: topics.as_of(),
+            owned: Some(by_id(&subscribed.owned, topics)),
+            ..Beat::default()
+        };
+        let bytes = Member::default().bytes_after(&beat, classic.bytes())?;
+        if self.bytes - known.map_or(0, |member| member.bytes(&id)) + bytes > GROUP_BYTES_MAX {
+            return Err(GroupError::Full);
+        }
+
+        let inherited = replaced.map(|old| self.remove(now.expiry_base_ms(), &old, changes));
+        self.take_beat(now.monotonic, beat, Some(classic), inherited.unwrap_or_default(), changes);
+        self.retarget(now.expiry_base_ms(), changes);
+        let generation = self.assign(now.monotonic, &id, changes)?.epoch;
+        Ok(Joined {
+            member: id,
+            generation,
+            kind: CONSUMER.to_owned(),
+            protocol,
+            leader: String::new(),
+            skips_assignment: false,
+            members: Vec::new(),
+        })
+    }
+
+    /// Checks that the sender is a member with this generation, and extends its session.
+    fn hear_classic(
+        &mut self,
+        now: MonotonicTime,
+        from: &Membership,
+        topics: Option<&dyn Topics>,
+    ) -> Result<(), GroupError> {
+        if self.classic_sender(&from.member, from.instance.as_ref())?.epoch != from.generation {
+            return Err(GroupError::OldGeneration);
+        }
+        let member = self.members.get_mut(&from.member).expect("it was just found");
+        self.is_stale |= member.hear_classic(now, topics);
+        Ok(())
+    }
+
+    pub(crate) fn sync(
+        &mut self,
+        now: MonotonicTime,
+        Sync { from, protocol: (kind, protocol), .. }: &Sync,
+        topics: Option<&dyn Topics>,
+    ) -> Result<Answer, GroupError> {
+        self.hear_classic(now, from, topics)?;
+        let member = &self.members[&from.member];
+        let classic = member.classic.as_ref().expect("the sender was checked");
+        let protocol = protocol.clone().unwrap_or_else(|| classic.protocols[0].0.clone());
+        if kind.as_ref().is_some_and(|kind| kind != CONSUMER) || !classic.speaks(&protocol) {
+            return Err(GroupError::Protocol);
+        }
+        // A member that has something to release learns that only from this answer.
+        let is_behind = member.epoch != self.epoch && !member.is_revoking();
+        let topics = topics.filter(|topics| !is_behind && member.is_known_to(*topics));
+        let assignment = member.classic_assignment(topics.ok_or(GroupError::Rebalancing)?);
+        Ok(Answer::Assigned { kind: CONSUMER.to_owned(), protocol, assignment })
+    }
+
+    pub(crate) fn heartbeat(
+        &mut self,
+        now: MonotonicTime,
+        from: &Membership,
+        topics: Option<&dyn Topics>,
+    ) -> Result<(), GroupError> {
+        self.hear_classic(now, from, topics)?;
+        let member = self.members.get_mut(&from.member).expect("it was just heard");
+        let must_join = member.must_join(now, self.epoch, &mut self.owned);
+        self.earliest_deadline = self.earliest_deadline.min(member.deadline());
+        if must_join { Err(GroupError::Rebalancing) } else { Ok(()) }
+    }
+
+    /// Its generation doesn't rise with every release, so each partition is checked too.
+    pub(super) fn check_classic_commit(&self, commit: &Commit) -> Result<(), GroupError> {
+        let Commit { from, positions } = commit;
+        let member = self.check_sender(&from.member, from.instance.as_ref())?;
+        if from.generation > member.epoch {
+            return Err(GroupError::OldGeneration);
+        }
+        let is_assigned_here = |partition: &Partition| {
+            self.owned.contains(partition) || member.subscription.topics.contains_key(&partition.0)
+        };
+        let may_commit = |partition| match member.owned.get(partition) {
+            Some(since) => *since <= from.generation,
+            None => from.generation == member.epoch && !is_assigned_here(partition),
+        };
+        if positions.iter().all(|(partition, _)| may_commit(partition)) {
+            Ok(())
+        } else {
+            Err(GroupError::NotOwner)
+        }
+    }
+}
