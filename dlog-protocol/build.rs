@@ -3,12 +3,13 @@
 use prost::Message;
 use std::path::PathBuf;
 
-const FILES: [&str; 21] = [
+const FILES: [&str; 22] = [
     "dlog/v1/common.proto",
     "dlog/v1/log.proto",
     "dlog/v1/admin.proto",
     "dlog/v1/cluster.proto",
     "dlog/v1/groups.proto",
+    "dlog/v1/group_members.proto",
     "dlog/v1/transactions.proto",
     "dlog/v1/ids.proto",
     "dlog/v1/kv.proto",
@@ -28,7 +29,7 @@ const FILES: [&str; 21] = [
 ];
 
 /// The types that are new since version 0.7. Older ones can get no fields.
-const EXTENSIBLE: [&str; 30] = [
+const EXTENSIBLE: [&str; 35] = [
     "NodeHistory",
     "QueueDetails",
     "LetterRange",
@@ -48,6 +49,11 @@ const EXTENSIBLE: [&str; 30] = [
     "ConditionNotice",
     "NodeCondition",
     "PartitionDelays",
+    "ListWaitingRequest",
+    "ListWaitingResponse",
+    "WaitingMember",
+    "RemoveMemberRequest",
+    "RemoveMemberResponse",
     "HurryRequest",
     "HurryResponse",
     "ListSoonestRequest",

@@ -141,9 +141,9 @@ fn the_descriptor_has_every_service() {
     let mut names: Vec<&str> =
         set.file.iter().flat_map(|file| &file.service).map(|service| service.name()).collect();
     names.sort_unstable();
-    let all = "Admin Cluster Copies DeadJobs Defaults DelayedJobs Groups Ids JobPeer Jobs Kv \
-               LeaderPeer Leaders LetterPeer Log Members Peer QueuePeer Queues RecoveryPeer \
-               RelayPeer Replicas Security Transactions UnfinishedJobs";
+    let all = "Admin Cluster Copies DeadJobs Defaults DelayedJobs GroupMembers Groups Ids JobPeer \
+               Jobs Kv LeaderPeer Leaders LetterPeer Log Members Peer QueuePeer Queues \
+               RecoveryPeer RelayPeer Replicas Security Transactions UnfinishedJobs";
     assert_eq!(names.join(" "), all);
 }
 

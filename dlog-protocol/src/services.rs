@@ -34,6 +34,7 @@ bounded! {
     cluster_client, cluster_server: cluster_client::ClusterClient, cluster_server::ClusterServer, Cluster;
     groups_client, groups_server: groups_client::GroupsClient, groups_server::GroupsServer, Groups;
     members_client, members_server: members_client::MembersClient, members_server::MembersServer, Members;
+    group_members_client, group_members_server: group_members_client::GroupMembersClient, group_members_server::GroupMembersServer, GroupMembers;
     transactions_client, transactions_server: transactions_client::TransactionsClient, transactions_server::TransactionsServer, Transactions;
     ids_client, ids_server: ids_client::IdsClient, ids_server::IdsServer, Ids;
     kv_client, kv_server: kv_client::KvClient, kv_server::KvServer, Kv;

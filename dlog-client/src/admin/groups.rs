@@ -64,6 +64,41 @@ impl Admin {
         answer.map_err(Error::of_read)
     }
 
+    /// The clients of Kafka's protocol that wait to join a group.
+    ///
+    /// # Errors
+    /// `timeout`; `unsupported` from a node before version 0.9.
+    pub async fn list_waiting_members(&self, group: &str) -> Result<Vec<v1::WaitingMember>, Error> {
+        let request = dlog_protocol::message!(ListWaitingRequest { group: group.to_owned() });
+        let answer = ask!(
+            self,
+            "listing the waiting members",
+            Retry::Always,
+            group_members_client.list_waiting(request.clone())
+        );
+        Ok(answer.map_err(|error| error.of_read().of_version("that can't list them"))?.members)
+    }
+
+    /// Removes the static member with this `group.instance.id`, so that its partitions needn't wait
+    /// for its session to end. Returns whether the group had it; after a retry, that may be false
+    /// although this call has removed it.
+    ///
+    /// # Errors
+    /// `timeout`; `unsupported` from a node before version 0.9.
+    pub async fn remove_group_member(&self, group: &str, instance: &str) -> Result<bool, Error> {
+        let request = dlog_protocol::message!(RemoveMemberRequest {
+            group: group.to_owned(),
+            instance: instance.to_owned()
+        });
+        let answer = ask!(
+            self,
+            "removing the member",
+            Retry::Always,
+            group_members_client.remove_member(request.clone())
+        );
+        Ok(answer.map_err(|error| error.of_version("that can't remove a member"))?.removed)
+    }
+
     /// Overwrites committed offsets of a group that has no members. Each is the next offset to
     /// read. Either all given offsets are set, or none; those of other partitions are unchanged.
     ///

@@ -35,6 +35,7 @@ use dlog_protocol::v1::admin_server::AdminServer;
 use dlog_protocol::v1::cluster_server::ClusterServer;
 use dlog_protocol::v1::dead_jobs_server::SERVICE_NAME as DEAD_JOBS;
 use dlog_protocol::v1::delayed_jobs_server::SERVICE_NAME as DELAYED_JOBS;
+use dlog_protocol::v1::group_members_server::{GroupMembersServer, SERVICE_NAME as GROUP_MEMBERS};
 use dlog_protocol::v1::groups_server::GroupsServer;
 use dlog_protocol::v1::ids_server::IdsServer;
 use dlog_protocol::v1::jobs_server::SERVICE_NAME as JOBS;
@@ -68,6 +69,7 @@ pub(crate) struct Services {
     cluster: ClusterServer<ClusterService>,
     groups: GroupsServer<GroupsService>,
     members: MembersServer<GroupsService>,
+    group_members: GroupMembersServer<GroupsService>,
     transactions: TransactionsServer<TransactionsService>,
     ids: IdsServer<IdsService>,
     queues: Arc<QueueApi>,
@@ -105,6 +107,7 @@ impl Services {
             )),
             groups: services::groups_server(GroupsService(groups.clone())),
             members: services::members_server(GroupsService(groups.clone())),
+            group_members: services::group_members_server(GroupsService(groups.clone())),
             queues: QueueApi::new(groups.clone()),
             transactions: services::transactions_server(TransactionsService(TransactionApi::new(
                 groups,
@@ -250,6 +253,7 @@ impl Services {
                 services::unfinished_jobs_server(QueuesService(Arc::clone(&self.queues)))
                     .call(request(message))
             }
+            (GROUP_MEMBERS, _) => self.group_members.clone().call(request(message)),
             (MEMBERS, _) => self.members.clone().call(request(message)),
             (<GroupsServer<GroupsService> as NamedService>::NAME, _) => {
                 self.groups.clone().call(request(message))

@@ -1,10 +1,12 @@
-//! The services `Groups` and `Members`, for clients and for nodes that forward their requests.
+//! The services `Groups`, `Members` and `GroupMembers`, for clients and for nodes that forward
+//! their requests.
 
 use super::callers::caller;
 use super::status::{respond, to_status};
 use dlog_node::api::groups::GroupApi;
 use dlog_node::base::errors::invalid_argument;
 use dlog_protocol::v1;
+use dlog_protocol::v1::group_members_server::GroupMembers;
 use dlog_protocol::v1::groups_server::Groups;
 use dlog_protocol::v1::members_server::Members;
 use std::sync::Arc;
@@ -101,6 +103,29 @@ impl Members for GroupsService {
         respond(
             self.0.context(),
             self.0.fetch_positions(&caller(&request), request.into_inner()).await,
+        )
+    }
+}
+
+#[tonic::async_trait]
+impl GroupMembers for GroupsService {
+    async fn list_waiting(
+        &self,
+        request: Request<v1::ListWaitingRequest>,
+    ) -> Result<Response<v1::ListWaitingResponse>, Status> {
+        respond(
+            self.0.context(),
+            self.0.list_waiting(&caller(&request), request.into_inner()).await,
+        )
+    }
+
+    async fn remove_member(
+        &self,
+        request: Request<v1::RemoveMemberRequest>,
+    ) -> Result<Response<v1::RemoveMemberResponse>, Status> {
+        respond(
+            self.0.context(),
+            self.0.remove_member(&caller(&request), request.into_inner()).await,
         )
     }
 }

@@ -47,6 +47,7 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
         ("dlog.v1.Groups", "JoinGroup" | "CommitPositions") => Entry::Login,
         ("dlog.v1.Groups", "ListGroups" | "DescribeGroup" | "DeleteGroup") => Entry::Login,
         ("dlog.v1.Groups", "CommitCopied" | "DescribeCopied") => Entry::Login,
+        ("dlog.v1.GroupMembers", "ListWaiting" | "RemoveMember") => Entry::Login,
         ("dlog.v1.Members", "Heartbeat" | "FetchPositions") => Entry::Login,
         (
             "dlog.v1.Transactions",
@@ -103,12 +104,13 @@ pub fn service_of(path: &str) -> &str {
 }
 
 /// The names under which the services report their health.
-pub const SERVICES: [&str; 18] = [
+pub const SERVICES: [&str; 19] = [
     v1::log_server::SERVICE_NAME,
     v1::admin_server::SERVICE_NAME,
     v1::cluster_server::SERVICE_NAME,
     v1::groups_server::SERVICE_NAME,
     v1::members_server::SERVICE_NAME,
+    v1::group_members_server::SERVICE_NAME,
     v1::transactions_server::SERVICE_NAME,
     v1::ids_server::SERVICE_NAME,
     v1::kv_server::SERVICE_NAME,
@@ -137,6 +139,7 @@ mod tests {
             "Cluster",
             "Groups",
             "Members",
+            "GroupMembers",
             "Transactions",
             "Ids",
             "Kv",

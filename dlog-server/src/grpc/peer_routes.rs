@@ -14,9 +14,10 @@ use dlog_node::auth::Caller;
 use dlog_protocol::services;
 use dlog_protocol::v1::peer_server::PeerServer;
 use dlog_protocol::v1::{
-    dead_jobs_server, delayed_jobs_server, groups_server, job_peer_server, jobs_server,
-    leader_peer_server, letter_peer_server, members_server, queue_peer_server, queues_server,
-    recovery_peer_server, relay_peer_server, transactions_server, unfinished_jobs_server,
+    dead_jobs_server, delayed_jobs_server, group_members_server, groups_server, job_peer_server,
+    jobs_server, leader_peer_server, letter_peer_server, members_server, queue_peer_server,
+    queues_server, recovery_peer_server, relay_peer_server, transactions_server,
+    unfinished_jobs_server,
 };
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -43,6 +44,10 @@ impl PeerRoutes {
                 .api
                 .groups()
                 .map(|groups| services::members_server(GroupsService(groups)).call(request)),
+            group_members_server::SERVICE_NAME => self
+                .api
+                .groups()
+                .map(|groups| services::group_members_server(GroupsService(groups)).call(request)),
             groups_server::SERVICE_NAME => self
                 .api
                 .groups()

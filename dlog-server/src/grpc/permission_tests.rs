@@ -96,6 +96,8 @@ fn table(id_of_a: u64) -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
         row!("Members/Heartbeat", reads, HeartbeatRequest { group: "g", topics: ["a".to_owned()] }),
         row!("Members/FetchPositions", reads,
             FetchPositionsRequest { group: "g", partitions: v1::TopicPartitions { topic: "a".into(), topic_id: id_of_a, partitions: vec![0] } }),
+        row!("GroupMembers/ListWaiting", [group(Describe)], ListWaitingRequest { group: "g" }),
+        row!("GroupMembers/RemoveMember", [group(Read)], RemoveMemberRequest { group: "g", instance: "i" }),
         row!("Groups/ListGroups", []),
         row!("Groups/DescribeGroup", [group(Describe)], DescribeGroupRequest { group: "g" }),
         row!("Groups/DeleteGroup", [group(Delete)], DeleteGroupRequest { group: "g" }),

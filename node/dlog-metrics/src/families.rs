@@ -102,6 +102,8 @@ families! {
          read in a topic, as its coordinator last measured.";
     GROUP_LAG_SECONDS = Gauge "dlog_group_lag_seconds", "Age of the oldest batch that a consumer \
          group has yet to read in a topic.";
+    GROUP_MEMBERS_WAITING = Gauge "dlog_group_members_waiting", "Clients that wait to join a \
+         consumer group whose members have the other protocol.";
     GROUP_LAGS_UNKNOWN = Gauge "dlog_group_lags_unknown", "Lags of a group in a topic that have no \
          series, because a partition did not answer.";
     GROUP_LAGS_UNLISTED = Gauge "dlog_group_lags_unlisted", "Lags and queues that have no series, \

@@ -1,5 +1,6 @@
 """librdkafka with `group.protocol=consumer`, alone and beside `dlog consume --share`, on a closed cluster."""
 
+import json
 import subprocess
 import time
 import unittest
@@ -45,6 +46,13 @@ class Shared(unittest.TestCase):
             nodes.dlog(self.nodes.servers, "produce", topic, "-p", str(partition), *self.login, stdin=value)
         return values
 
+    def commit(self, member):
+        """A cooperative member of librdkafka may fail to commit while it rebalances, so it does so before."""
+        try:
+            member.commit(asynchronous=False)
+        except confluent_kafka.KafkaException as error:
+            self.assertEqual(error.args[0].name(), "_NO_OFFSET")
+
     def test_both_kinds_of_members_share_a_group(self):
         name = "app.mixed"
         member, written = self.member(name, name), self.write(name, "a")
@@ -74,17 +82,65 @@ class Shared(unittest.TestCase):
         self.assertNotIn("secret", self.nodes.admin("group describe app.pattern --members -o json"))
         self.assertEqual(self.member("other", "app.log1").poll(TIMEOUT).error().name(), "GROUP_AUTHORIZATION_FAILED")
 
-    def test_members_of_either_protocol_take_over_from_the_other(self):
-        self.nodes.admin("topic create app.rolling --partitions 1")
-        member, written = None, []
-        for protocol in "classic", "consumer", "classic":
-            successor = self.member("app.rolling", "app.rolling", **{"group.protocol": protocol})
-            if member:
-                self.assertIsNone(successor.poll(2), "it waits without an error")
-                member.close()
-            member = successor
-            written += self.write("app.rolling", f"{len(written)}", 1)
-            self.poll_until(lambda: self.read == written, member)  # noqa: B023
+    def test_a_group_changes_its_protocol_and_back_one_member_at_a_time(self):
+        for name, strategy, is_static in [("app.eager", "range", True), ("app.gentle", "cooperative-sticky", False)]:
+            self.nodes.admin(f"topic create {name} --partitions 4")
+            self.read, written, admin = [], [], AdminClient(self.settings)
+
+            def start(place, protocol):
+                settings = {"group.protocol": protocol} | ({"group.instance.id": str(place)} if is_static else {})
+                # No session ends in this test, so a successor must not wait for one.
+                classic = {"partition.assignment.strategy": strategy, "session.timeout.ms": 300_000}
+                classic["heartbeat.interval.ms"] = 500
+                return self.member(name, name, **settings, **(classic if protocol == "classic" else {}))
+
+            def group_type():
+                return admin.describe_consumer_groups([name])[name].result(TIMEOUT).type.name
+
+            members = [start(place, "classic") for place in range(2)]
+            for place, protocol, kind in [(0, "consumer", "CONSUMER"), (0, "classic", "CLASSIC")]:
+                for is_before in True, False:
+                    self.poll_until(lambda: all(len(one.assignment()) == 2 for one in members), *members)
+                    written += self.write(name, f"{len(written)}-")
+                    self.poll_until(lambda: len(self.read) >= len(written), *members)
+                    if is_before:
+                        self.commit(members[1 - place])
+                        members[place].close()
+                        members[place] = start(place, protocol)
+                self.poll_until(lambda: group_type() == kind, *members)
+            self.assertCountEqual(self.read, written)
+
+    def test_a_stopped_static_member_of_either_protocol_is_removed(self):
+        for protocol in "classic", "consumer":
+            name = f"app.stopped-{protocol}"
+            self.nodes.admin(f"topic create {name} --partitions 1")
+            gone = self.member(name, name, **{"group.protocol": protocol, "group.instance.id": "gone"})
+            self.poll_until(gone.assignment, gone)
+            gone.close()
+            command = [nodes.DLOG, "group", "remove-member", name, "gone", "--server", self.nodes.servers, *self.login]
+            self.assertEqual([subprocess.run(command, capture_output=True).returncode for _ in range(2)], [0, 1])
+            self.assertEqual(json.loads(self.nodes.admin(f"group describe {name} -o json"))["members"], [])
+
+    def test_a_member_that_waits_is_shown(self):
+        name = "app.held"
+        self.nodes.admin(f"topic create {name} --partitions 1")
+        command = [nodes.DLOG, "consume", name, "-g", name, "-F", "--server", self.nodes.servers, *self.login]
+        holder = subprocess.Popen(command, stdout=subprocess.PIPE)
+        for step in holder.stdout.close, holder.wait, holder.kill:
+            self.addCleanup(step)
+        self.write(name, "a", 1)
+        holder.stdout.readline()
+
+        def waiting():
+            return json.loads(self.nodes.admin(f"group describe {name} -o json"))["waiting"]
+
+        member = self.member(name, name, **{"client.id": "canary"})
+        self.poll_until(waiting, member)
+        self.assertEqual([(it["client"], it["protocol"]) for it in waiting()], [("canary", "consumer")])
+        self.assertIn("read without --share", self.nodes.admin(f"group describe {name}"))
+        self.poll_until(lambda: "group_member_waits" in self.nodes.admin("cluster health --wait"), member)
+        holder.terminate()
+        self.poll_until(lambda: member.assignment() and waiting() == [], member)
 
     def test_a_static_member_restarts_with_its_partitions(self):
         def static(instance):

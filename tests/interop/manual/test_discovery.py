@@ -25,6 +25,7 @@ NAMES = (
     "UnfinishedJobs",
     "Replicas",
     "Leaders",
+    "GroupMembers",
     "Queues",
     "Jobs",
     "DeadJobs",

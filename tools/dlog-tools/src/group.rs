@@ -1,6 +1,7 @@
 //! `dlog group`: shows and changes consumer groups, including those of Kafka clients.
 
 mod losses;
+mod members;
 mod seek;
 
 pub use seek::SeekArgs;
@@ -17,6 +18,7 @@ use dlog_format::exit::Exit;
 use dlog_format::out;
 use dlog_format::show::{self, table};
 use losses::Losses;
+use members::Waiting;
 
 #[derive(clap::Subcommand, Debug)]
 pub enum GroupCommand {
@@ -27,6 +29,8 @@ pub enum GroupCommand {
     Describe(DescribeArgs),
     /// Set the committed offsets of a group that has no active members
     Seek(seek::SeekArgs),
+    /// Remove static members that have stopped, so that others get their partitions at once
+    RemoveMember(members::RemoveArgs),
     /// Delete groups and their committed offsets; records are not affected
     #[command(visible_alias = "rm")]
     Delete(DeleteArgs),
@@ -108,6 +112,9 @@ pub(super) fn run_for(command: GroupCommand, kind: Kind) -> anyhow::Result<Exit>
         GroupCommand::Seek(args) => {
             runtime::run_change("`dlog group describe GROUP`", seek::seek(args, kind))
         }
+        GroupCommand::RemoveMember(args) => {
+            runtime::run_change("`dlog group describe GROUP --members`", members::remove(args))
+        }
         GroupCommand::Delete(args) => delete(args, kind),
     }
 }
@@ -157,13 +164,21 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
     let mut found = Vec::new();
     let exit = each(&args.groups, async |group| {
         let described = client.admin().describe_group(group).await;
-        found.push(described.with_context(|| format!("can't describe group {}", escape(group)))?);
+        let described =
+            described.with_context(|| format!("can't describe group {}", escape(group)))?;
+        found.push((described, Waiting::of(&client.admin(), group).await));
         Ok(())
     });
     let exit = exit.await?;
     let now_ms = dlog_format::units::now_ms();
-    let json = |group: &_| show::group::describe_json(group, now_ms);
-    let text = |group: &_| show::group::describe_text(group, args.members, now_ms);
+    let json = |(group, waiting): &(_, Waiting)| {
+        let mut json = show::group::describe_json(group, now_ms);
+        json["waiting"] = waiting.json();
+        json
+    };
+    let text = |(group, waiting): &(_, Waiting)| {
+        show::group::describe_text(group, args.members, now_ms) + &waiting.text()
+    };
     each::print(args.output, args.groups.len(), &found, json, text)?;
     Ok(exit)
 }

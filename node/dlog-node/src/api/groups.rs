@@ -6,6 +6,7 @@ mod committed_offsets;
 pub mod finding;
 pub(crate) mod gathering;
 pub mod members;
+mod membership;
 mod queue_changes;
 mod reader;
 mod show;

@@ -204,6 +204,8 @@ fn groups(samples: &mut Samples, context: &NodeContext) {
         families::GROUP_LAGS_UNKNOWN,
         lags.iter().filter(|lag| lag.is_partial).count() as u64,
     );
+    let waiting = context.groups.waiting.all(context.clock.now());
+    samples.whole(families::GROUP_MEMBERS_WAITING, waiting.len() as u64);
     jobs(samples, context);
     for (result, count) in
         ["committed", "aborted", "timed_out"].into_iter().zip(&context.metrics.transactions)

@@ -11,6 +11,7 @@ use dlog_protocol::status::from_status;
 use dlog_protocol::tls::{Connector, TlsClient};
 use dlog_protocol::v1::dead_jobs_client::DeadJobsClient;
 use dlog_protocol::v1::delayed_jobs_client::DelayedJobsClient;
+use dlog_protocol::v1::group_members_client::GroupMembersClient;
 use dlog_protocol::v1::groups_client::GroupsClient;
 use dlog_protocol::v1::job_peer_client::JobPeerClient;
 use dlog_protocol::v1::jobs_client::JobsClient;
@@ -141,6 +142,14 @@ impl PeerPool {
     /// `unavailable` if its address is unknown.
     pub fn members(&self, node: NodeId) -> Result<MembersClient<Channel>, ErrorDetail> {
         self.channel(node).map(services::members_client)
+    }
+
+    /// A client for an operator's calls about the members of the groups that a node coordinates.
+    ///
+    /// # Errors
+    /// `unavailable` if its address is unknown.
+    pub fn group_members(&self, node: NodeId) -> Result<GroupMembersClient<Channel>, ErrorDetail> {
+        self.channel(node).map(services::group_members_client)
     }
 
     /// The coordinators of transactions at `node`.

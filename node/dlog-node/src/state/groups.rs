@@ -6,6 +6,7 @@ pub(crate) mod lists;
 mod measured;
 mod offset_expiry;
 pub mod states;
+pub(crate) mod waiting;
 
 use crate::state::context::NodeContext;
 use coordinator::{Asked, Task, Waiting};
@@ -37,6 +38,7 @@ pub struct Groups {
     /// By queue and partition.
     pub(crate) backlogs: Mutex<BTreeMap<(String, Partition), Backlog>>,
     pub(crate) times_in_seconds: TimesInSeconds,
+    pub(crate) waiting: waiting::WaitingMembers,
     took_over: watch::Sender<MonotonicTime>,
     led: Arc<lists::Led>,
 }
@@ -82,6 +84,7 @@ impl Groups {
             described_queues: Mutex::default(),
             backlogs: Mutex::default(),
             times_in_seconds: TimesInSeconds::default(),
+            waiting: Default::default(),
             took_over,
             led,
         }
@@ -197,7 +200,12 @@ impl NodeContext {
     ) -> Result<Result<Answer, GroupError>, ErrorDetail> {
         let before = self.catalogue();
         let mut topics = deleted_topics::stored_by(&request);
+        let joiner = waiting::Joiner::of(&request);
         let answer = self.groups.ask_number(self, coordinator_of(group), request).await?;
+        if let Some(joiner) = joiner {
+            let waits = matches!(answer, Err(GroupError::Shared | GroupError::NotShared));
+            self.groups.waiting.note(joiner, waits, self.clock.now());
+        }
         if let Ok(answer) = &answer {
             topics.extend(deleted_topics::read_by(answer));
             deleted_topics::check(self, &before, &topics).await?;

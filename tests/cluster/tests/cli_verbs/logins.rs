@@ -158,7 +158,9 @@ fn every_command_is_listed_here() {
     assert!(all.len() > REMOTE.len(), "{all:?}");
     for command in all {
         // tests/interop/sql/sql_server.py runs SQL with logins, and mirror/logins.rs the mirror.
+        // test_kafka_shared_groups.py has the static member to remove.
         let others = [
+            "group remove-member",
             "console",
             "cluster close",
             "sql serve",

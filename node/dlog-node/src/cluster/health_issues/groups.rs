@@ -1,12 +1,17 @@
 //! Warnings for the consumer groups that this node coordinates, by its last measurement of their
-//! lag.
+//! lag, and for the clients that wait to join them.
 
 use crate::base::clock::show_time;
 use crate::state::context::NodeContext;
 use crate::state::groups::TopicLag;
+use crate::state::groups::waiting::Joiner;
 use dlog_core::text;
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
+use std::time::Duration;
+
+/// A shorter wait may be part of a restart.
+const WAITED_MIN: Duration = Duration::from_secs(5);
 
 pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let lags = context.groups.lags();
@@ -19,7 +24,29 @@ pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
     // The nodes share the limit, so that the abandoned groups of one don't hide the running ones of
     // another.
     let most = (REASONS_PER_CODE_MAX / context.catalogue().nodes().count().max(1)).max(1);
-    [first(&lost, most, lost_records), first(&expiring, most, expires)].concat()
+    [first(&lost, most, lost_records), first(&expiring, most, expires), waiting(context, most)]
+        .concat()
+}
+
+/// One warning for each group.
+fn waiting(context: &NodeContext, most: usize) -> Vec<NodeTrouble> {
+    let mut all = context.groups.waiting.all(context.clock.now());
+    all.retain(|(_, waited)| *waited >= WAITED_MIN);
+    all.dedup_by(|(one, _), (other, _)| one.group == other.group);
+    let level = context.catalogue().level();
+    let warning = |(joiner, _): &(Joiner, Duration)| NodeTrouble {
+        code: "group_member_waits".into(),
+        subject: format!("group {}", text::escape(&joiner.group)),
+        detail: format!(
+            "{} at {} reads nothing: {}",
+            text::escape(&joiner.client),
+            joiner.host,
+            joiner.reason(level)
+        ),
+        next: "give it the group.protocol of the others, or stop those".into(),
+        warning: true,
+    };
+    all.iter().take(most).map(warning).collect()
 }
 
 /// The last warning counts those that are left out.
