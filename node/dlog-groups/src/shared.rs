@@ -254,6 +254,12 @@ impl SharedGroup {
     /// Begins a new epoch if anything has changed.
     pub(crate) fn retarget(&mut self, wall_ms: i64, changes: &mut Vec<Change>) {
         if std::mem::take(&mut self.is_stale) {
+            // A member hasn't heard yet of what it got when another one left. The successor of that
+            // one can have it at once, whereas any other partition would first have to be released.
+            for member in self.members.values_mut().filter(|it| (1..self.epoch).contains(&it.epoch))
+            {
+                member.target.retain(|partition| self.owned.contains(partition));
+            }
             self.epoch = self.epoch.checked_add(1).unwrap_or(1);
             self.save(wall_ms, changes);
             let assignor = self.assignor();

@@ -26,7 +26,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     ) -> Result<(), String> {
         for (key, value) in state.scan(MEMBERS) {
             let (name, member) = member_of(&key).ok_or("the key of a group's member is invalid")?;
-            if self.groups.get(name).is_some_and(|group| group.len() > 0) {
+            if self.groups.get(name).is_some_and(|group| group.phase() != PhaseName::Empty) {
                 self.left_over.push((key.to_vec(), None));
                 continue;
             }

@@ -102,6 +102,22 @@ fn a_member_is_removed_if_it_is_silent_or_releases_nothing() {
 }
 
 #[test]
+fn a_member_that_restarts_between_two_heartbeats_of_the_others_moves_nothing() {
+    let mut world = World::new();
+    let mut members = ["a", "b", "c"].map(|id| member(id, 6));
+    for _ in 0..4 {
+        members.iter_mut().for_each(|member| _ = world.beat(member));
+    }
+    for (place, id) in ["d", "e", "f"].into_iter().enumerate() {
+        let before = members.each_mut().map(|member| world.beat(member));
+        members[place].epoch = LEAVES;
+        assert_eq!(world.call(next(&mut members[place])), Ok(Answer::Done));
+        members[place] = member(id, 6);
+        assert_eq!(world.beat(&mut members[place]), before[place]);
+    }
+}
+
+#[test]
 fn topics_follow_the_newest_catalogue() {
     let (mut world, mut a) = (World::new(), member("a", 1));
     for (partitions, expected) in [(1, 1), (3, 3), (2, 3)] {
