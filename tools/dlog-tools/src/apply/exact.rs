@@ -57,7 +57,8 @@ async fn of_topic(
     defaults: &Config,
     nodes: usize,
 ) -> Vec<String> {
-    let default = |key: &str| defaults.get(key).filter(|_| takes_defaults(&found.name, &found.own));
+    let inherits = takes_defaults(&found.name, &found.own);
+    let default = |key: &str| if inherits { defaults.get(key) } else { None };
     let mut lacking = Vec::new();
     for (key, count, named, otherwise) in [
         ("partitions", found.partitions, declared.partitions, 1),
