@@ -87,6 +87,8 @@ part_starved() {
 part_shared() {
     DLOG_JAVA_CLIENTS=$(scripts/fetch/java-client.sh 4.4.0) DLOG_KAFKA_GO=$(scripts/fetch/kafka-go.sh) \
         scripts/test/interop.sh long_shared_groups.py
+    scripts/fetch/kafka-broker.sh --jars >/dev/null
+    DLOG_JAVA_CLIENTS=$(scripts/fetch/java-client.sh 4.4.0) scripts/test/interop.sh long_protocol_change.py
 }
 
 part_queues() {
