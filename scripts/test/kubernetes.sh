@@ -47,7 +47,7 @@ java=$(scripts/fetch/java-client.sh 4.4.0)
 jlink --add-modules java.se,jdk.crypto.ec,jdk.unsupported --output "$top/traffic/java"
 cp "$java"/*.jar "$top/traffic/"
 javac -encoding UTF-8 -d "$top/traffic" -cp "$java/*" tests/helm/Traffic.java
-printf 'FROM registry.example.com/dlog:%s\nCOPY . /traffic\n' "$version" >"$top/traffic/Dockerfile"
+printf 'FROM your-registry/dlog:%s\nCOPY . /traffic\n' "$version" >"$top/traffic/Dockerfile"
 
 scripts/test/with-engine.sh bash -euc '
     scripts/test/compose-test.sh --fetch
@@ -56,10 +56,10 @@ scripts/test/with-engine.sh bash -euc '
     images=()
     trap "docker rmi \"\${images[@]}\" >/dev/null" EXIT
     for version in "$@"; do
-        images+=("registry.example.com/dlog:$version")
+        images+=("your-registry/dlog:$version")
         docker build --quiet --target runtime --tag "${images[-1]}" "images/$version"
     done
-    images+=(registry.example.com/traffic:1)
+    images+=(your-registry/traffic:1)
     docker build --quiet --tag "${images[-1]}" traffic
     docker save --output images.tar "${images[@]}"
 ' "$top" "$version" "$released_version"

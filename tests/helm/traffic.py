@@ -32,7 +32,7 @@ class Traffic:
         java = ["/traffic/java/bin/java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx128m"]
         container = {
             "name": "traffic",
-            "image": "registry.example.com/traffic:1",
+            "image": "your-registry/traffic:1",
             "command": [*java, "-cp", "/traffic:/traffic/*", "Traffic", str(len(self.acked))],
             "env": [secret("CA", "dlog-tls-0", "ca.crt"), secret("PASSWORD", "shop", "password")],
         }
