@@ -41,15 +41,14 @@ pub fn subscription(mut metadata: &[u8]) -> Option<Subscribed> {
     Some(Subscribed { topics, owned, generation })
 }
 
-/// Returns `None` if the assignment has another format, or data that only its assignor understands.
-/// No bytes mean no partitions.
-pub fn assignment(mut bytes: &[u8]) -> Option<NamedPartitions> {
+/// Returns the partitions and the user data, or `None` if the assignment has another format. No
+/// bytes mean no partitions.
+pub fn assignment(mut bytes: &[u8]) -> Option<(NamedPartitions, &[u8])> {
     if bytes.is_empty() {
-        return Some(Vec::new());
+        return Some((Vec::new(), bytes));
     }
     bytes.try_get_i16().ok()?;
-    let assigned = partitions(&mut bytes)?;
-    user_data(&mut bytes)?.is_empty().then_some(assigned)
+    Some((partitions(&mut bytes)?, user_data(&mut bytes)?))
 }
 
 /// Encodes it in the first version, which every client reads.
@@ -134,9 +133,9 @@ mod tests {
         assert!((0..bytes.len()).all(|end| subscription(&bytes[..end]).is_none()));
 
         let bytes = encode_assignment(&owned);
-        assert_eq!(assignment(&bytes), Some(owned));
+        assert_eq!(assignment(&bytes), Some((owned.clone(), &b""[..])));
         assert!((1..bytes.len()).all(|end| assignment(&bytes[..end]).is_none()));
         let with_data = [&bytes[..bytes.len() - 4], b"\0\0\0\x01x"].concat();
-        assert_eq!(assignment(&with_data), None);
+        assert_eq!(assignment(&with_data), Some((owned, &b"x"[..])));
     }
 }

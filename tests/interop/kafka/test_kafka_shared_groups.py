@@ -97,7 +97,10 @@ class Shared(unittest.TestCase):
             def group_type():
                 return admin.describe_consumer_groups([name])[name].result(TIMEOUT).type.name
 
-            members = [start(place, "classic") for place in range(2)]
+            # After a second rebalance, the assignments of `cooperative-sticky` have user data.
+            members = [start(0, "classic")]
+            self.poll_until(members[0].assignment, *members)
+            members.append(start(1, "classic"))
             for place, protocol, kind in [(0, "consumer", "CONSUMER"), (0, "classic", "CLASSIC")]:
                 for is_before in True, False:
                     self.poll_until(lambda: all(len(one.assignment()) == 2 for one in members), *members)

@@ -7,7 +7,6 @@
 use super::member::classic::{Classic, by_id};
 use super::{Member, SharedGroup};
 use crate::changes::Change;
-use crate::consumer_format;
 use crate::machine::Topics;
 use crate::request::{CONSUMER, Join};
 use crate::state::{GroupValue, member_key};
@@ -34,8 +33,9 @@ impl SharedGroup {
         let mut claims = Vec::new();
         for stored in value.members {
             let id = stored.member.clone();
-            let subscribed = Classic::load(stored.protocols.clone()).subscribed()?;
-            claims.push((i32::MAX, id.clone(), consumer_format::assignment(&stored.assignment)?));
+            let classic = Classic::load(stored.protocols.clone());
+            let subscribed = classic.subscribed()?;
+            claims.push((i32::MAX, id.clone(), classic.assigned(&stored.assignment)?));
             let member = Member::of_classic(now, stored, value.generation, &subscribed, topics);
             // A cooperative member reads these until it has joined again without them.
             claims.push((subscribed.generation, id.clone(), subscribed.owned));

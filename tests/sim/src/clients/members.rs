@@ -185,7 +185,7 @@ impl GroupMember {
                 // The grants of shared members have times as their numbers.
                 let number = if self.is_mixed { self.joined_at } else { epoch as u64 };
                 let grant = |partition| Grant { number, partition, member: self.id.clone(), epoch };
-                let named = consumer_format::assignment(&assignment).expect("a consumer's");
+                let (named, _) = consumer_format::assignment(&assignment).expect("a consumer's");
                 self.grants = named.into_iter().flat_map(|(_, all)| all).map(grant).collect();
                 self.next = Some(Request::Heartbeat(self.membership()));
                 owners.epochs_end(&self.id, epoch);

@@ -84,7 +84,7 @@ impl Classic {
         let sync = Sync { from: self.sender(), protocol: (None, None), assignments };
         let answer = world.call(Request::Sync(sync));
         let Ok(Answer::Assigned { assignment, .. }) = answer else { panic!("{answer:?}") };
-        let named = consumer_format::assignment(&assignment).expect("a consumer's");
+        let (named, _) = consumer_format::assignment(&assignment).expect("a consumer's");
         self.reads = named.into_iter().flat_map(|(_, indexes)| indexes).collect();
         self.reads.clone()
     }
@@ -100,9 +100,13 @@ impl Classic {
         world.call(Request::Heartbeat(self.sender())).map(drop)
     }
 
-    fn commit(&self, world: &mut World, partition: u32) -> Result<(), GroupError> {
+    fn offset_of(&self, partition: u32) -> Commit {
         let positions = vec![((TOPIC, PartitionIndex(partition)), CommittedOffset::default())];
-        world.call(Request::Commit(Commit { from: self.sender(), positions })).map(drop)
+        Commit { from: self.sender(), positions }
+    }
+
+    fn commit(&self, world: &mut World, partition: u32) -> Result<(), GroupError> {
+        world.call(Request::Commit(self.offset_of(partition))).map(drop)
     }
 }
 
@@ -156,6 +160,8 @@ fn a_partition_moves_only_after_its_classic_owner_has_released_it() {
         for sender in [&a, &before] {
             assert_eq!(sender.commit(&mut world, 2), Err(GroupError::NotOwner));
             assert_eq!(sender.commit(&mut world, 0), Ok(()));
+            assert_eq!(world.stage_of_member(sender.offset_of(2)), Err(GroupError::NotOwner));
+            assert_eq!(world.stage_of_member(sender.offset_of(0)), Ok(()));
         }
 
         // The group is classic again once b has the generation of a.
@@ -243,6 +249,27 @@ fn only_consumers_of_kafka_convert_a_group() {
         world.know(6);
         world.beat(&mut newcomer("c"));
         assert_eq!(world.call(Request::Join(join)), Err(GroupError::Shared));
+    }
+}
+
+#[test]
+fn only_the_user_data_that_librdkafka_echoes_allows_a_conversion() {
+    for (protocol, converts) in [("cooperative-sticky", true), ("range", false)] {
+        let mut world = World::new();
+        world.know(6);
+        let mut member = Classic::new("a", true);
+        let Request::Join(mut join) = member.join() else { unreachable!("it is a join") };
+        join.protocols[0].0 = protocol.into();
+        let request = world.send(Request::Join(join));
+        world.pass(500);
+        member.joined(world.answer(request));
+        let plain = consumer_format::encode_assignment(&vec![("t".into(), vec![0])]);
+        let with_data = [&plain[..plain.len() - 4], b"\0\0\0\x01x"].concat();
+        let assignments = [("a".to_owned(), with_data.into())].into();
+        let sync = Sync { from: member.sender(), protocol: (None, None), assignments };
+        world.call(Request::Sync(sync)).expect("assigned");
+        let _ = world.call(next(&mut newcomer("n")));
+        assert_eq!(world.is_shared(), converts, "{protocol}");
     }
 }
 

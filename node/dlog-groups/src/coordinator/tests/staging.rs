@@ -44,6 +44,19 @@ impl World {
         self.answer(request).map(drop)
     }
 
+    /// Sends a member's offsets in a transaction that passes its check.
+    pub(super) fn stage_of_member(&mut self, commit: Commit) -> Result<(), GroupError> {
+        let transaction = InTransaction { id: "t".into(), registers: true };
+        let request = self.send(Request::Stage {
+            commit,
+            transaction,
+            producer: producer(1),
+            connected: None,
+        });
+        let Some(Message::Check { id, .. }) = self.messages.pop() else { panic!("no check") };
+        self.checked((request, id), 1)
+    }
+
     fn staged(&mut self, id: i64, number: u64, offset: i64) {
         let held = self.hold(id, offset);
         assert_eq!(self.checked(held, number), Ok(()));

@@ -15,6 +15,8 @@ use std::time::Duration;
 
 /// The protocol of Kafka Streams, whose members can't use an assignment of anybody else.
 const STREAMS: &str = "stream";
+/// With this protocol, librdkafka copies a member's own user data into its assignment.
+const COOPERATIVE_STICKY: &str = "cooperative-sticky";
 
 #[derive(Default)]
 pub(in crate::shared) struct Classic {
@@ -33,6 +35,14 @@ impl Classic {
     pub(in crate::shared) fn subscribed(&self) -> Option<Subscribed> {
         let (name, metadata) = self.protocols.first()?;
         if name == STREAMS { None } else { consumer_format::subscription(metadata) }
+    }
+
+    /// The partitions of its assignment. `None` if that has data of its assignor, which the
+    /// coordinator's assignments would lack.
+    pub(in crate::shared) fn assigned(&self, assignment: &[u8]) -> Option<NamedPartitions> {
+        let (partitions, user_data) = consumer_format::assignment(assignment)?;
+        let needs_no_data = self.protocols.iter().all(|(name, _)| name == COOPERATIVE_STICKY);
+        (user_data.is_empty() || needs_no_data).then_some(partitions)
     }
 
     pub(in crate::shared) fn speaks(&self, protocol: &str) -> bool {
