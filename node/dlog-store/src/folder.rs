@@ -119,12 +119,12 @@ fn write(
     let folder = key.parent().unwrap_or(Path::new(""));
     let unfinished = folder.iter().take(1).collect::<PathBuf>().join(UNFINISHED);
     create_folders(root, &unfinished)?;
-    remove_abandoned(&root.join(&unfinished));
 
     // Other machines write here too, so a process id wouldn't be unique.
     let temporary =
-        root.join(unfinished).join(format!("{:016x}", RandomState::new().hash_one(key)));
+        root.join(&unfinished).join(format!("{:016x}", RandomState::new().hash_one(key)));
     let mut file = File::create_new(&temporary)?;
+    remove_abandoned(&root.join(unfinished), &file);
     let place = || create_folders(root, folder).and_then(|()| rename(&temporary, &root.join(key)));
     // More tries, because deletions may remove the empty folder just before the file arrives.
     let place = || (1..PLACING_TRIES).fold(place(), |placed, _| placed.or_else(|_| place()));
@@ -150,11 +150,14 @@ fn create_folders(root: &Path, folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Errors are ignored: the next write tries again.
-fn remove_abandoned(unfinished: &Path) {
+/// The time comes from a file that was just created there, since this machine's clock may be far
+/// ahead of the file server's. Errors are ignored: the next write tries again.
+fn remove_abandoned(unfinished: &Path, newest: &File) {
+    let Ok(now) = newest.metadata().and_then(|metadata| metadata.modified()) else { return };
     for entry in fs::read_dir(unfinished).into_iter().flatten().flatten() {
         let modified = entry.metadata().and_then(|metadata| metadata.modified());
-        if modified.is_ok_and(|time| time.elapsed().is_ok_and(|age| age >= ABANDONED_AFTER)) {
+        let age = modified.ok().and_then(|time| now.duration_since(time).ok());
+        if age >= Some(ABANDONED_AFTER) {
             let _ = fs::remove_file(entry.path());
         }
     }

@@ -46,7 +46,7 @@ pub(crate) fn explain(error: &object_store::Error, variables: &Variables) -> Sto
             StoreError::Refused,
             "check the credentials, and that they may read, write, list and delete there",
         ),
-        (429 | 500.., _) => (StoreError::Busy, "it is overloaded or down"),
+        (408 | 429 | 500.., _) => (StoreError::Busy, "it is overloaded or down"),
         _ => (StoreError::Failed, "check the URL, the endpoint and the region"),
     };
     kind(format!("{text}; {advice}"))
@@ -63,7 +63,7 @@ pub(crate) fn without_token(error: &object_store::Error, bucket: &Bucket) -> Sto
         None => cause(error, &bucket.variables),
     };
     let text = format!("no token for the store could be obtained from {service}: {why}");
-    if answer.is_some_and(|answer| answer.status == 429 || answer.status >= 500) {
+    if answer.is_some_and(|answer| matches!(answer.status, 408 | 429 | 500..)) {
         return StoreError::Busy(format!("{text}; it is overloaded or down"));
     }
     StoreError::Failed(format!("{text}; {advice}"))

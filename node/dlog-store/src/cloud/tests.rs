@@ -104,9 +104,11 @@ async fn only_a_missing_object_is_not_found() {
 
 #[tokio::test]
 async fn a_refused_object_and_a_busy_store_are_told_apart() {
-    for (scheme, status, code) in [("s3", 403, "InvalidObjectState"), ("az", 409, "BlobArchived")] {
+    for (scheme, status, code, busy) in
+        [("s3", 403, "InvalidObjectState", 503), ("az", 409, "BlobArchived", 408)]
+    {
         let body = format!("<Error><Code>{code}</Code></Error>");
-        let (store, _server) = store(scheme, &[(status, &body), (503, ""), (503, "")]);
+        let (store, _server) = store(scheme, &[(status, &body), (busy, ""), (busy, "")]);
         let error = store.get("k", None).await;
         assert!(
             matches!(&error, Err(StoreError::Refused(text)) if text.contains("archive class")),

@@ -93,6 +93,18 @@ async fn a_write_removes_what_a_crash_left_long_ago() {
     assert_eq!((old.exists(), new.exists()), (false, true));
 }
 
+#[test]
+fn a_clock_that_is_ahead_of_the_file_server_removes_no_write_of_another_node() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let [own, _other] = ["own", "other"].map(|name| {
+        let file = File::create(folder.path().join(name)).expect("a file");
+        file.set_modified(SystemTime::now() - 2 * ABANDONED_AFTER).expect("our own file");
+        file
+    });
+    remove_abandoned(folder.path(), &own);
+    assert!(folder.path().join("other").exists());
+}
+
 #[tokio::test]
 async fn a_failed_write_leaves_nothing() {
     let (root, store) = store_with(&["c/a"]).await;
