@@ -13,7 +13,9 @@ use dlog_storage::log::retention::{LogFacts, SegmentFacts, plan};
 impl<S: Store, D: Disk> Work<'_, S, D> {
     /// Raises the floor, as far as the store has intact objects for all that replicas would drop.
     pub(super) fn raise_floor(&mut self) -> Result<(), Failure> {
-        let wanted = if self.leader.may_drop { self.wanted_floor() } else { None };
+        // This also ends the active segment when it is due, which needs no agreement on the store.
+        let due = self.wanted_floor();
+        let wanted = if self.leader.may_drop { due } else { None };
         if let (Some(_), Some(first)) = (wanted, self.segments.first()) {
             self.list(first.facts.start)?;
         }

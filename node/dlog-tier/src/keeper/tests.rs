@@ -79,6 +79,8 @@ struct Bench {
     open_from: Option<Offset>,
     may_delete: bool,
     may_drop: bool,
+    /// What the last round asked for.
+    ends_segment: bool,
     ages: Ages,
 }
 
@@ -114,6 +116,7 @@ impl Bench {
             open_from,
             may_delete: true,
             may_drop: true,
+            ends_segment: false,
             ages: Ages::default(),
         };
         let frames: Vec<Frame> = (0..records).map(|time| bench.frames.record(time, 300)).collect();
@@ -140,6 +143,7 @@ impl Bench {
                 may_drop: self.may_drop,
             };
             let round = self.keeper.round(&self.store, &reader, &self.settings, &leader);
+            self.ends_segment = round.end_segment;
             if let Some(entry) = round.entry {
                 let (frame, mut state) =
                     (self.frames.next(FrameKind::Tier, 0, entry.encode()), reader.tier());
@@ -308,6 +312,17 @@ fn a_changed_byte_is_found_by_a_new_leader_and_by_the_same_one_later() {
     bench.change(3, |bytes| *bytes.last_mut().expect("not empty") ^= 1);
     bench.after(checking::CHECK_HOLDS);
     bench.assert_drops_safely();
+}
+
+#[test]
+fn an_old_segment_is_ended_while_nothing_may_be_dropped() {
+    let mut bench = Bench { may_drop: false, ..Bench::new(1) };
+    bench.settings.local.segment_ms = Some(1000);
+    bench.settle();
+    assert!(!bench.ends_segment);
+    bench.now = bench.now.plus(Duration::from_secs(2));
+    bench.settle();
+    assert!(bench.ends_segment);
 }
 
 #[test]

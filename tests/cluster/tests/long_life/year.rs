@@ -106,9 +106,9 @@ impl Year {
     fn check_periods(&self) {
         let (cluster, month) = (&self.cluster, self.month);
         let months_kept = |topic| month - log_start(cluster, topic);
-        let months_local = || {
+        let months_after = |offset: &str| {
             let status = dlog(cluster, "tier status tiered -o json").ok().json();
-            month - status[0]["local_start"].as_u64().unwrap_or(0)
+            month - status[0][offset].as_u64().unwrap_or(0)
         };
         // A new leader may upload records again, so the oldest offset in a name counts, and not the
         // objects.
@@ -123,11 +123,13 @@ impl Year {
                     .min()
                     .unwrap_or(month)
         };
-        let counts: [(&str, u64, u64, &dyn Fn() -> u64); 10] = [
+        let counts: [(&str, u64, u64, &dyn Fn() -> u64); 11] = [
             ("plain records", 1, 3, &|| months_kept("plain")),
             ("jobs", 1, 3, &|| months_kept("jobs")),
             ("tiered records", month.min(2), 4, &|| months_kept("tiered")),
-            ("local records", 1, 3, &months_local),
+            // A segment that is due must end before the next record joins it.
+            ("records that await their upload", 0, 1, &|| months_after("tiered_end")),
+            ("local records", 1, 3, &|| months_after("local_start")),
             ("months of objects", 0, 4, &months_stored),
             ("values of one key", 1, 2, &|| cluster.consume("compacted", None).len() as u64),
             ("producers", 0, 0, &|| {
