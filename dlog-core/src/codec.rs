@@ -8,6 +8,7 @@
 //! never exceeds the given bound.
 
 use crate::{lz4, snappy};
+use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
 use std::cell::RefCell;
 use std::fmt;
 use std::io::{self, BufReader, Read, Write};
@@ -117,9 +118,20 @@ impl Codec {
             }
             Codec::Gzip => gzip_compress(input, out).map_err(|error| self.damaged(&error)),
             Codec::Snappy => snappy::compress(input, out).map_err(|error| self.damaged(&error)),
-            Codec::Lz4 => lz4_compress(input, out).map_err(|error| self.damaged(&error)),
+            Codec::Lz4 => {
+                lz4_compress(input, BlockSize::Max64KB, out).map_err(|error| self.damaged(&error))
+            }
             Codec::Zstd => zstd_compress(input, out).map_err(|error| self.damaged(&error)),
         }
+    }
+
+    /// As [`Codec::compress`], for what a producer had compressed. Its lz4 blocks may have referred
+    /// to each other, and small independent ones would lose those matches.
+    pub(crate) fn compress_anew(self, input: &[u8], out: &mut Vec<u8>) -> Result<(), CodecError> {
+        if self != Codec::Lz4 {
+            return self.compress(input, out);
+        }
+        lz4_compress(input, BlockSize::Auto, out).map_err(|error| self.damaged(&error))
     }
 
     /// Decompresses `input` to at most `max` bytes. Memory follows the input and the output,
@@ -259,10 +271,9 @@ fn gzip_compress(input: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
     Ok(())
 }
 
-fn lz4_compress(input: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
-    use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
+fn lz4_compress(input: &[u8], block_size: BlockSize, out: &mut Vec<u8>) -> io::Result<()> {
     // Kafka's own readers take independent blocks only.
-    let info = FrameInfo::new().block_size(BlockSize::Max64KB).block_mode(BlockMode::Independent);
+    let info = FrameInfo::new().block_size(block_size).block_mode(BlockMode::Independent);
     let mut encoder = FrameEncoder::with_frame_info(info, out);
     encoder.write_all(input)?;
     encoder.finish()?;

@@ -23,6 +23,11 @@ const STORED: u32 = 1 << 31;
 const FIRST_RATIO: usize = 8;
 /// The factor by which its room grows after each try.
 const GROWTH: usize = 4;
+/// A block ends with at least so many literals, and its last match begins at least so many bytes
+/// before its end. The library's decoder checks neither.
+const LAST_LITERALS: usize = 5;
+const LAST_MATCH_DISTANCE: usize = 12;
+const MATCH_BYTES_MIN: usize = 4;
 
 /// A frame whose header has been read.
 struct Frame<'a> {
@@ -49,6 +54,51 @@ pub(crate) fn declared_bytes(input: &[u8]) -> Result<u64, CodecError> {
 /// Whether a block of this frame may refer to earlier ones.
 pub(crate) fn has_linked_blocks(input: &[u8]) -> bool {
     input.get(MAGIC.len()).is_some_and(|flags| flags & HAS_INDEPENDENT_BLOCKS == 0)
+}
+
+/// Whether a block of this valid frame ends in a way that other decoders refuse.
+pub(crate) fn has_late_match(input: &[u8]) -> bool {
+    let Ok(mut frame) = Frame::open(input) else { return false };
+    while let Ok(Some(block)) = frame.next_block() {
+        if !block.is_stored
+            && let Some((matched @ 1.., literals)) = last_lengths(block.bytes)
+            && (literals < LAST_LITERALS || matched + literals < LAST_MATCH_DISTANCE)
+        {
+            return true;
+        }
+    }
+    false
+}
+
+/// The lengths of a block's last match, which is 0 if it has none, and of the literals after it.
+fn last_lengths(block: &[u8]) -> Option<(usize, usize)> {
+    let mut at = 0;
+    let mut matched = 0;
+    loop {
+        let token = *block.get(at)?;
+        at += 1;
+        let literals = length(token >> 4, block, &mut at)?;
+        at += literals;
+        if at >= block.len() {
+            return Some((matched, literals));
+        }
+        // The match's offset comes first.
+        at += size_of::<u16>();
+        matched = MATCH_BYTES_MIN + length(token & 0xf, block, &mut at)?;
+    }
+}
+
+/// A length of 15 or more continues in the following bytes, up to one that is less than 255.
+fn length(in_token: u8, block: &[u8], at: &mut usize) -> Option<usize> {
+    let mut length = usize::from(in_token);
+    let mut continues = in_token == 0xf;
+    while continues {
+        let byte = *block.get(*at)?;
+        *at += 1;
+        length += usize::from(byte);
+        continues = byte == u8::MAX;
+    }
+    Some(length)
 }
 
 /// The content of one frame, at most `max` bytes.

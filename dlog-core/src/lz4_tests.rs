@@ -81,3 +81,25 @@ proptest! {
         prop_assert!(decompress(&frame, usize::MAX).ok() == by_library(&frame));
     }
 }
+
+#[test]
+fn a_match_near_the_end_of_a_block_is_found() {
+    let empty = FrameEncoder::new(Vec::new()).finish().expect("into memory");
+    let (header, end_mark) = empty.split_at(empty.len() - 4);
+    for (matched, literals, is_late) in
+        [(18, 1, true), (18, 4, true), (6, 5, true), (4, 7, true), (7, 5, false), (4, 8, false)]
+    {
+        let mut block = vec![0x10 | (matched - 4), b'a', 1, 0, literals << 4];
+        block.resize(block.len() + usize::from(literals), b'b');
+        let frame = [header, &(block.len() as u32).to_le_bytes(), &block, end_mark].concat();
+        assert!(decompress(&frame, 100).is_ok());
+        assert_eq!(has_late_match(&frame), is_late, "{matched} and {literals}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn the_library_writes_no_late_match((frame, _) in frames(300)) {
+        prop_assert!(!has_late_match(&frame));
+    }
+}

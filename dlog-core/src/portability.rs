@@ -6,6 +6,7 @@
 //! | gzip | a name or a comment above 511 bytes | franz-go, sarama, kafka-go |
 //! | snappy | other versions than 1 in xerial's framing | aiokafka |
 //! | lz4 | linked blocks | Java |
+//! | lz4 | a match near the end of a block | Java and librdkafka |
 //! | zstd | a window above 128 MiB | Java and kafka-python; from 1 GiB on also the clients in Go |
 //!
 //! All of them read the other options. `test_kafka_frames.py` tries them.
@@ -39,7 +40,7 @@ pub fn may_be_unportable(header: &BatchHeader, batch: &[u8]) -> bool {
         Codec::Gzip => {
             body[3] & GZIP_HAS_TEXTS != 0 || memchr::memmem::find(&body[1..], &GZIP_START).is_some()
         }
-        Codec::Lz4 => lz4::has_linked_blocks(body),
+        Codec::Lz4 => lz4::has_linked_blocks(body) || lz4::has_late_match(body),
         Codec::Zstd => has_large_window(body),
     }
 }
@@ -66,8 +67,12 @@ pub fn made_portable(
         return Ok(None);
     }
     let mut bytes = vec![0; BATCH_HEADER_BYTES];
-    codec.compress(&records, &mut bytes)?;
+    codec.compress_anew(&records, &mut bytes)?;
     if bytes.len() > class.batch_bytes_max() {
+        // Version 0.8 has acknowledged such a batch, and only some decoders refuse it.
+        if codec == Codec::Lz4 && !lz4::has_linked_blocks(body) {
+            return Ok(None);
+        }
         return Err(BatchError::TooLarge { bytes: bytes.len(), max: class.batch_bytes_max() });
     }
     Ok(Some(with_body(header, codec, bytes)))
@@ -162,7 +167,37 @@ mod tests {
             let header = validate_records(&sent).expect(case);
             let stored =
                 made_portable(&header, &sent, SizeClass::Standard, usize::MAX).expect(case);
-            assert!(stored == is_changed.then(|| built(codec)), "{case}");
+            assert_eq!(stored.is_some(), is_changed, "{case}");
+            if let Some(stored) = stored {
+                assert_is_portable(&stored, &header, records);
+            }
         }
+    }
+
+    #[track_caller]
+    fn assert_is_portable(stored: &Bytes, sent: &BatchHeader, records: &[u8]) {
+        let header = validate_records(stored).expect("a valid batch");
+        assert_eq!(made_portable(&header, stored, SizeClass::Standard, usize::MAX), Ok(None));
+        let body = &stored[BATCH_HEADER_BYTES..];
+        assert!(header.codec().decompress(body, MIB * 8).is_ok_and(|plain| plain == records));
+        let with_same_body = with_body(sent, sent.codec(), stored.to_vec());
+        assert!(with_same_body == stored, "the header's other fields stay");
+    }
+
+    #[test]
+    fn linked_lz4_blocks_keep_most_of_their_matches() {
+        let mut random = fastrand::Rng::with_seed(1);
+        let value = Bytes::from_iter(std::iter::repeat_with(|| random.u8(..)).take(40_000));
+        let mut builder = BatchBuilder::new(Codec::None);
+        for _ in 0..20 {
+            builder.push(&Record::new(TimestampMs(1), value.clone())).expect("fits");
+        }
+        let plain = builder.build().expect("records");
+        let header = BatchHeader::decode(&plain).expect("a batch");
+        let body = lz4(&plain[BATCH_HEADER_BYTES..], BlockMode::Linked);
+        let sent = with_body(&header, Codec::Lz4, [&[0; BATCH_HEADER_BYTES][..], &body].concat());
+        let header = validate_records(&sent).expect("valid");
+        let stored = made_portable(&header, &sent, SizeClass::Standard, usize::MAX);
+        assert!(stored.expect("valid").expect("changed").len() < 3 * value.len());
     }
 }

@@ -3,6 +3,7 @@
 
 use dlog_core::SizeClass;
 use dlog_core::batch::{BatchHeader, check_records};
+use dlog_core::portability::may_be_unportable;
 use dlog_interop::recorded::{self, CLIENTS, Recorded};
 use std::hint::black_box;
 use std::time::Instant;
@@ -16,6 +17,7 @@ fn microseconds(header: &BatchHeader, batch: &[u8]) -> f64 {
     for _ in 0..repeats {
         black_box(check_records(header, black_box(batch), SizeClass::Standard, usize::MAX))
             .expect("valid records");
+        black_box(may_be_unportable(header, black_box(batch)));
     }
     began.elapsed().as_secs_f64() * 1e6 / f64::from(repeats)
 }

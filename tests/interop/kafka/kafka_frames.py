@@ -50,6 +50,23 @@ def lz4_with(is_linked: bool = False, store_size: bool = False, **options: int) 
     return compress
 
 
+def lz4_ending(matched: int, literals: int) -> Compress:
+    """Its first block ends with a match and literals of these lengths."""
+
+    def compress(data: bytes) -> bytes:
+        for at in reversed(range(15, min(len(data), 64 << 10) - matched - literals)):
+            if (source := data.find(data[at : at + matched], 0, at)) >= 0:
+                break
+        end = at + matched + literals
+        token = bytes([0xF0 | matched - 4]) + b"\xff" * ((at - 15) // 255) + bytes([(at - 15) % 255])
+        block = token + data[:at] + struct.pack("<HB", at - source, literals << 4) + data[at + matched : end]
+        # Blocks of 256 KiB leave room for one that is larger than its content.
+        rest = lz4_with(block_size=5)(data[end:])
+        return rest[:7] + struct.pack("<I", len(block)) + block + rest[7:]
+
+    return compress
+
+
 def zstd_stream(window_log: int, eighths: int = 0) -> Compress:
     """A frame without its content's size, as streaming encoders write it."""
 
@@ -110,6 +127,8 @@ FRAMES: dict[int, dict[str, Compress]] = {
         "lz4-256k": lz4_with(block_size=5),
         "lz4-1m": lz4_with(block_size=6),
         "lz4-4m": lz4_with(block_size=7),
+        "lz4-one-last-literal": lz4_ending(16, 1),
+        "lz4-late-match": lz4_ending(6, 5),
     },
     4: {
         "zstd": zstd,
