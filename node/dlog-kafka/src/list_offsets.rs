@@ -159,7 +159,12 @@ impl Asked {
         };
         // As in Kafka, a search may find an aborted record.
         let reader = PartitionReader::new(&replica, Isolation::Uncommitted);
-        let Some(offset) = reader.find_time(query, end, deadline).await? else { return Ok(None) };
+        let Some(offset) = reader.find_time(query, end, deadline).await? else {
+            let TimeQuery::AtOrAfter(at) = query else { return Ok(None) };
+            // Kafka would find a marker of that time, and Spark fails without an offset.
+            let marker = reader.last_marker_time(end).await?.filter(|time| *time >= at);
+            return Ok(marker.map(|time| Found { offset: end, time, term: Some(term) }));
+        };
         let (time, term) = reader.stamps_of(offset, end).await?.unzip();
         Ok(Some(Found { offset, time: time.unwrap_or(TimestampMs::NONE), term }))
     }

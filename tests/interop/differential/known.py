@@ -348,7 +348,8 @@ TRANSACTIONS = [
     ),
     Known(
         "A search by time finds no markers, and for `read_committed` looks only below the last stable offset.",
-        "A marker has the time of its commit, so Kafka finds it in place of the records, if those have older times.",
+        "A marker has the time of its commit, so Kafka finds it in place of the records, if those have older times. "
+        "If only the last marker is late enough, dlog answers with the end.",
         "transactional_writes.offsets/(marker, level 0|greatest time, level (0|1))/*/(Timestamp|Offset|LeaderEpoch): *",
     ),
     Known(

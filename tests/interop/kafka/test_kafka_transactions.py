@@ -2,13 +2,15 @@
 
 import itertools
 import json
+import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 import confluent_kafka
 import kafka
 import nodes
-from kafka_transactions import ALL, Python, coordinator
+from kafka_clients import TIMEOUT
+from kafka_transactions import ALL, Confluent, Python, coordinator
 
 PARTITIONS, EACH = 3, 20
 ERRORS = confluent_kafka.KafkaException, kafka.errors.KafkaError
@@ -111,6 +113,30 @@ class Transactions(unittest.TestCase):
             self.assertEqual(self.committed(topic), [(0, 2, b"new")])
 
         side_by_side(fence, ALL)
+
+    def test_a_time_between_the_records_and_their_commit_finds_the_end(self):
+        dlog("topic", "create", "late")
+        client, hour_ago = self.start(Confluent, "late"), int(time.time() - 3600) * 1000
+        settings = {"group.id": "late", "isolation.level": "read_uncommitted"}
+        consumer = confluent_kafka.Consumer(client.settings | settings)
+        self.addCleanup(consumer.close)
+
+        def offset_at(milliseconds):
+            asked = [confluent_kafka.TopicPartition("late", 0, hour_ago + milliseconds)]
+            return consumer.offsets_for_times(asked, TIMEOUT)[0].offset
+
+        def write():
+            client.begin()
+            client.producer.produce("late", b"old", timestamp=hour_ago)
+            self.assertEqual(client.producer.flush(TIMEOUT), 0)
+
+        write()
+        self.assertEqual(offset_at(1), confluent_kafka.OFFSET_END)
+        client.commit()
+        nodes.until(lambda: offset_at(1) == 2, "the marker counts")
+        write()
+        self.assertEqual([offset_at(later) for later in (0, 1, 10**9)], [0, 3, confluent_kafka.OFFSET_END])
+        client.commit()
 
     def test_the_timeout_aborts_a_transaction(self):
         def abandon(kind):

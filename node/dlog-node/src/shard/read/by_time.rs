@@ -6,12 +6,16 @@ use crate::tier::objects::Found;
 use crate::tier::{Batches, unavailable};
 use bytes::Bytes;
 use dlog_core::error::ErrorDetail;
+use dlog_core::limits::MIB;
 use dlog_core::{BatchHeader, Offset, Term, TimestampMs, batch};
 use dlog_storage::log::reader::{first_at, greatest_in};
 use std::cmp::Reverse;
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::time::{Instant, timeout_at};
+
+/// How much of a log's open transactions is searched for a marker.
+const MARKER_SEARCH_BYTES: usize = 4 * MIB;
 
 /// Which record to find by its timestamp.
 #[derive(Clone, Copy, Debug)]
@@ -71,6 +75,25 @@ impl PartitionReader {
             let found = batch::timestamps(&header, first).find(|(at, _)| *at == offset);
             Some((found.map_or(TimestampMs::NONE, |(_, time)| time), header.term()?))
         }))
+    }
+
+    /// The time of a recent marker below `end`. It looks from the last stable entry on, which is a
+    /// marker or comes before one if only transactions write to the log.
+    ///
+    /// # Errors
+    /// If the log can't be read.
+    pub async fn last_marker_time(&self, end: Offset) -> Result<Option<TimestampMs>, ErrorDetail> {
+        let progress = self.replica.progress();
+        let stable = progress.open_from.map_or(end, |open_from| open_from.min(end));
+        let from = Offset(stable.0.saturating_sub(1)).max(self.replica.log_start());
+        if !progress.has_transactions || from >= end {
+            return Ok(None);
+        }
+        let Read::Batches(read) = self.fetch(from..end, MARKER_SEARCH_BYTES).await? else {
+            return Ok(None);
+        };
+        let headers = read.batches.iter().filter_map(|batch| BatchHeader::decode(batch).ok());
+        Ok(headers.filter(BatchHeader::is_control).map(|marker| marker.max_timestamp).max())
     }
 
     /// The first record of a range whose timestamp is `at` or later.
