@@ -2,6 +2,7 @@
 
 use super::configs::{self, Config, Kind, Source, default_of, kind_of, no_effect};
 use super::errors::KafkaError;
+use super::framing::IDLE_TIMEOUT;
 use dlog_node::api::NodeContext;
 use dlog_replication::command::SetTopicDefaults;
 use dlog_replication::settings::Setting;
@@ -78,8 +79,26 @@ pub fn of_node(context: &NodeContext) -> Vec<Config> {
     configs::settings()
         .filter_map(default)
         .chain(others)
+        .chain(timeouts(context))
         .chain(expirations(catalogue.expirations()))
         .collect()
+}
+
+fn timeouts(context: &NodeContext) -> [Config; 2] {
+    [
+        fixed(
+            "connections.max.idle.ms",
+            IDLE_TIMEOUT.as_millis(),
+            Kind::Long,
+            "How long a connection without requests stays open.",
+        ),
+        fixed(
+            "transaction.max.timeout.ms",
+            context.config().transaction_timeout_max.as_millis().min(i32::MAX as u128),
+            Kind::Int,
+            "The node's --transaction-timeout-max.",
+        ),
+    ]
 }
 
 fn expirations(all: Expirations) -> [Config; 2] {

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 /// How long a client may send no request before its connection is closed. This is Kafka's default,
 /// which clients expect.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 /// The longest request of a client that needs a login and has none yet.
 const ANONYMOUS_BYTES_MAX: usize = 16 * 1024;
 /// The most parts of an answer in one write.
